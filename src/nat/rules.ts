@@ -267,22 +267,31 @@ const PROTOCOLS = [
   ["ip6", "ipv6", 6],
 ] as const;
 
-function chains(plan: NatPlan, closesIpv6: boolean, linux: number): string[] {
-  /** For each map of published ports, its name and the expression for a packet's key. */
-  const lookups = PROTOCOLS.flatMap(([ip, nfproto, digit]) =>
+/**
+ * How keys of sets with ranges name a packet's protocol. For `meta l4proto` there, nft 1.0.6 converts the byte order of a single byte,
+ * which Linux 7.3 refuses. Connection tracking also finds the protocol behind IPv6's extension headers, but only knows valid packets.
+ */
+const TRACKED = "ct protocol";
+const IN_HEADER = { ip: "ip protocol", ip6: "ip6 nexthdr" } as const;
+
+/** For each map of published ports, its name and the expression for a packet's key. */
+const lookups = (areTracked: boolean): { ip: string; nfproto: string; map: string; key: string }[] =>
+  PROTOCOLS.flatMap(([ip, nfproto, digit]) =>
     [
-      ["anywhere", ""],
-      ["at", `${ip} daddr . `],
-      ["ranges", `${ip} daddr . `],
-    ].map(([map, address]) => ({ ip, nfproto, map: `@${map}${digit}`, key: `meta l4proto . ${address}th dport` })),
+      ["anywhere", "meta l4proto"],
+      ["at", `meta l4proto . ${ip} daddr`],
+      ["ranges", `${areTracked ? TRACKED : IN_HEADER[ip]} . ${ip} daddr`],
+    ].map(([map, start]) => ({ ip, nfproto, map: `@${map}${digit}`, key: `${start} . th dport` })),
   );
-  const late = lookups.map(({ nfproto, key, map }) => `meta nfproto ${nfproto} ${WITH_PORTS} ${key} ${map} drop`);
+
+function chains(plan: NatPlan, closesIpv6: boolean, linux: number): string[] {
+  const late = lookups(false).map(({ nfproto, key, map }) => `meta nfproto ${nfproto} ${WITH_PORTS} ${key} ${map} drop`);
   return [
     ...guardChains(plan),
     ...callerChains(plan),
     ...chain(
       "published",
-      lookups.map(({ ip, key, map }) => `${WITH_PORTS} dnat ${ip} to ${key} map ${map}`),
+      lookups(true).map(({ ip, key, map }) => `${WITH_PORTS} dnat ${ip} to ${key} map ${map}`),
     ),
     // Packets from outside to 127.0.0.1 aren't served. For ::1, the kernel itself drops them.
     ...chain(
@@ -329,8 +338,8 @@ function forwardChains(closesIpv6: boolean, plan: Pick<NatPlan, "networks" | "ne
         ]
       : []),
     ...chain("inward", [
-      "ip daddr . meta l4proto . th dport @open4 accept",
-      "ip6 daddr . meta l4proto . th dport @open6 accept",
+      ...PROTOCOLS.map(([ip, , digit]) => `${ip} daddr . ${IN_HEADER[ip]} . th dport @open${digit} accept`),
+      `ip6 daddr . ${TRACKED} . th dport @open6 accept`,
       "iifname @bridges drop",
       ...(exposes ? ["ip saddr . oifname @exposed4 accept", "ip6 saddr . oifname @exposed6 accept"] : []),
       `oifname @routed4 meta l4proto ${ICMP} accept`,
