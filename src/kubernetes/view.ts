@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { exhausted, forbidden, unavailable, type WeftError } from "../base/errors.ts";
 import type { ReplicaChanges } from "../cluster/replica.ts";
 import type { EndpointRow, NodeId, NodeRow, RangeRow } from "../cluster/rows.ts";
-import type { ClusterView, DoorRows, Self } from "../cluster/view.ts";
+import type { ClusterView, Self } from "../cluster/view.ts";
 import type { NetworkPools } from "../ipam/ipam.ts";
 import { labelKeys, type PolicyRecord } from "../records/policies.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
@@ -93,7 +93,7 @@ export class KubernetesView implements ClusterView {
     const changes: ReplicaChanges = {
       nodes: new Map(differences(this.#nodes, nodes)),
       networks: new Set(isSameNetwork ? [] : [POD_NETWORK_ID]),
-      ...{ services: new Set(), addresses: new Set(), doorRows: new Set() },
+      ...{ services: new Set(), addresses: new Set() },
       endpoints: differences(this.#endpoints, endpoints).map(([, change]) => change),
     };
     if (changes.nodes.size + changes.networks.size + changes.endpoints.length > 0) this.generation++;
@@ -216,15 +216,6 @@ export class KubernetesView implements ClusterView {
   async changeService(): Promise<never> {
     throw refusal();
   }
-
-  /** Certificates are Kubernetes' own: Secrets, which its ingress controllers read. */
-  readonly doorRows: DoorRows = {
-    list: () => new Map(),
-    async change() {
-      throw refusal();
-    },
-    follow: () => () => {},
-  };
 
   async reportDrain(): Promise<void> {}
   membersChanged(): void {}

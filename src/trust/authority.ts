@@ -13,14 +13,12 @@ import {
   createPublicKey,
   generateKeyPairSync,
   type KeyObject,
-  randomBytes,
   sign,
   verify,
   X509Certificate,
 } from "node:crypto";
 import { invalidArgument } from "../base/errors.ts";
-import { addressBytes, parseAddress } from "../net/address.ts";
-import { bits, generalizedTime, objectId, octets, sequence, set, TRUE, tagged, taggedBytes, text, unsigned, utcTime } from "./der.ts";
+import { AUTHORITY_USAGE, alternativeNames, authorityKeyId, keyId, NODE_USAGE, nameIn, signed, subjectKeyId } from "./x509.ts";
 
 export interface Authority {
   /** PEM */
@@ -49,14 +47,7 @@ export const PEER_NAMES = { manager: "manager.weft", node: "node.weft" } as cons
 export type PeerRole = keyof typeof PEER_NAMES;
 
 const CURVE = "prime256v1"; // OpenSSL's name of P-256
-const POINT_BYTES = 65; // of a public key: 4, x, y
-const KEY_ID_BYTES = 20;
-const SERIAL_BYTES = 16;
 const NAME = /^[a-z0-9]([a-z0-9-]{0,62}[a-z0-9])?$/i;
-
-const ECDSA_WITH_SHA256 = sequence(objectId("1.2.840.10045.4.3.2"));
-/** RFC 5280, 4.1.2.5: the last moment of 9999 means "never expires". */
-const ALWAYS = sequence(utcTime("700101000000Z"), generalizedTime("99991231235959Z"));
 
 // ── keys ──
 
@@ -81,12 +72,6 @@ export function isSigned(text: string, publicKey: string, signature: string): bo
   }
 }
 
-const encoded = (key: KeyObject): Buffer => key.export({ type: "spki", format: "der" });
-
-/** RFC 7093, method 1. It links a certificate to its issuer's. */
-const keyId = (key: KeyObject): Buffer =>
-  createHash("sha256").update(encoded(key).subarray(-POINT_BYTES)).digest().subarray(0, KEY_ID_BYTES);
-
 function readPublicKey(pem: string): KeyObject {
   let key: KeyObject;
   try {
@@ -103,66 +88,13 @@ function readPublicKey(pem: string): KeyObject {
 /** Identifies an authority by its key. `pem`: the key or the certificate. */
 export const authorityId = (pem: string): string => keyId(createPublicKey(pem)).toString("hex");
 
-// ── extensions (RFC 5280, 4.2.1) ──
-
-const extension = (id: string, value: Uint8Array): Buffer => sequence(objectId(id), octets(value));
-const critical = (id: string, value: Uint8Array): Buffer => sequence(objectId(id), TRUE, octets(value));
-
-const subjectKeyId = (key: KeyObject): Buffer => extension("2.5.29.14", octets(keyId(key)));
-const authorityKeyId = (key: KeyObject): Buffer => extension("2.5.29.35", sequence(taggedBytes(0, keyId(key))));
-const alternativeNames = (names: readonly string[], addresses: readonly string[]): Buffer =>
-  extension(
-    "2.5.29.17",
-    sequence(
-      ...names.map((name) => taggedBytes(2, Buffer.from(name))),
-      ...addresses.map((address) => taggedBytes(7, addressBytes(parseAddress(address)))),
-    ),
-  );
-
-/** An authority only signs hosts' certificates, not those of other authorities. */
-const AUTHORITY_USAGE = [
-  critical("2.5.29.19", sequence(TRUE, unsigned(0))),
-  critical("2.5.29.15", bits(Buffer.from([0b0000_0100]), 2)), // keyCertSign
-];
-/** Each host is a server to some hosts and a client of others. */
-const NODE_USAGE = [
-  critical("2.5.29.19", sequence()),
-  critical("2.5.29.15", bits(Buffer.from([0b1000_0000]), 7)), // digitalSignature
-  extension("2.5.29.37", sequence(objectId("1.3.6.1.5.5.7.3.1"), objectId("1.3.6.1.5.5.7.3.2"))), // serverAuth, clientAuth
-];
-
 // ── certificates ──
-
-interface Content {
-  readonly issuer: string;
-  readonly subject: string;
-  readonly publicKey: KeyObject;
-  readonly extensions: readonly Uint8Array[];
-}
-
-const commonName = (name: string): Buffer => sequence(set(sequence(objectId("2.5.4.3"), text(name))));
 
 function checkName(name: string, what: string): void {
   if (NAME.test(name)) return;
   throw invalidArgument(
     `${what} "${name}" can't be in a certificate: use 1 to 64 letters, digits and hyphens, without a hyphen at the ends`,
   );
-}
-
-function signed({ issuer, subject, publicKey, extensions }: Content, key: KeyObject): string {
-  const serial = randomBytes(SERIAL_BYTES);
-  serial[0] = (serial[0]! & 0x7f) | 0x40; // positive, and without leading zeros
-  const content = sequence(
-    tagged(0, unsigned(2)), // version 3
-    unsigned(...serial),
-    ECDSA_WITH_SHA256,
-    commonName(issuer),
-    ALWAYS,
-    commonName(subject),
-    encoded(publicKey),
-    tagged(3, sequence(...extensions)),
-  );
-  return new X509Certificate(sequence(content, ECDSA_WITH_SHA256, bits(sign("sha256", content, key)))).toString();
 }
 
 /** Creates an authority with a new key. */
@@ -186,9 +118,6 @@ export function succeed(former: Authority): Successor {
   const extensions = [...AUTHORITY_USAGE, subjectKeyId(publicKey), authorityKeyId(formerKey)];
   return { ...next, crossSigned: signed({ issuer: name, subject: name, publicKey, extensions }, createPrivateKey(former.key)) };
 }
-
-/** createAuthority only sets this one name. */
-const nameIn = (subject: string): string => subject.replace(/^CN=/, "");
 
 /** Returns the certificate of the authority that has this key. `key`: PEM, PKCS#8. */
 export function certificateFor(key: string, certificates: readonly string[]): string | undefined {
