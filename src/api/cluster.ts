@@ -6,6 +6,7 @@ import { findNode } from "../cluster/find-node.ts";
 import type { HostPath } from "../cluster/host-path.ts";
 import { holderOf, tunnelAddresses } from "../cluster/node-places.ts";
 import type { Availability, NodeRole, NodeRow, TokenRow } from "../cluster/rows.ts";
+import type { DoorAdmin } from "../doors/doors.ts";
 import { roamingAddress } from "../net/roaming-address.ts";
 import type { ClusterAuthorityResponse } from "./generated/weft/v1/ClusterAuthorityResponse.ts";
 import type { ClusterNode } from "./generated/weft/v1/ClusterNode.ts";
@@ -153,7 +154,7 @@ const choiceAdvice = (chosen: readonly string[], others: readonly string[]): str
         `other hosts must be able to reach this one at ${chosen.join(" and ")}. If they reach it at ${others.join(" or ")} instead, set underlayAddresses to that address, and restart the daemon`,
       ];
 
-export function clusterHandlers(cluster: ClusterAdmin): AllHandlers["cluster"] {
+export function clusterHandlers(cluster: ClusterAdmin, doors: Pick<DoorAdmin, "warningsAboutHost">): AllHandlers["cluster"] {
   const status = (): ClusterStatusResponse => clusterStatusMessage(cluster.status());
   const find = (reference: string): NodeView => findNode(cluster.nodes(), reference);
   return {
@@ -232,11 +233,13 @@ export function clusterHandlers(cluster: ClusterAdmin): AllHandlers["cluster"] {
         ...(availability === "" ? {} : { availability: oneOf("availability", AVAILABILITIES, availability) }),
         ...{ labelsAdd, labelsRemove },
       };
-      const changed = await cluster.updateNode(find(node).node.id, update);
-      return { node: nodeMessage(changed.node), warnings: [...changed.warnings] };
+      const before = find(node).node;
+      const changed = await cluster.updateNode(before.id, update);
+      return { node: nodeMessage(changed.node), warnings: [...changed.warnings, ...doors.warningsAboutHost(before, changed.node.node)] };
     },
     async RemoveNode({ node, force }) {
-      return { node: nodeMessage(await cluster.removeNode(find(node).node.id, force)) };
+      const removed = await cluster.removeNode(find(node).node.id, force);
+      return { node: nodeMessage(removed), warnings: doors.warningsAboutHost(removed.node, null) };
     },
   };
 }

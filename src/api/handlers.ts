@@ -2,10 +2,12 @@
 import type { ClusterAdmin } from "../cluster/admin.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { DatapathService } from "../datapath/datapath-api.ts";
+import type { DoorAdmin } from "../doors/doors.ts";
 import type { Faults } from "../faults/faults.ts";
 import type { KeyService } from "../keys/key-service.ts";
 import { clusterHandlers } from "./cluster.ts";
 import { diagnosticsHandlers } from "./diagnostics.ts";
+import { domainHandlers } from "./domain.ts";
 import { endpointHandlers } from "./endpoint.ts";
 import { eventHandlers } from "./event.ts";
 import { faultHandlers } from "./fault.ts";
@@ -25,13 +27,15 @@ export function allHandlers(
   keys: KeyService,
   cluster: ClusterAdmin,
   faults: Faults,
+  doors: DoorAdmin,
   facts: NodeFacts,
 ): AllHandlers {
   return {
     network: networkHandlers(controller),
     endpoint: endpointHandlers(controller),
     sandbox: sandboxHandlers(controller, datapath, facts.stateDir),
-    service: serviceHandlers(controller),
+    service: serviceHandlers(controller, doors),
+    domain: domainHandlers(doors),
     event: eventHandlers(controller),
     node: nodeHandlers(controller, datapath, keys, cluster, faults, facts),
     route: routeHandlers(controller, facts),
@@ -39,7 +43,7 @@ export function allHandlers(
     fault: faultHandlers(faults),
     staticPeer: staticPeerHandlers(controller),
     key: keyHandlers(controller, keys, cluster),
-    cluster: clusterHandlers(cluster),
+    cluster: clusterHandlers(cluster, doors),
     diagnostics: diagnosticsHandlers(controller, datapath, keys, cluster, faults),
   };
 }

@@ -21,6 +21,7 @@ import {
 import { SCHEMA } from "./generated/schema.ts";
 import type { ClusterServiceDefinition } from "./generated/weft/v1/ClusterService.ts";
 import type { DiagnosticsServiceDefinition } from "./generated/weft/v1/DiagnosticsService.ts";
+import type { DomainServiceDefinition } from "./generated/weft/v1/DomainService.ts";
 import type { EndpointServiceDefinition } from "./generated/weft/v1/EndpointService.ts";
 import type { EventServiceDefinition } from "./generated/weft/v1/EventService.ts";
 import type { FaultServiceDefinition } from "./generated/weft/v1/FaultService.ts";
@@ -115,6 +116,7 @@ export const SERVICES = {
   endpoint: service<EndpointServiceDefinition>("EndpointService"),
   sandbox: service<SandboxServiceDefinition>("SandboxService"),
   service: service<ServiceServiceDefinition>("ServiceService"),
+  domain: service<DomainServiceDefinition>("DomainService"),
   event: service<EventServiceDefinition>("EventService"),
   node: service<NodeServiceDefinition>("NodeService"),
   route: service<RouteServiceDefinition>("RouteService"),

@@ -4,19 +4,23 @@ import { invalidArgument } from "../base/errors.ts";
 import type { Controller } from "../controller/controller.ts";
 import type {
   CreateServiceRequest,
+  DomainChanges,
   HealthRequest,
   ServiceMemberView,
   ServiceSummary,
   ServiceView,
   UpdateServiceRequest,
 } from "../controller/types.ts";
+import type { DoorAdmin } from "../doors/doors.ts";
 import { bareAddress } from "../net/text.ts";
-import type { HealthCheck } from "../records/records.ts";
+import type { ForwardAuth, HealthCheck } from "../records/records.ts";
 import { networkMessage, portSpec, present } from "./convert.ts";
+import { domainMessage, domainOf } from "./domain.ts";
 import type { HealthCheck__Output } from "./generated/weft/v1/HealthCheck.ts";
 import type { Service } from "./generated/weft/v1/Service.ts";
 import type { ServiceMember } from "./generated/weft/v1/ServiceMember.ts";
 import type { ServiceNetworkRequest__Output } from "./generated/weft/v1/ServiceNetworkRequest.ts";
+import type { UpdateServiceRequest__Output } from "./generated/weft/v1/UpdateServiceRequest.ts";
 import { filtered, hasLabel, inNaturalOrder, type Matchers, matching } from "./lists.ts";
 import type { AllHandlers } from "./server.ts";
 
@@ -81,6 +85,8 @@ export function memberMessage({ sandbox, host, hostId, state, failure, weight, a
   };
 }
 
+const authText = ({ service, port, path }: ForwardAuth): string => `http://${service}${port === null ? "" : `:${port}`}${path}`;
+
 interface Surroundings extends Pick<ServiceView, "networks" | "portPlaces" | "warnings"> {
   readonly members: ServiceMember[];
 }
@@ -109,6 +115,9 @@ function serviceMessage(
     members,
     warnings: [...warnings],
     cluster: record.cluster,
+    domains: (record.domains ?? []).map(domainMessage),
+    passwordUsers: Object.keys(record.passwords ?? {}).sort(),
+    auth: record.auth === undefined ? "" : authText(record.auth),
   };
 }
 
@@ -120,8 +129,23 @@ function healthRequest({ protocol, port, ...rest }: HealthCheck__Output): Health
 
 const networkRequest = ({ network, ipv4, ipv6 }: ServiceNetworkRequest__Output) => ({ network, ...present({ ipv4, ipv6 }) });
 
-export function serviceHandlers(controller: Controller): AllHandlers["service"] {
+const domainChanges = ({ domainAdd, domainRemove, passwordAdd, passwordRemove, auth }: UpdateServiceRequest__Output): DomainChanges => ({
+  ...(domainAdd.length > 0 && { domainAdd: domainAdd.map(domainOf) }),
+  ...(domainRemove.length > 0 && { domainRemove: domainRemove.map(domainOf) }),
+  ...(Object.keys(passwordAdd).length > 0 && { passwordAdd }),
+  ...(passwordRemove.length > 0 && { passwordRemove }),
+  ...(typeof auth === "string" && { auth: auth || null }),
+});
+
+export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "keeper" | "warningsAbout">): AllHandlers["service"] {
   const message = (view: ServiceView): Service => serviceMessage(view.service, { ...view, members: view.members.map(memberMessage) });
+  const inspected = (view: ServiceView): Service => message({ ...view, warnings: [...view.warnings, ...doors.warningsAbout(view)] });
+  /** Waits for this host's door, so a new password is in force there, and warnings know where the door is. */
+  const changed = async (view: ServiceView, concernsDoors: boolean): Promise<Service> => {
+    if (!concernsDoors) return message(view);
+    await doors.keeper.follow();
+    return inspected(await controller.services.inspect(view.service.id).catch(() => view));
+  };
   const briefMessage = (view: ServiceSummary): Service =>
     serviceMessage(view.service, { ...view, members: view.states.map((state) => ({ state })), warnings: [] });
   /** The views that match the filters, in listing order. */
@@ -135,8 +159,11 @@ export function serviceHandlers(controller: Controller): AllHandlers["service"] 
         ...present({ mode, affinity, prefer, drainMs }),
         ...(request.networks.length === 0 ? {} : { networks: request.networks.map(networkRequest) }),
         ...(health === null ? {} : { health: healthRequest(health) }),
+        ...(request.domains.length === 0 ? {} : { domains: request.domains.map(domainOf) }),
+        ...(Object.keys(request.passwords).length === 0 ? {} : { passwords: request.passwords }),
+        ...present({ auth: request.auth }),
       };
-      return { service: message(await controller.services.create(wanted)) };
+      return { service: await changed(await controller.services.create(wanted), request.domains.length > 0) };
     },
     async List({ filters, brief }) {
       if (brief) return { services: selected(controller.services.summarize(), filters).map(briefMessage) };
@@ -144,7 +171,7 @@ export function serviceHandlers(controller: Controller): AllHandlers["service"] 
     },
     async Inspect({ service, memberFilters }) {
       const view = await controller.services.inspect(service);
-      return { service: message({ ...view, members: filtered(view.members, memberFilters, MEMBER_MATCHERS) }) };
+      return { service: inspected({ ...view, members: filtered(view.members, memberFilters, MEMBER_MATCHERS) }) };
     },
     async Update(request) {
       const { service, networkRemove, aliasAdd, aliasRemove, affinity, prefer, health, noHealth, drainMs, labelAdd, labelRemove } = request;
@@ -155,11 +182,15 @@ export function serviceHandlers(controller: Controller): AllHandlers["service"] 
         ...present({ affinity, prefer, drainMs }),
         ...(health === null && !noHealth ? {} : { health: health === null ? null : healthRequest(health) }),
         ...(Object.keys(labelAdd).length === 0 ? {} : { labelAdd }),
+        ...domainChanges(request),
       };
-      return { service: message(await controller.services.update(service, changes)) };
+      const view = await controller.services.update(service, changes);
+      return { service: await changed(view, Object.keys(domainChanges(request)).length > 0) };
     },
     async Remove({ service }) {
-      return { service: serviceMessage(await controller.services.remove(service)) };
+      const removed = await controller.services.remove(service);
+      if (removed.domains !== undefined) await doors.keeper.follow();
+      return { service: serviceMessage(removed) };
     },
   };
 }

@@ -4,6 +4,7 @@ import type { ClusterNode__Output } from "../api/generated/weft/v1/ClusterNode.t
 import type { NodeWay__Output } from "../api/generated/weft/v1/NodeWay.ts";
 import { shortId } from "../base/text.ts";
 import { bracketed } from "../net/text.ts";
+import { DOOR_LABEL } from "../records/doors.ts";
 import { wayText } from "./cluster-state.ts";
 import { addCommand, addGroup, collect } from "./command.ts";
 import { withoutEmpty } from "./documents.ts";
@@ -180,6 +181,7 @@ interface UpdateFlags {
   readonly role?: string;
   readonly labelAdd?: string[];
   readonly labelRm?: string[];
+  readonly door?: string;
   readonly detach?: boolean;
 }
 
@@ -188,10 +190,16 @@ function registerUpdate(parent: Command, host: CliRun): void {
     usage: "update <node>",
     summary: "Change a host's availability, labels or role",
     examples: ["weft node update --availability drain db-1", "weft node update --label-add rack=7 --label-rm old db-1"],
-    async run(session, [node], { availability = "", role = "", labelAdd, labelRm = [], detach = false }) {
-      const changes = { role, availability, labelsAdd: labels(labelAdd), labelsRemove: labelRm };
-      if (availability === "" && role === "" && labelAdd === undefined && labelRm.length === 0) {
-        throw new UsageError("nothing to change: use --availability, --label-add, --label-rm or --role");
+    async run(session, [node], { availability = "", role = "", labelAdd, labelRm = [], door, detach = false }) {
+      if (door !== undefined && door !== "on" && door !== "off") throw new UsageError(`invalid --door "${door}": use on or off`);
+      const changes = {
+        role,
+        availability,
+        labelsAdd: { ...labels(labelAdd), ...(door && { [DOOR_LABEL]: door }) },
+        labelsRemove: labelRm,
+      };
+      if (availability === "" && role === "" && door === undefined && labelAdd === undefined && labelRm.length === 0) {
+        throw new UsageError("nothing to change: use --availability, --door, --label-add, --label-rm or --role");
       }
       const { warnings } = await session.client.call("cluster", "UpdateNode", { node: node!, ...changes });
       session.reportWarnings(warnings);
@@ -204,6 +212,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
       "active; pause: no new endpoints on the cluster's networks; drain: services stop using the host, too",
     )
     .option("-d, --detach", "don't wait for a draining host to finish its connections")
+    .option("--door <on|off>", "whether the host runs a front door for domains, and gets their keys (default: on for managers)")
     .option("--label-add <key=value>", "add or change a label; repeatable", collect)
     .option("--label-rm <key>", "remove a label; repeatable", collect)
     .option("--role <role>", "worker or manager");
@@ -259,7 +268,7 @@ function registerRemove(parent: Command, host: CliRun): void {
     examples: ["weft node rm db-3", "weft node rm --force db-3      # even if it is alive or has endpoints"],
     run: (session, references, { force = false }) =>
       session.forEach(references, async (node) => {
-        await session.client.call("cluster", "RemoveNode", { node, force });
+        session.reportWarnings((await session.client.call("cluster", "RemoveNode", { node, force })).warnings);
         session.print(`${node}\n`);
       }),
   })

@@ -54,6 +54,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
       load: () => import("./network.ts"),
     },
     service: { summary: "Manage services: create, ls, inspect, ps, update, rm", load: () => import("./service.ts") },
+    domain: { summary: "Show the domains of services, and manage certificates: ls, cert, renew, ca", load: () => import("./domain.ts") },
     route: {
       summary: "Manage routes to sandboxes from outside: ls, rm, config",
       load: () => import("./route.ts"),

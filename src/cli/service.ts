@@ -5,6 +5,7 @@ import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import type { ServiceMember__Output } from "../api/generated/weft/v1/ServiceMember.ts";
 import { shortId } from "../base/text.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
+import { announceDomains, DOMAIN_FORM, domainFields, domains, passwords } from "./domain-flags.ts";
 import { UsageError } from "./errors.ts";
 import { briefPorts, portsText } from "./ports.ts";
 import { portSpecs, refuseBoth } from "./sandbox-flags.ts";
@@ -151,6 +152,7 @@ export function serviceDocument(service: Service__Output) {
             Successes: service.health.successes,
           },
     DrainMs: service.drainMs,
+    ...domainFields(service),
     Endpoint: {
       Spec: endpoint,
       Ports: ports,
@@ -188,6 +190,9 @@ interface CreateFlags extends HealthFlags {
   readonly drain?: string;
   readonly publish?: readonly string[];
   readonly label?: readonly string[];
+  readonly domain?: readonly string[];
+  readonly password?: readonly string[];
+  readonly auth?: string;
 }
 
 function registerCreate(parent: Command, host: CliRun): void {
@@ -197,6 +202,7 @@ function registerCreate(parent: Command, host: CliRun): void {
     examples: [
       "weft service create --network shop web",
       "weft service create --network shop --health http:5000/health -p 8000:5000 web",
+      "weft service create --network shop --health http:5000/ --domain shop.example.com web",
       "weft run -d --service web -- ./server                                  # adds a member; repeat it for more",
       "weft service create --network shop,ip=10.1.0.100 --affinity client --drain 30s cart",
       "weft service create --network shop --endpoint-mode dnsrr workers       # the name resolves to the members' addresses",
@@ -210,6 +216,8 @@ function registerCreate(parent: Command, host: CliRun): void {
             `\`weft run -d --service ${flags.name} -- PROGRAM\``,
         );
       }
+      if (flags.auth === "") throw new UsageError("--auth is empty: write http://SERVICE[:PORT][/PATH]");
+      const added = domains(flags.domain);
       const { service } = await session.client.call("service", "Create", {
         name,
         networks: (flags.network ?? []).map(network),
@@ -221,9 +229,13 @@ function registerCreate(parent: Command, host: CliRun): void {
         ...(flags.drain === undefined ? {} : { drainMs: durationMs(flags.drain) }),
         publish: portSpecs(flags.publish),
         labels: labels(flags.label),
+        domains: added,
+        passwords: await passwords(session, "--password", flags.password),
+        auth: flags.auth ?? "",
       });
       session.reportWarnings(service!.warnings);
       session.print(`${service!.id}\n`);
+      announceDomains(session, added);
     },
   })
     .addOption(new Option("--name <name>", "same as the argument"))
@@ -238,6 +250,9 @@ function registerCreate(parent: Command, host: CliRun): void {
     .option("--alias <name>", "additional name for the service; repeatable", collectList)
     .option("--drain <duration>", "how long a stopped member may take to finish its connections (default: 10s)")
     .option("-p, --publish <spec>", "publish a port or range of the members: [IP:][HOST_PORT:]PORT[/tcp|udp|sctp]; repeatable", collect)
+    .option("--domain <domain>", `a name that leads here by HTTPS: ${DOMAIN_FORM}; repeatable`, collect)
+    .option("--password <user=@file>", "visitors of the domains need this user's password, which is in the file; repeatable", collect)
+    .option("--auth <url>", "ask a service whether a request to the domains may pass: http://SERVICE[:PORT][/PATH]")
     .option("-l, --label <key=value>", "set a label; repeatable", collect);
   healthOptions(command);
 }
@@ -331,6 +346,11 @@ interface UpdateFlags extends Omit<HealthFlags, "health"> {
   readonly drain?: string;
   readonly labelAdd?: readonly string[];
   readonly labelRm?: readonly string[];
+  readonly domainAdd?: readonly string[];
+  readonly domainRm?: readonly string[];
+  readonly passwordAdd?: readonly string[];
+  readonly passwordRm?: readonly string[];
+  readonly auth?: string | false;
 }
 
 function registerUpdate(parent: Command, host: CliRun): void {
@@ -340,6 +360,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
     examples: [
       "weft service update --publish-add 8443:5443 web",
       "weft service update --health http:5000/health --health-interval 1s web",
+      "weft service update --domain-add www.example.com,redirect=example.com web",
       "weft service update --network-add back --network-rm shop web",
       "weft sandbox update --availability drain web-1       # one member gets no new connections",
     ],
@@ -350,6 +371,8 @@ function registerUpdate(parent: Command, host: CliRun): void {
         given === false
           ? null
           : health({ ...rest, ...(given && { health: given }) }, before ? (await inspect(session, reference!)).health : null);
+      if (flags.auth === "") throw new UsageError("--auth is empty: write http://SERVICE[:PORT][/PATH], or use --no-auth");
+      const added = domains(flags.domainAdd);
       const { service } = await session.client.call("service", "Update", {
         service: reference!,
         networkAdd: (flags.networkAdd ?? []).map(network),
@@ -365,9 +388,15 @@ function registerUpdate(parent: Command, host: CliRun): void {
         ...(flags.drain === undefined ? {} : { drainMs: durationMs(flags.drain) }),
         labelAdd: labels(flags.labelAdd),
         labelRemove: [...(flags.labelRm ?? [])],
+        domainAdd: added,
+        domainRemove: domains(flags.domainRm),
+        passwordAdd: await passwords(session, "--password-add", flags.passwordAdd),
+        passwordRemove: [...(flags.passwordRm ?? [])],
+        ...(flags.auth === undefined ? {} : { auth: flags.auth || "" }),
       });
       session.reportWarnings(service!.warnings);
       session.print(`${service!.name}\n`);
+      announceDomains(session, added);
     },
   })
     .addOption(detach())
@@ -384,10 +413,17 @@ function registerUpdate(parent: Command, host: CliRun): void {
     .option("--alias-add <name>", "additional name for the service; repeatable", collectList)
     .option("--alias-rm <name>", "name to remove; repeatable", collectList)
     .option("--drain <duration>", "how long a stopped member may take to finish its connections")
+    .option("--domain-add <domain>", `a name that leads here by HTTPS, or new options for one: ${DOMAIN_FORM}; repeatable`, collect)
+    .option("--domain-rm <domain>", "domain to remove: NAME[/PATH]; repeatable", collect)
+    .option("--password-add <user=@file>", "add or change a user's password for the domains; repeatable", collect)
+    .option("--password-rm <user>", "remove a user's password; repeatable", collectList)
+    .option("--auth <url>", "ask a service whether a request to the domains may pass: http://SERVICE[:PORT][/PATH]")
+    .option("--no-auth", "stop asking that service")
     .option("--label-add <key=value>", "label to add or change; repeatable", collect)
     .option("--label-rm <key>", "label to remove; repeatable", collect);
   healthOptions(command).option("--no-health", "remove the health check");
   refuseBoth(command, "health");
+  refuseBoth(command, "auth");
 }
 
 function registerRemove(parent: Command, host: CliRun): void {

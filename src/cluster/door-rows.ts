@@ -1,7 +1,6 @@
-// The rows that only src/doors reads, as this host sees and changes them. The manager that serves only compares and stores: secrets are
-// sealed and opened here (door-secrets.ts).
+// The rows that only src/doors reads, as this host sees and changes them. Secrets are sealed and opened here (door-secrets.ts).
 import { isDeepStrictEqual } from "node:util";
-import { forbidden, unavailable, WeftError } from "../base/errors.ts";
+import { forbidden, unavailable } from "../base/errors.ts";
 import type { Json } from "../store/store.ts";
 import { notInCluster } from "./admin.ts";
 import { DoorSecrets } from "./door-secrets.ts";
@@ -10,10 +9,22 @@ import type { HostChangesOptions } from "./host-changes.ts";
 import { changedElsewhere } from "./manager/door-rows.ts";
 import type { Member } from "./member/member.ts";
 import { whyNoManager } from "./operators.ts";
-import { ConnectionLost, type DoorRowChange } from "./protocol.ts";
+import type { DoorRowChange } from "./protocol.ts";
 import { SECRET_PREFIX } from "./rows.ts";
 import { servingNode } from "./status.ts";
-import type { DoorRows } from "./view.ts";
+
+/** Rows of the cluster that only src/doors reads. Keys start with "certificate/" (all hosts have them) or "secret/" (managers only). */
+export interface DoorRows {
+  /** Whether this host can read all secrets and change rows. */
+  readonly mayChange: boolean;
+  /** Secrets are missing on workers, and where they can't be opened. */
+  list(prefix: string): ReadonlyMap<string, Json>;
+  /**
+   * All or nothing. `before`: what the change was computed from; null: no row. `after`: null removes the row. Rejects with UNAVAILABLE if
+   * one of the rows has changed since, and with FORBIDDEN on workers.
+   */
+  change(changes: readonly DoorRowChange[]): Promise<void>;
+}
 
 export interface ClusterDoorRowsOptions extends Pick<HostChangesOptions, "call"> {
   /** Null: this host isn't in a cluster. */
@@ -35,6 +46,16 @@ export class ClusterDoorRows implements DoorRows {
     this.#options = options;
   }
 
+  get mayChange(): boolean {
+    const member = this.#options.member();
+    return member !== null && whyNoManager(member) === null && secretsOf(member).isCurrent;
+  }
+
+  /** For workers: asks a manager for secrets that doors need. Null: there is no such row. */
+  fetch(keys: readonly string[]): Promise<readonly Json[]> {
+    return this.#options.call((link) => link.doorKeys(keys), true);
+  }
+
   list(prefix: string): ReadonlyMap<string, Json> {
     const member = this.#options.member();
     if (member === null) return new Map();
@@ -49,6 +70,7 @@ export class ClusterDoorRows implements DoorRows {
     if (member === null) throw notInCluster();
     const reason = whyNoManager(member);
     if (reason !== null) throw forbidden(`certificates can't be changed here: ${reason}`);
+    this.checkServing();
     const secrets = secretsOf(member);
     const stored = changes.map((change): DoorRowChange => {
       const { key, before, after } = change;
@@ -57,23 +79,19 @@ export class ClusterDoorRows implements DoorRows {
       if (!isDeepStrictEqual(secrets.open(key, row), before)) throw changedElsewhere(key);
       return { key, before: row, after: after === null ? null : secrets.seal(key, after) };
     });
-    await this.#store(member, stored);
+    await this.#options.call((link) => link.changeRows(stored), true);
     await member.known(({ doorRows }) => stored.every(({ key, after }) => isDeepStrictEqual(doorRows.get(key) ?? null, after)));
   }
 
-  async #store(member: Member, changes: readonly DoorRowChange[]): Promise<void> {
-    try {
-      await this.#options.call((link) => link.changeRows(changes), true);
-    } catch (error) {
-      const serving = servingNode(member);
-      const isRefused = error instanceof WeftError && error.code === "UNAVAILABLE" && !(error instanceof ConnectionLost);
-      if (!isRefused || serving === undefined || serving.features?.includes(DOORS)) throw error;
-      throw unavailable(
-        `host ${serving.name} serves the cluster, and its version of Weft can't store certificates: install this host's version there`,
-      );
-    }
+  /** Throws if the manager that serves the cluster would lose domains and certificates. */
+  checkServing(): void {
+    const member = this.#options.member();
+    const serving = member === null ? undefined : servingNode(member);
+    if (serving === undefined || serving.features?.includes(DOORS)) return;
+    throw unavailable(`host ${serving.name} serves the cluster, and its version of Weft has no domains: install this host's version there`);
   }
 
+  /** The listener is called after each change of such rows. Returns a function that stops this. */
   follow(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);

@@ -1,14 +1,17 @@
 // The secrets among the rows that only src/doors reads. Managers seal them with the key of the cluster's authority, so workers, an etcd and
 // its snapshots have nothing in the clear.
 //
-// While the authority is being replaced, each secret is sealed for both authorities. So managers that don't have the new key yet can read
-// it, and nothing is lost if that key is.
+// When the authority is replaced, each secret is sealed for both authorities. So managers that don't have the new key yet can read it, and
+// it isn't lost if that key is.
 import type { Json } from "../store/store.ts";
 import { authorityId } from "../trust/authority.ts";
 import { open, seal, storageKeyOf } from "../trust/secrets.ts";
 
 /** What is stored: the sealed texts by the ids of the authorities. */
 type Sealed = Readonly<Record<string, string>>;
+
+/** `authority`: its certificate. */
+export const isSealedFor = (stored: Json, authority: string): boolean => Object.hasOwn(stored as Sealed, authorityId(authority));
 
 export class DoorSecrets {
   /** Of this manager, by authority. */
@@ -20,6 +23,11 @@ export class DoorSecrets {
   constructor(keys: readonly string[], authorities: readonly string[]) {
     this.#keys = new Map(keys.map((key) => [authorityId(key), storageKeyOf(key)]));
     this.#current = authorities.map(authorityId);
+  }
+
+  /** Whether this host has the key of the newest authority, for which each secret is sealed. */
+  get isCurrent(): boolean {
+    return this.#keys.has(this.#current.at(-1) ?? "");
   }
 
   /** `key`: of the row. Null: this host can't open it. */
@@ -34,10 +42,10 @@ export class DoorSecrets {
     return null;
   }
 
-  seal(key: string, value: Json, ids = this.#current): Sealed {
+  seal(key: string, value: Json): Sealed {
     const secret = Buffer.from(JSON.stringify(value));
     return Object.fromEntries(
-      ids.flatMap((id) => {
+      this.#current.flatMap((id) => {
         const storageKey = this.#keys.get(id);
         return storageKey === undefined ? [] : [[id, seal(storageKey, secret, key)]];
       }),

@@ -1,5 +1,6 @@
 // How this host leaves its cluster: what prevents that, what it hands over, and what it reports to the managers.
 import { forbidden } from "../base/errors.ts";
+import { isDoor } from "../records/doors.ts";
 import type { Member } from "./member/member.ts";
 import { hostSandboxId, type NodeRow } from "./rows.ts";
 import type { ClusterHost } from "./view.ts";
@@ -9,7 +10,10 @@ import type { ClusterHost } from "./view.ts";
  * manager.
  */
 export function checkLeaving(host: ClusterHost, member: Member, others: readonly NodeRow[], force: boolean): boolean {
-  const own = host.ownEndpoints().filter(({ sandbox }) => sandbox.id !== hostSandboxId(member.membership.self.id));
+  const door = [...member.replica.services.values()].find(({ service }) => isDoor(service))?.service.id ?? "";
+  const own = host
+    .ownEndpoints()
+    .filter((one) => one.sandbox.id !== hostSandboxId(member.membership.self.id) && one.member?.service !== door);
   if (own.length > 0 && !force) {
     const names = [...new Set(own.map(({ sandbox }) => sandbox.name))].sort().join(", ");
     throw forbidden(

@@ -51,6 +51,8 @@ export interface HostFacts {
   readonly features?: readonly string[];
   /** Whether the host relays traffic for others. Absent: it doesn't. */
   readonly relays?: boolean;
+  /** As in the host's row. Absent or empty: it has none. */
+  readonly caddy?: string;
 }
 
 export interface FollowRequest extends HostFacts {
@@ -221,6 +223,8 @@ export interface ManagerLink {
   changeService(change: ServiceChange): Promise<void>;
   /** All or nothing. Rejects with UNAVAILABLE if a row has changed since `before` was read. */
   changeRows(changes: readonly DoorRowChange[]): Promise<void>;
+  /** Returns these rows in the clear, or null for those that don't exist. Rejects with FORBIDDEN unless the caller may run a door. */
+  doorKeys(keys: readonly string[]): Promise<readonly Json[]>;
   createToken(request: TokenRequest): Promise<NewToken>;
   /** `reference`: the token's id, or the hash of its secret. */
   removeToken(reference: string): Promise<TokenRow>;

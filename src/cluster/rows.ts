@@ -132,6 +132,8 @@ const node = row({
   features: z.array(z.string()).exactOptional(),
   /** Whether it relays traffic between others. Absent: it doesn't, or its daemon can't. */
   relays: z.literal(true).exactOptional(),
+  /** The version of its program caddy. Absent: it has none, or its daemon can't run a door. */
+  caddy: z.string().exactOptional(),
   joinedAt: z.string(),
   /** Starts of daemons that ran with a copy of its state directory. */
   copies: z.array(z.string()).exactOptional(),
@@ -252,6 +254,8 @@ export const SERVICE_PREFIX = "service/";
 export const TOKEN_PREFIX = "token/";
 export const CERTIFICATE_PREFIX = "certificate/";
 export const SECRET_PREFIX = "secret/";
+/** The secrets that doors need. Workers that run one get them from a manager. */
+export const DOOR_KEY_PREFIX = `${SECRET_PREFIX}certificate/`;
 const GUARD_PREFIX = "guard/";
 /** Written with each new network: proves that the names, VNIs and subnets of all networks were compared. */
 export const NETWORKS_GUARD = `${GUARD_PREFIX}networks`;

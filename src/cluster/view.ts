@@ -1,35 +1,12 @@
 // What the controller needs from the cluster, and the cluster from the controller. Neither knows the other's code.
 import type { NetworkPools } from "../ipam/ipam.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord } from "../records/records.ts";
-import type { Json } from "../store/store.ts";
 import type { NodeState } from "./admin.ts";
 import type { HostPath } from "./host-path.ts";
-import type {
-  DoorRowChange,
-  EndpointUse,
-  LeavingEndpoint,
-  NetworkAddress,
-  NetworkChange,
-  PortAnswer,
-  ServiceChange,
-  SubnetUse,
-} from "./protocol.ts";
+import type { EndpointUse, LeavingEndpoint, NetworkAddress, NetworkChange, PortAnswer, ServiceChange, SubnetUse } from "./protocol.ts";
 import type { ReplicaChanges } from "./replica.ts";
 import type { EndpointRow, NodeDrain, NodeId, NodeRow, RangeRow, ServiceRow } from "./rows.ts";
 import type { UseLink } from "./wire.ts";
-
-/** Rows of the cluster that only src/doors reads. Keys start with "certificate/" (all hosts have them) or "secret/" (managers only). */
-export interface DoorRows {
-  /** Secrets are missing on workers, and where they can't be opened. */
-  list(prefix: string): ReadonlyMap<string, Json>;
-  /**
-   * All or nothing. `before`: what the change was computed from; null: no row. `after`: null removes the row. Rejects with UNAVAILABLE if
-   * one of the rows has changed since, and with FORBIDDEN on workers.
-   */
-  change(changes: readonly DoorRowChange[]): Promise<void>;
-  /** The listener is called after each change of such rows. Returns a function that stops this. */
-  follow(listener: () => void): () => void;
-}
 
 /** This host as a member. */
 export interface Self {
@@ -86,7 +63,6 @@ export interface ClusterView {
   removeNetwork(network: NetworkRecord): Promise<void>;
   /** Creates, changes or removes a service for all hosts. Its addresses were requested from `pools`. */
   changeService(change: ServiceChange): Promise<void>;
-  readonly doorRows: DoorRows;
   /** Reports to all hosts how far this one has drained. */
   reportDrain(drain: NodeDrain): Promise<void>;
   /** Call this when the state of this host's members of services may have changed. */

@@ -55,6 +55,8 @@ export const ETCD_PEER_PORT = 7947;
 export const ETCD_CLIENT_PORT = 7948;
 /** How much a manager relays for others if its settings don't say so: 16 TB in a month. */
 export const RELAY_MBIT_MANAGER = 50;
+/** Neither distributions nor systemd give this number to a user. Other programs run as nobody, and could read the door's keys. */
+export const DOOR_UID = 65_529;
 export const FAULTS_MIB = 64;
 export const RELAY_MBIT_MAX = 100_000;
 /** Docker looks for plugins in this folder. */

@@ -11,6 +11,7 @@ import {
   DEFAULT_STATE_DIR,
   DOCKER_API,
   DOCKER_PLUGIN,
+  DOOR_UID,
   ETCD_CLIENT_PORT,
   ETCD_PEER_PORT,
   FAULTS_MIB,
@@ -221,6 +222,36 @@ export const schema = z.strictObject({
           defaultText: `${RELAY_MBIT_MANAGER} on managers, 0 on workers`,
         }),
       avoid: z.boolean().default(false).describe("whether this host never sends traffic through relays, and so reaches fewer hosts"),
+    })
+    .prefault({}),
+  door: z
+    .strictObject({
+      trust: z
+        .array(z.union([z.cidrv4(), z.cidrv6(), address], { error: 'must be an address or a subnet: "192.0.2.0/24"' }))
+        .default([])
+        .describe("addresses and subnets of proxies in front of this host's door, whose X-Forwarded-For it believes"),
+      uid: z
+        .int()
+        .min(1)
+        .max(2 ** 31 - 1)
+        .default(DOOR_UID)
+        .describe("number of the user and the group that Caddy runs as; nothing else on this host may use it"),
+    })
+    .prefault({}),
+  acme: z
+    .strictObject({
+      directory: z
+        .url({ protocol: /^https$/, error: 'must be a URL that starts with "https://"' })
+        .default("https://acme-v02.api.letsencrypt.org/directory")
+        .meta({
+          description: "ACME directory of the authority that certifies domains; the same on all managers",
+          defaultText: "Let's Encrypt's",
+        }),
+      root: location
+        .nullable()
+        .default(null)
+        .describe("PEM file with the root that the directory's own certificate is from; null: the roots that this host trusts"),
+      check: z.boolean().default(true).describe("whether Weft checks DNS and port 80 of a domain before it asks for a certificate"),
     })
     .prefault({}),
   faults: z

@@ -57,7 +57,8 @@ import { removeSandbox } from "./changes/sandboxes/removal.ts";
 import { stopSandbox } from "./changes/sandboxes/stop.ts";
 import { programStarted, removeUnusedTransient, removeWhenEnded } from "./changes/sandboxes/transient.ts";
 import { renameSandbox, updateSandbox } from "./changes/sandboxes/update.ts";
-import { createService, removeService, updateService } from "./changes/services/change.ts";
+import { createService, removeUserService, updateService } from "./changes/services/change.ts";
+import { checkDoorService, closeDoorService, openDoorService } from "./changes/services/door.ts";
 import { refuseOtherOptions } from "./checks/same-options.ts";
 import { placedStations } from "./plan/faults.ts";
 import { holderOf } from "./plan/holders.ts";
@@ -68,7 +69,7 @@ import { attempt } from "./state/commit.ts";
 import { type Context, type ControllerOptions, createContext, type NetworkHold } from "./state/context.ts";
 import type { Caller, Destination, Refused } from "./state/refusals.ts";
 import { State } from "./state/state.ts";
-import type { Sizes, UpdateSandboxRequest } from "./types.ts";
+import type { DoorHost, Sizes, UpdateSandboxRequest } from "./types.ts";
 import { ClusterFollower } from "./upkeep/cluster/follower.ts";
 import { yieldsToOthers } from "./upkeep/cluster/host-drain.ts";
 import { discardNetwork, discardPeer, discardSandbox, discardService, storedSandboxIds } from "./upkeep/discard.ts";
@@ -79,6 +80,7 @@ import { createRangeRoutes } from "./upkeep/ranges.ts";
 import { auditHost, configureAgain } from "./upkeep/repair.ts";
 import { type RestoreReport, restore } from "./upkeep/restore.ts";
 import { type EngineTask, hasContainerEnded, refuseContainer } from "./views/containers.ts";
+import { addressesOfService, doorSandboxes, doorService, isDoorInUse, serviceNamed, servicesWithDomains } from "./views/doors.ts";
 import { endsOfSandbox, judge, listEnds, openConnections, outsideName } from "./views/ends.ts";
 import { explain } from "./views/explain.ts";
 import { inspectNetwork, listNetworks } from "./views/networks.ts";
@@ -159,7 +161,7 @@ const SERVICES = {
   create: createService,
   update: updateService,
   remove: (context: Context, reference: string): Promise<ServiceRecord> =>
-    discardService(context, reference) ?? removeService(context, reference),
+    discardService(context, reference) ?? removeUserService(context, reference),
   list: listServices,
   summarize: summarizeServices,
   inspect: inspectService,
@@ -235,6 +237,20 @@ const LIMITS = {
 /** For `weft fault` (src/faults). */
 const FAULTS = { stations: placedStations, follow: settleFaults };
 
+/** For the front door (src/doors). */
+const DOORS = {
+  attach: ({ door }: Context, host: DoorHost): void => void Object.assign(door, { host }),
+  isInUse: isDoorInUse,
+  servicesWithDomains,
+  serviceNamed,
+  addressesOfService,
+  service: doorService,
+  sandboxes: doorSandboxes,
+  checkService: checkDoorService,
+  openService: openDoorService,
+  closeService: closeDoorService,
+};
+
 /** What the plugins of container engines need apart from their containers. */
 const ENGINES = {
   leaseAddress,
@@ -282,6 +298,7 @@ export class CnmController {
   readonly policies: Bound<typeof POLICIES>;
   readonly limits: Bound<typeof LIMITS>;
   readonly faults: Bound<typeof FAULTS>;
+  readonly doors: Bound<typeof DOORS>;
   readonly events: Pick<EventLog, "follow" | "kept">;
   /** Keeps this host in line with its cluster. */
   readonly clusterHost: ClusterFollower;
@@ -299,6 +316,7 @@ export class CnmController {
     this.policies = bind(context, POLICIES);
     this.limits = bind(context, LIMITS);
     this.faults = bind(context, FAULTS);
+    this.doors = bind(context, DOORS);
     this.clusterHost = new ClusterFollower(context, (...event) => this.#events.ofNode(...event));
     this.#events = new EventLog(context, Date.parse(context.clock.nowIso()) * 1000);
     this.events = this.#events;

@@ -1,5 +1,6 @@
 // The controller's requests and the views that it returns. Stored objects are in records/.
 import type { KeyedPeer } from "../keys/key-service.ts";
+import type { Domain } from "../net/domain.ts";
 import type { Exposed, PortSpec } from "../net/port-spec.ts";
 import type { ProgramExit } from "../netns/programs.ts";
 import type { PolicyRecord } from "../records/policies.ts";
@@ -187,13 +188,43 @@ export interface CreateServiceRequest {
   drainMs?: number;
   publish?: PortSpec[];
   labels?: Record<string, string>;
+  domains?: readonly Domain[];
+  /** As in DomainChanges. */
+  passwords?: Record<string, string>;
+  auth?: string;
+}
+
+export interface DomainChanges {
+  domainAdd?: readonly Domain[];
+  /** Only their names and paths count. */
+  domainRemove?: readonly Domain[];
+  /** bcrypt hashes, by user. */
+  passwordAdd?: Record<string, string>;
+  passwordRemove?: string[];
+  /** "http://auth:4180/verify". Null: none. */
+  auth?: string | null;
+}
+
+/** A VIP of a service, and how many members are on its network. */
+export interface ServiceAddress {
+  readonly network: NetworkRecord;
+  readonly address: string;
+  readonly members: number;
+}
+
+/** What the controller asks of the front door (src/doors). */
+export interface DoorHost {
+  /** Throws if no door could lead to this service. */
+  check(service: ServiceRecord): Promise<void>;
+  /** Resolves when doors have left the network, if no domain leads there. */
+  release(network: NetworkRecord): Promise<void>;
 }
 
 /** A network of a service, with the VIP that the user chose for it. */
 export type ServiceNetworkRequest = Pick<AttachRequest, "network" | "ipv4" | "ipv6">;
 
 /** Absent fields stay as they are. */
-export interface UpdateServiceRequest {
+export interface UpdateServiceRequest extends DomainChanges {
   networkAdd?: ServiceNetworkRequest[];
   networkRemove?: string[];
   publishAdd?: PortSpec[];

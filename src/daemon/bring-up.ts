@@ -26,6 +26,7 @@ import type { DatapathLog, DatapathOptions } from "../datapath/datapath-api.ts";
 import { EmbeddedDns } from "../dns/dns.ts";
 import { hostNameServers, resolverFiles } from "../dns/resolv-conf.ts";
 import type { DockerPlugin } from "../docker/plugin.ts";
+import type { Doors } from "../doors/doors.ts";
 import { builtinDrivers, DriverRegistry } from "../drivers/registry.ts";
 import { Faults } from "../faults/faults.ts";
 import { ForeignFaults } from "../faults/foreign-faults.ts";
@@ -56,6 +57,7 @@ import { partOf } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import { removeAbandoned, removeOldLogs } from "./abandoned.ts";
 import { createCluster, managerPlaces } from "./cluster.ts";
+import { createDoors } from "./doors.ts";
 import { sandboxesOf } from "./fault-hosts.ts";
 import type { OpenNode } from "./kubernetes.ts";
 import { outside, ROOTLESS } from "./outside.ts";
@@ -129,6 +131,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   const nat = await openNat(startup);
   const mayFail = (): boolean => config.faults.allowed ?? (cluster.self === null && kubernetes === null);
   const faults = new Faults(datapath, mayFail, logTo(log));
+  let doors: Doors | undefined;
   // Other hosts connect once the controller exists.
   const cluster: Cluster = createCluster(config, log, store, underlay, datapath, {
     async *watch(selection, signal) {
@@ -136,6 +139,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
       yield* hostWatch(controller, datapath)(selection, signal);
     },
     faults: new ForeignFaults(faults),
+    caddy: () => doors?.keeper.caddy?.version ?? "",
   });
   await cluster.open();
   const keys = await startKeys(startup, store, datapath, underlay, cluster);
@@ -148,6 +152,10 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
 
   const { serve } = await import("./serve.ts");
   const flushDns = (): number => names.flush();
+  doors = await createDoors(config, log, store, controller, cluster);
+  const { keeper } = doors;
+  // Otherwise the cluster would first hear that this host has none, and take another for the clerk.
+  if (cluster.self !== null) await keeper.lookForCaddy();
   await cluster.start(controller.clusterHost);
   teardown.push("cluster", () => cluster.stop());
   if (kubernetes !== null) {
@@ -165,6 +173,8 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   teardown.push("this host's name", () => renames.end());
   const refreshWarnings = (): Promise<void> => nat.refreshWarnings();
   const facts = { startedAt, stopping, flushDns, refreshWarnings };
+  keeper.start();
+  teardown.push("front door", () => keeper.end());
   const api = await serve({
     config,
     controller,
@@ -172,6 +182,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
     keys,
     cluster,
     faults,
+    doors,
     log,
     teardown,
     inheritedFd: inherited.api,

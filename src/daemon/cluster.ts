@@ -38,7 +38,7 @@ export function createCluster(
   store: Store,
   underlay: HostUnderlay,
   datapath: WeftDatapath,
-  served: Pick<ListenOptions, "faults" | "watch">,
+  { caddy, ...served }: Pick<ListenOptions, "faults" | "watch"> & { readonly caddy: () => string },
 ): Cluster {
   const common = { log, clock: systemClock, timers: systemTimers, randomBytes: (count: number) => randomBytes(count) };
   const server = new EtcdServer({ ...common, stateDir: config.stateDir });
@@ -58,7 +58,7 @@ export function createCluster(
     isOwnAddress,
     otherAddresses: config.underlayAddresses.length > 0 ? () => [] : addressesBeside,
     chooseUnderlay: (advertised, towards) => underlay.choose(datapath, advertised, towards),
-    ...{ clusterPort: config.cluster.port, version: VERSION, relayMbit: config.relay.mbit },
+    ...{ clusterPort: config.cluster.port, version: VERSION, relayMbit: config.relay.mbit, caddy },
     ...(config.kubernetes.config === null ? {} : { obstacle: OF_KUBERNETES }),
     managers: managerPlaces(config),
     etcd,

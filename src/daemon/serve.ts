@@ -10,6 +10,7 @@ import { readBuild, VERSION } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
+import type { DoorAdmin } from "../doors/doors.ts";
 import type { Faults } from "../faults/faults.ts";
 import type { Keys } from "../keys/service.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
@@ -24,6 +25,7 @@ export interface Served {
   readonly keys: Keys;
   readonly cluster: ClusterAdmin;
   readonly faults: Faults;
+  readonly doors: DoorAdmin;
   readonly log: Logger;
   readonly teardown: Teardown;
   readonly inheritedFd: number | null;
@@ -74,6 +76,7 @@ export async function serve({
   keys,
   cluster,
   faults,
+  doors,
   log,
   teardown,
   inheritedFd,
@@ -81,7 +84,7 @@ export async function serve({
   facts,
   kubernetes,
 }: Served): Promise<ApiServer> {
-  const handlers = allHandlers(controller, datapath, keys, cluster, faults, {
+  const handlers = allHandlers(controller, datapath, keys, cluster, faults, doors, {
     version: VERSION,
     // An upgrade replaces the file while this daemon is running.
     build: readBuild(),
@@ -98,6 +101,7 @@ export async function serve({
       ...hiddenSandboxes(controller),
       ...(underlay.warning === null ? [] : [underlay.warning]),
       ...(kubernetes?.warnings ?? []),
+      ...doors.warnings(),
     ],
   });
   const api = await startApi({ socketPath: config.socket, inheritedFd, handlers, log });

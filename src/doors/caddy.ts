@@ -1,53 +1,117 @@
-// The host's program caddy: where it is, whether it will do, and the calls of its admin API, which listens on a Unix socket.
+// The host's program caddy: where it is, whether it will do, how it runs, and the calls of its admin API, which listens on a Unix socket.
+//
+// Caddy parses what strangers send, so it runs as a user of its own. That user can't enter the state directory. Caddy gets its folder there
+// as its working directory, and reaches it through /proc.
 import { execFile } from "node:child_process";
+import { chownSync, mkdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
+import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { unavailable } from "../base/errors.ts";
+import { makeFolders } from "../base/paths.ts";
 import { findProgram } from "../base/programs.ts";
 import type { Json } from "../store/store.ts";
 
 /** Older ones end all websockets at each change of their configuration. */
 const OLDEST = { major: 2, minor: 8 };
+export const NEEDED = `Caddy ${OLDEST.major}.${OLDEST.minor} or newer`;
 const VERSION_MS = 10_000;
 /** With hundreds of names and a busy machine, a change takes seconds. */
 const ANSWER_MS = 30_000;
+/** sun_path of unix(7), without the final zero. */
+const SOCKET_PATH_MAX = 107;
 
 export interface Caddy {
   readonly path: string;
   /** "2.11.4" */
   readonly version: string;
+  /** Changes when the file is replaced. */
+  readonly stamp: string;
 }
 
-/** Returns the host's Caddy. Throws UNAVAILABLE if there is none, or if it is too old. */
-export async function findCaddy(): Promise<Caddy> {
-  const path = findProgram("caddy");
-  if (path === null) {
-    throw unavailable(
-      `this host has no Caddy: install version ${OLDEST.major}.${OLDEST.minor} or newer. Weft starts its own, and leaves the service that a package brings alone`,
-    );
-  }
-  const { stdout } = await promisify(execFile)(path, ["version"], { timeout: VERSION_MS });
+/** Returns the host's Caddy, of any version, or null. `known`: the last result, which spares running the program again. */
+export async function findCaddy(known: Caddy | null): Promise<Caddy | null> {
+  const found = findProgram("caddy");
+  if (found === null) return null;
+  const path = realpathSync(found);
+  const { size, mtimeMs } = statSync(path);
+  const stamp = `${path} ${size} ${mtimeMs}`;
+  if (known?.stamp === stamp && known.version !== "unknown") return known;
+  const { stdout } = await promisify(execFile)(path, ["version"], { timeout: VERSION_MS }).catch(() => ({ stdout: "" }));
   // "v2.11.4 h1:...", or "2.11.4" from Debian
-  const [, version = "unknown", major = 0, minor = 0] = /^v?((\d+)\.(\d+)\S*)/.exec(stdout) ?? [];
-  if (Number(major) > OLDEST.major || (Number(major) === OLDEST.major && Number(minor) >= OLDEST.minor)) return { path, version };
-  throw unavailable(
-    `${path} has version ${version}, and Weft needs ${OLDEST.major}.${OLDEST.minor} or newer, because older ones end all open websockets for each new domain: install a newer version in a folder that comes first in PATH`,
-  );
+  return { path, stamp, version: /^v?(\d+\.\d+[\w.-]{0,20})/.exec(stdout)?.[1] ?? "unknown" };
 }
 
-/** What Caddy starts with: nothing but its admin socket. Whoever started it loads the rest. */
-export const initialConfig = (folder: string): { readonly [key: string]: Json } => ({
-  admin: { listen: `unix/${folder}/admin.sock`, config: { persist: false } },
-  storage: { module: "file_system", root: `${folder}/data` },
+export function isUsable(version = ""): boolean {
+  const [major = 0, minor = 0] = version.split(".").map((part) => Number.parseInt(part, 10));
+  return major > OLDEST.major || (major === OLDEST.major && minor >= OLDEST.minor);
+}
+
+/** Caddy's folder, as Caddy sees it. */
+export const FOLDER = "/proc/self/cwd";
+export const RUN = ["run", "--config", `${FOLDER}/start.json`];
+export const ENVIRONMENT = { HOME: FOLDER, XDG_CONFIG_HOME: FOLDER, XDG_DATA_HOME: FOLDER };
+
+export type User = { readonly uid: number; readonly gid: number } | undefined;
+
+/** Undefined: this user namespace has no such user, as without root. Caddy then runs as the daemon's user. */
+export function userWith(id: number): User {
+  const isMapped = (file: string): boolean =>
+    readFileSync(`/proc/self/${file}`, "utf8")
+      .trim()
+      .split("\n")
+      .map((line) => line.trim().split(/\s+/).map(Number))
+      .some(([first = 0, , count = 0]) => id >= first && id < first + count);
+  return isMapped("uid_map") && isMapped("gid_map") ? { uid: id, gid: id } : undefined;
+}
+
+/** Replaces the folder with one that has only these files. Nothing is written into a folder that Caddy could have changed. */
+export function furnish(folder: string, user: User, files: Readonly<Record<string, string>>): void {
+  rmSync(folder, { recursive: true, force: true });
+  makeFolders(dirname(folder), 0o700);
+  const made = new Set<string>();
+  for (const [name, content] of Object.entries(files)) {
+    for (let path = name; path !== "."; path = dirname(path)) made.add(join(folder, path));
+    mkdirSync(dirname(join(folder, name)), { recursive: true, mode: 0o700 });
+    writeFileSync(join(folder, name), content, { mode: 0o600 });
+  }
+  if (user !== undefined) for (const path of [...made, folder]) chownSync(path, user.uid, user.gid);
+}
+
+export const STORAGE = { module: "file_system", root: `${FOLDER}/data` };
+
+/** What a door starts with: nothing but its admin socket. The daemon loads the rest. */
+export const INITIAL_CONFIG = {
+  admin: { listen: `unix/${FOLDER}/admin.sock`, config: { persist: false } },
+  storage: STORAGE,
   // Warnings contain visitors' addresses, for example of those who look for challenges.
   logging: { logs: { default: { level: "ERROR" } } },
-});
+};
+
+/** Returns why Caddy wouldn't load the configuration; null if it would. */
+export async function objection({ path }: Caddy, user: User, folder: string, config: Json): Promise<string | null> {
+  furnish(folder, user, { ".empty": "" });
+  const run = promisify(execFile)(path, ["validate", "--config", "-"], { ...user, cwd: folder, env: ENVIRONMENT, timeout: ANSWER_MS });
+  run.child.stdin?.on("error", () => {}).end(JSON.stringify(config));
+  try {
+    await run;
+    return null;
+  } catch (error) {
+    const { stderr = "", message } = error as { stderr?: string; message: string };
+    return stderr.trim().split("\n").at(-1) || message;
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
 
 export class CaddyAdmin {
   readonly #socketPath: string;
 
-  constructor(socketPath: string) {
-    this.#socketPath = socketPath;
+  /** `folder`: Caddy's, as the daemon sees it. */
+  constructor(folder: string) {
+    this.#socketPath = join(folder, "admin.sock");
+    if (Buffer.byteLength(this.#socketPath) > SOCKET_PATH_MAX)
+      throw unavailable(`${this.#socketPath} is too long for a socket: use a --state-dir with a shorter path`);
   }
 
   /** The present configuration, as it was loaded. */
@@ -58,11 +122,6 @@ export class CaddyAdmin {
   /** Resolves when it is in force. Rejects with Caddy's reason if it can't be, and the former one goes on. */
   async load(config: Json): Promise<void> {
     await this.#call("POST", "/load", JSON.stringify(config));
-  }
-
-  /** Resolves when Caddy has begun to end: it still answers what has begun. */
-  async stop(): Promise<void> {
-    await this.#call("POST", "/stop");
   }
 
   #call(method: string, path: string, body = ""): Promise<string> {

@@ -1,38 +1,35 @@
 // What leads where, and the certificates for it, as the configuration of a door: JSON for Caddy 2.8 or newer. By default, Caddy looks after
 // certificates. A door doesn't: it writes no key, asks no authority, and logs no visitor.
 //
-// One server has both ports. A request passes its routes in order: challenges, the site that it belongs to, the redirect to HTTPS, and one
-// of three proxies, which all sites share.
+// One server has both ports. A request passes its routes in order: challenges, the site that it belongs to, the redirect to HTTPS, the
+// service's guard, and one of three proxies, which all sites share.
 import { compareText } from "../base/text.ts";
+import { isWildcard } from "../net/domain.ts";
 import type { Json } from "../store/store.ts";
-import { initialConfig } from "./caddy.ts";
-import type { Site } from "./sites.ts";
+import { INITIAL_CONFIG } from "./caddy.ts";
+import type { Pair } from "./certificates.ts";
+import { answer, guardRoute, type Route } from "./guards.ts";
+import type { Site, Sites } from "./sites.ts";
 
-export interface DoorSettings {
-  /** For the admin socket (FOLDER/admin.sock) and what Caddy stores. */
-  readonly folder: string;
-  readonly sites: readonly Site[];
-  /** Both as PEM, the certificate with its chain. */
-  readonly certificates: readonly { readonly certificate: string; readonly key: string }[];
+export interface DoorSettings extends Pick<Sites, "sites" | "guards"> {
+  readonly certificates: readonly Pair[];
   /** Names that have a certificate now. Others get 503 by HTTP and a TLS alert by HTTPS. */
   readonly ready: ReadonlySet<string>;
   /** The account's thumbprint, and the names that the clerk asks for: these answer challenges. Null: no clerk. */
   readonly challenge: { readonly thumbprint: string; readonly names: readonly string[] } | null;
+  /** Whether the hosts pass on its port. */
+  readonly hasHttp3: boolean;
   /** Proxies in front whose X-Forwarded-For counts: prefixes. */
   readonly trust: readonly string[];
 }
 
-type Route = { readonly [key: string]: Json };
-
-const answer = (status: number, body: string): Json => ({ handler: "static_response", status_code: status, body: `${body}\n` });
+export const NOTHING_HERE = "Nothing is here by this name.";
 
 const redirectTo = (place: string): Json => ({ handler: "static_response", status_code: 308, headers: { Location: [place] } });
 
-const isWildcard = ({ name }: Site): boolean => name.startsWith("*.");
-
 /** The first match counts: exact names before wildcards, longer paths before shorter ones. */
 const byPrecedence = (a: Site, b: Site): number =>
-  Number(isWildcard(a)) - Number(isWildcard(b)) || b.path.length - a.path.length || compareText(a.name + a.path, b.name + b.path);
+  Number(isWildcard(a.name)) - Number(isWildcard(b.name)) || b.path.length - a.path.length || compareText(a.name + a.path, b.name + b.path);
 
 /** Not Caddy's `path`, which ignores case: /s and /S may belong to different services. */
 const below = (path: string): string =>
@@ -44,7 +41,7 @@ function siteRoute(site: Site, isReady: boolean): Route {
   const handle =
     redirect !== null
       ? redirectTo(`https://${redirect}{http.request.uri}`)
-      : { handler: "vars", service, dial: dial ?? "", way: dial === null ? "none" : protocol, ready: isReady };
+      : { handler: "vars", service, callee: service, dial: dial ?? "", protocol: dial === null ? "none" : protocol, ready: isReady };
   return {
     group: "site",
     match: [{ host: [name], ...(path === "" ? {} : { path_regexp: { pattern: below(path) } }) }],
@@ -66,7 +63,7 @@ const LEAVING: Route = {
 
 /**
  * A proxy in front that ends TLS and comes by HTTP would be redirected for ever. So no request that claims to come from one is redirected,
- * trusted or not. That is safe: a client only gives up its own HTTPS, and who can change another's plain request could as well answer it.
+ * trusted or not. That is safe: a client only gives up its own HTTPS, and anyone who can change a plain request could as well answer it.
  */
 const PLAIN = { protocol: "http", not: [{ header: { "X-Forwarded-Proto": ["https"] } }] };
 
@@ -84,13 +81,14 @@ const unforged = (trust: readonly string[]): Route => ({
 /** Members get exactly one address, so nothing that the client wrote before it can be taken for the client's. */
 const FORWARDED = { "X-Forwarded-For": ["{http.vars.client_ip}"], "X-Real-Ip": ["{http.vars.client_ip}"], "X-Forwarded-Proto": ["https"] };
 
-const proxy = (match: Route, transport: Route): Route => ({
+const proxy = (match: Route, transport: Route, retries = 0): Route => ({
   match: [match],
   handle: [
     {
       handler: "reverse_proxy",
       upstreams: [{ dial: "{http.vars.dial}" }],
-      transport: { protocol: "http", ...transport },
+      transport: { protocol: "http", dial_timeout: "3s", ...transport },
+      ...(retries > 0 && { load_balancing: { retries } }),
       headers: { request: { set: FORWARDED } },
       // Each change of the configuration would otherwise end all websockets.
       stream_close_delay: "1h",
@@ -103,15 +101,16 @@ const proxy = (match: Route, transport: Route): Route => ({
  * which may have had an effect, get a connection of their own.
  */
 const PROXIES: readonly Route[] = [
-  proxy({ vars: { way: ["http"] }, method: ["GET", "HEAD", "OPTIONS"] }, {}),
-  proxy({ vars: { way: ["http"] } }, { keep_alive: { enabled: false } }),
-  proxy({ vars: { way: ["h2c"] } }, { versions: ["h2c"] }),
+  proxy({ vars: { protocol: ["http"] }, method: ["GET", "HEAD", "OPTIONS"] }, {}, 2),
+  proxy({ vars: { protocol: ["http"] } }, { keep_alive: { enabled: false } }),
+  proxy({ vars: { protocol: ["h2c"] } }, { versions: ["h2c"] }),
 ];
 
 /** What `POST /load` gets, and `GET /config/` answers. */
-export function doorConfig({ folder, sites, certificates, ready, challenge, trust }: DoorSettings): Json {
+export function doorConfig({ sites, guards, certificates, ready, challenge, hasHttp3, trust }: DoorSettings): Json {
   const door = {
     listen: [":80", ":443"],
+    protocols: ["h1", "h2", ...(hasHttp3 ? ["h3"] : [])],
     automatic_https: { disable: true },
     tls_connection_policies: [{}],
     ...(trust.length === 0 ? {} : { trusted_proxies: { source: "static", ranges: trust }, trusted_proxies_strict: 1 }),
@@ -121,21 +120,22 @@ export function doorConfig({ folder, sites, certificates, ready, challenge, trus
       ...[...sites].sort(byPrecedence).map((site) => siteRoute(site, ready.has(site.name))),
       ...SECURE,
       unforged(trust),
+      ...guards.map((guard) => guardRoute(guard, FORWARDED)),
       ...PROXIES,
-      { match: [{ vars: { way: ["none"] } }], handle: [answer(503, "{http.vars.service} has no address yet")] },
-      { handle: [answer(404, "Nothing is here by this name.")] },
+      { match: [{ vars: { protocol: ["none"] } }], handle: [answer(503, "{http.vars.service} has no address yet")] },
+      { handle: [answer(404, NOTHING_HERE)] },
     ],
     errors: {
       routes: [
         {
           match: [{ vars: { "{http.error.status_code}": ["502", "504"] } }],
-          handle: [answer(502, "{http.vars.service} has no member that answers")],
+          handle: [answer(502, "{http.vars.callee} has no member that answers")],
         },
       ],
     },
   };
   return {
-    ...initialConfig(folder),
+    ...INITIAL_CONFIG,
     apps: {
       http: { shutdown_delay: "3s", servers: { door } },
       // Caddy would ask the authority of each certificate whether it still holds, and wait for the answer at each change.

@@ -1,16 +1,66 @@
 // What the door knows of services: the domains that lead to them, with everything that a request needs to get there.
+import type { CnmController } from "../controller/controller.ts";
+import type { ServiceAddress } from "../controller/types.ts";
+import type { Domain } from "../net/domain.ts";
+import { bracketed } from "../net/text.ts";
+import { httpPort, portOf } from "../records/domains.ts";
+import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
 
 /** One domain, and where it leads. */
-export interface Site {
-  /** ASCII, lower case: "shop.example.com", "*.example.com" */
-  readonly name: string;
-  /** "/api". Empty: all paths. */
-  readonly path: string;
+export interface Site extends Omit<Domain, "port"> {
   /** The service's VIP and port: "10.0.0.9:5000", "[fd00::9]:5000". Null: it has none. */
   readonly dial: string | null;
-  readonly protocol: "http" | "h2c";
-  /** Visitors are sent to this name instead. Null: they aren't. */
-  readonly redirect: string | null;
-  /** The service's name, for texts. */
+  /** The service's name. */
   readonly service: string;
+}
+
+/** What a visitor has to pass before a request reaches the service. */
+export interface Guard {
+  readonly service: string;
+  /** bcrypt hashes, by user. */
+  readonly passwords: Readonly<Record<string, string>>;
+  /** The service that is asked about each request. Without a `dial`, no request passes. */
+  readonly auth: { readonly service: string; readonly dial: string | null; readonly path: string } | null;
+}
+
+export interface Sites {
+  readonly sites: readonly Site[];
+  readonly guards: readonly Guard[];
+  /** The networks that a door has to be on. */
+  readonly networks: readonly NetworkRecord[];
+  /** All that a door may reach, in the words of `--egress`. */
+  readonly egress: readonly string[];
+}
+
+type Services = Pick<CnmController["doors"], "servicesWithDomains" | "serviceNamed" | "addressesOfService">;
+
+/** `joined`: the networks that this host's door is on. */
+export function sitesOf(services: Services, joined: ReadonlySet<Id>): Sites {
+  const networks = new Map<Id, NetworkRecord>();
+  const dials = new Set<string>();
+  const dial = (service: ServiceRecord, port: number): string | null => {
+    const vip = bestAddress(services.addressesOfService(service.id), joined);
+    if (vip === undefined) return null;
+    const place = `${bracketed(vip.address)}:${port}`;
+    networks.set(vip.network.id, vip.network);
+    dials.add(`${place}/tcp`);
+    return place;
+  };
+  const sites: Site[] = [];
+  const guards: Guard[] = [];
+  for (const service of services.servicesWithDomains()) {
+    const { name, domains = [], passwords = {}, auth } = service;
+    for (const domain of domains)
+      sites.push({ ...domain, service: name, dial: domain.redirect === null ? dial(service, portOf(service, domain)) : null });
+    const judge = auth === undefined ? null : services.serviceNamed(auth.service);
+    const asked = auth === undefined ? null : { ...auth, dial: judge && dial(judge, auth.port ?? httpPort(judge)) };
+    if (asked !== null || Object.keys(passwords).length > 0) guards.push({ service: name, passwords, auth: asked });
+  }
+  return { sites, guards, networks: [...networks.values()], egress: dials.size === 0 ? ["none"] : [...dials].sort() };
+}
+
+/** A VIP only leads to the members on its network, and a service that moves to another network has none there at first. */
+function bestAddress(addresses: readonly ServiceAddress[], joined: ReadonlySet<Id>): ServiceAddress | undefined {
+  const isJoined = ({ network }: ServiceAddress): number => Number(joined.has(network.id));
+  return addresses.toSorted((a, b) => b.members - a.members || isJoined(b) - isJoined(a))[0];
 }

@@ -93,7 +93,7 @@ export class KubernetesView implements ClusterView {
     const changes: ReplicaChanges = {
       nodes: new Map(differences(this.#nodes, nodes)),
       networks: new Set(isSameNetwork ? [] : [POD_NETWORK_ID]),
-      ...{ services: new Set(), addresses: new Set() },
+      ...{ services: new Set(), addresses: new Set(), doorRows: new Set() },
       endpoints: differences(this.#endpoints, endpoints).map(([, change]) => change),
     };
     if (changes.nodes.size + changes.networks.size + changes.endpoints.length > 0) this.generation++;

@@ -1,5 +1,5 @@
-// Starts weft-shim (native/src/programs/shim), a small process that runs a program in a sandbox and survives whatever started it. It reports
-// on a pipe whether the program has started.
+// Starts weft-shim (native/src/programs/shim), a small process that runs a program in a sandbox and survives whatever started it. It
+// reports on a pipe whether the program has started.
 import { type ChildProcess, spawn } from "node:child_process";
 import { dirname } from "node:path";
 import type { Readable } from "node:stream";

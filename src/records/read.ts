@@ -5,6 +5,7 @@
 // that were added to store format 1 later have a default, which gives records of earlier versions their old meaning.
 import { z } from "zod";
 import { type Family, tryParseAddress } from "../net/address.ts";
+import { DOMAIN_PROTOCOLS } from "../net/domain.ts";
 import { PORT_MAX, PROTOCOLS } from "../net/port-spec.ts";
 import { tryParseInterfaceAddress, tryParsePrefix } from "../net/prefix.ts";
 import { OPERATORS, type PolicyRecord } from "./policies.ts";
@@ -233,6 +234,19 @@ const service = row({
     .nullable(),
   drainMs: z.number().int().min(0),
   ports: publishedPorts,
+  domains: z
+    .array(
+      row({
+        name: z.string().min(1),
+        path: z.string(),
+        port: port.nullable(),
+        protocol: z.enum(DOMAIN_PROTOCOLS),
+        redirect: z.string().nullable(),
+      }),
+    )
+    .exactOptional(),
+  passwords: texts.exactOptional(),
+  auth: row({ service: z.string(), port: port.nullable(), path: z.string() }).exactOptional(),
 }) satisfies z.ZodType<ServiceRecord>;
 
 const SCHEMAS = { network, endpoint, sandbox, peer, service } as const;

@@ -1,5 +1,6 @@
 // The objects of the container network model as they are stored. These records survive a restart, and every forwarding table, rule and DNS
 // answer is computed from them. They are plain data and depend on no other part of the daemon.
+import type { Domain } from "../net/domain.ts";
 import type { Exposed, Protocol } from "../net/port-spec.ts";
 import type { PolicyRecord } from "./policies.ts";
 
@@ -245,6 +246,20 @@ export interface ServiceRecord {
   /** How long a member that is being stopped can finish its connections. */
   readonly drainMs: number;
   readonly ports: readonly PublishedPort[];
+  /** The names that lead to it through the front door. Absent: none. */
+  readonly domains?: readonly Domain[];
+  /** Visitors of its domains need one of these passwords: bcrypt hashes, by user. Absent: they need none. */
+  readonly passwords?: Readonly<Record<string, string>>;
+  readonly auth?: ForwardAuth;
+}
+
+/** A service that the front door asks whether a request may pass. */
+export interface ForwardAuth {
+  /** Its name. */
+  readonly service: string;
+  /** Null: the port to which its own domains would lead. */
+  readonly port: number | null;
+  readonly path: string;
 }
 
 export type ServiceMode = "vip" | "dnsrr";

@@ -48,3 +48,8 @@ export const KUBERNETES_PREFIX = "kubernetes/";
 
 /** The cluster's rows: all of them on the serving manager, a copy on other hosts. Only src/cluster reads them. */
 export const CLUSTER_ROWS_PREFIX = "cluster/rows/";
+
+/** Certificates of domains, and what runs in this host's doors. Only src/doors reads it. */
+export const DOORS_PREFIX = "doors/";
+/** The ports of the front door that this host leaves to other programs. */
+export const LEFT_PORTS_KEY = "ports/left";

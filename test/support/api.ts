@@ -6,7 +6,10 @@ import { ApiClient } from "../../src/api/client.ts";
 import { allHandlers } from "../../src/api/handlers.ts";
 import { type ApiServer, startApi } from "../../src/api/server.ts";
 import { createLogger } from "../../src/base/log.ts";
+import { loadConfig } from "../../src/config/load.ts";
 import type { CnmController } from "../../src/controller/controller.ts";
+import { Doors, type DoorsOptions } from "../../src/doors/doors.ts";
+import { HostRows } from "../../src/doors/host-rows.ts";
 import { Faults } from "../../src/faults/faults.ts";
 import type { MachineHost } from "../../src/machines/served.ts";
 import { startController } from "./controller.ts";
@@ -15,6 +18,7 @@ import { FakeDatapath } from "./fake-datapath.ts";
 import { MemoryKeys } from "./memory-keys.ts";
 import { MemoryNamespaces } from "./memory-namespaces.ts";
 import { MemoryNat } from "./memory-nat.ts";
+import { MemoryStore } from "./memory-store.ts";
 
 /** Calls that change something. */
 const CHANGES = {
@@ -68,6 +72,17 @@ export interface ServedApi {
   close(): Promise<void>;
 }
 
+/** The front door of a host outside a cluster. It keeps certificates, but starts no Caddy. */
+async function closedDoors(controller: DoorsOptions["controller"], stateDir: string, log: DoorsOptions["log"]): Promise<Doors> {
+  const cluster = { self: null, nodes: () => [], hostChanged() {} } as unknown as DoorsOptions["cluster"];
+  const doors = new Doors({
+    ...{ controller, cluster, log, config: loadConfig(undefined, { stateDir }), programs: { async kill() {} } },
+    ...{ own: await HostRows.open(new MemoryStore()), nameServers: () => [], obstacle: null },
+  });
+  await doors.keeper.end();
+  return doors;
+}
+
 export async function serveApi(): Promise<ServedApi> {
   const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));
   const socketPath = join(folder, "run", "weft.sock");
@@ -94,7 +109,7 @@ export async function serveApi(): Promise<ServedApi> {
     () => true,
     () => {},
   );
-  const handlers = allHandlers(controller, datapath, keys, cluster, faults, {
+  const handlers = allHandlers(controller, datapath, keys, cluster, faults, await closedDoors(controller, folder, log), {
     version: "0.0.0-test",
     build: { commit: "0123456789ab", time: "2026-01-01T00:00:00.000Z" },
     nodeName: "node-a",

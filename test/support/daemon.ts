@@ -3,7 +3,7 @@
 //
 // Call `law` after each scenario: rx + cloned + originated = tx + drops must hold for all packets that the engine received.
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -54,6 +54,7 @@ const ASKS: ReadonlySet<string> = new Set([
   "network",
   "sandbox",
   "service",
+  "domain",
   "peer",
   "port",
   "connections",
@@ -329,8 +330,13 @@ export class Daemon {
 
   async #destroy(): Promise<void> {
     if (this.#process === undefined) return;
-    await this.clear();
+    if (this.#process.over) await this.start();
+    // A daemon replaces the front doors that are removed, and they survive it.
+    const { services } = await this.api.call("service", "List", { brief: true });
+    const hasDoors = existsSync(join(this.stateDir, "doors")) || services.some(({ domains }) => domains.length > 0);
+    if (!hasDoors) await this.clear();
     const code = await this.sigterm();
+    if (hasDoors) await this.host.must([...this.argv(), "--purge", "--yes"]);
     if (code !== 0) throw new Error(`the daemon ended with ${code} after SIGTERM\n${this.log}`);
   }
 

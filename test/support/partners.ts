@@ -44,6 +44,8 @@ export const PARTNERS = {
   prometheus: both("prometheus"),
   traversal: both("stun-client", "stun-server", "python3-aioice"),
   wirefilter: both("vde-wirefilter", "vde-switch"),
+  door: both("caddy", "pebble"),
+  visitors: both("curl", "libnss3-tools"),
 } as const satisfies Readonly<Record<string, Readonly<Record<Edition, Source>>>>;
 
 function chosenEdition(): Edition | undefined {

@@ -311,6 +311,7 @@ class SimConnection implements Connection {
   removeNetwork: ManagerLink["removeNetwork"] = (id) => this.ask((server) => this.#linkOf(server).removeNetwork(id));
   changeService: ManagerLink["changeService"] = (change) => this.ask((server) => this.#linkOf(server).changeService(change));
   changeRows: ManagerLink["changeRows"] = (changes) => this.ask((server) => this.#linkOf(server).changeRows(changes));
+  doorKeys: ManagerLink["doorKeys"] = (keys) => this.ask((server) => this.#linkOf(server).doorKeys(keys));
 
   renew: ManagerLink["renew"] = (print) => this.ask((server) => this.#linkOf(server).renew(print));
   createToken: ManagerLink["createToken"] = (request) => this.ask((server) => this.#linkOf(server).createToken(request));

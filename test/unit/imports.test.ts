@@ -108,15 +108,16 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
     "host",
     "policy",
     "faults",
+    "doors",
   ],
   // Beside the daemon: what one leaves on the host, taken without one.
   purge: ["dns", "nat", "netns", "records", "routes", "store"],
   // The CLI is a client: what it knows of the daemon is the API. Programs in sandboxes are its own children. `weft doctor` also examines the
   // host as a daemon would, which may not be able to start.
-  cli: ["api", "netns", "nat", "dns", "policy", "map"],
+  cli: ["api", "netns", "nat", "dns", "policy", "map", "records"],
   // The page of `weft map`, and the server that the command is for it. Readings come from the command.
   map: ["api"],
-  api: ["controller", "cluster", "trust", "records", "datapath", "keys", "faults"],
+  api: ["controller", "cluster", "trust", "records", "datapath", "keys", "faults", "doors"],
   // What Docker asks of a driver, over the same controller as the API.
   docker: ["controller", "records", "store"],
   // The same for the runtimes of CNI and for podman.
@@ -126,8 +127,8 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   controller: ["cluster", "records", "dns", "drivers", "ipam", "keys", "store", "datapath", "netns", "nat", "routes", "machines", "policy"],
   // What hosts have in common. It knows no host's interfaces: what it needs of them is passed in, so that tests can simulate many hosts.
   cluster: ["trust", "gossip", "records", "store", "ipam"],
-  // Domains that lead to services: what the door, which is a program of others, gets to know.
-  doors: ["store"],
+  // Domains that lead to services: it runs Caddy in sandboxes of the controller, and keeps certificates in the cluster's rows.
+  doors: ["controller", "cluster", "trust", "records", "store", "netns"],
   // What is stored of the CNM, as plain data: known to whoever computes from it.
   records: [],
   // Names are computed from records that the composition root feeds.

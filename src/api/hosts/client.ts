@@ -286,6 +286,7 @@ export function connectManager(address: string, identity: () => Identity, sessio
       await caller.call("manager", "ChangeService", { before: text(before), after: text(after) });
     },
     changeRows: async (changes) => void (await caller.call("manager", "ChangeRows", { changes: changes.map(rowChangeMessage) })),
+    doorKeys: async (keys) => (await caller.call("manager", "DoorKeys", { keys: [...keys] })).rows.map((row) => JSON.parse(row)),
     async renew(fingerprint) {
       const { certificate, authorityKey } = await caller.call("manager", "Renew", { fingerprint });
       return { certificate, managerSecrets: authorityKey === "" ? null : { authorityKey } };

@@ -24,9 +24,8 @@ export function managerHandlers(manager: () => Manager | null, log: Logger): Han
       const known = { ...request, revision: Number(revision), life: Number(life) };
       for await (const batch of linkOf(context).follow(known, context.signal)) yield* batchMessages(batch);
     },
-    async Describe({ addresses, vxlanPort, clusterPort, version, name, attached, mtuBytes, authority, features, relays }, context) {
-      const link = { attached, mtuBytes, relays };
-      await linkOf(context).describe({ addresses, vxlanPort, clusterPort, version, name, authority, features, ...link });
+    async Describe(facts, context) {
+      await linkOf(context).describe(facts);
       return {};
     },
     async Claim({ id, networkId, ipv4, ipv6, forService }, context) {
@@ -80,6 +79,9 @@ export function managerHandlers(manager: () => Manager | null, log: Logger): Han
     async ChangeRows({ changes }, context) {
       await linkOf(context).changeRows(changes.map(rowChangeOf));
       return {};
+    },
+    async DoorKeys({ keys }, context) {
+      return { rows: (await linkOf(context).doorKeys(keys)).map((row) => JSON.stringify(row)) };
     },
     async Renew({ fingerprint }, context) {
       const { certificate, managerSecrets } = await linkOf(context).renew(fingerprint, callerOf(context.connection) ?? undefined);

@@ -55,6 +55,7 @@ export const ACCESS: Readonly<Record<string, Access | undefined>> = {
   [BETWEEN.manager.RemoveNetwork.path]: { by: "managers", at: "managers" },
   [BETWEEN.manager.ChangeService.path]: { by: "managers", at: "managers" },
   [BETWEEN.manager.ChangeRows.path]: { by: "managers", at: "managers" },
+  [BETWEEN.manager.DoorKeys.path]: { by: "members", at: "managers" },
   [BETWEEN.manager.Renew.path]: { by: "members", at: "managers" },
   [BETWEEN.manager.CreateToken.path]: { by: "managers", at: "managers" },
   [BETWEEN.manager.RemoveToken.path]: { by: "managers", at: "managers" },

@@ -13,15 +13,18 @@ import type { Logger } from "../../base/log.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
 import type { Json } from "../../store/store.ts";
 import { fingerprint, type Successor } from "../../trust/authority.ts";
+import type { ManagerSecrets } from "../protocol.ts";
 import type { RandomBytes } from "../random-id.ts";
 import type { Replica } from "../replica.ts";
 import { CLUSTER_KEY, type ClusterRow, GOSSIP_KEYS, type NodeRow, nodeKey, RING_KEY, tokenKey } from "../rows.ts";
+import { sealedForBoth } from "./door-rows.ts";
 import type { Ledger } from "./ledger.ts";
 import { turned } from "./ring.ts";
 
 export interface AuthoritiesOptions {
   /** Returns the certificate of the authority whose key this manager has. Absent: this manager never replaces one. */
   readonly ownAuthority?: () => string;
+  readonly managerSecrets: () => ManagerSecrets;
   readonly isStoreShared?: boolean;
   readonly clock: Clock;
   readonly randomBytes: RandomBytes;
@@ -66,9 +69,10 @@ export class Authorities {
   }
 
   /** Makes `next` the signing authority. Its key isn't stored here: managers give it to each other. */
-  async replace({ certificate, crossSigned }: Successor): Promise<void> {
+  async replace(next: Successor): Promise<void> {
+    const { certificate, crossSigned } = next;
     const { replica } = this.#ledger;
-    const { clock, randomBytes, log } = this.#options;
+    const { clock, randomBytes, log, managerSecrets } = this.#options;
     await this.#ledger.change(() => {
       const cluster = replica.cluster!;
       const obstacle = replacementUnderWay(replica);
@@ -79,6 +83,7 @@ export class Authorities {
           put({ ...cluster, authorities: [...cluster.authorities, certificate], crossSigned }),
           // Anyone who has the former authority's key from a backup has these keys too.
           [RING_KEY, turned(replica.ring, GOSSIP_KEYS, clock.nowIso(), randomBytes)],
+          ...sealedForBoth(this.#ledger, managerSecrets().authorityKey, next),
         ],
         // They name the old authority.
         deletes: Array.from(replica.tokens.keys(), tokenKey),

@@ -28,7 +28,7 @@ import { isNewerStore } from "../store-id.ts";
 import { Addresses } from "./addresses.ts";
 import { admit, type Issue, type Issued, isJoining, refuseToken } from "./admission.ts";
 import { Authorities } from "./authorities.ts";
-import { changeRows } from "./door-rows.ts";
+import { changeRows, doorKeys } from "./door-rows.ts";
 import { Followers } from "./followers.ts";
 import { type Founded, type Founder, found } from "./founding.ts";
 import { ownAddresses, placeAt } from "./holders.ts";
@@ -225,6 +225,7 @@ export class Manager {
       removeNetwork: onManagers("networks of the cluster are removed", (network) => removeNetwork(ledger, network)),
       changeService: onManagers("services of the cluster are changed", (change) => changeService(ledger, member, change)),
       changeRows: onManagers("certificates of the cluster are changed", (changes) => changeRows(ledger, member, changes)),
+      doorKeys: async (keys) => doorKeys(ledger, member(), this.#options.managerSecrets().authorityKey, keys),
       createToken: onManagers("tokens are created", (request) => this.createToken(request)),
       removeToken: onManagers("tokens are removed", (reference) => this.removeToken(reference)),
       updateNode: onManagers("hosts are changed", (node, update) => this.updateNode(node, update)),

@@ -230,7 +230,7 @@ const changed = (before: NodeRow, after: NodeRow): [string, NodeRow][] =>
 
 /** The host's row with what its daemon supports now, and with its ports and its link. */
 function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
-  const { authority, features, relays, ...known } = before;
+  const { authority, features, relays, caddy, ...known } = before;
   const { vxlanPort, clusterPort, version, attached = [], mtuBytes = 0 } = facts;
   const subnets = attached.flatMap((text) => tryParsePrefix(text) ?? []).slice(0, ATTACHED_MAX);
   return {
@@ -239,5 +239,6 @@ function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
     ...(facts.authority ? { authority: facts.authority } : {}),
     ...(facts.features?.length ? { features: [...facts.features] } : {}),
     ...(facts.relays ? { relays: true } : {}),
+    ...(facts.caddy && isWord(facts.caddy) ? { caddy: facts.caddy } : {}),
   };
 }

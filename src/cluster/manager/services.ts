@@ -1,12 +1,13 @@
 // Services of the whole cluster. A host chooses a new service's addresses as it does for its own endpoints. With the service's row they
 // become the service's, and remain when that host leaves.
 //
-// Names and published ports are unique among all services, and each name leads to one service on a network. No single row can ensure that,
-// so each change writes one common guard row.
+// Names, domains and published ports are unique among all services, and each name leads to one service on a network. No single row can
+// ensure that, so each change writes one common guard row.
 import { isDeepStrictEqual } from "node:util";
 import { addressInUse, alreadyExists, notFound, unavailable, type WeftError } from "../../base/errors.ts";
 import { canonicalAddress } from "../../net/address.ts";
 import { bareAddress } from "../../net/text.ts";
+import { takenDomain } from "../../records/domains.ts";
 import { portsOverlap, textOf } from "../../records/published-ports.ts";
 import type { EndpointRecord, PublishedPort, ServiceRecord } from "../../records/records.ts";
 import type { Json } from "../../store/store.ts";
@@ -88,13 +89,18 @@ export function holderName({ nodes, services }: Ledger["replica"], holder: strin
 }
 
 /**
- * Why the changed service conflicts: another service already has one of its names or ports. The host that makes the change has checked this
- * too, but another host may make a change at the same time.
+ * Why the changed service conflicts: another service already has one of its names, ports or domains. The host that makes the change has
+ * checked this too, but another host may make a change at the same time.
  */
 export function obstacleToService({ before, after }: ServiceChange, { services }: Pick<Replica, "services">): WeftError | undefined {
   if (after === null) return undefined;
   const others = [...services.values()].filter(({ service }) => service.id !== after.service.id);
-  return takenName(after, others) ?? takenPort(before?.service.ports ?? [], after.service, others);
+  const records = others.map(({ service }) => service);
+  return (
+    takenName(after, others) ??
+    takenPort(before?.service.ports ?? [], after.service, others) ??
+    takenDomain(before?.service ?? null, after.service, records)
+  );
 }
 
 function takenName({ service, vips }: ServiceRow, others: readonly ServiceRow[]): WeftError | undefined {

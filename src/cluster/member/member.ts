@@ -396,6 +396,7 @@ export class Member {
       authority,
       features: namesOf(features),
       relays: this.relayMbit > 0,
+      caddy: this.#options.caddy?.() ?? "",
       ...this.#host?.link(),
     };
   }

@@ -40,6 +40,8 @@ export interface MemberOptions {
   readonly features?: readonly Feature[];
   /** How much traffic this host relays for others, from the settings. Null or absent: the default for its role. */
   readonly relayMbit?: number | null;
+  /** Returns the version of this host's Caddy; empty if it has none. */
+  readonly caddy?: () => string;
 }
 
 /** The part of the store with the cluster's rows: all of them on a manager, the copy on other hosts. */

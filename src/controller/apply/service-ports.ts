@@ -8,11 +8,13 @@ import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../base/errors.ts";
 import type { PortAnswer } from "../../cluster/protocol.ts";
 import { isOwnAddress } from "../../net/own-addresses.ts";
+import { isDoor } from "../../records/doors.ts";
 import { NO_PORT, textOf } from "../../records/published-ports.ts";
 import type { Id, PublishedPort, ServiceRecord } from "../../records/records.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { exclusive, PORTS_LOCK } from "../state/locks.ts";
 import { releasePorts } from "./host-rules.ts";
+import { LEFT_REASON, leftPorts } from "./left-ports.ts";
 
 type Refusal = { readonly port: PublishedPort; readonly reason: string };
 
@@ -64,6 +66,14 @@ export async function settlePorts(context: ApplyContext, service: ServiceRecord)
   const { openPorts, warnings, log } = context;
   const { id, name, ports } = service;
   const refused = await refusals(context, ports, id);
+  const left = isDoor(service)
+    ? await leftPorts(
+        context,
+        service,
+        refused.map(({ port }) => port),
+      )
+    : [];
+  refused.push(...left.map((port) => ({ port, reason: LEFT_REASON })));
   const key = WARNING_KEY + id;
   const open = ports.filter((port) => !isElsewhere(port) && !refused.some((one) => one.port === port));
   if (open.length === ports.length) openPorts.delete(id);

@@ -31,7 +31,8 @@ export interface SandboxNetwork {
 
 export type PortNat = Pick<HostNat, "reserve" | "ephemeralPorts">;
 
-export interface PortContext extends Pick<Context, "state"> {
+export interface PortContext {
+  readonly state: Pick<Context["state"], "ports" | "sandboxes" | "services">;
   readonly nat?: PortNat | undefined;
 }
 
@@ -73,7 +74,7 @@ export async function choosePorts(
 }
 
 /** "sandbox web" or "service web". */
-const ownerName = (state: Context["state"], id: Id): string =>
+const ownerName = (state: PortContext["state"], id: Id): string =>
   state.sandboxes.has(id) ? `sandbox ${state.sandboxes.get(id)!.name}` : `service ${state.services.get(id)?.name}`;
 
 interface Conflict {

@@ -11,7 +11,7 @@ import { refuseEgressNetwork } from "../plan/egress.ts";
 import type { ViewContext } from "../state/context.ts";
 import { checkHostname, checkName } from "../state/names.ts";
 import type { CreateSandboxRequest } from "../types.ts";
-import { checkWeight, networksOf, refuseOtherNetworks } from "../views/membership.ts";
+import { checkWeight, networksOf, refuseDoorService, refuseOtherNetworks } from "../views/membership.ts";
 import { findShownSandbox, namespaceFolder, stackOwner } from "../views/sandboxes.ts";
 import { findService } from "../views/services.ts";
 import { checkEndpoint } from "./endpoint-request.ts";
@@ -75,6 +75,7 @@ export function checkSandbox(context: ViewContext, request: CreateSandboxRequest
       ...(request.container.isUnnamed && { isUnnamed: true }),
     }),
   };
+  if (service !== null) refuseDoorService(service, draft);
   for (const one of planned ?? []) checkEndpoint(context, one);
   return { draft, owner, givenInode, planned, publishesPorts: hasPorts };
 }

@@ -24,6 +24,7 @@ import type { Id, NetworkRecord, ProgramRecord, PublishedPort, SandboxRecord } f
 import type { KernelRoute } from "../../routes/changes.ts";
 import type { RangeRoute } from "../../routes/range-routes.ts";
 import type { Store } from "../../store/store.ts";
+import type { DoorHost } from "../types.ts";
 import { AskedNames } from "./asked-names.ts";
 import { DeclaredOwners } from "./declared.ts";
 import { followed, followedRecords, Hidden, noteRecord } from "./followed.ts";
@@ -237,6 +238,9 @@ export interface ApplyContext extends ViewContext {
   readonly locks: KeyedLocks;
   readonly remoteEndpoints: Map<Id, RemotePlace>;
   readonly openPorts: Map<Id, readonly PublishedPort[]>;
+  /** Since when ports of the front door that other programs had are free, in milliseconds since 1970. */
+  readonly freeSince: Map<string, number>;
+  readonly store: Store;
   readonly ranges: RangeRouter;
   readonly attached: { subnets: readonly Prefix[]; addresses: readonly string[] };
   readonly warnings: Map<string, string>;
@@ -280,6 +284,8 @@ export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Co
   readonly leases: AddressLeases;
   /** The services that containers couldn't join, by their sandboxes' ids. */
   readonly refusedContainers: Map<Id, string>;
+  /** Null: the daemon is starting, or has no front door. */
+  readonly door: { host: DoorHost | null };
   /** Return why container engines still need a network. */
   readonly networkHolds: ((network: NetworkRecord) => NetworkHold | null)[];
   /** Return to which networks this host should have no route, because container engines couldn't create their own part of them. */
@@ -339,6 +345,8 @@ export function createContext(
     refusedCallers: new Refusals(options.clock),
     closingNames: new Map(),
     refusedContainers: new Map(),
+    door: { host: null },
+    freeSince: new Map(),
     networkHolds: [],
     routelessNetworks: [],
     warnings: new Map(),

@@ -1,5 +1,6 @@
 // Which sandboxes belong to a service, and their weights.
 import { forbidden, invalidArgument } from "../../base/errors.ts";
+import { isDoor } from "../../records/doors.ts";
 import { WEIGHT_MAX } from "../../records/read.ts";
 import type { Membership, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -36,6 +37,14 @@ export function refuseOtherNetworks(
   );
 }
 
+/** Throws if a sandbox that isn't a door would get the visitors of all domains. */
+export function refuseDoorService(service: ServiceRecord, sandbox: Pick<SandboxRecord, "labels" | "engine">): void {
+  if (!isDoor(service) || isDoor(sandbox)) return;
+  throw forbidden(
+    `service ${service.name} is the front door, whose members Weft starts: join a service of your own, and give it a --domain`,
+  );
+}
+
 /** The sandbox's membership after the request. */
 export function changedMembership(context: ViewContext, sandbox: SandboxRecord, request: UpdateSandboxRequest): Membership | null {
   const { service: reference, serviceWeight, availability } = request;
@@ -46,6 +55,7 @@ export function changedMembership(context: ViewContext, sandbox: SandboxRecord, 
     throw forbidden(`sandbox ${sandbox.name} isn't a member of a service, so it has no weight or availability: add --service`);
   }
   if (reference !== undefined) {
+    refuseDoorService(service, sandbox);
     if (sandbox.stack.kind === "shared") throw invalidArgument("conflicting options: service and the container type network mode");
     const networks = context.state
       .endpointsOfSandbox(sandbox.id)

@@ -11,6 +11,7 @@ import type { ViewContext } from "../state/context.ts";
 import { exclusive, type LockRequest } from "../state/locks.ts";
 import { byName, resolve } from "../state/names.ts";
 import type { ServiceMemberView, ServiceSummary, ServiceView } from "../types.ts";
+import { domainWarnings } from "./doors.ts";
 import { type Figures, readFigures, trafficAt, trafficOf } from "./traffic.ts";
 
 /** `reference`: a name, an id, or the unique start of an id. */
@@ -130,6 +131,7 @@ export function viewService(context: ViewContext, service: ServiceRecord, figure
         vips.map(({ networkId }) => state.networks.get(networkId)!),
       ),
       ...entranceWarnings(context, service, members),
+      ...domainWarnings(context, service, members),
     ],
   };
 }

@@ -53,4 +53,31 @@ describe("rows of doors", () => {
     await world.time.pass(COPIED_MS);
     expect([rows(a!), rows(c!)]).toEqual([{ [SECRET]: PAIR }, {}]);
   });
+
+  it("are changed only by managers, and only from what they are", async () => {
+    await change(a!, SECRET, null, PAIR);
+    await world.time.pass(COPIED_MS);
+    await expect(change(c!, ROW, null, "mine")).rejects.toThrow("certificates can't be changed here");
+    await expect(change(b!, SECRET, null, "mine")).rejects.toThrow("has just changed on another host");
+    await expect(change(a!, "network/1", null, "mine")).rejects.toThrow("can't be changed in this way");
+    expect(rows(a!)).toEqual({ [SECRET]: PAIR });
+  });
+
+  it("give a worker the keys of certificates once it may run a door, and no other secret", async () => {
+    await change(a!, SECRET, null, PAIR);
+    await change(a!, "secret/account", null, "the account's key");
+    const fetch = (): Promise<unknown> => world.finish("fetch", c!.cluster!.doorRows.fetch([SECRET, "secret/account"]));
+    await expect(fetch()).rejects.toThrow("runs no door, so it gets no keys");
+    await world.finish("door", a!.cluster!.updateNode(c!.cluster!.self!.id, { labelsAdd: { "weft.door": "on" } }));
+    expect(await fetch()).toEqual([PAIR, null]);
+  });
+
+  it("stay readable for all managers when the cluster's authority is replaced", async () => {
+    await change(a!, SECRET, null, PAIR);
+    await world.finish("rotate", a!.cluster!.replaceAuthority());
+    await world.time.pass(COPIED_MS);
+    await change(b!, "secret/account", null, "new");
+    await world.time.pass(COPIED_MS);
+    for (const manager of [a!, b!]) expect(rows(manager)).toEqual({ [SECRET]: PAIR, "secret/account": "new" });
+  });
 });

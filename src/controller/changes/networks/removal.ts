@@ -26,6 +26,7 @@ export async function removeUserNetwork(context: Context, reference: string): Pr
   refusePredefinedRemoval(name);
   const remedy = holdOf(context, network)?.remedy;
   if (remedy) throw forbidden(`network ${name} is in use by a container engine: ${remedy}`);
+  await context.door.host?.release(network);
   return removeNetwork(context, id, reference);
 }
 

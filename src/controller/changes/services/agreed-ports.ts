@@ -9,10 +9,11 @@ import { addressInUse, exhausted, WeftError } from "../../../base/errors.ts";
 import type { PortAnswer } from "../../../cluster/protocol.ts";
 import type { NodeRow } from "../../../cluster/rows.ts";
 import { type PortRange, type PortSpec, rangeSize } from "../../../net/port-spec.ts";
+import { isDoor } from "../../../records/doors.ts";
 import { NO_PORT, textOf } from "../../../records/published-ports.ts";
 import type { Id, PublishedPort, ServiceRecord } from "../../../records/records.ts";
 import { isElsewhere, refusedPorts } from "../../apply/service-ports.ts";
-import type { Context } from "../../state/context.ts";
+import { type Context, newId } from "../../state/context.ts";
 import { PortBook } from "../../state/port-book.ts";
 import { askHosts, livingHosts } from "../ask-hosts.ts";
 
@@ -33,7 +34,7 @@ interface Wish {
 /** Runs `change` with the result of `agreePorts`, and again with other ports if other hosts were faster. */
 export async function withAgreedPorts(
   context: Context,
-  service: Pick<ServiceRecord, "id" | "cluster">,
+  service: Pick<ServiceRecord, "id" | "cluster" | "labels">,
   publish: readonly PortSpec[] = [],
   change: (publish: PortSpec[]) => Promise<void>,
 ): Promise<void> {
@@ -55,11 +56,11 @@ export async function withAgreedPorts(
  */
 async function agreePorts(
   context: Context,
-  service: Pick<ServiceRecord, "id" | "cluster">,
+  service: Pick<ServiceRecord, "id" | "cluster" | "labels">,
   publish: readonly PortSpec[] = [],
 ): Promise<PortSpec[]> {
   const { cluster } = context;
-  if (!service.cluster || cluster === undefined || publish.length === 0) return [...publish];
+  if (!service.cluster || isDoor(service) || cluster === undefined || publish.length === 0) return [...publish];
   const others = livingHosts(context);
   const wishes = publish.flatMap((spec, at) => wishesOf(context, spec, at));
   const book = new PortBook();
@@ -70,7 +71,12 @@ async function agreePorts(
   // Where no member runs, another program may have a chosen port with mode=host.
   let open = wishes.filter(({ spec, choices }) => choices !== null || !spec.hostMode);
   for (let round = 1; open.length > 0; round++) {
-    const answers = await ask(context, others, service.id, open);
+    const answers = await ask(
+      context,
+      others,
+      service.id,
+      open.map(({ port }) => port),
+    );
     refuseNobodys(open, answers);
     open = open.filter(({ port }) => reasons(port, answers).size > 0);
     refuseTaken(open, answers, others);
@@ -117,10 +123,13 @@ const rangesOf = ({ hostPort, port }: PublishedPort): Pick<PortSpec, "hostPorts"
   ports: { first: port, last: port },
 });
 
+/** Returns why hosts can't open the ports for a new service: this one, and with `isShared` all others that answer. */
+export const refusalsByHost = (context: Context, ports: readonly PublishedPort[], isShared: boolean): Promise<Answer[]> =>
+  ask(context, isShared ? livingHosts(context) : [], newId(context), ports);
+
 /** Asks this host and the others which of the ports they can't open. */
-async function ask(context: Context, others: readonly NodeRow[], service: Id, wishes: readonly Wish[]): Promise<Answer[]> {
+async function ask(context: Context, others: readonly NodeRow[], service: Id, ports: readonly PublishedPort[]): Promise<Answer[]> {
   const { cluster } = context;
-  const ports = wishes.map(({ port }) => port);
   const self = cluster?.node(cluster.self?.id ?? "")?.name ?? "this one";
   const answers = askHosts(context, others, (link) => link.refusedPorts(service, ports));
   const own = { host: self, ...(await refusedPorts(context, ports, service)) };

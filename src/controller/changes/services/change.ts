@@ -1,9 +1,11 @@
 // Creates, changes and removes services, each in one commit. vips.ts reserves their addresses.
 
-import { invalidArgument, notFound } from "../../../base/errors.ts";
+import { forbidden, invalidArgument, notFound } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
 import type { ServiceRow } from "../../../cluster/rows.ts";
 import { isOwnAddress } from "../../../net/own-addresses.ts";
+import { hasDomains, takenDomain } from "../../../records/domains.ts";
+import { isDoor } from "../../../records/doors.ts";
 import type { EndpointRecord, Id, ServiceRecord } from "../../../records/records.ts";
 import { endpointKey, serviceKey } from "../../../store/keys.ts";
 import type { Put } from "../../../store/store.ts";
@@ -11,6 +13,7 @@ import { notePorts } from "../../apply/host-rules.ts";
 import { forgetPorts, settlePorts } from "../../apply/service-ports.ts";
 import { followMember } from "../../apply/services.ts";
 import { settle, settleRest, showAgain } from "../../apply/settle.ts";
+import { withDomains } from "../../checks/domain-request.ts";
 import {
   checkAffinity,
   checkAliases,
@@ -25,7 +28,9 @@ import { isShared, refuseLocalNetwork, refuseWorker, rowAfter, rowOf } from "../
 import { attempt, commit, commitThenApply, put, withdrawThenCommit } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
 import { exclusive, type LockRequest, networkLock, PORTS_LOCK, serviceLock, shared } from "../../state/locks.ts";
+import { PortBook } from "../../state/port-book.ts";
 import type { CreateServiceRequest, ServiceView, UpdateServiceRequest } from "../../types.ts";
+import { servicesWithDomains } from "../../views/doors.ts";
 import {
   findService,
   heldService,
@@ -57,8 +62,10 @@ export async function createService(context: Context, request: CreateServiceRequ
   checkPublishing(checked.mode, request.publish ?? []);
   refuseTakenServiceName(context, name);
   const planned = await planNetworks(context, checked, request.networks);
-  const draft = { ...checked, cluster: isShared(planned) };
+  const { domains: domainAdd = [], passwords: passwordAdd = {}, auth = null } = request;
+  const draft = withDomains(context, { ...checked, cluster: isShared(planned) }, { domainAdd, passwordAdd, auth });
   refuseWorker(context, draft, "created");
+  if (domainAdd.length > 0) await checkDoors(context, null, draft);
   await withAgreedPorts(context, draft, request.publish, (publish) =>
     withEntrance(context, publish.length > 0, planned, (networks) =>
       context.locks.run(locksFor(draft, networks, publish.length > 0), async () => {
@@ -105,8 +112,9 @@ async function changeService(context: Context, id: Id, reference: string, reques
     // The change is computed from these records. If a change of another host arrives in the meantime, the manager refuses this one.
     const row = rowOf(context, id);
     const { kept, left, joined } = changedNetworks(context, service, request);
-    const draft = { ...withSettings(service, request), cluster: isShared([...kept, ...joined]) };
+    const draft = withDomains(context, { ...withSettings(service, request), cluster: isShared([...kept, ...joined]) }, request);
     refuseLocalNetwork(service, joined);
+    if (request.domainAdd?.length) await checkDoors(context, service, draft);
     const { publishRemove = [] } = request;
     const keptPorts = publishRemove.reduce((ports, spec) => withoutPorts(ports, spec, service.name), [...service.ports]);
     await withAgreedPorts(context, draft, request.publishAdd, async (publishAdd) => {
@@ -139,6 +147,25 @@ async function changeService(context: Context, id: Id, reference: string, reques
     });
     context.log("info", "service updated", { name: service.name });
   });
+}
+
+async function checkDoors(context: Context, before: ServiceRecord | null, after: ServiceRecord): Promise<void> {
+  refuseTakenDomain(context, before, after);
+  await context.door.host?.check(after);
+}
+
+function refuseTakenDomain({ state }: Context, before: ServiceRecord | null, after: ServiceRecord): void {
+  const taken = takenDomain(before, after, state.services.values());
+  if (taken !== undefined) throw taken;
+}
+
+/** Removes a service that a user names, unless domains need it. */
+export async function removeUserService(context: Context, reference: string): Promise<ServiceRecord> {
+  const service = findService(context, reference);
+  if (isDoor(service) && servicesWithDomains(context).length > 0) {
+    throw forbidden(`service ${service.name} is the front door, which Weft removes with the last domain: \`weft domain ls\` lists them`);
+  }
+  return await removeService(context, reference);
 }
 
 /** The members remain as ordinary sandboxes. `isGone`: the cluster no longer has it, so it is removed from this host only. */
@@ -187,17 +214,20 @@ function withSettings(service: ServiceRecord, request: UpdateServiceRequest): Se
   };
 }
 
-/** A cluster service may publish ports at addresses of other hosts. */
-const portContext = ({ state, nat }: Context, { cluster }: ServiceRecord): PortContext => ({
-  state,
-  nat: cluster ? ownAddressesOnly(nat) : nat,
-});
+/** A cluster service may publish ports at addresses of other hosts. The cluster's door may even publish ports that are taken here. */
+function portContext({ state, nat }: Context, service: ServiceRecord): PortContext {
+  if (!service.cluster) return { state, nat };
+  return isDoor(service)
+    ? { state: { ports: new PortBook(), sandboxes: state.sandboxes, services: state.services } }
+    : { state, nat: ownAddressesOnly(nat) };
+}
 
 const locksFor = (service: ServiceRecord, networks: readonly PlannedVip[], publishes: boolean): LockRequest[] => [
   exclusive(serviceLock(service)),
   ...nameLocks(service),
   ...networks.map(({ network }) => shared(networkLock(network))),
   ...(publishes ? [exclusive(PORTS_LOCK)] : []),
+  ...(hasDomains(service) ? [exclusive("domains")] : []),
 ];
 
 interface Change {
@@ -212,6 +242,7 @@ interface Change {
 
 /** The caller holds the service and, shared, the networks. */
 async function applyChange(context: Context, { before, after, row, added, removed }: Change): Promise<void> {
+  refuseTakenDomain(context, before, after);
   const reserved = await reserveVips(context, after, added);
   const release = async (): Promise<void> => {
     for (const one of reserved) await one.release();

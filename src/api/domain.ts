@@ -1,0 +1,57 @@
+// DomainService.
+import { invalidArgument } from "../base/errors.ts";
+import { compareText } from "../base/text.ts";
+import type { Held } from "../doors/certificates.ts";
+import type { DoorAdmin } from "../doors/doors.ts";
+import type { Domain } from "../net/domain.ts";
+import type { Domain__Output } from "./generated/weft/v1/Domain.ts";
+import type { DomainCertificate } from "./generated/weft/v1/DomainCertificate.ts";
+import type { AllHandlers } from "./server.ts";
+
+/** The controller checks it. */
+export const domainOf = ({ name, path, port, protocol, redirect }: Domain__Output): Domain => ({
+  ...{ name, path, port: port || null, redirect: redirect || null },
+  protocol: (protocol || "http") as Domain["protocol"],
+});
+
+export const domainMessage = ({ name, path, port, protocol, redirect }: Domain): Domain__Output => ({
+  ...{ name, path, protocol },
+  ...{ port: port ?? 0, redirect: redirect ?? "" },
+});
+
+const certificateMessage = ({ names, source, issuer, serial, notAfter }: Held): DomainCertificate => ({
+  names,
+  source,
+  issuer,
+  serial,
+  notAfter,
+});
+
+export function domainHandlers(doors: DoorAdmin): AllHandlers["domain"] {
+  return {
+    async List() {
+      const domains = doors.list().map(({ domain, service, certificate, isOpen, problem }) => ({
+        ...{ domain: domainMessage(domain), service, open: isOpen, problem: problem ?? "" },
+        certificate: certificate && certificateMessage(certificate),
+      }));
+      return { domains };
+    },
+    async ListCertificates() {
+      const sorted = doors.certificates().toSorted((a, b) => compareText(a.names.join(), b.names.join()));
+      return { certificates: sorted.map(certificateMessage) };
+    },
+    async StoreCertificate({ certificate, key }) {
+      const { stored, warnings } = await doors.store({ certificate, key });
+      return { certificate: certificateMessage(stored), warnings: [...warnings] };
+    },
+    async RemoveCertificate({ name }) {
+      await doors.remove(name);
+      return {};
+    },
+    async Renew({ names, all }) {
+      if (all && names.length > 0) throw invalidArgument("--all can't be combined with names: use one of them");
+      return { names: [...(await doors.renew(all ? null : names))] };
+    },
+    Authority: async () => ({ certificate: await doors.authority() }),
+  };
+}

@@ -1,0 +1,64 @@
+// The options of `weft service` for domains, and for what protects them.
+import type { Domain } from "../api/generated/weft/v1/Domain.ts";
+import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
+import { WeftError } from "../base/errors.ts";
+import { someOf } from "../base/text.ts";
+import { decodeText, textLines } from "../base/text-input.ts";
+import { domainText, parseDomains } from "../net/domain.ts";
+import { UsageError } from "./errors.ts";
+import { readSecretFile } from "./secret-file.ts";
+import type { CliSession } from "./session.ts";
+
+export const DOMAIN_FORM = "NAME[/PATH][,port=PORT][,h2c] or NAME,redirect=NAME";
+
+/** A door checks each password once, which takes it a twentieth of a second. */
+const BCRYPT_COST = 10;
+/** bcrypt ignores the rest. */
+const PASSWORD_BYTES_MAX = 72;
+
+export function domains(texts: readonly string[] = []): Domain[] {
+  try {
+    return texts.flatMap(parseDomains).map(({ port, redirect, ...rest }) => ({ ...rest, port: port ?? 0, redirect: redirect ?? "" }));
+  } catch (error) {
+    throw error instanceof WeftError ? new UsageError(error.message) : error;
+  }
+}
+
+/** Reads the passwords of `USER=@FILE`, and returns their hashes by user. The daemon never sees a password. */
+export async function passwords(session: CliSession, flag: string, texts: readonly string[] = []): Promise<Record<string, string>> {
+  const hashes = new Map<string, string>();
+  for (const text of texts) {
+    const [, user, path] = /^([^=]+)=@(.+)$/s.exec(text) ?? [];
+    // The text isn't repeated, because it may contain a password.
+    if (user === undefined || path === undefined)
+      throw new UsageError(`invalid ${flag}: write USER=@FILE, or USER=@- for standard input, because others can see a command line`);
+    const [password = "", ...more] = textLines(decodeText(await readSecretFile(session, flag, path, "password"))).filter(Boolean);
+    if (password.trim() === "" || more.length > 0)
+      throw new UsageError(`${flag}: ${path} must have one line, with the password of ${user}`);
+    if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX)
+      throw new UsageError(`${flag}: the password of ${user} is too long: use at most ${PASSWORD_BYTES_MAX} bytes`);
+    const { hashSync } = await import("bcryptjs");
+    hashes.set(user, hashSync(password, BCRYPT_COST));
+  }
+  return Object.fromEntries(hashes);
+}
+
+export function announceDomains(session: CliSession, added: readonly Domain[]): void {
+  if (added.length === 0 || session.quiet) return;
+  const places = added.map(({ name = "", path = "" }) => `https://${domainText({ name, path })}`);
+  const opens = places.length === 1 ? "opens when its certificate is" : "open when their certificates are";
+  session.report(`${someOf(places)} ${opens} there: see \`weft domain ls\``);
+}
+
+/** For `service inspect`. */
+export const domainFields = ({ domains: all, passwordUsers, auth }: Service__Output) => ({
+  Domains: all.map(({ name, path, port, protocol, redirect }) => ({
+    Name: name,
+    Path: path,
+    Port: port,
+    Protocol: protocol,
+    Redirect: redirect,
+  })),
+  PasswordUsers: passwordUsers,
+  Auth: auth,
+});

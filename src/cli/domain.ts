@@ -1,0 +1,140 @@
+// weft domain: the names that lead to services, and their certificates.
+import { readFile } from "node:fs/promises";
+import type { Command } from "commander";
+import type { DomainCertificate__Output } from "../api/generated/weft/v1/DomainCertificate.ts";
+import type { DomainState__Output } from "../api/generated/weft/v1/DomainState.ts";
+import { someOf } from "../base/text.ts";
+import { decodeText } from "../base/text-input.ts";
+import { domainText } from "../net/domain.ts";
+import { addCommand, addGroup } from "./command.ts";
+import { UsageError } from "./errors.ts";
+import { readSecretFile } from "./secret-file.ts";
+import type { CliRun, CliSession } from "./session.ts";
+
+export function register(program: Command, host: CliRun): void {
+  const domain = addGroup(program, "domain", "Show the domains of services, and manage their certificates");
+  for (const add of [registerList, registerCertificate, registerRenew, registerAuthority]) add(domain, host);
+}
+
+const day = (iso: string): string => iso.slice(0, "2026-01-01".length);
+const nameText = (name: string): string => domainText({ name, path: "" });
+
+const domainRow = ({ domain, service, certificate, open, problem }: DomainState__Output) => ({
+  Domain: domainText(domain!),
+  Service: service,
+  Port: domain!.port,
+  Protocol: domain!.protocol,
+  Redirect: nameText(domain!.redirect),
+  Issuer: certificate?.issuer ?? "",
+  Serial: certificate?.serial ?? "",
+  NotAfter: certificate?.notAfter ?? "",
+  Open: open,
+  Problem: problem,
+});
+
+/** Longer reasons would be cut off in the table, so they follow it. */
+const CELL_MAX = 48;
+
+function registerList(parent: Command, host: CliRun): void {
+  addCommand(parent, host, {
+    usage: "ls",
+    summary: "List domains with their certificates, and say why one isn't open",
+    examples: ["weft domain ls", "weft domain ls --format '{{.Domain}} {{.NotAfter}}'"],
+    async run(session) {
+      const rows = (await session.client.call("domain", "List", {})).domains.map(domainRow);
+      const isShort = ({ Open, Problem }: (typeof rows)[number]): boolean => !Open && Problem.length <= CELL_MAX;
+      session.printList(rows, {
+        header: ["DOMAIN", "SERVICE", "CERTIFICATE", "STATE"],
+        cells: (row) => [
+          row.Domain,
+          row.Redirect === "" ? `${row.Service}:${row.Port}` : `-> ${row.Redirect}`,
+          row.Issuer === "" ? "none" : `${row.Issuer}, until ${day(row.NotAfter)}`,
+          isShort(row) ? row.Problem : `${row.Open ? "open" : "closed"}${row.Problem === "" ? "" : ", see below"}`,
+        ],
+        id: (row) => row.Domain,
+        whole: [0],
+      });
+      if (session.format !== "table" || session.quiet) return;
+      const byProblem = new Map<string, string[]>();
+      for (const row of rows)
+        if (row.Problem !== "" && !isShort(row)) byProblem.set(row.Problem, [...(byProblem.get(row.Problem) ?? []), row.Domain]);
+      for (const [problem, names] of byProblem) session.print(`\n${problem.includes(names[0]!) ? "" : `${someOf(names)}: `}${problem}\n`);
+    },
+  }).alias("list");
+}
+
+function printCertificates(session: CliSession, certificates: readonly DomainCertificate__Output[]): void {
+  const rows = certificates.map(({ names, source, issuer, serial, notAfter }) => ({
+    ...{ Names: names.map(nameText).join(", "), Source: source, Issuer: issuer, Serial: serial, NotAfter: notAfter },
+  }));
+  session.printList(rows, {
+    header: ["NAMES", "ISSUER", "EXPIRES", "RENEWED BY"],
+    cells: (row) => [row.Names, row.Issuer, day(row.NotAfter), row.Source === "own" ? "you" : "Weft"],
+    id: (row) => row.Names,
+  });
+}
+
+/** Files that aren't text get the daemon's error about PEM. */
+function textOf(bytes: Buffer): string {
+  try {
+    return decodeText(bytes);
+  } catch {
+    return bytes.toString();
+  }
+}
+
+async function readPair(session: CliSession, cert: string, key: string | undefined): Promise<{ certificate: string; key: string }> {
+  if (key === undefined) return { certificate: textOf(await readSecretFile(session, "--cert", cert, "key")), key: "" };
+  const certificate = await readFile(cert).catch((error: Error) => {
+    throw new UsageError(`--cert: cannot read ${cert}: ${error.message}`);
+  });
+  return { certificate: textOf(certificate), key: textOf(await readSecretFile(session, "--key", key, "key")) };
+}
+
+function registerCertificate(parent: Command, host: CliRun): void {
+  addCommand<{ cert?: string; key?: string; rm?: string }>(parent, host, {
+    usage: "cert",
+    summary: "Store a certificate of your own for all names that it has, or list all certificates",
+    examples: ["weft domain cert --cert fullchain.pem --key privkey.pem", "weft domain cert", "weft domain cert --rm '*.example.com'"],
+    async run(session, _, { cert, key, rm }) {
+      const { client } = session;
+      if (rm !== undefined && (cert ?? key) !== undefined) throw new UsageError("use --rm or --cert, not both");
+      if (key !== undefined && cert === undefined) throw new UsageError("--key needs the certificate that it belongs to: add --cert FILE");
+      if (rm !== undefined) {
+        await client.call("domain", "RemoveCertificate", { name: rm });
+        return session.print(`${rm}\n`);
+      }
+      if (cert === undefined) return printCertificates(session, (await client.call("domain", "ListCertificates", {})).certificates);
+      const { certificate, warnings } = await client.call("domain", "StoreCertificate", await readPair(session, cert, key));
+      session.reportWarnings(warnings);
+      printCertificates(session, [certificate!]);
+    },
+  })
+    .option("--cert <file>", "PEM file with the certificate and those of its issuers")
+    .option("--key <file>", "PEM file with its key; - for standard input (default: the file of --cert)")
+    .option("--rm <name>", "remove your own certificates that have this name");
+}
+
+function registerRenew(parent: Command, host: CliRun): void {
+  addCommand<{ all?: boolean }>(parent, host, {
+    usage: "renew [name...]",
+    summary: "Get new certificates with new keys now; Weft renews them in time without this",
+    examples: ["weft domain renew shop.example.com", "weft domain renew --all"],
+    async run(session, given, { all = false }) {
+      const { names } = await session.client.call("domain", "Renew", { names: [...given], all });
+      for (const name of names) session.print(`${nameText(name)}\n`);
+    },
+  }).option("--all", "renew all certificates that Weft has got");
+}
+
+function registerAuthority(parent: Command, host: CliRun): void {
+  addCommand(parent, host, {
+    usage: "ca",
+    summary: "Print the root certificate for names that end with .internal or .localhost",
+    examples: ["weft domain ca > weft.crt"],
+    async run(session) {
+      const { certificate } = await session.client.call("domain", "Authority", {});
+      session.printObject({ Certificate: certificate }, () => certificate);
+    },
+  });
+}

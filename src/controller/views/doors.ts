@@ -1,0 +1,92 @@
+// What the front door (src/doors) needs to know about services, and what keeps it from reaching their members.
+import { listWords } from "../../base/text.ts";
+import { bareAddress } from "../../net/text.ts";
+import { hasDomains, portOf } from "../../records/domains.ts";
+import { DOOR, DOOR_NETWORK, isDoor } from "../../records/doors.ts";
+import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import { isEncrypted } from "../plan/peers.ts";
+import type { ViewContext } from "../state/context.ts";
+import { byName } from "../state/names.ts";
+import type { ServiceAddress } from "../types.ts";
+import { refusedBy } from "./explain.ts";
+
+type Records = Pick<ViewContext, "state" | "pending">;
+
+export const servicesWithDomains = ({ state, pending }: Records): ServiceRecord[] =>
+  [...state.services.values()].filter((service) => hasDomains(service) && !pending.has(service.id)).sort(byName);
+
+export function serviceNamed({ state, pending }: Records, name: string): ServiceRecord | null {
+  const service = state.serviceByName(name);
+  return service === undefined || pending.has(service.id) ? null : service;
+}
+
+export function doorService(context: Records): ServiceRecord | null {
+  const service = serviceNamed(context, DOOR);
+  return service !== null && isDoor(service) ? service : null;
+}
+
+/** Reports whether there is a domain, or anything that was created for one. */
+export function isDoorInUse(context: Records): boolean {
+  const network = context.state.networkByName(DOOR_NETWORK);
+  return servicesWithDomains(context).length > 0 || (network !== undefined && isDoor(network)) || doorSandboxes(context).length > 0;
+}
+
+/** The doors on this host, the oldest first. */
+export const doorSandboxes = ({ state, pending }: Records): SandboxRecord[] =>
+  [...state.sandboxes.values()].filter((one) => isDoor(one) && !pending.has(one.id)).sort((a, b) => (a.createdAt < b.createdAt ? -1 : 1));
+
+/** One VIP for each of the service's networks, by the network's name. */
+export function addressesOfService({ state, cluster }: Pick<ViewContext, "state" | "cluster">, id: Id): ServiceAddress[] {
+  const endpoints = [...state.membersOfService(id).flatMap((one) => state.endpointsOfSandbox(one.id)), ...(cluster?.membersOf(id) ?? [])];
+  return state
+    .endpointsOfService(id)
+    .flatMap(({ networkId, ipv4, ipv6, service }) => {
+      const [network, address] = [state.networks.get(networkId), ipv4 ?? ipv6];
+      if (service?.entrance || network === undefined || address === null) return [];
+      return { network, address: bareAddress(address), members: endpoints.filter((one) => one.networkId === networkId).length };
+    })
+    .sort((a, b) => byName(a.network, b.network));
+}
+
+/** `members`: those on this host. */
+export function domainWarnings(context: ViewContext, service: ServiceRecord, members: readonly SandboxRecord[]): string[] {
+  const ports = [...new Set((service.domains ?? []).flatMap((domain) => (domain.redirect === null ? portOf(service, domain) : [])))];
+  if (ports.length === 0) return [];
+  const networks = addressesOfService(context, service.id).map(({ network }) => network);
+  return [
+    ...networks.flatMap((network) => plainNetwork(context, service, network) ?? []),
+    ...networks.flatMap((network) => closedNetwork(network, ports[0]!) ?? []),
+    ...members.flatMap((member) => ports.flatMap((port) => closedMember(context, member, port) ?? [])),
+    ...missingJudge(context, service),
+  ];
+}
+
+function plainNetwork(context: ViewContext, { name }: ServiceRecord, network: NetworkRecord): string | null {
+  if (!network.cluster || isEncrypted(context, network) || !context.cluster?.otherNodes().length) return null;
+  return `HTTPS ends at the door, so requests to service ${name} cross network ${network.name} between hosts unencrypted: use a network with --opt encrypted`;
+}
+
+function closedNetwork({ name, options }: NetworkRecord, port: number): string | null {
+  const list = options["weft.ingress"];
+  // Only the members know whether an address or subnet in the list includes the doors.
+  if (list === undefined || listWords(list).some((word) => word.split(":")[0] === DOOR || /^[\d[]|\//.test(word))) return null;
+  return `network ${name} doesn't let the front door in: create it with ${DOOR}:${port} in its option weft.ingress`;
+}
+
+function closedMember(context: ViewContext, member: SandboxRecord, port: number): string | null {
+  const { state, cluster } = context;
+  const door = doorService(context)?.id ?? "";
+  const doors = [...state.membersOfService(door).flatMap(({ id }) => state.endpointsOfSandbox(id)), ...(cluster?.membersOf(door) ?? [])];
+  for (const endpoint of state.endpointsOfSandbox(member.id)) {
+    const caller = doors.find(({ networkId }) => networkId === endpoint.networkId);
+    const address = caller?.ipv4 ?? caller?.ipv6 ?? null;
+    const by = address === null ? "" : refusedBy(context, endpoint, "ingress", bareAddress(address), { protocol: "tcp", number: port });
+    if (by !== "") return `sandbox ${member.name} refuses the front door (${by}): allow the client ${DOOR} at port ${port}`;
+  }
+  return null;
+}
+
+const missingJudge = (context: Records, { name, auth }: ServiceRecord): string[] =>
+  auth === undefined || serviceNamed(context, auth.service) !== null
+    ? []
+    : [`the domains of service ${name} let nobody in, because service ${auth.service} of its --auth doesn't exist: create it again`];

@@ -1,0 +1,27 @@
+// Creates this host's part of the front door.
+import type { Logger } from "../base/log.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { Config } from "../config/load.ts";
+import type { CnmController } from "../controller/controller.ts";
+import { hostNameServers } from "../dns/resolv-conf.ts";
+import { Doors } from "../doors/doors.ts";
+import { HostRows } from "../doors/host-rows.ts";
+import { Programs } from "../netns/programs.ts";
+import { native } from "../ports/native.ts";
+import { DOORS_PREFIX } from "../store/keys.ts";
+import { partOf } from "../store/part.ts";
+import type { Store } from "../store/store.ts";
+
+const OF_KUBERNETES = "this host is a node of Kubernetes, where Weft has no domains: use an ingress controller";
+
+/** Its keeper isn't started yet. */
+export async function createDoors(config: Config, log: Logger, store: Store, controller: CnmController, cluster: Cluster): Promise<Doors> {
+  const doors = new Doors({
+    ...{ config, log, controller, cluster, programs: new Programs(native(), config.stateDir) },
+    own: await HostRows.open(partOf(store, DOORS_PREFIX)),
+    nameServers: () => hostNameServers(config.resolvConf),
+    obstacle: config.kubernetes.config === null ? null : OF_KUBERNETES,
+  });
+  controller.doors.attach(doors);
+  return doors;
+}

@@ -1,0 +1,187 @@
+// The clerk gets and renews the certificates of all doors. It works on one host at a time, and keeps what it knows in the rows, so another
+// host can continue.
+//
+//   a name needs a certificate ─> would a challenge reach a door? ─> note that it is asked for ─> ask ─> store the certificate
+//                                 if not: note why, and look again                                 if refused: note why, and wait
+//
+// The note fails if the row has changed, so two hosts that both take themselves for the clerk ask only once.
+import type { Logger } from "../base/log.ts";
+import { isPrivateName, isWildcard } from "../net/domain.ts";
+import { createNodeKey } from "../trust/authority.ts";
+import { createSiteAuthority, issueForSite } from "../trust/site-authority.ts";
+import { ORDER_MS, ORDERS_AT_ONCE, type Outcome, thumbprintOf } from "./acme.ts";
+import { type Certificates, describe, type Held, type Order } from "./certificates.ts";
+
+const MINUTE_MS = 60_000;
+/** A new name is looked at again soon, because the doors are still learning of it. */
+const LOOK_FIRST_MS = 200;
+const LOOK_LAST_MS = 30_000;
+/** Until then, an obstacle isn't reported: it may be a door that is starting. */
+const QUIET_MS = 1500;
+/** The waits after refusals are 1, 4, 16 and 64 minutes. Let's Encrypt allows five failures an hour for a name. */
+const RETRY_FACTOR = 4;
+const RETRY_LAST_MS = 360 * MINUTE_MS;
+const LOOKS_AT_ONCE = 50;
+
+export interface ClerkOptions {
+  /** Returns the rows as they are. */
+  readonly certificates: () => Certificates;
+  readonly directory: string;
+  readonly nowMs: () => number;
+  readonly findObstacle: (name: string, thumbprint: string) => Promise<string | null>;
+  readonly order: (names: readonly string[], accountKey: string, take: (name: string, outcome: Outcome) => void) => Promise<void>;
+  readonly log: Logger;
+}
+
+/** Reports whether the name gets its certificate by ACME. */
+export const needsChallenge = (name: string, held: Held | undefined): boolean =>
+  held?.source !== "own" && !isPrivateName(name) && !isWildcard(name);
+
+/** Returns the authority for private names, and creates it if there is none. */
+export async function siteAuthority(certificates: Certificates, nowMs: number): Promise<{ certificate: string; key: string }> {
+  const [certificate, key] = [certificates.publicPart("authority"), certificates.keyOf("authority")];
+  if (certificate !== null && key !== null) return { certificate, key };
+  const created = createSiteAuthority(nowMs);
+  await certificates.commit(certificates.putSingle("authority", created.certificate, created.key));
+  return created;
+}
+
+export class Clerk {
+  readonly #options: ClerkOptions;
+  /** For names with an obstacle: since when, and when to look again. */
+  readonly #blocked = new Map<string, { readonly sinceMs: number; readonly atMs: number }>();
+  /** Outcomes that aren't in the rows yet. */
+  readonly #unstored = new Map<string, Outcome>();
+
+  constructor(options: ClerkOptions) {
+    this.#options = options;
+  }
+
+  /** Looks at all names with an obstacle in the next round. */
+  lookAgain(): void {
+    this.#blocked.clear();
+  }
+
+  /** Does what is due for the names that have a domain. Returns after how many milliseconds more will be due; infinite if that is far. */
+  async work(names: ReadonlySet<string>): Promise<number> {
+    const { certificates, nowMs } = this.#options;
+    await this.#store();
+    await this.#tidy(names);
+    const rows = certificates();
+    const due = [...names].filter((name) => this.#isDue(rows, name));
+    await this.#sign(due.filter(isPrivateName));
+    const wanted = due.filter((name) => needsChallenge(name, undefined) && !isWaiting(rows.orderOf(name), nowMs()));
+    for (const name of this.#blocked.keys()) if (!wanted.includes(name)) this.#blocked.delete(name);
+    const nextMs = (name: string): number => this.#blocked.get(name)?.atMs ?? 0;
+    const now = wanted.filter((name) => nextMs(name) <= nowMs()).sort((a, b) => nextMs(a) - nextMs(b));
+    if (now.length > 0) await this.#ask(now.slice(0, LOOKS_AT_ONCE));
+    return Math.max(0, Math.min(...wanted.map(nextMs)) - nowMs());
+  }
+
+  /** A certificate is renewed when a third of its time is left, as Let's Encrypt advises. */
+  #isDue(rows: Certificates, name: string): boolean {
+    const held = rows.forName(name);
+    if (held === undefined) return true;
+    if (held.source === "own") return false;
+    const [fromMs, untilMs] = [Date.parse(held.notBefore), Date.parse(held.notAfter)];
+    const [nowMs, thirdMs] = [this.#options.nowMs(), (untilMs - fromMs) / 3];
+    // If this host's clock is ahead, each new certificate looks old.
+    const isOld = nowMs > untilMs - thirdMs && Math.abs(nowMs - Date.parse(held.storedAt)) > thirdMs;
+    const isOfOther = !isPrivateName(name) && held.source !== this.#options.directory;
+    return isOld || isOfOther || rows.orderOf(name).isWanted || rows.pairOf(held) === null;
+  }
+
+  /** A certificate without a domain stays until it expires: the domain may return, and authorities limit how often a name gets one. */
+  async #tidy(names: ReadonlySet<string>): Promise<void> {
+    const [rows, nowMs] = [this.#options.certificates(), this.#options.nowMs()];
+    const expired = rows.held.filter(({ id, source, notAfter }) => source !== "own" && !names.has(id) && Date.parse(notAfter) < nowMs);
+    const isOver = (name: string): boolean => !names.has(name) || !this.#isDue(rows, name);
+    const over = rows.orderedNames.filter((name) => isOver(name) && !isWaiting(rows.orderOf(name), nowMs));
+    await rows.commit([...expired.flatMap((one) => rows.remove(one)), ...over.flatMap((name) => rows.putOrder(name, null))]);
+  }
+
+  async #sign(names: readonly string[]): Promise<void> {
+    if (names.length === 0) return;
+    const nowMs = this.#options.nowMs();
+    const authority = await siteAuthority(this.#options.certificates(), nowMs);
+    const rows = this.#options.certificates();
+    await rows.commit(
+      names.flatMap((name) => {
+        const pair = issueForSite(authority, name, nowMs);
+        return [...rows.put(describe(name, "private", pair.certificate, iso(nowMs)), pair), ...rows.putOrder(name, null)];
+      }),
+    );
+  }
+
+  async #account(): Promise<string> {
+    const rows = this.#options.certificates();
+    const known = rows.keyOf("account");
+    if (known !== null) return known;
+    const { privateKey } = createNodeKey();
+    await rows.commit(rows.putSingle("account", thumbprintOf(privateKey), privateKey));
+    return privateKey;
+  }
+
+  async #ask(names: readonly string[]): Promise<void> {
+    const { certificates, findObstacle, order, nowMs, log } = this.#options;
+    const key = await this.#account();
+    const rows = certificates();
+    const obstacles = await Promise.all(names.map((name) => findObstacle(name, thumbprintOf(key))));
+    const ready = names.filter((_, at) => obstacles[at] === null).slice(0, ORDERS_AT_ONCE);
+    const reports = names.flatMap((name, at) => {
+      const problem = obstacles[at] ?? null;
+      return problem !== null && this.#block(name) && rows.orderOf(name).problem !== problem ? rows.putOrder(name, { problem }) : [];
+    });
+    const notBefore = iso(nowMs() + ORDER_MS);
+    // Another clerk may have stored a certificate, and removed its order, in the meantime.
+    const asked = ready.filter((name) => certificates().forName(name)?.serial === rows.forName(name)?.serial);
+    await rows.commit([...reports, ...asked.flatMap((name) => rows.putOrder(name, { problem: null, notBefore }))]);
+    if (asked.length === 0) return;
+    log.info({ names: asked }, "asking for certificates");
+    for (const name of asked) this.#blocked.delete(name);
+    const take = (name: string, outcome: Outcome): void => void this.#unstored.set(name, outcome);
+    await order(asked, key, take).catch((error: Error) => {
+      for (const name of asked) if (!this.#unstored.has(name)) take(name, error.message);
+    });
+    await this.#store();
+  }
+
+  /** Reports whether the name has had an obstacle for so long that users should know. */
+  #block(name: string): boolean {
+    const nowMs = this.#options.nowMs();
+    const sinceMs = this.#blocked.get(name)?.sinceMs ?? nowMs;
+    this.#blocked.set(name, { sinceMs, atMs: nowMs + Math.min(LOOK_FIRST_MS + (nowMs - sinceMs) / 4, LOOK_LAST_MS) });
+    return nowMs - sinceMs >= QUIET_MS;
+  }
+
+  async #store(): Promise<void> {
+    const { certificates, directory, log } = this.#options;
+    const [rows, nowMs] = [certificates(), this.#options.nowMs()];
+    await rows.commit(
+      [...this.#unstored].flatMap(([name, outcome]) =>
+        typeof outcome === "string"
+          ? rows.putOrder(name, afterRefusal(rows.orderOf(name), directory, outcome, nowMs))
+          : [...rows.put(describe(name, directory, outcome.certificate, iso(nowMs)), outcome), ...rows.putOrder(name, null)],
+      ),
+    );
+    for (const [name, outcome] of this.#unstored) {
+      if (typeof outcome === "string") log.warn({ name, reason: outcome }, "cannot get a certificate");
+      else log.info({ name }, "got a certificate");
+    }
+    this.#unstored.clear();
+  }
+}
+
+const iso = (ms: number): string => new Date(ms).toISOString();
+
+const isWaiting = ({ notBefore }: Order, nowMs: number): boolean => notBefore !== null && Date.parse(notBefore) > nowMs;
+
+/** `error`: "HTTP 429 urn:ietf:params:acme:error:rateLimited - too many ..., retry after 2027-01-03 10:00:00 UTC: see ..." */
+function afterRefusal({ failures }: Order, directory: string, error: string, nowMs: number): Partial<Order> {
+  const [, date, time] = /retry after (\d{4}-\d\d-\d\d)[ T](\d\d:\d\d:\d\d)/.exec(error) ?? [];
+  const atMs = Math.max(nowMs + Math.min(MINUTE_MS * RETRY_FACTOR ** failures, RETRY_LAST_MS), Date.parse(`${date}T${time}Z`) || 0);
+  const reason = error.replace(/^.*urn:ietf:params:acme:error:\w+ - /, "").replace(/\s+/g, " ");
+  const when = `${iso(atMs).slice(0, "2026-01-01T00:00".length).replace("T", " ")} UTC`;
+  const problem = `${new URL(directory).host} gave no certificate: ${reason.slice(0, 500)}. Weft asks again at ${when}`;
+  return { problem, notBefore: iso(atMs), failures: failures + 1 };
+}

@@ -1,0 +1,257 @@
+// This host's door: a sandbox with Caddy, which is a member of the service `door`. It survives the daemon, as other programs do.
+//
+// A Caddy that has ended starts again in the same sandbox, which needs no manager. A new version of Caddy gets a second sandbox. When that
+// serves, the first one drains and stops, while its answers tell clients to open new connections.
+import { existsSync, readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
+import { unavailable } from "../base/errors.ts";
+import type { Logger } from "../base/log.ts";
+import { shortId } from "../base/text.ts";
+import { sandboxExitPath, sandboxLogPath } from "../config/defaults.ts";
+import type { CnmController } from "../controller/controller.ts";
+import { processOf, SANDBOX_ID_VARIABLE } from "../netns/process.ts";
+import type { ProgramHost } from "../netns/programs.ts";
+import { startShim } from "../netns/shim.ts";
+import { DOOR, DOOR_LABEL, DOOR_NETWORK } from "../records/doors.ts";
+import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
+import { policyOf } from "../records/roles.ts";
+import type { Json } from "../store/store.ts";
+import { type Caddy, CaddyAdmin, ENVIRONMENT, furnish, INITIAL_CONFIG, RUN, type User } from "./caddy.ts";
+import type { HostRows } from "./host-rows.ts";
+import type { Sites } from "./sites.ts";
+
+const START_MS = 15_000;
+const LOG_BYTES = 2 ** 20;
+/** The first start after an end is immediate. */
+const RETRY_FIRST_MS = 1000;
+const RETRY_LAST_MS = 60_000;
+const AUDIT_MS = 60_000;
+/** How long downloads may go on at a door that was replaced. */
+const LAST_REQUESTS_S = 3600;
+/** Rows with the stamp of the Caddy that runs in each sandbox. */
+const STARTED = "started/";
+/**
+ * For each configuration, Caddy opens new sockets and closes the old ones. From Linux 5.14 on, this moves the connections that wait there,
+ * instead of resetting them.
+ */
+const MIGRATE = "net.ipv4.tcp_migrate_req";
+
+export interface DoorOptions {
+  readonly controller: Pick<CnmController, "doors" | "sandboxes" | "services">;
+  readonly programs: Pick<ProgramHost, "kill">;
+  readonly own: HostRows;
+  readonly stateDir: string;
+  /** The daemon's socket, which Caddy mustn't see. */
+  readonly socket: string;
+  readonly user: User;
+  readonly log: Logger;
+  /** Called when a door that was replaced has ended. */
+  readonly changed: () => void;
+}
+
+export interface WantedDoor extends Pick<Sites, "networks" | "egress"> {
+  readonly service: ServiceRecord;
+  readonly hostName: string;
+  /** Null: the host has none that will do. One that runs goes on: the package may be in the middle of its upgrade. */
+  readonly caddy: Caddy | null;
+  readonly config: Json;
+}
+
+export class Door {
+  readonly #options: DoorOptions;
+  /** What each Caddy was given, and when. */
+  readonly #loaded = new Map<Id, { readonly config: Json; readonly atMs: number }>();
+  readonly #retiring = new Set<Id>();
+  #starts = { stamp: "", count: 0, atMs: 0 };
+  /** Why the last start failed before Caddy ran. Null: it didn't. */
+  #failure: string | null = null;
+
+  constructor(options: DoorOptions) {
+    this.#options = options;
+  }
+
+  /** The networks that doors on this host are on. */
+  get joined(): ReadonlySet<Id> {
+    return new Set(this.#options.controller.doors.sandboxes().flatMap((sandbox) => this.#networksOf(sandbox).map(({ id }) => id)));
+  }
+
+  /** Throws why the door isn't as wanted. Null: this host has no door. */
+  async keep(wanted: WantedDoor | null): Promise<void> {
+    const { doors } = this.#options.controller;
+    const serviceId = doors.service()?.id;
+    const members: SandboxRecord[] = [];
+    for (const sandbox of doors.sandboxes()) {
+      const isMember = serviceId !== undefined && sandbox.service?.id === serviceId;
+      if (isMember && wanted !== null && !sandbox.service?.draining) members.push(sandbox);
+      else await this.#retire(sandbox, isMember);
+    }
+    await this.#forgetRemoved();
+    if (wanted === null) return;
+    const { caddy } = wanted;
+    const newest = members.at(-1);
+    const isOutdated = (sandbox: SandboxRecord): boolean =>
+      this.#isRunning(sandbox) && this.#options.own.get(STARTED + sandbox.id) !== caddy?.stamp;
+    if (caddy !== null && (newest === undefined || isOutdated(newest))) members.push(await this.#create(wanted));
+    // If the new one fails, the old one has to go on with the same sites.
+    const outcomes = await Promise.allSettled(members.map((one) => this.#serve(one, wanted, one === members.at(-1))));
+    const last = outcomes.at(-1);
+    if (last?.status === "rejected") throw last.reason;
+    if (members.length > 1 && (await this.#isChecked(members.at(-1)!)))
+      for (const one of members.slice(0, -1)) await this.#retire(one, true);
+  }
+
+  #isRunning(sandbox: SandboxRecord): boolean {
+    return this.#options.controller.sandboxes.programState(sandbox).state === "running";
+  }
+
+  /** Reports whether the door has passed its health check. */
+  async #isChecked({ id }: SandboxRecord): Promise<boolean> {
+    const { members } = await this.#options.controller.services.inspect(DOOR);
+    return members.some(({ sandbox, state }) => sandbox.id === id && (state === "serving" || state === "draining"));
+  }
+
+  #networksOf({ id }: SandboxRecord): NetworkRecord[] {
+    const networks = this.#options.controller.sandboxes.inspect(id).endpoints.map(({ network }) => network);
+    return networks.filter((network) => network.name !== DOOR_NETWORK && !policyOf(network).isAutomatic);
+  }
+
+  #folderOf({ id }: Pick<SandboxRecord, "id">): string {
+    return join(this.#options.stateDir, "doors", shortId(id));
+  }
+
+  async #create({ service, hostName, egress }: WantedDoor): Promise<SandboxRecord> {
+    const { sandboxes } = this.#options.controller;
+    const taken = new Set(sandboxes.list().map(({ sandbox }) => sandbox.name));
+    let name = `${DOOR}-${hostName}`;
+    for (let number = 2; taken.has(name); number++) name = `${DOOR}-${hostName}-${number}`;
+    const { sandbox } = await sandboxes.create({
+      ...{ name, labels: { [DOOR_LABEL]: "true" }, service: service.id, egress: [...egress] },
+      // Answers to visitors leave by the default route.
+      networks: [{ network: DOOR_NETWORK, gwPriority: 1 }],
+      sysctls: existsSync(`/proc/sys/${MIGRATE.replaceAll(".", "/")}`) ? { [MIGRATE]: "1" } : {},
+    });
+    return sandbox;
+  }
+
+  /** A network that can't be joined doesn't keep the other sites from opening. */
+  async #serve(sandbox: SandboxRecord, { caddy, networks, egress, config }: WantedDoor, mayStart: boolean): Promise<void> {
+    const { sandboxes } = this.#options.controller;
+    const joined = this.#networksOf(sandbox);
+    const failures: string[] = [];
+    for (const network of networks.filter(({ id }) => !joined.some((one) => one.id === id))) {
+      await sandboxes
+        .connect(sandbox.id, { network: network.id, aliases: policyOf(network).allowsChoice ? [DOOR] : [] })
+        .catch((error: Error) => failures.push(`it can't join network ${network.name}: ${error.message}`));
+    }
+    // Requests use the old addresses until the new configuration is in force.
+    const both = [...new Set([...(sandbox.egress ?? []), ...egress])].filter((word) => word !== "none").sort();
+    if (both.length > 0 && !isDeepStrictEqual(both, sandbox.egress)) await sandboxes.update(sandbox.id, { egress: both });
+    try {
+      if (this.#isRunning(sandbox)) await this.#load(sandbox, config);
+      else if (mayStart && caddy !== null) await this.#start(sandbox, caddy, config);
+    } finally {
+      if (both.length > 0 && !isDeepStrictEqual(both, egress)) await sandboxes.update(sandbox.id, { egress });
+      for (const { id } of joined) if (!networks.some((one) => one.id === id)) await sandboxes.disconnect(sandbox.id, id, true);
+    }
+    if (failures.length > 0) throw unavailable(failures.join("; "));
+  }
+
+  /** Throws if Caddy has ended too often for another start at this time. */
+  #countStart({ name }: SandboxRecord, { stamp }: Caddy): void {
+    const nowMs = systemClock.monotonicMs();
+    const sinceMs = nowMs - this.#starts.atMs;
+    const count = this.#starts.stamp !== stamp || sinceMs > 2 * RETRY_LAST_MS ? 0 : this.#starts.count;
+    if (count > 1 && sinceMs < Math.min(RETRY_FIRST_MS * 2 ** (count - 2), RETRY_LAST_MS))
+      throw unavailable(this.#failure ?? `Caddy keeps ending: \`weft logs ${name}\` shows why`);
+    this.#starts = { stamp, count: count + 1, atMs: nowMs };
+  }
+
+  async #start(sandbox: SandboxRecord, caddy: Caddy, config: Json): Promise<void> {
+    const { controller, programs, own, stateDir, socket, user, log } = this.#options;
+    const { id, name, namespacePath } = sandbox;
+    const folder = this.#folderOf(sandbox);
+    const admin = new CaddyAdmin(folder);
+    this.#countStart(sandbox, caddy);
+    // A killed daemon may have started one without storing that.
+    await programs.kill(id, [], sandbox.program?.supervisor ?? null);
+    furnish(folder, user, { "start.json": JSON.stringify(INITIAL_CONFIG) });
+    await own.change([{ key: STARTED + id, before: own.get(STARTED + id), after: caddy.stamp }]);
+    const started = await startShim({
+      ...{ namespacePath, argv: [caddy.path, ...RUN], cwd: folder, input: "null", hidden: [socket], ...(user && { user }) },
+      env: { ...ENVIRONMENT, [SANDBOX_ID_VARIABLE]: id },
+      output: { logPath: sandboxLogPath(stateDir, id), logBytes: LOG_BYTES, exitPath: sandboxExitPath(stateDir, id) },
+    });
+    this.#failure = "pid" in started ? null : whyNotStarted(caddy, started);
+    if (!("pid" in started)) throw unavailable(this.#failure!);
+    const process = processOf(started.pid);
+    const ended = (): Error => unavailable(`Caddy doesn't start: \`weft logs ${name}\` shows why`);
+    const isReady = (): Promise<boolean> => {
+      if (process === null || processOf(process.pid) === null) throw ended();
+      return admin.config().then(Boolean, () => false);
+    };
+    await waitUntil({ clock: systemClock, timers: systemTimers }, isReady, START_MS, ended);
+    this.#loaded.delete(id);
+    // The health check begins with the program's record, and then succeeds at once.
+    await this.#load(sandbox, config).finally(() =>
+      controller.sandboxes.programStarted(id, { process: process!, supervisor: processOf(started.shimPid) }),
+    );
+    log.info({ sandbox: name, version: caddy.version }, "the front door has started");
+  }
+
+  /** Caddy does nothing if it has this configuration. So loading it again is the audit. */
+  async #load(sandbox: SandboxRecord, config: Json): Promise<void> {
+    const atMs = systemClock.monotonicMs();
+    const before = this.#loaded.get(sandbox.id);
+    if (before !== undefined && atMs - before.atMs < AUDIT_MS && isDeepStrictEqual(before.config, config)) return;
+    this.#loaded.delete(sandbox.id);
+    await new CaddyAdmin(this.#folderOf(sandbox)).load(config);
+    this.#loaded.set(sandbox.id, { config, atMs });
+  }
+
+  /** `hasVisitors`: their requests may end first, which this doesn't wait for. */
+  async #retire(sandbox: SandboxRecord, hasVisitors: boolean): Promise<void> {
+    const { controller, log, changed } = this.#options;
+    const { id, name } = sandbox;
+    if (!hasVisitors || !this.#isRunning(sandbox)) return void (await controller.sandboxes.remove(id, true));
+    const wanted = new Set(
+      controller.doors
+        .servicesWithDomains()
+        .flatMap((one) => controller.doors.addressesOfService(one.id))
+        .map(({ network }) => network.id),
+    );
+    // It would keep the network from being removed.
+    for (const network of this.#networksOf(sandbox))
+      if (!wanted.has(network.id)) await controller.sandboxes.disconnect(id, network.id, true);
+    if (this.#retiring.has(id)) return;
+    // This is stored, so the next daemon continues here.
+    await controller.sandboxes.update(id, { availability: "drain" });
+    this.#retiring.add(id);
+    void controller.sandboxes
+      .stop(id, { timeoutS: LAST_REQUESTS_S })
+      .catch((error: Error) => log.warn({ sandbox: name, err: error }, "cannot stop a front door"))
+      .finally(() => {
+        this.#retiring.delete(id);
+        changed();
+      });
+  }
+
+  async #forgetRemoved(): Promise<void> {
+    const { controller, own, stateDir } = this.#options;
+    const ids = controller.doors.sandboxes().map(({ id }) => id);
+    const gone = [...own.list(STARTED).keys()].filter((key) => !ids.includes(key.slice(STARTED.length)));
+    if (gone.length === 0) return;
+    const folder = join(stateDir, "doors");
+    for (const name of existsSync(folder) ? readdirSync(folder) : [])
+      if (!ids.some((id) => shortId(id) === name)) rmSync(join(folder, name), { recursive: true, force: true });
+    for (const key of gone) this.#loaded.delete(key.slice(STARTED.length));
+    await own.change(gone.map((key) => ({ key, before: own.get(key), after: null })));
+  }
+}
+
+function whyNotStarted({ path }: Caddy, failure: { readonly errno: string } | { readonly reason: string }): string {
+  if ("reason" in failure) return `Caddy can't be started: ${failure.reason}`;
+  if (failure.errno !== "EACCES") return `${path} can't be started: ${failure.errno}`;
+  return `${path} can't be run by the door's user: move it to a folder that all users can read, such as /usr/local/bin`;
+}

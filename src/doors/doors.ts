@@ -1,0 +1,208 @@
+// The front door, for the API and the controller: a domain leads to a service, with HTTPS, on every host.
+//
+//   visitor ─> any host, ports 80 and 443 ─> a door: Caddy in a sandbox ─> the service's VIP ─> a member
+//
+// Doors are the members of an ordinary service, `door`. So published ports, health checks, draining and the visitor's address need no code
+// of their own. keeper.ts starts and configures them.
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
+import { forbidden, invalidArgument, unavailable, WeftError } from "../base/errors.ts";
+import { SerialQueue } from "../base/serial-queue.ts";
+import type { NodeRow } from "../cluster/rows.ts";
+import type { DoorHost, ServiceView } from "../controller/types.ts";
+import { hasDomains } from "../records/domains.ts";
+import { DOOR, DOOR_LABEL, isDoor, mayBeDoor } from "../records/doors.ts";
+import type { NetworkRecord, ServiceRecord } from "../records/records.ts";
+import { INITIAL_CONFIG, isUsable, objection } from "./caddy.ts";
+import type { Held, Pair } from "./certificates.ts";
+import { siteAuthority } from "./clerk.ts";
+import { clerkOf, clusterHosts, installCaddy, lackOfCaddy } from "./hosts.ts";
+import { Keeper, type KeeperOptions } from "./keeper.ts";
+import { listenerWarnings } from "./listeners.ts";
+import { checkOwnCertificate } from "./own-certificate.ts";
+import { removeOwn, renew, storeOwn } from "./requests.ts";
+import { type DomainView, domainWarnings, viewDomains } from "./states.ts";
+
+/** How long the removal of a network waits for the doors of other hosts to leave it. */
+const LEAVE_MS = 3000;
+/** It exists while the service of Caddy's package is running. */
+const PACKAGE_SERVICE = "/sys/fs/cgroup/system.slice/caddy.service";
+const STOP_PACKAGE =
+  "Caddy's package runs a server of its own, which Weft doesn't use: unless it has sites of yours, run `systemctl disable --now caddy`";
+
+export interface DoorsOptions extends KeeperOptions {
+  /** Why this host can't have domains. Null: it can. */
+  readonly obstacle: string | null;
+}
+
+export class Doors implements DoorHost {
+  readonly keeper: Keeper;
+  readonly #options: DoorsOptions;
+  readonly #requests = new SerialQueue();
+
+  constructor(options: DoorsOptions) {
+    this.#options = options;
+    this.keeper = new Keeper(options);
+  }
+
+  // ── for the controller ──
+
+  async check(service: ServiceRecord): Promise<void> {
+    const { controller, cluster, obstacle } = this.#options;
+    const { keeper } = this;
+    if (obstacle !== null) throw forbidden(obstacle);
+    if (keeper.isShared && !service.cluster) {
+      throw forbidden(
+        `service ${service.name} exists only on this host, but the front door belongs to the cluster: use networks of the cluster, as created by \`weft network create -d overlay\``,
+      );
+    }
+    if (service.cluster) cluster.doorRows.checkServing();
+    await keeper.lookForCaddy();
+    const lack = lackOfCaddy(keeper.hosts());
+    if (lack !== null) throw forbidden(lack);
+    await controller.doors.checkService(keeper.isShared).catch((error: Error) => {
+      const isOfPackage = error instanceof WeftError && error.code === "ADDRESS_IN_USE" && existsSync(PACKAGE_SERVICE);
+      throw isOfPackage ? new WeftError(error.code, `${error.message}. ${STOP_PACKAGE}`) : error;
+    });
+  }
+
+  async release(network: NetworkRecord): Promise<void> {
+    const { controller, cluster } = this.#options;
+    const { doors } = controller;
+    const leadsThere = ({ id }: ServiceRecord): boolean => doors.addressesOfService(id).some((vip) => vip.network.id === network.id);
+    if (doors.servicesWithDomains().some(leadsThere)) return;
+    await this.keeper.follow();
+    const areGone = (): boolean => !cluster.endpointsOf(network.id).some(({ aliases }) => aliases.includes(DOOR));
+    // The manager names those that stay.
+    await waitUntil({ clock: systemClock, timers: systemTimers }, areGone, LEAVE_MS, () => new Error()).catch(() => {});
+  }
+
+  // ── for the API ──
+
+  list(): DomainView[] {
+    const { controller, cluster } = this.#options;
+    const { keeper } = this;
+    const services = controller.doors.servicesWithDomains();
+    if (services.length === 0) return [];
+    const summaries = controller.services.summarize().filter(({ states }) => states.includes("serving"));
+    const hosts = keeper.hosts();
+    const isServed = summaries.some(({ service }) => isDoor(service));
+    const lack = lackOfCaddy(hosts);
+    const hasClerk = clerkOf(hosts) !== undefined && (!keeper.isShared || cluster.isConnected);
+    return viewDomains({
+      ...{
+        services,
+        serving: new Set(summaries.map(({ service }) => service.name)),
+        certificates: keeper.certificates(),
+        nowMs: Date.now(),
+      },
+      whyNoDoor: isServed ? null : (lack ?? keeper.troubles[0] ?? `no door serves yet: \`weft service ps ${DOOR}\` shows them`),
+      whyNoClerk: hasClerk ? null : (lack ?? "no manager with Caddy can change the cluster: see `weft cluster status`"),
+    });
+  }
+
+  certificates(): readonly Held[] {
+    return this.keeper.certificates().held;
+  }
+
+  /** Stores a user's own certificate for all names that it has. */
+  async store(given: Pair): Promise<{ readonly stored: Held; readonly warnings: readonly string[] }> {
+    const { pair, warnings } = checkOwnCertificate(given, Date.now());
+    return await this.#change(async () => {
+      await this.#tryWithCaddy(pair);
+      const rows = this.keeper.certificates();
+      const { stored, changes } = storeOwn(rows, pair, systemClock.nowIso());
+      await rows.commit(changes);
+      return { stored, warnings };
+    });
+  }
+
+  /** Go reads certificates more strictly than OpenSSL, and one that it refuses would stop all changes of all doors. */
+  async #tryWithCaddy(pair: Pair): Promise<void> {
+    const { caddy, user } = this.keeper;
+    if (caddy === null || !isUsable(caddy.version)) return;
+    const config = { ...INITIAL_CONFIG, apps: { tls: { certificates: { load_pem: [pair] }, disable_ocsp_stapling: true } } };
+    const reason = await objection(caddy, user, join(this.#options.config.stateDir, "trial"), config);
+    if (reason !== null) throw invalidArgument(`Caddy can't use the certificate (${reason}): get another one from its issuer`);
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#change(async () => {
+      const rows = this.keeper.certificates();
+      await rows.commit(removeOwn(rows, name));
+    });
+  }
+
+  /** Makes the clerk get new certificates with new keys. `given`: null for all. Returns the names. */
+  renew(given: readonly string[] | null): Promise<readonly string[]> {
+    return this.#change(async () => {
+      const rows = this.keeper.certificates();
+      const { names, changes } = renew(rows, given, this.keeper.names());
+      this.keeper.hurry();
+      await rows.commit(changes);
+      return names;
+    });
+  }
+
+  /** The root for private names, as PEM. */
+  async authority(): Promise<string> {
+    const known = (): string | null => this.keeper.certificates().publicPart("authority");
+    const create = async (): Promise<string> => (await siteAuthority(this.keeper.certificates(), Date.now())).certificate;
+    // The clerk may have created it at the same time.
+    return known() ?? (await this.#change(create).catch((error: Error) => known() ?? Promise.reject(error)));
+  }
+
+  /** Resolves when this host's door has the change. */
+  async #change<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#options.obstacle !== null) throw unavailable(this.#options.obstacle);
+    await this.keeper.lookForCaddy();
+    const result = await this.#requests.run(work);
+    await this.keeper.follow();
+    return result;
+  }
+
+  /** For `weft status`. */
+  warnings(): string[] {
+    const { controller, cluster } = this.#options;
+    const { keeper } = this;
+    const domains = this.list();
+    if (domains.length === 0) return [...keeper.troubles];
+    const hosts = keeper.hosts();
+    const isAsked = cluster.self !== null && cluster.nodes().some(({ isSelf, node }) => isSelf && node.labels[DOOR_LABEL] === "on");
+    const lack = lackOfCaddy(hosts) ?? (isAsked && !isUsable(keeper.caddy?.version) ? installCaddy(hosts, ({ isSelf }) => isSelf) : null);
+    const isBesidePackage = existsSync(PACKAGE_SERVICE) && controller.warnings().some((text) => text.includes(`of service ${DOOR} can't`));
+    return [...keeper.troubles, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : []), ...domainWarnings(domains)];
+  }
+
+  /** For `weft service inspect`. */
+  warningsAbout({ service, members }: ServiceView): string[] {
+    if (!hasDomains(service)) return [];
+    const { sandboxes } = this.#options.controller;
+    const here = members.filter(({ isHere, state }) => isHere && state !== "ended");
+    return listenerWarnings(
+      service,
+      here.map(({ sandbox }) => sandboxes.inspect(sandbox.id).sandbox),
+    );
+  }
+
+  /** What an administrator should know after changing a host. `after`: null if it was removed. */
+  warningsAboutHost(before: NodeRow, after: NodeRow | null): string[] {
+    const hasKeys = (node: NodeRow | null): boolean => node !== null && (node.role === "manager" || mayBeDoor(node));
+    if (hasKeys(before) && !hasKeys(after) && this.certificates().length > 0) {
+      return [
+        `host ${before.name} has had the keys of the domains' certificates: if you don't trust it, run \`weft domain renew --all\` and replace your own certificates`,
+      ];
+    }
+    if (after?.labels[DOOR_LABEL] !== "on" || before.labels[DOOR_LABEL] === "on") return [];
+    const hosts = clusterHosts(this.#options.cluster.nodes(), this.keeper.caddy?.version);
+    const host = hosts.find(({ name }) => name === after.name);
+    if (host?.isAble === false) return [`host ${after.name} can't run a door with its version of Weft: install this host's version there`];
+    return isUsable(host?.caddy) ? [] : [installCaddy(hosts, (one) => one === host)];
+  }
+}
+
+export type DoorAdmin = Pick<
+  Doors,
+  "list" | "certificates" | "store" | "remove" | "renew" | "authority" | "warnings" | "warningsAbout" | "warningsAboutHost"
+> & { readonly keeper: Pick<Keeper, "follow"> };

@@ -1,0 +1,63 @@
+// Which hosts run a door, and which one is the clerk. A host outside a cluster is its own door and clerk.
+import { networkInterfaces } from "node:os";
+import { documentPath } from "../base/paths.ts";
+import { someOf } from "../base/text.ts";
+import type { NodeView } from "../cluster/admin.ts";
+import { DOORS } from "../cluster/features.ts";
+import { mayBeDoor } from "../records/doors.ts";
+import { isUsable, NEEDED } from "./caddy.ts";
+import type { KnownHost } from "./reach.ts";
+
+export interface DoorHostView extends KnownHost {
+  readonly isSelf: boolean;
+  readonly isManager: boolean;
+  readonly mayBeDoor: boolean;
+  /** Whether its version of Weft has domains. */
+  readonly isAble: boolean;
+  /** The version of its Caddy. Undefined: it has none. */
+  readonly caddy: string | undefined;
+}
+
+/** The hosts in the order in which they joined. `caddy`: this host's, which its row may not have yet. */
+export const clusterHosts = (nodes: readonly NodeView[], caddy: string | undefined): DoorHostView[] =>
+  nodes
+    .toSorted((a, b) => a.node.number - b.node.number)
+    .map(({ node, state, isSelf }) => ({
+      ...{ name: node.name, addresses: node.addresses, isSelf, isDown: !isSelf && (state === "down" || state === "unreachable") },
+      ...{ isManager: node.role === "manager", mayBeDoor: mayBeDoor(node), isAble: isSelf || (node.features?.includes(DOORS) ?? false) },
+      caddy: isSelf ? caddy : node.caddy,
+    }));
+
+export const loneHost = (name: string, caddy: string | undefined): DoorHostView => ({
+  ...{ name, caddy, isSelf: true, isDown: false, isManager: true, mayBeDoor: true, isAble: true },
+  /** Only read for messages, because listing the interfaces takes long if there are many. */
+  get addresses() {
+    const all = Object.entries(networkInterfaces()).filter(([link]) => !/^(weft|wf|br-|docker|veth)/.test(link));
+    return all.flatMap(([, infos = []]) => infos.filter(({ internal, scopeid }) => !internal && !scopeid).map(({ address }) => address));
+  },
+});
+
+const hasCaddy = ({ isAble, caddy }: DoorHostView): boolean => isAble && isUsable(caddy);
+
+export const clerkOf = (hosts: readonly DoorHostView[]): DoorHostView | undefined =>
+  hosts.find((host) => host.isManager && !host.isDown && hasCaddy(host));
+
+/** The manager that creates and removes the service `door`. It needs no Caddy for that. */
+export const keeperOf = (hosts: readonly DoorHostView[]): DoorHostView | undefined =>
+  hosts.find(({ isManager, isDown, isAble }) => isManager && isAble && !isDown);
+
+/** Why these hosts can't serve domains; null if they can. */
+export function lackOfCaddy(hosts: readonly DoorHostView[]): string | null {
+  if (!hosts.some((host) => host.isManager && hasCaddy(host))) return installCaddy(hosts, (host) => host.isManager);
+  if (hosts.some((host) => host.mayBeDoor && hasCaddy(host))) return null;
+  return `no host with Caddy may run a door: run \`weft node update --door on ${hosts.find(hasCaddy)!.name}\``;
+}
+
+/** Says that one of the hosts that `isMeant` selects needs Caddy, and what they have. */
+export function installCaddy(hosts: readonly DoorHostView[], isMeant: (host: DoorHostView) => boolean): string {
+  const meant = hosts.filter(isMeant);
+  const where = meant.length === 1 ? (meant[0]!.isSelf ? "this host" : `host ${meant[0]!.name}`) : "a manager";
+  const old = meant.flatMap(({ name, caddy }) => (caddy === undefined ? [] : `${meant.length === 1 ? "it" : name} has version ${caddy}`));
+  const found = old.length === 0 ? "" : `, but ${someOf(old)}, which would end all websockets for each new domain`;
+  return `domains need ${NEEDED} on ${where}${found}: install it as in ${documentPath("domains.md")}`;
+}

@@ -1,0 +1,266 @@
+// Keeps this host's part of the front door in line with the domains of services. Each round looks at things as they are, and not at what
+// caused it, so rounds can be repeated at any time.
+//
+//   services with domains ─> the service `door`   by one manager
+//                         ─> this host's door     by each host that may run one (door.ts)
+//                         ─> certificates         by the clerk (clerk.ts), in rounds of its own, because an authority takes its time
+//
+// The front door belongs to the cluster. Only a host that had domains on its own networks before it entered the cluster keeps its own.
+import { join } from "node:path";
+import { systemTimers } from "../base/clock.ts";
+import type { Logger } from "../base/log.ts";
+import { type Repeated, repeat } from "../base/repeat.ts";
+import { Rounds } from "../base/rounds.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import { CERTIFICATE_PREFIX, SECRET_PREFIX } from "../cluster/rows.ts";
+import type { Config } from "../config/load.ts";
+import type { CnmController } from "../controller/controller.ts";
+import type { ControllerEvent } from "../controller/types.ts";
+import type { ProgramHost } from "../netns/programs.ts";
+import { hasDomains } from "../records/domains.ts";
+import { isDoor } from "../records/doors.ts";
+import { order } from "./acme.ts";
+import { type Caddy, findCaddy, isUsable, type User, userWith } from "./caddy.ts";
+import { Certificates, type Held, type Pair } from "./certificates.ts";
+import { Clerk, needsChallenge } from "./clerk.ts";
+import { doorConfig } from "./config.ts";
+import { Door, type WantedDoor } from "./door.ts";
+import type { HostRows } from "./host-rows.ts";
+import { clerkOf, clusterHosts, type DoorHostView, keeperOf, loneHost } from "./hosts.ts";
+import { KeyCopies } from "./key-copies.ts";
+import { findObstacle } from "./reach.ts";
+import { sitesOf } from "./sites.ts";
+
+/** For what has no event: a new Caddy, the end of a certificate, something to try again. */
+const ROUND_MS = 5000;
+const RETRY_MS = 1000;
+
+export interface KeeperOptions {
+  readonly config: Pick<Config, "stateDir" | "socket" | "nodeName" | "door" | "acme">;
+  readonly controller: Pick<CnmController, "doors" | "sandboxes" | "services" | "events" | "warnings">;
+  readonly cluster: Pick<Cluster, "self" | "nodes" | "doorRows" | "hostChanged" | "endpointsOf" | "isConnected">;
+  readonly programs: Pick<ProgramHost, "kill">;
+  readonly own: HostRows;
+  readonly nameServers: () => readonly string[];
+  readonly log: Logger;
+}
+
+type Part = "sharing" | "service" | "door" | "keys" | "clerk";
+
+const TROUBLES: Readonly<Record<Part, string>> = {
+  sharing: "this host's certificates can't be given to the cluster",
+  service: "the front door can't be set up",
+  door: "this host's front door has a problem",
+  keys: "this host's front door lacks certificates",
+  clerk: "certificates can't be stored",
+};
+
+export class Keeper {
+  /** Null: this host has none. */
+  caddy: Caddy | null = null;
+  readonly user: User;
+  readonly #options: KeeperOptions;
+  readonly #door: Door;
+  readonly #clerk: Clerk;
+  readonly #copies: KeyCopies;
+  readonly #ending = new AbortController();
+  readonly #troubles = new Map<Part, string>();
+  readonly #rounds = new Rounds(() => this.#round());
+  readonly #clerkRounds = new Rounds(() => this.#attempt("clerk", () => this.#clerkRound()));
+  #ticks: Repeated | null = null;
+  #cancelClerk = (): void => {};
+  #isInUse = true;
+
+  constructor(options: KeeperOptions) {
+    const { config, own, cluster, nameServers, log } = options;
+    const { stateDir, socket, acme } = config;
+    this.#options = options;
+    this.user = userWith(config.door.uid);
+    this.#door = new Door({ ...options, stateDir, socket, user: this.user, changed: () => void this.follow() });
+    this.#copies = new KeyCopies(own, cluster.doorRows);
+    const ordering = { ...acme, user: this.user, folder: join(stateDir, "clerk"), signal: this.#ending.signal };
+    this.#clerk = new Clerk({
+      ...{ log, directory: acme.directory, nowMs: Date.now, certificates: () => this.certificates() },
+      findObstacle: async (name, thumbprint) =>
+        acme.check ? await findObstacle(name, thumbprint, { nameServers: nameServers(), hosts: this.hosts() }) : null,
+      order: (names, accountKey, take) => order(names, { ...ordering, caddy: this.caddy!, accountKey }, take),
+    });
+  }
+
+  start(): void {
+    const { cluster, own, log } = this.#options;
+    const failed = (error: Error): void => log.error({ err: error }, "cannot follow the domains of services");
+    this.#ticks = repeat(() => this.follow(), ROUND_MS, failed);
+    cluster.doorRows.follow(() => void this.follow());
+    own.onChange = () => void this.follow();
+    void this.#followEvents();
+  }
+
+  /** The doors go on. */
+  async end(): Promise<void> {
+    this.#ending.abort();
+    await Promise.all([this.#rounds.end(), this.#clerkRounds.end(), this.#ticks?.end()]);
+  }
+
+  /** Resolves after a round that began after this call. Failures become `troubles`. */
+  follow(): Promise<void> {
+    return this.#rounds.next();
+  }
+
+  /** Makes the clerk look at all names at once, if it is on this host. */
+  hurry(): void {
+    this.#clerk.lookAgain();
+  }
+
+  get troubles(): readonly string[] {
+    return [...this.#troubles.values()];
+  }
+
+  /** Whether the front door is the cluster's. */
+  get isShared(): boolean {
+    const { cluster, controller } = this.#options;
+    return cluster.self !== null && controller.doors.servicesWithDomains().every((service) => service.cluster);
+  }
+
+  hosts(): DoorHostView[] {
+    const { cluster, config } = this.#options;
+    return this.isShared ? clusterHosts(cluster.nodes(), this.caddy?.version) : [loneHost(config.nodeName, this.caddy?.version)];
+  }
+
+  certificates(): Certificates {
+    return new Certificates(this.isShared ? this.#options.cluster.doorRows : this.#options.own);
+  }
+
+  names(): Set<string> {
+    return new Set(this.#options.controller.doors.servicesWithDomains().flatMap(({ domains = [] }) => domains.map(({ name }) => name)));
+  }
+
+  async lookForCaddy(): Promise<void> {
+    const before = this.caddy?.version;
+    this.caddy = await findCaddy(this.caddy).catch(() => null);
+    if (this.caddy?.version !== before) this.#options.cluster.hostChanged();
+  }
+
+  async #followEvents(): Promise<void> {
+    const { events, doors } = this.#options.controller;
+    const { signal } = this.#ending;
+    const matters = ({ type, attributes }: ControllerEvent): boolean => {
+      if (type !== "member") return type === "service" || (type === "node" && doors.service() !== null);
+      const service = doors.serviceNamed(attributes.service ?? "");
+      return service !== null && (isDoor(service) || hasDomains(service));
+    };
+    while (!signal.aborted) {
+      try {
+        for await (const batch of events.follow(undefined, signal)) if (batch.events.some(matters)) void this.follow();
+      } catch {
+        // So many events came at once that some are lost.
+        void this.follow();
+      }
+    }
+  }
+
+  async #attempt(part: Part, work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+      this.#troubles.delete(part);
+    } catch (error) {
+      if (this.#ending.signal.aborted) return;
+      const text = `${TROUBLES[part]}: ${(error as Error).message}`;
+      const isNew = this.#troubles.get(part) !== text;
+      this.#troubles.set(part, text);
+      if (!isNew) return;
+      this.#options.log.warn(text);
+      systemTimers.after(RETRY_MS, () => void this.follow());
+    }
+  }
+
+  async #round(): Promise<void> {
+    await this.lookForCaddy();
+    await this.#attempt("sharing", () => this.#shareRows());
+    const wasInUse = this.#isInUse;
+    this.#isInUse = this.#options.controller.doors.isInUse();
+    // One more round removes what remains of the last door.
+    if (!wasInUse && !this.#isInUse && this.#troubles.size === 0) return;
+    await this.#attempt("service", () => this.#keepService());
+    void this.#clerkRounds.next();
+    await this.#attempt("door", async () => await this.#door.keep(await this.#wantedDoor()));
+    // The network can only be removed when the doors have left it.
+    if (this.names().size === 0) await this.#attempt("service", () => this.#keepService());
+  }
+
+  /** A host that founds a cluster keeps its certificates, and the authority that browsers already trust. */
+  async #shareRows(): Promise<void> {
+    const { own, cluster } = this.#options;
+    if (own.list(CERTIFICATE_PREFIX).size === 0 || !this.isShared || !cluster.doorRows.mayChange) return;
+    const shared = this.certificates();
+    await shared.commit(shared.adopt(new Certificates(own)));
+    await own.replace(SECRET_PREFIX, new Map());
+    await own.replace(CERTIFICATE_PREFIX, new Map());
+  }
+
+  async #keepService(): Promise<void> {
+    const { controller, cluster } = this.#options;
+    const { doors } = controller;
+    const { isShared } = this;
+    const isWanted = this.names().size > 0;
+    if (isShared || !isWanted) {
+      if (doors.service()?.cluster === false) {
+        await doors.closeService(false);
+        await this.#door.keep(null);
+      }
+      await doors.closeService(false);
+    }
+    if (isShared && !(cluster.isConnected && keeperOf(this.hosts())?.isSelf)) return;
+    if (!isWanted) await doors.closeService(isShared);
+    else if (doors.service() === null) await doors.openService(isShared);
+  }
+
+  async #wantedDoor(): Promise<WantedDoor | null> {
+    const { controller, config } = this.#options;
+    const service = controller.doors.service();
+    const names = [...this.names()];
+    const self = service === null || names.length === 0 ? undefined : this.hosts().find(({ isSelf }) => isSelf);
+    if (service === null || !self?.mayBeDoor) {
+      if (names.length === 0 || self !== undefined) await this.#copies.follow([]);
+      this.#troubles.delete("keys");
+      return null;
+    }
+    const rows = this.certificates();
+    const pairs = await this.#pairsOf([...new Set(names.flatMap((name) => rows.forName(name) ?? []))], rows, self);
+    // A new door would take visitors from others that have certificates for them.
+    if (pairs.size === 0 && this.#troubles.has("keys") && controller.doors.sandboxes().length === 0) return null;
+    const sites = sitesOf(controller.doors, this.#door.joined);
+    const thumbprint = rows.publicPart("account");
+    const settings = {
+      ...{ ...sites, certificates: [...pairs.values()], trust: config.door.trust },
+      hasHttp3: service.ports.some(({ protocol }) => protocol === "udp"),
+      ready: new Set(names.filter((name) => pairs.has(rows.forName(name)?.id ?? ""))),
+      challenge: thumbprint === null ? null : { thumbprint, names: names.filter((name) => needsChallenge(name, rows.forName(name))) },
+    };
+    return {
+      ...sites,
+      service,
+      hostName: self.name,
+      caddy: isUsable(this.caddy?.version) ? this.caddy : null,
+      config: doorConfig(settings),
+    };
+  }
+
+  /** By the ids of the certificates. */
+  async #pairsOf(wanted: readonly Held[], rows: Certificates, self: DoorHostView): Promise<Map<string, Pair>> {
+    // A worker that has just been promoted can't open secrets yet, and a new authority's key reaches a manager a moment late.
+    const unread = wanted.filter((one) => !self.isManager || rows.pairOf(one) === null);
+    await this.#attempt("keys", () => this.#copies.follow(this.isShared ? unread : []));
+    const pairs = wanted.map((one) => [one.id, rows.pairOf(one) ?? this.#copies.pairOf(one)] as const);
+    return new Map(pairs.flatMap(([id, pair]) => (pair === null ? [] : [[id, pair] as const])));
+  }
+
+  async #clerkRound(): Promise<void> {
+    const { cluster } = this.#options;
+    if (this.names().size === 0 || !isUsable(this.caddy?.version) || !clerkOf(this.hosts())?.isSelf) return;
+    if (this.isShared && !(cluster.isConnected && cluster.doorRows.mayChange)) return;
+    const nextMs = await this.#clerk.work(this.names());
+    this.#cancelClerk();
+    if (nextMs < ROUND_MS) this.#cancelClerk = systemTimers.after(nextMs, () => void this.#clerkRounds.next());
+  }
+}

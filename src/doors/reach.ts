@@ -1,0 +1,114 @@
+// Finds out whether an authority's challenge for a name would reach a door. Authorities allow few failures, and don't say what is wrong. So
+// the clerk first asks each address of the name for a made-up challenge.
+import { randomBytes } from "node:crypto";
+import { Resolver } from "node:dns/promises";
+import { get as getPlain, type IncomingMessage } from "node:http";
+import { get as getSecure } from "node:https";
+import ipaddr from "ipaddr.js";
+import { someOf } from "../base/text.ts";
+import { canonicalAddress } from "../net/address.ts";
+import { domainText } from "../net/domain.ts";
+import { bracketed, isIpv6 } from "../net/text.ts";
+import { NOTHING_HERE } from "./config.ts";
+
+const ANSWER_MS = 3000;
+const BODY_MAX = 1024;
+
+export interface KnownHost {
+  readonly name: string;
+  readonly addresses: readonly string[];
+  readonly isDown: boolean;
+}
+
+/** What an address says about a challenge. "early": a door that doesn't know the name yet. */
+export type Reply = { readonly kind: "door" | "early" | "refused" | "silent" } | { readonly kind: "other"; readonly server: string };
+
+const isPublic = (address: string): boolean => ipaddr.parse(address).range() === "unicast";
+
+/** Hosts without a public address are behind a router, which may pass on its public one only from outside. */
+const mayBeRouter = (address: string, hosts: readonly KnownHost[]): boolean =>
+  isPublic(address) && !hosts.some(({ addresses }) => addresses.some((one) => isIpv6(one) === isIpv6(address) && isPublic(one)));
+
+/** Returns what would make the authority fail; null if nothing is known to. `replies`: by address. */
+export function obstacleIn(asked: string, replies: ReadonlyMap<string, Reply>, hosts: readonly KnownHost[]): string | null {
+  const name = domainText({ name: asked, path: "" });
+  const ours = someOf(hosts.flatMap(({ addresses, isDown }) => (isDown ? [] : addresses)));
+  const ourHosts = hosts.length > 1 ? "a host of this cluster" : "this host";
+  const pointIt = `point it to ${ourHosts}${ours === "" ? "" : ` (${ours})`}, or to a public address that leads there`;
+  if (replies.size === 0) return `${name} has no address in DNS yet: ${pointIt}`;
+  for (const [address, reply] of replies) {
+    const host = hosts.find(({ addresses }) => addresses.includes(address));
+    if (reply.kind === "door") continue;
+    if (reply.kind === "early") return `the door at ${address} doesn't know ${name} yet, or belongs to another cluster`;
+    if (host === undefined) {
+      if (reply.kind === "silent" && mayBeRouter(address, hosts)) continue;
+      return `${name} leads to ${address}, which isn't ${ourHosts} and has no door at port 80: ${pointIt}`;
+    }
+    const place = `${bracketed(address)}:80 (host ${host.name})`;
+    if (reply.kind === "other")
+      return `${place} answers for ${name} with ${reply.server || "another program"} instead of a door: stop that, or remove the address from DNS`;
+    if (host.isDown)
+      return `host ${host.name} is down, and ${address} is still in the DNS of ${name}: start it, or remove the address there`;
+    return `${place} ${reply.kind === "silent" ? "doesn't answer" : "refuses connections"}: open port 80 in its firewall`;
+  }
+  return null;
+}
+
+/** Asks DNS servers, and not /etc/hosts, which the authority doesn't see. */
+async function addressesOf(name: string, servers: readonly string[]): Promise<string[]> {
+  const resolver = new Resolver({ timeout: ANSWER_MS / 2, tries: 2 });
+  if (servers.length > 0) resolver.setServers(servers);
+  const none = (error: NodeJS.ErrnoException): string[] => {
+    if (error.code === "ENOTFOUND" || error.code === "ENODATA") return [];
+    throw error;
+  };
+  const found = await Promise.all([resolver.resolve4(name).catch(none), resolver.resolve6(name).catch(none)]);
+  return found.flat().map((address) => canonicalAddress(address));
+}
+
+async function ask(name: string, address: string, thumbprint: string, isSecure = false): Promise<Reply> {
+  const token = randomBytes(16).toString("base64url");
+  const path = `/.well-known/acme-challenge/${token}`;
+  const options = { host: address, path, headers: { Host: name }, agent: false, signal: AbortSignal.timeout(ANSWER_MS) };
+  try {
+    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+      // Authorities accept any certificate here, too (RFC 8555, 8.3).
+      const asking = isSecure
+        ? getSecure({ ...options, servername: name, rejectUnauthorized: false }, resolve)
+        : getPlain(options, resolve);
+      asking.on("error", reject);
+    });
+    let body = "";
+    for await (const part of answer) {
+      body += part;
+      if (body.length > BODY_MAX) break;
+    }
+    if (body === `${token}.${thumbprint}`) return { kind: "door" };
+    if (body.trim() === NOTHING_HERE || body.trim().endsWith(" has no certificate yet")) return { kind: "early" };
+    const other = { kind: "other", server: /^[\w./-]{1,40}/.exec(String(answer.headers.server ?? ""))?.[0] ?? "" } as const;
+    // A proxy in front may lead everything to HTTPS.
+    const isRedirected = !isSecure && answer.headers.location === `https://${name}${path}`;
+    return isRedirected && (await ask(name, address, thumbprint, true)).kind === "door" ? { kind: "door" } : other;
+  } catch (error) {
+    const { code = "" } = error as NodeJS.ErrnoException;
+    if (code === "ECONNREFUSED") return { kind: "refused" };
+    return code === "ECONNRESET" || code.startsWith("HPE_") ? { kind: "other", server: "" } : { kind: "silent" };
+  }
+}
+
+export interface Surroundings {
+  readonly nameServers: readonly string[];
+  readonly hosts: readonly KnownHost[];
+}
+
+/** Returns what would make the authority fail; null if nothing is known to. */
+export async function findObstacle(name: string, thumbprint: string, { nameServers, hosts }: Surroundings): Promise<string | null> {
+  let addresses: string[];
+  try {
+    addresses = await addressesOf(name, nameServers);
+  } catch (error) {
+    return `cannot look up ${name} (${(error as NodeJS.ErrnoException).code}): check this host's DNS servers, and those of the domain`;
+  }
+  const replies = await Promise.all(addresses.sort().map(async (address) => [address, await ask(name, address, thumbprint)] as const));
+  return obstacleIn(name, new Map(replies), hosts);
+}

@@ -1,0 +1,48 @@
+// What users ask about certificates. Each request returns the changes of the rows that it makes.
+import { createHash } from "node:crypto";
+import { forbidden, invalidArgument, notFound } from "../base/errors.ts";
+import type { DoorRowChange } from "../cluster/protocol.ts";
+import { checkDomainName, isPrivateName } from "../net/domain.ts";
+import { type Certificates, describe, type Held, type Pair } from "./certificates.ts";
+import { needsChallenge } from "./clerk.ts";
+
+const ID_DIGITS = 12;
+
+/** A user's own certificate replaces those that have no other names. */
+export function storeOwn(rows: Certificates, pair: Pair, nowIso: string): { stored: Held; changes: DoorRowChange[] } {
+  const id = `own-${createHash("sha256").update(pair.certificate).digest("hex").slice(0, ID_DIGITS)}`;
+  const stored = describe(id, "own", pair.certificate, nowIso);
+  const replaced = rows.held.filter(
+    (one) => one.source === "own" && one.id !== id && one.names.every((name) => stored.names.includes(name)),
+  );
+  return { stored, changes: [...replaced.flatMap((one) => rows.remove(one)), ...rows.put(stored, pair)] };
+}
+
+/** Removes the user's own certificates that have this name. */
+export function removeOwn(rows: Certificates, given: string): DoorRowChange[] {
+  const name = checkDomainName(given);
+  const removed = rows.held.filter(({ source, names }) => source === "own" && names.includes(name));
+  if (removed.length === 0) throw notFound(`none of your own certificates has the name ${given}: \`weft domain cert\` lists them`);
+  return removed.flatMap((one) => rows.remove(one));
+}
+
+/** `given`: null for all names that Weft gets certificates for. `used`: the names of all domains. */
+export function renew(
+  rows: Certificates,
+  given: readonly string[] | null,
+  used: ReadonlySet<string>,
+): { names: string[]; changes: DoorRowChange[] } {
+  const isOurs = (name: string): boolean =>
+    needsChallenge(name, rows.forName(name)) || (isPrivateName(name) && rows.forName(name)?.source !== "own");
+  if (given?.length === 0) throw invalidArgument("no domain is named: name some, or use --all");
+  const names = given === null ? [...used].filter(isOurs) : [...new Set(given.map(checkDomainName))];
+  for (const name of names) {
+    if (!used.has(name)) throw notFound(`no service has the domain ${name}: \`weft domain ls\` lists all`);
+    if (!isOurs(name))
+      throw forbidden(`Weft gets no certificate for ${name}: store a new one with \`weft domain cert --cert FILE --key FILE\``);
+  }
+  // Certificates that no domain uses have keys too, and would be used again.
+  const unused = given === null ? rows.held.filter(({ id, source }) => source !== "own" && !names.includes(id)) : [];
+  const orders = names.flatMap((name) => rows.putOrder(name, { isWanted: true, notBefore: null }));
+  return { names, changes: [...orders, ...unused.flatMap((one) => rows.remove(one))] };
+}

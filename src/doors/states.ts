@@ -1,0 +1,79 @@
+// What users are shown of domains: each one's certificate, and in words why it isn't open.
+import { someOf } from "../base/text.ts";
+import { type Domain, domainText, isPrivateName, isWildcard } from "../net/domain.ts";
+import { portOf } from "../records/domains.ts";
+import type { ServiceRecord } from "../records/records.ts";
+import type { Certificates, Held } from "./certificates.ts";
+import { day } from "./own-certificate.ts";
+
+/** Nobody renews a user's own certificate, so Weft warns this long before its end. */
+const WARNING_MS = 14 * 86_400_000;
+const STORE_ONE = "`weft domain cert --cert FILE --key FILE`";
+
+export interface DomainView {
+  /** With the port that it leads to, unless it redirects. */
+  readonly domain: Domain;
+  readonly service: string;
+  readonly certificate: Held | null;
+  /** Whether visitors get an answer from the service by HTTPS. */
+  readonly isOpen: boolean;
+  /** Why it isn't open, or what will close it. Null: all is well. */
+  readonly problem: string | null;
+  /** Whether the problem lasts until somebody does something about it. */
+  readonly needsAttention: boolean;
+}
+
+export interface Situation {
+  readonly services: readonly ServiceRecord[];
+  /** The names of the services that have a serving member. */
+  readonly serving: ReadonlySet<string>;
+  readonly certificates: Certificates;
+  /** Null: a door serves. */
+  readonly whyNoDoor: string | null;
+  /** Null: there is a clerk. */
+  readonly whyNoClerk: string | null;
+  readonly nowMs: number;
+}
+
+export function viewDomains(situation: Situation): DomainView[] {
+  const { services, serving, certificates, whyNoDoor, nowMs } = situation;
+  const views = services.flatMap((service) =>
+    (service.domains ?? []).map((domain): DomainView => {
+      const certificate = certificates.forName(domain.name) ?? null;
+      const isCertified = certificate !== null && Date.parse(certificate.notAfter) > nowMs;
+      const lack = certificateProblem(domain.name, certificate, situation);
+      const idle = domain.redirect !== null || serving.has(service.name) ? null : `service ${service.name} has no member that serves`;
+      const closed = whyNoDoor ?? (isCertified ? idle : (lack ?? "its certificate is on the way"));
+      return {
+        ...{ domain: { ...domain, port: domain.redirect === null ? portOf(service, domain) : null }, service: service.name, certificate },
+        ...{
+          isOpen: closed === null,
+          problem: closed ?? lack,
+          needsAttention: whyNoDoor === null && lack !== null && (closed === null || closed === lack),
+        },
+      };
+    }),
+  );
+  // Names of one zone stand together.
+  const key = ({ domain: { name, path } }: DomainView): string => `${name.split(".").reverse().join(" ")}\0${path}`;
+  return views.sort((a, b) => (key(a) < key(b) ? -1 : 1));
+}
+
+function certificateProblem(name: string, held: Held | null, { certificates, whyNoClerk, nowMs }: Situation): string | null {
+  const leftMs = held === null ? 0 : Date.parse(held.notAfter) - nowMs;
+  const end = held === null ? "" : `its certificate ${leftMs > 0 ? "expires" : "expired"} on ${day(held.notAfter)}`;
+  if (held?.source === "own") return leftMs > WARNING_MS ? null : `${end}: store a new one with ${STORE_ONE}`;
+  if (isWildcard(name) && !isPrivateName(name)) return `a wildcard needs a certificate of your own: store it with ${STORE_ONE}`;
+  const problem = certificates.orderOf(name).problem ?? (leftMs > WARNING_MS ? null : whyNoClerk);
+  return held === null || problem === null ? problem : `${end}, and isn't renewed: ${problem}`;
+}
+
+const WARNINGS_MAX = 5;
+
+/** For `weft status`. */
+export function domainWarnings(views: readonly DomainView[]): string[] {
+  const troubled = views.filter(({ needsAttention }) => needsAttention);
+  const problems = [...new Map(troubled.map(({ domain: { name }, problem }) => [domainText({ name, path: "" }), problem]))];
+  if (problems.length <= WARNINGS_MAX) return problems.map(([name, problem]) => `domain ${name}: ${problem}`);
+  return [`domains ${someOf(problems.map(([name]) => name))} need attention: \`weft domain ls\` says why`];
+}

@@ -1,0 +1,16 @@
+// The objects that Weft creates for domains: the service `door`, which publishes the ports of HTTP and HTTPS, its network, and its members.
+// They are marked by a label, because hosts of earlier versions refuse networks with a role that they don't know.
+import type { SandboxRecord } from "./records.ts";
+
+export const DOOR_LABEL = "weft.door";
+/** The name of the service, and the alias that doors have on other networks. */
+export const DOOR = "door";
+export const DOOR_NETWORK = "doors";
+
+/** Reports whether the sandbox, service or network is the front door's. A container's labels may come from its image, and don't count. */
+export const isDoor = ({ labels, engine }: Pick<SandboxRecord, "labels" | "engine">): boolean =>
+  engine === undefined && DOOR_LABEL in labels;
+
+/** Reports whether a host of a cluster runs a door if it has Caddy. Managers can read all keys anyway, so they do unless told otherwise. */
+export const mayBeDoor = ({ role, labels }: { readonly role: string; readonly labels: Readonly<Record<string, string>> }): boolean =>
+  labels[DOOR_LABEL] === "on" || (role === "manager" && labels[DOOR_LABEL] !== "off");

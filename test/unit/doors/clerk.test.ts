@@ -1,0 +1,156 @@
+// When the clerk asks for certificates, on a virtual clock and with an authority that answers as the test says. test/e2e/domains.test.ts
+// has a real one.
+import { beforeEach, describe, expect, it } from "vitest";
+import { createLogger } from "../../../src/base/log.ts";
+import { Certificates } from "../../../src/doors/certificates.ts";
+import { Clerk, type ClerkOptions } from "../../../src/doors/clerk.ts";
+import { HostRows } from "../../../src/doors/host-rows.ts";
+import { type KnownHost, obstacleIn, type Reply } from "../../../src/doors/reach.ts";
+import { renew } from "../../../src/doors/requests.ts";
+import { createSiteAuthority, issueForSite } from "../../../src/trust/site-authority.ts";
+import { MemoryStore } from "../../support/memory-store.ts";
+
+const NAME = "shop.example.com";
+const NAMES = new Set([NAME]);
+const MINUTE_MS = 60_000;
+const DAY_MS = 1440 * MINUTE_MS;
+const START_MS = Date.parse("2027-01-01T00:00:00Z");
+
+describe("the clerk", () => {
+  const authority = createSiteAuthority(START_MS);
+  let rows: HostRows;
+  let nowMs = 0;
+  let obstacle: string | null;
+  let refusal: string | null;
+  /** The minutes at which the authority was asked for each name. */
+  let asked: number[];
+  const certificates = (): Certificates => new Certificates(rows);
+
+  const newClerk = (more: Partial<ClerkOptions> = {}): Clerk =>
+    new Clerk({
+      ...{ certificates, directory: "https://acme.example/dir", nowMs: () => nowMs, findObstacle: async () => obstacle },
+      log: createLogger({ level: "silent", format: "json", to: { write() {} } }),
+      async order(names, _key, take) {
+        for (const name of names) {
+          asked.push((nowMs - START_MS) / MINUTE_MS);
+          take(name, refusal ?? issueForSite(authority, name, nowMs));
+        }
+      },
+      ...more,
+    });
+
+  /** A new clerk takes each step, so only the rows count. */
+  async function pass(totalMs: number, stepMs: number, names = NAMES): Promise<void> {
+    for (const endMs = nowMs + totalMs; nowMs < endMs; nowMs += stepMs) await newClerk().work(names);
+  }
+
+  beforeEach(async () => {
+    rows = await HostRows.open(new MemoryStore());
+    [nowMs, obstacle, refusal, asked] = [START_MS, null, null, []];
+  });
+
+  it("renews when a third of a certificate's time is left", async () => {
+    await pass(130 * DAY_MS, DAY_MS);
+    expect(asked.map((minutes) => minutes / 1440)).toEqual([0, 60, 120]);
+  });
+
+  it("doesn't ask again and again if its clock is a year ahead", async () => {
+    const clerk = newClerk({ nowMs: () => nowMs + 365 * DAY_MS });
+    for (; nowMs < START_MS + 60 * MINUTE_MS; nowMs += MINUTE_MS) await clerk.work(NAMES);
+    expect(asked).toEqual([0]);
+  });
+
+  it("doesn't ask while there is an obstacle, and reports one that lasts", async () => {
+    obstacle = "no address";
+    const clerk = newClerk();
+    nowMs += await clerk.work(NAMES);
+    expect(certificates().orderOf(NAME).problem).toBeNull();
+    while (nowMs < START_MS + 10 * MINUTE_MS) nowMs += await clerk.work(NAMES);
+    expect([asked, certificates().orderOf(NAME).problem]).toEqual([[], "no address"]);
+    obstacle = null;
+    await clerk.work(NAMES);
+    expect([asked.length, certificates().orderedNames]).toEqual([1, []]);
+  });
+
+  it("stays below five failures an hour, even if the domain is removed and added again", async () => {
+    refusal = "HTTP 403 urn:ietf:params:acme:error:unauthorized - wrong answer";
+    await pass(30 * MINUTE_MS, MINUTE_MS);
+    await pass(MINUTE_MS, MINUTE_MS, new Set());
+    await pass(60 * MINUTE_MS, MINUTE_MS);
+    expect(asked).toEqual([0, 1, 5, 21, 85]);
+    expect(certificates().orderOf(NAME).problem).toBe(
+      "acme.example gave no certificate: wrong answer. Weft asks again at 2027-01-01 05:41 UTC",
+    );
+  });
+
+  it("waits as long as a rate limit says, unless a user asks", async () => {
+    refusal =
+      "HTTP 429 urn:ietf:params:acme:error:rateLimited - too many certificates, retry after 2027-01-03 10:00:00 UTC: see the limits";
+    await pass(2 * DAY_MS, 60 * MINUTE_MS);
+    expect(asked).toEqual([0]);
+    refusal = null;
+    await rows.change(renew(certificates(), [NAME], NAMES).changes);
+    await pass(DAY_MS, 60 * MINUTE_MS);
+    expect(asked).toEqual([0, 2880]);
+  });
+
+  it("asks once if two hosts take themselves for it", async () => {
+    await newClerk().work(new Set(["first.example.com"]));
+    await Promise.allSettled([newClerk().work(NAMES), newClerk().work(NAMES)]);
+    expect([asked.length, certificates().forName(NAME)?.names]).toEqual([2, [NAME]]);
+  });
+
+  it("keeps a certificate that it can't store yet", async () => {
+    const change = rows.change.bind(rows);
+    rows.change = (changes) => (asked.length > 0 ? Promise.reject(new Error("no manager")) : change(changes));
+    const clerk = newClerk();
+    await expect(clerk.work(NAMES)).rejects.toThrow("no manager");
+    rows.change = change;
+    nowMs += 10 * MINUTE_MS;
+    await clerk.work(NAMES);
+    expect([asked.length, certificates().forName(NAME)?.names]).toEqual([1, [NAME]]);
+  });
+
+  it("keeps the certificate of a removed domain until it expires", async () => {
+    await pass(DAY_MS, DAY_MS);
+    await pass(88 * DAY_MS, DAY_MS, new Set());
+    expect(certificates().held).toHaveLength(1);
+    await pass(3 * DAY_MS, DAY_MS, new Set());
+    expect([asked, [...rows.list("secret/").keys()]]).toEqual([[0], ["secret/account"]]);
+  });
+
+  it("replaces the certificates of another authority, such as one for tests", async () => {
+    await pass(DAY_MS, DAY_MS);
+    await newClerk({ directory: "https://real.example/dir" }).work(NAMES);
+    expect(certificates().forName(NAME)?.source).toBe("https://real.example/dir");
+  });
+
+  it("asks nobody for private names and wildcards", async () => {
+    await pass(DAY_MS, DAY_MS, new Set(["wiki.internal", "*.apps.localhost", "*.example.com"]));
+    expect([asked, certificates().held.map(({ id }) => id)]).toEqual([[], ["wiki.internal", "*.apps.localhost"]]);
+  });
+});
+
+describe("what would make a challenge fail", () => {
+  const hosts = (address: string): KnownHost[] => [
+    { name: "a", addresses: [address], isDown: false },
+    { name: "b", addresses: ["10.0.0.2"], isDown: true },
+  ];
+  // Only texts: nothing is sent to these addresses, which have to count as public.
+  const [PUBLIC, OTHER_PUBLIC] = ["100.0.0.1", "100.0.0.2"];
+
+  it.each<[string, string, Reply, string | null]>([
+    ["10.0.0.1", "10.0.0.1", { kind: "door" }, null],
+    ["10.0.0.1", PUBLIC, { kind: "door" }, null],
+    ["10.0.0.1", PUBLIC, { kind: "silent" }, null],
+    [PUBLIC, OTHER_PUBLIC, { kind: "silent" }, `point it to a host of this cluster (${PUBLIC})`],
+    ["10.0.0.1", "10.9.9.9", { kind: "silent" }, "leads to 10.9.9.9, which isn't a host of this cluster"],
+    ["10.0.0.1", PUBLIC, { kind: "other", server: "" }, "which isn't a host of this cluster"],
+    ["10.0.0.1", "10.0.0.1", { kind: "other", server: "nginx" }, "10.0.0.1:80 (host a) answers for shop.example.com with nginx"],
+    ["10.0.0.1", "10.0.0.1", { kind: "silent" }, "doesn't answer: open port 80 in its firewall"],
+    ["10.0.0.1", "10.0.0.1", { kind: "refused" }, "refuses connections: open port 80"],
+    ["10.0.0.1", "10.0.0.2", { kind: "silent" }, "host b is down, and 10.0.0.2 is still in the DNS of shop.example.com"],
+  ])("host at %s, DNS has %s, which is %j", (own, address, reply, text) => {
+    expect(obstacleIn(NAME, new Map([[address, reply]]), hosts(own))).toEqual(text && expect.stringContaining(text));
+  });
+});
