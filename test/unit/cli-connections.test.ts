@@ -96,6 +96,12 @@ web     db                                      5432/tcp     3  16.0 kbit    16.
     }
   });
 
+  it("has no negative rates when the host's clock is set back", async () => {
+    busy();
+    api.datapath.readings = api.datapath.readings.map((one, at) => (at === 2 ? { ...one, atMs: BEGIN_MS - 30_000 } : one));
+    expect((await weft("connections --format {{.SentBitsPerSecond}}")).stdout).toMatch(/^8000\n[\d\n]*$/);
+  });
+
   it("has each connection in JSON, with rates of the last second", async () => {
     busy();
     const rows = JSON.parse((await weft("connections --format json")).stdout);

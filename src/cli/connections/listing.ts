@@ -62,7 +62,9 @@ export class Listing {
 
   take({ at, ends, goneEnds, connections, drops }: WatchConnectionsResponse__Output): void {
     if (at !== this.#at) {
-      this.#seconds = this.#at === "" ? 0 : (Date.parse(at) - Date.parse(this.#at)) / 1000;
+      const seconds = this.#at === "" ? 0 : (Date.parse(at) - Date.parse(this.#at)) / 1000;
+      // The host's clock was set back. Readings come once a second.
+      this.#seconds = seconds < 0 ? 1 : seconds;
       this.#at = at;
       this.#forget();
     }
