@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, expect, it, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Lab } from "../support/hosts.ts";
+import { addCaddy } from "../support/installed-caddy.ts";
 import { addDocker } from "../support/installed-docker.ts";
 import { clear, installedHosts } from "../support/installed-hosts.ts";
 import { blocksOf, expectShown, type PageHost, run, type Step, typed } from "../support/pages.ts";
@@ -46,6 +47,13 @@ const ASSUMED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "Settings of the daemon": "$ awk '/^```/ { shown = /json/; next } shown' /usr/share/doc/weft/docs/configuration.md > office.json\n",
   },
   "docs/docker.md": { Docker: CLUSTER, "Services of a swarm": SWARM },
+  "docs/domains.md": {
+    Domains: `${CLUSTER}$ weft network create -d overlay --opt encrypted shop
+$ openssl req -x509 -newkey rsa:2048 -nodes -subj /O=Example -addext 'subjectAltName=DNS:*.example.com' -out fullchain.pem -keyout privkey.pem
+$ (umask 077; echo sesame > anna.txt)
+$ weft service create --network shop login
+`,
+  },
   "docs/encryption.md": { "Encrypted networks": CLUSTER },
   "docs/faults.md": { "Sandboxes on several hosts": FAULTS },
   "docs/high-availability.md": {
@@ -100,6 +108,7 @@ $ weft sandbox create --network shop db
 /** What the hosts of a page have besides Weft. */
 const PROGRAMS: Readonly<Record<string, (host: SystemdHost) => Promise<void>>> = {
   "docs/docker.md": addDocker,
+  "docs/domains.md": addCaddy,
 };
 
 const PAGES = readdirSync(join(ROOT, "docs"))

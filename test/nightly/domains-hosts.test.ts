@@ -1,0 +1,231 @@
+// The front door through the life of a host: alone at first, then as the founder of a cluster, with a worker that runs a door. The visitors
+// are curl, Chromium and gRPC's client.
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { chromium } from "playwright-core";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { bracketed } from "../../src/net/text.ts";
+import { addressOf, placeOf } from "../support/cluster-hosts.ts";
+import { type Daemon, eventually } from "../support/daemon.ts";
+import { DoorHosts, domainRow, pidOf, SITE, selfSigned, serving, startMember, visitorAddress } from "../support/door-hosts.ts";
+import { Lab, must } from "../support/hosts.ts";
+import { unpackPartner, withPartner } from "../support/partners.ts";
+
+const GRPC = fileURLToPath(new URL("../support/grpc-site.mjs", import.meta.url));
+const NAME = "shop.example.com";
+const SHOP = `https://${NAME}`;
+const WIKI = "https://wiki.internal";
+const [A, B] = [0, 1].map(addressOf) as [string, string];
+
+const lab = new Lab();
+let doors: DoorHosts;
+let [a, b] = [] as unknown as [Daemon, Daemon];
+let root = "";
+
+beforeAll(async () => {
+  doors = await DoorHosts.start(lab, 2, { withCaddy: [] });
+  [a, b] = doors.daemons as [Daemon, Daemon];
+  root = join(doors.folder, "weft.crt");
+  await a.must("network", "create", "-d", "overlay", "shop");
+});
+afterAll(() => lab.dispose());
+
+const create = ["service", "create", "--network", "shop", "--health", "http:5000/", "--domain", `${NAME} wiki.internal`, "web"];
+const trustStore = (): string[] => ["/etc/ssl/certs", "/usr/local/share/ca-certificates"].flatMap((folder) => readdirSync(folder));
+const trusted = trustStore();
+
+/** Ends the daemon and the programs of these sandboxes, as a power cut would. */
+async function crash(daemon: Daemon, ...sandboxes: readonly string[]): Promise<void> {
+  const pids = await Promise.all(sandboxes.map((name) => pidOf(daemon, name)));
+  await daemon.kill9();
+  for (const pid of pids) process.kill(pid, "SIGKILL");
+}
+
+describe("a host alone", () => {
+  it("refuses Debian 12's Caddy, and a port that another program has", async () => {
+    const before = await a.state();
+    doors.installCaddy(0, join(await unpackPartner("door", "debian12"), "bin/caddy"));
+    expect((await a.cli(create)).stderr).toContain("domains need Caddy 2.8 or newer on this host, but it has version 2.6.2");
+    doors.installCaddy(0);
+    const other = lab.background(a.host, [process.execPath, SITE, "other", "443"]);
+    await eventually("it listens", async () => (await a.host.must(["ss", "-lntH", "sport = :443"])) !== "");
+    expect((await a.cli(create)).stderr).toMatch(/domains need ports 80 and 443: port 443\/tcp: .*`ss -lntup sport = :443` shows it/);
+    expect(await a.state()).toBe(before);
+    await other.end();
+  });
+
+  it("opens public and private names, for visitors with IPv4 and IPv6", async () => {
+    await doors.point(NAME, ...new Set([A, "fd79::1"]));
+    await a.must(...create);
+    await startMember(a, "web-1", "web");
+    writeFileSync(root, await a.must("domain", "ca"));
+    expect((await doors.opened(A, SHOP)).headers["x-forwarded-for"]).toBe(visitorAddress());
+    expect((await doors.visit("fd79::1", WIKI, "--cacert", root)).headers["x-forwarded-for"]).toBe("fd79::100");
+    await a.must("service", "update", "--domain-add", "wiki.localhost", "web");
+    const local = ["curl", "-sf", "--noproxy", "*", "--cacert", root, "https://wiki.localhost/"];
+    await eventually("the host's own programs get the page", async () => (await a.host.execute(local)).stdout.includes("web-1"));
+    expect([doors.orders, trustStore(), existsSync(join(a.stateDir, "clerk"))]).toEqual([1, trusted, false]);
+  });
+
+  it("shows a browser a page with a padlock and a websocket", async () => {
+    const home = join(doors.folder, "home");
+    const database = `sql:${home}/.pki/nssdb`;
+    mkdirSync(database.slice("sql:".length), { recursive: true });
+    // The browser's own version: a newer one writes what it can't read.
+    const certutil = [...(await withPartner("visitors", "debian12")), "certutil", "-d", database];
+    await must([...certutil, "-N", "--empty-password"]);
+    for (const file of [root, doors.issuer]) await must([...certutil, "-A", "-t", "C,,", "-n", file, "-i", file]);
+    const program = join(home, "chromium");
+    writeFileSync(program, `#!/bin/sh\nexec ${doors.cluster.link.argv(["/usr/bin/chromium"]).join(" ")} "$@"\n`, { mode: 0o755 });
+    const args = ["--disable-background-networking", "--no-proxy-server", `--host-resolver-rules=MAP * ${bracketed(A)}`];
+    const browser = await chromium.launch({ executablePath: program, args, env: { HOME: home, PATH: process.env.PATH! } });
+    try {
+      for (const name of ["wiki.internal", NAME]) {
+        const page = await browser.newPage();
+        const answer = await page.goto(`http://${name}/page`);
+        expect([page.url(), (await answer?.securityDetails())?.protocol]).toEqual([`https://${name}/page`, "TLS 1.3"]);
+        await page.getByText("web-1").waitFor();
+      }
+    } finally {
+      await browser.close();
+    }
+  });
+
+  it("passes a gRPC stream to a service on the network bridge", async () => {
+    await a.must("service", "create", "--domain", "echo.internal,port=7000,h2c", "echo");
+    await a.must("run", "-d", "--name", "echo-1", "--service", "echo", "--", process.execPath, GRPC, "serve", "7000");
+    const call = [process.execPath, GRPC, "call", `${placeOf(0)}:443`, "echo.internal", root];
+    await expect.poll(async () => (await doors.cluster.link.execute(call)).stdout).toBe("one\ntwo\nthree\n");
+    await a.must("rm", "-f", "echo-1");
+    await a.must("service", "rm", "echo");
+  });
+
+  it("believes X-Forwarded-For of trusted proxies only, and doesn't redirect them for ever", async () => {
+    const proxied = ["-H", "X-Forwarded-Proto: https", "-H", "X-Forwarded-For: 198.51.100.1, 203.0.113.9"];
+    const client = async (): Promise<string | undefined> =>
+      (await doors.opened(A, `http://${NAME}/`, ...proxied)).headers["x-forwarded-for"];
+    expect(await client()).toBe(visitorAddress());
+    await a.sigterm();
+    await a.start(["--set", `door.trust=["${visitorAddress()}"]`]);
+    await expect.poll(client).toBe("203.0.113.9");
+  });
+
+  it("warns of members that refuse the door, or that it can't reach", async () => {
+    await a.must("sandbox", "update", "--ingress", "none", "web-1");
+    await a.must("run", "-d", "--name", "web-2", "--service", "web", "--", process.execPath, SITE, "web-2", "5000", "127.0.0.1");
+    const warnings = async (): Promise<string[]> => (await a.json("service", "inspect", "web"))[0].Warnings;
+    await expect
+      .poll(warnings)
+      .toEqual([
+        "sandbox web-1 refuses the front door (--ingress): allow the client door at port 5000",
+        expect.stringContaining("sandbox web-2 listens at port 5000 only on its loopback interface"),
+      ]);
+    await a.must("rm", "-f", "web-2");
+    await a.must("sandbox", "update", "--ingress", "door:5000", "web-1");
+    expect([await warnings(), (await doors.opened(A, SHOP)).member]).toEqual([[], "web-1"]);
+  });
+
+  it("says what the authority has refused, and asks again only when told to", async () => {
+    await doors.point("far.example.com", addressOf(77));
+    await a.must("service", "update", "--domain-add", "far.example.com", "web");
+    const problem = async (): Promise<string | undefined> => (await domainRow(a, "far.example.com"))?.Problem;
+    await expect.poll(problem, { timeout: 30_000 }).toContain(`far.example.com leads to ${addressOf(77)}, which isn't this host`);
+    expect(doors.orders).toBe(1);
+    await a.sigterm();
+    await a.start(["--set", "acme.check=false"]);
+    await expect.poll(problem, { timeout: 60_000 }).toMatch(/gave no certificate: .*far\.example\.com.*\. Weft asks again at \d{4}/);
+    await doors.point("far.example.com", A);
+    await crash(a);
+    await a.start();
+    expect([doors.orders, await a.must("status")]).toEqual([2, expect.stringContaining("domain far.example.com: ")]);
+    await a.must("domain", "renew", "far.example.com");
+    await doors.opened(A, "https://far.example.com");
+    await a.must("service", "update", "--domain-rm", "far.example.com", "web");
+  });
+
+  it("keeps the old Caddy if the new one doesn't start", async () => {
+    const broken = join(doors.folder, "broken");
+    writeFileSync(broken, '#!/bin/sh\n[ "$1" = version ] && echo v2.99.0 || { echo it is broken; exit 1; }\n', { mode: 0o755 });
+    doors.installCaddy(0, broken);
+    await expect.poll(() => a.must("status"), { timeout: 20_000 }).toContain("`weft logs door-a-2` shows why");
+    expect(await a.must("logs", "door-a-2")).toContain("it is broken");
+    await a.must("service", "update", "--domain-add", `${NAME}/new,port=5001,h2c`, "web");
+    await a.must("sandbox", "update", "--no-ingress", "web-1");
+    expect((await doors.visit(A, `${SHOP}/new`)).httpVersion).toBe("2.0");
+    doors.installCaddy(0);
+    await serving(a, "door", "door-a-2");
+  });
+});
+
+describe("in a cluster", () => {
+  it("the founder keeps its certificates and its authority", async () => {
+    const orders = doors.orders;
+    await a.must("cluster", "init");
+    await b.must("cluster", "join", "--token", await a.must("cluster", "token", "worker", "-q"), A);
+    expect((await doors.opened(B, WIKI, "--cacert", root)).member).toBe("web-1");
+    expect((await doors.visit("fd79::2", SHOP)).headers["x-forwarded-for"]).toBe("fd79::100");
+    expect([doors.orders, await a.must("status")]).toEqual([orders, expect.not.stringContaining("warning")]);
+    expect((await a.cli(["service", "create", "--domain", "local.internal", "local"])).stderr).toContain(
+      "the front door belongs to the cluster",
+    );
+  });
+
+  it("all hosts speak HTTP/3", async () => {
+    const curl = [...(await withPartner("visitors", "newest")), "curl", "-sS", "--noproxy", "*", "--http3-only", "--cacert", doors.issuer];
+    for (const address of [A, B, "fd79::2"]) {
+      const argv = [
+        ...curl,
+        "--connect-to",
+        `::${bracketed(address)}:`,
+        "-o",
+        "/dev/null",
+        "-w",
+        "%{http_version} %{http_code},",
+        `${SHOP}/[1-100]`,
+      ];
+      expect(await doors.cluster.link.must(argv)).toBe("3 200,".repeat(100));
+    }
+  });
+
+  it("certificates survive a new key of the cluster", async () => {
+    const [cert, key] = await selfSigned(doors.folder, "mine", "DNS:own.example.com");
+    await a.must("domain", "cert", "--cert", cert, "--key", key);
+    await a.must("service", "update", "--domain-add", "own.example.com", "web");
+    const orders = doors.orders;
+    await a.must("cluster", "ca", "--rotate");
+    await crash(a, "door-a");
+    await a.start();
+    await doors.opened(B, "https://own.example.com", "--cacert", cert);
+    await a.must("service", "update", "--domain-add", "later.internal", "web");
+    await doors.opened(B, "https://later.internal", "--cacert", root);
+    expect(doors.orders).toBe(orders);
+  });
+
+  it("a worker's door opens after a crash while no manager answers", async () => {
+    expect((await a.cli(["node", "update", "--door", "on", "b"])).stderr).toContain("domains need Caddy 2.8 or newer on host b");
+    doors.installCaddy(1);
+    await serving(b, "door", "door-a", "door-b");
+    expect((await b.cli(["domain", "renew", "--all"])).stderr).toContain("certificates can't be changed here");
+    await startMember(b, "web-3", "web");
+    await serving(b, "web", "web-1", "web-3");
+    await crash(a);
+    await crash(b, "door-b");
+    await b.start();
+    expect((await doors.opened(B, SHOP)).member).toBe("web-3");
+    await a.start();
+  });
+
+  it("a host that leaves has no door and no keys, and the administrator is told what it knew", async () => {
+    await b.must("rm", "-f", "web-3");
+    expect((await a.cli(["node", "update", "--door", "off", "b"])).stderr).toContain(
+      "host b has had the keys of the domains' certificates",
+    );
+    await a.must("node", "update", "--door", "on", "b");
+    await eventually("b has a door again", async () => /door-b.* serving/.test(await b.must("service", "ps", "door")));
+    await b.must("cluster", "leave");
+    await expect.poll(() => b.must("sandbox", "ls", "-aq")).toBe("");
+    expect([await b.must("domain", "cert", "-q"), (await doors.curl(B, SHOP)).code]).toEqual(["", 7]);
+    await doors.opened(A, SHOP);
+  });
+});
