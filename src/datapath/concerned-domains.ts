@@ -4,6 +4,7 @@
 // A new sandbox comes with a port, a pinned MAC, neighbours and links. If that concerned its bridge domain, each new container would send
 // all flows of its network to the engine. So what only adds stations or allows something concerns nothing. Whatever is removed, changed or
 // may forbid something does.
+import { RULE_LIST_UNREACHABLE } from "../../wasm/shared/abi.ts";
 import type { Change, Delta } from "./desired/delta.ts";
 import type { DesiredState } from "./desired/desired-state.ts";
 import { isSame } from "./desired/owned-entries.ts";
@@ -74,10 +75,10 @@ const RULES: ReadonlyMap<Table, Rule<never>> = new Map([
 
   // The first limits of a sandbox forbid everything that its rules don't allow.
   always(limits, ({ port }, { ofPort }) => ofPort(port)),
-  // Rules allow something, such as what a name has opened, except for those that say what isn't outside.
+  // Rules allow something, such as what a name has opened, except for those that say what isn't outside or can't be reached.
   rule(rules, (change, known) => {
-    const { port, group } = (change.before ?? change.after)!;
-    if (change.before === undefined && (port !== null || group !== undefined)) return [];
+    const { port, group, list } = (change.before ?? change.after)!;
+    if (change.before === undefined && list !== RULE_LIST_UNREACHABLE && (port !== null || group !== undefined)) return [];
     return port === null ? known.limited() : known.ofPort(port);
   }),
   never(groups), // a group is only a name for rules

@@ -5,7 +5,7 @@
 //   port 9   the gateway, behind which the server is
 import { describe, expect, it } from "vitest";
 import { VIP_MAC } from "../../src/datapath/declarations.ts";
-import { CONNECTION_RECORD_LENGTH, PORT_FLAG_HOST, RULE_LIST_CALLERS } from "../../wasm/shared/abi.ts";
+import { CONNECTION_RECORD_LENGTH, PORT_FLAG_HOST, RULE_LIST_CALLERS, RULE_LIST_UNREACHABLE } from "../../wasm/shared/abi.ts";
 import { ARGUMENTS, CONNECTION_LOG } from "../../wasm/shared/layout.ts";
 import { ACK, ethernet, ipv4, ipv6, type L4, pattern, SYN, type TcpFields, tcp, udp } from "../support/packet-builder.ts";
 import { random } from "../support/random.ts";
@@ -24,6 +24,7 @@ const HOSTS = {
 } as const;
 type HostName = keyof typeof HOSTS;
 const CALLERS = { list: RULE_LIST_CALLERS };
+const UNREACHABLE = { list: RULE_LIST_UNREACHABLE };
 
 const hex = (frame: Uint8Array): string => Buffer.from(frame).toString("hex");
 /** In any order. */
@@ -236,6 +237,94 @@ describe.each(BUILDS)("changed rules (%s)", (build: Build) => {
           reset("box", "neighbor", { source: 40000, destination: 80, sequence: 1, acknowledgment: 2, flags: RST | ACK }),
         ].sort(),
       );
+    });
+
+    describe("that name an unreachable member", () => {
+      const portsOf = (sent: readonly Sent[]): number[] => sent.map(({ port }) => port);
+      const call = (engine: Engine, source: number): number[] => portsOf(send(engine, "box", "vip", segment(source, 80, { flags: SYN })));
+      const open = (engine: Engine, source: number, member: HostName): void => {
+        expect(call(engine, source)).toEqual([HOSTS[member].port]);
+        expect(portsOf(send(engine, member, "box", segment(80, source, { flags: SYN | ACK })))).toEqual([1]);
+      };
+      /** Gives all new connections to this member. */
+      const prefer = (engine: Engine, member: HostName): void => {
+        for (const [at, one] of (["neighbor", "server"] as const).entries())
+          engine.backend(at + 1, 1, addressOf(one), macOf(one), Number(one === member));
+      };
+      /** The sandbox's port 40000 is connected to the neighbour, through the VIP. */
+      function connected(): Engine {
+        const engine = network();
+        engine.vip(1, 0, addressOf("vip"));
+        engine.neighbor(0, addressOf("vip"), VIP_MAC);
+        engine.rule(1, only("vip"));
+        prefer(engine, "neighbor");
+        open(engine, 40000, "neighbor");
+        return engine;
+      }
+      const data = segment(40000, 80, { sequence: 1, acknowledgment: 2 }, 30);
+      const toBox = reset("vip", "box", { source: 80, destination: 40000, sequence: 2, flags: RST });
+
+      it("end idle TCP connections through the VIP to it, and no others", () => {
+        const engine = connected();
+        engine.rule(1, only("neighbor"));
+        connect(engine, "box", "neighbor", [40001, 80]);
+        send(engine, "box", "vip", udp({ source: 40002, destination: 80 }, pattern(8)));
+        send(engine, "neighbor", "box", udp({ source: 80, destination: 40002 }, pattern(8)));
+        send(engine, "server", "vip", segment(40000, 80, { flags: SYN }));
+        send(engine, "neighbor", "server", segment(80, 40000, { flags: SYN | ACK }));
+        prefer(engine, "server");
+        open(engine, 40003, "server");
+        engine.rule(1, only("neighbor"), UNREACHABLE);
+        expect(seen(engine.revise())).toEqual([syn("vip", 80, 40000)]);
+        expect(seen(send(engine, "box", "vip", segment(40000, 80, { sequence: 1, acknowledgment: 2 })))).toEqual([
+          toBox,
+          reset("box", "neighbor", { source: 40000, destination: 80, sequence: 1, acknowledgment: 2, flags: RST | ACK }),
+        ]);
+        expect(arrives(engine, "box", "neighbor", segment(40001, 80, {}, 30))).toBe(true);
+        expect(portsOf(send(engine, "box", "vip", udp({ source: 40002, destination: 80 }, pattern(8))))).toEqual([2]);
+        expect(portsOf(send(engine, "server", "vip", data))).toEqual([2]);
+        expect(portsOf(send(engine, "box", "vip", segment(40003, 80, {}, 30)))).toEqual([9]);
+        expect(engine.drops()).toEqual({ "member-unreachable": 1 });
+        expect(engine.exports.refusalCount()).toBe(0);
+      });
+
+      it("answer each segment with a reset, and let the port connect again", () => {
+        const engine = connected();
+        prefer(engine, "server");
+        engine.rule(1, only("neighbor"), UNREACHABLE);
+        expect(seen(send(engine, "box", "vip", data))).toContainEqual(toBox);
+        expect(seen(send(engine, "box", "vip", data))).toEqual([toBox]);
+        expect(engine.revise()).toEqual([]);
+        open(engine, 40000, "server");
+        expect(portsOf(send(engine, "box", "vip", data))).toEqual([9]);
+      });
+
+      it("drop what the member still sends, and ask the sandbox all the same", () => {
+        const engine = connected();
+        engine.rule(1, only("neighbor"), UNREACHABLE);
+        expect(send(engine, "neighbor", "box", segment(80, 40000, { sequence: 2, acknowledgment: 1 }, 30))).toEqual([]);
+        expect(seen(engine.revise())).toEqual([syn("vip", 80, 40000)]);
+        expect(engine.drops()).toEqual({ "member-unreachable": 1 });
+      });
+
+      it("leave an unanswered SYN to lb, and allow new connections if the member answers", () => {
+        const engine = connected();
+        expect(call(engine, 40001)).toEqual([2]);
+        engine.rule(1, only("neighbor"), UNREACHABLE);
+        expect(seen(engine.revise())).toEqual([syn("vip", 80, 40000)]);
+        open(engine, 40002, "neighbor");
+        expect(portsOf(send(engine, "box", "vip", segment(40002, 80, {}, 30)))).toEqual([2]);
+        prefer(engine, "server");
+        open(engine, 40001, "server");
+      });
+
+      it("keep a connection if the member is back before the next segment", () => {
+        const engine = connected();
+        engine.rule(1, only("neighbor"), UNREACHABLE);
+        engine.revise();
+        engine.removeRule(1, only("neighbor"), UNREACHABLE);
+        expect(portsOf(send(engine, "box", "vip", data))).toEqual([2]);
+      });
     });
 
     it("end the connection of a client who has come by a service", () => {

@@ -421,7 +421,7 @@ describe.each(BUILDS)("limits (%s)", (build) => {
     expect(exports.limitSet(8, 1, 0, 1)).toBe(REFUSED_UNKNOWN);
     expect(exports.ruleSet(1, 129 << 8, 0, any)).toBe(REFUSED_RANGE);
     expect(exports.limitSet(1, 1 << abi.RULE_LISTS, 0, 1)).toBe(REFUSED_RANGE);
-    expect(exports.ruleSet(1, abi.RULE_LISTS, 0, any)).toBe(REFUSED_RANGE);
+    expect(exports.ruleSet(1, abi.RULE_LIST_UNREACHABLE + 1, 0, any)).toBe(REFUSED_RANGE);
     expect(exports.ruleSet(1, 0, 0, (2 << 16) | 1)).toBe(REFUSED_RANGE);
     expect(exports.ruleSet(8, 0, 0, any)).toBe(REFUSED_UNKNOWN);
     let code = 0;

@@ -1,7 +1,8 @@
 // Calls for node firewall: they write limits and rules of ports, save and restore connections, and tell what was refused.
 //
 import {
-  CONNECTION_RECORD_LENGTH, DONE, REFUSED_FULL, REFUSED_RANGE, REFUSED_UNKNOWN, RULE_LENGTH_GROUP, RULE_LENGTH_PORT, RULE_LISTS,
+  CONNECTION_RECORD_LENGTH, DONE, REFUSED_FULL, REFUSED_RANGE, REFUSED_UNKNOWN, RULE_LENGTH_GROUP, RULE_LENGTH_PORT, RULE_LIST_UNREACHABLE,
+  RULE_LISTS,
 } from "../shared/abi";
 import { ARGUMENTS, ARGUMENTS_LENGTH, RULE_KEY } from "../shared/layout";
 import { PORT_MAX, SLOTS_PER_CALL } from "../shared/limits";
@@ -62,7 +63,7 @@ function ruleOf(port: u32, place: u32, kind: u32, range: u32): rules.Rule {
  */
 export function ruleSet(port: u32, place: u32, kind: u32, range: u32): u32 {
   const length = place >> 8;
-  if ((place & 0xff) >= <u32>RULE_LISTS || length > <u32>RULE_LENGTH_PORT || kind > 0xffff) return REFUSED_RANGE;
+  if ((place & 0xff) > <u32>RULE_LIST_UNREACHABLE || length > <u32>RULE_LENGTH_PORT || kind > 0xffff) return REFUSED_RANGE;
   if (range >> 16 > (range & 0xffff)) return REFUSED_RANGE;
   // Groups contain only addresses.
   if (length >= <u32>RULE_LENGTH_GROUP && port >= <u32>PORT_MAX) return REFUSED_RANGE;

@@ -17,7 +17,9 @@
 // callers get none (l2-flood).
 //
 import { DOMAIN_FLAG_OWN_SOURCES, FDB_FLAG_STATIC, PORT_FLAG_HOST, PORT_UPLINK } from "../shared/abi";
-import { DROP_EGRESS_DENIED, DROP_EGRESS_FRAGMENT, DROP_INGRESS_DENIED, DROP_SOURCE_FORGED } from "../shared/counters";
+import {
+  DROP_EGRESS_DENIED, DROP_EGRESS_FRAGMENT, DROP_INGRESS_DENIED, DROP_MEMBER_UNREACHABLE, DROP_SOURCE_FORGED,
+} from "../shared/counters";
 import { ETHERTYPE_IPV6, IP_PROTOCOL_ICMP, IP_PROTOCOL_ICMPV6, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
 import * as icmp from "../wire/icmp";
@@ -40,7 +42,7 @@ import * as ports from "../tables/port";
 import * as connections from "../state/connection";
 import * as fragments from "../state/fragment";
 import * as refusals from "../state/refusal";
-import { allow, end, isOver, OF_SENDER } from "./revise";
+import { allow, end, isOver, mayGoOn, OF_SENDER } from "./revise";
 
 /** Distinguish fragments that pass here from fragments that lb has translated. */
 const FRAGMENTS_HERE: u32 = 0x10000;
@@ -144,7 +146,13 @@ function mayLeave(packet: Packet, lists: u32, errors: u32, onward: u32): bool {
   const known = connections.find(portsOf(ip, length), protocol);
   const isCall = (flags & (tcp.SYN | tcp.ACK)) == tcp.SYN;
   const destination = transport.hasPorts(protocol) ? transport.destination() : 0;
-  if (known !== null && isOver(known)) {
+  if (known !== null && isOver(known, isCall)) {
+    // The rules allow it, but its member can't be reached. That is no refusal.
+    if (mayGoOn(known)) {
+      if (flags != 0) end(packet, known, true, errors, onward);
+      drop(packet, DROP_MEMBER_UNREACHABLE);
+      return false;
+    }
     if (flags == 0 || isCall) {
       connections.touch(known, true, 0);
       return refuse(packet, protocol, destination, errors);
@@ -207,7 +215,7 @@ function quotesConnection(port: u32, hasSent: bool, ip: usize, length: u32): boo
   connections.setEnds(port, lowOf(quoted, own), highOf(quoted, own), lowOf(quoted, !own), highOf(quoted, !own));
   const both = portsOf(quoted, length - behind);
   const known = connections.find(hasSent ? both : swapped(both), transport.protocol());
-  return known !== null && !isOver(known);
+  return known !== null && !isOver(known, false);
 }
 
 /** Judges a packet to a sandbox with limits, and records it to let the answer pass. Reports false if it has dropped the packet. */
@@ -230,7 +238,9 @@ function mayArrive(packet: Packet, receiver: u32, errors: u32, onward: u32): boo
   connections.setEnds(receiver, lowOf(ip, DESTINATION), highOf(ip, DESTINATION), low, high);
   const known = connections.find(swapped(portsOf(ip, length)), protocol);
   const isCall = (flags & (tcp.SYN | tcp.ACK)) == tcp.SYN;
-  if (known !== null && isOver(known)) {
+  if (known !== null && isOver(known, isCall)) {
+    // The member learns of the end from what the sandbox sends: a reset to the VIP has yet to pass lb.
+    if (mayGoOn(known)) return refuseCaller(packet, 0, DROP_MEMBER_UNREACHABLE);
     const reason = known.begun == connections.BY_SANDBOX ? DROP_EGRESS_DENIED : DROP_INGRESS_DENIED;
     if (flags == 0 || isCall) {
       connections.touch(known, false, 0);

@@ -11,8 +11,11 @@
 //
 // Datagrams of a forbidden flow are refused like new ones. If the rules allow it again, it continues.
 //
+// A TCP connection through a VIP ends the same way if the port's RULE_LIST_UNREACHABLE names its member. That list forbids no new
+// connections: lb chooses their members, and one that answers can be reached after all.
+//
 import { ETHERTYPE_IPV4, ETHERTYPE_IPV6, IP_PROTOCOL_TCP } from "../shared/protocol";
-import { RULE_LIST_CALLERS } from "../shared/abi";
+import { RULE_LIST_CALLERS, RULE_LIST_UNREACHABLE } from "../shared/abi";
 import { COUNTER_ORIGINATED } from "../shared/counters";
 import * as ethernet from "../wire/ethernet";
 import * as mapped from "../wire/mapped";
@@ -26,6 +29,8 @@ import { complete, composeReset, lengthOf } from "../core/tcp-reset";
 import * as transport from "../core/transport";
 import { room, send } from "../core/vector";
 import * as connections from "../state/connection";
+import * as flows from "../state/flow";
+import * as backends from "../tables/backend";
 import * as neighbors from "../tables/neighbor";
 import * as ports from "../tables/port";
 import * as rules from "../tables/rule";
@@ -80,7 +85,7 @@ function isDue(one: connections.Connection): bool {
 }
 
 function judge(one: connections.Connection): void {
-  if (connections.isForbidden(one) || mayGoOn(one)) return;
+  if (connections.isForbidden(one) || (mayGoOn(one) && !hasLostMember(one))) return;
   connections.forbid(one);
   const slot = connections.slotOf(one);
   const isFirst = askedFrom == askedTo;
@@ -89,7 +94,7 @@ function judge(one: connections.Connection): void {
 }
 
 /** Reports whether the rules allow the side that opened the connection to do so. */
-function mayGoOn(one: connections.Connection): bool {
+export function mayGoOn(one: connections.Connection): bool {
   if (one.begun == connections.BY_ITSELF) return true;
   const isSandboxes = one.begun == connections.BY_SANDBOX;
   const lists: u32 = ports.at(one.port).lists & (isSandboxes ? OF_SENDER : ~OF_SENDER);
@@ -98,15 +103,28 @@ function mayGoOn(one: connections.Connection): bool {
   return allow(one.port, lists, one.remoteLow, one.remoteHigh, one.protocol, destination);
 }
 
-/** Reports whether the connection is forbidden, including by the current rules. */
-// @ts-ignore: decorator
-@inline export function isOver(one: connections.Connection): bool {
-  if (ports.needsRevision() && isDue(one)) judge(one);
-  return connections.isForbidden(one) && isStillOver(one);
+/** Reports whether the sandbox has established this TCP connection through a VIP, with a member that it can't reach any more. */
+function hasLostMember(one: connections.Connection): bool {
+  if (<u32>one.protocol != <u32>IP_PROTOCOL_TCP) return false;
+  const vip = vips.find(ports.at(one.port).domain, one.remoteLow, one.remoteHigh);
+  if (vip == 0) return false;
+  flows.seek(one.localLow, one.localHigh, one.ports, one.protocol);
+  const flow = flows.ofClient(vip, 0);
+  // Without an answer, lb gives the next SYN to another member.
+  if (flow === null || !flows.isAnswered(flow)) return false;
+  const member = backends.at(flow.backend);
+  return rules.allows(one.port, RULE_LIST_UNREACHABLE, member.addressLow, member.addressHigh, one.protocol, 0);
 }
 
-function isStillOver(one: connections.Connection): bool {
-  if (!mayGoOn(one)) return true;
+/** Reports whether the connection is forbidden, including by the current rules. `isCall`: a SYN opens a new one with the same ports. */
+// @ts-ignore: decorator
+@inline export function isOver(one: connections.Connection, isCall: bool): bool {
+  if (ports.needsRevision() && isDue(one)) judge(one);
+  return connections.isForbidden(one) && isStillOver(one, isCall);
+}
+
+function isStillOver(one: connections.Connection, isCall: bool): bool {
+  if (!mayGoOn(one) || (!isCall && hasLostMember(one))) return true;
   connections.readmit(one);
   return false;
 }

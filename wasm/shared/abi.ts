@@ -1,7 +1,7 @@
 // Layouts and numbers that engine and host share. They travel in captures, traces and metrics, so the lists are APPEND ONLY.
 
 /** Raised whenever a layout or a call changes. The host refuses a module with another number. */
-export const ABI_VERSION = 18;
+export const ABI_VERSION = 19;
 
 // ── Returns of calls that set something ──────────────────────────────────────────────────────────────────────────────
 export const DONE = 0;
@@ -379,6 +379,8 @@ export const RULE_LAST = 24;
 /** The first list of clients that may connect to the sandbox. Its rules have the client's address, and ports of the sandbox. */
 export const RULE_LIST_CALLERS = 8;
 export const RULE_LISTS = 16;
+/** A further list, which allows nothing: addresses of members. The sandbox's open TCP connections through VIPs to them are reset. */
+export const RULE_LIST_UNREACHABLE = 16;
 /** The rule excludes the addresses in the rules of RULE_PORT_INSIDE. */
 export const RULE_FLAG_OUTSIDE = 1;
 /** Used in place of a port for rules that list which addresses aren't on the internet. */

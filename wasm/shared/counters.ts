@@ -108,4 +108,5 @@ export const DROP_RELAY_LIMIT = 72;
 export const DROP_FAULT_CUT = 73;
 export const DROP_FAULT_LOSS = 74;
 export const DROP_FAULT_FULL = 75;
-export const DROP_COUNT = 76;
+export const DROP_MEMBER_UNREACHABLE = 76;
+export const DROP_COUNT = 77;

@@ -315,6 +315,11 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
     nodes: ["gro", "port-output"],
     text: "delayed by `weft fault`, but too many packets were already waiting (`faults.mib`)",
   },
+  {
+    name: "member-unreachable",
+    nodes: ["firewall", "lb"],
+    text: "of a front door's TCP connection to a member whose host is down or can't be reached; the door gets a reset",
+  },
 ];
 export const DROP_NAMES = DROP_ROWS.map((row) => row.name);
 export const DROP_TEXTS = DROP_ROWS.map((row) => row.text);

@@ -132,6 +132,12 @@ export function ofMember(domain: u32, memberLow: u64, memberHigh: u64): Flow | n
   return (<u32>flow.state & RESET) != 0 || (<u32>flow.state & FINISHED) == FINISHED;
 }
 
+/** Reports whether the member has sent a packet. */
+// @ts-ignore: decorator
+@inline export function isAnswered(flow: Flow): bool {
+  return (<u32>flow.state & ANSWERED) != 0;
+}
+
 function isExpired(flow: Flow): bool {
   const silent = (clock.quarters() - flow.seen) / 4;
   if (silent <= <u32>FLOW_ENDED_S) return false;

@@ -2,7 +2,8 @@
 // them, and node firewall asks for the first packet of each connection (picture: shared/abi).
 //
 // A port's rules are in lists, and every list has to allow an address: one written by the sandbox's user, and one of its network. From
-// RULE_LIST_CALLERS on, lists are about callers. Within a list one rule is enough.
+// RULE_LIST_CALLERS on, lists are about callers. Within a list one rule is enough. RULE_LIST_UNREACHABLE allows nothing: it
+// names members of services whose open connections end (firewall/revise).
 //
 // Rules with RULE_FLAG_OUTSIDE stand for the internet. What isn't there, such as private addresses and the host's own, is said by rules of
 // RULE_PORT_INSIDE, which all sandboxes share.
@@ -15,7 +16,7 @@
 //
 import {
   RULE_ADDRESS, RULE_ENTRY_LENGTH, RULE_FIRST, RULE_FLAG_OUTSIDE, RULE_FLAGS, RULE_LAST, RULE_LENGTH, RULE_LENGTH_GROUP, RULE_LENGTH_PORT,
-  RULE_LIST, RULE_PORT, RULE_PORT_GROUPS, RULE_PORT_INSIDE, RULE_PROTOCOL,
+  RULE_LIST, RULE_LIST_UNREACHABLE, RULE_PORT, RULE_PORT_GROUPS, RULE_PORT_INSIDE, RULE_PROTOCOL,
 } from "../shared/abi";
 import { RULE_COUNTS, RULE_COUNTS_LENGTH, RULES, RULES_LENGTH } from "../shared/layout";
 import { GROUP_MAX, PORT_MAX, RULE_MAX } from "../shared/limits";
@@ -214,6 +215,7 @@ export function add(wanted: Rule): bool {
   memory.copy(changetype<usize>(entry), changetype<usize>(wanted), RULE_ENTRY_LENGTH);
   account(entry, 1);
   if (entry.port == RULE_PORT_INSIDE) ports.narrow(RULE_PORT_INSIDE); // "outside" allows less
+  else if (entry.list == RULE_LIST_UNREACHABLE) ports.narrow(entry.port);
   return true;
 }
 

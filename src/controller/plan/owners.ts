@@ -12,6 +12,7 @@ import type { PlanContext } from "../state/context.ts";
 import { nameOwner } from "../state/declared.ts";
 import { HOST, HOST_PART } from "../state/inputs.ts";
 import { serviceDeclaration } from "./backends.ts";
+import { doorResetDeclaration } from "./door-resets.ts";
 import { viewEndpoint } from "./endpoints.ts";
 import { placedStations } from "./faults.ts";
 import { callerRules, endpointDeclaration, isGuarded, isLimited, nameRules } from "./limits.ts";
@@ -56,6 +57,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
     ),
   },
   links: { of: ENDPOINT_PREFIX, declare: ofEndpoint(linkDeclaration) },
+  resets: { of: ENDPOINT_PREFIX, declare: ofEndpoint(doorResetDeclaration) },
   // The addresses of sandboxes that the network's policies name.
   policies: {
     of: NETWORK_PREFIX,

@@ -11,7 +11,7 @@ import {
   RULE_LENGTH_GROUP,
   RULE_LENGTH_PORT,
   RULE_LIST,
-  RULE_LISTS,
+  RULE_LIST_UNREACHABLE,
   RULE_PORT,
   RULE_PORT_GROUPS,
   RULE_PORT_INSIDE,
@@ -50,7 +50,10 @@ export interface RuleDeclaration {
    * domain. The rule has no prefix.
    */
   readonly client?: string;
-  /** From RULE_LIST_CALLERS on, the prefix is that of clients, and the ports are the sandbox's own. */
+  /**
+   * From RULE_LIST_CALLERS on, the prefix is that of clients, and the ports are the sandbox's own. In RULE_LIST_UNREACHABLE, it is that of
+   * members: the sandbox's open TCP connections through VIPs to them are reset.
+   */
   readonly list: number;
   /** "10.0.0.0/8". Empty: the rule is for a group or a client. */
   readonly prefix: string;
@@ -101,7 +104,7 @@ export const rules: Table<"rules", RuleDeclaration, RuleCalls> = {
       addressBytes(prefix.slice(0, prefix.indexOf("/")));
       parsePrefix(prefix, "prefix");
     }
-    checkRange(list, 0, RULE_LISTS - 1, "list");
+    checkRange(list, 0, RULE_LIST_UNREACHABLE, "list");
     checkRange(first, 0, PORT_MAX, "port");
     checkRange(last, first, PORT_MAX, "last port");
   },

@@ -8,6 +8,7 @@ import { TABLES } from "../../../src/datapath/tables/all.ts";
 import type { FaultDeclaration } from "../../../src/datapath/tables/faults.ts";
 import { paths } from "../../../src/datapath/tables/paths.ts";
 import { linkRule } from "../../../src/policy/rules.ts";
+import { RULE_LIST_UNREACHABLE } from "../../../wasm/shared/abi.ts";
 import { desiredState } from "../../support/shard.ts";
 
 const mac = (last: string): string => `02:42:0a:00:00:${last}`;
@@ -94,6 +95,7 @@ const CASES: readonly (readonly [what: string, Declaration, Declaration | null, 
   ["a link", { rules: [linkRule("a1", "a2", HTTP)] }, null, "", "", "A"],
   ["limits", { limits: [{ port: "b1", lists: "0" }] }, { limits: [{ port: "b1", lists: "0 1" }] }, "B", "B", "B"],
   ["an allowed address", { rules: [rule] }, null, "", "", "B"],
+  ["an unreachable member", { rules: [{ ...rule, list: RULE_LIST_UNREACHABLE }] }, null, "B", "", "B"],
   ["an address of a group", { rules: [{ ...rule, port: null, group: "g" }] }, null, "", "", "A"],
   ["an address that isn't outside", { rules: [{ ...rule, port: null }] }, null, "A", "", "A"],
   ["a group", { groups: [{ id: "h" }] }, null, "", "", ""],
