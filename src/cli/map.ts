@@ -2,11 +2,15 @@
 // itself, because a port that is always open would need logins. This port closes with the command, and access to the daemon's socket
 // already decides who may see what.
 import { readFileSync } from "node:fs";
+import { isDeepStrictEqual } from "node:util";
 import type { Command } from "commander";
+import { WeftError } from "../base/errors.ts";
 import { MAP_PAGE_PATH } from "../base/paths.ts";
 import { browserOf } from "../map/browser.ts";
-import type { MapLine } from "../map/line.ts";
+import type { MapDomain, MapLine } from "../map/line.ts";
 import { serveMap } from "../map/serve.ts";
+import { domainText } from "../net/domain.ts";
+import { DOOR, DOOR_NETWORK } from "../records/doors.ts";
 import { addCommand, integer } from "./command.ts";
 import type { CliRun, CliSession } from "./session.ts";
 
@@ -18,11 +22,29 @@ interface Flags {
   readonly cluster?: boolean;
 }
 
+/** Daemons of earlier versions don't have the call, and have no domains. If the daemon is gone, the stream of readings says so. */
+async function listDomains(client: CliSession["client"]): Promise<MapDomain[]> {
+  const { domains } = await client.call("domain", "List", {}).catch((error: unknown) => {
+    if (error instanceof WeftError && error.code === "UNAVAILABLE") return { domains: [] };
+    throw error;
+  });
+  return domains.map(({ domain, service, open, problem }) => {
+    const { name, path, port, redirect } = domain!;
+    return { text: domainText({ name, path }), service, port, redirect: domainText({ name: redirect, path: "" }), open, problem };
+  });
+}
+
 async function* lines({ client }: CliSession, host: string, cluster: boolean, signal: AbortSignal): AsyncGenerator<MapLine> {
   yield cluster ? { host, cluster } : { host };
+  let sent: MapDomain[] = [];
   for await (const reading of client.stream("diagnostics", "WatchConnections", { cluster }, signal)) {
     // Sent before the end of a reading, because the page then shows both together.
-    if (!reading.more) yield await client.call("fault", "List", {});
+    if (!reading.more) {
+      const [faults, domains] = await Promise.all([client.call("fault", "List", {}), listDomains(client)]);
+      yield faults;
+      if (!isDeepStrictEqual(domains, sent)) yield { door: { service: DOOR, network: DOOR_NETWORK, domains } };
+      sent = domains;
+    }
     yield { reading };
   }
 }

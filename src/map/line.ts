@@ -4,6 +4,27 @@ import type { WatchConnectionsResponse__Output } from "../api/generated/weft/v1/
 
 export type Reading = WatchConnectionsResponse__Output;
 
+export interface MapDomain {
+  /** As people write it: "shop.example.com/api". */
+  readonly text: string;
+  readonly service: string;
+  /** The members' port. 0: it redirects. */
+  readonly port: number;
+  /** Visitors are sent to this name instead. Empty: they aren't. */
+  readonly redirect: string;
+  readonly open: boolean;
+  /** Why it isn't open, or what will close it. Empty: all is well. */
+  readonly problem: string;
+}
+
+export interface MapDoor {
+  /** The names of the doors' service and network. */
+  readonly service: string;
+  readonly network: string;
+  /** None: there is no front door, and the names above may belong to a user. */
+  readonly domains: readonly MapDomain[];
+}
+
 export interface MapLine {
   /** The first line: the name of the host whose connections follow. */
   readonly host?: string;
@@ -12,6 +33,8 @@ export interface MapLine {
   readonly reading?: Reading;
   /** All active faults. */
   readonly faults?: readonly Fault__Output[];
+  /** The front door, whenever its domains have changed. */
+  readonly door?: MapDoor;
   /** The last line: why no more readings follow. The page asks again. */
   readonly error?: string;
 }

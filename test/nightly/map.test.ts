@@ -3,12 +3,13 @@ import axe from "axe-core";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { openMap, serveScene, startBrowser } from "../support/map-browser.ts";
-import { crowd, MapScene, shop, shopOnHosts } from "../support/map-scenes.ts";
+import { crowd, MapScene, shop, shopOnHosts, sites } from "../support/map-scenes.ts";
 
 const SCENES: Readonly<Record<string, () => MapScene>> = {
   nothing: () => new MapScene(),
   "a shop": shop,
   "a cluster": shopOnHosts,
+  "sites behind the front door": sites,
   "30 boxes": () => crowd(30, 120, 2),
   "200 boxes": () => crowd(200, 2000, 5),
 };

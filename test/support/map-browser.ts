@@ -17,6 +17,7 @@ export const serveScene = (scene: () => MapScene): Promise<MapServer> =>
     async *lines(signal) {
       const own = scene();
       yield { host: "db-1", cluster: own.isCluster };
+      if (own.domains.length > 0) yield { door: own.door };
       yield { faults: own.faults, reading: own.next() };
       for (;;) {
         yield { faults: own.faults, reading: own.next() };

@@ -3,7 +3,7 @@ import type { Connection__Output } from "../../src/api/generated/weft/v1/Connect
 import type { ConnectionDrop__Output } from "../../src/api/generated/weft/v1/ConnectionDrop.ts";
 import type { ConnectionEnd__Output } from "../../src/api/generated/weft/v1/ConnectionEnd.ts";
 import type { Fault__Output } from "../../src/api/generated/weft/v1/Fault.ts";
-import type { Reading } from "../../src/map/line.ts";
+import type { MapDomain, MapDoor, Reading } from "../../src/map/line.ts";
 import { random } from "./random.ts";
 
 const BEGIN_MS = Date.parse("2026-01-31T12:00:00Z");
@@ -15,6 +15,8 @@ export class MapScene {
   readonly #connections: { readonly one: Connection__Output; readonly up: number; readonly down: number }[] = [];
   readonly #drops: ConnectionDrop__Output[] = [];
   readonly faults: Fault__Output[] = [];
+  readonly domains: MapDomain[] = [];
+  readonly door: MapDoor = { service: "door", network: "doors", domains: this.domains };
   missingHosts: Reading["missingHosts"] = [];
   /** Whether it shows a cluster instead of a single host. */
   isCluster = false;
@@ -59,6 +61,11 @@ export class MapScene {
       intervalMs: 0,
     };
     this.#connections.push({ one: { ...one, ...more }, up, down });
+  }
+
+  /** Adds a domain, which is open unless `more` says otherwise. */
+  domain(text: string, service: string, more: Partial<MapDomain> = {}): void {
+    this.domains.push({ text, service, port: 80, redirect: "", open: true, problem: "", ...more });
   }
 
   /** Adds repeated packet drops. */
@@ -178,6 +185,34 @@ export function shopOnHosts(): MapScene {
   scene.talk(job, cache, 6379, 3_000, 40_000);
   scene.talk(cron, scene.end("outside", "mail.example"), 25, 600, 900);
   scene.drop(webs[1]!, db, 5432, "policy-refused", "a policy of the network refuses the connection", "policy only-api");
+  return scene;
+}
+
+/** Sites behind the doors of two hosts. The wiki has no visitors, and the blog has no member. */
+export function sites(): MapScene {
+  const scene = new MapScene();
+  scene.isCluster = true;
+  const member = (service: string, name: string, network: string, host = "") =>
+    scene.end("sandbox", name, network, { host, services: [service] });
+  // As in real readings, a door's first end may be on another network than its own.
+  const doors = ["", "db-2"].map((host) => ["app", "doors"].map((network) => member("door", `door-${host || "db-1"}`, network, host)));
+  scene.end("service", "door", "doors");
+  for (const name of ["web", "api", "blog"]) scene.end("service", name, "app");
+  scene.end("service", "wiki", "office");
+  const [web1, web2, api] = [member("web", "web-1", "app"), member("web", "web-2", "app", "db-2"), member("api", "api-1", "app")];
+  member("wiki", "wiki-1", "office");
+  for (const [n, [inner, outer]] of doors.entries()) {
+    scene.talk(scene.end("outside", "", "", { address: `203.0.113.${n + 1}` }), outer!, 443, 9_000, 420_000, { publishedPort: 443 });
+    for (const server of [web1, web2, api]) scene.talk(inner!, server, 80, 3_000, 140_000);
+  }
+  scene.talk(web1, api, 80, 2_000, 8_000);
+  scene.talk(api, scene.end("machine", "postgres", "app"), 5432, 11_000, 90_000);
+  scene.domain("blog.example.com", "blog", { open: false, problem: "service blog has no member that serves" });
+  scene.domain("shop.example.com", "web");
+  scene.domain("shop.example.com/api", "api");
+  scene.domain("www.example.com", "web", { port: 0, redirect: "shop.example.com" });
+  scene.domain("shop.example.org", "web");
+  scene.domain("wiki.internal", "wiki");
   return scene;
 }
 

@@ -1,6 +1,7 @@
 // Turns ends and connections into what is drawn: boxes, groups of boxes, and one line for each pair that talks. A line stays for a minute
 // after its last connection, because short connections would make the picture flicker.
 
+import type { MapDomain, MapDoor } from "../line.ts";
 import type { Drop } from "./drops.ts";
 import { byKey, byName } from "./text.ts";
 import { type End, type Fault, type Flow, RECENT_MS, type Traffic } from "./traffic.ts";
@@ -28,6 +29,8 @@ export interface Box {
   /** The name of its host in the cluster. Empty: none, or this host if the others aren't shown. */
   readonly host: string;
   readonly isHere: boolean;
+  /** Whether it is a door, or their service. */
+  readonly isDoor: boolean;
   /** The id and the name of the network whose frame contains it. Empty: it is outside. */
   readonly network: string;
   readonly networkName: string;
@@ -68,6 +71,7 @@ export interface Graph {
   readonly boxes: ReadonlyMap<string, Box>;
   readonly groups: ReadonlyMap<string, Group>;
   readonly links: ReadonlyMap<string, Link>;
+  readonly domains: readonly MapDomain[];
 }
 
 /** "shop-web-12" -> "shop-web", "api-7d9f8b6c5-x2k4q" -> "api": the common part of replicas' names. Kubernetes' suffixes have no vowels. */
@@ -84,6 +88,10 @@ const nameOf = ({ kind, name, address }: End, here: string): string =>
 
 /** Reports whether an end is on one host. */
 const isPlaced = ({ kind }: End): boolean => !["outside", "service", "gateway", "host"].includes(kind);
+
+/** Reports whether an end is that of a door, or of their service, on the doors' own network. */
+const isDoorEnd = (door: MapDoor | undefined, { kind, name, networkName, services }: End): boolean =>
+  door !== undefined && networkName === door.network && (kind === "service" ? name === door.service : services.includes(door.service));
 
 /** What `weft fault` calls this host, and everything that sandboxes reach through it. */
 const HOST = "host";
@@ -122,7 +130,7 @@ export class GraphMaker {
       const isElsewhere = (!box.isHere && this.#traffic.here === "") || ["gateway", "host", "outside"].includes(box.kind);
       if (isElsewhere && !talking.has(box.key)) boxes.delete(box.key);
     }
-    return { boxes, groups: this.#groups(boxes, links), links };
+    return { boxes, groups: this.#groups(boxes, links), links, domains: this.#traffic.door?.domains ?? [] };
   }
 
   #boxes(): { boxes: Map<string, Box>; boxOf: Map<number, Box> } {
@@ -135,11 +143,13 @@ export class GraphMaker {
     }
     const boxes = new Map<string, Box>();
     const boxOf = new Map<number, Box>();
-    const { here } = this.#traffic;
+    const { here, door } = this.#traffic;
     const networkName = this.#networkNames();
     for (const [key, own] of ends) {
       own.sort((a, b) => a.number - b.number);
-      const [first] = own as [End];
+      // Doors are also on each network with a domain, but belong in their own frame.
+      const atDoor = own.find((end) => isDoorEnd(door, end));
+      const first = atDoor ?? own[0]!;
       const isOutside = first.kind === "outside";
       const network = isOutside ? "" : first.networkId;
       const box = {
@@ -149,8 +159,9 @@ export class GraphMaker {
         ends: own,
         host: isPlaced(first) ? first.host || here : "",
         isHere: first.host === "",
+        isDoor: atDoor !== undefined,
         network,
-        networkName: networkName.get(network) ?? "",
+        networkName: atDoor === undefined ? (networkName.get(network) ?? "") : "front door",
         group: "",
         sends: 0,
         receives: 0,
@@ -270,9 +281,9 @@ export class GraphMaker {
       const [kind, network = ""] = key.split(" ");
       if (kind === "replicas" && own.length < (this.#isCrowded ? 2 : REPLICAS_MIN)) continue;
       const wasOpen = this.#open.get(key);
-      const open =
-        this.chosen.get(key) ??
-        (wasOpen === undefined ? !this.#isCrowded && own.length <= OPEN_MAX : wasOpen && own.length <= OPEN_KEPT_MAX);
+      // All doors do the same, so one box is enough.
+      const startsOpen = !this.#isCrowded && own.length <= OPEN_MAX && !own[0]!.isDoor;
+      const open = this.chosen.get(key) ?? (wasOpen === undefined ? startsOpen : wasOpen && own.length <= OPEN_KEPT_MAX);
       const name = key.slice(`${kind} ${network} `.length);
       groups.set(key, { key, name, kind: kind as Group["kind"], network, members: own, open });
       for (const box of own) box.group = key;

@@ -1,5 +1,5 @@
 // Computes where everything is. Each network is a frame with clients above their servers, so lines lead down. Outside clients are above all
-// frames, and outside servers below them. Units are boxes or groups of them.
+// frames, and outside servers below them. The front door is between these clients and the other frames. Units are boxes or groups of them.
 //
 // Force-directed layout libraries aren't used: they draw the same network differently each time, with arrows in all directions.
 import { byName } from "./text.ts";
@@ -8,6 +8,8 @@ import { arrange, type Edge, keepWithin, type Placed, rowsOf, settle, type Unit,
 export interface Frame {
   readonly key: string;
   readonly units: readonly Unit[];
+  /** Whether it is the front door's. */
+  readonly isDoor?: boolean;
 }
 
 export interface Rect {
@@ -82,14 +84,16 @@ export function layOut(
   width: number,
   spacing: Spacing,
 ): Layout {
-  const above = new Set(callers.map(({ key }) => key));
+  const door = frames.find(({ isDoor }) => isDoor);
+  const above = new Set([...callers, ...(door?.units ?? [])].map(({ key }) => key));
   const blocks = frames.map(({ key, units }): Block => {
     const own = new Set(units.map((unit) => unit.key));
-    const other = new Set([...callers, ...called].map((unit) => unit.key));
+    const other = new Set([...above, ...called.map((unit) => unit.key)]);
     const has = (key: string): boolean => own.has(key) || other.has(key);
     const near = edges.filter(({ from, to }) => (own.has(from) || own.has(to)) && has(from) && has(to));
-    const beside = units.filter((unit) => hubs.has(unit.key));
-    const rest = units.filter((unit) => !hubs.has(unit.key));
+    // The front door would leave an empty frame.
+    const beside = units.filter((unit) => hubs.has(unit.key) && key !== door?.key);
+    const rest = units.filter((unit) => !beside.includes(unit));
     const busy = rest.filter((unit) => !quiet.has(unit.key));
     const still = rest.filter((unit) => quiet.has(unit.key)).map((unit) => ({ ...unit, x: 0 }));
     const asideWidth = beside.length === 0 ? 0 : Math.max(...beside.map((unit) => unit.width)) + 2 * spacing.gap;
@@ -153,7 +157,13 @@ export function layOut(
     y += Math.max(...shelf.map(({ height }) => height)) + spacing.gap * 2;
     shelf = [];
   };
-  for (const block of blocks) {
+  if (door !== undefined) {
+    shelf = blocks.filter(({ key }) => key === door.key);
+    put();
+    // Room for its lines to spread.
+    y += spacing.gap;
+  }
+  for (const block of blocks.filter(({ key }) => key !== door?.key)) {
     if (shelf.length > 0 && shelf.reduce((sum, one) => sum + one.width + spacing.gap, block.width) > width) put();
     shelf.push(block);
   }

@@ -1,5 +1,7 @@
 // Turns links between boxes into the lines of the picture, and their curves. Members of a group share lines. Only lines with drops start
 // and end at the individual boxes, because there it matters which box it is.
+import type { MapDomain } from "../line.ts";
+import { domainsOf, serviceKeys } from "./door.ts";
 import type { Box, Graph, Link } from "./graph.ts";
 import type { Rect } from "./layout.ts";
 
@@ -13,6 +15,8 @@ export interface Line {
   readonly links: Link[];
   /** Bytes per second in both directions. */
   rate: number;
+  /** The names that lead along it, if it starts at the front door. */
+  domains: readonly MapDomain[];
 }
 
 /** Returns what represents a box on the map: the frame of its service, its closed group, or the box itself. */
@@ -41,7 +45,7 @@ export function linesOf(graph: Graph): Map<string, Line> {
     const key = lineKey(from, to, kind);
     let line = lines.get(key);
     if (line === undefined) {
-      line = { key, from, to, kind, links: [], rate: 0 };
+      line = { key, from, to, kind, links: [], rate: 0, domains: [] };
       lines.set(key, line);
     }
     line.links.push(link);
@@ -56,7 +60,36 @@ export function linesOf(graph: Graph): Map<string, Line> {
     if (from.group !== "" && from.group === to.group) add(one, other, "traffic", link);
     else add(from.group || one, to.group || other, "traffic", link);
   }
+  addDomains(graph, lines);
   return lines;
+}
+
+/** With more services behind the front door, lines without connections would hide the others. */
+const SITES_MAX = 10;
+
+/** Gives the front door's lines their domains. A service that has no visitors at the moment gets a line without connections. */
+function addDomains(graph: Graph, lines: Map<string, Line>): void {
+  const door = [...graph.boxes.values()].find(({ isDoor, kind }) => isDoor && kind === "service");
+  if (door === undefined) return;
+  const from = door.group || door.key;
+  const leads = ({ redirect }: MapDomain): boolean => redirect === "";
+  const left = new Set(graph.domains.filter(leads));
+  for (const line of lines.values()) {
+    const servers = line.links.filter((link) => link.from.isDoor).map(({ to }) => to);
+    if (servers.length === 0) continue;
+    line.domains = domainsOf(graph, servers).filter(leads);
+    if (line.kind === "traffic") for (const domain of line.domains) left.delete(domain);
+  }
+  if (new Set(graph.domains.map(({ service }) => service)).size > SITES_MAX) return;
+  const keys = serviceKeys(graph);
+  for (const domain of left) {
+    const to = keys.get(domain.service);
+    if (to === undefined || to === from) continue;
+    const key = lineKey(from, to, "traffic");
+    const line: Line = lines.get(key) ?? { key, from, to, kind: "traffic", links: [], rate: 0, domains: [] };
+    line.domains = [...line.domains, domain];
+    lines.set(key, line);
+  }
 }
 
 /** Consecutive cubic Bézier curves: a point, then two handles and a point for each. */

@@ -1,6 +1,7 @@
 // The page of `weft map`: reads the data, shows it as a map or a list, and has a panel for the selection.
 import type { MapLine } from "../line.ts";
 import { become, icon, make, setText } from "./dom.ts";
+import { serviceKeys } from "./door.ts";
 import { type FeedState, follow, takeSecret } from "./feed.ts";
 import { type Box, type Graph, GraphMaker } from "./graph.ts";
 import { type Line, linesOf } from "./lines.ts";
@@ -35,7 +36,12 @@ const anew = make(
 );
 const host = make("span", { class: "host" });
 const summary = make("p", { class: "summary" });
-const search = make("input", { type: "search", placeholder: "Search", "aria-label": "Find a box by name or address", list: "names" });
+const search = make("input", {
+  type: "search",
+  placeholder: "Search",
+  "aria-label": "Find a box by name, address or domain",
+  list: "names",
+});
 const names = make("datalist", { id: "names" });
 const content = make("div", {});
 const panel = make("aside", { "aria-label": "Details" }, content);
@@ -74,7 +80,7 @@ function show(): void {
   if (NARROW.matches) become(list.firstElementChild!, listOf(graph));
 }
 
-function summarise({ boxes, links }: Graph): void {
+function summarise({ boxes, links, domains }: Graph): void {
   const { faults, here, missingHosts } = traffic;
   const isOwn = ({ kind, isHere }: Box): boolean => (isHere || here !== "") && !["outside", "gateway", "host", "service"].includes(kind);
   const own = [...boxes.values()].filter(isOwn);
@@ -85,8 +91,12 @@ function summarise({ boxes, links }: Graph): void {
   const parts = [plural(own.length, "sandbox").replace("sandboxs", "sandboxes"), plural(traffic.flows.size, "connection"), rateText(rate)];
   if (missingHosts.length > 0)
     parts.push(`${missingHosts.length > 2 ? `${missingHosts.length} hosts` : missingHosts.map(({ name }) => name).join(" and ")} missing`);
+  const closed = domains.filter(({ open }) => !open).length;
+  const problems = [broken > 0 && `${plural(broken, "pair")} with problems`, closed > 0 && `${plural(closed, "domain")} closed`].filter(
+    (text) => text !== false,
+  );
   const state =
-    broken === 0
+    problems.length === 0
       ? make(
           "b",
           { class: "fine", role: "status" },
@@ -97,7 +107,7 @@ function summarise({ boxes, links }: Graph): void {
           "b",
           { class: "bad", role: "status" },
           icon("cross"),
-          `${plural(broken, "pair")} with problems${faults.length === 0 ? "" : `, ${plural(faults.length, "injected fault")}`}`,
+          `${problems.join(", ")}${faults.length === 0 ? "" : `, ${plural(faults.length, "injected fault")}`}`,
         );
   become(summary, make("p", { class: "summary" }, ...parts.map((part) => make("span", {}, part)), state));
   notice.hidden = own.length > 0;
@@ -115,7 +125,7 @@ function update(): void {
   stage.show(graph, lines, traffic.atMs);
   summarise(graph);
   show();
-  const options = [...graph.boxes.values()].map((box) => box.name).sort();
+  const options = [...[...graph.boxes.values()].map((box) => box.name), ...graph.domains.map(({ text }) => text)].sort();
   if (names.childElementCount !== options.length) names.replaceChildren(...options.map((value) => make("option", { value })));
 }
 
@@ -126,6 +136,7 @@ function onLine(line: MapLine): void {
     setText(host, traffic.here === "" ? ` on ${line.host}` : " in the cluster");
   }
   if (line.faults !== undefined) traffic.faults = line.faults;
+  if (line.door !== undefined) traffic.door = line.door.domains.length > 0 ? line.door : undefined;
   if (line.reading !== undefined && traffic.apply(line.reading)) {
     document.body.classList.remove("waiting");
     update();
@@ -147,13 +158,15 @@ function onStart(): void {
   for (const [key, open] of folds) maker.chosen.set(key, open);
 }
 
-/** Returns the first box whose name or address starts with the text, or else one that contains it. */
+/** Returns the first box whose name, address or domain starts with the text, or else one that contains it. */
 function find(text: string): string | undefined {
   const wanted = text.trim().toLowerCase();
   if (wanted === "" || graph === undefined) return undefined;
   const words = [...graph.boxes.values()].flatMap((box) =>
     [box.name, ...box.ends.map(({ address }) => address)].map((word) => [word.toLowerCase(), box.key] as const),
   );
+  const keys = serviceKeys(graph);
+  for (const { text: domain, service } of graph.domains) if (keys.has(service)) words.push([domain.toLowerCase(), keys.get(service)!]);
   return (words.find(([word]) => word.startsWith(wanted)) ?? words.find(([word]) => word.includes(wanted)))?.[1];
 }
 
@@ -171,7 +184,7 @@ main.addEventListener("click", (event) => {
 });
 search.addEventListener("change", () => {
   const key = find(search.value);
-  search.setCustomValidity(key === undefined && search.value !== "" ? "No box has this name or address." : "");
+  search.setCustomValidity(key === undefined && search.value !== "" ? "No box has this name, address or domain." : "");
   if (!search.reportValidity() || key === undefined) return;
   choose(key);
   stage.bring(key);

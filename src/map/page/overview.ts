@@ -1,5 +1,7 @@
-// The panel without a selection: what doesn't get through and why, what is broken on purpose, who is busiest, and how to read the map.
+// The panel without a selection: what doesn't get through and why, what is broken on purpose, where domains lead, who is
+// busiest, and how to read the map.
 import { icon, make } from "./dom.ts";
+import { doorOverview } from "./domains.ts";
 import type { Drop } from "./drops.ts";
 import type { Link } from "./graph.ts";
 import { faultText } from "./marks.ts";
@@ -45,7 +47,8 @@ function brokenList(shown: Shown): HTMLElement {
   if (reasons.size === 0) {
     const isBroken = shown.traffic.faults.length > 0;
     const text = `In the last minute, no ${isBroken ? "other " : ""}packets were dropped, and every connection attempt was answered.`;
-    const heading = isBroken ? "Everything else gets through" : "Everything gets through";
+    const isClosed = shown.graph.domains.some(({ open }) => !open);
+    const heading = isBroken ? "Everything else gets through" : isClosed ? "All packets get through" : "Everything gets through";
     return make("section", {}, make("h2", {}, heading), make("p", { class: "fine" }, icon("check"), text), ...notes(shown));
   }
   const sorted = [...reasons].sort(([, a], [, b]) => b.links.size - a.links.size || b.drop.lastMs - a.drop.lastMs);
@@ -117,4 +120,5 @@ const legend = (): HTMLElement =>
     ),
   );
 
-export const overview = (shown: Shown): HTMLElement => make("div", {}, faultList(shown), brokenList(shown), busiestList(shown), legend());
+export const overview = (shown: Shown): HTMLElement =>
+  make("div", {}, faultList(shown), brokenList(shown), doorOverview(shown), busiestList(shown), legend());

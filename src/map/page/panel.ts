@@ -1,6 +1,7 @@
 // The text next to the map: everything about a box, a group or a line, or the overview if nothing is selected. Links have data-go with the
 // key of a box, a group or a line.
 import { make } from "./dom.ts";
+import { domainList, domainsAt } from "./domains.ts";
 import { type Box, type Group, iconOf, type Link } from "./graph.ts";
 import { endNames, type Line } from "./lines.ts";
 import { faultView, overview } from "./overview.ts";
@@ -44,6 +45,7 @@ function boxView(shown: Shown, box: Box): HTMLElement {
         make("h3", {}, "Doesn't get through"),
         ...drops.flatMap((link) => [pair(link.from.name, link.to.name), ...link.drops.map((drop) => dropText(shown, link, drop))]),
       ),
+    domainsAt(shown, [box]),
     list("Connects to", calls, ({ to }) => to),
     list("Connections from", callers, ({ from }) => from),
     calls.length + callers.length === 0 && make("p", { class: "soft" }, "No connections since the map was opened."),
@@ -76,6 +78,7 @@ function groupView(shown: Shown, group: Group): HTMLElement {
         group.open ? "Show as one box" : "Show each one on the map",
       ),
     ),
+    domainsAt(shown, group.members),
     make(
       "section",
       {},
@@ -144,6 +147,7 @@ function lineView(shown: Shown, line: Line): HTMLElement {
     ),
     faults.length > 0 && make("section", {}, ...faults.map((fault) => faultView(shown, fault))),
     drops.length > 0 && make("section", { class: "drops" }, make("h3", {}, "Doesn't get through"), ...drops),
+    domainList(shown, line.domains),
     flows.length > 0 &&
       make(
         "section",

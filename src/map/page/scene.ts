@@ -111,9 +111,10 @@ export function sceneOf(graph: Graph, given: ReadonlyMap<string, Line>, width: n
     const outside = [...(frames.get("")?.values() ?? [])];
     frames.delete("");
     const names = new Map(boxes.map((box) => [box.network, box.networkName]));
+    const door = boxes.find(({ isDoor }) => isDoor)?.network;
     return {
       frames: [...frames]
-        .map(([key, own]): Frame => ({ key, units: [...own.values()] }))
+        .map(([key, own]): Frame => ({ key, units: [...own.values()], isDoor: key === door }))
         .sort((a, b) => b.units.length - a.units.length || byName(names.get(a.key)!, names.get(b.key)!) || byKey(a.key, b.key)),
       callers: outside.filter(({ key }) => calls.has(key)),
       called: outside.filter(({ key }) => !calls.has(key)),

@@ -5,17 +5,22 @@ import { type Curve, pointOf } from "./lines.ts";
 export type Spots = Map<string, { readonly x: number; readonly y: number }>;
 
 const TRIES = [0.5, 0.42, 0.58, 0.34, 0.66, 0.26, 0.74, 0.18, 0.82];
+const ABOVE_TIP = [15, 35];
 const LETTER = 6.6;
 const HEIGHT = 20;
 /** The edges and the icon of a button on a line. */
 const MARK = 34;
 
-/** `marks`: the texts of buttons on lines, which always get a place. `labels`: the texts of other lines. */
+/**
+ * `marks`: the texts of buttons on lines, which always get a place. `labels`: the texts of other lines. `named`: the lines whose text is
+ * a domain. It belongs right above the arrow, because the front door's lines are too close together further up.
+ */
 export function spotsFor(
   curves: ReadonlyMap<string, Curve>,
   places: ReadonlyMap<string, Rect>,
   marks: ReadonlyMap<string, string>,
   labels: ReadonlyMap<string, string>,
+  named: ReadonlySet<string>,
 ): Spots {
   const spots: Spots = new Map();
   const taken: Rect[] = [];
@@ -26,8 +31,9 @@ export function spotsFor(
     const curve = curves.get(key);
     if (curve === undefined) return;
     let [best, least]: [Rect | undefined, number] = [undefined, Number.POSITIVE_INFINITY];
-    for (const t of TRIES) {
-      const [x, y] = pointOf(curve, t);
+    const [tipX, tipY] = pointOf(curve, 1);
+    const above = named.has(key) ? ABOVE_TIP.map((up) => [tipX, tipY - up] as const) : [];
+    for (const [x, y] of [...above, ...TRIES.map((t) => pointOf(curve, t))]) {
       const rect = { x: x - width / 2, y: y - HEIGHT / 2, width, height: HEIGHT };
       let hidden = 0;
       for (const other of taken) hidden += 3 * overlap(rect, other);

@@ -1,6 +1,7 @@
 // The map itself: buttons for boxes and for crosses, so keyboards and screen readers reach them, in front of a canvas with the lines.
 import { type Colours, draw } from "./canvas.ts";
 import { icon, make, setText } from "./dom.ts";
+import { domainLabel } from "./door.ts";
 import { type Graph, iconOf } from "./graph.ts";
 import { signOf } from "./hubs.ts";
 import type { Rect } from "./layout.ts";
@@ -23,7 +24,7 @@ const MOVE_MS = 420;
  * A new map needs some readings to learn who talks to whom. Until then, all boxes are rearranged with each reading; afterwards they stay.
  */
 const SETTLED_MS = 5000;
-/** Up to this many lines, each shows its port. */
+/** Up to this many lines, each shows its port. Domains are shown wherever there is room. */
 const LABELLED_MAX = 16;
 
 interface Parts {
@@ -337,7 +338,8 @@ export class Stage {
     const lit = this.#litLines(scene);
     this.#light(scene, lit);
     const labels = this.#labels(scene, lit);
-    this.#spots = spotsFor(this.#curves, this.#places, this.#marks.words, labels);
+    const named = new Set([...labels.keys()].filter((key) => scene.lines.get(key)!.domains.length > 0));
+    this.#spots = spotsFor(this.#curves, this.#places, this.#marks.words, labels, named);
     this.#marks.place(this.#spots, lit);
     draw(
       this.#canvas,
@@ -381,14 +383,15 @@ export class Stage {
 
   #labels({ lines }: Scene, lit: ReadonlySet<string> | undefined): Map<string, string> {
     const shown = [...lines.values()].filter((line) => line.kind === "traffic" && (lit === undefined || lit.has(line.key)));
-    if (shown.length > LABELLED_MAX) return new Map();
+    // Domains come first, because the first labels get the free spots.
+    const labelled = new Set([...shown.filter(({ domains }) => domains.length > 0), ...(shown.length > LABELLED_MAX ? [] : shown)]);
     return new Map(
-      shown.flatMap((line) => {
+      [...labelled].flatMap((line) => {
         const flows = line.links.flatMap((link) => link.flows);
         // Refused connections have their own line.
         const used = flows.some(({ bytes }) => bytes > 0) ? flows.filter(({ bytes }) => bytes > 0) : flows;
         const ports = [...new Set(used.map(({ connection }) => portName(connection.protocol, connection.serverPort)))].sort(byName);
-        const name = ports.length > 2 ? `${ports.length} ports` : ports.join(", ");
+        const name = line.domains.length > 0 ? domainLabel(line.domains) : ports.length > 2 ? `${ports.length} ports` : ports.join(", ");
         const text = lit !== undefined && line.rate >= 1 ? `${name} · ${rateText(line.rate)}` : name;
         return text === "" ? [] : [[line.key, text]];
       }),

@@ -3,7 +3,7 @@
 import type { Connection__Output } from "../../api/generated/weft/v1/Connection.ts";
 import type { ConnectionEnd__Output } from "../../api/generated/weft/v1/ConnectionEnd.ts";
 import type { Fault__Output } from "../../api/generated/weft/v1/Fault.ts";
-import type { Reading } from "../line.ts";
+import type { MapDoor, Reading } from "../line.ts";
 import { type Drop, Unanswered } from "./drops.ts";
 
 /** How long a line remains after its last connection, and how long a drop counts as current. */
@@ -29,6 +29,8 @@ export class Traffic {
   readonly drops = new Map<number, Drop>();
   readonly unanswered = new Unanswered();
   faults: readonly Fault[] = [];
+  /** Undefined: there are no domains. */
+  door: MapDoor | undefined;
   /** The name of this host if the map shows other hosts as well. Empty: it shows only this host. */
   here = "";
   /** Hosts of the cluster that currently report nothing. */

@@ -5,7 +5,7 @@ import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type MapServer, serveMap } from "../../../src/map/serve.ts";
 import { openMap, readPage, serveScene, startBrowser } from "../../support/map-browser.ts";
-import { crowd, shop, shopOnHosts } from "../../support/map-scenes.ts";
+import { crowd, shop, shopOnHosts, sites } from "../../support/map-scenes.ts";
 
 const EVIL = "<img src=x onerror=alert(1)>";
 
@@ -66,6 +66,25 @@ it("says on which host of a cluster a box is, and which host is missing", async 
   expect(errors).toEqual([]);
   await page.close();
   await hosts.close();
+});
+
+it("finds a service by its domain, and says why a domain is closed", async () => {
+  const scene = sites();
+  scene.domain(`wiki.internal/${EVIL}`, "wiki", { open: false, problem: `it answers with ${EVIL}` });
+  const doors = await serveScene(() => scene);
+  const page = await openMap(browser, doors.url, { width: 1280, height: 800 }, errors);
+  const details = page.getByRole("complementary", { name: "Details" });
+  await page.getByRole("status").getByText("2 domains closed").waitFor();
+  await details.getByRole("button", { name: "blog.example.com to blog:80 Closed: service blog has no member that serves." }).waitFor();
+  await page.getByRole("combobox").fill("wiki.internal");
+  await page.keyboard.press("Enter");
+  await details.getByRole("heading", { name: "wiki", exact: true }).waitFor();
+  await details.getByRole("button", { name: `wiki.internal/${EVIL} to wiki:80 Closed: it answers with ${EVIL}.` }).waitFor();
+  expect(await details.getByText("example.com").count()).toBe(0);
+  expect(await page.locator("img").count()).toBe(0);
+  expect(errors).toEqual([]);
+  await page.close();
+  await doors.close();
 });
 
 it("leaves boxes where they are on the screen when others come, and scrolls to what is searched", async () => {

@@ -1,17 +1,19 @@
 // The picture of a graph: boxes never cover each other, callers stand above, and equal graphs look the same.
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { domainLabel } from "../../../src/map/page/door.ts";
 import { type Graph, GraphMaker } from "../../../src/map/page/graph.ts";
 import type { Rect } from "../../../src/map/page/layout.ts";
 import { endNames, linesOf } from "../../../src/map/page/lines.ts";
 import { reasonOf } from "../../../src/map/page/marks.ts";
 import { type Scene, sceneOf } from "../../../src/map/page/scene.ts";
 import { Traffic } from "../../../src/map/page/traffic.ts";
-import { crowd, MapScene, shop, shopOnHosts } from "../../support/map-scenes.ts";
+import { crowd, MapScene, shop, shopOnHosts, sites } from "../../support/map-scenes.ts";
 
 function graphOf(scene: MapScene, seconds = 2): Graph {
   const traffic = new Traffic();
   traffic.here = scene.isCluster ? "db-1" : "";
+  if (scene.domains.length > 0) traffic.door = scene.door;
   for (let second = 0; second < seconds; second++) traffic.apply(scene.next());
   return new GraphMaker(traffic).make();
 }
@@ -266,5 +268,47 @@ describe("traffic", () => {
     expect(troubles(4, { number: "2", clientPackets: "1", serverPackets: "1", ended: true })).toEqual([["port closed", 2]]);
     expect(troubles(5, { number: "3", clientPackets: "2", serverPackets: "1" })).toEqual([["port closed", 2]]);
     expect(troubles(6, { number: "3", clientPackets: "3", serverPackets: "2" })).toEqual([]);
+  });
+});
+
+describe("the front door", () => {
+  const labelsOf = (graph: Graph): string[] =>
+    [...linesOf(graph).values()]
+      .filter(({ domains }) => domains.length > 0)
+      .map((line) => `${endNames(graph, line).join(" > ")}: ${domainLabel(line.domains)}`)
+      .sort();
+
+  it("is one box between the visitors and all other frames", () => {
+    const graph = graphOf(sites());
+    const scene = drawn(graph, 1600);
+    expect(faultsOf(graph, scene, 1600)).toEqual([]);
+    expect(graph.groups.get("service id-doors door")).toMatchObject({ open: false, members: { length: 2 } });
+    const door = scene.frames.get("id-doors")!;
+    expect(scene.places.get("outside 203.0.113.1")!.y).toBeLessThan(door.y);
+    for (const network of ["id-app", "id-office"]) expect(scene.frames.get(network)!.y).toBeGreaterThan(door.y + door.height);
+  });
+
+  it("has a line with the names to each service, also without visitors, and none for a redirect", () => {
+    expect(labelsOf(graphOf(sites()))).toEqual([
+      "door > api: shop.example.com/api",
+      "door > blog: blog.example.com (closed)",
+      "door > web: shop.example.com +1",
+      "door > wiki: wiki.internal",
+    ]);
+  });
+
+  it("has only lines with connections if there are many sites", () => {
+    const scene = sites();
+    for (let n = 0; n < 7; n++) {
+      scene.end("service", `site-${n}`, "app");
+      scene.domain(`${n}.example.com`, `site-${n}`);
+    }
+    expect(labelsOf(graphOf(scene))).toEqual(["door > api: shop.example.com/api", "door > web: shop.example.com +1"]);
+  });
+
+  it("is a user's service like any other if there are no domains", () => {
+    const scene = sites();
+    scene.domains.length = 0;
+    expect([...graphOf(scene).boxes.values()].filter(({ isDoor, networkName }) => isDoor || networkName === "front door")).toEqual([]);
   });
 });
