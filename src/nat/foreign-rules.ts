@@ -45,6 +45,8 @@ const FRESH_MS = 1000;
 const DEPTH_MAX = 16;
 /** A warning contains the command for at most this many gateways. */
 const NAMED_MAX = 8;
+/** The names that Weft chooses for gateways. Rules also name those that were removed, or don't exist yet. */
+const GATEWAY_NAME = /^"(?:weft0|weft_gwbridge|(?:br|ov)-[0-9a-f]{12})"$/;
 
 /** What blocks networks. The rules are read again only after the kernel's rules or the networks have changed. */
 export class ForeignRules {
@@ -269,7 +271,7 @@ function matched({ interfaceName, gateways, subnets, out }: Packet, line: string
       if (values.some((one) => isNamed(one, out)) === (not !== undefined)) return null;
     } else if (key!.startsWith("oif")) {
       if (not !== undefined) continue;
-      if (values.every((one) => gateways.includes(one))) return null;
+      if (values.every((one) => gateways.includes(one) || GATEWAY_NAME.test(one))) return null;
       isCertain = false;
     } else if (values.some((one) => holds(key!, one, interfaceName, subnets)) === (not !== undefined)) return null;
   }

@@ -30,6 +30,12 @@ const FIREWALLS: [string, string, string | null][] = [
     "iptables -I DOCKER-USER -i br-a -j ACCEPT && iptables -I DOCKER-USER -o br-a -j ACCEPT",
   ],
   [
+    "Docker, opened for gateways that don't exist",
+    `table ip filter { chain DOCKER-USER { oifname "weft_gwbridge" accept; oifname "br-0123456789ab" accept; }
+      chain FORWARD { ${drops} counter jump DOCKER-USER; }; }`,
+    "iptables -I DOCKER-USER -i br-a -j ACCEPT && iptables -I DOCKER-USER -o br-a -j ACCEPT",
+  ],
+  [
     "ufw",
     `table ip6 filter { chain ufw6-user-forward { }; chain FORWARD { ${drops} counter jump ufw6-user-forward; }; }`,
     "ufw route allow in on br-a && ufw route allow out on br-a",
