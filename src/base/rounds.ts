@@ -20,6 +20,11 @@ export class Rounds {
     return this.#waiting;
   }
 
+  /** Runs `work` while no round is in progress. It mustn't wait for one. */
+  between<T>(work: () => Promise<T>): Promise<T> {
+    return this.#queue.run(work);
+  }
+
   /** Resolves when no round is in progress. No further one starts. */
   async end(): Promise<void> {
     this.#isEnded = true;

@@ -4,8 +4,8 @@ import { readdirSync, readlinkSync, statfsSync } from "node:fs";
 import { z } from "zod";
 import { invalidArgument } from "../base/errors.ts";
 import type { ContainerKey } from "../controller/changes/containers/in-place.ts";
-import { SERVICE_LABEL } from "../controller/changes/containers/membership.ts";
 import type { CnmController } from "../controller/controller.ts";
+import { DOMAIN_LABEL, SERVICE_LABEL } from "../controller/views/domain-labels.ts";
 import { RESOLVER_ADDRESS } from "../dns/upstream.ts";
 import { canonicalAddress } from "../net/address.ts";
 import { bareAddress } from "../net/text.ts";
@@ -211,7 +211,7 @@ function attachmentOf(order: CniOrder, config: CniConfig): Omit<Attachment, "net
   const given = new Map(order.args.split(";").flatMap((pair) => (pair.includes("=") ? [splitAt(pair, pair.indexOf("="))] : [])));
   const { ips = [], mac = "", aliases = [], portMappings = [], dns, bandwidth } = config.runtimeConfig ?? {};
   const { ips: idealIps = [], labels = [] } = config.args?.cni ?? {};
-  const service = config.runtimeConfig?.[ANNOTATIONS]?.[SERVICE_LABEL];
+  const annotations = config.runtimeConfig?.[ANNOTATIONS] ?? {};
   const addresses = [ips, idealIps, (given.get("IP") ?? "").split(",").filter((one) => one !== "")].find((all) => all.length > 0) ?? [];
   const [pod = "", namespace] = [given.get("K8S_POD_NAME"), given.get("K8S_POD_NAMESPACE")];
   const servers = dns?.servers ?? config.dns?.nameservers ?? [];
@@ -228,7 +228,7 @@ function attachmentOf(order: CniOrder, config: CniConfig): Omit<Attachment, "net
     limit: { incoming: bytesOf(bandwidth?.ingressRate), outgoing: bytesOf(bandwidth?.egressRate) },
     labels: Object.fromEntries([
       ...labels.map(({ key, value }): [string, string] => [key, value]),
-      ...(service ? [[SERVICE_LABEL, service] as const] : []),
+      ...[SERVICE_LABEL, DOMAIN_LABEL].flatMap((key): [string, string][] => (annotations[key] ? [[key, annotations[key]]] : [])),
       ...Object.entries(POD_LABELS).flatMap(([name, label]): [string, string][] => (given.get(name) ? [[label, given.get(name)!]] : [])),
     ]),
     dns: {

@@ -27,6 +27,7 @@ import { memberChanged } from "./apply/services.ts";
 import { retry, settleFaults, settleRest } from "./apply/settle.ts";
 import { leaseAddress, returnAddress } from "./changes/containers/addresses.ts";
 import { describeContainer, labelContainer } from "./changes/containers/description.ts";
+import { applyDomainLabel, followDomainLabels } from "./changes/containers/domain-labels.ts";
 import {
   addressesInContainer,
   connectContainer,
@@ -41,6 +42,7 @@ import {
   removeContainer,
   unpublishOfContainer,
 } from "./changes/containers/in-place.ts";
+import { vacateNetwork } from "./changes/containers/labelled-services.ts";
 import { drainContainer, enlistContainer, enlistRefused, obstructContainer } from "./changes/containers/membership.ts";
 import { attachContainer, detachContainer, endContainer, settleContainers } from "./changes/containers/moved-interfaces.ts";
 import { connect, disconnect } from "./changes/endpoints/connections.ts";
@@ -121,7 +123,7 @@ const unlessContainer =
 const NETWORKS = {
   create: createUserNetwork,
   remove: (context: Context, reference: string): Promise<NetworkRecord> =>
-    discardNetwork(context, reference) ?? removeUserNetwork(context, reference),
+    discardNetwork(context, reference) ?? removeUserNetwork(context, reference, vacateNetwork),
   prune: pruneNetworks,
   expose: exposeNetwork,
   hide: hideNetwork,
@@ -203,6 +205,8 @@ const CONTAINERS = {
   // For both.
   enlist: enlistContainer,
   enlistRefused,
+  applyDomainLabel,
+  followDomainLabels,
   inspect: inspectSandbox,
 };
 

@@ -218,6 +218,8 @@ export interface DoorHost {
   check(service: ServiceRecord): Promise<void>;
   /** Resolves when doors have left the network, if no domain leads there. */
   release(network: NetworkRecord): Promise<void>;
+  /** Runs `work`, whose steps this host's door doesn't follow before all are done. */
+  unchangedDuring<T>(work: () => Promise<T>): Promise<T>;
 }
 
 /** A network of a service, with the VIP that the user chose for it. */

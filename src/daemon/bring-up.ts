@@ -72,6 +72,8 @@ const KEY_TICK_MS = 1000;
 const AUDIT_PAUSE_MS = 1000;
 /** Time between two checks of the addresses that names have opened for sandboxes. */
 const CLOSING_INTERVAL_MS = 5000;
+/** The time between two comparisons of services with the labels of containers. */
+const LABELS_INTERVAL_MS = 10_000;
 const SOCKET_FOLDER_MODE = 0o755;
 
 /** What every step needs. */
@@ -175,6 +177,12 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   const facts = { startedAt, stopping, flushDns, refreshWarnings };
   keeper.start();
   teardown.push("front door", () => keeper.end());
+  const labels = repeat(
+    () => controller.containers.followDomainLabels(),
+    LABELS_INTERVAL_MS,
+    (error) => stopping() || log.error({ err: error }, "cannot follow the labels of containers"),
+  );
+  teardown.push("labels of containers", () => labels.end());
   const api = await serve({
     config,
     controller,

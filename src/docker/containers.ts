@@ -11,9 +11,9 @@ import { constants } from "node:os";
 import { setTimeout as wait } from "node:timers/promises";
 import type { Logger } from "../base/log.ts";
 import { shortId } from "../base/text.ts";
-import { SERVICE_LABEL } from "../controller/changes/containers/membership.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
 import type { Obstacle } from "../controller/state/members.ts";
+import { SERVICE_LABEL, wantsDomains } from "../controller/views/domain-labels.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { DockerApi, type DockerEvent, DockerRefusal } from "./api.ts";
 import { extraHosts } from "./extra-hosts.ts";
@@ -231,7 +231,8 @@ export class DockerContainers {
     if (endpoint.stopSignal !== null) return;
     // Only once, because users can choose another service later.
     const service = labels[SERVICE_LABEL];
-    if (service && !(await host.containers.enlist(sandbox.id, service))) return;
+    if (wantsDomains({ engine: "docker", labels })) await host.containers.applyDomainLabel(sandbox.id);
+    else if (service && !(await host.containers.enlist(sandbox.id, service))) return;
     const now = records.endpoint(id);
     if (now !== undefined) await records.setEndpoint(id, { ...now, stopSignal: Config.StopSignal || STOP_SIGNAL });
   }

@@ -1,10 +1,14 @@
 // Finds the labels that a container got from the user who runs it. Docker lists them together with those of the image, whose author may
-// have chosen them to be admitted by a policy, to join a service, or to answer for another container's name. So a label with the same value
-// as in the image doesn't count.
+// have chosen them to be admitted by a policy, to join a service, to claim a domain, or to answer for another container's name. So a label
+// with the same value as in the image doesn't count.
 import type { Logger } from "../base/log.ts";
+import { COMPOSE_LABELS } from "../controller/views/domain-labels.ts";
 import { type DockerApi, DockerRefusal } from "./api.ts";
 
 export type Labels = Readonly<Record<string, string>>;
+
+/** Compose sets it for each container, and for no image. */
+const COMPOSE_HASH_LABEL = "com.docker.compose.config-hash";
 
 interface ImageAnswer {
   readonly Config?: { readonly Labels?: Labels | null } | null;
@@ -28,7 +32,10 @@ export async function givenLabels(api: DockerApi, container: LabelledContainer, 
   try {
     const { Config } = await api.get<ImageAnswer>(`/images/${container.Image}/json${query}`);
     const ofImage = new Map(Object.entries(Config?.Labels ?? {}));
-    return Object.fromEntries(labels.filter(([key, value]) => ofImage.get(key) !== value));
+    const isGiven = ([key, value]: readonly [string, string]): boolean => ofImage.get(key) !== value;
+    // Compose also writes its project and service into the images that it builds.
+    const isOfCompose = labels.some((label) => label[0] === COMPOSE_HASH_LABEL && isGiven(label));
+    return Object.fromEntries(labels.filter((label) => isGiven(label) || (isOfCompose && COMPOSE_LABELS.includes(label[0]))));
   } catch (error) {
     if (!(error instanceof DockerRefusal)) throw error;
     log.warn(

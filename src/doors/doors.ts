@@ -78,6 +78,10 @@ export class Doors implements DoorHost {
     await waitUntil({ clock: systemClock, timers: systemTimers }, areGone, LEAVE_MS, () => new Error()).catch(() => {});
   }
 
+  unchangedDuring<T>(work: () => Promise<T>): Promise<T> {
+    return this.keeper.between(work);
+  }
+
   // ── for the API ──
 
   list(): DomainView[] {

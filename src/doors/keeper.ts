@@ -107,6 +107,11 @@ export class Keeper {
     return this.#rounds.next();
   }
 
+  /** Runs `work` between two rounds. */
+  between<T>(work: () => Promise<T>): Promise<T> {
+    return this.#rounds.between(work);
+  }
+
   /** Makes the clerk look at all names at once, if it is on this host. */
   hurry(): void {
     this.#clerk.lookAgain();

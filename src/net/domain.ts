@@ -43,6 +43,13 @@ export const covers = (certified: string, name: string): boolean => certified ==
 /** As people write it: "münchen.example/api". */
 export const domainText = ({ name, path }: Place): string => `${domainToUnicode(name) || name}${path}`;
 
+/** With its options, as `parseDomains` reads it: "shop.example.com/api,port=8080". */
+export function domainSpec(domain: Domain): string {
+  const { port, protocol, redirect } = domain;
+  const options = [port !== null && `port=${port}`, protocol === "h2c" && protocol, redirect !== null && `redirect=${redirect}`];
+  return [domainText(domain), ...options.filter(Boolean)].join(",");
+}
+
 export const isSamePlace = (a: Place, b: Place): boolean => a.name === b.name && a.path === b.path;
 
 /** Returns the name as it is stored. Throws INVALID_ARGUMENT. */

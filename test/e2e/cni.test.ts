@@ -192,6 +192,15 @@ test("makes a pod a member of the service that its annotation names, also of one
   await daemon.must("service", "rm", "front");
 });
 
+test("reads the domains in a pod's annotation, and starts the pod even if they are refused", async () => {
+  const call = { id: "s2", container: await lab.host("site") };
+  const runtimeConfig = { "io.kubernetes.cri.pod-annotations": { "weft.domain": "shop" } };
+  await runtime.add({ ...call, config: { ...SHOP, runtimeConfig } });
+  expect(await daemon.must("status")).toMatch(/the label weft\.domain of container s2 has no effect yet: invalid domain "shop"/);
+  await runtime.silent("DEL", call);
+  expect(await daemon.must("status")).not.toContain("weft.domain");
+});
+
 test("gives a pod on an overlay a way out, by which the host reaches it too", async () => {
   const call = { id: "o1", container: await lab.host("overlay") };
   const config = { name: "wide", driver: "overlay", subnets: ["10.33.0.0/24"] };

@@ -92,6 +92,11 @@ export class ControlledCluster {
     return this.#join("manager", false);
   }
 
+  /** Adds a worker. */
+  joinWorker(): Promise<ControlledHost> {
+    return this.#join("worker", false);
+  }
+
   /** Adds a worker that other hosts can't connect to. */
   joinRoaming(): Promise<ControlledHost> {
     return this.#join("worker", true);

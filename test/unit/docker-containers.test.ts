@@ -65,6 +65,22 @@ describe("labels of a container's image", () => {
     await expect.poll(described).toEqual({ labels: { app: "web", "weft.service": "front" }, aliases: ["www"], service: "front" });
   });
 
+  it("claim no domain", async () => {
+    await run("guest", { Labels: { "weft.domain": "shop.example.com" } }, { "weft.domain": "shop.example.com" });
+    expect(await described()).toHaveProperty("labels", {});
+    await bench.controller.containers.followDomainLabels();
+    expect(bench.controller.doors.servicesWithDomains()).toEqual([]);
+  });
+
+  it.each([
+    ["shop-web", { "com.docker.compose.config-hash": "1" }],
+    ["guest", {}],
+  ])("name the service of a Compose file only if Compose has started the container: %s", async (service, more) => {
+    const built = { "com.docker.compose.project": "shop", "com.docker.compose.service": "web" };
+    await run("guest", { Labels: { ...built, ...more, "weft.domain": "shop.example.com" } }, built);
+    await expect.poll(described).toMatchObject({ service });
+  });
+
   it("are those of the container's platform", async () => {
     const platform = { os: "linux", architecture: "arm64" };
     known[`/images/sha256:1/json?platform=${encodeURIComponent(JSON.stringify(platform))}`] = { Config: { Labels: { app: "web" } } };

@@ -284,6 +284,8 @@ export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Co
   readonly leases: AddressLeases;
   /** The services that containers couldn't join, by their sandboxes' ids. */
   readonly refusedContainers: Map<Id, string>;
+  /** When services that labels made were first seen without members, or with domains that none of them asks for. By id, in ms. */
+  readonly unclaimedSince: Map<Id, number>;
   /** Null: the daemon is starting, or has no front door. */
   readonly door: { host: DoorHost | null };
   /** Return why container engines still need a network. */
@@ -345,6 +347,7 @@ export function createContext(
     refusedCallers: new Refusals(options.clock),
     closingNames: new Map(),
     refusedContainers: new Map(),
+    unclaimedSince: new Map(),
     door: { host: null },
     freeSince: new Map(),
     networkHolds: [],
@@ -411,6 +414,9 @@ function followedContext(context: Omit<Context, "followed">, inputs: Inputs, hid
     },
   };
 }
+
+/** The subject of the warning about a container's labels. */
+export const labelWarning = (sandbox: Id): string => `labels/${sandbox}`;
 
 /** 64 random hexadecimal digits. */
 export const newId = (context: Pick<Context, "randomBytes">): Id => Buffer.from(context.randomBytes(32)).toString("hex");

@@ -83,6 +83,9 @@ export const PORTS_LOCK = "published-ports";
 /** Held by operations that add or remove a network, or that change what all networks declare. */
 export const NETWORKS_LOCK = "networks";
 
+/** Held while services follow the labels of containers. Holders of other locks never wait for it. */
+export const LABELS_LOCK = "labels";
+
 export const networkLock = (network: Pick<NetworkRecord, "id">): string => `network/${network.id}`;
 
 export const sandboxLock = (sandbox: Pick<SandboxRecord, "id">): string => `sandbox/${sandbox.id}`;

@@ -7,9 +7,6 @@ import type { Context } from "../../state/context.ts";
 import type { Obstacle } from "../../state/members.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
 
-/** Names the service of which a container is a member. Pods have it as an annotation. */
-export const SERVICE_LABEL = "weft.service";
-
 /**
  * Makes the container a member of the service that it names. Returns false if that isn't possible, for example because the service doesn't
  * exist; the container runs anyway.

@@ -18,14 +18,19 @@ import { refusePredefinedRemoval } from "../../state/names.ts";
 import { addressSpaceOf, findNetwork, heldNetwork, listNetworks } from "../../views/networks.ts";
 import { forgetKeys } from "../peers.ts";
 
-/** Removes a network that a user names, unless it is predefined. */
-export async function removeUserNetwork(context: Context, reference: string): Promise<NetworkRecord> {
+/** Removes a network that a user names, unless it is predefined. `vacate` first removes what goes with the network. */
+export async function removeUserNetwork(
+  context: Context,
+  reference: string,
+  vacate?: (context: Context, network: NetworkRecord) => Promise<void>,
+): Promise<NetworkRecord> {
   refusePredefinedRemoval(reference);
   const network = findNetwork(context, reference);
   const { id, name } = network;
   refusePredefinedRemoval(name);
   const remedy = holdOf(context, network)?.remedy;
   if (remedy) throw forbidden(`network ${name} is in use by a container engine: ${remedy}`);
+  await vacate?.(context, network);
   await context.door.host?.release(network);
   return removeNetwork(context, id, reference);
 }

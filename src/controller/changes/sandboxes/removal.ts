@@ -13,7 +13,7 @@ import { settleRest } from "../../apply/settle.ts";
 import { type EndpointView, viewEndpoints } from "../../plan/endpoints.ts";
 import { isRunning } from "../../plan/programs.ts";
 import { attempt, commit, throwFirstFailure, withdrawThenCommit } from "../../state/commit.ts";
-import type { Context } from "../../state/context.ts";
+import { type Context, labelWarning } from "../../state/context.ts";
 import { exclusive, sandboxLock } from "../../state/locks.ts";
 import { findSandbox, heldSandbox, stackInode } from "../../views/sandboxes.ts";
 import { leaveUnused } from "../endpoints/host.ts";
@@ -57,6 +57,7 @@ export async function removeSandbox(context: Context, reference: string, force: 
     await releaseAddresses(context, endpoints);
     context.lastAddresses.forget(id);
     context.refusedContainers.delete(id);
+    context.warnings.delete(labelWarning(id));
     context.openNames.forget(id);
     context.ledNames.forget(id);
     context.programs?.forget(id);

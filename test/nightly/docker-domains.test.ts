@@ -1,0 +1,114 @@
+// Domains by labels, with a real Docker, Compose and Caddy. Names end in .internal, so Weft's own authority certifies them. Host a has
+// Docker and the door. Host b joins it as a worker at the end.
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { ROOT } from "../../src/base/paths.ts";
+import { eventually } from "../support/daemon.ts";
+import { composeProgram, type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { unpackPartner } from "../support/partners.ts";
+
+const EXAMPLE = readFileSync(join(ROOT, "examples/domain.yml"), "utf8");
+const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
+const IMAGE = "weft-oracle:busybox";
+const SERVER = ["/bin/busybox", "httpd", "-f", "-h", "/etc"];
+/** Weft retries every ten seconds. */
+const RETRIED = { timeout: 30_000, interval: 500 };
+
+let world: DockerHosts;
+let [a, b] = [] as unknown as [DockerHost, DockerHost];
+let program: string;
+beforeAll(async () => {
+  program = await composeProgram();
+  world = await dockerHosts(2);
+  [a, b] = world.hosts as [DockerHost, DockerHost];
+  a.machine.environment = { ...a.machine.environment, PATH: `/opt/bin:${a.machine.environment.PATH}` };
+  await a.startWeft();
+  await a.startDocker();
+}, 180_000);
+afterAll(() => world?.end());
+
+/** Runs Compose with the example, for this domain. */
+async function compose(domain: string, ...argv: string[]): Promise<void> {
+  const folder = join(a.disk, "fair");
+  mkdirSync(folder, { recursive: true });
+  const path = join(folder, "domain.yml");
+  // There is no registry for the example's image.
+  const server = `image: ${IMAGE}\n    command: ${SERVER.join(" ")}\n    stop_signal: SIGKILL`;
+  writeFileSync(path, EXAMPLE.replace("image: nginx", server).replace("shop.example.com", domain));
+  const { code, stderr } = await a.machine.do([program, "-f", path, ...argv]);
+  expect(code, `docker-compose ${argv.join(" ")}: ${stderr}`).toBe(0);
+}
+
+/** Returns the host name of the container that answers a visitor on host b. */
+async function visit(domain: string): Promise<string> {
+  const root = join(a.disk, "root.pem");
+  writeFileSync(root, await a.weft("domain", "ca"));
+  const curl = ["curl", "-sSf", "-m", "3", "--noproxy", "*", "--cacert", root, "--connect-to", `::${a.address}:`];
+  const { stdout, stderr } = await b.machine.do([...curl, `https://${domain}/hostname`]);
+  return `${stdout}${stderr}`.trim();
+}
+
+/** Docker's firewall forwards for its own bridges alone, until the user runs the command that `weft status` shows. */
+async function openFirewall(): Promise<void> {
+  for (const [, command] of (await a.weft("status")).matchAll(/another firewall blocks [^`]*`([^`]*)`/g))
+    await a.machine.do(["sh", "-c", command!]);
+}
+
+const opens = (domain: string): Promise<void> =>
+  expect.poll(() => openFirewall().then(() => visit(domain)), RETRIED).toMatch(/^[0-9a-f]{12}$/);
+const doorId = (): Promise<string> => a.weft("service", "inspect", "--format", "{{.ID}}", "door");
+
+it("runs the example, and opens its site as soon as there is a Caddy", async () => {
+  expect(EXAMPLE.trimEnd().split("\n").length).toBeLessThanOrEqual(10);
+  await compose("shop.internal", "up", "-d", "--scale", "web=2");
+  await expect.poll(() => a.weft("status"), RETRIED).toMatch(/label weft\.domain of container fair.web.1 .*domains need Caddy/);
+  await a.machine.do(["install", "-D", CADDY, "/opt/bin/caddy"]);
+  await opens("shop.internal");
+  await eventually("both are members", async () => (await a.weft("service", "ps", "-q", "fair-web")).split("\n").length === 2);
+  expect(await a.weft("status")).not.toContain("weft.domain");
+}, 90_000);
+
+it("keeps the door open through a restart, a changed label and a crash of the daemon", async () => {
+  const before = await doorId();
+  await compose("shop.internal", "restart");
+  await opens("shop.internal");
+  a.killWeft();
+  await a.startWeft();
+  await compose("new.internal", "up", "-d", "--scale", "web=2");
+  await opens("new.internal");
+  await expect.poll(() => a.weft("domain", "ls", "--format", "{{.Domain}}"), RETRIED).toBe("new.internal");
+  await compose("new.internal", "stop");
+  await a.command("run", "-d", "--name", "heir", "--network", "fair_default", "--label", "weft.domain=new.internal", IMAGE, ...SERVER);
+  await opens("new.internal");
+  expect(await a.weft("service", "ls", "--format", "{{.Name}}")).toBe("door\nheir");
+  expect(await doorId()).toBe(before);
+  await a.docker("remove", "heir");
+}, 120_000);
+
+it("leaves nothing after `down`", async () => {
+  await compose("new.internal", "up", "-d");
+  await opens("new.internal");
+  await compose("new.internal", "down");
+  expect(await a.weft("network", "ls", "--format", "{{.Name}}")).not.toMatch(/docker-|doors/);
+  expect([await a.weft("service", "ls", "-q"), await a.weft("ps", "-q")]).toEqual(["", ""]);
+}, 60_000);
+
+it("gives a worker's container its domains after the commands that `weft status` names", async () => {
+  await b.startWeft();
+  await a.weft("cluster", "init");
+  await b.weft("cluster", "join", "--token", await a.weft("cluster", "token", "worker", "-q"), a.address);
+  await a.weft("network", "create", "-d", "overlay", "shop");
+  await b.startDocker();
+  await b.docker("network", "create", "-d", "weft", "--ipam-driver=weft", "--ipam-opt=weft.network=shop", "-o=weft.network=shop", "shop");
+  for (const [domain, advice] of [
+    ["one.internal", "service create --network shop --domain one.internal web"],
+    ["two.internal", "service update --domain-add two.internal web"],
+  ] as const) {
+    await b.command("run", "-d", "--name", "web", "--network", "shop", "--label", `weft.domain=${domain}`, IMAGE, ...SERVER);
+    await expect.poll(() => b.weft("status"), RETRIED).toContain(`so use a to run \`weft ${advice}\``);
+    await a.weft(...advice.split(" "));
+    await opens(domain);
+    await b.docker("remove", "web");
+  }
+}, 150_000);
