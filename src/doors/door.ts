@@ -252,6 +252,7 @@ export class Door {
 
 function whyNotStarted({ path }: Caddy, failure: { readonly errno: string } | { readonly reason: string }): string {
   if ("reason" in failure) return `Caddy can't be started: ${failure.reason}`;
-  if (failure.errno !== "EACCES") return `${path} can't be started: ${failure.errno}`;
+  // The door doesn't see /run.
+  if (failure.errno !== "EACCES" && !path.startsWith("/run/")) return `${path} can't be started: ${failure.errno}`;
   return `${path} can't be run by the door's user: move it to a folder that all users can read, such as /usr/local/bin`;
 }

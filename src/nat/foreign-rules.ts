@@ -46,7 +46,7 @@ const DEPTH_MAX = 16;
 /** A warning contains the command for at most this many gateways. */
 const NAMED_MAX = 8;
 /** The names that Weft chooses for gateways. Rules also name those that were removed, or don't exist yet. */
-const GATEWAY_NAME = /^"(?:weft0|weft_gwbridge|(?:br|ov)-[0-9a-f]{12})"$/;
+const GATEWAY_NAME = /^"(?:weft0|weft_gwbridge|br-weft-doors|(?:br|ov)-[0-9a-f]{12})"$/;
 
 /** What blocks networks. The rules are read again only after the kernel's rules or the networks have changed. */
 export class ForeignRules {

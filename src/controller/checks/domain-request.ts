@@ -2,7 +2,7 @@
 import { forbidden, invalidArgument, notFound } from "../../base/errors.ts";
 import { checkDomain, type Domain, domainText, isSamePlace } from "../../net/domain.ts";
 import { PORT_MAX } from "../../net/port-spec.ts";
-import { isDoor } from "../../records/doors.ts";
+import { DOOR } from "../../records/doors.ts";
 import type { ForwardAuth, ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import type { DomainChanges } from "../types.ts";
@@ -41,7 +41,8 @@ function changedDomains(service: ServiceRecord, { domainAdd = [], domainRemove =
   if (twice !== undefined) throw invalidArgument(`domain ${domainText(twice)} is specified twice: specify it once`);
   if (added.length > 0 && mode === "dnsrr")
     throw invalidArgument(`a domain leads to the address of a service, and ${name} has none in endpoint mode dnsrr: use mode vip`);
-  if (added.length > 0 && isDoor(service)) throw forbidden(`service ${name} is the front door itself: add the domain to your own service`);
+  if (added.length > 0 && name === DOOR)
+    throw forbidden(`domains need the name ${DOOR} for the front door itself: use a service with another name`);
   return [...domains.filter((domain) => ![...added, ...removed].some((one) => isSamePlace(one, domain))), ...added];
 }
 

@@ -111,6 +111,7 @@ describe("services with domains", () => {
     [["create", "--network", "shop", "--domain", "a.example.com,a.example.com", "api"], "domain a.example.com is specified twice"],
     [["create", "--network", "shop", "--endpoint-mode", "dnsrr", "--domain", "a.example.com", "api"], "use mode vip"],
     [["create", "--network", "shop", "--auth", "web", "api"], "service api has no domain, and --password and --auth only protect domains"],
+    [["create", "--network", "shop", "--domain", "a.example.com", "door"], "use a service with another name"],
     [["update", "--domain-rm", "shop.example.com/api", "web"], "has no domain shop.example.com/api: it has shop.example.com"],
     [["update", "--password-add", "anna=sesame", "web"], "write USER=@FILE"],
     [["update", "--password-rm", "anna", "web"], "service web has no password for anna: it has none"],

@@ -25,6 +25,7 @@ const specOf = ({ protocol, port }: PublishedPort): PortSpec => {
   return { protocol, hostAddress: null, hostPorts: ports, ports };
 };
 
+const GATEWAY = "br-weft-doors";
 const LABELS = { [DOOR_LABEL]: "true" };
 
 /** Throws if the service doesn't exist and couldn't be created. `isShared`: it would belong to the cluster. */
@@ -64,7 +65,11 @@ export async function openDoorService(context: Context, isShared: boolean): Prom
 /** It is encrypted if a network behind it is, because the network `ingress` may be created after its example. */
 async function createDoorNetwork(context: Context, isShared: boolean): Promise<NetworkRecord> {
   const behind = servicesWithDomains(context).flatMap(({ id }) => addressesOfService(context, id));
-  const options = isShared && behind.some(({ network }) => isEncrypted(context, network)) ? { encrypted: "" } : {};
+  const options = {
+    ...(isShared && behind.some(({ network }) => isEncrypted(context, network)) && { encrypted: "" }),
+    // Rules that open another firewall for it still apply when the network is created again.
+    ...(!isShared && !context.host.hasLink(GATEWAY) && { "com.docker.network.bridge.name": GATEWAY }),
+  };
   const request = { name: DOOR_NETWORK, driver: isShared ? "overlay" : "bridge", labels: LABELS, options };
   try {
     return await createNetwork(context, { ...request, enableIpv6: true });
