@@ -15,6 +15,8 @@ import type { Context, NetworkHold } from "../../state/context.ts";
 import { keptKey } from "../../state/leases.ts";
 import { exclusive, NETWORKS_LOCK, networkLock } from "../../state/locks.ts";
 import { refusePredefinedRemoval } from "../../state/names.ts";
+import { isMadeByLabels } from "../../views/domain-labels.ts";
+import { isDoorInUse } from "../../views/doors.ts";
 import { addressSpaceOf, findNetwork, heldNetwork, listNetworks } from "../../views/networks.ts";
 import { forgetKeys } from "../peers.ts";
 
@@ -30,8 +32,11 @@ export async function removeUserNetwork(
   refusePredefinedRemoval(name);
   const remedy = holdOf(context, network)?.remedy;
   if (remedy) throw forbidden(`network ${name} is in use by a container engine: ${remedy}`);
-  await vacate?.(context, network);
-  await context.door.host?.release(network);
+  // Other removals take their locks at once, and so keep their place among concurrent calls.
+  if (isDoorInUse(context) || [...context.state.services.values()].some(isMadeByLabels)) {
+    await vacate?.(context, network);
+    await context.door.host?.release(network);
+  }
   return removeNetwork(context, id, reference);
 }
 
