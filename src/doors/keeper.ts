@@ -38,7 +38,7 @@ const RETRY_MS = 1000;
 export interface KeeperOptions {
   readonly config: Pick<Config, "stateDir" | "socket" | "nodeName" | "door" | "acme">;
   readonly controller: Pick<CnmController, "doors" | "sandboxes" | "services" | "events" | "warnings">;
-  readonly cluster: Pick<Cluster, "self" | "nodes" | "doorRows" | "hostChanged" | "endpointsOf" | "isConnected">;
+  readonly cluster: Pick<Cluster, "self" | "nodes" | "doorRows" | "hostChanged" | "endpointsOf" | "services" | "isConnected">;
   readonly programs: Pick<ProgramHost, "kill">;
   readonly own: HostRows;
   readonly nameServers: () => readonly string[];
@@ -216,8 +216,10 @@ export class Keeper {
       await doors.closeService(false);
     }
     if (isShared && !(cluster.isConnected && keeperOf(this.hosts())?.isSelf)) return;
-    if (!isWanted) await doors.closeService(isShared);
-    else if (doors.service() === null) await doors.openService(isShared);
+    // A host that comes back takes the cluster's services one by one, and may have the door before any domain.
+    const isWantedElsewhere = isShared && (cluster.services()?.some(({ service }) => hasDomains(service)) ?? true);
+    if (!isWanted && !isWantedElsewhere) await doors.closeService(isShared);
+    else if (doors.service() === null && (isWantedElsewhere || !isShared)) await doors.openService(isShared);
   }
 
   async #wantedDoor(): Promise<WantedDoor | null> {
