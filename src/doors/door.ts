@@ -14,7 +14,7 @@ import type { CnmController } from "../controller/controller.ts";
 import { processOf, SANDBOX_ID_VARIABLE } from "../netns/process.ts";
 import type { ProgramHost } from "../netns/programs.ts";
 import { startShim } from "../netns/shim.ts";
-import { DOOR, DOOR_LABEL, DOOR_NETWORK } from "../records/doors.ts";
+import { DOOR, DOOR_LABELS, DOOR_NETWORK } from "../records/doors.ts";
 import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
 import { policyOf } from "../records/roles.ts";
 import type { Json } from "../store/store.ts";
@@ -127,7 +127,7 @@ export class Door {
     let name = `${DOOR}-${hostName}`;
     for (let number = 2; taken.has(name); number++) name = `${DOOR}-${hostName}-${number}`;
     const { sandbox } = await sandboxes.create({
-      ...{ name, labels: { [DOOR_LABEL]: "true" }, service: service.id, egress: [...egress] },
+      ...{ name, labels: DOOR_LABELS, service: service.id, egress: [...egress] },
       // Answers to visitors leave by the default route.
       networks: [{ network: DOOR_NETWORK, gwPriority: 1 }],
       sysctls: existsSync(`/proc/sys/${MIGRATE.replaceAll(".", "/")}`) ? { [MIGRATE]: "1" } : {},

@@ -3,6 +3,8 @@
 import type { SandboxRecord } from "./records.ts";
 
 export const DOOR_LABEL = "weft.door";
+/** The labels of what Weft has created, and so removes again. */
+export const DOOR_LABELS = { [DOOR_LABEL]: "managed" };
 /** The name of the service, and the alias that doors have on other networks. */
 export const DOOR = "door";
 export const DOOR_NETWORK = "doors";

@@ -2,7 +2,7 @@
 import { listWords } from "../../base/text.ts";
 import { bareAddress } from "../../net/text.ts";
 import { hasDomains, portOf } from "../../records/domains.ts";
-import { DOOR, DOOR_NETWORK, isDoor } from "../../records/doors.ts";
+import { DOOR, DOOR_LABEL, DOOR_LABELS, DOOR_NETWORK, isDoor } from "../../records/doors.ts";
 import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isEncrypted } from "../plan/peers.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -31,9 +31,11 @@ export function isDoorInUse(context: Records): boolean {
   return servicesWithDomains(context).length > 0 || (network !== undefined && isDoor(network)) || doorSandboxes(context).length > 0;
 }
 
-/** The doors on this host, the oldest first. */
+/** The doors that Weft has started on this host, the oldest first. */
 export const doorSandboxes = ({ state, pending }: Records): SandboxRecord[] =>
-  [...state.sandboxes.values()].filter((one) => isDoor(one) && !pending.has(one.id)).sort((a, b) => (a.createdAt < b.createdAt ? -1 : 1));
+  [...state.sandboxes.values()]
+    .filter((one) => isDoor(one) && one.labels[DOOR_LABEL] === DOOR_LABELS[DOOR_LABEL] && !pending.has(one.id))
+    .sort((a, b) => (a.createdAt < b.createdAt ? -1 : 1));
 
 /** One VIP for each of the service's networks, by the network's name. */
 export function addressesOfService({ state, cluster }: Pick<ViewContext, "state" | "cluster">, id: Id): ServiceAddress[] {

@@ -137,6 +137,11 @@ describe("services with domains", () => {
     });
   });
 
+  it("don't take a user's sandbox for a door that may be removed", async () => {
+    await weft("sandbox", "create", "--network", "shop", "--label", "weft.door=true", "mine");
+    expect([api.controller.sandboxes.list().length, api.controller.doors.sandboxes()]).toEqual([1, []]);
+  });
+
   it("keep other sandboxes out of the front door, and the front door out of their names", async () => {
     await weft("network", "create", "doors");
     await expect(api.controller.doors.openService(false)).rejects.toThrow(

@@ -5,7 +5,7 @@
 import { addressInUse, alreadyExists, WeftError } from "../../../base/errors.ts";
 import { isOfHost } from "../../../cluster/rows.ts";
 import type { PortSpec, Protocol } from "../../../net/port-spec.ts";
-import { DOOR, DOOR_LABEL, DOOR_NETWORK, isDoor } from "../../../records/doors.ts";
+import { DOOR, DOOR_LABELS, DOOR_NETWORK, isDoor } from "../../../records/doors.ts";
 import type { NetworkRecord, PublishedPort } from "../../../records/records.ts";
 import { isEncrypted } from "../../plan/peers.ts";
 import type { Context } from "../../state/context.ts";
@@ -26,7 +26,6 @@ const specOf = ({ protocol, port }: PublishedPort): PortSpec => {
 };
 
 const GATEWAY = "br-weft-doors";
-const LABELS = { [DOOR_LABEL]: "true" };
 
 /** Throws if the service doesn't exist and couldn't be created. `isShared`: it would belong to the cluster. */
 export async function checkDoorService(context: Context, isShared: boolean): Promise<void> {
@@ -57,7 +56,7 @@ export async function openDoorService(context: Context, isShared: boolean): Prom
   const network = context.state.networkByName(DOOR_NETWORK) ?? (await createDoorNetwork(context, isShared));
   const hasHttp3 = isShared || (await refusalsByHost(context, [HTTP3], false))[0]!.refused.length === 0;
   await createService(context, {
-    ...{ name: DOOR, networks: [{ network: network.id }], labels: LABELS, prefer: "near", health: { protocol: "tcp", port: 443 } },
+    ...{ name: DOOR, networks: [{ network: network.id }], labels: DOOR_LABELS, prefer: "near", health: { protocol: "tcp", port: 443 } },
     publish: [...PORTS, ...(hasHttp3 ? [HTTP3] : [])].map(specOf),
   });
 }
@@ -70,7 +69,7 @@ async function createDoorNetwork(context: Context, isShared: boolean): Promise<N
     // Rules that open another firewall for it still apply when the network is created again.
     ...(!isShared && !context.host.hasLink(GATEWAY) && { "com.docker.network.bridge.name": GATEWAY }),
   };
-  const request = { name: DOOR_NETWORK, driver: isShared ? "overlay" : "bridge", labels: LABELS, options };
+  const request = { name: DOOR_NETWORK, driver: isShared ? "overlay" : "bridge", labels: DOOR_LABELS, options };
   try {
     return await createNetwork(context, { ...request, enableIpv6: true });
   } catch (error) {
