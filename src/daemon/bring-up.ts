@@ -57,7 +57,6 @@ import { partOf } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import { removeAbandoned, removeOldLogs } from "./abandoned.ts";
 import { createCluster, managerPlaces } from "./cluster.ts";
-import { createDoors } from "./doors.ts";
 import { sandboxesOf } from "./fault-hosts.ts";
 import type { OpenNode } from "./kubernetes.ts";
 import { outside, ROOTLESS } from "./outside.ts";
@@ -104,6 +103,9 @@ const logTo =
   (log: Logger): DatapathLog =>
   (level, message, fields) =>
     log[level](fields ?? {}, message);
+
+/** What isn't needed to forward packets is loaded while the main thread would only wait. */
+const lateModules = () => Promise.all([import("./serve.ts"), import("./doors.ts")]);
 
 export interface Running {
   readonly api: ApiServer;
@@ -152,7 +154,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   await startUpkeep(startup, controller, nat, host);
   await addition?.({ controller, names, datapath }, startup);
 
-  const { serve } = await import("./serve.ts");
+  const [{ serve }, { createDoors }] = await lateModules();
   const flushDns = (): number => names.flush();
   doors = await createDoors(config, log, store, controller, cluster);
   const { keeper } = doors;
@@ -293,7 +295,7 @@ async function lock({ config, log, teardown, replace, inherited }: Startup): Pro
     datapath.prepare(options).catch(() => {}); // `start` reports the failure
     return { datapath, options, ahead: null };
   }
-  await Promise.all([datapath.prepare(options), import("./serve.ts")]);
+  await Promise.all([datapath.prepare(options), lateModules()]);
   let ahead: StoreAhead | null = null;
   let isReplacing = false;
   const fd = await takeStateDir(stateDir, log, async (pid) => {
@@ -329,7 +331,7 @@ async function openStore({ config, log, teardown }: Startup, ahead: StoreAhead |
   if (removed.length > 0) log.warn({ interfaces: removed }, "the store is gone: removed the interfaces of its networks");
   const path = join(config.stateDir, STORE_FILE);
   // The main thread would only wait for the store's thread. Loading the API's modules takes about as long.
-  const [store] = await Promise.all([openLmdbStore(path, { ahead }), import("./serve.ts")]);
+  const [store] = await Promise.all([openLmdbStore(path, { ahead }), lateModules()]);
   teardown.push("store", async () => {
     await store.close();
     markClosed(path);

@@ -28,7 +28,6 @@ import { Door, type WantedDoor } from "./door.ts";
 import type { HostRows } from "./host-rows.ts";
 import { clerkOf, clusterHosts, type DoorHostView, keeperOf, loneHost } from "./hosts.ts";
 import { KeyCopies } from "./key-copies.ts";
-import { findObstacle } from "./reach.ts";
 import { sitesOf } from "./sites.ts";
 
 /** For what has no event: a new Caddy, the end of a certificate, something to try again. */
@@ -81,8 +80,11 @@ export class Keeper {
     const ordering = { ...acme, user: this.user, folder: join(stateDir, "clerk"), signal: this.#ending.signal };
     this.#clerk = new Clerk({
       ...{ log, directory: acme.directory, nowMs: Date.now, certificates: () => this.certificates() },
-      findObstacle: async (name, thumbprint) =>
-        acme.check ? await findObstacle(name, thumbprint, { nameServers: nameServers(), hosts: this.hosts() }) : null,
+      findObstacle: async (name, thumbprint) => {
+        // Node's modules for DNS and HTTPS would delay each start.
+        const { findObstacle } = await import("./reach.ts");
+        return acme.check ? await findObstacle(name, thumbprint, { nameServers: nameServers(), hosts: this.hosts() }) : null;
+      },
       order: (names, accountKey, take) => order(names, { ...ordering, caddy: this.caddy!, accountKey }, take),
     });
   }
