@@ -125,7 +125,8 @@ test("it can be killed, and started again with the same sockets and ports", asyn
   await killed.process.ended;
   await eventually("its port is free", async () => !(await user.host.must(["ss", "-Hltn"])).includes(":2223"));
   gvproxy = await again();
-  expect(readFileSync(log, "utf8")).toContain('"msg":"ready"');
+  // Its sockets are served before the daemon's API.
+  await expect.poll(() => readFileSync(log, "utf8")).toContain('"msg":"ready"');
 });
 
 test("it says what keeps it from starting", async () => {

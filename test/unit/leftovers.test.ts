@@ -17,7 +17,8 @@ describe("leftovers", () => {
     const runId = `weft-t${process.pid}-process`;
     child = spawn("sleep", ["60"], { env: { ...process.env, WEFT_TEST_RUN: runId }, stdio: "ignore" });
     await once(child, "spawn");
-    expect(await leftovers(hostState(), runId, 0)).toEqual([`process ${child.pid}: sleep 60`]);
+    // The kernel shows the environment a moment after the start.
+    await expect.poll(() => leftovers(hostState(), runId, 0)).toEqual([`process ${child.pid}: sleep 60`]);
   });
 
   it("does not blame another run's process", async () => {
