@@ -113,6 +113,19 @@ const FOREIGN: ReadonlySet<string> = new Set([
 const foreign = (cause: Error): Error =>
   new Error(`the server's certificate is from another cluster (${cause.message}): check the address`, { cause });
 
+let latestClient: { readonly trust: Trust; readonly context: SecureContext } | null = null;
+
+/** Reading certificates and keys takes as long as the handshake, and a host uses the same ones for months. */
+function clientContext({ authority, certificate, key }: Trust): SecureContext {
+  const trust = { authority, ...(certificate !== undefined && key !== undefined && { certificate, key }) };
+  if (latestClient === null || !isDeepStrictEqual(trust, latestClient.trust))
+    latestClient = {
+      trust,
+      context: createSecureContext({ ca: authority, cert: trust.certificate, key: trust.key, minVersion: MIN_VERSION }),
+    };
+  return latestClient.context;
+}
+
 type Connector = ReturnType<ChannelCredentials["_createSecureConnector"]>;
 type ConnectorArguments = Parameters<ChannelCredentials["_createSecureConnector"]>;
 
@@ -150,22 +163,24 @@ class ClusterChannelCredentials extends ChannelCredentials {
     _options: ConnectorArguments[1],
     perCall?: ConnectorArguments[2],
   ): Connector {
+    // If a client is closed after a failure, grpc-js connects once more a second later, and never closes that connection. The server would
+    // count it among those of strangers (api/hosts/strangers.ts), which all hosts behind one address share.
+    let isClosed = false;
     return {
       connect: (socket) => this.#connect(socket),
-      waitForReady: () => Promise.resolve(),
+      waitForReady: () => (isClosed ? Promise.reject(new Error("the client is closed")) : Promise.resolve()),
       getCallCredentials: () => perCall ?? credentials.createEmpty(),
-      destroy: () => {},
+      destroy: () => {
+        isClosed = true;
+      },
     };
   }
 
   #connect(socket: Parameters<Connector["connect"]>[0]): ReturnType<Connector["connect"]> {
     return new Promise((resolve, reject) => {
-      const { authority, certificate, key } = this.#current();
       const secure = connect({
         socket,
-        ca: authority,
-        ...(certificate === undefined ? {} : { cert: certificate, key }),
-        minVersion: MIN_VERSION,
+        secureContext: clientContext(this.#current()),
         ALPNProtocols: ["h2"],
         servername: PEER_NAMES[this.#role],
         checkServerIdentity: (_name, other) => this.#refusal(other),

@@ -6,6 +6,7 @@ import { connect as connectHttp2 } from "node:http2";
 import { type AddressInfo, createServer as createTcpServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as wait } from "node:timers/promises";
 import { type ConnectionOptions, connect, createServer } from "node:tls";
 import { promisify } from "node:util";
 import { type ChannelCredentials, Client, Server, type ServerUnaryCall, type sendUnaryData } from "@grpc/grpc-js";
@@ -248,6 +249,24 @@ describe("a client", () => {
       const target = `127.0.0.1:${(server.address() as AddressInfo).port}`;
       await expect(client(target, channelCredentials(worker, "manager", 100))()).rejects.toThrow(message);
     }
+  });
+
+  it("doesn't connect again after it has failed and was closed", async () => {
+    const clients: number[] = [];
+    const server = createTcpServer((socket) => {
+      clients.push(socket.remotePort!);
+      socket.destroy();
+    }).listen(0, "127.0.0.1");
+    closers.push(() => server.close());
+    await once(server, "listening");
+    const target = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const options = { "grpc.use_local_subchannel_pool": 1, "grpc.initial_reconnect_backoff_ms": 100 };
+    const caller = new Client(target, channelCredentials(worker, "manager"), options);
+    await new Promise((failed) => caller.makeUnaryRequest(WHO.path, asIs, asIs, Buffer.alloc(0), failed));
+    caller.close();
+    const before = clients.length;
+    await wait(500); // nothing may happen
+    expect(clients).toHaveLength(before);
   });
 
   it("shows its renewed certificate when it connects again", async () => {
