@@ -116,6 +116,8 @@ export interface KeyService {
   /** Does nothing if the peer has no secret. */
   removePeer(address: string): Promise<void>;
   hasPeer(address: string): boolean;
+  /** Sends a datagram to each of these peers of the cluster from which nothing has arrived yet, and returns their addresses. */
+  greet(addresses: readonly string[]): Promise<readonly string[]>;
   /** The peers of the cluster, by address. Call this whenever they change. Other peers are only reached directly. */
   setAbilities(abilities: ReadonlyMap<string, PeerAbility>): Promise<void>;
   /** Calls the listener when the kind of some peer's path changes. */

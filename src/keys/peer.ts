@@ -98,6 +98,8 @@ export interface PathSeeker {
   /** The SPI that this host uses to send to the peer, without the ring's index. */
   readonly spi: number | null;
   registered(relay: string, refusal: Refusal): Promise<void>;
+  /** Sends the peer a datagram now, and looks for a path, without waiting for the next tick. */
+  greet(): Promise<void>;
   /** The peer sends through this relay. */
   comesBy(relay: string): Promise<void>;
 }

@@ -120,6 +120,10 @@ export class SeededPeer implements Peer {
         if (refusal === "taken" && state !== null) await this.#enter(ring.retagged(state, this.#freshTag()));
         await this.#go(search.registered(relay, refusal, this.#now()));
       },
+      greet: async () => {
+        if (isNowhere(this.#remote)) await this.#seek();
+        else await this.#sendDummy();
+      },
       comesBy: async (relay) => {
         search.comesBy(relay);
         if (!this.isStale) await this.#seek();

@@ -32,6 +32,7 @@ import { encodeNote } from "./notes.ts";
 import { type KeyLimits, ownerOf, type Peer, type PeerEvent, type PeerHost } from "./peer.ts";
 import { RelayDirectory, type RelaySettings } from "./relay-directory.ts";
 import { Relaying, type RelayingHost } from "./relaying.ts";
+import { SeedUses } from "./seed-uses.ts";
 import { SeededPeer } from "./seeded-peer.ts";
 import { EpochCounter, readSecret, readStoredEpoch, readStoredRing, secretJson } from "./stored.ts";
 import { TestBudget } from "./test-budget.ts";
@@ -79,6 +80,7 @@ export class Keys implements KeyService {
   #isStopped = false;
   readonly #candidates = new CandidateSelector();
   readonly #claims = new KeyClaims();
+  readonly #seedUses = new SeedUses();
   readonly #failures: FailureLog;
   readonly #traffic = new TrafficLog();
   readonly #relaying: Relaying;
@@ -153,6 +155,7 @@ export class Keys implements KeyService {
       const { address, vxlanPort, secret } = readSecret(entry);
       const peer = this.#create(address, vxlanPort, secret);
       this.#claims.check(peer);
+      this.#seedUses.note(peer);
       this.#hold(peer);
     } catch (error) {
       this.#options.log("error", (error as Error).message);
@@ -200,7 +203,8 @@ export class Keys implements KeyService {
         throw invalidArgument(`the seed has ${secret.seed.lengthBytes} bytes: use at least ${SEED_BYTES_MIN} random bytes`);
       const peer = this.#create(address, vxlanPort, secret);
       this.#claims.check(peer);
-      await this.#epochs.next();
+      if (!this.#seedUses.continues(peer)) await this.#epochs.next();
+      this.#seedUses.note(peer);
       const key = peerSecretKey(address);
       await this.#commit([{ key, value: secretJson(vxlanPort, secret) }]);
       try {
@@ -246,10 +250,19 @@ export class Keys implements KeyService {
       } catch (error) {
         if (!(error instanceof WeftError) || error.code !== "DATA_LOSS") throw error;
         await this.#commit([], [key]);
+        this.#seedUses.forgetRing(address);
       }
     };
     await drop(espPairKey(address), (value) => readStoredRing(value, address));
     if ([...this.#held.keys()].every((other) => other === address)) await drop(ESP_EPOCH_KEY, readStoredEpoch);
+  }
+
+  async greet(addresses: readonly string[]): Promise<readonly string[]> {
+    return await this.#queue.run(async () => {
+      const silent = addresses.flatMap((address) => this.#held.get(address)?.peer ?? []).filter(({ view }) => !view.heard);
+      for (const peer of silent) if (!peer.isStale) await this.#failures.run(peer, async () => await peer.seeker?.greet());
+      return silent.map(({ address }) => address);
+    });
   }
 
   hasPeer(address: string): boolean {

@@ -1,6 +1,7 @@
 // Key services with thousands of random steps: whatever fails, no sequence number of a key is used or accepted twice, nothing is declared
 // before it is stored, and hosts that reach each other again communicate again.
 import { describe, expect, it } from "vitest";
+import { ESP_EPOCH_KEY } from "../../src/store/keys.ts";
 import { type Sent, SimHost, seedSecret, World } from "../support/key-world.ts";
 import { random } from "../support/random.ts";
 
@@ -137,6 +138,26 @@ describe("key services", () => {
     }
     expect(world.violations).toEqual([]);
     expect(world.sealedBy.size).toBeGreaterThan(500);
+  });
+
+  it("of a cluster meet again and again without new epochs, and never use a key twice", { timeout: 120_000 }, async () => {
+    const world = new World(random(79));
+    const idOf = (address: string): string => address.at(-1)!.repeat(32);
+    const add = (host: SimHost, peer: string): Promise<void> =>
+      host.keys!.setPeer(peer, 4789, seedSecret(SEED, idOf(host.address), idOf(peer)));
+    for (const address of ADDRESSES) await new SimHost(world, address).start();
+    const pairs = [...world.hosts.values()].flatMap((host) => ADDRESSES.flatMap((peer) => (peer === host.address ? [] : { host, peer })));
+    for (const { host, peer } of pairs) await add(host, peer);
+    for (let round = 0; round < 60; round++) {
+      for (const { host, peer } of pairs.filter(() => world.random.chance(0.5))) {
+        await host.keys!.removePeer(peer);
+        await add(host, peer);
+      }
+      await expectTalk(world, 3);
+    }
+    await expectRefused(world, [...world.recorded]);
+    expect(world.violations).toEqual([]);
+    for (const { store } of world.hosts.values()) expect((await store.get(ESP_EPOCH_KEY))?.value).toBe(1);
   });
 
   it("talk again when a state directory was copied back, and take nothing of the life that it has replaced", async () => {

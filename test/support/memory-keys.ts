@@ -47,6 +47,10 @@ export class MemoryKeys implements KeyService {
     this.stored.delete(address);
   }
 
+  async greet(): Promise<readonly string[]> {
+    return [];
+  }
+
   hasPeer(address: string): boolean {
     return this.stored.has(address);
   }
