@@ -12,6 +12,7 @@
 // If the kernel accepts no rules (no nf_tables, no permission, no libnftables), sandboxes reach only each other and the host. Forwarding
 // remains as it is, ports are refused with the reason, and every change and audit tries again. If the record of opened interfaces can't be
 // written, for example on a read-only disk, there are no rules either, and the plan is retried every second.
+
 import type { Clock } from "../base/clock.ts";
 import { unavailable } from "../base/errors.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
@@ -22,10 +23,11 @@ import { FlowCutter, flowsOf } from "./flows.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { Forwarding } from "./forwarding.ts";
 import { HostPorts, type PortHolder } from "./host-ports.ts";
+import { Listeners } from "./listeners.ts";
 import { Nft, ordered } from "./nft.ts";
 import { awaitOuterPort, checkOuterPort, type Outside } from "./outer-ports.ts";
 import { isForwarded, needsRules, replacement, rulesOf } from "./rules.ts";
-import type { Families, HostNat, HostPort, NatNetwork, NatPlan, NearRange, Opened } from "./types.ts";
+import type { Families, HostNat, HostPort, ListeningPort, NatNetwork, NatPlan, NearRange, Opened } from "./types.ts";
 
 type Log = (level: "warn" | "info", message: string, fields?: Readonly<Record<string, unknown>>) => void;
 
@@ -86,6 +88,7 @@ export class KernelNat implements HostNat {
   readonly #early = new Set<string>();
   readonly #flows: FlowCutter;
   readonly #foreign: ForeignRules;
+  readonly #listeners = new Listeners();
   readonly #ports: HostPorts;
   readonly #outside: Outside | undefined;
   readonly #portsAreOutside: boolean;
@@ -156,6 +159,10 @@ export class KernelNat implements HostNat {
 
   ephemeralPorts(): Iterable<number> {
     return this.#ports.ephemeral();
+  }
+
+  listeners(): Promise<readonly ListeningPort[]> {
+    return this.#listeners.list();
   }
 
   get warnings(): readonly string[] {

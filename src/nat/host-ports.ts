@@ -10,10 +10,11 @@ import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { addressInUse, exhausted, unavailable, WeftError } from "../base/errors.ts";
 import { descriptorLimit } from "../config/defaults.ts";
 import { addressBytes, parseAddress } from "../net/address.ts";
-import type { PortRange, Protocol } from "../net/port-spec.ts";
+import type { PortRange } from "../net/port-spec.ts";
 import { ANYWHERE, bracketed, isIpv6 } from "../net/text.ts";
 import type { Native } from "../ports/native.ts";
 import { difference } from "./change-set.ts";
+import { byProgram, sockets } from "./listeners.ts";
 import { translates } from "./rules.ts";
 import type { HostPort, Publication, RelayedPorts, SandboxAddress } from "./types.ts";
 
@@ -50,14 +51,11 @@ const DEFAULT_EPHEMERAL: PortRange = { first: 32768, last: 60999 };
 const RELAYED_MAX = 1024;
 /** As long as in Docker's proxy. */
 const UDP_IDLE_MS = 90_000;
-const LISTENING = "0A";
-const NO_PORT = "0000";
 
 const keyOf = ({ protocol, hostAddress, hostPort }: HostPort): string => `${protocol} ${hostAddress} ${hostPort}`;
 const shown = ({ protocol, hostAddress, hostPort }: HostPort): string => `${bracketed(hostAddress)}:${hostPort}/${protocol}`;
 
 /** Docker's wording, followed by the command that names the program. */
-const inUse = (port: number): string => `address already in use by a program on the host: \`ss -lntup sport = :${port}\` shows it`;
 
 export class HostPorts {
   readonly #native: PortHolder;
@@ -105,7 +103,7 @@ export class HostPorts {
       // A host without IPv6 has no such port, so no program can use it.
       if (wish.hostAddress === "::" && code === "EAFNOSUPPORT") return;
       const what = `failed to bind host port ${shown(wish)}`;
-      if (code === "EADDRINUSE") throw addressInUse(`${what}: ${inUse(wish.hostPort)}`);
+      if (code === "EADDRINUSE") throw addressInUse(`${what}: ${byProgram(wish.hostPort)}`);
       if (code === "EADDRNOTAVAIL") {
         const allow = `sysctl net.ipv${isIpv6(wish.hostAddress) ? 6 : 4}.ip_nonlocal_bind=1`;
         throw addressInUse(
@@ -272,7 +270,7 @@ function refuseUsed(wish: HostPort, ours: (hostPort: number) => boolean): void {
       if (!wantsIpv6 && address.length > mine.length && ours(port)) continue;
       const overlaps = any(address) || (address.length === mine.length && (any(mine) || address === mine));
       if (overlaps && !(wish.isShared && engineSockets().has(inode)))
-        throw addressInUse(`failed to bind host port ${shown({ ...wish, hostPort: port })}: ${inUse(port)}`);
+        throw addressInUse(`failed to bind host port ${shown({ ...wish, hostPort: port })}: ${byProgram(port)}`);
     }
   }
 }
@@ -312,29 +310,6 @@ function filesOf(pid: string): string[] {
   }
 }
 
-/** The listening sockets in a process's network namespace. `file`: "tcp6". */
-export function sockets(file: string, protocol: Protocol, process = "self"): { address: string; port: number; inode: string }[] {
-  let text: string;
-  try {
-    text = readFileSync(`/proc/${process}/net/${file}`, "utf8");
-  } catch {
-    return []; // the kernel has no IPv6
-  }
-  return text
-    .split("\n")
-    .slice(1)
-    .flatMap((line) => {
-      const [, local, remote, state, , , , , , inode = ""] = line.trim().split(/\s+/);
-      const waits = protocol === "tcp" ? state === LISTENING : remote?.endsWith(`:${NO_PORT}`);
-      const [address, port] = local?.split(":") ?? [];
-      return waits && address !== undefined && port !== undefined
-        ? [{ address: reversed(address), port: Number.parseInt(port, 16), inode }]
-        : [];
-    });
-}
-
-/** The lists print addresses as words of four bytes in little-endian order. */
-const reversed = (hex: string): string => hex.replace(/(..)(..)(..)(..)/g, "$4$3$2$1").toLowerCase();
 const hexOf = (address: string): string => Buffer.from(addressBytes(parseAddress(address))).toString("hex");
 
 /** The ports that the kernel assigns to programs that don't choose one: net.ipv4.ip_local_port_range. */

@@ -3,7 +3,7 @@
 import { setTimeout as wait } from "node:timers/promises";
 import { unavailable } from "../base/errors.ts";
 import { bracketed } from "../net/text.ts";
-import { sockets } from "./host-ports.ts";
+import { sockets } from "./listeners.ts";
 import type { HostPort } from "./types.ts";
 
 const OPENED_MS = 2500;

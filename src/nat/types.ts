@@ -1,5 +1,6 @@
 // What the host has to do for the networks that it routes, as plain data. Drivers and the controller compute it from records, and rules.ts
 // turns it into rules. It contains no names of sandboxes or networks.
+
 import type { Protocol } from "../net/port-spec.ts";
 
 /**
@@ -140,6 +141,14 @@ export interface NatPlan {
   readonly relays: readonly RelayedPorts[];
 }
 
+/** A port at which a program waits for clients. */
+export interface ListeningPort {
+  readonly protocol: Protocol;
+  /** Null: all addresses. */
+  readonly hostAddress: string | null;
+  readonly hostPort: number;
+}
+
 /** The host's part in routed networks. */
 export interface HostNat {
   /** What the host's kernel can't do for networks, with the reasons; one sentence each. */
@@ -159,4 +168,6 @@ export interface HostNat {
   forget(addresses: readonly string[]): Promise<void>;
   /** Candidates for ports that the user didn't choose, in the order in which to try them. */
   ephemeralPorts(): Iterable<number>;
+  /** The ports at which programs on the host wait for clients, this daemon included. */
+  listeners(): Promise<readonly ListeningPort[]>;
 }

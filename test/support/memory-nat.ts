@@ -1,6 +1,7 @@
 // A fake host for address translation: keeps the last plan, and knows which ports programs use.
+
 import { addressInUse } from "../../src/base/errors.ts";
-import type { HostNat, HostPort, NatPlan } from "../../src/nat/types.ts";
+import type { HostNat, HostPort, ListeningPort, NatPlan } from "../../src/nat/types.ts";
 
 export class MemoryNat implements HostNat {
   warnings: readonly string[] = [];
@@ -36,6 +37,13 @@ export class MemoryNat implements HostNat {
 
   ephemeralPorts(): Iterable<number> {
     return this.ephemeral;
+  }
+
+  /** What programs on the host listen at. */
+  listening: readonly ListeningPort[] = [];
+
+  async listeners(): Promise<readonly ListeningPort[]> {
+    return this.listening;
   }
 
   get relayed(): string[] {

@@ -1,0 +1,83 @@
+// The sockets at which programs wait for clients, from the kernel's lists in /proc/net.
+import { createReadStream, readFileSync } from "node:fs";
+import { formatAddress } from "../net/address.ts";
+import type { Protocol } from "../net/port-spec.ts";
+import type { ListeningPort } from "./types.ts";
+
+interface Listener {
+  /** Hexadecimal, in the order of the wire. */
+  readonly address: string;
+  readonly port: number;
+  readonly inode: string;
+}
+
+const LISTENING = "0A";
+const NO_PORT = "0000";
+/** Clients of UDP have sockets that look like those of servers, for a moment each. Linux gives them ports from here on. */
+const EPHEMERAL_FIRST = 32_768;
+
+export const byProgram = (port: number): string =>
+  `address already in use by a program on the host: \`ss -lntup sport = :${port}\` shows it`;
+
+/** The lists print addresses as words of four bytes in little-endian order. */
+const reversed = (hex: string): string => hex.replace(/(..)(..)(..)(..)/g, "$4$3$2$1").toLowerCase();
+
+const listenersIn = (text: string, protocol: Protocol): Listener[] =>
+  text
+    .split("\n")
+    .slice(1)
+    .flatMap((line) => {
+      const [, local, remote, state, , , , , , inode = ""] = line.trim().split(/\s+/);
+      const waits = protocol === "tcp" ? state === LISTENING : remote?.endsWith(`:${NO_PORT}`);
+      const [address, port] = local?.split(":") ?? [];
+      return waits && address !== undefined && port !== undefined
+        ? [{ address: reversed(address), port: Number.parseInt(port, 16), inode }]
+        : [];
+    });
+
+/** The listening sockets in a process's network namespace. `file`: "tcp6". */
+export function sockets(file: string, protocol: Protocol, process = "self"): Listener[] {
+  try {
+    return listenersIn(readFileSync(`/proc/${process}/net/${file}`, "utf8"), protocol);
+  } catch {
+    return []; // the kernel has no IPv6
+  }
+}
+
+/** TCP's list starts with the listening sockets. The connections after them, of which a server has very many, aren't read. */
+async function readListeners(file: string, protocol: Protocol): Promise<Listener[]> {
+  let text = "";
+  try {
+    for await (const chunk of createReadStream(`/proc/self/net/${file}`, { encoding: "latin1", highWaterMark: 4096 })) {
+      text += chunk;
+      if (protocol === "tcp" && /^ *\d+: \S+ \S+ 0[^A] /m.test(chunk)) break;
+    }
+  } catch {
+    return []; // the kernel has no IPv6
+  }
+  return listenersIn(text, protocol);
+}
+
+/** Lists the ports of this host at which programs wait, again and again. */
+export class Listeners {
+  #inodes: ReadonlySet<string> = new Set();
+
+  /** Sorted by port. UDP sockets that may belong to clients only count from the second call on that sees them. */
+  async list(): Promise<ListeningPort[]> {
+    const ports = new Map<string, ListeningPort>();
+    const inodes = new Set<string>();
+    for (const file of ["tcp", "tcp6", "udp", "udp6"]) {
+      const protocol = file.startsWith("tcp") ? "tcp" : "udp";
+      for (const { address, port, inode } of await readListeners(file, protocol)) {
+        inodes.add(inode);
+        if (protocol === "udp" && port >= EPHEMERAL_FIRST && !this.#inodes.has(inode)) continue;
+        const [family, value] = [address.length === 8 ? 4 : 6, BigInt(`0x${address}`)] as const;
+        // A socket on [::] usually accepts IPv4 as well, which the lists don't show.
+        const hostAddress = family === 6 && value === 0n ? null : formatAddress({ family, value });
+        ports.set(`${protocol} ${hostAddress} ${port}`, { protocol, hostAddress, hostPort: port });
+      }
+    }
+    this.#inodes = inodes;
+    return [...ports.values()].sort((one, other) => one.hostPort - other.hostPort);
+  }
+}
