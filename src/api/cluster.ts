@@ -222,10 +222,10 @@ export function clusterHandlers(cluster: ClusterAdmin, doors: Pick<DoorAdmin, "w
       return { info: tokenMessage(await cluster.removeToken(token)) };
     },
     async ListNodes({ filters }) {
-      return { nodes: filtered(cluster.nodes(), filters, MATCHERS).map(nodeMessage) };
+      return { nodes: filtered(await cluster.countedNodes(), filters, MATCHERS).map(nodeMessage) };
     },
     async InspectNode({ node }) {
-      return { node: nodeMessage(find(node)) };
+      return { node: nodeMessage(findNode(await cluster.countedNodes(), node)) };
     },
     async UpdateNode({ node, role, availability, labelsAdd, labelsRemove }) {
       const update = {

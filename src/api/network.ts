@@ -65,7 +65,7 @@ export function networkHandlers(controller: Controller): AllHandlers["network"] 
       return { networks: inNaturalOrder(networks, ({ name }) => name).map(networkMessage) };
     },
     async Inspect(request) {
-      const view = controller.networks.inspect(request.network);
+      const view = await controller.withAllEndpoints(request.network, () => controller.networks.inspect(request.network));
       return {
         network: networkMessage({ ...view.network, options: { ...view.chosenOptions, ...view.network.options } }),
         endpoints: view.endpoints.map(networkEndpointMessage),

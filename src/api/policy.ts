@@ -50,9 +50,9 @@ const policyOf = ({ name, subject, ingress, egress }: Policy__Output): NewPolicy
   ...(egress && { egress: rulesOf(name, egress.rules) }),
 });
 
-export const policyHandlers = ({ policies }: Controller): AllHandlers["policy"] => ({
+export const policyHandlers = (controller: Controller): AllHandlers["policy"] => ({
   async Apply({ network, policies: given, dryRun }) {
-    const { outcomes, losing, warnings } = await policies.apply(network, given.map(policyOf), dryRun);
+    const { outcomes, losing, warnings } = await controller.policies.apply(network, given.map(policyOf), dryRun);
     return {
       outcomes: outcomes.map((one) => ({ ...one })),
       losing: losing.map(({ others, ...one }) => ({ ...one, others: [...others] })),
@@ -60,18 +60,19 @@ export const policyHandlers = ({ policies }: Controller): AllHandlers["policy"] 
     };
   },
   async List({ network }) {
-    const found = policies.list(network || undefined);
+    const found = await controller.withAllEndpoints(network, () => controller.policies.list(network || undefined));
     const sorted = [...found].sort((a, b) => compareText(a.network.name, b.network.name) || compareText(a.policy.name, b.policy.name));
     return { policies: sorted.map(listedMessage) };
   },
   async Remove({ network, names }) {
-    const removed = await policies.remove(network, names);
+    const removed = await controller.policies.remove(network, names);
     return { policies: removed.map((policy) => ({ ...policyMessage(policy), createdAt: policy.createdAt, network })) };
   },
   async Explain({ from, to, port, protocol, network }) {
     if (port > PORT_MAX) throw invalidArgument(`port ${port} is too high: the last port is ${PORT_MAX}`);
     const wanted = port === 0 ? null : { protocol: parseProtocol(protocol || "tcp"), number: port };
-    const explained = policies.explain({ from, to, port: wanted, ...(network && { network }) });
+    const request = { from, to, port: wanted, ...(network && { network }) };
+    const explained = await controller.withAllEndpoints(network, () => controller.policies.explain(request));
     return {
       allowed: explained.isAllowed,
       network: explained.network.name,

@@ -76,3 +76,13 @@ export const systemClock: Clock = {
   nowIso: () => new Date().toISOString(),
   monotonicMs: () => performance.now(),
 };
+
+/** Resolves like `work`, or with null if that takes longer than `ms`. */
+export async function within<T>(timers: Timers, ms: number, work: Promise<T>): Promise<T | null> {
+  const over = new AbortController();
+  try {
+    return await Promise.race([work, pause(timers, ms, over.signal).then(() => null)]);
+  } finally {
+    over.abort();
+  }
+}

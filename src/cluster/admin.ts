@@ -156,8 +156,10 @@ export interface ClusterAdmin {
   tokens(): Promise<readonly TokenRow[]>;
   /** `reference`: the id or the token itself. */
   removeToken(reference: string): Promise<TokenRow>;
-  /** Sorted by name. */
+  /** Sorted by name. On a worker, only the endpoints in its copy are counted. */
   nodes(): readonly NodeView[];
+  /** The same with all endpoints, if a manager answers. */
+  countedNodes(): Promise<readonly NodeView[]>;
   /** All hosts, for requests that only managers can make. */
   calledHosts(): readonly CalledHost[];
   /** `id`: src/cluster/find-node.ts has resolved what the user typed. */

@@ -24,6 +24,7 @@ import {
 import { authorityOf, authorityWarnings, replaceAuthority } from "./authority.ts";
 import { bringBack, makeBackup, readBackup } from "./backup.ts";
 import { ClusterDoorRows } from "./door-rows.ts";
+import { PARTS } from "./features.ts";
 import { HostChanges } from "./host-changes.ts";
 import { Joining, type JoiningOptions, type JoinOrder } from "./joining.ts";
 import { checkLeaving, type Handover, handOverAll, signOff } from "./leaving.ts";
@@ -36,7 +37,7 @@ import type { FoundPlace } from "./member/own-place.ts";
 import { ClusterPools } from "./member/pools.ts";
 import { Operators, roleWarnings, whyNoManager } from "./operators.ts";
 import { ConnectionLost, type ManagerLink } from "./protocol.ts";
-import type { EndpointRow, NodeDrain, NodeId, NodeRow, RangeRow, ServiceRow } from "./rows.ts";
+import type { EndpointRow, InUse, NodeDrain, NodeId, NodeRow, RangeRow, ServiceRow } from "./rows.ts";
 import { statusOf } from "./status.ts";
 import { StoreMove } from "./store-move.ts";
 import { storeStatusOf } from "./store-status.ts";
@@ -72,6 +73,8 @@ export class Cluster implements ClusterView, ClusterAdmin {
   #isChanging = false;
   /** Of ended memberships. */
   #formerGeneration = 0;
+  /** Endpoints that the copy lacks, by network, while `withEndpointsOf` computes a view. */
+  readonly #fetched = new Map<Id, EndpointRow[]>();
   readonly #joining: Joining;
   readonly #succession: Succession;
   readonly #operators: Operators;
@@ -120,11 +123,15 @@ export class Cluster implements ClusterView, ClusterAdmin {
     });
     this.#pools = new ClusterPools({
       replica: () => this.#member?.replica ?? null,
+      endpointsOf: (networkId) => this.endpointsOf(networkId),
       stored: () => this.#host?.ownAddresses() ?? [],
       // When a host leaves, its rows are removed with it.
       isConnected: () => !this.#isLeaving && this.isConnected,
       call: (request) => this.#call(request, true),
-      failed: (error) => options.log.info({ err: error }, "cannot release an address in the cluster yet"),
+      failed: (error) => {
+        options.log.info({ err: error }, "cannot release an address in the cluster yet");
+        this.#member?.publishLater();
+      },
     });
     this.#changes = new HostChanges({
       member: () => this.#require(),
@@ -306,8 +313,10 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   nodesOn(networks: readonly Id[]): readonly NodeRow[] {
-    const owners = new Set(networks.flatMap((id) => this.endpointsOf(id).map(({ node }) => node)));
-    return this.otherNodes().filter(({ id }) => owners.has(id));
+    if (this.#member === null || this.#isLeaving || this.#member.isRemoved) return [];
+    const { replica, membership } = this.#member;
+    const owners = new Set(networks.flatMap((id) => [...replica.hostsOn(id).keys()]));
+    return [...owners].flatMap((id) => (id === membership.self.id ? [] : (replica.nodes.get(id) ?? [])));
   }
 
   async askUses(place: string): Promise<UseLink> {
@@ -318,7 +327,30 @@ export class Cluster implements ClusterView, ClusterAdmin {
 
   endpointsOf(networkId: Id): readonly EndpointRow[] {
     const self = this.self?.id;
-    return [...(this.#member?.replica.endpointsOf(networkId).values() ?? [])].filter(({ node }) => node !== self);
+    const rows = this.#fetched.get(networkId) ?? this.#member?.replica.endpointsOf(networkId).values() ?? [];
+    return [...rows].filter(({ node }) => node !== self);
+  }
+
+  async withEndpointsOf<T>(networks: readonly Id[], view: () => T): Promise<T> {
+    const member = this.#member;
+    const missing = networks.filter((id) => member?.replica.networks.has(id) && !member.replica.hasEndpointsOf(id));
+    const rows = missing.length === 0 ? null : await member!.askIfConnected((link) => link.endpoints(missing));
+    if (rows !== null) for (const id of missing) this.#fetched.set(id, []);
+    for (const row of rows ?? []) this.#fetched.get(row.networkId)?.push(row);
+    try {
+      return view();
+    } finally {
+      this.#fetched.clear();
+    }
+  }
+
+  async awaitEndpointsOf(networks: readonly Id[]): Promise<void> {
+    if (this.isConnected) await this.#member!.known((replica) => networks.every((id) => replica.hasEndpointsOf(id)));
+  }
+
+  inUseBy({ id, features }: NodeRow): InUse | null {
+    const row = features?.includes(PARTS) ? this.#member?.replica.inUse.get(id) : undefined;
+    return row !== undefined && this.#member!.keepsInUse ? row : null;
   }
 
   rangesOf(networkId: Id): ReadonlyMap<string, RangeRow> {
@@ -477,6 +509,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   tokens: ClusterAdmin["tokens"] = () => this.#operators.tokens();
   removeToken: ClusterAdmin["removeToken"] = (reference) => this.#operators.removeToken(reference);
   nodes: ClusterAdmin["nodes"] = () => this.#operators.nodes();
+  countedNodes: ClusterAdmin["countedNodes"] = () => this.#operators.countedNodes();
   calledHosts: ClusterAdmin["calledHosts"] = () => this.#operators.calledHosts();
   updateNode: ClusterAdmin["updateNode"] = (id, update) => this.#operators.updateNode(id, update);
   removeNode: ClusterAdmin["removeNode"] = (id, force) => this.#operators.removeNode(id, force);

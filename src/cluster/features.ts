@@ -26,6 +26,11 @@ export const RELAY = "relay";
 export const FAULTS = "faults";
 /** Certificates of domains are rows. Only the manager that serves needs this. */
 export const DOORS = "doors";
+/**
+ * A host has keys only for those with which it shares an encrypted network, and tells the managers which subnets and ports it uses. As long
+ * as one host lacks this, all pairs have keys, because that host expects them.
+ */
+export const PARTS = "parts";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -76,6 +81,10 @@ export const FEATURES: readonly Feature[] = [
   },
   {
     ...{ name: DOORS, what: "certificates of domains" },
+    userIn: () => null,
+  },
+  {
+    ...{ name: PARTS, what: "keys for only some pairs of hosts" },
     userIn: () => null,
   },
 ];

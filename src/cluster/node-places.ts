@@ -66,5 +66,4 @@ export function holderOf<T extends Pick<NodeRow, "number">>(one: T, other: T, is
   return one.number < other.number ? one : other;
 }
 
-export const managerAddresses = ({ nodes }: Replica): string[] =>
-  [...nodes.values()].filter(({ role }) => role === "manager").flatMap(placesOf);
+export const managerAddresses = ({ managers }: Replica): string[] => [...managers.values()].flatMap(placesOf);

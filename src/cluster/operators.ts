@@ -10,7 +10,7 @@ import type { Member } from "./member/member.ts";
 import { nearFamilyFirst, placesOf } from "./node-places.ts";
 import type { ManagerLink, NodeUpdate } from "./protocol.ts";
 import type { Replica } from "./replica.ts";
-import { isOfHost, type NodeId, type NodeRow, type TokenRow } from "./rows.ts";
+import type { NodeId, NodeRow, TokenRow } from "./rows.ts";
 import { servingNode } from "./status.ts";
 
 export interface OperatorsOptions {
@@ -56,11 +56,16 @@ export class Operators {
     return row;
   }
 
+  async countedNodes(): Promise<readonly NodeView[]> {
+    const member = this.#options.member();
+    const counts = member.replica.part === null ? null : await member.askIfConnected((link) => link.countEndpoints());
+    return this.nodes().map((view) => (counts === null ? view : { ...view, endpoints: counts[view.node.id] ?? 0 }));
+  }
+
   nodes(): readonly NodeView[] {
     const { replica, liveness } = this.#options.member();
     const seen = liveness?.seen();
-    const endpoints = endpointCounts(replica);
-    return [...replica.nodes.values()].sort((a, b) => (a.name < b.name ? -1 : 1)).map((node) => this.#view(node, seen, endpoints));
+    return [...replica.nodes.values()].sort((a, b) => (a.name < b.name ? -1 : 1)).map((node) => this.#view(node, seen));
   }
 
   calledHosts(): readonly CalledHost[] {
@@ -102,11 +107,7 @@ export class Operators {
     return view;
   }
 
-  #view(
-    node: NodeRow,
-    all = this.#options.member().liveness?.seen(),
-    endpoints = endpointCounts(this.#options.member().replica),
-  ): NodeView {
+  #view(node: NodeRow, all = this.#options.member().liveness?.seen()): NodeView {
     const seen = all?.get(node.number);
     const isSelf = node.id === this.#options.member().membership.self.id;
     return {
@@ -117,7 +118,7 @@ export class Operators {
       path: seen?.path ?? null,
       isSelf,
       serves: isServing(node, this.#options.member()),
-      endpoints: endpoints.get(node.id) ?? 0,
+      endpoints: this.#options.member().replica.endpointCounts.get(node.id) ?? 0,
       warnings: seen?.warnings ?? [],
     };
   }
@@ -127,15 +128,6 @@ export class Operators {
     if (member.isManager) return member;
     throw forbidden(`${what} only on managers, and ${whyNoManager(member)}`);
   }
-}
-
-/** How many endpoints each host has on the cluster's networks. */
-function endpointCounts(replica: Replica): Map<NodeId, number> {
-  const counts = new Map<NodeId, number>();
-  for (const id of replica.networks.keys()) {
-    for (const row of replica.endpointsOf(id).values()) if (!isOfHost(row)) counts.set(row.node, (counts.get(row.node) ?? 0) + 1);
-  }
-  return counts;
 }
 
 export const managersOf = ({ nodes }: Replica): NodeRow[] => [...nodes.values()].filter(({ role }) => role === "manager");

@@ -1,7 +1,7 @@
 // The protocol between a host and a manager. The two ends are manager/ and member/; between them is gRPC with mutual TLS (src/api/hosts),
 // or a simulated wire in tests.
 //
-//   host ─ follow ──> manager     all rows, then each change: the host's copy (replica.ts)
+//   host ─ follow ──> manager     its rows, then each change: the host's copy (replica.ts)
 //   host ─ claim ───> manager     addresses for an endpoint, before the host stores it
 //   host ─ publish ─> manager     what the host has stored, after it is applied
 //   host ─ release ─> manager     addresses of endpoints that the host has deleted
@@ -11,7 +11,7 @@
 import { WeftError } from "../base/errors.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
-import type { Availability, EndpointRow, NodeDrain, NodeId, NodeRole, NodeRow, RingRow, ServiceRow, TokenRow } from "./rows.ts";
+import type { Availability, EndpointRow, InUse, NodeDrain, NodeId, NodeRole, NodeRow, RingRow, ServiceRow, TokenRow } from "./rows.ts";
 
 export interface RowChange {
   readonly key: string;
@@ -31,6 +31,11 @@ export interface Batch {
   readonly ring: RingRow | null;
   /** Whether the copy has changes that the store has lost, for example after it was restored. */
   readonly isSetBack?: boolean;
+  /**
+   * The networks whose endpoints the copy has from now on; null: all. It comes with the first batch, with complete ones, and when it
+   * changes. Managers of earlier versions never send it.
+   */
+  readonly part?: readonly Id[] | null;
 }
 
 /** A host's current description of itself. The manager corrects its row. */
@@ -67,6 +72,10 @@ export interface FollowRequest extends HostFacts {
   readonly starts: readonly string[];
   /** Keys of rows that the copy has and a restored list lacked: see member/lost-rows.ts. */
   readonly missing?: readonly string[];
+  /** Whether the host can do with the endpoints of its own networks: see manager/parts.ts. Absent: it needs all. */
+  readonly wantsPart?: boolean;
+  /** The networks whose endpoints the copy has. Absent or null: all. */
+  readonly part?: readonly Id[] | null;
 }
 
 export interface AddressClaim {
@@ -206,6 +215,12 @@ export interface ManagerLink {
   publish(publication: Publication): Promise<void>;
   /** Stores for all hosts how far this one has drained. Does nothing if it should no longer drain. */
   reportDrain(drain: NodeDrain): Promise<void>;
+  /** Stores for the managers which subnets and ports the host uses. Managers of earlier versions don't support this. */
+  reportInUse(inUse: InUse): Promise<void>;
+  /** The endpoints of networks that the host's copy lacks, for a user who asks about them. */
+  endpoints(networks: readonly Id[]): Promise<readonly EndpointRow[]>;
+  /** How many endpoints the sandboxes of each host have. */
+  countEndpoints(): Promise<Readonly<Record<NodeId, number>>>;
   /** Removes the host from the cluster, with its addresses and endpoints. */
   leave(): Promise<void>;
   /**
@@ -267,6 +282,11 @@ export interface Standing {
 }
 
 export const BEAT_MS = 5000;
+/**
+ * How long a change may wait for workers that it doesn't concern, such as a new worker or a label. From 50 hosts on, it comes with their
+ * next heartbeat, and so costs no message.
+ */
+export const newsMs = (hosts: number): number => Math.min(BEAT_MS, Math.max(0, 130 * (hosts - 10)));
 /** After this long without a batch, a host looks for another manager. */
 export const SILENCE_MS = 15_000;
 

@@ -19,6 +19,9 @@ import {
   type EndpointRow,
   endpointKey,
   GONE_PREFIX,
+  IN_USE_PREFIX,
+  type InUse,
+  isOfHost,
   NEEDS_KEY,
   NETWORK_PREFIX,
   NODE_PREFIX,
@@ -32,6 +35,7 @@ import {
   readCluster,
   readEndpoint,
   readGone,
+  readInUse,
   readNeeds,
   readNetwork,
   readNode,
@@ -79,6 +83,7 @@ const READERS: readonly (readonly [prefix: string, read: (value: Json) => unknow
   [NETWORK_PREFIX, readNetwork],
   [RANGE_PREFIX, readRange],
   [SERVICE_PREFIX, readService],
+  [IN_USE_PREFIX, readInUse],
   [TOKEN_PREFIX, readToken],
   [GONE_PREFIX, readGone],
   [CLUSTER_KEY, readCluster],
@@ -93,19 +98,26 @@ export class Replica {
   /** The store that the rows come from. Empty: there are none yet. */
   store = "";
   revision = 0;
+  /** The networks whose endpoints this copy has, besides the members of services. Null: all. */
+  part: ReadonlySet<Id> | null = null;
   cluster: ClusterRow | null = null;
   ring: RingRow | null = null;
   /** What every host must support. */
   needs: Needs = {};
   readonly nodes = new Map<NodeId, NodeRow>();
+  /** The hosts with this role. */
+  readonly managers = new Map<NodeId, NodeRow>();
   readonly networks = new Map<Id, NetworkRecord>();
   readonly services = new Map<Id, ServiceRow>();
+  readonly inUse = new Map<NodeId, InUse>();
+  /** How many endpoints the sandboxes of each host have, as far as they are in this copy. */
+  readonly endpointCounts = new Map<NodeId, number>();
   readonly tokens = new Map<string, TokenRow>();
   /** Rows that only src/doors reads, as they are stored, by key. */
   readonly doorRows = new Map<string, Json>();
   /** Networks and services that were removed. */
   readonly gone = new Set<Id>();
-  /** Increases with every change. */
+  /** Increases with every change of a host, network, service or endpoint. */
   generation = 0;
   /** Rows that can't be read, by key. */
   readonly unreadable = new Map<string, Unreadable>();
@@ -119,6 +131,9 @@ export class Replica {
   /** One string for each network and host, shared by their endpoints. */
   readonly #ids = new Map<Id | NodeId, string>();
   readonly #members = new Map<Id, Map<Id, EndpointRow>>();
+  /** How many endpoints each host has, by network. */
+  readonly #hosts = new Map<Id, Map<NodeId, number>>();
+  readonly #byFingerprint = new Map<string, NodeRow>();
   readonly #listeners = new Set<(changes: ReplicaChanges) => void>();
 
   /** The listener is called after each batch that changes something. Returns a function that stops this. */
@@ -136,6 +151,11 @@ export class Replica {
     return [...this.nodes.values()].find((node) => node.name === name);
   }
 
+  /** The host that may present the certificate with this fingerprint. */
+  nodeByFingerprint(fingerprint: string): NodeRow | undefined {
+    return this.#byFingerprint.get(fingerprint);
+  }
+
   /** The hosts that have addresses on the network, by address without prefix length. */
   addressesOf(networkId: Id): ReadonlyMap<string, NodeId> {
     return this.#addresses.get(networkId) ?? new Map();
@@ -143,6 +163,21 @@ export class Replica {
 
   endpointsOf(networkId: Id): ReadonlyMap<Id, EndpointRow> {
     return this.#endpoints.get(networkId) ?? new Map();
+  }
+
+  /** Reports whether this copy has all endpoints of the network. */
+  hasEndpointsOf(networkId: Id): boolean {
+    return this.part?.has(networkId) ?? true;
+  }
+
+  /** The hosts that have endpoints on the network, and how many. */
+  hostsOn(networkId: Id): ReadonlyMap<NodeId, number> {
+    return this.#hosts.get(networkId) ?? new Map();
+  }
+
+  /** The endpoints of all services' members. */
+  *members(): Generator<EndpointRow> {
+    for (const members of this.#members.values()) yield* members.values();
   }
 
   /** The ranges that hosts have on the network, by their first address. */
@@ -172,7 +207,7 @@ export class Replica {
     return node === undefined ? null : { node };
   }
 
-  apply({ store, revision, complete, rows, ring }: Batch): void {
+  apply({ store, revision, complete, rows, ring, part }: Batch): void {
     const changes: Collected = {
       ...{ nodes: new Map(), networks: new Set(), services: new Set(), addresses: new Set(), endpoints: [], doorRows: new Set() },
     };
@@ -185,8 +220,9 @@ export class Replica {
     this.store = store;
     this.revision = revision;
     if (ring !== null) this.ring = ring;
-    if (rows.length === 0 && !complete) return;
-    this.generation++;
+    if (part !== undefined || complete) this.part = part ? new Set(part) : null;
+    if (rows.length === 0 && !complete && part === undefined) return;
+    if (changes.nodes.size + changes.networks.size + changes.services.size + changes.endpoints.length > 0) this.generation++;
     for (const listener of [...this.#listeners]) listener(changes);
   }
 
@@ -220,6 +256,8 @@ export class Replica {
         // A substring of the key would keep the whole key in memory.
         replaceInner(this.#endpoints, owner, after?.id === name ? after.id : name, after);
         this.#indexMember(before as EndpointRow | null, after);
+        if (before !== null) this.#count(before as EndpointRow, -1);
+        if (after !== null) this.#count(after, 1);
         changes.endpoints.push({ before: before as EndpointRow | null, after });
         return;
       }
@@ -236,6 +274,9 @@ export class Replica {
         return;
       case NODE_PREFIX:
         replace(this.nodes, owner, row as NodeRow | null);
+        replace(this.managers, owner, (row as NodeRow | null)?.role === "manager" ? (row as NodeRow) : null);
+        for (const print of (before as NodeRow | null)?.fingerprints ?? []) this.#byFingerprint.delete(print);
+        for (const print of (row as NodeRow | null)?.fingerprints ?? []) this.#byFingerprint.set(print, row as NodeRow);
         changes.nodes.set(owner, { before: before as NodeRow | null, after: row as NodeRow | null });
         if (row === null) this.#ids.delete(owner);
         return;
@@ -247,6 +288,9 @@ export class Replica {
       case GONE_PREFIX:
         if (row === null) this.gone.delete(owner);
         else this.gone.add(owner);
+        return;
+      case IN_USE_PREFIX:
+        replace(this.inUse, owner, row as InUse | null);
         return;
       case TOKEN_PREFIX:
         replace(this.tokens, owner, row as TokenRow | null);
@@ -293,6 +337,12 @@ export class Replica {
     const known = this.#ids.get(id);
     if (known === undefined) this.#ids.set(id, id);
     return known ?? id;
+  }
+
+  #count(row: EndpointRow, by: number): void {
+    const { networkId, node } = row;
+    replaceInner(this.#hosts, networkId, node, (this.hostsOn(networkId).get(node) ?? 0) + by || null);
+    if (!isOfHost(row)) replace(this.endpointCounts, node, (this.endpointCounts.get(node) ?? 0) + by || null);
   }
 
   #indexMember(before: EndpointRow | null, after: EndpointRow | null): void {

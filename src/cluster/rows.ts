@@ -9,9 +9,11 @@
 //   network/<id>                a network of all hosts, as it is stored on each of them
 //   address/<network>/<ip>      the host or service that has this address. No two can get it, because the row exists only once. Only
 //                               managers read it
-//   endpoint/<network>/<id>     the names and addresses of an endpoint: the publication of what its host has stored
+//   endpoint/<network>/<id>     the names and addresses of an endpoint: the publication of what its host has stored. Workers get only
+//                               some: see manager/parts.ts
 //   range/<network>/<ip>        the host that assigns addresses from this range by itself: see manager/ranges.ts. <ip> is its first address
 //   service/<id>                a service of all hosts, with its VIPs, as it is stored on each of them
+//   in-use/<id>                 the subnets and ports that a host uses for other things. Only managers read it
 //   gone/<id>                   a removed network or service. If one is only missing, it may be newer than a restored store
 //   certificate/<...>           read only by src/doors
 //   secret/<...>                the same, for managers only: see door-secrets.ts
@@ -34,6 +36,9 @@ export type Availability = "active" | "pause" | "drain";
 const nodeId = z.string().regex(/^[0-9a-f]{32}$/, "32 hexadecimal digits");
 const id = z.string().regex(/^[0-9a-f]{64}$/, "64 hexadecimal digits");
 const port = z.int().min(1).max(PORT_MAX);
+
+/** How many entries each list of a row `in-use/<id>` can have. */
+export const IN_USE_MAX = 512;
 
 const storeMark = z.object({
   id: z.string().min(1),
@@ -146,6 +151,25 @@ const node = row({
 });
 export type NodeRow = Readonly<z.infer<typeof node>>;
 
+/** A list is null if the host has more entries than a row may hold. */
+const inUse = row({
+  /** `what` follows the prefix in a message. `isRoute`: a route leads there, which says nothing about smaller subnets within. */
+  subnets: z
+    .array(z.object({ prefix: z.string().max(50), what: z.string().max(400), isRoute: z.boolean() }))
+    .max(IN_USE_MAX)
+    .nullable(),
+  /** `reason`: "sandbox web uses it". */
+  ports: z
+    .array(
+      z.object({ protocol: z.enum(PROTOCOLS), hostAddress: address.nullable(), hostPort: port, count: port, reason: z.string().max(400) }),
+    )
+    .max(IN_USE_MAX)
+    .nullable(),
+  /** At which it can open ports. */
+  addresses: z.array(address).max(IN_USE_MAX).nullable(),
+});
+export type InUse = Readonly<z.infer<typeof inUse>>;
+
 const gone = z.object({ revision: z.number() });
 export type GoneRow = Readonly<z.infer<typeof gone>>;
 
@@ -176,7 +200,7 @@ const endpoint = row({
   serves: z.array(z.object({ protocol: z.enum(PROTOCOLS), first: port, last: port })),
   /** Whether the sandbox's program has ended, so that others with its name come first. Absent: it is running, or none is known. */
   hasEnded: z.literal(true).exactOptional(),
-  /** The sandbox's labels that the network's policies use; null: it has no such label. Absent: its host hasn't reported any. */
+  /** The sandbox's labels that the network's policies use; null: it has no such label. See `toldLabels`. */
   labels: z.record(z.string(), z.string().nullable()).exactOptional(),
   /** The service that it is a member of. Absent: none. */
   member: row({
@@ -251,6 +275,7 @@ export const ADDRESS_PREFIX = "address/";
 export const ENDPOINT_PREFIX = "endpoint/";
 export const RANGE_PREFIX = "range/";
 export const SERVICE_PREFIX = "service/";
+export const IN_USE_PREFIX = "in-use/";
 export const TOKEN_PREFIX = "token/";
 export const CERTIFICATE_PREFIX = "certificate/";
 export const SECRET_PREFIX = "secret/";
@@ -267,8 +292,11 @@ export const networkKey = (network: Id): string => `${NETWORK_PREFIX}${network}`
 /** `address` without prefix length, in canonical form. */
 export const addressKey = (network: Id, address: string): string => `${ADDRESS_PREFIX}${network}/${address}`;
 export const endpointKey = (network: Id, endpoint: Id): string => `${ENDPOINT_PREFIX}${network}/${endpoint}`;
+/** The network in the key of an address, endpoint or range. */
+export const networkIn = (key: string): Id => key.slice(key.indexOf("/") + 1, key.lastIndexOf("/"));
 export const rangeKey = (network: Id, first: string): string => `${RANGE_PREFIX}${network}/${first}`;
 export const serviceKey = (service: Id): string => `${SERVICE_PREFIX}${service}`;
+export const inUseKey = (node: NodeId): string => `${IN_USE_PREFIX}${node}`;
 export const tokenKey = (token: string): string => `${TOKEN_PREFIX}${token}`;
 export const JOINING_PREFIX = `${GUARD_PREFIX}joining/`;
 /**
@@ -284,7 +312,17 @@ export const networkGuard = (network: Id): string => `${GUARD_PREFIX}network/${n
 export const GONE_PREFIX = "gone/";
 /** Removed hosts, so that managers can distinguish them from hosts that joined after the backup from which a store was restored. */
 export const REMOVED_PREFIX = "removed/";
-const OF_MANAGERS = [ADDRESS_PREFIX, REMOVED_PREFIX, SECRET_PREFIX, TOKEN_PREFIX, GUARD_PREFIX, RING_KEY, STORE_KEY, OPENINGS_KEY];
+const OF_MANAGERS = [
+  ADDRESS_PREFIX,
+  IN_USE_PREFIX,
+  REMOVED_PREFIX,
+  SECRET_PREFIX,
+  TOKEN_PREFIX,
+  GUARD_PREFIX,
+  RING_KEY,
+  STORE_KEY,
+  OPENINGS_KEY,
+];
 /** Reports whether hosts that aren't managers get the row too. They get the ring separately. */
 export const isForAll = (key: string): boolean => !OF_MANAGERS.some((prefix) => key.startsWith(prefix));
 
@@ -294,6 +332,7 @@ export const readStoreId = (value: Json): string => readStoreMark(value).id;
 export const readCluster = (value: Json): ClusterRow => readBy(cluster, value);
 export const readNeeds = (value: Json): Needs => readBy(needs, value);
 export const readNode = (value: Json): NodeRow => readBy(node, value);
+export const readInUse = (value: Json): InUse => readBy(inUse, value);
 export const readDrain = (value: Json): NodeDrain => readBy(drain, value);
 export const readRemoved = (value: Json): RemovedRow => readBy(removed, value);
 export const readGone = (value: Json): GoneRow => readBy(gone, value);

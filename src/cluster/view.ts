@@ -5,7 +5,7 @@ import type { NodeState } from "./admin.ts";
 import type { HostPath } from "./host-path.ts";
 import type { EndpointUse, LeavingEndpoint, NetworkAddress, NetworkChange, PortAnswer, ServiceChange, SubnetUse } from "./protocol.ts";
 import type { ReplicaChanges } from "./replica.ts";
-import type { EndpointRow, NodeDrain, NodeId, NodeRow, RangeRow, ServiceRow } from "./rows.ts";
+import type { EndpointRow, InUse, NodeDrain, NodeId, NodeRow, RangeRow, ServiceRow } from "./rows.ts";
 import type { UseLink } from "./wire.ts";
 
 /** This host as a member. */
@@ -35,8 +35,14 @@ export interface ClusterView {
   nodesOn(networks: readonly Id[]): readonly NodeRow[];
   /** Connects to another host, to ask it about services that both have. `place`: "192.0.2.1:7946". Rejects if hosts can't be asked. */
   askUses(place: string): Promise<UseLink>;
-  /** The endpoints that other hosts have on the network. */
+  /** The endpoints that other hosts have on the network. If this host isn't on it, a worker only knows the members of services. */
   endpointsOf(networkId: Id): readonly EndpointRow[];
+  /** Returns the result of `view`, for which `endpointsOf` knows all endpoints of these networks if a manager answers. */
+  withEndpointsOf<T>(networks: readonly Id[], view: () => T): Promise<T>;
+  /** Resolves when the endpoints of networks have arrived on which this host has just got an address, or after some seconds. */
+  awaitEndpointsOf(networks: readonly Id[]): Promise<void>;
+  /** What another host has last reported about its subnets and ports. Null: unknown. */
+  inUseBy(node: NodeRow): InUse | null;
   /** Whether a manager answers, so that the rows are current. */
   readonly isConnected: boolean;
   /** The ranges that hosts have on the network, by their first address. */
@@ -67,7 +73,7 @@ export interface ClusterView {
   reportDrain(drain: NodeDrain): Promise<void>;
   /** Call this when the state of this host's members of services may have changed. */
   membersChanged(): void;
-  /** Call this when this host's name, its subnets or its MTU may have changed. */
+  /** Call this when this host's name, its subnets, its routes or its MTU may have changed. */
   hostChanged(): void;
   /** Call this when encrypted traffic has found or lost a path to some host. */
   pathsChanged(): void;
@@ -86,7 +92,7 @@ export interface OwnEndpoint {
   readonly sandbox: Pick<SandboxRecord, "id" | "name" | "hostname" | "exposed" | "ports" | "sysctls">;
   /** Whether the sandbox's program has ended. */
   readonly hasEnded?: boolean;
-  /** The sandbox's labels that the network's policies use. Null: it has no such label. Absent: the policies use none. */
+  /** The sandbox's labels that the network's policies use. See `toldLabels`. */
   readonly labels?: EndpointRow["labels"];
   /** The sandbox as a member of a service. Null: it isn't one. */
   readonly member: NonNullable<EndpointRow["member"]> | null;
@@ -108,6 +114,8 @@ export interface ClusterHost {
   ownEndpoints(): readonly OwnEndpoint[];
   /** The paths of encrypted traffic to the hosts that this host shares keys with. */
   paths(): ReadonlyMap<NodeId, HostPath>;
+  /** Reports whether the cluster has encrypted networks, but this host shares none with the other, so that no path was looked for. */
+  isUntried(node: NodeId): boolean;
   /** What other hosts must know to choose the subnets and MTU of networks. */
   link(): Pick<NodeRow, "attached" | "mtuBytes">;
   /** All addresses that this host has on the cluster's networks, including those of its own services. */
@@ -117,6 +125,8 @@ export interface ClusterHost {
   refusedPorts(service: Id, ports: readonly PublishedPort[]): Promise<PortAnswer>;
   /** What this host itself uses in the subnets. */
   usedSubnets(subnets: readonly string[]): Promise<readonly SubnetUse[]>;
+  /** All subnets and ports that this host uses for other things than the cluster. */
+  inUse(): Promise<InUse>;
   /** This host's overlay networks, including those that aren't the cluster's. */
   overlays(): readonly NetworkRecord[];
 }

@@ -85,7 +85,7 @@ import { type EngineTask, hasContainerEnded, refuseContainer } from "./views/con
 import { addressesOfService, doorSandboxes, doorService, isDoorInUse, serviceNamed, servicesWithDomains } from "./views/doors.ts";
 import { endsOfSandbox, judge, listEnds, openConnections, outsideName } from "./views/ends.ts";
 import { explain } from "./views/explain.ts";
-import { inspectNetwork, listNetworks } from "./views/networks.ts";
+import { inspectNetwork, listNetworks, withAllEndpoints } from "./views/networks.ts";
 import { listPolicies } from "./views/policy-effects.ts";
 import { routeNotes, routeWarnings } from "./views/range-routes.ts";
 import { listRanges, listRoutes } from "./views/routes.ts";
@@ -286,7 +286,18 @@ export async function openController(options: ControllerOptions): Promise<CnmCon
 /** What users can do through the API. */
 export type Controller = Pick<
   CnmController,
-  "networks" | "sandboxes" | "services" | "peers" | "routes" | "policies" | "limits" | "events" | "warnings" | "notes" | "sizes"
+  | "withAllEndpoints"
+  | "networks"
+  | "sandboxes"
+  | "services"
+  | "peers"
+  | "routes"
+  | "policies"
+  | "limits"
+  | "events"
+  | "warnings"
+  | "notes"
+  | "sizes"
 >;
 
 export class CnmController {
@@ -329,6 +340,11 @@ export class CnmController {
   /** The records that the name service computes names from. It needs them before `restore`. */
   get nameRecords(): NameRecords {
     return nameRecords(this.#context);
+  }
+
+  /** Returns the result of `view`, which sees all endpoints of the network, or without one of all networks. */
+  withAllEndpoints<T>(network: string | undefined, view: () => T): Promise<T> {
+    return withAllEndpoints(this.#context, network, view);
   }
 
   /** Called once, before the first request. */

@@ -49,6 +49,8 @@ export interface GossipOptions {
   readonly onLife: (life: number) => void;
   /** Asks for tick() at this time by the clock, replacing the time asked for before. */
   readonly wakeAt: (monotonicMs: number) => void;
+  /** How long this host waits before its first probe, because the others may not know it yet. Absent: 0. */
+  readonly firstProbeMs?: number;
   readonly tuning?: Partial<Tuning>;
 }
 
@@ -115,7 +117,7 @@ export class Gossip {
         accuse: (member, nowMs) => this.#verdicts.accuse(member, nowMs),
         routeChanged: (member) => this.#options.onRoute?.(member),
       },
-      this.#clock.nowMs(),
+      this.#clock.nowMs() + (options.firstProbeMs ?? 0),
     );
     this.#sync = new Sync({
       ...common,

@@ -167,6 +167,16 @@ export class KubernetesView implements ClusterView {
     return networkId === POD_NETWORK_ID ? [...this.#endpoints.values()] : [];
   }
 
+  async withEndpointsOf<T>(_: readonly Id[], view: () => T): Promise<T> {
+    return view();
+  }
+
+  async awaitEndpointsOf(): Promise<void> {}
+
+  inUseBy(): null {
+    return null;
+  }
+
   rangesOf(networkId: Id): ReadonlyMap<string, RangeRow> {
     return networkId === POD_NETWORK_ID ? this.#ranges : new Map();
   }

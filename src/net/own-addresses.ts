@@ -17,8 +17,17 @@ export function addressesBeside(chosen: readonly string[]): string[] {
   });
 }
 
+/** Reports whether a program can listen at the address on any host. */
+export const isOnEveryHost = (address: string): boolean => ANYWHERE.includes(address) || address.startsWith("127.");
+
 /** Reports whether a program on this host could listen at the address, which is in canonical form. */
 export function isOwnAddress(address: string): boolean {
-  if (ANYWHERE.includes(address) || address.startsWith("127.")) return true;
+  if (isOnEveryHost(address)) return true;
   return Object.values(networkInterfaces()).some((all) => all?.some((one) => canonicalAddress(one.address) === address));
+}
+
+/** The addresses of all interfaces in canonical form, sorted, without the link-local ones that each interface has. */
+export function allOwnAddresses(): string[] {
+  const all = Object.values(networkInterfaces()).flatMap((addresses = []) => addresses.map(({ address }) => canonicalAddress(address)));
+  return [...new Set(all)].filter((address) => !address.startsWith("fe80:")).sort();
 }

@@ -1,12 +1,12 @@
 // The sandboxes that selectors of policies select.
-import { type LabelExpression, labelKeys, type PolicyPeer, type PolicyRecord, type Selector } from "../records/policies.ts";
+import { type LabelExpression, labelKeys, negatedKeys, type PolicyPeer, type PolicyRecord, type Selector } from "../records/policies.ts";
 
 /** A sandbox on a network, on this host or another, or the address of a service. */
 export interface Station {
   readonly isService: boolean;
   /** Its own first, then its aliases, and those of its service. */
   readonly names: readonly string[];
-  /** Null: it has no such label. Undefined: its host hasn't reported the label yet, so nothing that depends on the label selects it. */
+  /** Null: it has no such label. Undefined: its host hasn't reported the label, so nothing that depends on the label selects it. */
   readonly label: (key: string) => string | null | undefined;
   readonly addresses: readonly string[];
 }
@@ -79,9 +79,19 @@ export function stationsOf(peer: SandboxPeer, own: StationNetwork, networks: () 
   return searched.flatMap(({ stations }) => stations().filter((station) => isSelected(peer.selector, station)));
 }
 
-/** The labels that the sandbox's host tells others: only those that the network's policies use, because people keep passwords in labels. */
-export const toldLabels = (
+const keysOfPolicies = new WeakMap<readonly PolicyRecord[], { readonly used: readonly string[]; readonly negated: readonly string[] }>();
+
+/**
+ * The labels that the sandbox's host tells others: only those that the network's policies use, because people keep passwords in labels.
+ * That a label is missing is only told if a policy asks for that, so a new policy doesn't change the rows of all sandboxes. Undefined:
+ * there is nothing to tell.
+ */
+export function toldLabels(
   policies: readonly PolicyRecord[],
   labels: Readonly<Record<string, string>>,
-): Readonly<Record<string, string | null>> =>
-  Object.fromEntries(labelKeys(policies).map((key) => [key, Object.hasOwn(labels, key) ? labels[key]! : null]));
+): Readonly<Record<string, string | null>> | undefined {
+  if (!keysOfPolicies.has(policies)) keysOfPolicies.set(policies, { used: labelKeys(policies), negated: negatedKeys(policies) });
+  const { used, negated } = keysOfPolicies.get(policies)!;
+  const told = used.flatMap((key) => (Object.hasOwn(labels, key) ? [[key, labels[key]!]] : negated.includes(key) ? [[key, null]] : []));
+  return told.length === 0 ? undefined : Object.fromEntries(told);
+}

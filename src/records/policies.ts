@@ -54,11 +54,17 @@ export interface PolicyRecord {
 
 const keysIn = ({ labels = {}, expressions = [] }: Selector): string[] => [...Object.keys(labels), ...expressions.map(({ key }) => key)];
 
-/** The keys of the sandbox labels that the policies use. */
-export function labelKeys(policies: readonly PolicyRecord[]): string[] {
-  const selectors = policies.flatMap(({ subject, ingress = [], egress = [] }) => [
+const selectorsOf = (policies: readonly PolicyRecord[]): Selector[] =>
+  policies.flatMap(({ subject, ingress = [], egress = [] }) => [
     subject,
     ...[...ingress, ...egress].flatMap(({ peers }) => peers.flatMap((peer) => (peer.kind === "sandboxes" ? peer.selector : []))),
   ]);
-  return [...new Set(selectors.flatMap(keysIn))].sort();
-}
+
+/** The keys of the sandbox labels that the policies use. */
+export const labelKeys = (policies: readonly PolicyRecord[]): string[] => [...new Set(selectorsOf(policies).flatMap(keysIn))].sort();
+
+/** Those of them for which a policy can select sandboxes that lack the label. */
+export const negatedKeys = (policies: readonly PolicyRecord[]): string[] =>
+  selectorsOf(policies).flatMap(({ expressions = [] }) =>
+    expressions.flatMap(({ key, operator }) => (operator === "NotIn" || operator === "DoesNotExist" ? key : [])),
+  );

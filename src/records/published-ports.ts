@@ -7,7 +7,7 @@ import type { PublishedPort } from "./records.ts";
 export const NO_PORT = 0;
 
 /** Reports whether the two use the same port of a host. */
-export function portsOverlap(a: PublishedPort, b: PublishedPort): boolean {
+export function portsOverlap(a: Omit<PublishedPort, "port">, b: Omit<PublishedPort, "port">): boolean {
   if (a.hostPort === NO_PORT || b.hostPort === NO_PORT) return false;
   if (a.protocol !== b.protocol || a.hostPort + a.count <= b.hostPort || b.hostPort + b.count <= a.hostPort) return false;
   if (a.hostAddress === null || b.hostAddress === null) return true;

@@ -57,7 +57,8 @@ export async function startControlled(
   const namespaces = earlier?.namespaces ?? new MemoryNamespaces();
   const datapath = new MemoryDatapath(namespaces);
   const faulty = new FaultyHost();
-  const options = { cluster, ipam, underlay, programs, randomBytes, log, nat, egress, faults: faulty.faults };
+  const clock = { nowIso: () => new Date(host.world.time.nowMs).toISOString() };
+  const options = { clock, cluster, ipam, underlay, programs, randomBytes, log, nat, egress, faults: faulty.faults };
   const bench = await startController({ store: host.store, namespaces, datapath, options });
   await bench.controller.restore();
   await cluster.start(bench.controller.clusterHost);

@@ -6,6 +6,7 @@ import {
   type EndpointRow,
   endpointKey as endpointRowKey,
   isForAll,
+  networkIn,
   OPENINGS_KEY,
   RING_KEY,
   serviceKey,
@@ -459,9 +460,20 @@ async function rowsOf({ store }: SimHost): Promise<Map<string, unknown>> {
 }
 
 /** A host's copy, in its memory and on its disk. */
-async function copyDifferences(host: SimHost, rows: ReadonlyMap<string, unknown>): Promise<string[]> {
+async function copyDifferences(host: SimHost, all: ReadonlyMap<string, unknown>): Promise<string[]> {
   const stored = await rowsOf(host);
   const isManager = host.cluster!.status().role === "manager";
+  // A worker has all endpoints of the networks that it is on, and of those that it has just left, and all members of services.
+  const own = [...all].filter(
+    ([key, value]) => /^(address|endpoint|range)\//.test(key) && (value as { node: string }).node === host.cluster!.self?.id,
+  );
+  const place = (await host.store.get(`${ROWS}copy`))?.value as { part?: { networks: string[] } } | undefined;
+  const part = new Set([...own.map(([key]) => networkIn(key)), ...(place?.part?.networks ?? [])]);
+  const rows = new Map(
+    [...all].filter(
+      ([key, value]) => isManager || !key.startsWith("endpoint/") || part.has(networkIn(key)) || "member" in (value as object),
+    ),
+  );
   // Workers get the ring in addition to the rows, and keep it to be able to start without a manager.
   const expected = (key: string): unknown => (isManager || isForAll(key) || key === RING_KEY ? rows.get(key) : undefined);
   const wrong = [...new Set([...rows.keys(), ...stored.keys()])].filter(

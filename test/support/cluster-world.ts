@@ -1,5 +1,5 @@
-// Hosts of a cluster in one process, with virtual time and a simulated network. Each has a controller that is as plain as possible: it stores
-// networks and endpoints in the host's own store, in the order of the real one, and has no datapath.
+// Hosts of a cluster in one process, with virtual time and a simulated network. Each has a controller that is as plain as possible: it
+// stores networks and endpoints in the host's own store, in the order of the real one, and has no datapath.
 //
 //   connect: claim at a manager ─> commit locally ─> published by the cluster      disconnect: commit locally ─> release
 import { type Logger, pino } from "pino";
@@ -11,7 +11,7 @@ import { FEATURES, type Feature } from "../../src/cluster/features.ts";
 import type { HostPath } from "../../src/cluster/host-path.ts";
 import type { EndpointUse, NetworkAddress, PortAnswer, SubnetUse } from "../../src/cluster/protocol.ts";
 import type { ReplicaChanges } from "../../src/cluster/replica.ts";
-import { readService, type ServiceRow } from "../../src/cluster/rows.ts";
+import { type InUse, readService, type ServiceRow } from "../../src/cluster/rows.ts";
 import type { ClusterHost, OwnEndpoint } from "../../src/cluster/view.ts";
 import { HostUnderlay } from "../../src/daemon/underlay.ts";
 import type { ChangingHost } from "../../src/host/host-watch.ts";
@@ -444,6 +444,14 @@ export class SimController implements ClusterHost {
 
   async usedSubnets(): Promise<readonly SubnetUse[]> {
     return [];
+  }
+
+  async inUse(): Promise<InUse> {
+    return { subnets: [], ports: [], addresses: [] };
+  }
+
+  isUntried(): boolean {
+    return false;
   }
 
   overlays(): readonly NetworkRecord[] {

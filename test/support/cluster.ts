@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { pino } from "pino";
 import { systemTimers } from "../../src/base/clock.ts";
 import { Manager, type ManagerOptions } from "../../src/cluster/manager/manager.ts";
-import type { Admission, Batch, JoinRequest, ManagerLink } from "../../src/cluster/protocol.ts";
+import type { Admission, Batch, FollowRequest, JoinRequest, ManagerLink } from "../../src/cluster/protocol.ts";
 import { type EndpointRow, type NodeRole, type NodeRow, readNetwork } from "../../src/cluster/rows.ts";
 import type { NetworkRecord } from "../../src/records/records.ts";
 import { MemoryStore } from "./memory-store.ts";
@@ -165,11 +165,7 @@ export class Following {
   readonly #stop = new AbortController();
   readonly #batches: AsyncIterator<Batch>;
 
-  constructor(
-    link: Pick<ManagerLink, "follow">,
-    node: NodeRow,
-    known: { readonly store: string; readonly revision: number; readonly isWhole?: boolean } = { store: "", revision: 0 },
-  ) {
+  constructor(link: Pick<ManagerLink, "follow">, node: NodeRow, known: Partial<FollowRequest> = { store: "", revision: 0 }) {
     this.#batches = link.follow({ ...nothingKnown(node), ...known }, this.#stop.signal)[Symbol.asyncIterator]();
   }
 

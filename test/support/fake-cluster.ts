@@ -1,5 +1,5 @@
-// The cluster's fake for tests of the API and the CLI. It keeps hosts and tokens in memory, talks to no other host, and refuses what the API
-// and the CLI have to report. The test sets how other hosts are seen.
+// The cluster's fake for tests of the API and the CLI. It keeps hosts and tokens in memory, talks to no other host, and refuses what the
+// API and the CLI have to report. The test sets how other hosts are seen.
 import { createHash } from "node:crypto";
 import { forbidden, notFound } from "../../src/base/errors.ts";
 import {
@@ -149,6 +149,10 @@ export class FakeCluster implements ClusterAdmin {
   nodes(): readonly NodeView[] {
     this.#member();
     return [...this.views.values()].sort((a, b) => (a.node.name < b.node.name ? -1 : 1));
+  }
+
+  async countedNodes(): Promise<readonly NodeView[]> {
+    return this.nodes();
   }
 
   calledHosts(): readonly CalledHost[] {

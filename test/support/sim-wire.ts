@@ -1,5 +1,5 @@
-// The network between simulated hosts. It behaves as gRPC over TCP does: what is sent while a direction is cut arrives late, when the sender
-// may have given up; a connection breaks if the cut lasts; and a call whose answer is lost was carried out nevertheless.
+// The network between simulated hosts. It behaves as gRPC over TCP does: what is sent while a direction is cut arrives late, when the
+// sender may have given up; a connection breaks if the cut lasts; and a call whose answer is lost was carried out nevertheless.
 import { createHash, X509Certificate } from "node:crypto";
 import { unavailable, WeftError } from "../../src/base/errors.ts";
 import type { Batch, ManagerLink } from "../../src/cluster/protocol.ts";
@@ -305,6 +305,9 @@ class SimConnection implements Connection {
   releaseRanges: ManagerLink["releaseRanges"] = (ranges) => this.ask((server) => this.#linkOf(server).releaseRanges(ranges));
   publish: ManagerLink["publish"] = (publication) => this.ask((server) => this.#linkOf(server).publish(publication));
   reportDrain: ManagerLink["reportDrain"] = (drain) => this.ask((server) => this.#linkOf(server).reportDrain(drain));
+  reportInUse: ManagerLink["reportInUse"] = (inUse) => this.ask((server) => this.#linkOf(server).reportInUse(inUse));
+  endpoints: ManagerLink["endpoints"] = (networks) => this.ask((server) => this.#linkOf(server).endpoints(networks));
+  countEndpoints: ManagerLink["countEndpoints"] = () => this.ask((server) => this.#linkOf(server).countEndpoints());
   leave: ManagerLink["leave"] = () => this.ask((server) => this.#linkOf(server).leave());
   changeNetwork: ManagerLink["changeNetwork"] = (change) => this.ask((server) => this.#linkOf(server).changeNetwork(change));
   createNetwork: ManagerLink["createNetwork"] = (network) => this.ask((server) => this.#linkOf(server).createNetwork(network));

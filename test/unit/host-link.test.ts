@@ -1,8 +1,9 @@
-// What a cluster's networks make of what their hosts are attached to: subnets that are free on all of them, and an MTU that each one's link carries.
+// What a cluster's networks make of what their hosts are attached to: subnets that are free on all of them, and an MTU that each one's link
+// carries.
 import dns from "node:dns";
 import { setTimeout as wait } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
-import type { NodeRow } from "../../src/cluster/rows.ts";
+import type { InUse, NodeRow } from "../../src/cluster/rows.ts";
 import type { ClusterView } from "../../src/cluster/view.ts";
 import { builtinDrivers, DriverRegistry } from "../../src/drivers/registry.ts";
 import { lastingBeside, sourceTowards } from "../../src/host/addresses.ts";
@@ -15,9 +16,9 @@ type LinkedBench = Bench & { underlay: { mtuBytes: number } };
 /** A manager with these other hosts. */
 const manager = (...others: Partial<NodeRow>[]): Promise<LinkedBench> => managerWith({}, ...others);
 
-type Parts = { store?: Store; namespaces?: MemoryNamespaces; askUses?: ClusterView["askUses"] };
+type Parts = { store?: Store; namespaces?: MemoryNamespaces; askUses?: ClusterView["askUses"]; rows?: Record<string, InUse> };
 
-async function managerWith({ askUses, ...parts }: Parts, ...others: Partial<NodeRow>[]): Promise<LinkedBench> {
+async function managerWith({ askUses, rows = {}, ...parts }: Parts, ...others: Partial<NodeRow>[]): Promise<LinkedBench> {
   const underlay = { addresses: ["192.0.2.1"], mtuBytes: 9000, vxlanPort: 4789 };
   const node = (number: number) => ({ id: `${number}`, number, addresses: [`192.0.2.${number}`], vxlanPort: 4789, clusterPort: 7946 });
   const nodes = others.map((other, at) => ({ ...node(at + 2), ...other }));
@@ -25,6 +26,7 @@ async function managerWith({ askUses, ...parts }: Parts, ...others: Partial<Node
     ...{ self: { id: "1", isManager: true }, generation: 0, pools: { isClusters: () => false } },
     ...{ otherNodes: () => nodes, networks: () => [], services: () => [], endpointsOf: () => [], distances: () => new Map() },
     ...{ node: () => node(1), whyNoManager: () => null, createNetwork: async () => {}, hostChanged: () => {}, askUses },
+    inUseBy: ({ name }: NodeRow) => rows[name] ?? null,
   } as unknown as ClusterView;
   const bench = await startController({ ...parts, options: { cluster, underlay, drivers: new DriverRegistry(builtinDrivers(underlay)) } });
   await bench.controller.restore();
@@ -32,7 +34,10 @@ async function managerWith({ askUses, ...parts }: Parts, ...others: Partial<Node
 }
 
 it("chooses subnets that no host is attached to, and warns of one that the user names", async () => {
-  const { controller } = await manager({ name: "old" }, { name: "b", attached: ["10.0.0.0/24", "fd00:7::/64"], mtuBytes: 1500 });
+  const { controller } = await managerWith(
+    { rows: { b: { subnets: [], ports: [], addresses: [] } } },
+    { name: "b", attached: ["10.0.0.0/24", "fd00:7::/64"], mtuBytes: 1500 },
+  );
   for (const request of [{ name: "intern" }, { name: "ingress", ingress: true }]) {
     const { ipam } = await controller.networks.create({ ...request, driver: "overlay" });
     expect(ipam[0]!.subnet).toMatch(/^10\.0\.[12]\.0\/24$/);
@@ -64,6 +69,29 @@ it("waits for hosts that answer late, and names those that don't answer", async 
   expect(controller.networks.inspect("free").warnings).toEqual([
     "host c didn't answer in time whether 10.77.2.0/24 is free there: `weft status` on that host warns if it isn't",
   ]);
+});
+
+it("takes from the rows what fifty hosts use, and asks only a few whose rows object", async () => {
+  const names = Array.from({ length: 50 }, (_, n) => `h${n}`);
+  const used = (prefix: string, name: string, isRoute = false) => ({ prefix, what: ` on host ${name}`, isRoute });
+  const subnets = (name: string, n: number) => [used(`10.70.${n}.0/24`, name), used("10.80.0.0/24", name), used("10.0.0.0/8", name, true)];
+  const rows = Object.fromEntries(names.map((name, n) => [name, { subnets: subnets(name, n), ports: [], addresses: [] }]));
+  const asked: string[] = [];
+  const askUses = async (place: string) => {
+    asked.push(place);
+    // Host h8 has just given up its subnet, and the others don't answer.
+    return { usedSubnets: async () => (place.startsWith("192.0.2.10:") ? [] : await new Promise(() => {})), close: () => {} };
+  };
+  const { controller } = await managerWith({ askUses: askUses as never, rows }, ...names.map((name) => ({ name })));
+  const create = (name: string, subnet: string) => controller.networks.create({ name, driver: "overlay", ipam: [{ subnet }] });
+  await create("free", "10.71.0.0/24");
+  expect([asked, controller.networks.inspect("free").warnings]).toEqual([[], []]);
+  await create("freed", "10.70.8.0/24");
+  expect(asked.splice(0)).toEqual(["192.0.2.10:7946"]);
+  await expect(create("used", "10.70.49.128/25")).rejects.toThrow("10.70.49.0/24 on host h49");
+  expect(asked.splice(0)).toEqual(["192.0.2.51:7946"]);
+  await expect(create("common", "10.80.0.0/16")).rejects.toThrow("10.80.0.0/24 on host h");
+  expect(asked).toHaveLength(4);
 });
 
 it("refuses a subnet that this host is attached to", async () => {

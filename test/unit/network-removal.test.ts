@@ -12,6 +12,7 @@ it("names the hosts that are down, and the way on if they are gone for good", as
     ...{ otherNodes: () => others, networks: () => null, whyNoManager: () => null, createNetwork: async () => {}, hostChanged: () => {} },
     endpointsOf: () => ["b", "c", "d"].map((node) => ({ id: `of-${node}`, node, ipv4: null, ipv6: null })),
     distances: () => new Map([...down].map((name) => [name, Number.POSITIVE_INFINITY])),
+    inUseBy: () => null,
     removeNetwork: async () => {
       isRemoved = true;
     },

@@ -59,7 +59,18 @@ it("have one sentence for each reason, with what helps", () => {
   ]);
 });
 
+it("are ready for each other without keys, as long as they share no network", () => {
+  expect([...b!.keys.stored.keys()]).toEqual([]);
+  expect(seenBy(b!, c!.host)).toMatchObject({ state: "ready", path: null, warnings: [] });
+});
+
 describe("two hosts behind NATs", () => {
+  beforeEach(async () => {
+    for (const { controller, host } of [b!, c!])
+      await cluster.finish(controller.sandboxes.create({ name: host.name, networks: [{ network: "shop" }] }));
+    await cluster.settle();
+  });
+
   it("have keys with each other, and know which host relays", () => {
     expect([...b!.keys.stored.keys()].sort()).toEqual(["192.0.2.1", atC]);
     expect([...c!.keys.stored.keys()].sort()).toEqual(["192.0.2.1", "240.0.0.2"]);

@@ -5,6 +5,7 @@ import { Client, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { overlayAddress } from "../../cluster/node-places.ts";
 import { type Admission, ConnectionLost, type JoinRequest, type ManagerLink, type Standing } from "../../cluster/protocol.ts";
+import type { EndpointRow } from "../../cluster/rows.ts";
 import type { PortsRequest, Reach, ReachRequest, UseLink } from "../../cluster/wire.ts";
 import type { FaultLink } from "../../faults/across-hosts.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
@@ -20,7 +21,17 @@ import type { MethodsOf, RequestOf, ResponseOutOf } from "../proto.ts";
 import { fromFailure, fromStatus } from "../status.ts";
 import { ALL_PORTS, familyObstacle, type Hailing, shutForOverlays } from "./hail.ts";
 import { whatIsShut } from "./knock.ts";
-import { admissionOf, batchesOf, joinMessage, nodeRowOf, publicationMessage, rowChangeMessage, tokenRowOf } from "./messages.ts";
+import {
+  admissionOf,
+  batchesOf,
+  endpointOf,
+  joinMessage,
+  nodeRowOf,
+  partMessage,
+  publicationMessage,
+  rowChangeMessage,
+  tokenRowOf,
+} from "./messages.ts";
 import { KEEPALIVE } from "./server.ts";
 import { BETWEEN, SESSION_METADATA } from "./services.ts";
 
@@ -251,6 +262,7 @@ export function connectManager(address: string, identity: () => Identity, sessio
           ...{ addresses: [...request.addresses], starts: [...request.starts] },
           ...{ attached: [...(request.attached ?? [])], missing: [...(request.missing ?? [])] },
           features: [...(request.features ?? [])],
+          part: partMessage(request.part),
         },
         signal,
       );
@@ -276,6 +288,21 @@ export function connectManager(address: string, identity: () => Identity, sessio
       void (await caller.call("manager", "ReleaseRanges", { networkId, ranges: [...ranges] })),
     publish: async (publication) => void (await caller.call("manager", "Publish", publicationMessage(publication, revision))),
     reportDrain: async (drain) => void (await caller.call("manager", "ReportDrain", { drain: JSON.stringify(drain) })),
+    reportInUse: async (inUse) => void (await caller.call("manager", "ReportInUse", { inUse: JSON.stringify(inUse) })),
+    async endpoints(networks) {
+      const rows: EndpointRow[] = [];
+      for await (const { endpoints, more } of caller.stream(
+        "manager",
+        "Endpoints",
+        { networkIds: [...networks] },
+        AbortSignal.timeout(ANSWER_MS),
+      )) {
+        rows.push(...endpoints.map(endpointOf));
+        if (!more) return rows;
+      }
+      throw caller.silence();
+    },
+    countEndpoints: async () => (await caller.call("manager", "CountEndpoints", {})).counts,
     leave: async () => void (await caller.call("manager", "Leave", {})),
     createNetwork: async (network) => void (await caller.call("manager", "CreateNetwork", { network: JSON.stringify(network) })),
     changeNetwork: async ({ before, after }) =>

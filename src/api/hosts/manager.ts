@@ -6,7 +6,19 @@ import type { ManagerLink } from "../../cluster/protocol.ts";
 import { callerOf, holderOf } from "../../trust/credentials.ts";
 import type { CallContext, Handlers } from "../calls.ts";
 import { toFailure } from "../status.ts";
-import { batchMessages, drainOf, networkOf, publicationOf, rowChangeOf, serviceRowOf, tokenRequestOf, updateOf } from "./messages.ts";
+import {
+  batchMessages,
+  drainOf,
+  endpointMessages,
+  inUseOf,
+  networkOf,
+  partOf,
+  publicationOf,
+  rowChangeOf,
+  serviceRowOf,
+  tokenRequestOf,
+  updateOf,
+} from "./messages.ts";
 import { BETWEEN, SESSION_METADATA } from "./services.ts";
 
 export function managerHandlers(manager: () => Manager | null, log: Logger): Handlers<typeof BETWEEN.manager> {
@@ -20,8 +32,8 @@ export function managerHandlers(manager: () => Manager | null, log: Logger): Han
     return current.linkFor(node?.id ?? "", String(session), print);
   };
   return {
-    async *Follow({ revision, life, ...request }, context) {
-      const known = { ...request, revision: Number(revision), life: Number(life) };
+    async *Follow({ revision, life, part, ...request }, context) {
+      const known = { ...request, ...partOf(part), revision: Number(revision), life: Number(life) };
       for await (const batch of linkOf(context).follow(known, context.signal)) yield* batchMessages(batch);
     },
     async Describe(facts, context) {
@@ -56,6 +68,14 @@ export function managerHandlers(manager: () => Manager | null, log: Logger): Han
       await linkOf(context).reportDrain(drainOf(drain));
       return {};
     },
+    async ReportInUse({ inUse }, context) {
+      await linkOf(context).reportInUse(inUseOf(inUse));
+      return {};
+    },
+    async *Endpoints({ networkIds }, context) {
+      yield* endpointMessages(await linkOf(context).endpoints(networkIds));
+    },
+    CountEndpoints: async (_request, context) => ({ counts: await linkOf(context).countEndpoints() }),
     async Leave(_request, context) {
       await linkOf(context).leave();
       return {};

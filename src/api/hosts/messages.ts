@@ -13,9 +13,12 @@ import type {
 } from "../../cluster/protocol.ts";
 import {
   type EndpointRow,
+  type InUse,
   type NodeDrain,
   type NodeRow,
   readDrain,
+  readEndpoint,
+  readInUse,
   readNetwork,
   readNode,
   readRing,
@@ -25,9 +28,11 @@ import {
   type TokenRow,
 } from "../../cluster/rows.ts";
 import { readPorts } from "../../records/read.ts";
-import type { NetworkRecord, PublishedPort } from "../../records/records.ts";
+import type { Id, NetworkRecord, PublishedPort } from "../../records/records.ts";
+import type { EndpointsResponse } from "../generated/weft/v1/EndpointsResponse.ts";
 import type { EnrolRequest } from "../generated/weft/v1/EnrolRequest.ts";
 import type { FollowResponse, FollowResponse__Output } from "../generated/weft/v1/FollowResponse.ts";
+import type { Part, Part__Output } from "../generated/weft/v1/Part.ts";
 import type { PublishRequest, PublishRequest__Output } from "../generated/weft/v1/PublishRequest.ts";
 import type { RowChange as RowChangeMessage, RowChange__Output as RowChangeMessage__Output } from "../generated/weft/v1/RowChange.ts";
 
@@ -50,13 +55,20 @@ const ROWS_PER_MESSAGE = 1000;
 /** Followers with the same revision share a batch, and so its messages, which are then encoded only once (services.ts). */
 const shared = new WeakMap<Batch, FollowResponse[]>();
 
-function messageAt({ store, revision, complete, rows, ring, isSetBack = false }: Batch, at: number): FollowResponse {
+export const partMessage = (part: readonly Id[] | null | undefined): Part | null =>
+  part === undefined ? null : { all: part === null, networkIds: [...(part ?? [])] };
+
+export const partOf = (message: Part__Output | null): Pick<Batch, "part"> =>
+  message ? { part: message.all ? null : message.networkIds } : {};
+
+function messageAt({ store, revision, complete, rows, ring, isSetBack = false, part }: Batch, at: number): FollowResponse {
   const some = rows.slice(at, at + ROWS_PER_MESSAGE);
   return {
     ...{ store, revision, complete, ring: ring === null ? "" : JSON.stringify(ring) },
     rows: some.map(({ key, value }) => ({ key, value: value === null ? "" : JSON.stringify(value) })),
     more: at + ROWS_PER_MESSAGE < rows.length,
     setBack: isSetBack,
+    part: partMessage(part),
   };
 }
 
@@ -78,10 +90,19 @@ export async function* batchesOf(messages: AsyncIterable<FollowResponse__Output>
     if (message.more) continue;
     const { store, revision, complete, setBack: isSetBack } = message;
     const ring = message.ring === "" ? null : read("the key ring", message.ring, readRing);
-    yield { store, revision: Number(revision), complete, rows, ring, isSetBack };
+    yield { store, revision: Number(revision), complete, rows, ring, isSetBack, ...partOf(message.part) };
     rows = [];
   }
 }
+
+export function* endpointMessages(rows: readonly EndpointRow[]): Generator<EndpointsResponse> {
+  for (let at = 0; at === 0 || at < rows.length; at += ROWS_PER_MESSAGE) {
+    const endpoints = rows.slice(at, at + ROWS_PER_MESSAGE).map((row) => JSON.stringify(row));
+    yield { endpoints, more: at + ROWS_PER_MESSAGE < rows.length };
+  }
+}
+
+export const endpointOf = (text: string): EndpointRow => read("an endpoint", text, readEndpoint);
 
 // ── publications ──
 
@@ -103,6 +124,8 @@ export const publicationOf = ({ endpoints, removed, complete, addresses, revisio
 });
 
 export const drainOf = (text: string): NodeDrain => read("the state of the drain", text, readDrain);
+
+export const inUseOf = (text: string): InUse => read("what the host uses", text, readInUse);
 
 export const networkOf = (text: string): NetworkRecord => read("the network", text, readNetwork);
 

@@ -6,9 +6,14 @@ import type { RowChange } from "../protocol.ts";
 /** Sending more changes than this costs as much as sending all rows of an ordinary cluster. */
 const CHANGES_MAX = 10_000;
 
+export interface Changed extends RowChange {
+  /** The row's earlier value. Null: there was no row. Absent: unknown. */
+  readonly before?: Json;
+}
+
 interface Commit {
   readonly revision: number;
-  readonly changes: readonly RowChange[];
+  readonly changes: readonly Changed[];
 }
 
 export class Journal {
@@ -21,7 +26,7 @@ export class Journal {
     this.#start = start;
   }
 
-  add(revision: number, changes: readonly RowChange[]): void {
+  add(revision: number, changes: readonly Changed[]): void {
     this.#commits.push({ revision, changes });
     this.#count += changes.length;
     while (this.#count > CHANGES_MAX) {
@@ -31,14 +36,17 @@ export class Journal {
     }
   }
 
-  /** Returns the current state of the rows that have changed since. Null: not all of these changes are known. */
-  since(revision: number): RowChange[] | null {
+  /** Returns the rows that have changed since, as they were then and are now. Null: not all of these changes are known. */
+  since(revision: number): Changed[] | null {
     if (revision < this.#start) return null;
-    const rows = new Map<string, Json>();
+    const rows = new Map<string, Changed>();
     for (let at = this.#after(revision); at < this.#commits.length; at++) {
-      for (const { key, value } of this.#commits[at]!.changes) rows.set(key, value);
+      for (const change of this.#commits[at]!.changes) {
+        const first = rows.get(change.key);
+        rows.set(change.key, first === undefined ? change : { ...first, value: change.value });
+      }
     }
-    return Array.from(rows, ([key, value]) => ({ key, value }));
+    return [...rows.values()];
   }
 
   /** The position of the first commit after the revision. */

@@ -4,7 +4,7 @@
 import { notFound, unavailable, WeftError } from "../../base/errors.ts";
 import type { Change, Check, Json, Store } from "../../store/store.ts";
 import { FEATURES, type Feature } from "../features.ts";
-import type { Batch, FollowRequest, RowChange } from "../protocol.ts";
+import type { FollowRequest, RowChange } from "../protocol.ts";
 import { Replica } from "../replica.ts";
 import {
   ADDRESS_PREFIX,
@@ -12,17 +12,16 @@ import {
   DELETIONS_GUARD,
   ENDPOINT_PREFIX,
   GONE_PREFIX,
-  isForAll,
+  IN_USE_PREFIX,
   type NodeId,
   OPENINGS_KEY,
   RANGE_PREFIX,
   REMOVED_PREFIX,
-  RING_KEY,
   readStoreMark,
   STORE_KEY,
   type StoreMark,
 } from "../rows.ts";
-import { Journal } from "./journal.ts";
+import { type Changed, Journal } from "./journal.ts";
 import { withNeeds } from "./needs.ts";
 import { isPast, type Openings, opened, readOpenings } from "./store-openings.ts";
 
@@ -40,7 +39,7 @@ interface Row {
   readonly revision: number;
 }
 
-const OF_HOSTS = [ADDRESS_PREFIX, ENDPOINT_PREFIX, RANGE_PREFIX];
+const OF_HOSTS = [ADDRESS_PREFIX, ENDPOINT_PREFIX, RANGE_PREFIX, IN_USE_PREFIX];
 
 /** This many failed plans in a row mean that something is wrong with the store's watch. */
 const ATTEMPTS = 100;
@@ -50,9 +49,9 @@ export class Ledger {
   readonly #store: Store;
   /** The stored form, including fields that a later version has added. */
   readonly #rows = new Map<string, Row>();
-  /** Keys of addresses, endpoints and ranges, by host. */
+  /** Keys of addresses, endpoints, ranges and what is in use, by host. */
   readonly #owned = new Map<NodeId, Set<string>>();
-  readonly #listeners = new Set<(changes: readonly RowChange[]) => void>();
+  readonly #listeners = new Set<(changes: readonly Changed[]) => void>();
   #journal = new Journal(0);
   /** Commits in progress. */
   readonly #committing = new Set<Promise<unknown>>();
@@ -134,12 +133,16 @@ export class Ledger {
     return this.#rows.get(key)?.revision ?? 0;
   }
 
+  *rows(): Generator<RowChange> {
+    for (const [key, { value }] of this.#rows) yield { key, value };
+  }
+
   /** The rows whose keys start with this. Only for rare requests. */
   withPrefix(prefix: string): (readonly [key: string, value: Json])[] {
     return [...this.#rows].flatMap(([key, { value }]) => (key.startsWith(prefix) ? [[key, value] as const] : []));
   }
 
-  /** The keys of the host's addresses, endpoints and ranges. */
+  /** The keys of the host's addresses, endpoints and ranges, and of what it has in use. */
   ownedBy(node: NodeId): ReadonlySet<string> {
     return this.#owned.get(node) ?? new Set();
   }
@@ -150,7 +153,7 @@ export class Ledger {
   }
 
   /** The listener is called after each commit, when the replica includes it. */
-  onCommit(listener: (changes: readonly RowChange[]) => void): void {
+  onCommit(listener: (changes: readonly Changed[]) => void): void {
     this.#listeners.add(listener);
   }
 
@@ -167,13 +170,9 @@ export class Ledger {
     return opening !== undefined && id === this.#mark.id && this.knownBy({ store, revision }) === null;
   }
 
-  /** Returns what a copy at this revision lacks. Null: the copy has nothing. */
-  batchSince(known: number | null, isManager: boolean): Batch {
-    const { storeId: store, revision } = this;
-    const changed = known === null || known > revision ? null : (this.#journal.since(known) ?? this.#writtenSince(known));
-    const rows = changed ?? this.#rowsAfter(0);
-    const ring = changed === null || this.revisionOf(RING_KEY) > known! ? this.replica.ring : null;
-    return { store, revision, complete: changed === null, rows: rows.filter(({ key }) => isManager || isForAll(key)), ring };
+  /** Returns the rows that have changed after this revision. Null: that is unknown, so a copy needs all rows. */
+  changedSince(known: number): readonly Changed[] | null {
+    return known > this.revision ? null : (this.#journal.since(known) ?? this.#writtenSince(known));
   }
 
   /** Refuses all changes from here on, until `unseal`. Resolves with the last revision when none is in progress. */
@@ -228,10 +227,7 @@ export class Ledger {
    * it may have been restored from a snapshot in between, and nothing in it shows that.
    */
   #writtenSince(known: number): RowChange[] | null {
-    return this.#isShared || known < this.revisionOf(DELETIONS_GUARD) ? null : this.#rowsAfter(known);
-  }
-
-  #rowsAfter(known: number): RowChange[] {
+    if (this.#isShared || known < this.revisionOf(DELETIONS_GUARD)) return null;
     const rows: RowChange[] = [];
     for (const [key, { value, revision }] of this.#rows) if (revision > known) rows.push({ key, value });
     return rows;
@@ -266,7 +262,7 @@ export class Ledger {
     // What happens to the rows after their move doesn't affect the hosts that still follow.
     if (this.#mark.moved !== undefined) return;
     const { revision } = changes[0]!;
-    const rows = changes.map(({ key, value, deleted }) => ({ key, value: deleted ? null : value }));
+    const rows = changes.map(({ key, value, deleted }) => ({ key, value: deleted ? null : value, before: this.valueOf(key) }));
     for (const { key, value, deleted } of changes) this.#set(key, deleted ? null : { value, revision });
     this.#journal.add(revision, rows);
     // Another manager that shares the store may have given the store a new id.

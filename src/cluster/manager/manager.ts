@@ -218,6 +218,15 @@ export class Manager {
       releaseRanges: async (released) => await releaseRanges(ledger, member, released),
       publish: async (publication) => await publish(ledger, member, publication),
       reportDrain: async (drain) => await nodes.reportDrain(member().id, drain),
+      reportInUse: async (inUse) => await nodes.reportInUse(member().id, inUse),
+      endpoints: async (networks) => {
+        member();
+        return [...new Set(networks)].flatMap((network) => [...ledger.replica.endpointsOf(network).values()]);
+      },
+      countEndpoints: async () => {
+        member();
+        return Object.fromEntries(ledger.replica.endpointCounts);
+      },
       leave: async () => void (await this.removeNode(member().id)),
       renew: async (fingerprint, shown = fingerprint) => await this.#renew(member(), [fingerprint, shown]),
       createNetwork: onManagers("networks of the cluster are created", (network) => createNetwork(ledger, network)),

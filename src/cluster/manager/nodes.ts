@@ -8,6 +8,8 @@ import type { RandomBytes } from "../random-id.ts";
 import {
   CLUSTER_KEY,
   GOSSIP_KEYS,
+  type InUse,
+  inUseKey,
   joiningGuard,
   type NodeDrain,
   type NodeId,
@@ -47,21 +49,14 @@ const ATTACHED_MAX = 64;
 
 export class Nodes {
   readonly #ledger: Ledger;
-  /** Null: not computed since hosts changed. */
-  #byFingerprint: ReadonlyMap<string, NodeRow> | null = null;
 
   constructor(ledger: Ledger) {
     this.#ledger = ledger;
-    ledger.replica.onChange(({ nodes }) => {
-      if (nodes.size > 0) this.#byFingerprint = null;
-    });
   }
 
   /** The host that this certificate belongs to. Null: it isn't a member, or the certificate is no longer valid. */
   byFingerprint(fingerprint: string): NodeRow | null {
-    const nodes = [...this.#ledger.replica.nodes.values()];
-    this.#byFingerprint ??= new Map(nodes.flatMap((node) => node.fingerprints.map((one) => [one, node] as const)));
-    return this.#byFingerprint.get(fingerprint) ?? null;
+    return this.#ledger.replica.nodeByFingerprint(fingerprint) ?? null;
   }
 
   /**
@@ -112,6 +107,15 @@ export class Nodes {
       const bounded = { state, members, open, services: namesIn(drain.services) };
       const after = before.availability === "drain" ? { ...before, drain: bounded } : before;
       return { checks: [nodeKey(id)], puts: changed(before, after), deletes: [], result: undefined };
+    });
+  }
+
+  async reportInUse(id: NodeId, { subnets, ports, addresses }: InUse): Promise<void> {
+    const row = { node: id, subnets, ports, addresses };
+    await this.#ledger.change(() => {
+      this.member(id);
+      const isSame = isDeepStrictEqual(this.#ledger.valueOf(inUseKey(id)), row);
+      return { checks: [nodeKey(id)], puts: isSame ? [] : [[inUseKey(id), row] as const], deletes: [], result: undefined };
     });
   }
 

@@ -10,7 +10,9 @@ import type { Id, NetworkRecord } from "../../records/records.ts";
 import type { Json } from "../../store/store.ts";
 import type { Publication } from "../protocol.ts";
 import {
+  ADDRESS_PREFIX,
   addressKey,
+  ENDPOINT_PREFIX,
   type EndpointRow,
   endpointKey,
   type NodeId,
@@ -18,7 +20,6 @@ import {
   networkGuard,
   networkKey,
   nodeKey,
-  RANGE_PREFIX,
   rangeKey,
   readEndpoint,
 } from "../rows.ts";
@@ -29,6 +30,9 @@ import { holderName } from "./services.ts";
 
 /** How many problems an error names. */
 const TROUBLES_NAMED = 10;
+
+/** Reports whether a complete publication names all such rows of its host. */
+const isPublished = (key: string): boolean => key.startsWith(ADDRESS_PREFIX) || key.startsWith(ENDPOINT_PREFIX);
 
 interface Trouble {
   readonly code: ErrorCode;
@@ -91,7 +95,7 @@ class Publishing {
     }
     const owned = this.#ledger.ownedBy(this.#node);
     const gone = complete
-      ? [...owned].filter((key) => !key.startsWith(RANGE_PREFIX) && !this.#named.has(key) && this.#ledger.revisionOf(key) <= revision)
+      ? [...owned].filter((key) => isPublished(key) && !this.#named.has(key) && this.#ledger.revisionOf(key) <= revision)
       : removed.map(({ networkId, id }) => endpointKey(networkId, id)).filter((key) => owned.has(key));
     return { checks: this.#checks, puts: this.#puts, deletes: gone, result: this.#troubles };
   }

@@ -108,7 +108,7 @@ export class ClosedPorts {
     const { replica, self } = this.#options;
     const needs = { encrypted: false, plain: false };
     for (const { id: network, driver, options } of replica.networks.values()) {
-      const nodes = new Set(Array.from(replica.endpointsOf(network).values(), ({ node }) => node));
+      const nodes = replica.hostsOn(network);
       if (driver !== "overlay" || !nodes.has(id) || !nodes.has(self)) continue;
       const isEncrypted = options.encrypted !== undefined && !/^(0|f|false)$/i.test(options.encrypted);
       needs[isEncrypted ? "encrypted" : "plain"] = true;

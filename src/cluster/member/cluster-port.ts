@@ -120,6 +120,6 @@ export class ClusterPort {
   }
 
   #holderOf(print: string): NodeRow | undefined {
-    return [...this.#options.replica.nodes.values()].find(({ fingerprints }) => fingerprints.includes(print));
+    return this.#options.replica.nodeByFingerprint(print);
   }
 }

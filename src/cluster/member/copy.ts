@@ -1,8 +1,10 @@
 // Keeps a host's copy of the rows on its disk, so it has all networks, names and addresses after a restart without a manager. The copy is
 // written immediately while little changes, and once a second while much changes; a manager that stands by writes more often. The manager
 // that serves sends again what the copy lacks.
+import { isDeepStrictEqual } from "node:util";
 import type { Timers } from "../../base/clock.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
+import type { Id } from "../../records/records.ts";
 import type { Entry, Json, Store } from "../../store/store.ts";
 import type { Batch } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
@@ -18,6 +20,11 @@ export const PLACE_KEY = "copy";
 interface Place {
   readonly store: string;
   readonly revision: number;
+  /**
+   * For a copy with the endpoints of only some networks. Earlier versions don't know that it lacks the others, so `revision` is 0 then,
+   * which makes them ask for all rows.
+   */
+  readonly part?: { readonly revision: number; readonly networks: readonly Id[] };
 }
 
 export class StoredCopy {
@@ -26,6 +33,7 @@ export class StoredCopy {
   /** Whether rows that aren't due are to be deleted. */
   #isComplete = false;
   #place: Place | null = null;
+  #part: readonly Id[] | null;
   readonly #timers: Timers;
   readonly #writes = new SerialQueue();
   readonly #failed: (error: Error) => void;
@@ -42,25 +50,31 @@ export class StoredCopy {
     // The copy may have been written by a version that sent all addresses to workers.
     const isWhole = rows.some(({ key }) => key === STORE_KEY);
     const used = isWhole ? rows : rows.filter(({ key }) => !key.startsWith(ADDRESS_PREFIX));
-    if (place !== undefined) replica.apply({ ...place, complete: true, rows: used, ring: null });
-    return new StoredCopy(store, timers, failed);
+    const part = place?.part?.networks ?? null;
+    if (place !== undefined)
+      replica.apply({ store: place.store, revision: (place.part ?? place).revision, complete: true, rows: used, ring: null, part });
+    return new StoredCopy(store, part, timers, failed);
   }
 
-  private constructor(store: Store, timers: Timers, failed: (error: Error) => void) {
+  private constructor(store: Store, part: readonly Id[] | null, timers: Timers, failed: (error: Error) => void) {
+    this.#part = part;
     this.#store = store;
     this.#timers = timers;
     this.#failed = failed;
   }
 
-  add({ store, revision, complete, rows, ring }: Batch): void {
+  add({ store, revision, complete, rows, ring, part }: Batch): void {
     if (complete) {
       this.#due.clear();
       this.#isComplete = true;
     }
     for (const { key, value } of rows) this.#due.set(key, value);
     if (ring !== null) this.#due.set(RING_KEY, { ...ring });
+    const networks = part !== undefined ? part : complete ? null : this.#part;
     // An empty batch changes nothing that matters after a restart.
-    if (rows.length > 0 || complete || ring !== null) this.#place = { store, revision };
+    if (rows.length > 0 || complete || ring !== null || !isDeepStrictEqual(networks, this.#part))
+      this.#place = networks === null ? { store, revision } : { store, revision: 0, part: { revision, networks } };
+    this.#part = networks;
     if (this.#pause === null) this.#writeSoon();
   }
 
@@ -95,7 +109,7 @@ export class StoredCopy {
       const puts = [...due].filter(([, value]) => value !== null).map(([key, value]) => ({ key, value }));
       const deletes = [...due].filter(([, value]) => value === null).map(([key]) => key);
       if (isComplete) for (const key of await keysIn(this.#store)) if (key !== PLACE_KEY && !due.has(key)) deletes.push(key);
-      await this.#store.commit({ puts: [...puts, { key: PLACE_KEY, value: { ...place } }], deletes });
+      await this.#store.commit({ puts: [...puts, { key: PLACE_KEY, value: place as unknown as Json }], deletes });
     } catch (error) {
       if (!this.#isComplete) for (const [key, value] of due) if (!this.#due.has(key)) this.#due.set(key, value);
       this.#isComplete ||= isComplete;
@@ -116,7 +130,7 @@ export class StoredCopy {
 }
 
 /** Starts a copy with these rows. */
-export async function writeCopy(store: Store, rows: readonly Entry[], place: Place): Promise<void> {
+export async function writeCopy(store: Store, rows: readonly Entry[], place: Omit<Place, "part">): Promise<void> {
   await store.commit({ puts: [...rows.map(({ key, value }) => ({ key, value })), { key: PLACE_KEY, value: { ...place } }] });
 }
 

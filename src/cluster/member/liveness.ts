@@ -1,9 +1,11 @@
 // Which hosts of the cluster are alive, and how far away they are: the sockets, timers and rows around src/gossip.
 //
 // Nothing depends on this alone. A host that is down keeps its rows, and its names lead to it as long as no other host has them.
+import { isDeepStrictEqual } from "node:util";
 import type { Clock, Timers } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { Gossip, type MemberView } from "../../gossip/gossip.ts";
+import type { GossipMember } from "../../gossip/members.ts";
 import type { Ring } from "../../gossip/seal.ts";
 import { isRoamingAddress } from "../../net/roaming-address.ts";
 import type { Identity } from "../../trust/credentials.ts";
@@ -11,7 +13,8 @@ import type { NodeState } from "../admin.ts";
 import { RELAY } from "../features.ts";
 import { type HostPath, type HostWithPath, leads, pathWarnings, TOO_OLD } from "../host-path.ts";
 import { isLost, placesOf } from "../node-places.ts";
-import type { Replica } from "../replica.ts";
+import { newsMs } from "../protocol.ts";
+import type { Replica, ReplicaChanges } from "../replica.ts";
 import type { NodeId, NodeRow, RingRow } from "../rows.ts";
 import { generationIn, generationOf, stampOf } from "../store-id.ts";
 import type { DatagramSocket, ProbeWire } from "../wire.ts";
@@ -31,6 +34,8 @@ export interface LivenessOptions {
   readonly onLife: (life: number) => void;
   /** The paths of encrypted traffic, which reaches more hosts than probes do. */
   readonly paths: () => ReadonlyMap<NodeId, HostPath>;
+  /** Reports whether encrypted traffic hasn't looked for a path to the host, because the two share no network. */
+  readonly isUntried: (node: NodeId) => boolean;
   /** Called when a host's state has changed. */
   readonly changed: (node: NodeRow, state: NodeState) => void;
 }
@@ -71,11 +76,12 @@ export class Liveness {
   }
 
   #begin(ring: RingRow): Gossip {
-    const { self, clock, random, onLife, timers, changed, log, wire, identity } = this.#options;
+    const { self, clock, random, onLife, timers, changed, log, wire, identity, replica } = this.#options;
     return new Gossip({
       self: { number: self.number, life: self.life },
       ring: keysOf(ring),
       ...{ clock, random, onLife },
+      firstProbeMs: newsMs(replica.nodes.size),
       send: (datagram, address, port) => {
         if (!isRoamingAddress(address)) this.#socket?.send(datagram, address, port);
       },
@@ -110,7 +116,7 @@ export class Liveness {
   async start(): Promise<void> {
     const { wire, self, port } = this.#options;
     this.#socket = await wire.open(self.addresses, port, (datagram, from) => this.#gossip?.receive(datagram, from));
-    this.follow(true);
+    this.follow();
   }
 
   async stop(): Promise<void> {
@@ -119,8 +125,8 @@ export class Liveness {
     this.#socket = null;
   }
 
-  /** Applies what the rows say. `nodes`: whether hosts have changed. */
-  follow(nodes: boolean): void {
+  /** Applies what the rows say. `nodes`: the hosts that have changed. */
+  follow(nodes: ReplicaChanges["nodes"] = new Map()): void {
     if (this.#socket === null) return;
     const { replica } = this.#options;
     const isFirst = this.#gossip === null;
@@ -129,16 +135,14 @@ export class Liveness {
     this.#gossip.setRevision(stampOf(replica.store, replica.revision));
     if (replica.ring !== this.#ring && !isFirst) this.#gossip.setRing(keysOf(replica.ring));
     this.#ring = replica.ring;
-    if (!nodes && !isFirst) return;
+    for (const { after } of nodes.values()) if (after !== null) this.#byNumber.set(after.number, after);
+    if (
+      !isFirst &&
+      [...nodes.values()].every(({ before, after }) => before && after && isDeepStrictEqual(memberOf(before), memberOf(after)))
+    )
+      return;
     this.#byNumber = new Map([...replica.nodes.values()].map((node) => [node.number, node]));
-    this.#gossip.setMembers(
-      [...replica.nodes.values()].map(({ number, addresses, clusterPort: port, isRoaming = false }) => ({
-        number,
-        addresses,
-        port,
-        isRoaming,
-      })),
-    );
+    this.#gossip.setMembers(Array.from(replica.nodes.values(), memberOf));
   }
 
   #report(node: NodeRow, state: NodeState): void {
@@ -152,7 +156,7 @@ export class Liveness {
     const paths = this.#options.paths();
     const far = (this.#gossip?.members() ?? []).filter((member) => member.state === "alive" && this.#isFar(member));
     const before = this.#reached;
-    this.#reached = new Set(far.flatMap(({ number }) => (leads(paths.get(this.#byNumber.get(number)?.id ?? "")) ? number : [])));
+    this.#reached = new Set(far.flatMap((member) => (this.#stateOf(member, paths) === "ready" ? member.number : [])));
     const changed = far.filter(({ number }) => before.has(number) !== this.#reached.has(number));
     this.generation++;
     for (const { number } of changed) this.#report(this.#byNumber.get(number)!, this.#reached.has(number) ? "ready" : "unreachable");
@@ -197,7 +201,12 @@ export class Liveness {
 
   #stateOf(member: MemberView, paths = this.#options.paths()): NodeState {
     const isAway = member.state === "alive" && this.#isFar(member) && !leads(paths.get(this.#byNumber.get(member.number)?.id ?? ""));
-    return isAway ? "unreachable" : STATES[member.state];
+    return isAway && !this.#isUntried(member) ? "unreachable" : STATES[member.state];
+  }
+
+  /** Two roaming hosts will find each other through a relay when they need to. */
+  #isUntried({ number, viaOthersOnly }: MemberView): boolean {
+    return !viaOthersOnly && this.#options.isUntried(this.#byNumber.get(number)?.id ?? "");
   }
 
   /** The paths of encrypted traffic to live hosts, except those still being looked for. Empty: there are no encrypted networks. */
@@ -226,6 +235,7 @@ export class Liveness {
     if (member.state === "dead") return null;
     if (encrypted !== undefined && (encrypted.kind !== "direct" || encrypted.roundTripMs !== null)) return encrypted;
     if (member.viaOthersOnly) return { kind: "none", reason: "it answers other hosts, but not this one" };
+    if (this.#isFar(member) && this.#isUntried(member)) return null;
     if (this.#isFar(member))
       return { kind: "none", reason: "both hosts are behind a NAT or firewall, which only encrypted networks can cross" };
     return { kind: "direct", roundTripMs: member.roundTripMs };
@@ -275,6 +285,10 @@ export class Liveness {
     return await ask(place, node.id);
   }
 }
+
+const memberOf = ({ number, addresses, clusterPort, isRoaming }: NodeRow): GossipMember => ({
+  ...{ number, addresses, port: clusterPort, isRoaming: isRoaming === true },
+});
 
 function keysOf({ position, keys }: RingRow): Ring {
   const [previous, current, next] = keys.map((key) => new Uint8Array(Buffer.from(key, "base64")));

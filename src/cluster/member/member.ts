@@ -1,12 +1,13 @@
 // This host as a running member of its cluster. On a manager, the rows are those of the store itself; other hosts follow a manager.
 import { isDeepStrictEqual } from "node:util";
+import { within } from "../../base/clock.ts";
 import { unavailable } from "../../base/errors.ts";
 import { type Repeated, repeat } from "../../base/repeat.ts";
 import { RELAY_MBIT_MANAGER } from "../../config/defaults.ts";
 import { partOf } from "../../store/part.ts";
 import { fingerprint } from "../../trust/authority.ts";
 import type { Identity } from "../../trust/credentials.ts";
-import { FEATURES, namesOf } from "../features.ts";
+import { FEATURES, namesOf, PARTS } from "../features.ts";
 import { Manager } from "../manager/manager.ts";
 import { managerAddresses, nearFamilyFirst, placesOf } from "../node-places.ts";
 import type { HostFacts, ManagerLink, Standing } from "../protocol.ts";
@@ -20,6 +21,7 @@ import { type Announcements, announce } from "./announcements.ts";
 import { ClusterPort } from "./cluster-port.ts";
 import { StoredCopy } from "./copy.ts";
 import { type Membership, nextLife } from "./identity.ts";
+import { InUseReports } from "./in-use-reports.ts";
 import type { Liveness } from "./liveness.ts";
 import { ManagerSearch } from "./manager-search.ts";
 import { type MemberOptions, managerOptions, nameOf, ROWS } from "./options.ts";
@@ -43,6 +45,10 @@ export interface MemberEvents {
 
 /** How often this host and the rows are compared, in case a step failed. */
 const COMPARE_MS = 60_000;
+/** About this many hosts send the manager all their rows at each comparison. The others only repeat what has failed. */
+const PUBLISHING_HOSTS = 10;
+/** A manager that has just failed still seems to be connected. */
+const ASK_MS = 2000;
 const SESSION_BYTES = 16;
 /** Each report of where a manager is interrupts the search, so some time must pass between two. */
 const HEARD_MS = 2000;
@@ -53,6 +59,7 @@ export class Member {
   readonly #copy: StoredCopy | null;
   #host: ClusterHost | null = null;
   #publisher: Publisher | null = null;
+  #reports: InUseReports | null = null;
   readonly port: ClusterPort;
   #comparisons: Repeated | null = null;
   #announcements: Announcements | null = null;
@@ -68,6 +75,8 @@ export class Member {
   readonly #search: ManagerSearch;
   /** What a manager was last told about this host; null: nothing yet. */
   #told: HostFacts | null = null;
+  /** Whether this host's own store has refused that, for example because the disk was full. */
+  #isUntold = false;
   readonly #events: MemberEvents;
   readonly replica: Replica;
   /** Serves the rows from this host's file. */
@@ -139,7 +148,7 @@ export class Member {
       }
       this.#followStore();
       this.#adjustCopy();
-      this.liveness?.follow(changes.nodes.size > 0);
+      this.liveness?.follow(changes.nodes);
       this.#renewal.changed(changes);
       // A manager of an earlier version drops them when it changes anything else in this host's row.
       const own = changes.nodes.get(keys.membership.self.id);
@@ -209,7 +218,7 @@ export class Member {
       applied: (batch) => {
         this.#copy!.add(batch);
         this.#comeHome();
-        this.liveness?.follow(false);
+        this.liveness?.follow();
         void this.#search.findSuccessor().then((isFound) => {
           if (!isFound) return;
           void this.shared?.standAside();
@@ -223,6 +232,7 @@ export class Member {
         // Others may know this host by an address that it no longer has.
         void this.#announcements?.now();
         void this.#publisher?.all();
+        this.#reports?.connected();
         void this.#host?.follow();
         void this.#renewal.follow();
       },
@@ -295,9 +305,20 @@ export class Member {
     return this.session === null || this.session.state === "following";
   }
 
+  /** Reports whether the rows tell what hosts use. While a manager of an earlier version serves, these rows aren't updated. */
+  get keepsInUse(): boolean {
+    return [...this.replica.managers.values()].every(({ features }) => features?.includes(PARTS));
+  }
+
   /** Makes a request to a manager, which may be this host. */
   readonly call = <T>(request: (link: ManagerLink) => Promise<T>): Promise<T> =>
     this.#link === null ? this.session!.call(request) : request(this.#link);
+
+  /** The same for something that a user can do without. Null: no manager answers. */
+  async askIfConnected<T>(request: (link: ManagerLink) => Promise<T>): Promise<T | null> {
+    if (!this.isConnected) return null;
+    return await within(this.#options.timers, ASK_MS, this.call(request)).catch(() => null);
+  }
 
   /** Opens the cluster's port, follows a manager, and publishes what this host has. */
   async start(host: ClusterHost, pools: ClusterPools): Promise<void> {
@@ -329,6 +350,11 @@ export class Member {
     this.#host = host;
     this.#publisher = publisher;
     const stops = ["endpoint/", "sandbox/", "network/"].map((prefix) => store.watch(prefix, () => void publisher.changed()));
+    this.#reports = new InUseReports({
+      ...{ store, inUse: () => host.inUse(), call: this.call, timers },
+      isHeard: () => this.isConnected && this.node?.isRoaming !== true && this.keepsInUse,
+      failed: (error) => log.info({ err: error }, "cannot tell the manager yet which subnets and ports this host uses"),
+    });
     this.#unwatch = () => {
       for (const stop of stops) stop();
     };
@@ -341,8 +367,11 @@ export class Member {
     this.#announcements = this.#announce();
     this.#comparisons = repeat(
       async () => {
+        const { size } = this.replica.nodes;
+        const isAllDue = size <= PUBLISHING_HOSTS || this.#options.random() < PUBLISHING_HOSTS / size;
         // Without a manager, the next session publishes everything.
-        if (this.isConnected) await Promise.all([publisher.all(), this.#renewal.follow()]);
+        if (this.isConnected) await Promise.all([isAllDue ? publisher.all() : publisher.changed(), this.#renewal.follow()]);
+        if (this.#isUntold) this.#introduce();
         await host.follow();
       },
       COMPARE_MS,
@@ -378,6 +407,7 @@ export class Member {
           .catch((error: Error) => this.#options.log.warn({ err: error }, "cannot store how often this host has started"));
       },
       paths: () => this.#host?.paths() ?? new Map(),
+      isUntried: (node) => this.#host?.isUntried(node) === true,
       changed: (node, state) => this.#host?.nodeEvent(state, node),
     });
   }
@@ -409,6 +439,7 @@ export class Member {
 
   /** Tells the manager about this host, if anything has changed since the last time. */
   hostChanged(): void {
+    this.#reports?.changed();
     // A manager of an earlier version doesn't store which subnets this host is attached to. To tell it anything, this host has to follow it
     // again.
     const heard = (host: HostFacts): HostFacts => (this.node?.mtuBytes === undefined ? { ...host, attached: [], mtuBytes: 0 } : host);
@@ -417,9 +448,11 @@ export class Member {
 
   /** Tells the manager about this host again. */
   #introduce(): void {
+    this.#isUntold = false;
     this.call((link) => link.describe(this.#describe())).catch((error: Error) => {
       // A manager of an earlier version learns it when this host follows it again.
       this.session?.leaveManager();
+      this.#isUntold = this.session === null;
       this.#options.log.info({ err: error }, "cannot send this host's description to the manager yet");
     });
   }
@@ -466,6 +499,11 @@ export class Member {
     await this.#publisher?.all();
   }
 
+  /** The same with the next change or comparison. */
+  publishLater(): void {
+    this.#publisher?.doubt();
+  }
+
   /** Resolves when a manager has everything that has changed on this host's part of the cluster's networks, or can't have it. */
   async publishChanges(): Promise<void> {
     await this.#publisher?.changed();
@@ -497,6 +535,7 @@ export class Member {
     await this.#comparisons?.end();
     await this.session?.stop();
     await this.#publisher?.end();
+    await this.#reports?.end();
     await this.port.close();
     await this.manager?.close();
     await this.shared?.close();

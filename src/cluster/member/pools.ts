@@ -19,6 +19,8 @@ import type { Replica } from "../replica.ts";
 export interface PoolsOptions {
   readonly replica: () => Replica | null;
   readonly call: <T>(request: (link: ManagerLink) => Promise<T>) => Promise<T>;
+  /** The endpoints that other hosts have on the network. */
+  readonly endpointsOf: (networkId: Id) => readonly LeasedAddresses[];
   /** The addresses of the endpoints that this host has stored. */
   readonly stored: () => readonly NetworkAddress[];
   /** Reports whether a manager is available immediately. */
@@ -137,7 +139,7 @@ export class ClusterPools implements NetworkPools {
   #known(replica: Replica, networkId: Id): Iterable<string> {
     if (replica.isWhole) return replica.addressesOf(networkId).keys();
     const vips = [...replica.services.values()].flatMap((row) => row.vips).filter((vip) => vip.networkId === networkId);
-    const endpoints = [...replica.endpointsOf(networkId).values(), ...vips].flatMap((row) => addressesOf(networkId, row));
+    const endpoints = [...this.#options.endpointsOf(networkId), ...vips].flatMap((row) => addressesOf(networkId, row));
     const own = [...this.#options.stored(), ...this.#held.values()].filter((one) => one.networkId === networkId);
     return new Set([...endpoints, ...own].map(({ address }) => address));
   }

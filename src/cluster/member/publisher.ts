@@ -1,7 +1,7 @@
 // Publishes what this host has on the cluster's networks. The host's own store decides what that is, and the rows follow it.
 //
 //   a change of the store or of a service's member ─> the rows that differ from those published before
-//   a new manager, a failure, each minute ─> all rows, which the manager compares with those it has
+//   a new manager, a failure, now and then ─> all rows, which the manager compares with those it has
 import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../base/errors.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
@@ -60,6 +60,11 @@ export class Publisher {
   all(): Promise<void> {
     this.#isComplete = false;
     return this.changed();
+  }
+
+  /** The same with the next change. */
+  doubt(): void {
+    this.#isComplete = false;
   }
 
   async end(): Promise<void> {

@@ -15,7 +15,7 @@ export interface SessionOptions {
   readonly managers: () => readonly string[];
   readonly connect: (manager: string) => Promise<Connection>;
   /** This host's current description. */
-  readonly describe: () => Omit<FollowRequest, "store" | "revision" | "isWhole">;
+  readonly describe: () => Omit<FollowRequest, "store" | "revision" | "isWhole" | "wantsPart" | "part">;
   /** Called after each applied batch. */
   readonly applied: (batch: Batch) => void;
   /** Called when a manager has sent everything that the copy lacked. */
@@ -38,10 +38,12 @@ export interface SessionOptions {
 export type SessionState = "joining" | "following" | "cut-off" | "removed";
 
 const RETRY_FIRST_MS = 200;
-/** In a large cluster, a manager that comes back gets a hundred sessions a second. */
-const RETRY_LAST_MS = 5000;
-const RETRY_LAST_MIN_MS = 500;
-const RETRY_MS_PER_HOST = 10;
+/**
+ * The longest pause between two attempts, each of which costs TLS connections. From 500 hosts on, a manager that comes back gets a hundred
+ * sessions a second.
+ */
+const retryLastMs = (hosts: number): number => Math.max(500, Math.min(5000, 100 * hosts), 10 * hosts);
+const IMPATIENT_MS = 1000;
 const LAST_ANSWERS_MS = 1000;
 /** How long a request waits for a manager while the session is moving to another. */
 const PATIENCE_MS = 5000;
@@ -53,7 +55,8 @@ export class Session {
   /** Ends the wait for the next attempt. */
   #hurry = new AbortController();
   #connection: Connection | null = null;
-  #waiting: (() => void)[] = [];
+  /** Ends the wait of each request that needs a manager. */
+  readonly #waiting = new Set<() => void>();
   #running: Promise<void> | null = null;
   /** Why each manager was last left, so that the log reports it only once. */
   readonly #reasons = new Map<string, string>();
@@ -95,7 +98,7 @@ export class Session {
   async stop(): Promise<void> {
     this.#ended.abort();
     this.#connection?.close();
-    for (const go of this.#waiting.splice(0)) go();
+    for (const go of [...this.#waiting]) go();
     await this.#running;
   }
 
@@ -114,11 +117,13 @@ export class Session {
 
   #nextConnection(): Promise<void> {
     return new Promise((resolve) => {
-      const cancel = this.#options.timers.after(PATIENCE_MS, resolve);
-      this.#waiting.push(() => {
+      const go = (): void => {
+        this.#waiting.delete(go);
         cancel();
         resolve();
-      });
+      };
+      const cancel = this.#options.timers.after(PATIENCE_MS, go);
+      this.#waiting.add(go);
     });
   }
 
@@ -132,7 +137,7 @@ export class Session {
   }
 
   async #run(): Promise<void> {
-    const { timers, random, managers } = this.#options;
+    const { random, managers } = this.#options;
     const { signal } = this.#ended;
     let retryMs = RETRY_FIRST_MS;
     while (!signal.aborted) {
@@ -141,7 +146,8 @@ export class Session {
         if (this.#hurry.signal.aborted) break;
         const wasFollowing = this.state === "following";
         try {
-          await this.#follow(manager);
+          await this.#follow(manager, false);
+          await this.#follow(manager, true);
         } catch (error) {
           if (signal.aborted) return;
           if (this.state === "following") {
@@ -159,10 +165,17 @@ export class Session {
       const over = AbortSignal.any([signal, this.#hurry.signal]);
       if (!over.aborted) await Promise.race([this.#options.lost(), new Promise((done) => over.addEventListener("abort", done))]);
       // Hosts that lost a manager don't all return at the same time.
-      await pause(timers, retryMs * (0.5 + random()), over);
+      await this.#rest(retryMs * (0.5 + random()), over);
       if (this.#hurry.signal.aborted) this.#hurry = new AbortController();
-      const lastMs = Math.max(RETRY_LAST_MIN_MS, Math.min(RETRY_LAST_MS, RETRY_MS_PER_HOST * this.#options.replica.nodes.size));
-      retryMs = Math.min(2 * retryMs, lastMs);
+      retryMs = Math.min(2 * retryMs, retryLastMs(this.#options.replica.nodes.size));
+    }
+  }
+
+  /** Waits for the next attempt, but only briefly while a request waits for a manager. */
+  async #rest(ms: number, over: AbortSignal): Promise<void> {
+    for (let leftMs = ms; leftMs > 0 && !over.aborted; leftMs -= IMPATIENT_MS) {
+      await pause(this.#options.timers, Math.min(leftMs, IMPATIENT_MS), over);
+      if (this.#waiting.size > 0) return;
     }
   }
 
@@ -176,28 +189,41 @@ export class Session {
     this.trouble = error instanceof WeftError ? error : unavailable(error.message);
     if (isRemoved && this.state !== "removed") {
       this.state = "removed";
-      for (const go of this.#waiting.splice(0)) go();
+      for (const go of [...this.#waiting]) go();
       removed();
     }
     if (isNew || wasFollowing) log("warn", "the manager is lost", { manager, error: error.message });
   }
 
-  /** Follows until the manager fails or is silent, and throws the reason. */
-  async #follow(manager: string): Promise<never> {
+  /**
+   * Follows until the manager fails or is silent, and throws the reason. Returns if the manager has an earlier version, and would only send
+   * changes to a copy that lacks some endpoints. `isFromStart`: asks for all rows.
+   */
+  async #follow(manager: string, isFromStart: boolean): Promise<void> {
     const { replica, connect, describe, applied, connected, nowIso, timers, log } = this.#options;
     const over = new AbortController();
     this.#following = over;
     this.#tried = manager;
     const connection = await connect(manager);
     try {
-      const { store, revision, isWhole } = replica;
-      const request = { store, revision, isWhole, missing: this.#lost.map(({ key }) => key), ...describe() };
+      const { store, revision } = isFromStart ? { store: "", revision: 0 } : replica;
+      const part = replica.part && [...replica.part];
+      const request = {
+        store,
+        revision,
+        isWhole: replica.isWhole,
+        wantsPart: true,
+        part,
+        missing: this.#lost.map(({ key }) => key),
+        ...describe(),
+      };
       const batches = connection.follow(request, AbortSignal.any([over.signal, this.#ended.signal]))[Symbol.asyncIterator]();
       for (;;) {
         const next = await beforeSilence(batches.next(), manager, timers);
         if (next.done) throw unavailable(`${manager} closed the connection`);
         this.#lost = next.value.isSetBack ? lostRows(next.value, replica) : [];
         if (this.#lost.length > 0) throw olderList(manager, this.#lost);
+        if (this.#connection === null && part !== null && next.value.part === undefined && !next.value.complete) return;
         replica.apply(next.value);
         this.currentAt = nowIso();
         applied(next.value);
@@ -209,7 +235,7 @@ export class Session {
         this.#reasons.clear();
         log("info", "this host follows a manager", { manager, revision: replica.revision });
         connected();
-        for (const go of this.#waiting.splice(0)) go();
+        for (const go of [...this.#waiting]) go();
       }
     } catch (error) {
       // A host that leaves may see its stream end before it receives the confirmation.

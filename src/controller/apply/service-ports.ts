@@ -1,7 +1,7 @@
 // Published ports of the cluster's services on this host. A service opens them on all hosts, and another host may have a sandbox or a
 // program that uses one:
 //
-//   when ports are published   all hosts that are up are asked (agreed-ports.ts)
+//   when ports are published   they must be free on all hosts that are up (agreed-ports.ts)
 //   later                      a host that joins, or was down, leaves the port to its user, warns about it, and tries again with each
 //                              comparison
 import { isDeepStrictEqual } from "node:util";
@@ -100,7 +100,11 @@ export async function retryPorts(context: ApplyContext): Promise<void> {
   });
 }
 
-export function forgetPorts({ openPorts, warnings }: Pick<ApplyContext, "openPorts" | "warnings">, id: Id): void {
+export function forgetPorts(
+  { openPorts, unaskedHosts, warnings }: Pick<ApplyContext, "openPorts" | "unaskedHosts" | "warnings">,
+  id: Id,
+): void {
+  unaskedHosts.delete(id);
   openPorts.delete(id);
   warnings.delete(WARNING_KEY + id);
 }

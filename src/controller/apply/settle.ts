@@ -133,7 +133,7 @@ function changesOf(context: ApplyContext): Changes {
   }
   noteShares(context);
   for (const id of services) {
-    if (state.services.get(id)?.cluster) cluster?.membersChanged();
+    if (state.services.get(id)?.cluster && state.membersOfService(id).length > 0) cluster?.membersChanged();
     reportMembers(context, id);
   }
   return changes;

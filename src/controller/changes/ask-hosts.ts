@@ -1,49 +1,67 @@
-// Asks the other hosts of the cluster a question that each can only answer for itself. Hosts that are down, can't be reached or don't know
-// the question don't count. A busy host in a large cluster may need seconds to hear from all others, so it gives up on none of them
-// earlier.
-import { pause, systemTimers } from "../../base/clock.ts";
-import type { NodeRow } from "../../cluster/rows.ts";
+// Finds out what the other hosts of the cluster use, before a network gets its subnets or a service its ports. Each host reports that in a
+// row (plan/in-use.ts), so a command costs the same however many hosts there are.
+//
+// A row may be some seconds old, so up to four hosts are asked anyway: all of a small cluster, and otherwise some whose rows object. Hosts
+// without a row, such as those with earlier versions, are always asked. If they don't answer, they are named.
+import { systemTimers, within } from "../../base/clock.ts";
+import type { InUse, NodeRow } from "../../cluster/rows.ts";
 import type { UseLink } from "../../cluster/wire.ts";
 import { callPlace } from "../plan/other-hosts.ts";
 import type { Context } from "../state/context.ts";
 
-/** The other hosts that are up. */
-export const livingHosts = ({ cluster }: Pick<Context, "cluster">): NodeRow[] =>
-  (cluster?.otherNodes() ?? []).filter(({ id }) => cluster!.distances().get(id) !== Number.POSITIVE_INFINITY);
-
+const CONFIRMED_MAX = 4;
+/** A busy host may need seconds to answer. It gets less time if its row can answer for it. */
 const ANSWER_MS = 5000;
+const CONFIRM_MS = 1000;
 
-export interface HostAnswers<T> {
-  readonly answers: readonly { readonly host: string; readonly answer: T }[];
-  /** The names of hosts that are up but haven't answered in time. */
-  readonly silent: readonly string[];
+export interface Question<T> {
+  /** The answer that follows from a host's row. Null: the row doesn't tell. */
+  readonly ofRow: (inUse: InUse) => T | null;
+  /** Reports whether the answer says that something is in use. */
+  readonly objects: (answer: T) => boolean;
+  readonly ask: (link: UseLink) => Promise<T>;
+  /** Whether hosts that are down count too. */
+  readonly isForGood: boolean;
 }
 
-/** Call this without locks, because two hosts may query each other at the same time. */
-export async function askHosts<T extends object>(
-  context: Context,
-  hosts: readonly NodeRow[],
-  question: (link: UseLink) => Promise<T>,
-): Promise<HostAnswers<T>> {
-  const ask = async (node: NodeRow): Promise<{ readonly host: string; readonly answer: T | null } | null> => {
-    const place = callPlace(context, node);
-    if (place === null) return null;
-    const over = new AbortController();
-    let link: UseLink | undefined;
-    try {
-      link = await context.cluster!.askUses(place);
-      const late = pause(systemTimers, ANSWER_MS, over.signal).then(() => null);
-      return { host: node.name, answer: await Promise.race([question(link), late]) };
-    } catch {
-      return null;
-    } finally {
-      over.abort();
-      link?.close();
-    }
-  };
-  const asked = (await Promise.all(hosts.map(ask))).filter((one) => one !== null);
-  return {
-    answers: asked.flatMap(({ host, answer }) => (answer === null ? [] : [{ host, answer }])),
-    silent: asked.flatMap(({ host, answer }) => (answer === null ? [host] : [])),
-  };
+export interface HostAnswer<T> {
+  readonly host: string;
+  readonly answer: T;
+}
+
+/**
+ * `unknown` receives the names of hosts about which nothing is known. Those that it has already aren't asked again. Roaming hosts don't
+ * count, because what they use changes with their place. Call this without locks, because two hosts may ask each other at the same time.
+ */
+export async function askHosts<T extends object>(context: Context, question: Question<T>, unknown: Set<string>): Promise<HostAnswer<T>[]> {
+  const { cluster } = context;
+  if (cluster === undefined) return [];
+  const distances = cluster.distances();
+  const isUp = ({ id }: NodeRow): boolean => distances.get(id) !== Number.POSITIVE_INFINITY;
+  const hosts = cluster.otherNodes().filter((node) => !node.isRoaming && !unknown.has(node.name) && (question.isForGood || isUp(node)));
+  let confirmations = CONFIRMED_MAX;
+  const answers = hosts.map(async (node): Promise<HostAnswer<T>[]> => {
+    const inUse = cluster.inUseBy(node);
+    const stored = inUse && question.ofRow(inUse);
+    const isAsked = isUp(node) && (stored === null || ((hosts.length <= CONFIRMED_MAX || question.objects(stored)) && confirmations-- > 0));
+    const answer = (isAsked ? await ask(context, node, question, stored === null ? ANSWER_MS : CONFIRM_MS) : null) ?? stored;
+    if (answer === null) unknown.add(node.name);
+    return answer === null ? [] : [{ host: node.name, answer }];
+  });
+  return (await Promise.all(answers)).flat();
+}
+
+/** Null: the host doesn't answer in time, or doesn't know the question. */
+async function ask<T>(context: Context, node: NodeRow, question: Question<T>, ms: number): Promise<T | null> {
+  const place = callPlace(context, node);
+  if (place === null) return null;
+  let link: UseLink | undefined;
+  try {
+    link = await context.cluster!.askUses(place);
+    return await within(systemTimers, ms, question.ask(link));
+  } catch {
+    return null;
+  } finally {
+    link?.close();
+  }
 }

@@ -115,29 +115,6 @@ export function attachedElsewhere({ cluster }: Pick<ViewContext, "cluster">): Ob
   );
 }
 
-/**
- * What this host uses in the subnets. A cluster network can't have such a subnet on all hosts. If a route leads to more than a subnet, that
- * doesn't mean that anything is there. `who`: this host's name in messages.
- */
-export async function usedWithin(
-  context: Pick<ViewContext, "drivers" | "namespaces" | "nameServers" | "state">,
-  subnets: readonly Prefix[],
-  who = "this host",
-): Promise<Obstacle[]> {
-  const attached = (await attachedSubnets(context)).map((prefix) => ({ prefix, what: `, which ${who} is attached to` }));
-  const own = [...context.state.networks.values()].filter(({ cluster }) => !cluster);
-  const networks = subnetsOf(own).map(({ name, prefix }) => ({ prefix, what: ` of network ${name} on ${who}` }));
-  const obstacles = hostObstacles(await hostNeeds(context), who);
-  const [present, routed] = [obstacles.filter(({ claim }) => claim === "attached"), obstacles.filter(isRoute)];
-  const uses = new PrefixSet([...attached, ...networks, ...present]);
-  return subnets.flatMap((subnet) => {
-    const found = uses.overlapping(subnet) ?? routed.find(({ prefix }) => containsPrefix(subnet, prefix));
-    return found === undefined ? [] : { prefix: found.prefix, claim: "used" as const, what: found.what };
-  });
-}
-
-const isRoute = ({ claim }: Obstacle): boolean => claim === "routed" || claim === "diverted";
-
 interface TakenSubnet {
   readonly name: string;
   readonly prefix: Prefix;

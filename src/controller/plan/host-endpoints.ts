@@ -59,21 +59,8 @@ export async function hiddenBy(
 const OFFSET_MAX = 65_534n;
 const CANDIDATES_MAX = 4096n;
 
-/**
- * The addresses to request, in turn: the last unused ones of the range, to leave the first ones to sandboxes. Both families use the same
- * position in their ranges.
- */
-export function* hostAddresses(
-  { state, cluster }: Pick<ViewContext, "state" | "cluster">,
-  network: NetworkRecord,
-): Generator<{
-  ipv4: string | null;
-  ipv6: string | null;
-}> {
-  const pair = subnetPairs(network.ipam)[0];
-  const ranges = [pair?.ipv4, pair?.ipv6].map((config) => (config ? parsePrefix(config.ipRange ?? config.subnet) : null));
-  const present = ranges.filter((range) => range !== null);
-  if (present.length === 0) return;
+/** The addresses on the network that are known to be in use. */
+export function takenAddresses({ state, cluster }: Pick<ViewContext, "state" | "cluster">, network: NetworkRecord): Set<string> {
   const taken = new Set<string>();
   const take = (text: string | null): unknown => text !== null && taken.add(canonicalAddress(bareAddress(text)));
   for (const { ipv4, ipv6 } of [...state.endpointsOfNetwork(network.id), ...(cluster?.endpointsOf(network.id) ?? [])]) {
@@ -81,6 +68,18 @@ export function* hostAddresses(
     take(ipv6);
   }
   for (const { gateway, auxAddresses } of network.ipam) for (const text of [gateway, ...Object.values(auxAddresses)]) take(text);
+  return taken;
+}
+
+/**
+ * The addresses to request, in turn: the last unused ones of the range, to leave the first ones to sandboxes. Both families use the same
+ * position in their ranges.
+ */
+export function* hostAddresses(network: NetworkRecord, taken: ReadonlySet<string>): Generator<Pick<EndpointRecord, "ipv4" | "ipv6">> {
+  const pair = subnetPairs(network.ipam)[0];
+  const ranges = [pair?.ipv4, pair?.ipv6].map((config) => (config ? parsePrefix(config.ipRange ?? config.subnet) : null));
+  const present = ranges.filter((range) => range !== null);
+  if (present.length === 0) return;
   const sizes = present.map(prefixSize);
   const last = [OFFSET_MAX, ...sizes.map((size) => size - 2n)].reduce((least, one) => (one < least ? one : least));
   const at = (range: (typeof ranges)[number], offset: bigint): string | null =>

@@ -8,13 +8,15 @@ import type { ViewContext } from "../state/context.ts";
 import { vtepAddress } from "./other-hosts.ts";
 import { isEncrypted } from "./peers.ts";
 
-type PathContext = Pick<ViewContext, "cluster" | "keys" | "state" | "underlay">;
+type PathContext = Pick<ViewContext, "cluster" | "keyPartners" | "keys" | "state" | "underlay">;
 
-/** The paths to the hosts with which this one has keys. */
+/** The paths to the hosts with which this one needs keys. Others may have dropped theirs already. */
 export function hostPaths(context: PathContext): ReadonlyMap<NodeId, HostPath> {
-  const { cluster, keys, state } = context;
+  const { cluster, keyPartners, keys, state } = context;
   const paths = new Map((keys?.peers() ?? []).map(({ address, path }) => [address, path]));
-  const hosts = (paths.size === 0 ? [] : (cluster?.otherNodes() ?? [])).flatMap((node) => {
+  const hosts = [...keyPartners].flatMap((id) => {
+    const node = cluster?.node(id);
+    if (node === undefined) return [];
     const address = vtepAddress(context, node, true);
     return address !== null && paths.has(address) && state.clusterPeers.get(address) === node.exchangeKey ? [{ node, address }] : [];
   });

@@ -190,12 +190,14 @@ export function callerRules(
   view: EndpointView,
 ): RuleDeclaration[] {
   const { endpoint, driver, network } = view;
+  const ofPolicies = policyLists(context, sandbox, view, INGRESS).map(({ list }) => ({ list, allowed: [] }));
+  const lists = [...listsOf(context, sandbox, view, INGRESS), ...ofPolicies];
+  if (lists.length === 0) return [];
   const own = [
     ...context.attached.addresses,
     ...driver.hostInterfaces(network).flatMap(({ addresses = [] }) => addresses.map(bareAddress)),
   ];
-  const ofPolicies = policyLists(context, sandbox, view, INGRESS).map(({ list }) => ({ list, allowed: [] }));
-  const rules = [...listsOf(context, sandbox, view, INGRESS), ...ofPolicies].flatMap(({ list, allowed }) => [
+  const rules = lists.flatMap(({ list, allowed }) => [
     // Without root, clients of a published port also have this host's address.
     ...(process.env.WEFT_ROOTLESS === undefined ? own : []).map((address) => addressRule(endpoint.id, list, address, ANY_PORT)),
     ...allowed.flatMap((one) =>

@@ -18,10 +18,19 @@ type Places = Pick<ViewContext, "underlay" | "cluster">;
 
 const selfOf = ({ cluster }: Pick<ViewContext, "cluster">): NodeRow | undefined => cluster?.node(cluster.self?.id ?? "");
 
+/** By the other host's row, because each of its endpoints and each service asks for them. */
+const vteps = new WeakMap<NodeRow, { readonly self: NodeRow; readonly plain: string | null; readonly encrypted: string | null }>();
+
 /** The address that this host uses for the other host's VTEP. Null: the network's traffic can't get there. */
 export function vtepAddress(context: Places, node: NodeRow, isEncrypted: boolean): string | null {
   const self = selfOf(context);
-  return peerAddress(self?.addresses ?? context.underlay.addresses, self, node, isEncrypted);
+  if (self === undefined) return peerAddress(context.underlay.addresses, self, node, isEncrypted);
+  let known = vteps.get(node);
+  if (known?.self !== self) {
+    known = { self, plain: peerAddress(self.addresses, self, node, false), encrypted: peerAddress(self.addresses, self, node, true) };
+    vteps.set(node, known);
+  }
+  return isEncrypted ? known.encrypted : known.plain;
 }
 
 /** Where this host reaches the other one: "192.0.2.1:7946". Null: it can't. */

@@ -15,10 +15,10 @@ import { serviceDeclaration } from "./backends.ts";
 import { doorResetDeclaration } from "./door-resets.ts";
 import { viewEndpoint } from "./endpoints.ts";
 import { placedStations } from "./faults.ts";
-import { callerRules, endpointDeclaration, isGuarded, isLimited, nameRules } from "./limits.ts";
+import { callerRules, endpointDeclaration, isLimited, nameRules } from "./limits.ts";
 import { linkDeclaration } from "./link-ports.ts";
 import { networkDeclaration } from "./networks.ts";
-import { groupDeclaration } from "./policies.ts";
+import { groupDeclaration, needsGroups } from "./policies.ts";
 
 interface Kind {
   /** The records that have such an owner each, by their prefix in the store. Null: there is one owner, which always exists. */
@@ -52,9 +52,10 @@ const KINDS: Readonly<Record<string, Kind>> = {
   // The addresses of sandboxes that the endpoint's lists of clients name, and of this host.
   callers: {
     of: ENDPOINT_PREFIX,
-    declare: ofEndpoint((context, endpoint, sandbox) =>
-      isGuarded(context, sandbox) ? { rules: callerRules(context, sandbox, viewEndpoint(context, endpoint)) } : null,
-    ),
+    declare: ofEndpoint((context, endpoint, sandbox) => {
+      const rules = callerRules(context, sandbox, viewEndpoint(context, endpoint));
+      return rules.length === 0 ? null : { rules };
+    }),
   },
   links: { of: ENDPOINT_PREFIX, declare: ofEndpoint(linkDeclaration) },
   resets: { of: ENDPOINT_PREFIX, declare: ofEndpoint(doorResetDeclaration) },
@@ -63,7 +64,8 @@ const KINDS: Readonly<Record<string, Kind>> = {
     of: NETWORK_PREFIX,
     declare: (context, id) => {
       const network = context.state.networks.get(id);
-      const { declaration, over } = network?.policies === undefined ? { declaration: null, over: [] } : groupDeclaration(context, network);
+      const isNeeded = network !== undefined && needsGroups(context, network);
+      const { declaration, over } = isNeeded ? groupDeclaration(context, network) : { declaration: null, over: [] };
       context.overShare.note(id, over);
       return declaration;
     },

@@ -9,7 +9,7 @@ import type { PolicyRecord } from "../../records/policies.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
-import { type EndpointView, viewEndpoints } from "./endpoints.ts";
+import { type EndpointView, viewEndpoint, viewEndpoints } from "./endpoints.ts";
 
 type Records = Pick<ViewContext, "state" | "drivers"> & Partial<Pick<ViewContext, "cluster">>;
 
@@ -75,6 +75,18 @@ function allStations({ state, cluster }: Records, network: NetworkRecord): Stati
     );
   });
   return [...all.map(({ station }) => station), ...services];
+}
+
+/**
+ * Reports whether this host needs the addresses that the network's policies name. On an overlay, a worker only does if a policy closes one
+ * of its sandboxes. Other hosts have them in any case, and so find out whether the policies fit.
+ */
+export function needsGroups(context: Records, { id, cluster, driver, policies }: NetworkRecord): boolean {
+  if (policies === undefined) return false;
+  if (!cluster || context.cluster?.self?.isManager !== false || context.drivers.get(driver).withRanges !== undefined) return true;
+  return stationsHere(context, id).some(
+    (one) => policiesOn(policies, "ingress", one).length + policiesOn(policies, "egress", one).length > 0,
+  );
 }
 
 /** The addresses of the sandboxes that the network's policies name, and the namespaces whose policies don't fit. */
@@ -166,9 +178,10 @@ export function closingPolicies(
   { network }: Pick<EndpointView, "network">,
   direction: Direction,
 ): ClosingPolicies[] {
-  const record = context.state.sandboxes.get(sandbox.id);
-  if (record === undefined || !(isEgress(network) || network.policies)) return [];
-  const views = viewEndpoints(context, sandbox).filter((view) => isEgress(network) || view.network.id === network.id);
+  const record = isEgress(network) || network.policies ? context.state.sandboxes.get(sandbox.id) : undefined;
+  if (record === undefined) return [];
+  const own = context.state.endpointsOfSandbox(sandbox.id).filter(({ networkId }) => networkId === network.id);
+  const views = isEgress(network) ? viewEndpoints(context, sandbox) : own.map((endpoint) => viewEndpoint(context, endpoint));
   return views.flatMap((view) => {
     const all = view.network.policies ?? [];
     if (record.isUnnamed) return all.some((policy) => policy[direction] !== undefined) ? { network: view.network, policies: [] } : [];

@@ -215,7 +215,9 @@ export interface ViewContext {
   readonly warnings: ReadonlyMap<string, string>;
   /** Kubernetes namespaces whose policies allow nothing here, because they need more rules than there is room for (policy/shares.ts). */
   readonly overShare: ReadonlySet<string>;
-  /** The names of hosts that didn't answer when a network was created here, by its id. */
+  /** The ids of the cluster's hosts with which this one needs keys. */
+  readonly keyPartners: ReadonlySet<string>;
+  /** The names of hosts about which nothing was known when a network or service got its subnets or ports here, by its id. */
   readonly unaskedHosts: ReadonlyMap<Id, readonly string[]>;
   readonly refusals: Pick<Refusals<Destination>, "of">;
   readonly refusedCallers: Pick<Refusals<Caller>, "of">;
@@ -244,6 +246,7 @@ export interface ApplyContext extends ViewContext {
   readonly ranges: RangeRouter;
   readonly attached: { subnets: readonly Prefix[]; addresses: readonly string[] };
   readonly warnings: Map<string, string>;
+  readonly keyPartners: Set<string>;
   readonly unaskedHosts: Map<Id, readonly string[]>;
   readonly inputs: Inputs;
   readonly hidden: Hidden;
@@ -288,6 +291,8 @@ export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Co
   readonly unclaimedSince: Map<Id, number>;
   /** Null: the daemon is starting, or has no front door. */
   readonly door: { host: DoorHost | null };
+  /** `meet` resolves when what was just attached to these networks reaches the other hosts on them, or after some seconds. */
+  readonly others: { meet: (networks: readonly Pick<NetworkRecord, "id">[]) => Promise<void> };
   /** Return why container engines still need a network. */
   readonly networkHolds: ((network: NetworkRecord) => NetworkHold | null)[];
   /** Return to which networks this host should have no route, because container engines couldn't create their own part of them. */
@@ -349,10 +354,12 @@ export function createContext(
     refusedContainers: new Map(),
     unclaimedSince: new Map(),
     door: { host: null },
+    others: { meet: async () => {} },
     freeSince: new Map(),
     networkHolds: [],
     routelessNetworks: [],
     warnings: new Map(),
+    keyPartners: new Set(),
     unaskedHosts: new Map(),
     host: {
       get networks() {

@@ -32,8 +32,26 @@ export function listNetworks({ state, pending }: Pick<ViewContext, "state" | "pe
   return [...state.networks.values()].filter(({ id }) => !pending.has(id)).sort(byName);
 }
 
-const unaskedText = ({ ipam }: NetworkRecord, hosts: readonly string[]): string =>
-  `${hosts.length === 1 ? "host" : "hosts"} ${someOf(hosts)} didn't answer in time whether ${ipam.map(({ subnet }) => subnet).join(" or ")} is free there: \`weft status\` on that host warns if it isn't`;
+/**
+ * Returns the result of `view`, which sees all endpoints of the network, even on a worker that isn't on it. Without `reference`: of all
+ * networks.
+ */
+export async function withAllEndpoints<T>(
+  context: Pick<ViewContext, "cluster" | "state">,
+  reference: string | undefined,
+  view: () => T,
+): Promise<T> {
+  const { cluster, state } = context;
+  if (!cluster?.self) return view();
+  return await cluster.withEndpointsOf(reference ? [findNetwork(context, reference).id] : [...state.networks.keys()], view);
+}
+
+/** Names the hosts about which nothing was known when the network or service got these subnets or ports. Null: there were none. */
+export function unaskedWarning({ unaskedHosts }: Pick<ViewContext, "unaskedHosts">, id: Id, wanted: readonly string[]): string | null {
+  const hosts = unaskedHosts.get(id) ?? [];
+  if (hosts.length === 0 || wanted.length === 0) return null;
+  return `${hosts.length === 1 ? "host" : "hosts"} ${someOf(hosts)} didn't answer in time whether ${wanted.join(" or ")} is free there: \`weft status\` on that host warns if it isn't`;
+}
 
 export function inspectNetwork(context: ViewContext, reference: string): NetworkView {
   const { state, pending } = context;
@@ -56,8 +74,11 @@ export function inspectNetwork(context: ViewContext, reference: string): Network
   const chosenOptions = driver.chosenOptions?.(network) ?? {};
   const overlap = overlapWarning(context, network.id);
   const obstacle = roamingObstacle(context, network);
-  const unasked = context.unaskedHosts.get(network.id) ?? [];
-  const late = unasked.length === 0 ? null : unaskedText(network, unasked);
+  const late = unaskedWarning(
+    context,
+    network.id,
+    network.ipam.map(({ subnet }) => subnet),
+  );
   const warnings = [
     ...[overlap, obstacle, late, missingHosts(context, network)].filter((text) => text !== null),
     ...(driver.warnings?.(network) ?? []),

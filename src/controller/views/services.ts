@@ -2,6 +2,7 @@
 import { alreadyExists, notFound } from "../../base/errors.ts";
 import { bareAddress } from "../../net/text.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
+import { textOf } from "../../records/published-ports.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { entranceTargets, entranceWarnings } from "../plan/entrance.ts";
 import { type MemberElsewhere, membersElsewhere, statusHere } from "../plan/member-states.ts";
@@ -12,6 +13,7 @@ import { exclusive, type LockRequest } from "../state/locks.ts";
 import { byName, resolve } from "../state/names.ts";
 import type { ServiceMemberView, ServiceSummary, ServiceView } from "../types.ts";
 import { domainWarnings } from "./doors.ts";
+import { unaskedWarning } from "./networks.ts";
 import { type Figures, readFigures, trafficAt, trafficOf } from "./traffic.ts";
 
 /** `reference`: a name, an id, or the unique start of an id. */
@@ -132,6 +134,13 @@ export function viewService(context: ViewContext, service: ServiceRecord, figure
       ),
       ...entranceWarnings(context, service, members),
       ...domainWarnings(context, service, members),
+      ...[
+        unaskedWarning(
+          context,
+          service.id,
+          service.ports.map((port) => `port ${textOf(port)}`),
+        ) ?? [],
+      ].flat(),
     ],
   };
 }

@@ -18,6 +18,7 @@ afterEach(() => cluster.manager.close());
 const usage = (replica: Replica, stored: readonly NetworkAddress[]) =>
   new ClusterPools({
     replica: () => replica,
+    endpointsOf: (id) => [...replica.endpointsOf(id).values()],
     stored: () => stored,
     isConnected: () => true,
     call: () => Promise.reject(new Error("nothing is asked")),

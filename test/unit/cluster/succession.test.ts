@@ -32,6 +32,13 @@ describe("ids of stores", () => {
 /** The copies have everything after this time. What is younger is lost with the manager, as `recover` warns. */
 const COPIED_MS = 100;
 
+/** What the host shows of the other hosts' endpoints. A worker without sandboxes has to ask its manager. */
+const endpointsAt = ({ cluster, world }: SimHost, id: string) =>
+  world.finish(
+    "endpoints",
+    cluster!.withEndpointsOf([id], () => cluster!.endpointsOf(id)),
+  );
+
 describe("managers", () => {
   let world: World;
   let [a, b, c, d]: SimHost[] = [];
@@ -100,7 +107,7 @@ describe("managers", () => {
     await world.time.pass(20_000);
     expect(leaders()).toEqual([leader, leader, leader, leader]);
     expect(names(a!)).toEqual(["web"]);
-    const rows = d!.cluster!.endpointsOf(web.id);
+    const rows = await endpointsAt(d!, web.id);
     expect(rows.map((row) => row.ipv4)).toEqual([ipv4]);
     // The numbers of hosts that may have joined since the copy was current aren't given again.
     const { token } = await world.finish("token", a!.cluster!.createToken({ role: "worker", ttlS: null, uses: null }));
@@ -187,13 +194,14 @@ describe("managers", () => {
     expect(leader).toBeDefined();
     expect(leaders()).toEqual([leader, leader, leader, leader]);
     expect(all.map(names)).toEqual([["web"], ["web"], ["web"], ["web"]]);
-    // Each host's sandboxes are published. Two managers that served at the same time may have given an address twice, which the hosts report.
+    // Each host's sandboxes are published. Two managers that served at the same time may have given an address twice, which the hosts
+    // report.
     const endpoints = all.flatMap((host) => {
       const warnings = host.cluster!.status().warnings.join();
       return host.controller!.endpointsOn(web.id).filter(({ name }) => !warnings.includes(`endpoint ${name} has`));
     });
     for (const host of all) {
-      const known = new Set(host.cluster!.endpointsOf(web.id).map(({ id }) => id));
+      const known = new Set((await endpointsAt(host, web.id)).map(({ id }) => id));
       const own = new Set(host.controller!.endpointsOn(web.id).map(({ id }) => id));
       expect(endpoints.filter(({ id }) => !known.has(id) && !own.has(id))).toEqual([]);
     }

@@ -15,6 +15,7 @@ import { attempt, commit, commitThenApply, put } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
 import { exclusive, networkLock, sandboxLock, shared } from "../../state/locks.ts";
 import type { AttachRequest } from "../../types.ts";
+import { findNetwork } from "../../views/networks.ts";
 import { refuseTakenName } from "../../views/sandboxes.ts";
 import { disconnect } from "../endpoints/connections.ts";
 import { withHost } from "../endpoints/host.ts";
@@ -42,9 +43,12 @@ const hasAddresses = (endpoint: Pick<EndpointRecord, "ipv4" | "ipv6">, { ipv4, i
 /** Returns the name of the interface that the engine finds on the host. */
 export async function attachContainer(context: Context, request: ContainerRequest): Promise<string> {
   const { leavesByHost = false, attach } = request;
-  if (!leavesByHost) return await attachHeld(context, request);
-  const { network } = planEndpoint(context, attach);
-  return await withHost(context, [network], () => attachHeld(context, { ...request, attach: { ...attach, gwPriority: BY_HOST } }), true);
+  const byHost = (): Promise<string> => attachHeld(context, { ...request, attach: { ...attach, gwPriority: BY_HOST } });
+  const name = await (leavesByHost
+    ? withHost(context, [planEndpoint(context, attach).network], byHost, true)
+    : attachHeld(context, request));
+  await context.others.meet([findNetwork(context, attach.network)]);
+  return name;
 }
 
 async function attachHeld(context: Context, request: ContainerRequest): Promise<string> {

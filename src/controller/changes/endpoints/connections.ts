@@ -41,6 +41,7 @@ export async function connect(context: Context, reference: string, request: Atta
   const endpoint = await withRanges(context, [requested.network], () => withHost(context, [requested.network], connectPlanned));
   await refreshLinkingSandboxes(context, id);
   await refreshMember(context, id);
+  await context.others.meet([requested.network]);
   return endpoint;
 }
 

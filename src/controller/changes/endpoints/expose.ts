@@ -37,6 +37,7 @@ export async function exposeNetwork(context: Context, reference: string, from: r
     }
     return await store(context, before, { ...before, exposed });
   });
+  await context.others.meet([network]);
   context.log("info", "network exposed", { name: network.name, to: network.exposed });
   return { network, routes: await waysIn(context, network), warnings: firewallWarnings(context, [network]) };
 }

@@ -11,11 +11,11 @@ import type { HostEndpoint, Id, NetworkRecord } from "../../../records/records.t
 import { networkKey } from "../../../store/keys.ts";
 import { applyNetwork } from "../../apply/networks.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
-import { hiddenBy, hostAddresses, joinsByItself, mayLeaveByHost } from "../../plan/host-endpoints.ts";
+import { hiddenBy, hostAddresses, joinsByItself, mayLeaveByHost, takenAddresses } from "../../plan/host-endpoints.ts";
 import { attempt, commit, commitThenApply, put } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
 import { exclusive, networkLock } from "../../state/locks.ts";
-import { heldNetwork } from "../../views/networks.ts";
+import { heldNetwork, withAllEndpoints } from "../../views/networks.ts";
 
 const WARNING_KEY = "host on ";
 
@@ -160,7 +160,8 @@ export async function joinHeld(
 }
 
 export async function claimAddresses(context: Context, network: NetworkRecord): Promise<AddressLease> {
-  for (const wanted of hostAddresses(context, network)) {
+  const taken = await withAllEndpoints(context, network.id, () => takenAddresses(context, network));
+  for (const wanted of hostAddresses(network, taken)) {
     try {
       return await context.ipam.requestAddresses(network.id, wanted);
     } catch (error) {

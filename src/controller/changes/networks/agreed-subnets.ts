@@ -1,24 +1,26 @@
 // Subnets that no host of the cluster uses for anything else, such as its LAN, a VPN or Docker's networks. A cluster network exists on all
-// hosts, and a host that already uses its subnet couldn't have an address there. So all hosts are asked before the network is created:
+// hosts, and a host that already uses its subnet couldn't have an address there. So this is checked first (ask-hosts.ts):
 //
 //   a subnet that the user names   is refused if a host uses it, with that host's name
 //   any other subnet               is replaced by another one, as long as one is free on all hosts
 //
-// Hosts that don't answer in time are reported to the user. They show a warning when they get the network (apply/overlaps.ts).
+// Hosts about which nothing is known are reported to the user. They show a warning when they get the network (apply/overlaps.ts).
+
+import type { SubnetUse } from "../../../cluster/protocol.ts";
 import type { Obstacle } from "../../../ipam/obstacles.ts";
 import { checkSubnets } from "../../../ipam/subnets.ts";
 import { parsePrefix } from "../../../net/prefix.ts";
 import type { IpamConfig } from "../../../records/records.ts";
-import { usedWithin } from "../../plan/host-conflicts.ts";
+import { subnetsInRow, usedWithin } from "../../plan/in-use.ts";
 import type { Context } from "../../state/context.ts";
-import { askHosts, livingHosts } from "../ask-hosts.ts";
+import { askHosts, type Question } from "../ask-hosts.ts";
 
 /** Another round means that all subnets chosen in the last one are in use somewhere. */
 const ROUNDS_MAX = 16;
 
 /**
  * `choose` is called with everything known to be in use, until nothing new is found. Returns all of it. `silent` receives the names of
- * hosts that don't answer. To be called without locks.
+ * hosts about which nothing is known. To be called without locks.
  */
 export async function usedByHosts(
   context: Context,
@@ -44,13 +46,14 @@ export async function refuseUsed(context: Context, subnets: readonly IpamConfig[
 async function usesOf(context: Context, subnets: readonly IpamConfig[], silent: Set<string>): Promise<Obstacle[]> {
   const texts = subnets.map(({ subnet }) => subnet);
   if (texts.length === 0) return [];
-  const asked = livingHosts(context).filter(({ name }) => !silent.has(name));
-  const answers = askHosts(context, asked, (link) => link.usedSubnets(texts));
-  const own = await usedWithin(
-    context,
-    texts.map((text) => parsePrefix(text)),
-  );
-  for (const name of (await answers).silent) silent.add(name);
-  const others = (await answers).answers.flatMap(({ answer }) => answer);
+  const prefixes = texts.map((text) => parsePrefix(text));
+  const question: Question<readonly SubnetUse[]> = {
+    ofRow: (row) => subnetsInRow(row, prefixes),
+    objects: (uses) => uses.length > 0,
+    ask: (link) => link.usedSubnets(texts),
+    isForGood: true, // a network can't change its subnets when a host comes back
+  };
+  const [answers, own] = await Promise.all([askHosts(context, question, silent), usedWithin(context, prefixes)]);
+  const others = answers.flatMap(({ answer }) => answer);
   return [...own, ...others.map(({ prefix, what }) => ({ prefix: parsePrefix(prefix), claim: "used" as const, what }))];
 }

@@ -34,7 +34,10 @@ export async function createSandbox(context: Context, request: CreateSandboxRequ
   const requested = checked.planned ?? (await planDefaultEndpoint(context));
   const networks = requested.map(({ network }) => network);
   const planned = (): PlannedEndpoint[] => requested.map((one) => asItIs(context, one));
-  return await withRanges(context, networks, () => withHost(context, networks, () => createPlanned(context, request, checked, planned())));
+  const create = (): Promise<SandboxView> => createPlanned(context, request, checked, planned());
+  const view = await withRanges(context, networks, () => withHost(context, networks, create));
+  await context.others.meet(networks);
+  return view;
 }
 
 async function createPlanned(

@@ -1,4 +1,4 @@
-// Finds ports that all hosts of the cluster can open for a service. The hosts are asked before the ports are stored:
+// Finds ports that all hosts of the cluster can open for a service. This is checked before the ports are stored (ask-hosts.ts):
 //
 //   a port that the user has chosen   the request is refused if any host can't open it, and the error names all such hosts
 //   any other port                    the daemon chooses one that is free on all hosts, even with mode=host: members may be anywhere
@@ -7,15 +7,15 @@
 // by another one.
 import { addressInUse, exhausted, WeftError } from "../../../base/errors.ts";
 import type { PortAnswer } from "../../../cluster/protocol.ts";
-import type { NodeRow } from "../../../cluster/rows.ts";
 import { type PortRange, type PortSpec, rangeSize } from "../../../net/port-spec.ts";
 import { isDoor } from "../../../records/doors.ts";
 import { NO_PORT, textOf } from "../../../records/published-ports.ts";
 import type { Id, PublishedPort, ServiceRecord } from "../../../records/records.ts";
 import { isElsewhere, refusedPorts } from "../../apply/service-ports.ts";
+import { portsInRow } from "../../plan/in-use.ts";
 import { type Context, newId } from "../../state/context.ts";
 import { PortBook } from "../../state/port-book.ts";
-import { askHosts, livingHosts } from "../ask-hosts.ts";
+import { askHosts, type Question } from "../ask-hosts.ts";
 
 /** How often hosts are queried for other ports after one of them refused some. */
 const ROUNDS_MAX = 16;
@@ -39,9 +39,13 @@ export async function withAgreedPorts(
   change: (publish: PortSpec[]) => Promise<void>,
 ): Promise<void> {
   for (let round = 1; ; round++) {
-    const agreed = await agreePorts(context, service, publish);
+    const unknown = new Set<string>();
+    const agreed = await agreePorts(context, service, publish, unknown);
     try {
-      return await change(agreed);
+      await change(agreed);
+      if (unknown.size > 0) context.unaskedHosts.set(service.id, [...unknown].sort());
+      else if (publish.length > 0) context.unaskedHosts.delete(service.id);
+      return;
     } catch (error) {
       const isChosen = agreed.some((spec) => !publish.includes(spec));
       const isTaken = error instanceof WeftError && error.code === "ADDRESS_IN_USE" && isChosen;
@@ -51,17 +55,17 @@ export async function withAgreedPorts(
 }
 
 /**
- * Returns the requests with a host port in each. Throws ADDRESS_IN_USE if a host can't open a port that the user chose. Hosts that don't
- * answer show a warning later. To be called without locks, because two hosts may ask each other at the same time.
+ * Returns the requests with a host port in each. Throws ADDRESS_IN_USE if a host can't open a port that the user chose. `unknown` receives
+ * the names of hosts about which nothing is known, which show a warning later. To be called without locks.
  */
 async function agreePorts(
   context: Context,
   service: Pick<ServiceRecord, "id" | "cluster" | "labels">,
-  publish: readonly PortSpec[] = [],
+  publish: readonly PortSpec[],
+  unknown: Set<string>,
 ): Promise<PortSpec[]> {
   const { cluster } = context;
   if (!service.cluster || isDoor(service) || cluster === undefined || publish.length === 0) return [...publish];
-  const others = livingHosts(context);
   const wishes = publish.flatMap((spec, at) => wishesOf(context, spec, at));
   const book = new PortBook();
   // This host may not have the newest services yet.
@@ -73,13 +77,13 @@ async function agreePorts(
   for (let round = 1; open.length > 0; round++) {
     const answers = await ask(
       context,
-      others,
       service.id,
       open.map(({ port }) => port),
+      unknown,
     );
     refuseNobodys(open, answers);
     open = open.filter(({ port }) => reasons(port, answers).size > 0);
-    refuseTaken(open, answers, others);
+    refuseTaken(open, answers);
     open = open.filter(({ choices }) => choices !== null);
     if (round === ROUNDS_MAX && open.length > 0) throw noneLeft(open[0]!);
     for (const wish of open) choose(context, book, wish);
@@ -125,15 +129,21 @@ const rangesOf = ({ hostPort, port }: PublishedPort): Pick<PortSpec, "hostPorts"
 
 /** Returns why hosts can't open the ports for a new service: this one, and with `isShared` all others that answer. */
 export const refusalsByHost = (context: Context, ports: readonly PublishedPort[], isShared: boolean): Promise<Answer[]> =>
-  ask(context, isShared ? livingHosts(context) : [], newId(context), ports);
+  ask(context, newId(context), ports, isShared ? new Set() : null);
 
-/** Asks this host and the others which of the ports they can't open. */
-async function ask(context: Context, others: readonly NodeRow[], service: Id, ports: readonly PublishedPort[]): Promise<Answer[]> {
+/** Returns which of the ports hosts can't open, this one's answer first. `unknown`: as for `askHosts`; null: only this host counts. */
+async function ask(context: Context, service: Id, ports: readonly PublishedPort[], unknown: Set<string> | null): Promise<Answer[]> {
   const { cluster } = context;
   const self = cluster?.node(cluster.self?.id ?? "")?.name ?? "this one";
-  const answers = askHosts(context, others, (link) => link.refusedPorts(service, ports));
+  const question: Question<PortAnswer> = {
+    ofRow: (row) => portsInRow(row, ports),
+    objects: ({ refused }) => refused.length > 0,
+    ask: (link) => link.refusedPorts(service, ports),
+    isForGood: false,
+  };
+  const answers = unknown === null ? [] : askHosts(context, question, unknown);
   const own = { host: self, ...(await refusedPorts(context, ports, service)) };
-  return [own, ...(await answers).answers.map(({ host, answer }) => ({ host, ...answer }))];
+  return [own, ...(await answers).map(({ host, answer }) => ({ host, ...answer }))];
 }
 
 /** Why hosts can't open the port: the hosts' names, by reason. */
@@ -157,10 +167,10 @@ function refuseNobodys(wishes: readonly Wish[], answers: readonly Answer[]): voi
   );
 }
 
-function refuseTaken(wishes: readonly Wish[], answers: readonly Answer[], others: readonly NodeRow[]): void {
+function refuseTaken(wishes: readonly Wish[], answers: readonly Answer[]): void {
   const refused = wishes.filter(({ choices }) => choices === null).map(({ port }) => ({ port, hosts: reasons(port, answers) }));
   // Ports that only this host can't open are refused in Docker's words, when the ports are reserved.
-  const isElsewhereToo = refused.some(({ hosts }) => [...hosts.values()].flat().some((name) => others.some((node) => node.name === name)));
+  const isElsewhereToo = refused.some(({ hosts }) => [...hosts.values()].flat().some((name) => name !== answers[0]!.host));
   if (!isElsewhereToo) return;
   const texts = refused.map(({ port, hosts }) => {
     const where = Array.from(hosts, ([reason, names]) => `${names.length === 1 ? "host" : "hosts"} ${names.sort().join(", ")}: ${reason}`);

@@ -3,14 +3,15 @@
 //   the cluster's copy of the rows ─ changed ─> follower ─> what this host lacks, or has in excess ─> store, datapath
 //
 // Each step uses the rows as they are when it runs, not the change that caused it. So steps can be skipped, repeated or delayed without
-// changing the result. A failed step is repeated.
+// changing the result. A step only looks at what the changes concern (due.ts); what fails is repeated with the next comparison.
 
+import { systemTimers, within } from "../../../base/clock.ts";
 import { notFound, type WeftError } from "../../../base/errors.ts";
 import { SerialQueue } from "../../../base/serial-queue.ts";
 import type { HostPath } from "../../../cluster/host-path.ts";
 import type { EndpointUse, LeavingEndpoint, NetworkAddress, PortAnswer, SubnetUse } from "../../../cluster/protocol.ts";
 import type { ReplicaChanges } from "../../../cluster/replica.ts";
-import type { EndpointRow, NodeId, NodeRow } from "../../../cluster/rows.ts";
+import type { EndpointRow, InUse, NodeId, NodeRow } from "../../../cluster/rows.ts";
 import type { ClusterHost, ClusterView, NodeAction, OwnEndpoint } from "../../../cluster/view.ts";
 import { formatPrefix, parsePrefix } from "../../../net/prefix.ts";
 import { bareAddress } from "../../../net/text.ts";
@@ -22,9 +23,10 @@ import { settle, settleRest } from "../../apply/settle.ts";
 import { moveDisplacedHost } from "../../changes/endpoints/displaced.ts";
 import { takeNetwork } from "../../changes/networks/take.ts";
 import { shareService } from "../../changes/services/change.ts";
-import { usedWithin } from "../../plan/host-conflicts.ts";
 import { hostRow } from "../../plan/host-endpoints.ts";
 import { hostPaths } from "../../plan/host-paths.ts";
+import { inUseHere, usedWithin } from "../../plan/in-use.ts";
+import { encryptedNetworks } from "../../plan/key-pairs.ts";
 import { remoteOwner, vtepAddress } from "../../plan/other-hosts.ts";
 import { isEncrypted } from "../../plan/peers.ts";
 import { hasEnded } from "../../plan/programs.ts";
@@ -33,12 +35,15 @@ import { attempt } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import type { EventAction } from "../../types.ts";
 import { usesOfOthers } from "../../views/traffic.ts";
+import { Due, hasMoved, isArrival, isReachedAnew } from "./due.ts";
 import { HostDrain } from "./host-drain.ts";
-import { followAbilities, followKeys } from "./keys.ts";
+import { followAbilities, PairKeys } from "./keys.ts";
 import { HostPaths } from "./paths.ts";
 import { dropNetwork, dropService } from "./removal.ts";
 import { takeService } from "./services.ts";
 
+/** How long a new sandbox waits for the other hosts on its networks. */
+const MEET_MS = 3000;
 const WARNING_KEY = "of the cluster: ";
 
 const missing = (name: string): WeftError =>
@@ -54,12 +59,12 @@ export class ClusterFollower implements ClusterHost {
   readonly #context: Context;
   readonly #drain: HostDrain;
   readonly #paths: HostPaths;
-  #pathsDue = false;
+  readonly #keys: PairKeys;
+  #due = new Due();
   #isDrainDue = false;
   readonly #queue = new SerialQueue();
   /** Endpoints of other hosts that have changed since the last step, by id; null: they were removed. */
   #endpoints = new Map<Id, EndpointRow | null>();
-  #networksDue = false;
   #isWaiting = false;
   #isOver = false;
 
@@ -70,6 +75,8 @@ export class ClusterFollower implements ClusterHost {
     this.#report = report;
     this.#drain = new HostDrain(context);
     this.#paths = new HostPaths(context);
+    this.#keys = new PairKeys(context);
+    context.others.meet = (networks) => this.#meet(networks);
     context.keys?.onPath(() => this.#pathChanged());
     context.members.onChange = () => {
       if (this.#isDrainDue) return;
@@ -83,13 +90,16 @@ export class ClusterFollower implements ClusterHost {
 
   nodeEvent(action: NodeAction, { id, name }: NodeRow): void {
     this.#report(action, id, name);
+    if (action === "create" || action === "update") return;
     this.#distancesChanged(); // members on hosts that are down get no new connections
     this.#soon();
   }
 
   changed({ nodes, networks, services, endpoints }: ReplicaChanges): void {
-    const { inputs } = this.#context;
+    const { cluster, inputs, keyPartners } = this.#context;
+    const due = this.#due;
     for (const { before, after } of endpoints) {
+      due.keys ||= isArrival(before, after) && !keyPartners.has(after.node);
       const { id } = (after ?? before)!;
       this.#endpoints.set(id, after);
       if ((after?.member?.since ?? Number.POSITIVE_INFINITY) >= (this.#context.leavingElsewhere.get(id) ?? 0))
@@ -99,12 +109,26 @@ export class ClusterFollower implements ClusterHost {
         if (row?.member !== undefined) inputs.changed(`cluster.membersOf ${row.member.service}`);
       }
     }
-    if (nodes.size + networks.size + services.size > 0) this.#networksDue = true;
-    if (nodes.size > 0) inputs.changed("cluster.otherNodes");
-    for (const id of networks) inputs.changed(`cluster.rangesOf ${id}`);
+    for (const id of services) due.services.add(id);
+    for (const id of networks) {
+      due.networks.add(id);
+      inputs.changed(`cluster.rangesOf ${id}`);
+    }
     for (const [id, { before, after }] of nodes) {
-      inputs.changed(`cluster.node ${id}`);
-      if (before?.availability !== after?.availability) this.#drainChanged();
+      const isSelf = id === cluster?.self?.id;
+      if (isReachedAnew(before, after)) {
+        due.hosts = true;
+        due.all ||= isSelf;
+        if (before !== null && hasMoved(before, after)) due.moved.add(id);
+        inputs.changed("cluster.otherNodes");
+        inputs.changed(`cluster.node ${id}`);
+      }
+      // Only managers take over services.
+      due.all ||= isSelf && before?.role !== after?.role;
+      if (before?.availability !== after?.availability) {
+        inputs.changed(`cluster.node ${id}`);
+        this.#drainChanged();
+      }
       if (before !== null && before.drain?.state !== "drained" && after?.drain?.state === "drained")
         this.#report("drained", after.id, after.name);
     }
@@ -114,7 +138,7 @@ export class ClusterFollower implements ClusterHost {
   /** Names and members lead to hosts that are reachable. */
   #pathChanged(): void {
     this.#context.cluster?.pathsChanged();
-    this.#pathsDue = true;
+    this.#due.paths = true;
     this.#distancesChanged();
     this.#soon();
   }
@@ -138,14 +162,33 @@ export class ClusterFollower implements ClusterHost {
   async end(): Promise<void> {
     this.#isOver = true;
     this.#drain.end();
+    this.#keys.end();
     await this.#queue.run(() => {});
   }
 
   async follow(): Promise<void> {
-    this.#networksDue = true;
+    this.#due.all = true;
     this.#context.inputs.changed("cluster.self");
     this.#distancesChanged();
     await this.#queue.run(() => this.#step());
+  }
+
+  /** A worker gets the endpoints of a network when it first has an address there, and pairs of hosts get keys when they first need them. */
+  async #meet(wanted: readonly Pick<NetworkRecord, "id">[]): Promise<void> {
+    const { cluster, state } = this.#context;
+    const networks = wanted.flatMap(({ id }) => state.networks.get(id) ?? []).filter((network) => network.cluster);
+    if (!cluster?.self || networks.length === 0) return;
+    const meet = async (): Promise<void> => {
+      await cluster.awaitEndpointsOf(networks.map(({ id }) => id));
+      if (!networks.some((network) => isEncrypted(this.#context, network))) {
+        if (this.#endpoints.size > 0) await this.#declareEndpoints();
+        return;
+      }
+      this.#due.keys = true;
+      await this.#queue.run(() => this.#step());
+      await this.#keys.greeted();
+    };
+    await attempt(this.#context, "applying the endpoints of other hosts", () => within(systemTimers, MEET_MS, meet()));
   }
 
   ownEndpoints(): readonly OwnEndpoint[] {
@@ -155,8 +198,10 @@ export class ClusterFollower implements ClusterHost {
       state.endpointsOfNetwork(id).flatMap((endpoint): OwnEndpoint[] => {
         const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
         if (sandbox === undefined) return [];
-        const labels = policies === undefined ? {} : { labels: toldLabels(policies, sandbox.labels) };
-        return [{ endpoint, sandbox, hasEnded: hasEnded(this.#context, sandbox), ...labels, member: this.#member(sandbox) }];
+        const labels = policies && toldLabels(policies, sandbox.labels);
+        return [
+          { endpoint, sandbox, hasEnded: hasEnded(this.#context, sandbox), ...(labels && { labels }), member: this.#member(sandbox) },
+        ];
       }),
     );
     return [...ofSandboxes, ...networks.flatMap((network) => hostRow(this.#context, network) ?? [])];
@@ -164,6 +209,10 @@ export class ClusterFollower implements ClusterHost {
 
   paths(): ReadonlyMap<NodeId, HostPath> {
     return hostPaths(this.#context);
+  }
+
+  isUntried(node: NodeId): boolean {
+    return !this.#context.keyPartners.has(node) && encryptedNetworks(this.#context).length > 0;
   }
 
   link(): Pick<NodeRow, "attached" | "mtuBytes"> {
@@ -205,11 +254,20 @@ export class ClusterFollower implements ClusterHost {
   }
 
   async usedSubnets(subnets: readonly string[]): Promise<readonly SubnetUse[]> {
+    const prefixes = subnets.map((text) => parsePrefix(text));
+    const uses = await usedWithin(this.#context, prefixes, this.#who);
+    return uses.map(({ prefix, what }) => ({ prefix: formatPrefix(prefix), what }));
+  }
+
+  inUse(): Promise<InUse> {
+    return inUseHere(this.#context, this.#who);
+  }
+
+  /** This host in the messages of others. */
+  get #who(): string {
     const { cluster } = this.#context;
     const name = cluster?.node(cluster.self?.id ?? "")?.name;
-    const prefixes = subnets.map((text) => parsePrefix(text));
-    const uses = await usedWithin(this.#context, prefixes, name && `host ${name}`);
-    return uses.map(({ prefix, what }) => ({ prefix: formatPrefix(prefix), what }));
+    return name === undefined ? "this host" : `host ${name}`;
   }
 
   ownAddresses(): readonly NetworkAddress[] {
@@ -236,38 +294,41 @@ export class ClusterFollower implements ClusterHost {
     this.#isWaiting = false;
     const { cluster, log } = this.#context;
     if (cluster === undefined) return;
+    const due = this.#due;
+    this.#due = new Due();
     try {
-      if (this.#networksDue) {
-        this.#networksDue = false;
-        this.#pathsDue = true;
-        await this.#paths.release(cluster);
-        await this.#follow(cluster);
-      }
-      if (this.#pathsDue) {
-        this.#pathsDue = false;
-        await this.#paths.follow(cluster);
-      }
+      if (due.all || due.hosts) await this.#followHosts(cluster, due);
+      if (due.all || due.networks.size + due.services.size > 0) await this.#followRecords(cluster, due);
+      if (due.all || due.hosts || due.keys || due.networks.size + due.services.size > 0) await this.#followPlaces(cluster, due);
+      if (due.all || due.hosts || due.paths) await this.#paths.follow(cluster);
       await this.#declareEndpoints();
       this.#drain.follow();
     } catch (error) {
+      this.#due.all = true;
       log("error", "cannot apply the state of the cluster on this host", { error: (error as Error).message });
     }
   }
 
-  /** A service needs its networks: it is removed before them, and added after them. */
-  async #follow(cluster: ClusterView): Promise<void> {
-    const { state, warnings } = this.#context;
+  async #followHosts(cluster: ClusterView, due: Due): Promise<void> {
+    await this.#paths.release(cluster);
     // This host may have another address for the others.
-    for (const part of ["addresses", "mtuBytes", "vxlanPort"]) this.#context.inputs.changed(`underlay.${part}`);
+    if (due.all) for (const part of ["addresses", "mtuBytes", "vxlanPort"]) this.#context.inputs.changed(`underlay.${part}`);
     await settleRest(this.#context);
     await followAbilities(this.#context, cluster);
+  }
+
+  /** A service needs its networks: it is removed before them, and added after them. */
+  async #followRecords(cluster: ClusterView, due: Due): Promise<void> {
+    const { state, warnings } = this.#context;
     const [networks, services] = [cluster.networks(), cluster.services()];
     if (networks === null || services === null) return;
+    // Each change is a reason to try again what has failed.
+    const isDue = (id: Id): boolean => due.all || due.networks.has(id) || due.services.has(id) || warnings.has(WARNING_KEY + id);
+    const wanted = new Set([...networks, ...services.map(({ service }) => service)].map(({ id }) => id));
     for (const key of warnings.keys()) {
       const id = key.slice(WARNING_KEY.length);
-      if (key.startsWith(WARNING_KEY) && !state.networks.has(id) && !state.services.has(id)) warnings.delete(key);
+      if (key.startsWith(WARNING_KEY) && !wanted.has(id) && !state.networks.has(id) && !state.services.has(id)) warnings.delete(key);
     }
-    const wanted = new Set(services.map(({ service }) => service.id));
     for (const { id, name, cluster: isShared } of [...state.services.values()]) {
       if (!isShared || wanted.has(id)) continue;
       await this.#guard(id, async () => {
@@ -275,16 +336,6 @@ export class ClusterFollower implements ClusterHost {
         await dropService(this.#context, id);
       });
     }
-    await this.#followNetworks(cluster, networks);
-    for (const row of services) await this.#guard(row.service.id, () => takeService(this.#context, row));
-    await retryPorts(this.#context);
-    if (cluster.self === null || cluster.whyNoManager() !== null) return;
-    for (const service of [...state.services.values()]) await this.#guard(service.id, () => shareService(this.#context, service));
-  }
-
-  async #followNetworks(cluster: ClusterView, networks: readonly NetworkRecord[]): Promise<void> {
-    const { state, remoteEndpoints, log } = this.#context;
-    const wanted = new Map(networks.map((network) => [network.id, network]));
     for (const { id, name, cluster: isShared } of [...state.networks.values()]) {
       if (!isShared || wanted.has(id)) continue;
       await this.#guard(id, async () => {
@@ -292,29 +343,50 @@ export class ClusterFollower implements ClusterHost {
         await dropNetwork(this.#context, id);
       });
     }
-    for (const network of wanted.values()) {
+    for (const network of networks.filter(({ id }) => isDue(id))) {
       const isNew = !state.networks.has(network.id);
+      due.networks.add(network.id);
       await this.#guard(network.id, async () => {
         await takeNetwork(this.#context, network);
         await moveDisplacedHost(this.#context, network.id);
       });
       if (isNew) for (const row of cluster.endpointsOf(network.id)) this.#endpoints.set(row.id, row);
     }
-    const keyed = new Set(await followKeys(this.#context, cluster));
-    await settleRest(this.#context); // a host may be new, or have another address or new keys since then
-    await attempt(this.#context, "setting the routes to other hosts' ranges", () => this.#context.ranges.apply());
-    for (const network of wanted.values()) {
-      if (this.#context.drivers.get(network.driver).declareRemote === undefined) continue;
+    for (const row of services) {
+      if (isDue(row.service.id) || row.vips.some(({ networkId }) => due.networks.has(networkId)))
+        await this.#guard(row.service.id, () => takeService(this.#context, row));
+    }
+    await retryPorts(this.#context);
+    if (cluster.self === null || cluster.whyNoManager() !== null) return;
+    for (const service of [...state.services.values()])
+      if (!service.cluster) await this.#guard(service.id, () => shareService(this.#context, service));
+  }
+
+  /** Updates keys and routes, and finds the endpoints that are reached in another way because of that. */
+  async #followPlaces(cluster: ClusterView, due: Due): Promise<void> {
+    const { drivers, remoteEndpoints, state } = this.#context;
+    if (cluster.networks() === null) return this.#keys.keep(cluster);
+    const keyed = new Set(await this.#keys.follow(cluster));
+    if (due.all || due.hosts || due.networks.size + keyed.size > 0) {
+      await settleRest(this.#context);
+      await attempt(this.#context, "setting the routes to other hosts' ranges", () => this.#context.ranges.apply());
+    }
+    const networks = due.all || due.moved.size > 0 ? [...state.networks.values()] : keyed.size > 0 ? encryptedNetworks(this.#context) : [];
+    for (const network of networks) {
+      if (!network.cluster || drivers.get(network.driver).declareRemote === undefined) continue;
       const encrypted = isEncrypted(this.#context, network);
-      for (const row of cluster.endpointsOf(network.id)) {
-        const node = cluster.node(row.node);
-        if (node === undefined || this.#endpoints.has(row.id)) continue;
+      // Null: the host's endpoints are declared again in any case.
+      const vteps = new Map<NodeId, string | null>();
+      for (const node of cluster.nodesOn([network.id])) {
         const address = vtepAddress(this.#context, node, encrypted);
-        if (keyed.has(address ?? "") || remoteEndpoints.get(row.id)?.vtep !== `${address} ${node.vxlanPort}`)
+        const isKeyed = encrypted && keyed.has(address ?? "");
+        if (isKeyed || due.all || due.moved.has(node.id)) vteps.set(node.id, isKeyed ? null : `${address} ${node.vxlanPort}`);
+      }
+      for (const row of vteps.size === 0 ? [] : cluster.endpointsOf(network.id)) {
+        if (vteps.has(row.node) && !this.#endpoints.has(row.id) && remoteEndpoints.get(row.id)?.vtep !== vteps.get(row.node))
           this.#endpoints.set(row.id, row);
       }
     }
-    log("debug", "networks updated from the cluster", { networks: wanted.size });
   }
 
   async #declareEndpoints(): Promise<void> {

@@ -1,5 +1,6 @@
-// Gives each pair of hosts the keys of encrypted networks. Both derive the same seed from their own secret key and the other's public one,
-// so keys needn't be distributed, and no third host can read the traffic of two others.
+// Gives pairs of hosts the keys of encrypted networks (plan/key-pairs.ts). Both derive the same seed from their own secret key and the
+// other's public one, so keys needn't be distributed, and no third host can read the traffic of two others.
+import { pause, systemTimers } from "../../../base/clock.ts";
 import { RELAY } from "../../../cluster/features.ts";
 import { holderOf } from "../../../cluster/node-places.ts";
 import type { NodeRow } from "../../../cluster/rows.ts";
@@ -11,8 +12,8 @@ import { containsAddress } from "../../../net/prefix.ts";
 import { isRoamingAddress } from "../../../net/roaming-address.ts";
 import { clusterPeerKey } from "../../../store/keys.ts";
 import { forgetKeys } from "../../changes/peers.ts";
+import { encryptedNetworks, keyPartners } from "../../plan/key-pairs.ts";
 import { vtepAddress } from "../../plan/other-hosts.ts";
-import { isEncrypted } from "../../plan/peers.ts";
 import { attempt, commit } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 
@@ -31,7 +32,7 @@ function hostsByAddress(context: Context, cluster: ClusterView): Map<string, Nod
 /** Tells the key service which hosts relay traffic, and where hosts may be near. Hosts with earlier versions are left out. */
 export async function followAbilities(context: Context, cluster: ClusterView): Promise<void> {
   const { keys } = context;
-  if (keys === undefined) return;
+  if (keys === undefined || context.state.clusterPeers.size === 0) return;
   const { attached } = context;
   const isSelfRoaming = cluster.node(cluster.self?.id ?? "")?.isRoaming === true;
   // Many laptops have the same private address, so it is only meaningful to hosts on the same link.
@@ -46,34 +47,106 @@ export async function followAbilities(context: Context, cluster: ClusterView): P
   await attempt(context, "updating which hosts relay traffic", () => keys.setAbilities(new Map(abilities)));
 }
 
-/**
- * Gives each pair with another host its keys, if there is an encrypted network, and removes the keys of hosts that are gone. Returns the
- * addresses whose keys are new.
- */
-export async function followKeys(context: Context, cluster: ClusterView): Promise<string[]> {
-  const { keys, state } = context;
-  if (keys === undefined) return [];
-  const isNeeded = [...state.networks.values()].some((network) => network.cluster && isEncrypted(context, network));
-  const wanted = isNeeded ? hostsByAddress(context, cluster) : new Map<string, NodeRow>();
-  const isGone = ([address, exchangeKey]: [string, string]): boolean => wanted.get(address)?.exchangeKey !== exchangeKey;
-  const gone = [...state.clusterPeers].filter(isGone).map(([address]) => address);
-  if (gone.length > 0) {
-    await commit(context, [], gone.map(clusterPeerKey));
-    await attempt(context, "removing the keys of hosts that left", () => forgetKeys(context, gone));
+/** Keys stay for this long after their last use, because the next sandbox often follows soon. */
+const LINGER_MS = 300_000;
+/** The pauses between greetings to a new partner, which gets its own keys at about the same time. */
+const GREETINGS_MS = [20, 30, 50, 100, 100, 200, 200, 300, 500, 500, 500, 500];
+
+export class PairKeys {
+  readonly #context: Context;
+  /** Since when keys aren't needed, by address. */
+  readonly #unneededMs = new Map<string, number>();
+  readonly #greetings = new Set<Promise<void>>();
+  #isOver = false;
+
+  constructor(context: Context) {
+    this.#context = context;
   }
-  const added: string[] = [];
-  for (const [address, node] of wanted) {
-    if (keys.hasPeer(address)) continue;
-    // Stored before the keys, so that a crash between the two leaves no keys without an owner.
-    await commit(context, [{ key: clusterPeerKey(address), value: node.exchangeKey }]);
-    const seed = new KeyMaterial(cluster.pairSeed(node));
-    const names = { localId: cluster.self!.id, peerId: node.id };
-    const isSet = await attempt(context, `setting the keys of ${node.name}`, () =>
-      keys.setPeer(address, node.vxlanPort, { kind: "seed", seed, transport: "udp", ...names }),
+
+  /** Gives each pair that needs keys its keys, and removes those of other pairs. Returns the addresses whose keys are new or gone. */
+  async follow(cluster: ClusterView): Promise<string[]> {
+    const context = this.#context;
+    const { keys, keyPartners: partners, state } = context;
+    if (keys === undefined) return [];
+    const needed = new Set(keyPartners(context, cluster).map(({ id }) => id));
+    const hasChanged = needed.size !== partners.size || [...needed].some((id) => !partners.has(id));
+    partners.clear();
+    for (const id of needed) partners.add(id);
+    if (needed.size + state.clusterPeers.size === 0) return [];
+    const hosts = encryptedNetworks(context).length === 0 ? new Map<string, NodeRow>() : hostsByAddress(context, cluster);
+    const gone = [...state.clusterPeers].flatMap(([address, key]) => (this.#isKept(address, key, hosts.get(address)) ? [] : address));
+    if (gone.length > 0) {
+      for (const address of gone) this.#unneededMs.delete(address);
+      await commit(context, [], gone.map(clusterPeerKey));
+      await attempt(context, "removing the keys of other hosts", () => forgetKeys(context, gone));
+    }
+    const added = await this.#add(
+      cluster,
+      [...hosts].filter(([address, { id }]) => needed.has(id) && !keys.hasPeer(address)),
     );
-    context.inputs.changed(`keys.hasPeer ${address}`);
-    if (isSet) added.push(address);
-    else seed.destroy();
+    if (hasChanged) cluster.pathsChanged();
+    return [...gone, ...added];
   }
-  return added;
+
+  /** Keeps the stored keys. Until a manager has answered since the start, the copy of the rows may be older than they are. */
+  keep(cluster: ClusterView): void {
+    const { keyPartners: partners, state } = this.#context;
+    if (state.clusterPeers.size > 0) for (const { id } of keyPartners(this.#context, cluster)) partners.add(id);
+  }
+
+  #isKept(address: string, exchangeKey: string, host: NodeRow | undefined): boolean {
+    const { clock, keyPartners: partners } = this.#context;
+    if (host?.exchangeKey !== exchangeKey) return false;
+    const nowMs = Date.parse(clock.nowIso());
+    const sinceMs = this.#unneededMs.get(address) ?? nowMs;
+    if (partners.has(host.id)) this.#unneededMs.delete(address);
+    else this.#unneededMs.set(address, sinceMs);
+    return partners.has(host.id) || Math.abs(nowMs - sinceMs) < LINGER_MS;
+  }
+
+  async #add(cluster: ClusterView, hosts: readonly (readonly [address: string, node: NodeRow])[]): Promise<string[]> {
+    const context = this.#context;
+    if (hosts.length === 0) return [];
+    // Stored before the keys, so that a crash between the two leaves no keys without an owner.
+    await commit(
+      context,
+      hosts.map(([address, { exchangeKey }]) => ({ key: clusterPeerKey(address), value: exchangeKey })),
+    );
+    await followAbilities(context, cluster);
+    const distances = cluster.distances();
+    const added: string[] = [];
+    for (const [address, node] of hosts) {
+      const seed = new KeyMaterial(cluster.pairSeed(node));
+      const names = { localId: cluster.self!.id, peerId: node.id };
+      const isSet = await attempt(context, `setting the keys of ${node.name}`, () =>
+        context.keys!.setPeer(address, node.vxlanPort, { kind: "seed", seed, transport: "udp", ...names }),
+      );
+      context.inputs.changed(`keys.hasPeer ${address}`);
+      if (isSet) added.push(address);
+      else seed.destroy();
+    }
+    const greeting = this.#greet(added).finally(() => this.#greetings.delete(greeting));
+    // Nobody waits for hosts that are down.
+    if (hosts.some(([, { id, isRoaming }]) => isRoaming || distances.get(id) !== Number.POSITIVE_INFINITY)) this.#greetings.add(greeting);
+    return added;
+  }
+
+  /** A host drops the first datagram that it gets from another, and learns that one's keys from it. That shouldn't be a sandbox's. */
+  async #greet(addresses: readonly string[]): Promise<void> {
+    let silent = addresses;
+    for (const ms of GREETINGS_MS) {
+      silent = this.#isOver ? [] : await this.#context.keys!.greet(silent);
+      if (silent.length === 0) return;
+      await pause(systemTimers, ms);
+    }
+  }
+
+  /** Resolves when the new partners have answered, or after three seconds. */
+  async greeted(): Promise<void> {
+    await Promise.all(this.#greetings);
+  }
+
+  end(): void {
+    this.#isOver = true;
+  }
 }

@@ -1,0 +1,63 @@
+// Whom a change of a row concerns. These workers get it immediately. The others get it a little later, together with further changes
+// (`newsMs`), or never if it is outside their part (parts.ts).
+import { isDeepStrictEqual } from "node:util";
+import type { Id } from "../../records/records.ts";
+import type { Json } from "../../store/store.ts";
+import type { Replica } from "../replica.ts";
+import { CLUSTER_KEY, isForAll, NODE_PREFIX, type NodeId, networkIn, RING_KEY } from "../rows.ts";
+import type { Changed } from "./journal.ts";
+import { holderOf, isEndpoint, serviceOf } from "./parts.ts";
+
+export interface Concerned {
+  /** Hosts whose own rows have changed. */
+  readonly hosts: Set<NodeId>;
+  /** Networks whose endpoints have changed. */
+  readonly networks: Set<Id>;
+  /** Whether all workers are concerned. */
+  isUrgent: boolean;
+  /** Whether a member of a service with published ports has changed, to which all hosts lead clients. */
+  isPublished: boolean;
+  /** Whether all workers get something. */
+  isNews: boolean;
+}
+
+/** The fields of a host's row on which no other host's traffic depends. */
+const DESCRIPTIVE = ["labels", "version", "attached", "authority", "caddy"];
+/** What a host first reports just after it has joined. */
+const FIRST_REPORT = [...DESCRIPTIVE, "mtuBytes", "relays"];
+
+type Fields = Readonly<Record<string, Json | undefined>>;
+
+const differsOnlyIn = (fields: readonly string[], before: Fields, after: Fields): boolean =>
+  Object.keys({ ...before, ...after }).every((field) => fields.includes(field) || isDeepStrictEqual(before[field], after[field]));
+
+/** A new worker concerns others when it has something on their networks, and that change brings its row along. */
+function canWait({ key, before = null, value }: Changed): boolean {
+  const [old, row] = [before as Fields | null, value as Fields | null];
+  if (row === null) return false;
+  if (key === CLUSTER_KEY) return old !== null && differsOnlyIn(["nextNumber"], old, row);
+  if (!key.startsWith(NODE_PREFIX) || (old === null && row.role === "manager")) return false;
+  return old === null || differsOnlyIn(old.mtuBytes === undefined ? FIRST_REPORT : DESCRIPTIVE, old, row);
+}
+
+export function concernedBy(changes: readonly Changed[], { services }: Pick<Replica, "services">): Concerned {
+  const concerned: Concerned = { hosts: new Set(), networks: new Set(), isUrgent: false, isPublished: false, isNews: false };
+  for (const change of changes) {
+    const { key, before, value } = change;
+    const host = key.startsWith(NODE_PREFIX) ? key.slice(NODE_PREFIX.length) : holderOf(key, value ?? before);
+    if (host !== undefined) concerned.hosts.add(host);
+    if (isEndpoint(key)) {
+      concerned.networks.add(networkIn(key));
+      for (const row of [before, value].map((endpoint) => services.get(serviceOf(endpoint) ?? ""))) {
+        if (row === undefined) continue;
+        concerned.isPublished ||= row.service.ports.length > 0;
+        for (const { networkId } of row.vips) concerned.networks.add(networkId);
+      }
+      concerned.isNews ||= (serviceOf(before) ?? serviceOf(value)) !== undefined;
+    } else if (isForAll(key) || key === RING_KEY) {
+      concerned.isNews = true;
+      concerned.isUrgent ||= !canWait(change);
+    }
+  }
+  return concerned;
+}

@@ -1,0 +1,53 @@
+// The hosts of the cluster with which this one needs keys. Both hosts of a pair come to the same result from the rows.
+//
+//   an encrypted overlay          all hosts that have endpoints on it, with each other
+//   an encrypted routed network   hosts that have ranges, with all hosts, because each of them has routes to the ranges
+//   an encrypted ingress network  hosts that have members of its services, with all hosts, because clients may arrive at any
+//   a relay                       with each host that needs other keys
+import { PARTS } from "../../cluster/features.ts";
+import type { NodeId, NodeRow } from "../../cluster/rows.ts";
+import type { ClusterView } from "../../cluster/view.ts";
+import type { NetworkRecord } from "../../records/records.ts";
+import { isMesh } from "../../records/roles.ts";
+import type { ViewContext } from "../state/context.ts";
+import { isEncrypted } from "./peers.ts";
+import { joinsOtherHosts } from "./ranges.ts";
+
+type PairContext = Pick<ViewContext, "drivers" | "state">;
+
+export const encryptedNetworks = (context: PairContext): NetworkRecord[] =>
+  [...context.state.networks.values()].filter((network) => network.cluster && isEncrypted(context, network));
+
+/** The hosts that have something on the network, including this one. */
+function hostsOn(context: PairContext, cluster: ClusterView, network: NetworkRecord): Set<NodeId> {
+  const { state } = context;
+  const self = cluster.self!.id;
+  const endpoints = state.endpointsOfNetwork(network.id);
+  if (isMesh(network)) {
+    const services = endpoints.flatMap(({ service }) => service?.id ?? []);
+    const isHere = services.some((id) => state.membersOfService(id).length > 0);
+    return new Set([...services.flatMap((id) => cluster.membersOf(id).map(({ node }) => node)), ...(isHere ? [self] : [])]);
+  }
+  if (joinsOtherHosts(context, network)) return new Set(Array.from(cluster.rangesOf(network.id).values(), ({ node }) => node));
+  const isHere = network.host !== undefined || endpoints.some(({ sandboxId }) => sandboxId !== null);
+  return new Set([...cluster.nodesOn([network.id]).map(({ id }) => id), ...(isHere ? [self] : [])]);
+}
+
+export function keyPartners(context: PairContext, cluster: ClusterView): readonly NodeRow[] {
+  const networks = encryptedNetworks(context);
+  const self = cluster.node(cluster.self?.id ?? "");
+  if (networks.length === 0) return [];
+  const others = cluster.otherNodes();
+  if (self === undefined || [self, ...others].some(({ features }) => !features?.includes(PARTS))) return others;
+  const partners = new Set<NodeId>();
+  let needsRelays = false;
+  for (const network of networks) {
+    const hosts = hostsOn(context, cluster, network);
+    const isWithAll = joinsOtherHosts(context, network) && hosts.size > 0;
+    if (isWithAll && (hosts.has(self.id) || self.relays)) return others;
+    const isOn = isWithAll || hosts.has(self.id);
+    needsRelays ||= isOn;
+    if (isOn || self.relays) for (const host of hosts) partners.add(host);
+  }
+  return others.filter(({ id, relays }) => partners.has(id) || (needsRelays && relays));
+}
