@@ -3,6 +3,7 @@
 import { bold, cyan, dim, green, red } from "../scripts/steps.mjs";
 import { OTHERS } from "./encrypted.mjs";
 import { BROADCASTS, QUIET, SCANS } from "./flood.mjs";
+import * as hosts from "./hosts.mjs";
 import { GVPROXY, WEFT as MACHINES } from "./machines.mjs";
 import { MESH, STRAIGHT } from "./mesh.mjs";
 import { CLOSED, OPEN } from "./policies.mjs";
@@ -188,7 +189,27 @@ export const TARGETS = [
   ...[BROADCASTS, SCANS].map((subject) => {
     return { figure: `TCP while ${subject} / quiet`, question: "flood", metric: "gbps", subject, against: QUIET, atLeast: 0.5 };
   }),
+  ...[
+    { figure: "one more host among 50, s of the other daemons", metric: "hostSeconds", atMost: 0.5 },
+    { figure: "the same, kB", metric: "hostKb", atMost: 300 },
+    { figure: "a member on each of 50 hosts, s of all daemons", metric: "membersSeconds", atMost: 2 },
+    { figure: "a policy among 50 hosts, s of all daemons", metric: "policySeconds", atMost: 0.3 },
+    { figure: "the same, kB", metric: "policyKb", atMost: 100 },
+    { figure: "a label on one of 50 hosts, s of all daemons", metric: "labelSeconds", atMost: 0.1 },
+  ].map((target) => ({ question: "hosts", subject: "50 hosts", ...target })),
 ];
+
+/**
+ * Returns the ratio of each metric between each size of a cluster and the next smaller one.
+ * @param {string} question @param {{ subjects: string[], metrics: object }} benchmark @returns {Target[]}
+ */
+const growthOf = (question, { subjects, metrics }) =>
+  Object.keys(metrics).flatMap((metric) =>
+    subjects.slice(1).map((subject, n) => {
+      const against = subjects[n] ?? "";
+      return { figure: `${metric}, ${subject} / ${against}`, question, metric, subject, against };
+    }),
+  );
 
 /** Ratios printed without a target. @type {Target[]} */
 export const RATIOS = [
@@ -223,6 +244,7 @@ export const RATIOS = [
     { ...ENCRYPTED, figure: `encrypted 64-byte rate / ${other}`, metric: "overloadKpps", against: other },
     { ...ENCRYPTED, figure: `encrypted RTT p50 / ${other}`, metric: "p50Us", against: other },
   ]),
+  ...growthOf("hosts", hosts),
 ];
 
 /** @param {number[]} values not empty */
@@ -283,7 +305,8 @@ export function print(samples, questions, titles) {
     const word = verdict.reached ? green("reached") : red("missed");
     console.log(`  ${verdict.figure.padEnd(50)} ${cyan(bound.padEnd(7))} ${word.padEnd(8)} ${range(verdict, 2)}`);
   }
-  for (const ratio of RATIOS.map((one) => judge(samples, one)).filter((one) => one !== null))
-    console.log(`  ${ratio.figure.padEnd(50)} ${" ".repeat(16)} ${range(ratio, 2)}`);
+  const ratios = RATIOS.map((one) => judge(samples, one)).filter((one) => one !== null);
+  if (ratios.length > 0) console.log(`\n${bold("Ratios without a target")}: median of the rounds' figures [min-max]`);
+  for (const ratio of ratios) console.log(`  ${ratio.figure.padEnd(50)} ${" ".repeat(16)} ${range(ratio, 2)}`);
   return verdicts;
 }

@@ -20,6 +20,7 @@ import * as docker from "./docker.mjs";
 import * as encrypted from "./encrypted.mjs";
 import * as fdb from "./fdb.mjs";
 import * as flood from "./flood.mjs";
+import * as hosts from "./hosts.mjs";
 import * as idle from "./idle.mjs";
 import * as ipam from "./ipam.mjs";
 import * as lists from "./lists.mjs";
@@ -78,13 +79,14 @@ const OWN_QUESTIONS = {
   docker,
   rootless,
   machines,
+  hosts,
 };
 /** All benchmarks, by their names for --only. */
 export const QUESTIONS = { ...PATH_QUESTIONS, ...OWN_QUESTIONS };
 
 const USAGE = `usage: npm run bench -- [--only ${Object.keys(QUESTIONS).join(",")}] [--rounds 3] [--seconds 3] [--kernel]
   --only     which benchmarks to run, separated by commas; default: all
-  --rounds   how often to measure each subject, in turn with the others
+  --rounds   how often to measure each subject, in turn with the others; default: 3, and 1 for large clusters
   --seconds  how long a measurement of throughput or round trips takes
   --kernel   measure only the kernel, without Weft`;
 
@@ -93,7 +95,7 @@ function parse() {
     return parseArgs({
       options: {
         only: { type: "string" },
-        rounds: { type: "string", default: "3" },
+        rounds: { type: "string" },
         seconds: { type: "string", default: "3" },
         kernel: { type: "boolean", default: false },
         help: { type: "boolean", default: false },
@@ -112,12 +114,18 @@ function options() {
   }
   const only = values.only?.split(",") ?? Object.keys(QUESTIONS);
   const unknown = only.filter((key) => !(key in QUESTIONS));
-  const [rounds, seconds] = [Number(values.rounds), Number(values.seconds)];
+  const [rounds, seconds] = [Number(values.rounds ?? 3), Number(values.seconds)];
   if (unknown.length > 0) throw new StepError(`unknown benchmark ${unknown.join(", ")}\n${USAGE}`);
   if (!Number.isInteger(rounds) || rounds < 1)
     throw new StepError(`invalid --rounds ${values.rounds}: give a whole number from 1\n${USAGE}`);
   if (!(seconds > 0)) throw new StepError(`invalid --seconds ${values.seconds}: give a number above 0\n${USAGE}`);
-  return { only, rounds, seconds, kernel: values.kernel };
+  return { only, rounds, areRoundsGiven: values.rounds !== undefined, seconds, kernel: values.kernel };
+}
+
+/** A benchmark whose round takes minutes has its own default. @param {string} key @param {ReturnType<typeof options>} chosen */
+function roundsOf(key, { rounds, areRoundsGiven }) {
+  const question = QUESTIONS[/** @type {keyof typeof QUESTIONS} */ (key)];
+  return "rounds" in question && !areRoundsGiven ? question.rounds : rounds;
 }
 
 /** Describes the machine, to put the numbers into context. */
@@ -159,7 +167,7 @@ async function measureAll(chosen, titles, versions) {
     samples[key][subject] ??= [];
     samples[key][subject].push(sample);
     const figures = Object.entries(sample).map(([metric, value]) => `${metric} ${value.toPrecision(4)}`);
-    say(`${key.padEnd(6)} ${round + 1}/${chosen.rounds} ${(titles[subject] ?? subject).padEnd(28)} ${figures.join("  ")}`);
+    say(`${key.padEnd(6)} ${round + 1}/${roundsOf(key, chosen)} ${(titles[subject] ?? subject).padEnd(28)} ${figures.join("  ")}`);
   };
 
   const overPaths = Object.entries(PATH_QUESTIONS).filter(([key]) => chosen.only.includes(key));
@@ -187,7 +195,7 @@ async function measureAll(chosen, titles, versions) {
   if (!chosen.kernel) {
     for (const [key, question] of Object.entries(OWN_QUESTIONS).filter(([name]) => chosen.only.includes(name))) {
       if ("unable" in question && question.unable !== null) say(`${key.padEnd(6)} ${question.unable}`);
-      for (let round = 0; round < chosen.rounds; round += 1) {
+      for (let round = 0; round < roundsOf(key, chosen); round += 1) {
         for (const subject of question.subjects) await take(key, subject, round, () => question.measure(subject, chosen));
       }
     }
