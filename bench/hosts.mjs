@@ -11,11 +11,9 @@ import { inNamespace } from "../scripts/lab.mjs";
 import { run, StepError } from "../scripts/steps.mjs";
 import { each } from "./fleet.mjs";
 import { Fleet, NETWORKS, sandboxOf } from "./hosts-fleet.mjs";
-import { coresOf, costOf, idleUse, meter, settle, useWithin } from "./hosts-meter.mjs";
+import { coresWithin, Meter, read } from "./hosts-meter.mjs";
 import { sizeOf, subjectsOf } from "./sizes.mjs";
 import { lab, socketOf, weft } from "./topology.mjs";
-
-/** @typedef {import("./hosts-meter.mjs").Use} Use */
 
 /** A manager and two workers. */
 const HOSTS_MIN = 3;
@@ -54,7 +52,7 @@ export const metrics = {
       [`${key}Kb`, { title: `${title}: sent by all hosts`, unit: "kB", digits: 1 }],
     ]),
   ),
-  newcomerSeconds: { title: "a host: processor time of its own daemon", unit: "s", digits: 3 },
+  newcomerSeconds: { title: "a host: processor time of its own daemon, with the idle seconds after its join", unit: "s", digits: 3 },
   idlePercent: { title: "an idle daemon", unit: "% of a core", digits: 2 },
   downPercent: { title: "a worker's daemon while the manager is down", unit: "% of a core", digits: 2 },
 };
@@ -67,14 +65,11 @@ export async function measure(subject) {
   const fleet = await Fleet.start(count, Math.min(NEWCOMERS_MAX, Math.ceil(count / 5)));
   if (process.env.WEFT_BENCH_PAUSE === "1") await pause(fleet);
   const { hosts, manager } = fleet;
-  const idle = await idleUse(hosts);
-  /** @type {Record<string, number>} */
-  const figures = { idlePercent: (100 * coresOf(idle)) / count };
+  const meter = await Meter.start(hosts);
+  /** @type {Map<keyof typeof CHANGES, import("./hosts-meter.mjs").Span>} */
+  const spans = new Map();
   /** @param {keyof typeof CHANGES} key @param {number} timesMax @param {(n: number) => Promise<unknown>} change */
-  const take = async (key, timesMax, change) => {
-    const { cpuSeconds, bytes } = await costOf(hosts, idle, timesMax, change);
-    Object.assign(figures, { [`${key}Seconds`]: cpuSeconds, [`${key}Kb`]: bytes / 1000 });
-  };
+  const take = async (key, timesMax, change) => spans.set(key, await meter.span(timesMax, change));
   const [network = ""] = NETWORKS;
   const createService = (/** @type {number} */ n) => {
     const publish = [{ protocol: "tcp", hostPortFirst: 9000 + n, hostPortLast: 9000 + n, portFirst: 80, portLast: 80 }];
@@ -82,13 +77,14 @@ export async function measure(subject) {
   };
 
   await take("label", 20, (n) => manager.client.call("cluster", "UpdateNode", { node: fleet.worker(n).name, labelsAdd: { rack: `${n}` } }));
-  Object.assign(figures, await joins(fleet, idle));
+  const { span, newcomer } = await joins(fleet, meter);
+  spans.set("host", span);
   await take("network", 10, (n) => fleet.createNetwork(`more-${n}`));
 
   // The first service isn't measured, because it also creates the network ingress.
   await createService(0);
   for (const n of [0, 1]) await fleet.createSandbox(fleet.worker(n), `first-${n}`, ["more-0"]);
-  await settle(hosts, idle);
+  await meter.settle();
   await take("sandbox", 20, (n) => fleet.createSandbox(fleet.worker(n % 2), `further-${n}`, ["more-0"]));
 
   // Each policy is the first of its network.
@@ -97,35 +93,46 @@ export async function measure(subject) {
 
   await take("service", 5, (n) => createService(n + 1));
   await take("members", 1, () => each(hosts, 4, (host) => fleet.createSandbox(host, `member-${host.name}`, [network], "web-0")));
+  // The idle minute comes late, because daemons compile code and collect garbage in their first ones. That would make changes look cheaper.
+  const idleCores = await meter.recordIdle();
   // This is the last change, because keys may add to what idle hosts use.
   await take("encrypted", 1, () => encryptedPair(fleet));
 
   process.kill(manager.daemon, "SIGKILL");
   await wait(NOTICED_MS);
-  figures.downPercent = (100 * coresOf(await useWithin(fleet.workers, DOWN_MS))) / fleet.workers.length;
+  const downCores = await coresWithin(fleet.workers, DOWN_MS);
   await fleet.end();
-  return figures;
+
+  /** @type {Record<string, number>} */
+  const figures = {};
+  for (const [key, one] of spans) {
+    const { cpuSeconds, bytes } = meter.costOf(one);
+    figures[`${key}Seconds`] = cpuSeconds;
+    figures[`${key}Kb`] = (bytes + (key === "host" ? newcomer.bytes : 0)) / 1000;
+  }
+  const [idlePercent, downPercent] = [(100 * idleCores) / count, (100 * downCores) / (count - 1)];
+  return { ...figures, newcomerSeconds: newcomer.cpuSeconds, idlePercent, downPercent };
 }
 
-/** Measures joins. The newcomers leave afterwards, so that the cluster keeps its size. @param {Fleet} fleet @param {Use} idle */
-async function joins(fleet, idle) {
-  const { hosts, outsiders } = fleet;
-  /** @type {(() => Use)[]} */
-  const meters = [];
-  const { times, cpuSeconds, bytes } = await costOf(hosts, idle, outsiders.length, (n) => {
-    const newcomer = /** @type {import("./hosts-fleet.mjs").Host} */ (outsiders[n]);
-    meters.push(meter([newcomer]));
-    return fleet.join(newcomer);
+/** Measures joins. The newcomers leave afterwards, so that the cluster keeps its size. @param {Fleet} fleet @param {Meter} meter */
+async function joins(fleet, meter) {
+  const waiting = [...fleet.outsiders];
+  /** @type {{ host: import("./hosts-fleet.mjs").Host, from: import("./hosts-meter.mjs").Reading }[]} */
+  const joined = [];
+  const span = await meter.span(waiting.length, () => {
+    const host = /** @type {import("./hosts-fleet.mjs").Host} */ (waiting.shift());
+    joined.push({ host, from: read([host]) });
+    return fleet.join(host);
   });
-  const own = { cpuSeconds: 0, bytes: 0 };
-  for (const use of meters.map((used) => used())) {
-    const share = use.seconds / idle.seconds / hosts.length;
-    own.cpuSeconds += (use.cpuSeconds - share * idle.cpuSeconds) / times;
-    own.bytes += (use.bytes - share * idle.bytes) / times;
+  const newcomer = { cpuSeconds: 0, bytes: 0 };
+  for (const { host, from } of joined) {
+    const to = read([host]);
+    newcomer.cpuSeconds += (to.cpuSeconds - from.cpuSeconds) / span.times;
+    newcomer.bytes += (to.bytes - from.bytes) / span.times;
   }
-  for (const { client } of outsiders.slice(0, times)) await client.call("cluster", "Leave", {});
-  await settle(hosts, idle);
-  return { hostSeconds: cpuSeconds, hostKb: (bytes + own.bytes) / 1000, newcomerSeconds: own.cpuSeconds };
+  for (const { host } of joined) await host.client.call("cluster", "Leave", {});
+  await meter.settle();
+  return { span, newcomer };
 }
 
 /** Creates an encrypted network with a sandbox on each of two workers. A ping shows that their keys are ready. @param {Fleet} fleet */
