@@ -9,6 +9,7 @@ import { MESH, STRAIGHT } from "./mesh.mjs";
 import { CLOSED, OPEN } from "./policies.mjs";
 import { HALF, RELAYED } from "./relayed.mjs";
 import { PASTA, WEFT } from "./rootless.mjs";
+import * as simulatedHosts from "./simulated-hosts.mjs";
 
 /** @typedef {Record<string, Record<string, Record<string, number>[]>>} Samples question -> subject -> one entry per round */
 
@@ -245,6 +246,7 @@ export const RATIOS = [
     { ...ENCRYPTED, figure: `encrypted RTT p50 / ${other}`, metric: "p50Us", against: other },
   ]),
   ...growthOf("hosts", hosts),
+  ...growthOf("simulatedHosts", simulatedHosts),
 ];
 
 /** @param {number[]} values not empty */

@@ -41,6 +41,7 @@ import * as routes from "./routes.mjs";
 import * as rtt from "./rtt.mjs";
 import * as scale from "./scale.mjs";
 import * as service from "./service.mjs";
+import * as simulatedHosts from "./simulated-hosts.mjs";
 import * as slow from "./slow.mjs";
 import * as start from "./start.mjs";
 import * as tcp from "./tcp.mjs";
@@ -80,6 +81,7 @@ const OWN_QUESTIONS = {
   rootless,
   machines,
   hosts,
+  simulatedHosts,
 };
 /** All benchmarks, by their names for --only. */
 export const QUESTIONS = { ...PATH_QUESTIONS, ...OWN_QUESTIONS };
@@ -112,7 +114,8 @@ function options() {
     console.log(USAGE);
     process.exit(0);
   }
-  const only = values.only?.split(",") ?? Object.keys(QUESTIONS);
+  // "simulated-hosts" means simulatedHosts.
+  const only = values.only?.replaceAll(/-(\w)/g, (_, letter) => letter.toUpperCase()).split(",") ?? Object.keys(QUESTIONS);
   const unknown = only.filter((key) => !(key in QUESTIONS));
   const [rounds, seconds] = [Number(values.rounds ?? 3), Number(values.seconds)];
   if (unknown.length > 0) throw new StepError(`unknown benchmark ${unknown.join(", ")}\n${USAGE}`);

@@ -1,0 +1,61 @@
+// Makes changes in a simulated cluster, and prints as JSON what each costs the manager above idle. A change is counted until each follower
+// has had its next heartbeat, because a manager may leave work for then. One round of heartbeats of the idle cluster is subtracted. That is
+// exact for messages and bytes. The processor time of thousands of heartbeats varies by more than a cheap change costs, so the time before
+// them is printed too.
+//
+//   node --expose-gc simulated-changes.mjs HOSTS
+import { SimulatedCluster } from "./simulated-cluster.mjs";
+
+/** @typedef {ReturnType<SimulatedCluster["used"]>} Use */
+
+/** A manager gathers changes for less than this virtual time, and heartbeats are further apart. */
+const AT_ONCE_MS = 1000;
+/** The first runs of a change are slower, because V8 hasn't compiled its code yet. */
+const WARMING = 3;
+const TIMES = 9;
+
+const cluster = await SimulatedCluster.start(Number(process.argv[2]));
+
+/** Returns what the manager uses for the work. @param {() => Promise<unknown>} work @returns {Promise<Use>} */
+async function useOf(work) {
+  const before = cluster.used();
+  await work();
+  const { ms, messages, bytes } = cluster.used();
+  return { ms: ms - before.ms, messages: messages - before.messages, bytes: bytes - before.bytes };
+}
+
+/** @param {number[]} values an odd number of them */
+const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1] ?? Number.NaN;
+
+/** Makes a change several times, and returns the medians. @param {string} key @param {(n: number) => Promise<unknown>} change */
+async function figuresOf(key, change) {
+  globalThis.gc?.();
+  /** @type {{ atOnce: Use, next: Use, idle: Use }[]} */
+  const samples = [];
+  for (let n = 0; n < WARMING + TIMES; n++) {
+    const atOnce = await useOf(() => change(n).then(() => cluster.pass(AT_ONCE_MS)));
+    const next = await useOf(() => cluster.beat());
+    // The idle round comes afterwards, so that it has the same followers.
+    const idle = await useOf(() => cluster.beat());
+    if (n >= WARMING) samples.push({ atOnce, next, idle });
+  }
+  const aboveIdle = (/** @type {keyof Use} */ what) =>
+    median(samples.map(({ atOnce, next, idle }) => atOnce[what] + next[what] - idle[what]));
+  return {
+    [`${key}AtOnceMs`]: median(samples.map(({ atOnce }) => atOnce.ms)),
+    [`${key}Ms`]: aboveIdle("ms"),
+    [`${key}Messages`]: aboveIdle("messages"),
+    [`${key}Kb`]: aboveIdle("bytes") / 1000,
+  };
+}
+
+const beats = [];
+for (let n = 0; n < WARMING + TIMES; n++) beats.push((await useOf(() => cluster.beat())).ms);
+const figures = {
+  beatMs: median(beats.slice(WARMING)),
+  ...(await figuresOf("label", (n) => cluster.label(`${n}`))),
+  ...(await figuresOf("sandbox", () => cluster.createSandbox())),
+  // Joins come last, because they change the size.
+  ...(await figuresOf("join", () => cluster.join())),
+};
+console.log(JSON.stringify(figures));
