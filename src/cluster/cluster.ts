@@ -24,7 +24,6 @@ import {
 import { authorityOf, authorityWarnings, replaceAuthority } from "./authority.ts";
 import { bringBack, makeBackup, readBackup } from "./backup.ts";
 import { ClusterDoorRows } from "./door-rows.ts";
-import { PARTS } from "./features.ts";
 import { HostChanges } from "./host-changes.ts";
 import { Joining, type JoiningOptions, type JoinOrder } from "./joining.ts";
 import { checkLeaving, type Handover, handOverAll, signOff } from "./leaving.ts";
@@ -36,8 +35,9 @@ import { ROWS } from "./member/options.ts";
 import type { FoundPlace } from "./member/own-place.ts";
 import { ClusterPools } from "./member/pools.ts";
 import { Operators, roleWarnings, whyNoManager } from "./operators.ts";
+import { OtherHosts } from "./other-hosts.ts";
 import { ConnectionLost, type ManagerLink } from "./protocol.ts";
-import type { EndpointRow, InUse, NodeDrain, NodeId, NodeRow, RangeRow, ServiceRow } from "./rows.ts";
+import type { NodeDrain, NodeId, NodeRow, ServiceRow } from "./rows.ts";
 import { statusOf } from "./status.ts";
 import { StoreMove } from "./store-move.ts";
 import { storeStatusOf } from "./store-status.ts";
@@ -73,8 +73,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   #isChanging = false;
   /** Of ended memberships. */
   #formerGeneration = 0;
-  /** Endpoints that the copy lacks, by network, while `withEndpointsOf` computes a view. */
-  readonly #fetched = new Map<Id, EndpointRow[]>();
+  readonly #others = new OtherHosts({ member: () => this.#member, isLeaving: () => this.#isLeaving });
   readonly #joining: Joining;
   readonly #succession: Succession;
   readonly #operators: Operators;
@@ -296,65 +295,20 @@ export class Cluster implements ClusterView, ClusterAdmin {
     return this.networks() === null ? null : [...(this.#member?.replica.services.values() ?? [])];
   }
 
-  membersOf(serviceId: Id): readonly EndpointRow[] {
-    const self = this.self?.id;
-    return [...(this.#member?.replica.membersOf(serviceId) ?? [])].filter(({ node }) => node !== self);
-  }
-
-  otherNodes(): readonly NodeRow[] {
-    const self = this.self?.id;
-    return this.#isLeaving || this.#member?.isRemoved
-      ? []
-      : [...(this.#member?.replica.nodes.values() ?? [])].filter(({ id }) => id !== self);
-  }
-
-  node(id: NodeId): NodeRow | undefined {
-    return this.#member?.replica.nodes.get(id);
-  }
-
-  nodesOn(networks: readonly Id[]): readonly NodeRow[] {
-    if (this.#member === null || this.#isLeaving || this.#member.isRemoved) return [];
-    const { replica, membership } = this.#member;
-    const owners = new Set(networks.flatMap((id) => [...replica.hostsOn(id).keys()]));
-    return [...owners].flatMap((id) => (id === membership.self.id ? [] : (replica.nodes.get(id) ?? [])));
-  }
+  membersOf: ClusterView["membersOf"] = (...request) => this.#others.membersOf(...request);
+  otherNodes: ClusterView["otherNodes"] = (...request) => this.#others.otherNodes(...request);
+  node: ClusterView["node"] = (...request) => this.#others.node(...request);
+  nodesOn: ClusterView["nodesOn"] = (...request) => this.#others.nodesOn(...request);
+  endpointsOf: ClusterView["endpointsOf"] = (...request) => this.#others.endpointsOf(...request);
+  withEndpointsOf: ClusterView["withEndpointsOf"] = (...request) => this.#others.withEndpointsOf(...request);
+  awaitEndpointsOf: ClusterView["awaitEndpointsOf"] = (...request) => this.#others.awaitEndpointsOf(...request);
+  inUseBy: ClusterView["inUseBy"] = (...request) => this.#others.inUseBy(...request);
+  rangesOf: ClusterView["rangesOf"] = (...request) => this.#others.rangesOf(...request);
 
   async askUses(place: string): Promise<UseLink> {
     const { askUses } = this.#options.wire;
     if (askUses === undefined) throw unavailable("this host can't ask others");
     return await askUses(place, this.#require().identity);
-  }
-
-  endpointsOf(networkId: Id): readonly EndpointRow[] {
-    const self = this.self?.id;
-    const rows = this.#fetched.get(networkId) ?? this.#member?.replica.endpointsOf(networkId).values() ?? [];
-    return [...rows].filter(({ node }) => node !== self);
-  }
-
-  async withEndpointsOf<T>(networks: readonly Id[], view: () => T): Promise<T> {
-    const member = this.#member;
-    const missing = networks.filter((id) => member?.replica.networks.has(id) && !member.replica.hasEndpointsOf(id));
-    const rows = missing.length === 0 ? null : await member!.askIfConnected((link) => link.endpoints(missing));
-    if (rows !== null) for (const id of missing) this.#fetched.set(id, []);
-    for (const row of rows ?? []) this.#fetched.get(row.networkId)?.push(row);
-    try {
-      return view();
-    } finally {
-      this.#fetched.clear();
-    }
-  }
-
-  async awaitEndpointsOf(networks: readonly Id[]): Promise<void> {
-    if (this.isConnected) await this.#member!.known((replica) => networks.every((id) => replica.hasEndpointsOf(id)));
-  }
-
-  inUseBy({ id, features }: NodeRow): InUse | null {
-    const row = features?.includes(PARTS) ? this.#member?.replica.inUse.get(id) : undefined;
-    return row !== undefined && this.#member!.keepsInUse ? row : null;
-  }
-
-  rangesOf(networkId: Id): ReadonlyMap<string, RangeRow> {
-    return this.#member?.replica.rangesOf(networkId) ?? new Map();
   }
 
   distances(isEncrypted = false): ReadonlyMap<NodeId, number> {

@@ -130,7 +130,7 @@ export class Operators {
   }
 }
 
-export const managersOf = ({ nodes }: Replica): NodeRow[] => [...nodes.values()].filter(({ role }) => role === "manager");
+export const managersOf = ({ managers }: Replica): NodeRow[] => [...managers.values()];
 
 /** Several managers serve the rows that they share. */
 const isServing = ({ id, role }: NodeRow, member: Member): boolean =>

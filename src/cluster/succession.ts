@@ -6,7 +6,7 @@
 //   retire      a manager that served learns of a newer store, and stands by
 //
 // It gets the running member, and a function that starts it again with changed rows. Nothing else is kept here.
-import { pause, waitUntil } from "../base/clock.ts";
+import { waitUntil, within } from "../base/clock.ts";
 import { forbidden, unavailable, WeftError } from "../base/errors.ts";
 import { partOf } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
@@ -181,7 +181,7 @@ export class Succession {
     if (standings === undefined) return null;
     const answers = placesOf(node).map((place) => standings.ask(place, member.identity, true));
     const first = Promise.any(answers).catch(() => null);
-    return await Promise.race([first, pause(timers, ANSWER_MS).then(() => null)]);
+    return await within(timers, ANSWER_MS, first);
   }
 }
 

@@ -6,7 +6,7 @@ import type { Json } from "../../store/store.ts";
 import type { Replica } from "../replica.ts";
 import { CLUSTER_KEY, isForAll, NODE_PREFIX, type NodeId, networkIn, RING_KEY } from "../rows.ts";
 import type { Changed } from "./journal.ts";
-import { holderOf, isEndpoint, serviceOf } from "./parts.ts";
+import { hostOf, isEndpoint, serviceOf } from "./parts.ts";
 
 export interface Concerned {
   /** Hosts whose own rows have changed. */
@@ -44,8 +44,8 @@ export function concernedBy(changes: readonly Changed[], { services }: Pick<Repl
   const concerned: Concerned = { hosts: new Set(), networks: new Set(), isUrgent: false, isPublished: false, isNews: false };
   for (const change of changes) {
     const { key, before, value } = change;
-    const host = key.startsWith(NODE_PREFIX) ? key.slice(NODE_PREFIX.length) : holderOf(key, value ?? before);
-    if (host !== undefined) concerned.hosts.add(host);
+    const host = key.startsWith(NODE_PREFIX) ? key.slice(NODE_PREFIX.length) : hostOf(key, value ?? before);
+    if (host !== null) concerned.hosts.add(host);
     if (isEndpoint(key)) {
       concerned.networks.add(networkIn(key));
       for (const row of [before, value].map((endpoint) => services.get(serviceOf(endpoint) ?? ""))) {

@@ -278,7 +278,7 @@ export class Ledger {
     if (row === null) this.#rows.delete(key);
     else this.#rows.set(key, { value: row.value, revision: row.revision });
     if (!OF_HOSTS.some((prefix) => key.startsWith(prefix))) return;
-    const [old, owner] = [ownerOf(before), ownerOf(row)];
+    const [old, owner] = [ownerOf(before?.value), ownerOf(row?.value)];
     if (old === owner) return;
     if (old !== null) {
       const keys = this.#owned.get(old)!;
@@ -292,7 +292,8 @@ export class Ledger {
   }
 }
 
-function ownerOf(row: Row | null | undefined): NodeId | null {
-  const { node } = (row?.value ?? {}) as { readonly node?: unknown };
+/** The host or service that a row names as its owner. */
+export function ownerOf(value: Json | undefined): NodeId | null {
+  const { node } = (value ?? {}) as { readonly node?: unknown };
   return typeof node === "string" ? node : null;
 }

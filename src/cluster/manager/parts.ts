@@ -11,7 +11,7 @@ import type { Json } from "../../store/store.ts";
 import type { RowChange } from "../protocol.ts";
 import { ADDRESS_PREFIX, ENDPOINT_PREFIX, endpointKey, isForAll, type NodeId, type NodeRow, networkIn, RANGE_PREFIX } from "../rows.ts";
 import type { Changed } from "./journal.ts";
-import type { Ledger } from "./ledger.ts";
+import { type Ledger, ownerOf } from "./ledger.ts";
 
 /** The ids of networks. Null: all. */
 export type Part = ReadonlySet<Id> | null;
@@ -20,9 +20,9 @@ const ON_NETWORKS = [ADDRESS_PREFIX, ENDPOINT_PREFIX, RANGE_PREFIX];
 
 export const isEndpoint = (key: string): boolean => key.startsWith(ENDPOINT_PREFIX);
 
-/** The host that has a row on a network. */
-export const holderOf = (key: string, value: Json | undefined): NodeId | undefined =>
-  ON_NETWORKS.some((prefix) => key.startsWith(prefix)) ? (value as { readonly node?: NodeId } | null | undefined)?.node : undefined;
+/** The host that owns an address, an endpoint or a range. Null: it is another kind of row. */
+export const hostOf = (key: string, value: Json | undefined): NodeId | null =>
+  ON_NETWORKS.some((prefix) => key.startsWith(prefix)) ? ownerOf(value) : null;
 
 /** The service of a member's endpoint. */
 export const serviceOf = (endpoint: Json | undefined): Id | undefined =>
@@ -62,8 +62,8 @@ export class Parts {
   }
 
   #count(key: string, value: Json | undefined, by: number): void {
-    const node = holderOf(key, value);
-    if (node === undefined) return;
+    const node = hostOf(key, value);
+    if (node === null) return;
     const networks = this.#rowsOn.get(node) ?? new Map<Id, number>();
     const network = networkIn(key);
     const count = (networks.get(network) ?? 0) + by;

@@ -20,6 +20,7 @@ import type { LastRevision } from "../wire.ts";
 import { type Announcements, announce } from "./announcements.ts";
 import { ClusterPort } from "./cluster-port.ts";
 import { StoredCopy } from "./copy.ts";
+import { Description } from "./description.ts";
 import { type Membership, nextLife } from "./identity.ts";
 import { InUseReports } from "./in-use-reports.ts";
 import type { Liveness } from "./liveness.ts";
@@ -73,10 +74,7 @@ export class Member {
   readonly #keys: OwnKeys;
   readonly #renewal: Renewal;
   readonly #search: ManagerSearch;
-  /** What a manager was last told about this host; null: nothing yet. */
-  #told: HostFacts | null = null;
-  /** Whether this host's own store has refused that, for example because the disk was full. */
-  #isUntold = false;
+  readonly #description: Description;
   readonly #events: MemberEvents;
   readonly replica: Replica;
   /** Serves the rows from this host's file. */
@@ -130,6 +128,9 @@ export class Member {
     if (manager !== null) manager.self = membership.self.id;
     this.#link = manager?.linkFor(membership.self.id) ?? null;
     this.session = manager === null ? this.#newSession() : null;
+    this.#description = new Description({
+      ...{ facts: () => this.#facts, node: () => this.node, call: this.call, session: this.session, log: options.log },
+    });
     this.port = this.#newPort();
     this.#renewal = new Renewal({
       ...{ keys, replica, manager, log: options.log, call: this.call },
@@ -139,7 +140,7 @@ export class Member {
         this.#followStore();
         this.hostChanged(); // managers relay by default
       },
-      introduce: () => this.#introduce(),
+      introduce: () => this.#description.send(),
     });
     replica.onChange((changes) => {
       events.changed(changes);
@@ -152,11 +153,11 @@ export class Member {
       this.#renewal.changed(changes);
       // A manager of an earlier version drops them when it changes anything else in this host's row.
       const own = changes.nodes.get(keys.membership.self.id);
-      if (own?.before?.features !== undefined && own.after !== null && own.after.features === undefined) this.#introduce();
+      if (own?.before?.features !== undefined && own.after !== null && own.after.features === undefined) this.#description.send();
       const isNameFree = [...changes.nodes.values()].some(
         ({ before, after }) => before?.name === options.nodeName && after?.name !== before.name,
       );
-      if (isNameFree && this.node !== undefined && nameOf(options) !== "" && this.node.name !== options.nodeName) this.#introduce();
+      if (isNameFree && this.node !== undefined && nameOf(options) !== "" && this.node.name !== options.nodeName) this.#description.send();
     });
   }
 
@@ -214,7 +215,7 @@ export class Member {
         if (!own) return await wire.connect(place, this.identity, session);
         return connectOwn({ link: own.linkFor(self.id, session), shown: fingerprint(this.membership.self.certificate), timers });
       },
-      describe: () => ({ life: self.life, starts: self.starts ?? [], ...this.#describe() }),
+      describe: () => ({ life: self.life, starts: self.starts ?? [], ...this.#description.take() }),
       applied: (batch) => {
         this.#copy!.add(batch);
         this.#comeHome();
@@ -361,7 +362,7 @@ export class Member {
     this.#followStore();
     this.session?.start();
     if (this.manager !== null) {
-      this.#introduce();
+      this.#description.send();
       void this.#renewal.follow();
     }
     this.#announcements = this.#announce();
@@ -371,7 +372,7 @@ export class Member {
         const isAllDue = size <= PUBLISHING_HOSTS || this.#options.random() < PUBLISHING_HOSTS / size;
         // Without a manager, the next session publishes everything.
         if (this.isConnected) await Promise.all([isAllDue ? publisher.all() : publisher.changed(), this.#renewal.follow()]);
-        if (this.#isUntold) this.#introduce();
+        this.#description.retry();
         await host.follow();
       },
       COMPARE_MS,
@@ -431,30 +432,10 @@ export class Member {
     };
   }
 
-  /** Returns what to tell the manager, and remembers it. */
-  #describe(): HostFacts {
-    this.#told = this.#facts;
-    return this.#told;
-  }
-
   /** Tells the manager about this host, if anything has changed since the last time. */
   hostChanged(): void {
     this.#reports?.changed();
-    // A manager of an earlier version doesn't store which subnets this host is attached to. To tell it anything, this host has to follow it
-    // again.
-    const heard = (host: HostFacts): HostFacts => (this.node?.mtuBytes === undefined ? { ...host, attached: [], mtuBytes: 0 } : host);
-    if (this.#told !== null && !isDeepStrictEqual(heard(this.#told), heard(this.#facts))) this.#introduce();
-  }
-
-  /** Tells the manager about this host again. */
-  #introduce(): void {
-    this.#isUntold = false;
-    this.call((link) => link.describe(this.#describe())).catch((error: Error) => {
-      // A manager of an earlier version learns it when this host follows it again.
-      this.session?.leaveManager();
-      this.#isUntold = this.session === null;
-      this.#options.log.info({ err: error }, "cannot send this host's description to the manager yet");
-    });
+    this.#description.changed();
   }
 
   #announce(): Announcements | null {

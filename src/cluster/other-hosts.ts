@@ -1,0 +1,80 @@
+// Answers the controller's questions about other hosts from this host's copy of the rows. view.ts describes each of them.
+import type { Id } from "../records/records.ts";
+import { PARTS } from "./features.ts";
+import type { Member } from "./member/member.ts";
+import type { EndpointRow, InUse, NodeId, NodeRow, RangeRow } from "./rows.ts";
+
+export interface OtherHostsOptions {
+  /** Null: this host isn't in a cluster. */
+  readonly member: () => Member | null;
+  readonly isLeaving: () => boolean;
+}
+
+export class OtherHosts {
+  readonly #options: OtherHostsOptions;
+  /** Endpoints that the copy lacks, by network, while `withEndpointsOf` computes a view. */
+  readonly #fetched = new Map<Id, EndpointRow[]>();
+
+  constructor(options: OtherHostsOptions) {
+    this.#options = options;
+  }
+
+  get #member(): Member | null {
+    return this.#options.member();
+  }
+
+  membersOf(serviceId: Id): readonly EndpointRow[] {
+    const self = this.#member?.membership.self.id;
+    return [...(this.#member?.replica.membersOf(serviceId) ?? [])].filter(({ node }) => node !== self);
+  }
+
+  otherNodes(): readonly NodeRow[] {
+    const self = this.#member?.membership.self.id;
+    return this.#options.isLeaving() || this.#member?.isRemoved
+      ? []
+      : [...(this.#member?.replica.nodes.values() ?? [])].filter(({ id }) => id !== self);
+  }
+
+  node(id: NodeId): NodeRow | undefined {
+    return this.#member?.replica.nodes.get(id);
+  }
+
+  nodesOn(networks: readonly Id[]): readonly NodeRow[] {
+    if (this.#member === null || this.#options.isLeaving() || this.#member.isRemoved) return [];
+    const { replica, membership } = this.#member;
+    const owners = new Set(networks.flatMap((id) => [...replica.hostsOn(id).keys()]));
+    return [...owners].flatMap((id) => (id === membership.self.id ? [] : (replica.nodes.get(id) ?? [])));
+  }
+
+  endpointsOf(networkId: Id): readonly EndpointRow[] {
+    const self = this.#member?.membership.self.id;
+    const rows = this.#fetched.get(networkId) ?? this.#member?.replica.endpointsOf(networkId).values() ?? [];
+    return [...rows].filter(({ node }) => node !== self);
+  }
+
+  async withEndpointsOf<T>(networks: readonly Id[], view: () => T): Promise<T> {
+    const member = this.#member;
+    const missing = networks.filter((id) => member?.replica.networks.has(id) && !member.replica.hasEndpointsOf(id));
+    const rows = missing.length === 0 ? null : await member!.askIfConnected((link) => link.endpoints(missing));
+    if (rows !== null) for (const id of missing) this.#fetched.set(id, []);
+    for (const row of rows ?? []) this.#fetched.get(row.networkId)?.push(row);
+    try {
+      return view();
+    } finally {
+      this.#fetched.clear();
+    }
+  }
+
+  async awaitEndpointsOf(networks: readonly Id[]): Promise<void> {
+    if (this.#member?.isConnected) await this.#member.known((replica) => networks.every((id) => replica.hasEndpointsOf(id)));
+  }
+
+  inUseBy({ id, features }: NodeRow): InUse | null {
+    const row = features?.includes(PARTS) ? this.#member?.replica.inUse.get(id) : undefined;
+    return row !== undefined && this.#member!.keepsInUse ? row : null;
+  }
+
+  rangesOf(networkId: Id): ReadonlyMap<string, RangeRow> {
+    return this.#member?.replica.rangesOf(networkId) ?? new Map();
+  }
+}
