@@ -65,7 +65,10 @@ export function networkHandlers(controller: Controller): AllHandlers["network"] 
       return { networks: inNaturalOrder(networks, ({ name }) => name).map(networkMessage) };
     },
     async Inspect(request) {
-      const view = await controller.withAllEndpoints(request.network, () => controller.networks.inspect(request.network));
+      const view = await controller.withAllEndpoints(request.network, (warnings) => {
+        const found = controller.networks.inspect(request.network);
+        return { ...found, warnings: [...found.warnings, ...warnings] };
+      });
       return {
         network: networkMessage({ ...view.network, options: { ...view.chosenOptions, ...view.network.options } }),
         endpoints: view.endpoints.map(networkEndpointMessage),

@@ -52,14 +52,14 @@ export class OtherHosts {
     return [...rows].filter(({ node }) => node !== self);
   }
 
-  async withEndpointsOf<T>(networks: readonly Id[], view: () => T): Promise<T> {
+  async withEndpointsOf<T>(networks: readonly Id[], view: (isComplete: boolean) => T): Promise<T> {
     const member = this.#member;
     const missing = networks.filter((id) => member?.replica.networks.has(id) && !member.replica.hasEndpointsOf(id));
     const rows = missing.length === 0 ? null : await member!.askIfConnected((link) => link.endpoints(missing));
     if (rows !== null) for (const id of missing) this.#fetched.set(id, []);
     for (const row of rows ?? []) this.#fetched.get(row.networkId)?.push(row);
     try {
-      return view();
+      return view(missing.length === 0 || rows !== null);
     } finally {
       this.#fetched.clear();
     }

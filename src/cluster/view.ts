@@ -37,8 +37,11 @@ export interface ClusterView {
   askUses(place: string): Promise<UseLink>;
   /** The endpoints that other hosts have on the network. If this host isn't on it, a worker only knows the members of services. */
   endpointsOf(networkId: Id): readonly EndpointRow[];
-  /** Returns the result of `view`, for which `endpointsOf` knows all endpoints of these networks if a manager answers. */
-  withEndpointsOf<T>(networks: readonly Id[], view: () => T): Promise<T>;
+  /**
+   * Returns the result of `view`, for which `endpointsOf` knows all endpoints of these networks. `isComplete` is false if a manager had to
+   * send some, and none answered.
+   */
+  withEndpointsOf<T>(networks: readonly Id[], view: (isComplete: boolean) => T): Promise<T>;
   /** Resolves when the endpoints of networks have arrived on which this host has just got an address, or after some seconds. */
   awaitEndpointsOf(networks: readonly Id[]): Promise<void>;
   /** What another host has last reported about its subnets and ports. Null: unknown. */

@@ -343,7 +343,7 @@ export class CnmController {
   }
 
   /** Returns the result of `view`, which sees all endpoints of the network, or without one of all networks. */
-  withAllEndpoints<T>(network: string | undefined, view: () => T): Promise<T> {
+  withAllEndpoints<T>(network: string | undefined, view: (warnings: readonly string[]) => T): Promise<T> {
     return withAllEndpoints(this.#context, network, view);
   }
 

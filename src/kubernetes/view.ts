@@ -167,8 +167,8 @@ export class KubernetesView implements ClusterView {
     return networkId === POD_NETWORK_ID ? [...this.#endpoints.values()] : [];
   }
 
-  async withEndpointsOf<T>(_: readonly Id[], view: () => T): Promise<T> {
-    return view();
+  async withEndpointsOf<T>(_: readonly Id[], view: (isComplete: boolean) => T): Promise<T> {
+    return view(true);
   }
 
   async awaitEndpointsOf(): Promise<void> {}

@@ -56,6 +56,20 @@ describe("a worker", () => {
     expect(remotes(d!)).toBe(0);
   });
 
+  it("says that it doesn't know these endpoints while no manager answers", async () => {
+    await start(b!, "web", "shop");
+    await cluster.settle();
+    const warningsAt = ({ controller }: ControlledHost) => cluster.finish(controller.withAllEndpoints("shop", (warnings) => warnings));
+    expect(await warningsAt(d!)).toEqual([]);
+    a!.host.crash();
+    expect(await warningsAt(d!)).toEqual([expect.stringMatching(/^no manager answers, so this host only knows/)]);
+    expect(await warningsAt(b!)).toEqual([]);
+    const explain = () => d!.controller.policies.explain({ from: "web", to: "192.0.2.99", port: null });
+    await expect(cluster.finish(d!.controller.withAllEndpoints(undefined, explain))).rejects.toThrow(
+      /sandbox or service web.* It may be on another host: no manager answers/,
+    );
+  });
+
   it("declares nothing and publishes nothing because of a label or a policy about names", async () => {
     for (const [host, name] of [
       [b, "web"],

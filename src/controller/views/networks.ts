@@ -1,5 +1,5 @@
 // Finds, lists and shows networks.
-import { notFound } from "../../base/errors.ts";
+import { notFound, WeftError } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
 import type { AddressSpace } from "../../ipam/default-pools.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
@@ -32,18 +32,27 @@ export function listNetworks({ state, pending }: Pick<ViewContext, "state" | "pe
   return [...state.networks.values()].filter(({ id }) => !pending.has(id)).sort(byName);
 }
 
+const INCOMPLETE = "no manager answers, so this host only knows the sandboxes on networks that it is on";
+
 /**
- * Returns the result of `view`, which sees all endpoints of the network, even on a worker that isn't on it. Without `reference`: of all
- * networks.
+ * Returns the result of `view`, which sees all endpoints of the network, even on a worker that isn't on it. Without `reference`, it sees
+ * those of all networks. If some are missing, `view` gets a warning, and its error for an unknown sandbox gives the reason.
  */
 export async function withAllEndpoints<T>(
   context: Pick<ViewContext, "cluster" | "state">,
   reference: string | undefined,
-  view: () => T,
+  view: (warnings: readonly string[]) => T,
 ): Promise<T> {
   const { cluster, state } = context;
-  if (!cluster?.self) return view();
-  return await cluster.withEndpointsOf(reference ? [findNetwork(context, reference).id] : [...state.networks.keys()], view);
+  if (!cluster?.self) return view([]);
+  return await cluster.withEndpointsOf(reference ? [findNetwork(context, reference).id] : [...state.networks.keys()], (isComplete) => {
+    try {
+      return view(isComplete ? [] : [INCOMPLETE]);
+    } catch (error) {
+      if (isComplete || !(error instanceof WeftError) || error.code !== "NOT_FOUND") throw error;
+      throw notFound(`${error.message}. It may be on another host: ${INCOMPLETE}`);
+    }
+  });
 }
 
 /** Names the hosts about which nothing was known when the network or service got these subnets or ports. Null: there were none. */
