@@ -1,5 +1,5 @@
-// Whom a change of a row concerns. These workers get it immediately. The others get it a little later, together with further changes
-// (`newsMs`), or never if it is outside their part (parts.ts).
+// Finds the workers that a change of a row concerns. They get it immediately. The others get it a little later, together with further
+// changes (`newsMs`), or never if it is outside their part (parts.ts).
 import { isDeepStrictEqual } from "node:util";
 import type { Id } from "../../records/records.ts";
 import type { Json } from "../../store/store.ts";
@@ -15,7 +15,7 @@ export interface Concerned {
   readonly networks: Set<Id>;
   /** Whether all workers are concerned. */
   isUrgent: boolean;
-  /** Whether a member of a service with published ports has changed, to which all hosts lead clients. */
+  /** Whether a member of a service with published ports has changed. All hosts send clients to such members. */
   isPublished: boolean;
   /** Whether all workers get something. */
   isNews: boolean;
@@ -31,7 +31,7 @@ type Fields = Readonly<Record<string, Json | undefined>>;
 const differsOnlyIn = (fields: readonly string[], before: Fields, after: Fields): boolean =>
   Object.keys({ ...before, ...after }).every((field) => fields.includes(field) || isDeepStrictEqual(before[field], after[field]));
 
-/** A new worker concerns others when it has something on their networks, and that change brings its row along. */
+/** Reports whether workers can get the change later. They get the row of a new worker with its first endpoint on their networks. */
 function canWait({ key, before = null, value }: Changed): boolean {
   const [old, row] = [before as Fields | null, value as Fields | null];
   if (row === null) return false;

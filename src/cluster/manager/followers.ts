@@ -13,7 +13,7 @@ import { Stream, type Time } from "./stream.ts";
 
 /** In a quiet cluster, a change is sent immediately. Changes that follow it within this time are sent together. */
 const GATHER_MS = 20;
-/** Changes of endpoints that concern many hosts are gathered for longer, so that a deployment on all of them costs each a few steps. */
+/** Changes of endpoints wait longer if they concern many hosts, so that a large deployment needs few batches. */
 const gatherMs = (hosts: number): number => Math.max(GATHER_MS, Math.min(1000, 25 * (hosts - 10)));
 
 /** What has changed since a revision. */

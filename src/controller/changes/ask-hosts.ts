@@ -1,8 +1,8 @@
 // Finds out what the other hosts of the cluster use, before a network gets its subnets or a service its ports. Each host reports that in a
-// row (plan/in-use.ts), so a command costs the same however many hosts there are.
+// row (plan/in-use.ts), so a command doesn't have to connect to all of them.
 //
-// A row may be some seconds old, so up to four hosts are asked anyway: all of a small cluster, and otherwise some whose rows object. Hosts
-// without a row, such as those with earlier versions, are always asked. If they don't answer, they are named.
+// A row may be some seconds old, so up to four hosts are asked anyway: all in a small cluster, and otherwise those whose rows show a
+// conflict. Hosts without a row, such as those with earlier versions, are always asked. If they don't answer, they are named.
 import { systemTimers, within } from "../../base/clock.ts";
 import type { InUse, NodeRow } from "../../cluster/rows.ts";
 import type { UseLink } from "../../cluster/wire.ts";

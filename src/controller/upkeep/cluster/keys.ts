@@ -126,12 +126,12 @@ export class PairKeys {
       else seed.destroy();
     }
     const greeting = this.#greet(added).finally(() => this.#greetings.delete(greeting));
-    // Nobody waits for hosts that are down.
+    // Sandboxes don't wait for hosts that are down.
     if (hosts.some(([, { id, isRoaming }]) => isRoaming || distances.get(id) !== Number.POSITIVE_INFINITY)) this.#greetings.add(greeting);
     return added;
   }
 
-  /** A host drops the first datagram that it gets from another, and learns that one's keys from it. That shouldn't be a sandbox's. */
+  /** A host learns a peer's session from the peer's first datagram, and drops that datagram. A greeting keeps sandboxes from losing one. */
   async #greet(addresses: readonly string[]): Promise<void> {
     let silent = addresses;
     for (const ms of GREETINGS_MS) {
