@@ -4,7 +4,7 @@ import type { SystemdHost } from "./systemd-host.ts";
 
 /** What the images contain besides a shell, and which program each one starts. */
 const TOOLS = ["sh", "sleep", "ping", "wget", "httpd", "nslookup"];
-const IMAGES = { busybox: ["sh"], redis: ["sleep", "100000"], nginx: ["httpd", "-f", "-p", "80"] };
+const IMAGES = { busybox: ["sh"], redis: ["sleep", "100000"], nginx: ["httpd", "-f", "-p", "80"], "my-api": ["httpd", "-f", "-p", "8080"] };
 
 // A real installation would also do everything after the first mount.
 const INSTALL = `set -e
