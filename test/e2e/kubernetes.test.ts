@@ -262,7 +262,7 @@ it("keeps pods and rules while no API server answers, also over a crash, and sta
   await eventually("the daemon says why", async () => /API server/.test(await a!.must("status")));
   api.forbid("pods", false);
   await api.listen(PORT);
-  await eventually("the daemon is content", async () => !/API server/.test(await a!.must("status")));
+  for (const daemon of cluster.daemons) await eventually("it is content", async () => !/API server/.test(await daemon.must("status")));
 });
 
 it("has both ranges of a node that was made again with another one, until the old pods are gone", async () => {
@@ -273,7 +273,9 @@ it("has both ranges of a node that was made again with another one, until the ol
     spec: { podCIDRs: ["10.244.9.0/24", "fd44:0:0:9::/64"] },
     status: { addresses: [{ type: "InternalIP", address: addressOf(0) }] },
   });
-  await eventually("new pods are in the new range", async () => (await cluster.daemons[0]!.must("route", "ls")).includes("10.244.9.0/24"));
+  // Pods are also reached by their addresses, so a ping doesn't show that the other node knows the range.
+  for (const daemon of cluster.daemons)
+    await eventually("it knows the new range", async () => (await daemon.must("route", "ls")).includes("10.244.9.0/24"));
   const next = await startPod("a", "next");
   expect(next.addresses[0]).toMatch(/^10\.244\.9\./);
   await eventually("peer reaches next", async () => (await accepts(two, next)).every(Boolean));
