@@ -80,6 +80,7 @@ export function neighbors(domain: string, mac: string, addresses: readonly (stri
 
 /** Returns the index of the pair of subnets that the endpoint's addresses are in. */
 export function pairIndex(network: Pick<NetworkRecord, "ipam">, endpoint: Pick<EndpointRecord, "ipv4" | "ipv6">): number {
+  if (network.ipam.length < 2) return 0; // the usual case, and each endpoint of each host asks
   const index = subnetPairs(network.ipam).findIndex(({ ipv4, ipv6 }) => contains(ipv4, endpoint.ipv4) || contains(ipv6, endpoint.ipv6));
   return Math.max(index, 0);
 }

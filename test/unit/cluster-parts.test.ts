@@ -1,7 +1,8 @@
 // A host has what it takes part in: the endpoints of its own networks, and keys for the hosts on its encrypted ones. Managers know from
 // the rows what hosts use: simulated hosts can't be asked.
-import { beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { FEATURES, PARTS } from "../../src/cluster/features.ts";
+import { Inputs } from "../../src/controller/state/inputs.ts";
 import { parsePortSpec } from "../../src/net/port-spec.ts";
 import { ControlledCluster, type ControlledHost, startControlled } from "../support/cluster-controllers.ts";
 import { countingBytes } from "../support/controller.ts";
@@ -93,6 +94,34 @@ describe("a worker", () => {
   });
 });
 
+describe("a service with members on two workers", () => {
+  beforeEach(async () => {
+    const request = { name: "web", networks: [{ network: "shop" }], publish: [parsePortSpec("8000:80")] };
+    await cluster.finish(a!.controller.services.create(request));
+    await cluster.settle();
+    await start(b!, "web1", "shop", { service: "web" });
+    await start(c!, "web2", "shop", { service: "web" });
+    await cluster.settle();
+  });
+  afterEach(() => void vi.restoreAllMocks());
+
+  it("is computed only by the new host when a host joins", async () => {
+    const read = vi.spyOn(Inputs.prototype, "read");
+    await cluster.joinWorker();
+    await cluster.settle();
+    const computing = read.mock.contexts.filter((_, call) => read.mock.calls[call]![0].startsWith("service/"));
+    expect(new Set(computing).size).toBe(1);
+  });
+
+  it("doesn't make a worker look at its own rows again when another one gets a member", async () => {
+    const looks = [b, c].map((host) => vi.spyOn(host!.controller.clusterHost, "ownEndpoints"));
+    await start(c!, "web3", "shop", { service: "web" });
+    await cluster.settle();
+    expect(looks.map(({ mock }) => mock.calls.length > 0)).toEqual([false, true]);
+    expect((await b!.controller.services.inspect("web")).members).toHaveLength(3);
+  });
+});
+
 describe("keys", () => {
   it("exist for hosts that share an encrypted network, and for their relay, until five minutes after the last use", async () => {
     await start(d!, "other", "shop");
@@ -110,12 +139,14 @@ describe("keys", () => {
     expect(pairs()).toEqual(["2", "1", "", ""]);
   });
 
-  it("lead from all hosts to the members of a service with published ports", async () => {
+  it.each([false, true])("lead from all hosts to the members of a service with published ports (has keys: %s)", async (hasKeys) => {
     await cluster.finish(
       a!.controller.services.create({ name: "web", networks: [{ network: "safe" }], publish: [parsePortSpec("8000:80")] }),
     );
     await cluster.settle();
-    expect(pairs()).toEqual(["", "", "", ""]);
+    if (hasKeys) await start(b!, "other", "safe");
+    await cluster.settle();
+    expect(pairs()).toEqual(hasKeys ? ["2", "1", "", ""] : ["", "", "", ""]);
     await start(b!, "web1", "safe", { service: "web" });
     await cluster.settle();
     expect(pairs()).toEqual(["234", "134", "12", "12"]);

@@ -13,6 +13,8 @@ export class OwnKeys {
   readonly #store: Store;
   readonly #changes = new SerialQueue();
   #hasEnded = false;
+  /** Each change of a host's row asks for the signer, and checking a signature takes a millisecond. */
+  #signer: { readonly of: string; readonly signer: string | undefined } | null = null;
   /** The cluster's row as this host knows it. */
   cluster: () => ClusterRow | null = () => null;
   /** An authority whose key isn't stored yet. It signs as soon as the cluster knows it. */
@@ -64,6 +66,9 @@ export class OwnKeys {
 
   /** The authority that signed this host's certificate. Undefined: the cluster has replaced it. */
   get signer(): string | undefined {
-    return signerOf(this.membership.self.certificate, this.authorities);
+    const { certificate } = this.membership.self;
+    const of = [certificate, ...this.authorities].join();
+    if (this.#signer?.of !== of) this.#signer = { of, signer: signerOf(certificate, this.authorities) };
+    return this.#signer.signer;
   }
 }

@@ -15,7 +15,7 @@ import { endpointOwner, FAULTS, networkOwner, serviceOwner } from "../state/decl
 import { HOST, HOST_PART } from "../state/inputs.ts";
 import { firstLimits, followConnections } from "./first-limits.ts";
 import { followPart, needsHost, requireRules, settleHost } from "./host-rules.ts";
-import { reportMembers } from "./members.ts";
+import { publishMembers, reportMembers } from "./members.ts";
 
 type Changes = Map<string, Declaration | null>;
 
@@ -109,7 +109,7 @@ export async function retry(context: ApplyContext): Promise<void> {
 
 /** What differs from the last declarations. */
 function changesOf(context: ApplyContext): Changes {
-  const { cluster, declared, hidden, inputs, state } = context;
+  const { declared, hidden, inputs, state } = context;
   const { due, records } = inputs;
   const changes: Changes = new Map();
   const services = new Set<Id>();
@@ -133,7 +133,7 @@ function changesOf(context: ApplyContext): Changes {
   }
   noteShares(context);
   for (const id of services) {
-    if (state.services.get(id)?.cluster && state.membersOfService(id).length > 0) cluster?.membersChanged();
+    publishMembers(context, id);
     reportMembers(context, id);
   }
   return changes;

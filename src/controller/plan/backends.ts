@@ -18,7 +18,7 @@ import type { ViewContext } from "../state/context.ts";
 import { viewEndpoint } from "./endpoints.ts";
 import { awayOn } from "./host-paths.ts";
 import { leaves } from "./member-states.ts";
-import { hostPlaces } from "./other-hosts.ts";
+import { reachedAt } from "./other-hosts.ts";
 import { publishTargets, translationOf } from "./publications.ts";
 
 export type BackendContext = Pick<
@@ -150,18 +150,18 @@ function behindMesh(
     const place = placeByRoute(context, one.sandbox, family);
     return place === null ? [] : [{ ...one, place, node: null }];
   });
-  const reached = new Set(
-    elsewhere.length === 0 ? [] : hostPlaces(context, state.networks.get(endpoint.networkId)!).map(({ number }) => number),
-  );
+  const network = state.networks.get(endpoint.networkId)!;
   const isAway = awayOn(context);
   const seen = new Set<string>();
   const remote = elsewhere.flatMap((one) => {
     const { member, node } = one.row;
     const sandbox = sandboxOf(one.row);
-    const number = cluster!.node(node)?.number;
-    if (!member!.reach.includes(family) || seen.has(sandbox) || number === undefined || !reached.has(number)) return [];
+    if (!member!.reach.includes(family) || seen.has(sandbox)) return [];
+    // Only the members' hosts are read, so that other hosts can come and go without concerning the service.
+    const host = cluster!.node(node);
+    if (host === undefined || reachedAt(context, network, host) === null) return [];
     seen.add(sandbox);
-    return [{ ...one, place: null, node: number, isAway: one.isAway || isAway(node, endpoint.networkId) }];
+    return [{ ...one, place: null, node: host.number, isAway: one.isAway || isAway(node, endpoint.networkId) }];
   });
   const weights = new Map<number, number>();
   const own: BackendDeclaration[] = [];

@@ -4,6 +4,7 @@ import type { Id, SandboxRecord, ServiceRecord } from "../../records/records.ts"
 import type { ViewContext } from "../state/context.ts";
 import type { MemberStatus } from "../state/member-events.ts";
 import { awayOn } from "./host-paths.ts";
+import { publishTargets } from "./publications.ts";
 
 /** Reports whether a member on another host has announced that it is leaving, which the cluster's rows may not have yet. */
 export const leaves = ({ leavingElsewhere }: Pick<ViewContext, "leavingElsewhere">, { id, member }: EndpointRow): boolean =>
@@ -23,6 +24,23 @@ export function statusHere(
     state: members.state(sandbox, service.health),
     failure: members.failure(sandbox.id),
     weight: sandbox.service?.weight ?? 0,
+  };
+}
+
+/** What other hosts are told about a member on this one. Null: the sandbox isn't a member of a cluster's service. */
+export function memberPart(
+  context: Pick<ViewContext, "drivers" | "members" | "state">,
+  sandbox: SandboxRecord,
+): NonNullable<EndpointRow["member"]> | null {
+  const { state, members } = context;
+  const service = state.services.get(sandbox.service?.id ?? "");
+  if (sandbox.service === null || !service?.cluster) return null;
+  const failure = members.failure(sandbox.id);
+  return {
+    ...{ service: service.id, weight: sandbox.service.weight },
+    ...{ state: members.state(sandbox, service.health), since: members.since(sandbox, service.health) },
+    reach: publishTargets(context, sandbox).map(({ family }) => family),
+    ...(failure === null ? {} : { failure }),
   };
 }
 

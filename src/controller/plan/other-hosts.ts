@@ -133,8 +133,8 @@ export function remoteDeclaration(context: RemoteContext, row: EndpointRow): Dec
   const node = context.cluster?.node(row.node);
   if (network === undefined || !network.cluster || node === undefined || row.mac === null) return null;
   if (row.node === context.cluster?.self?.id) return null; // this host declares its own endpoints
-  const address = vtepAddress(context, node, isEncrypted(context, network));
-  if (address === null || (isEncrypted(context, network) && !context.keys?.hasPeer(address))) return null;
+  const address = reachedAt(context, network, node);
+  if (address === null) return null;
   const { mac, ipv4, ipv6, linkLocal } = row;
   const vtep = { address, port: node.vxlanPort };
   return context.drivers.get(network.driver).declareRemote?.(network, { mac, ipv4, ipv6, linkLocal, vtep }) ?? null;
@@ -142,12 +142,18 @@ export function remoteDeclaration(context: RemoteContext, row: EndpointRow): Dec
 
 type PlaceContext = Pick<ViewContext, "cluster" | "drivers" | "keys" | "underlay">;
 
+/** The address of the host's VTEP. Null: this host doesn't reach it on the network. */
+export function reachedAt(context: PlaceContext, network: NetworkRecord, node: NodeRow): string | null {
+  const encrypted = isEncrypted(context, network);
+  const address = vtepAddress(context, node, encrypted);
+  return address === null || (encrypted && !context.keys?.hasPeer(address)) ? null : address;
+}
+
 /** The hosts that this host reaches on the network, with their VTEPs' addresses. */
 export function reachedNodes(context: PlaceContext, network: NetworkRecord): { readonly node: NodeRow; readonly address: string }[] {
-  const encrypted = isEncrypted(context, network);
   return (context.cluster?.otherNodes() ?? []).flatMap((node) => {
-    const address = vtepAddress(context, node, encrypted);
-    return address === null || (encrypted && !context.keys?.hasPeer(address)) ? [] : [{ node, address }];
+    const address = reachedAt(context, network, node);
+    return address === null ? [] : [{ node, address }];
   });
 }
 

@@ -16,7 +16,7 @@ import type { ClusterHost, ClusterView, NodeAction, OwnEndpoint } from "../../..
 import { formatPrefix, parsePrefix } from "../../../net/prefix.ts";
 import { bareAddress } from "../../../net/text.ts";
 import { toldLabels } from "../../../policy/stations.ts";
-import { type Id, type NetworkRecord, type PublishedPort, type SandboxRecord, sharedPart } from "../../../records/records.ts";
+import { type Id, type NetworkRecord, type PublishedPort, sharedPart } from "../../../records/records.ts";
 import { remoteDeclarations } from "../../apply/other-hosts.ts";
 import { refusedPorts, retryPorts } from "../../apply/service-ports.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
@@ -27,16 +27,16 @@ import { hostRow } from "../../plan/host-endpoints.ts";
 import { hostPaths } from "../../plan/host-paths.ts";
 import { inUseHere, usedWithin } from "../../plan/in-use.ts";
 import { encryptedNetworks } from "../../plan/key-pairs.ts";
+import { memberPart } from "../../plan/member-states.ts";
 import { remoteOwner, vtepAddress } from "../../plan/other-hosts.ts";
 import { isEncrypted } from "../../plan/peers.ts";
 import { hasEnded } from "../../plan/programs.ts";
-import { publishTargets } from "../../plan/publications.ts";
 import { attempt } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import type { EventAction } from "../../types.ts";
 import { usesOfOthers } from "../../views/traffic.ts";
 import { Due, hasMoved, isArrival, isReachedAnew } from "./due.ts";
-import { HostDrain } from "./host-drain.ts";
+import { HostDrain, isDraining } from "./host-drain.ts";
 import { followAbilities, PairKeys } from "./keys.ts";
 import { HostPaths } from "./paths.ts";
 import { dropNetwork, dropService } from "./removal.ts";
@@ -98,8 +98,10 @@ export class ClusterFollower implements ClusterHost {
   changed({ nodes, networks, services, endpoints }: ReplicaChanges): void {
     const { cluster, inputs, keyPartners } = this.#context;
     const due = this.#due;
+    const relays = cluster?.node(cluster.self?.id ?? "")?.relays === true;
     for (const { before, after } of endpoints) {
-      due.keys ||= isArrival(before, after) && !keyPartners.has(after.node);
+      // With a member of a service, all hosts may need this host as their relay.
+      due.keys ||= isArrival(before, after) && (!keyPartners.has(after.node) || (relays && after.member !== undefined));
       const { id } = (after ?? before)!;
       this.#endpoints.set(id, after);
       if ((after?.member?.since ?? Number.POSITIVE_INFINITY) >= (this.#context.leavingElsewhere.get(id) ?? 0))
@@ -125,10 +127,8 @@ export class ClusterFollower implements ClusterHost {
       }
       // Only managers take over services.
       due.all ||= isSelf && before?.role !== after?.role;
-      if (before?.availability !== after?.availability) {
-        inputs.changed(`cluster.node ${id}`);
-        this.#drainChanged();
-      }
+      if (before?.availability !== after?.availability) inputs.changed(`cluster.node ${id}`);
+      if (isDraining(before) !== isDraining(after)) this.#drainChanged();
       if (before !== null && before.drain?.state !== "drained" && after?.drain?.state === "drained")
         this.#report("drained", after.id, after.name);
     }
@@ -199,9 +199,8 @@ export class ClusterFollower implements ClusterHost {
         const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
         if (sandbox === undefined) return [];
         const labels = policies && toldLabels(policies, sandbox.labels);
-        return [
-          { endpoint, sandbox, hasEnded: hasEnded(this.#context, sandbox), ...(labels && { labels }), member: this.#member(sandbox) },
-        ];
+        const member = memberPart(this.#context, sandbox);
+        return [{ endpoint, sandbox, hasEnded: hasEnded(this.#context, sandbox), ...(labels && { labels }), member }];
       }),
     );
     return [...ofSandboxes, ...networks.flatMap((network) => hostRow(this.#context, network) ?? [])];
@@ -218,19 +217,6 @@ export class ClusterFollower implements ClusterHost {
   link(): Pick<NodeRow, "attached" | "mtuBytes"> {
     const { attached, underlay } = this.#context;
     return { attached: attached.subnets.map(formatPrefix), mtuBytes: underlay.mtuBytes };
-  }
-
-  #member(sandbox: SandboxRecord): OwnEndpoint["member"] {
-    const { state, members } = this.#context;
-    const service = state.services.get(sandbox.service?.id ?? "");
-    if (sandbox.service === null || !service?.cluster) return null;
-    const failure = members.failure(sandbox.id);
-    return {
-      ...{ service: service.id, weight: sandbox.service.weight },
-      ...{ state: members.state(sandbox, service.health), since: members.since(sandbox, service.health) },
-      reach: publishTargets(this.#context, sandbox).map(({ family }) => family),
-      ...(failure === null ? {} : { failure }),
-    };
   }
 
   async uses(endpoints: readonly LeavingEndpoint[]): Promise<readonly EndpointUse[]> {

@@ -18,10 +18,13 @@ const DRAIN = "drain";
 /** How often the row gets new figures, and how soon a report is repeated that no manager accepted. */
 const REPORT_MS = 1000;
 
+/** Reports whether the host exists and should drain. */
+export const isDraining = (node: NodeRow | null | undefined): node is NodeRow => node?.availability === DRAIN;
+
 /** This host's row, if it should drain. */
 function drainingSelf({ cluster }: Pick<Context, "cluster">): NodeRow | null {
   const node = cluster?.self ? cluster.node(cluster.self.id) : undefined;
-  return node?.availability === DRAIN ? node : null;
+  return isDraining(node) ? node : null;
 }
 
 /** Where a member can be reached: the networks, each with its families. */
@@ -38,7 +41,7 @@ export function yieldsToOthers(context: Context, { id, service: membership }: Pi
   const others = cluster
     .membersOf(membership.id)
     .filter(({ member }) => member?.state === "serving" && member.weight > 0)
-    .filter(({ node, networkId }) => cluster.node(node)?.availability !== DRAIN && !isAway(node, networkId));
+    .filter(({ node, networkId }) => !isDraining(cluster.node(node)) && !isAway(node, networkId));
   const served = new Set(others.flatMap(placesOf));
   const networks = new Set(
     state.endpointsOfService(membership.id).flatMap(({ networkId, service }) => (service?.entrance ? [] : networkId)),
