@@ -1,24 +1,23 @@
 // Measures what a change costs a cluster: the processor time of its daemons and the bytes that its hosts send, less what they use anyway.
 // It only reads /proc, because a call to each daemon would cost more than some of the changes.
 //
-// Idle hosts don't work evenly. Once a minute, each publishes all its endpoints again and tests the ports of others, and hosts that have
-// joined together do so together. That costs more than most changes. So the meter records an idle minute, and subtracts from a change what
-// the hosts have used in the same seconds of that minute.
+// Idle hosts don't work evenly: once a minute, each audits its tables and collects that garbage, which costs more than most changes. The
+// machine's speed drifts too. So a change is made several times, each followed by an idle span of the same length, and each host's median
+// difference counts. The mean is also reported. It includes rare costs, such as compiling code that has become hot, and all of the noise.
 import { readFileSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { StepError } from "../scripts/steps.mjs";
+import { load } from "./absent-host.mjs";
 import { processSeconds } from "./cpu.mjs";
 
 /** @typedef {{ daemon: number }[]} Hosts */
-/** @typedef {{ atMs: number, cpuSeconds: number, bytes: number }} Reading what some hosts have used together so far */
-/** @typedef {{ from: Reading, to: Reading, times: number }} Span in which a change was made `times` times */
+/** @typedef {{ atMs: number, cpuSeconds: number[], bytes: number[] }} Reading what each host has used so far */
+/** @typedef {{ cpuSeconds: number, meanCpuSeconds: number, bytes: number }} Cost of one change, for all hosts together */
 
-/** The manager's heartbeat. What a change leaves for the next one belongs to its cost. */
-const BEAT_MS = 5000;
-const MINUTE_MS = 60_000;
 const LOOK_MS = 250;
-/** A change is repeated for this long, so that the noise of the idle daemons is divided by many changes. */
-const REPEAT_MS = 4000;
+/** A host writes its copy of the rows up to a second after a change. */
+const WRITTEN_MS = 1500;
+const START_MS = 5000;
 const CALM_MS = 300_000;
 /** A daemon that takes more of a core than this is still working. */
 const IDLE_CORES_MAX = 0.02;
@@ -29,21 +28,28 @@ function sentBytes(pid) {
   return Number(counters.trim().split(/\s+/)[8]);
 }
 
+/** @param {number[]} values */
+const sum = (values) => values.reduce((all, one) => all + one, 0);
+
+/** @param {number[]} values an odd number of them */
+export const median = (values) => [...values].sort((a, b) => a - b)[(values.length - 1) / 2] ?? Number.NaN;
+
 /** @param {Hosts} hosts @returns {Reading} */
 export const read = (hosts) => ({
   atMs: performance.now(),
-  cpuSeconds: hosts.reduce((sum, { daemon }) => sum + processSeconds(daemon), 0),
-  bytes: hosts.reduce((sum, { daemon }) => sum + sentBytes(daemon), 0),
+  cpuSeconds: hosts.map(({ daemon }) => processSeconds(daemon)),
+  bytes: hosts.map(({ daemon }) => sentBytes(daemon)),
 });
 
-/** @param {Reading} from @param {Reading} to */
-const coresBetween = (from, to) => (1000 * (to.cpuSeconds - from.cpuSeconds)) / (to.atMs - from.atMs);
+/** Returns what each host has used between two readings. @param {Reading} from @param {Reading} to @param {"cpuSeconds" | "bytes"} what */
+export const used = (from, to, what) => to[what].map((value, host) => value - (from[what][host] ?? 0));
 
 /** Returns how many cores the daemons use in the next `ms`. @param {Hosts} hosts @param {number} ms */
 export async function coresWithin(hosts, ms) {
   const from = read(hosts);
   await wait(ms);
-  return coresBetween(from, read(hosts));
+  const to = read(hosts);
+  return (1000 * sum(used(from, to, "cpuSeconds"))) / (to.atMs - from.atMs);
 }
 
 /**
@@ -61,71 +67,56 @@ async function below(hosts, limit, ms) {
 export class Meter {
   #hosts;
   #calmCores;
-  /** Readings throughout the idle minute. @type {Reading[]} */
-  #idle = [];
+  #spreadMs;
 
-  /** @param {Hosts} hosts @param {number} calmCores above which they are still busy with a change */
-  constructor(hosts, calmCores) {
+  /**
+   * @param {Hosts} hosts @param {number} calmCores above which they are still busy with a change
+   * @param {number} spreadMs within which a change reaches all hosts
+   */
+  constructor(hosts, calmCores, spreadMs) {
     this.#hosts = hosts;
     this.#calmCores = calmCores;
+    this.#spreadMs = spreadMs;
   }
 
   /** Waits until the hosts have finished their earlier work, and have collected its garbage. @param {Hosts} hosts */
   static async start(hosts) {
+    const { newsMs } = await load("cluster/protocol.js");
     let cores = 0;
-    for (let beats = 0; beats < 3; beats++) cores = await below(hosts, IDLE_CORES_MAX * hosts.length, BEAT_MS);
-    return new Meter(hosts, 1.5 * cores + 0.05);
+    for (let times = 0; times < 3; times++) cores = await below(hosts, IDLE_CORES_MAX * hosts.length, START_MS);
+    return new Meter(hosts, 1.5 * cores + 0.05, Math.max(newsMs(hosts.length), WRITTEN_MS));
   }
 
   /** Resolves when the hosts have done all that follows from the last change. */
   async settle() {
-    await wait(BEAT_MS);
+    await wait(this.#spreadMs);
     await below(this.#hosts, this.#calmCores, LOOK_MS);
   }
 
   /**
-   * Makes a change up to `timesMax` times. Each waits until the hosts are calm, because busy hosts would handle several in one pass.
-   * @param {number} timesMax @param {(n: number) => Promise<unknown>} change @returns {Promise<Span>}
+   * Makes a change `times` times, which must be odd. `undo` isn't measured.
+   * @param {number} times @param {(n: number) => Promise<unknown>} change @param {(n: number) => Promise<unknown>} [undo]
+   * @returns {Promise<Cost>}
    */
-  async span(timesMax, change) {
-    const from = read(this.#hosts);
-    let times = 0;
-    for (; times < timesMax && performance.now() < from.atMs + REPEAT_MS; times++) {
-      await change(times);
-      await below(this.#hosts, this.#calmCores, LOOK_MS);
+  async cost(times, change, undo) {
+    /** For each time, what each host has used above idle. @type {Record<"cpuSeconds" | "bytes", number[][]>} */
+    const above = { cpuSeconds: [], bytes: [] };
+    for (let n = 0; n < times; n++) {
+      const from = read(this.#hosts);
+      await change(n);
+      await this.settle();
+      const changed = read(this.#hosts);
+      await wait(changed.atMs - from.atMs);
+      const rested = read(this.#hosts);
+      for (const what of /** @type {const} */ (["cpuSeconds", "bytes"])) {
+        const idle = used(changed, rested, what);
+        above[what].push(used(from, changed, what).map((value, host) => value - (idle[host] ?? 0)));
+      }
+      if (undo === undefined) continue;
+      await undo(n);
+      await this.settle();
     }
-    await this.settle();
-    return { from, to: read(this.#hosts), times };
-  }
-
-  /** Records a minute without changes, and returns how many cores the daemons use in it. */
-  async recordIdle() {
-    const first = read(this.#hosts);
-    let last = first;
-    this.#idle = [first];
-    while (last.atMs < first.atMs + MINUTE_MS) {
-      await wait(LOOK_MS);
-      last = read(this.#hosts);
-      this.#idle.push(last);
-    }
-    return coresBetween(first, last);
-  }
-
-  /** Returns what one change of the span has cost above idle. The idle minute must be recorded. @param {Span} span */
-  costOf({ from, to, times }) {
-    const aboveIdle = (/** @type {"cpuSeconds" | "bytes"} */ what) =>
-      (to[what] - from[what] - (this.#idleUntil(to.atMs, what) - this.#idleUntil(from.atMs, what))) / times;
-    return { cpuSeconds: aboveIdle("cpuSeconds"), bytes: aboveIdle("bytes") };
-  }
-
-  /**
-   * Returns what a counter would show at a time if all minutes were the idle one.
-   * @param {number} atMs @param {"cpuSeconds" | "bytes"} what
-   */
-  #idleUntil(atMs, what) {
-    const [first, last] = /** @type {[Reading, Reading]} */ ([this.#idle[0], this.#idle.at(-1)]);
-    const minutes = Math.floor((atMs - first.atMs) / MINUTE_MS);
-    const within = this.#idle.find((reading) => reading.atMs >= atMs - minutes * MINUTE_MS) ?? last;
-    return minutes * (last[what] - first[what]) + within[what];
+    const typical = (/** @type {number[][]} */ all) => sum(this.#hosts.map((_, host) => median(all.map((one) => one[host] ?? 0))));
+    return { cpuSeconds: typical(above.cpuSeconds), meanCpuSeconds: sum(above.cpuSeconds.flat()) / times, bytes: typical(above.bytes) };
   }
 }

@@ -11,7 +11,7 @@ import { inNamespace } from "../scripts/lab.mjs";
 import { run, StepError } from "../scripts/steps.mjs";
 import { each } from "./fleet.mjs";
 import { Fleet, NETWORKS, sandboxOf } from "./hosts-fleet.mjs";
-import { coresWithin, Meter, read } from "./hosts-meter.mjs";
+import { coresWithin, Meter, median, read, used } from "./hosts-meter.mjs";
 import { sizeOf, subjectsOf } from "./sizes.mjs";
 import { lab, socketOf, weft } from "./topology.mjs";
 
@@ -19,7 +19,10 @@ import { lab, socketOf, weft } from "./topology.mjs";
 const HOSTS_MIN = 3;
 /** The link has a subnet of 256 addresses. */
 const HOSTS_MAX = 250;
-const NEWCOMERS_MAX = 3;
+/** How often each change is made. Changes on all hosts take long, and are far above the noise. */
+const TIMES = 5;
+const TIMES_ON_ALL = 3;
+const IDLE_MS = 60_000;
 const DAEMON_BYTES = 200e6;
 /** By then, the hosts have noticed that the manager is gone, and have slowed their attempts. */
 const NOTICED_MS = 10_000;
@@ -40,7 +43,8 @@ const CHANGES = {
   sandbox: "a sandbox that concerns two hosts",
   policy: "a policy for two sandboxes",
   service: "a service with a port",
-  members: "a member on each host",
+  sandboxes: "a sandbox on each host",
+  members: "a sandbox on each host that is a member of a service",
   encrypted: "the first encrypted network",
 };
 
@@ -49,10 +53,11 @@ export const metrics = {
   ...Object.fromEntries(
     Object.entries(CHANGES).flatMap(([key, title]) => [
       [`${key}Seconds`, { title: `${title}: processor time of all daemons`, unit: "s", digits: 3 }],
+      [`${key}MeanSeconds`, { title: `${title}: the same as a mean`, unit: "s", digits: 3 }],
       [`${key}Kb`, { title: `${title}: sent by all hosts`, unit: "kB", digits: 1 }],
     ]),
   ),
-  newcomerSeconds: { title: "a host: processor time of its own daemon, with the idle seconds after its join", unit: "s", digits: 3 },
+  newcomerSeconds: { title: "a host: processor time of its own daemon until the join returns", unit: "s", digits: 3 },
   idlePercent: { title: "an idle daemon", unit: "% of a core", digits: 2 },
   downPercent: { title: "a worker's daemon while the manager is down", unit: "% of a core", digits: 2 },
 };
@@ -62,77 +67,80 @@ export async function measure(subject) {
   const count = sizeOf(subject);
   if (!(Number.isInteger(count) && count >= HOSTS_MIN && count <= HOSTS_MAX))
     throw new StepError(`invalid WEFT_BENCH_HOSTS ${process.env.WEFT_BENCH_HOSTS}: give whole numbers from ${HOSTS_MIN} to ${HOSTS_MAX}`);
-  const fleet = await Fleet.start(count, Math.min(NEWCOMERS_MAX, Math.ceil(count / 5)));
+  const fleet = await Fleet.start(count, TIMES);
   if (process.env.WEFT_BENCH_PAUSE === "1") await pause(fleet);
   const { hosts, manager } = fleet;
   const meter = await Meter.start(hosts);
-  /** @type {Map<keyof typeof CHANGES, import("./hosts-meter.mjs").Span>} */
-  const spans = new Map();
-  /** @param {keyof typeof CHANGES} key @param {number} timesMax @param {(n: number) => Promise<unknown>} change */
-  const take = async (key, timesMax, change) => spans.set(key, await meter.span(timesMax, change));
+  /** @type {Map<keyof typeof CHANGES, import("./hosts-meter.mjs").Cost>} */
+  const costs = new Map();
+  /** @param {keyof typeof CHANGES} key @param {Parameters<Meter["cost"]>} how */
+  const take = async (key, ...how) => costs.set(key, await meter.cost(...how));
   const [network = ""] = NETWORKS;
   const createService = (/** @type {number} */ n) => {
     const publish = [{ protocol: "tcp", hostPortFirst: 9000 + n, hostPortLast: 9000 + n, portFirst: 80, portLast: 80 }];
     return manager.client.call("service", "Create", { name: `web-${n}`, networks: [{ network }], publish });
   };
 
-  await take("label", 20, (n) => manager.client.call("cluster", "UpdateNode", { node: fleet.worker(n).name, labelsAdd: { rack: `${n}` } }));
-  const { span, newcomer } = await joins(fleet, meter);
-  spans.set("host", span);
-  await take("network", 10, (n) => fleet.createNetwork(`more-${n}`));
+  await take("label", TIMES, (n) =>
+    manager.client.call("cluster", "UpdateNode", { node: fleet.worker(n).name, labelsAdd: { rack: `${n}` } }),
+  );
+  await take("network", TIMES, (n) => fleet.createNetwork(`more-${n}`));
 
   // The first service isn't measured, because it also creates the network ingress.
   await createService(0);
   for (const n of [0, 1]) await fleet.createSandbox(fleet.worker(n), `first-${n}`, ["more-0"]);
   await meter.settle();
-  await take("sandbox", 20, (n) => fleet.createSandbox(fleet.worker(n % 2), `further-${n}`, ["more-0"]));
+  await take("sandbox", TIMES, (n) => fleet.createSandbox(fleet.worker(n % 2), `further-${n}`, ["more-0"]));
+  await take("service", TIMES, (n) => createService(n + 1));
+  const onAll = (/** @type {string} */ name, service = "") =>
+    each(hosts, 4, (host) => fleet.createSandbox(host, `${name}-${host.name}`, [network], service));
+  await take("sandboxes", TIMES_ON_ALL, (n) => onAll(`plain-${n}`));
+  await take("members", TIMES_ON_ALL, (n) => onAll(`member-${n}`, `web-${n}`));
+
+  // Hosts join late, so that they find services with members.
+  const { cost, newcomerSeconds } = await joins(fleet, meter);
+  costs.set("host", cost);
 
   // Each policy is the first of its network.
   const sides = ["--from", sandboxOf(fleet.worker(0), 0), "--to", `${sandboxOf(fleet.worker(1), 0)}:80`];
-  await take("policy", NETWORKS.length, (n) => weft(manager.name, ["policy", "allow", "-y", "--network", NETWORKS[n] ?? "", ...sides]));
-
-  await take("service", 5, (n) => createService(n + 1));
-  await take("members", 1, () => each(hosts, 4, (host) => fleet.createSandbox(host, `member-${host.name}`, [network], "web-0")));
-  // The idle minute comes late, because daemons compile code and collect garbage in their first ones. That would make changes look cheaper.
-  const idleCores = await meter.recordIdle();
-  // This is the last change, because keys may add to what idle hosts use.
-  await take("encrypted", 1, () => encryptedPair(fleet));
+  await take("policy", TIMES, (n) => weft(manager.name, ["policy", "allow", "-y", "--network", NETWORKS[n] ?? "", ...sides]));
+  const idleCores = await coresWithin(hosts, IDLE_MS);
+  // Hosts forget their keys with the last encrypted network, so each one is the first.
+  await take(
+    "encrypted",
+    TIMES,
+    () => encryptedPair(fleet),
+    () => removeEncrypted(fleet),
+  );
 
   process.kill(manager.daemon, "SIGKILL");
   await wait(NOTICED_MS);
   const downCores = await coresWithin(fleet.workers, DOWN_MS);
   await fleet.end();
 
-  /** @type {Record<string, number>} */
-  const figures = {};
-  for (const [key, one] of spans) {
-    const { cpuSeconds, bytes } = meter.costOf(one);
-    figures[`${key}Seconds`] = cpuSeconds;
-    figures[`${key}Kb`] = (bytes + (key === "host" ? newcomer.bytes : 0)) / 1000;
-  }
+  const figures = [...costs].flatMap(([key, { cpuSeconds, meanCpuSeconds, bytes }]) => [
+    [`${key}Seconds`, cpuSeconds],
+    [`${key}MeanSeconds`, meanCpuSeconds],
+    [`${key}Kb`, bytes / 1000],
+  ]);
   const [idlePercent, downPercent] = [(100 * idleCores) / count, (100 * downCores) / (count - 1)];
-  return { ...figures, newcomerSeconds: newcomer.cpuSeconds, idlePercent, downPercent };
+  return { ...Object.fromEntries(figures), newcomerSeconds, idlePercent, downPercent };
 }
 
 /** Measures joins. The newcomers leave afterwards, so that the cluster keeps its size. @param {Fleet} fleet @param {Meter} meter */
 async function joins(fleet, meter) {
-  const waiting = [...fleet.outsiders];
-  /** @type {{ host: import("./hosts-fleet.mjs").Host, from: import("./hosts-meter.mjs").Reading }[]} */
-  const joined = [];
-  const span = await meter.span(waiting.length, () => {
-    const host = /** @type {import("./hosts-fleet.mjs").Host} */ (waiting.shift());
-    joined.push({ host, from: read([host]) });
-    return fleet.join(host);
-  });
-  const newcomer = { cpuSeconds: 0, bytes: 0 };
-  for (const { host, from } of joined) {
+  /** @type {{ cpuSeconds: number[], bytes: number[] }} */
+  const own = { cpuSeconds: [], bytes: [] };
+  const cost = await meter.cost(TIMES, async (n) => {
+    const host = /** @type {import("./hosts-fleet.mjs").Host} */ (fleet.outsiders[n]);
+    const from = read([host]);
+    await fleet.join(host);
     const to = read([host]);
-    newcomer.cpuSeconds += (to.cpuSeconds - from.cpuSeconds) / span.times;
-    newcomer.bytes += (to.bytes - from.bytes) / span.times;
-  }
-  for (const { host } of joined) await host.client.call("cluster", "Leave", {});
+    for (const what of /** @type {const} */ (["cpuSeconds", "bytes"])) own[what].push(...used(from, to, what));
+  });
+  for (const { client } of fleet.outsiders) await client.call("cluster", "Leave", {});
   await meter.settle();
-  return { span, newcomer };
+  return { cost: { ...cost, bytes: cost.bytes + median(own.bytes) }, newcomerSeconds: median(own.cpuSeconds) };
 }
 
 /** Creates an encrypted network with a sandbox on each of two workers. A ping shows that their keys are ready. @param {Fleet} fleet */
@@ -141,6 +149,12 @@ async function encryptedPair(fleet) {
   const from = await fleet.createSandbox(fleet.worker(0), "secret-0", ["secret"]);
   const to = await fleet.createSandbox(fleet.worker(1), "secret-1", ["secret"]);
   await run(inNamespace(from.namespacePath, ["ping", "-q", "-c", "1", "-w", "300", to.address]));
+}
+
+/** @param {Fleet} fleet */
+async function removeEncrypted(fleet) {
+  for (const n of [0, 1]) await fleet.worker(n).client.call("sandbox", "Remove", { sandbox: `secret-${n}`, force: true });
+  await fleet.manager.client.call("network", "Remove", { network: "secret" });
 }
 
 /** Prints where the daemons are, and waits until a file is removed. @param {Fleet} fleet */
