@@ -264,6 +264,9 @@ export interface WatchedConnection {
   readonly hasEnded: boolean;
 }
 
+/** Payload that the kernel has forwarded for a connection older than the watching. The end with the lower port counts as the server. */
+export type UnnamedTraffic = Pick<WatchedConnection, "domain" | "client" | "server">;
+
 /** Identical packets that were dropped. */
 export interface WatchedDrop {
   readonly number: number;
@@ -291,6 +294,8 @@ export interface WatchedChanges {
   readonly drops: readonly WatchedDrop[];
   /** Numbers of drops that haven't recurred for a few minutes and are forgotten. Absent: none. */
   readonly goneDrops?: readonly number[];
+  /** Absent: there was none. */
+  readonly unnamed?: readonly UnnamedTraffic[];
   /** How many connections and dropped packets are missing, because there were too many. */
   readonly missedConnections: number;
   readonly missedDrops: number;

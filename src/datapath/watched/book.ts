@@ -45,7 +45,7 @@ import { CONNECTION_TCP_S, WATCHED_DATAGRAM_S } from "../../../wasm/shared/limit
 import { DROP_NAMES, DROP_TEXTS } from "../../../wasm/shared/names.ts";
 import { IP_PROTOCOL_ICMP, IP_PROTOCOL_ICMPV6, IP_PROTOCOL_TCP } from "../../../wasm/shared/protocol.ts";
 import { addressText, readAddress } from "../address-codec.ts";
-import type { Place, WatchedConnection, WatchedDrop } from "../datapath-api.ts";
+import type { Place, UnnamedTraffic, WatchedConnection, WatchedDrop } from "../datapath-api.ts";
 
 const FINISHED = WATCHED_FIRST_FINISHED | WATCHED_SECOND_FINISHED;
 /** Clients give up on an unanswered TCP connection after about two minutes. */
@@ -77,6 +77,16 @@ const KNOWN_RECORD_LENGTH = WATCHED_BEGAN;
 const countsAt = (view: DataView, at: number): number[] => COUNTS.map((field) => Number(view.getBigUint64(at + field, true)));
 const added = (a: readonly number[], b: readonly number[]): number[] => a.map((value, i) => value + b[i]!);
 
+function endsAt(record: DataView, at: number): [first: Place, second: Place] {
+  const protocol = record.getUint8(at + WATCHED_PROTOCOL);
+  const hasPorts = protocol !== IP_PROTOCOL_ICMP && protocol !== IP_PROTOCOL_ICMPV6;
+  const place = (address: number, port: number): Place => ({
+    address: addressText(readAddress(record, at + address)),
+    port: hasPorts ? record.getUint16(at + port) : 0,
+  });
+  return [place(WATCHED_FIRST, WATCHED_PORTS), place(WATCHED_SECOND, WATCHED_PORTS + 2)];
+}
+
 export class Connection {
   readonly number: number;
   readonly domain: string;
@@ -96,13 +106,7 @@ export class Connection {
     this.number = number;
     this.domain = domain;
     this.protocol = record.getUint8(at + WATCHED_PROTOCOL);
-    const hasPorts = this.protocol !== IP_PROTOCOL_ICMP && this.protocol !== IP_PROTOCOL_ICMPV6;
-    const place = (address: number, port: number): Place => ({
-      address: addressText(readAddress(record, at + address)),
-      port: hasPorts ? record.getUint16(at + port) : 0,
-    });
-    this.first = place(WATCHED_FIRST, WATCHED_PORTS);
-    this.second = place(WATCHED_SECOND, WATCHED_PORTS + 2);
+    [this.first, this.second] = endsAt(record, at);
     const vip = addressText(readAddress(record, at + WATCHED_VIP));
     this.vip = vip === "::" ? null : vip;
   }
@@ -186,6 +190,7 @@ export interface BookChanges {
   readonly connections: ReadonlySet<Connection>;
   readonly drops: ReadonlySet<WatchedDrop>;
   readonly goneDrops: readonly number[];
+  readonly unnamed: readonly UnnamedTraffic[];
 }
 
 export interface Names {
@@ -202,6 +207,7 @@ export class Book {
   #counted: Uint8Array = new Uint8Array(WATCHED_DOMAINS_LENGTH);
   #changed = new Set<Connection>();
   #changedDrops = new Set<WatchedDrop>();
+  #unnamed: UnnamedTraffic[] = [];
   #next = 1;
   #nextDrop = 1;
   #sweptMs = 0;
@@ -250,6 +256,14 @@ export class Book {
     }
   }
 
+  #noteUnnamed(record: DataView, at: number): void {
+    const domain = this.#names.domain(record.getUint16(at + WATCHED_DOMAIN, true));
+    if (domain === undefined) return;
+    const [first, second] = endsAt(record, at);
+    const [client, server] = first.port < second.port ? [second, first] : [first, second];
+    this.#unnamed.push({ domain, client, server });
+  }
+
   /**
    * Takes what the kernel has forwarded since its last reading, after the engines' records. `domains`: a bit for each watched domain. What
    * was forwarded before a domain was watched doesn't count.
@@ -265,7 +279,9 @@ export class Book {
       if ((this.#counted[domain >> 3]! & (1 << (domain & 7))) === 0) continue;
       const key = bytes.toString("latin1", at, at + WATCHED_STATE);
       const early: Early = this.#early.get(key) ?? { counts: NOTHING, seenMs: 0, state: "new" };
-      early.counts = added(early.counts, countsAt(view, at));
+      const counts = countsAt(view, at);
+      if (counts[0]! + counts[1]! > 0 && !this.#connections.has(key)) this.#noteUnnamed(view, at);
+      early.counts = added(early.counts, counts);
       early.seenMs = nowMs;
       this.#early.set(key, early);
     }
@@ -349,7 +365,13 @@ export class Book {
     }
     if (isDue)
       for (const [key, { endedMs }] of this.#connections) if (endedMs !== 0 && nowMs - endedMs > ENDED_MS) this.#connections.delete(key);
-    const changes = { connections: this.#changed, drops: this.#changedDrops, goneDrops: isDue ? this.#forgetDrops(nowMs) : [] };
+    const changes = {
+      connections: this.#changed,
+      drops: this.#changedDrops,
+      goneDrops: isDue ? this.#forgetDrops(nowMs) : [],
+      unnamed: this.#unnamed,
+    };
+    this.#unnamed = [];
     this.#changed = new Set();
     this.#changedDrops = new Set();
     return changes;

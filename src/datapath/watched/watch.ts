@@ -5,7 +5,7 @@ import { WATCHED_DOMAINS_LENGTH } from "../../../wasm/shared/layout.ts";
 import { WATCHED_DATAGRAM_S } from "../../../wasm/shared/limits.ts";
 import { threadsMs } from "../../base/clock.ts";
 import type { KernelFlows } from "../../ports/known-flows.ts";
-import type { WatchedChanges, WatchedDrop } from "../datapath-api.ts";
+import type { UnnamedTraffic, WatchedChanges, WatchedDrop } from "../datapath-api.ts";
 import type { DatapathState, ShardHandle } from "../datapath-state.ts";
 import { DOMAIN_INDEXES } from "../tables/domains.ts";
 import { Book, type Connection } from "./book.ts";
@@ -18,6 +18,8 @@ interface Watcher {
   connections: Set<Connection>;
   drops: Set<WatchedDrop>;
   goneDrops: number[];
+  /** Of the last reading. */
+  unnamed: readonly UnnamedTraffic[];
   missedConnections: number;
   missedDrops: number;
 }
@@ -63,6 +65,7 @@ export class ConnectionWatch {
       connections: new Set(this.#book.connections),
       drops: new Set(this.#book.drops),
       goneDrops: [],
+      unnamed: [],
       missedConnections: 0,
       missedDrops: 0,
     };
@@ -90,8 +93,8 @@ export class ConnectionWatch {
   }
 
   #take(watcher: Watcher): WatchedChanges {
-    const { connections, drops, goneDrops, missedConnections, missedDrops } = watcher;
-    Object.assign(watcher, { connections: new Set(), drops: new Set(), goneDrops: [], missedConnections: 0, missedDrops: 0 });
+    const { connections, drops, goneDrops, unnamed, missedConnections, missedDrops } = watcher;
+    Object.assign(watcher, { connections: new Set(), drops: new Set(), goneDrops: [], unnamed: [], missedConnections: 0, missedDrops: 0 });
     const selected = watcher.domains === null ? null : new Set(watcher.domains());
     const isSelected = ({ domain }: { readonly domain: string }): boolean => selected?.has(domain) ?? true;
     const originMs = Date.now() - threadsMs();
@@ -101,6 +104,7 @@ export class ConnectionWatch {
       connections: [...connections].filter(isSelected).map((one) => one.view(originMs, guessUntil)),
       drops: [...drops].filter(isSelected).map((one) => ({ ...one })),
       goneDrops,
+      ...(unnamed.some(isSelected) && { unnamed: unnamed.filter(isSelected) }),
       missedConnections,
       missedDrops,
     };
@@ -125,13 +129,14 @@ export class ConnectionWatch {
     if (all) this.#sinceMs = this.#readMs;
     const domains = this.#wanted();
     const missed = await this.#readAll(book, domains, all);
-    const { connections, drops, goneDrops } = book.settle(threadsMs());
+    const { connections, drops, goneDrops, unnamed } = book.settle(threadsMs());
     // The engines still have connections from earlier watches, which may be over.
     const news = all ? [...connections].filter(({ endedMs }) => endedMs === 0) : connections;
     for (const watcher of this.#watchers) {
       for (const one of news) watcher.connections.add(one);
       for (const one of drops) watcher.drops.add(one);
       watcher.goneDrops.push(...goneDrops);
+      watcher.unnamed = unnamed;
       for (const one of missed) {
         watcher.missedConnections += one.connections;
         watcher.missedDrops += one.drops;
