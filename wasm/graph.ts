@@ -44,6 +44,7 @@ import { ask as askSandboxes } from "./firewall/revise";
 import { closeAggregates } from "./offload/aggregates";
 import { releaseAll } from "./offload/rejoin";
 import * as floods from "./state/flood";
+import * as held from "./state/held";
 import * as known from "./state/known";
 import { look as noteConnections } from "./state/watched";
 import * as ports from "./tables/port";
@@ -57,7 +58,7 @@ import { gro } from "./nodes/gro";
 import { l2Flood, reset as resetFlood } from "./nodes/l2-flood";
 import { l2Forward } from "./nodes/l2-forward";
 import { l2Learn } from "./nodes/l2-learn";
-import { lb } from "./nodes/lb";
+import { lb, refuseHeld } from "./nodes/lb";
 import { machineService } from "./nodes/machine-service";
 import { neighborProxy } from "./nodes/neighbor-proxy";
 import { packetInput } from "./nodes/packet-input";
@@ -81,6 +82,8 @@ const OPERATIONS_LOW: u32 = AEAD_OPS / 2;
 
 /** Descriptors reserved for open runs and aggregates. The cursor must not use them. */
 const DESCRIPTORS_KEPT: u32 = RUN_SLOTS + GRO_SLOTS;
+
+const RELEASED: u32 = 64;
 
 let suspended = false; // a flood waits for room
 
@@ -139,6 +142,28 @@ export function flood(): u32 {
   finish();
   closeAggregates();
   closeRuns();
+  return sending(transmit.filled());
+}
+
+/**
+ * Sends or refuses up to RELEASED packets that have waited for sleeping services, outside of a batch. Returns how many transmit descriptors
+ * it filled.
+ */
+export function release(): u32 {
+  beginAlone();
+  known.startBatch();
+  trace.enter(NODE_LB);
+  for (let left = RELEASED; left != 0; left--) {
+    const packet = held.next();
+    if (packet === null) break;
+    if (held.refusal == 0) send(NODE_LB, packet);
+    else refuseHeld(packet, held.refusal);
+  }
+  balance();
+  finish();
+  closeAggregates();
+  closeRuns();
+  if (seal.filled() == 0) sealed();
   return sending(transmit.filled());
 }
 
@@ -204,6 +229,10 @@ function cross(): void {
     trace.enter(NODE_FIREWALL);
     firewall();
   }
+  balance();
+}
+
+function balance(): void {
   trace.enter(NODE_LB);
   lb();
   trace.enter(NODE_L2_FORWARD);
@@ -286,6 +315,7 @@ function finish(): void {
 export function reset(): void {
   suspended = false;
   floods.reset();
+  held.reset();
   resetFlood();
   seal.reset();
   forgetOpened();

@@ -157,6 +157,10 @@ export function flood(): u32 {
   return graph.flood();
 }
 
+export function release(): u32 {
+  return graph.release();
+}
+
 export function floodsWaiting(): u32 {
   return floods.waiting();
 }

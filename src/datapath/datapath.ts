@@ -24,6 +24,7 @@ import { prepareCables } from "../ports/cables.ts";
 import { haveCables, removeUnusedCables, uplinks } from "../ports/known-flows.ts";
 import { closeFds, requireAddon } from "../ports/port.ts";
 import { addressBytes } from "./address-codec.ts";
+import { Calls } from "./calls.ts";
 import { Captures } from "./capture/captures.ts";
 import { Changes } from "./changes.ts";
 import { adoptConnections, dumpRemotes } from "./connections.ts";
@@ -94,6 +95,8 @@ export class WeftDatapath implements DatapathService {
   );
   readonly #traces = new SerialQueue();
   readonly #connections = new ConnectionWatch(this.#state);
+  /** Clients that wait for sleeping services. */
+  readonly calls = new Calls(this.#state);
   #prepared: Promise<Prepared> | null = null;
   #auditTimer: NodeJS.Timeout | undefined;
   #refused: (refusals: readonly Refusal[]) => void = () => {};
@@ -256,6 +259,9 @@ export class WeftDatapath implements DatapathService {
         break;
       case "refused":
         this.#refused(readRefusals(notice.refusals, names.port));
+        break;
+      case "called":
+        this.calls.take(notice.calls);
         break;
       case "port-failed":
         this.#repair.portFailed(names.port(notice.port) ?? `#${notice.port}`, notice.error);

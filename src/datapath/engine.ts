@@ -100,6 +100,19 @@ export interface EngineExports extends TableCalls {
   refusalCount(): number;
   refusalsTold(): void;
 
+  // ── packets that wait for sleeping services ──
+  /** Returns how many records CALLS has, since the last `callsTold`. */
+  callCount(): number;
+  callsTold(): void;
+  /** Has the waiting packets of a client refused. The VIP's address is at ARGUMENTS, and the client's follows it. */
+  callDismiss(domain: number): void;
+  /** Makes `release` look at all waiting packets again. Returns 0 if there are none. */
+  heldReview(): number;
+  /** Sends or refuses some packets whose wait is over, outside a batch. Returns the transmit descriptors, as `flood` does. */
+  release(): number;
+  /** Returns 0 until `release` has looked at all of them. */
+  heldReviewed(): number;
+
   // ── several workers (shard/shard-learned.ts) ──
   /** Sets which of the host's workers the engine belongs to, and how many there are. `reset` makes it the only one. */
   workerSet(number: number, count: number): void;

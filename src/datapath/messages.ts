@@ -155,6 +155,8 @@ export interface Protocol {
   tell: { request: { kind: "tell"; vtep: number; text: Uint8Array; place: NotePlace | null }; reply: { sent: number } };
   /** Watches connections on some bridge domains, a bit for each, and reads what has changed. `all`: returns all connections. */
   watch: { request: { kind: "watch"; domains: Uint8Array; all: boolean }; reply: WatchReply };
+  /** Refuses the packets with which a client waits for a sleeping service. `addresses`: 16 bytes of the VIP, and 16 of the client. */
+  dismiss: { request: { kind: "dismiss"; domain: number; addresses: Uint8Array }; reply: null };
   /** Makes the engine trap, for tests. */
   trap: { request: { kind: "trap" }; reply: null };
   /** Ends the loop; the poller releases all descriptors. */
@@ -174,6 +176,8 @@ export type Notice =
   | { readonly notice: "esp-events"; readonly events: Uint8Array<ArrayBuffer> }
   /** Records of REFUSALS. */
   | { readonly notice: "refused"; readonly refusals: Uint8Array<ArrayBuffer> }
+  /** Records of CALLS. */
+  | { readonly notice: "called"; readonly calls: Uint8Array<ArrayBuffer> }
   | { readonly notice: "port-failed"; readonly port: number; readonly error: string }
   /** Records of the capture ring. The main thread acknowledges them with `captured`. */
   | { readonly notice: "captured"; readonly records: Uint8Array<ArrayBuffer>; readonly lost: number };

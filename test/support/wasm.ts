@@ -429,6 +429,13 @@ export class Engine {
   }
 
   /** Writes one input to the arena and the ring. Reports whether there was room. */
+  /** Passes on the packets whose wait for a sleeping service is over, as a worker does. */
+  release(): Sent[] {
+    const sent: Sent[] = [];
+    for (this.exports.heldReview(); this.exports.heldReviewed() === 0; ) this.#collect(this.exports.release(), sent, {});
+    return sent;
+  }
+
   #write(index: number, input: Input): boolean {
     const isTap = "frame" in input;
     const body = isTap ? (input.bytes ?? concat(vnetBytes({ ...PLAIN, ...input.vnet }), input.frame)) : concat(...input.datagrams);

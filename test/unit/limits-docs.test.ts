@@ -28,6 +28,8 @@ const ON_PAGE: Readonly<Record<string, readonly [limit: number, name?: keyof typ
   "open connections of": [limits.CONNECTION_MAX, "CONNECTION_MAX"],
   "addresses and names": [limits.RULE_MAX, "RULE_MAX"],
   "groups of sandboxes": [numbered(limits.GROUP_MAX), "GROUP_MAX"],
+  "packets that wait": [limits.HELD_MAX, "HELD_MAX"],
+  "waiting packets": [limits.HELD_PER_CLIENT, "HELD_PER_CLIENT"],
   "keys for": [numbered(limits.SA_MAX), "SA_MAX"],
   "pairs of hosts": [RELAYED_MAX, "RELAY_MAX"],
   "connections that": [limits.WATCHED_MAX, "WATCHED_MAX"],

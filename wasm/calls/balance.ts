@@ -1,4 +1,4 @@
-// Calls for load balancing: they write VIPs and their members, and save and restore flows.
+// Calls for load balancing: they write VIPs and their members, save and restore flows, and report who waits for a member.
 //
 import {
   BACKEND_IN_VIP_DOMAIN, BACKEND_ON_HOST, DONE, FLOW_RECORD_LENGTH, REFUSED_RANGE, REFUSED_TAKEN, REFUSED_UNKNOWN,
@@ -8,6 +8,7 @@ import { BACKEND_MAX, SLOTS_PER_CALL, VIP_MAX } from "../shared/limits";
 import * as backends from "../tables/backend";
 import * as domains from "../tables/bridge-domain";
 import * as flows from "../state/flow";
+import * as held from "../state/held";
 import * as syns from "../state/syn";
 import * as vips from "../tables/vip";
 
@@ -24,6 +25,7 @@ export function vipSet(vip: u32, domain: u32, flags: u32): u32 {
   if (other != 0 && other != vip) return REFUSED_TAKEN;
   flows.prepare();
   syns.prepare();
+  if (other == 0) held.forgetVip(vip);
   vips.set(vip, domain, low, high, flags);
   return DONE;
 }
@@ -32,6 +34,7 @@ export function vipSet(vip: u32, domain: u32, flags: u32): u32 {
 export function vipDelete(vip: u32): void {
   if (!vips.isSet(vip)) return;
   while (vips.at(vip).firstMember != 0) backendDelete(vips.at(vip).firstMember);
+  held.forgetVip(vip);
   vips.remove(vip);
 }
 
@@ -92,4 +95,26 @@ export function flowCursor(): u32 {
 export function flowRestore(count: u32): void {
   flows.prepare();
   for (let i: u32 = 0; i < min(count, RECORDS); i++) flows.restore(<usize>ARGUMENTS + <usize>(i * FLOW_RECORD_LENGTH));
+}
+
+export function callCount(): u32 {
+  return held.callCount();
+}
+
+export function callsTold(): void {
+  held.clearCalls();
+}
+
+/** The VIP's address is at ARGUMENTS, and the client's follows it. */
+export function callDismiss(domain: u32): void {
+  const vip = vips.find(domain, load<u64>(ARGUMENTS), load<u64>(ARGUMENTS, 8));
+  held.dismiss(vip, load<u64>(ARGUMENTS, 16), load<u64>(ARGUMENTS, 24));
+}
+
+export function heldReview(): u32 {
+  return <u32>held.review();
+}
+
+export function heldReviewed(): u32 {
+  return <u32>held.isReviewed();
 }

@@ -14,6 +14,7 @@ import * as agreement from "../tables/agreement";
 import * as domains from "../tables/bridge-domain";
 import * as fdb from "../tables/fdb";
 import * as floods from "../state/flood";
+import * as held from "../state/held";
 import * as known from "../state/known";
 import * as members from "../tables/member";
 import * as neighbors from "../tables/neighbor";
@@ -40,6 +41,7 @@ export function portSet(port: u32, kind: u32, domain: u32, flags: u32): u32 {
   if (moves) {
     fdb.forgetOrphans();
     floods.forgetPort(port);
+    held.forgetPort(port);
   }
   if (!ports.isSet(port) && entry.learned != 0) fdb.forgetAll();
   // An uplink keeps its VLAN when it moves to another domain.
@@ -53,6 +55,7 @@ export function portSet(port: u32, kind: u32, domain: u32, flags: u32): u32 {
 export function portDelete(port: u32): void {
   if (!ports.isSet(port)) return;
   floods.forgetPort(port);
+  held.forgetPort(port);
   forgetRules(port);
   uplinks.forget(port);
   ports.remove(port);
@@ -123,6 +126,7 @@ export function domainDelete(domain: u32): void {
   while (domains.at(domain).firstPort != 0) {
     const port = <u32>domains.at(domain).firstPort - 1;
     floods.forgetPort(port);
+    held.forgetPort(port);
       forgetRules(port);
     uplinks.forget(port);
     ports.remove(port);

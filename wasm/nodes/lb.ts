@@ -14,6 +14,7 @@
 // - Fragments: the first one has the ports. The later ones are translated like it (state/fragment).
 // - ICMP errors are translated with the packet that they quote.
 // - The engine itself answers pings of a VIP.
+// - While the members of a service sleep, the first packets of new connections wait for them (state/held).
 // - A member that refuses a TCP connection, because its program has just ended, is passed over: the SYN immediately goes to another. If a
 //   member is silent, the client's next SYN does.
 // - A member may connect to its own service and be chosen itself. Its kernel would drop a packet from its own address, so the VIP becomes
@@ -53,6 +54,7 @@ import * as domains from "../tables/bridge-domain";
 import * as fdb from "../tables/fdb";
 import * as flows from "../state/flow";
 import * as fragments from "../state/fragment";
+import * as held from "../state/held";
 import * as portTable from "../tables/port";
 import * as syns from "../state/syn";
 import * as vips from "../tables/vip";
@@ -107,6 +109,11 @@ function toVip(packet: Packet, ip: usize, vip: u32): bool {
   const host = vips.hostOf(ethernet.source(packet.offset));
   flows.seek(low, high, ports, packet.protocol);
   let flow = flows.ofClient(vip, host);
+  const isTcp = <u32>packet.protocol == <u32>IP_PROTOCOL_TCP;
+  if (vips.holdS(vip) != 0 && needsServing(flow, isTcp) && !backends.serves(vip, held.takersOf(packet))) {
+    held.hold(packet, vip, low, high, ports);
+    return false;
+  }
   let why: u32 = BALANCED_BY_FLOW;
   if (flow === null || flows.mayMove(flow, tcpFlags)) {
     const isNew = flow === null || flows.hasEnded(flow);
@@ -125,6 +132,11 @@ function toVip(packet: Packet, ip: usize, vip: u32): bool {
   }
   if ((tcpFlags & (tcp.SYN | tcp.ACK)) == tcp.SYN) syns.keep(packet);
   return toBackend(packet, ip, flow, why);
+}
+
+/** Reports whether the client's packet needs a member that serves. Any datagram does, because it would be lost at one that has stopped. */
+function needsServing(flow: flows.Flow | null, isTcp: bool): bool {
+  return !isTcp || ((tcpFlags & (tcp.SYN | tcp.ACK)) == tcp.SYN && (flow === null || flows.mayMove(flow, tcpFlags)));
 }
 
 /** Sends a client's packet, which `readTransport` has read, to the backend of its flow. */
@@ -156,7 +168,7 @@ function toBackend(packet: Packet, ip: usize, flow: flows.Flow, why: u32): bool 
 function choose(packet: Packet, vip: u32, host: u32, silent: u32): u32 {
   const isFromHost = (packet.flags & FROM_UNDERLAY) != 0;
   // Departing members still serve, and the other host may not know yet that they are leaving.
-  const among = !isFromHost ? backends.ANYWHERE : backends.servesHere(vip) ? backends.HERE : backends.LEAVING;
+  const among = !isFromHost ? backends.ANYWHERE : backends.serves(vip, backends.HERE) ? backends.HERE : backends.LEAVING;
   if (silent != 0 && among == backends.LEAVING) return silent;
   const hash = flows.choiceHash((<u32>vips.at(vip).flags & VIP_FLAG_AFFINITY) != 0);
   let passed = silent;
@@ -241,6 +253,12 @@ function refuse(packet: Packet, reason: u32): bool {
   }
   drop(packet, reason);
   return false;
+}
+
+/** Refuses a packet that has waited for a member in vain. */
+export function refuseHeld(packet: Packet, reason: u32): void {
+  readTransport(packet, <usize>packet.offset + packet.l3);
+  refuse(packet, reason);
 }
 
 // ── from a member ──

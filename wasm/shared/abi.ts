@@ -1,7 +1,7 @@
 // Layouts and numbers that engine and host share. They travel in captures, traces and metrics, so the lists are APPEND ONLY.
 
 /** Raised whenever a layout or a call changes. The host refuses a module with another number. */
-export const ABI_VERSION = 19;
+export const ABI_VERSION = 20;
 
 // ── Returns of calls that set something ──────────────────────────────────────────────────────────────────────────────
 export const DONE = 0;
@@ -307,6 +307,8 @@ export const VIP_FLAGS = 18; // u16
 export const VIP_USED = 24; // u32
 /** All flows of a client go to one member. */
 export const VIP_FLAG_AFFINITY = 1;
+/** The flags from this bit on are the seconds for which new connections wait while no member serves. 0: they are refused. */
+export const VIP_HOLD_SHIFT = 1;
 
 export const BACKEND_LENGTH = 128;
 export const BACKEND_ADDRESS = 0; // 16 B
@@ -439,6 +441,14 @@ export const CONNECTION_OWNER = 32;
 export const CONNECTION_PORTS = 40;
 export const CONNECTION_PROTOCOL = 44;
 export const CONNECTION_BEGUN = 45;
+
+// ── Clients that wait for a sleeping service, in CALLS ───────────────────────────────────────────────────────────────
+export const CALL_LENGTH = 48;
+export const CALL_VIP = 0; // 16 B
+export const CALL_CLIENT = 16; // 16 B
+export const CALL_DOMAIN = 32; // u16
+export const CALL_PORT = 34; // u16: the VIP's, big-endian
+export const CALL_PROTOCOL = 36; // u8
 
 // ── Refused destinations of such sandboxes, and refused clients, in REFUSALS ─────────────────────────────────────────
 export const REFUSAL_LENGTH = 32;

@@ -44,6 +44,9 @@ export const GRO_SLOTS = 32;
 export const RUN_SLOTS = 64;
 
 export const VIP_MAX = 4096;
+/** Packets that may wait for sleeping services: of all clients, and of one. */
+export const HELD_MAX = 2048;
+export const HELD_PER_CLIENT = 256;
 /** Total members of all VIPs. A sandbox is a member of each VIP of its service. */
 export const BACKEND_MAX = 8192;
 /** Flows to VIPs that the engine remembers. */

@@ -320,6 +320,10 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
     nodes: ["firewall", "lb"],
     text: "of a front door's TCP connection to a member whose host is down or can't be reached; the door gets a reset",
   },
+  { name: "wake-limit", nodes: ["lb"], text: "to a sleeping service: it is too long to wait, or too many packets are waiting" },
+  { name: "wake-repeated", nodes: ["lb"], text: "a TCP SYN to a sleeping service, while the same connection's first SYN is waiting" },
+  { name: "wake-timeout", nodes: ["lb"], text: "to a sleeping service that didn't serve in time; the sender is refused" },
+  { name: "wake-denied", nodes: ["lb"], text: "to a sleeping service, from a client that may not wake it; the sender is refused" },
 ];
 export const DROP_NAMES = DROP_ROWS.map((row) => row.name);
 export const DROP_TEXTS = DROP_ROWS.map((row) => row.text);

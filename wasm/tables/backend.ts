@@ -151,10 +151,10 @@ export function answered(member: Backend, packets: u64, bytes: u64): void {
   if (member.silent != 0) member.silent = 0;
 }
 
-/** Reports whether a member on this host takes new flows. */
-export function servesHere(vip: u32): bool {
+/** Reports whether one of these members takes new flows. `among`: ANYWHERE or HERE. */
+export function serves(vip: u32, among: u32): bool {
   let backend: u32 = vips.at(vip).firstMember;
-  while (backend != 0 && (at(backend).weight == 0 || isHost(at(backend)))) backend = at(backend).next;
+  while (backend != 0 && !isAmong(at(backend), among)) backend = at(backend).next;
   return backend != 0;
 }
 

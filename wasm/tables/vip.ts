@@ -1,16 +1,17 @@
 // VIPs: addresses in a bridge domain behind which several members serve. The control plane writes them, and node lb translates packets to
 // them.
 //
-//   0                16       18      20           22         24     28
-//   ┌────────────────┬────────┬───────┬────────────┬──────────┬──────┬───────┐
-//   │ address        │ domain │ flags │ firstMember│ weighted │ used │ loops │ 64
-//   └────────────────┴────────┴───────┴────────────┴──────────┴──────┴───────┘
+//   0                16       18      20           22         24     28      32
+//   ┌────────────────┬────────┬───────┬────────────┬──────────┬──────┬───────┬──────┐
+//   │ address        │ domain │ flags │ firstMember│ weighted │ used │ loops │ held │ 64
+//   └────────────────┴────────┴───────┴────────────┴──────────┴──────┴───────┴──────┘
 //
 // An IPv4 address is stored as ::ffff:a.b.c.d. The members form a list (tables/backend). VIP_INDEX leads from an address to its VIP. Its
 // hash leaves out the domain, so a search may find the VIP of any domain.
 //
 import {
-  GATEWAY_MAC_HIGH, GATEWAY_MAC_LOW, VIP_ADDRESS, VIP_DOMAIN, VIP_FLAGS, VIP_LENGTH, VIP_MAC_HIGH, VIP_MAC_LOW, VIP_USED,
+  GATEWAY_MAC_HIGH, GATEWAY_MAC_LOW, VIP_ADDRESS, VIP_DOMAIN, VIP_FLAGS, VIP_HOLD_SHIFT, VIP_LENGTH, VIP_MAC_HIGH, VIP_MAC_LOW,
+  VIP_USED,
 } from "../shared/abi";
 import { VIPS, VIPS_LENGTH, VIP_INDEX, VIP_INDEX_LENGTH, VIP_KEY } from "../shared/layout";
 import { VIP_MAX } from "../shared/limits";
@@ -34,9 +35,10 @@ export const ANY_DOMAIN: u32 = 0xffffffff;
   weighted: u16; // whether its members have different weights
   used: u32;
   loops: u32; // whether a member has connected to it and got itself
+  held: u32; // packets that wait for a member (state/held)
 }
 
-if (offsetof<Vip>() != 32) ERROR("Vip's fields must end at 32 bytes");
+if (offsetof<Vip>() != 36) ERROR("Vip's fields must end at 36 bytes");
 if (offsetof<Vip>("addressLow") != VIP_ADDRESS) ERROR("addressLow is not at VIP_ADDRESS");
 if (offsetof<Vip>("domain") != VIP_DOMAIN) ERROR("domain is not at VIP_DOMAIN");
 if (offsetof<Vip>("flags") != VIP_FLAGS) ERROR("flags is not at VIP_FLAGS");
@@ -102,6 +104,12 @@ if (VIP_MAX * 2 > VIP_INDEX_LENGTH / 2) ERROR("VIP_INDEX would be more than half
 // @ts-ignore: decorator
 @inline export function isSet(vip: u32): bool {
   return vip != 0 && vip < <u32>VIP_MAX && at(vip).used != 0;
+}
+
+/** The seconds for which new connections wait while no member serves. 0: they are refused. */
+// @ts-ignore: decorator
+@inline export function holdS(vip: u32): u32 {
+  return <u32>at(vip).flags >> VIP_HOLD_SHIFT;
 }
 
 // @ts-ignore: decorator

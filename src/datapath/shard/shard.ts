@@ -3,6 +3,7 @@
 //
 //   turn(timeout):  poll ─> run ─> flush ─> [settle] ─> resume ... until the batch is used up ─> tick once a second
 //                   ─> flood ─> flush ... if frames for many receivers wait and are due (flood-share)
+//                   ─> release ─> flush ... if packets that waited for a sleeping service may go on
 //   execute():      requests of the main thread, between two batches
 //
 // Its parts: shard-ports (descriptors), shard-counters (the law of packets, even after a trap), shard-esp (ciphers, keys), shard-capture
@@ -13,6 +14,7 @@
 // packets are counted under engine-trap, and a new instance takes over the memory. The main thread learns the new generation and sends all
 // tables again. Counters continue: they are read before the reset and written back after it.
 import {
+  CALL_LENGTH,
   CONNECTION_RECORD_LENGTH,
   REFUSAL_LENGTH,
   RX_FLAG_INJECTED,
@@ -23,7 +25,7 @@ import {
   RX_SEGMENT,
   VNET_HEADER_LENGTH,
 } from "../../../wasm/shared/abi.ts";
-import { ARGUMENTS, REFUSALS, RX_ARENA, TRACE_RING, TRACE_RING_LENGTH } from "../../../wasm/shared/layout.ts";
+import { ARGUMENTS, CALLS, REFUSALS, RX_ARENA, TRACE_RING, TRACE_RING_LENGTH } from "../../../wasm/shared/layout.ts";
 import { FRAME_LENGTH_MAX, HEADROOM } from "../../../wasm/shared/limits.ts";
 import { connectionsPath } from "../../config/defaults.ts";
 import type { Poller } from "../../ports/native.ts";
@@ -99,6 +101,8 @@ export class Shard {
   #forgetting = false;
   /** Sandboxes have connections that a change has forbidden. */
   #ending = false;
+  /** The wait of packets for sleeping services may be over. */
+  #releasing = false;
   /** Receive descriptors of the current batch. */
   #batch = 0;
 
@@ -145,7 +149,7 @@ export class Shard {
   /** Processes what arrives within `timeoutMs`. Returns how many descriptors arrived. */
   turn(timeoutMs: number): number {
     const sentBefore = this.#counters.sent;
-    const isBusy = this.#forgetting || this.#floodsDue || this.#ending;
+    const isBusy = this.#forgetting || this.#floodsDue || this.#ending || this.#releasing;
     const waiting = this.#engine.floodsWaiting();
     this.#counters.batchBegins(waiting);
     // Only the necessary work is done between the arrival of a frame and its flush: after a pause, each step there takes microseconds.
@@ -153,7 +157,8 @@ export class Shard {
     const now = this.#options.polledMs();
     if (now >= this.#nextTickMs) this.#tick(now);
     this.#learned?.hear(this.#engine, this.#views);
-    if (count > 0) this.#run(count);
+    if (this.#releasing) this.#release(count);
+    else if (count > 0) this.#run(count);
     if (this.#engine.floodsWaiting() !== 0) this.#flood(this.#counters.sent !== sentBefore);
     else this.#floodsDue = false;
     this.#flows.compact(this.#engine, this.#views);
@@ -167,6 +172,7 @@ export class Shard {
   #tick(now: number): void {
     this.#nextTickMs = now + TICK_MS;
     this.#guarded(() => this.#engine.tick(now >>> 0));
+    this.#releasing ||= this.#engine.heldReview() !== 0;
     for (const { port, error } of this.#poller.failed()) this.#options.notify({ notice: "port-failed", port, error });
   }
 
@@ -184,13 +190,23 @@ export class Shard {
     this.#floodsDue = this.#floods.isDue(this.#options.nowMs());
   }
 
-  /** After `batchBegins`: passes `count` received descriptors through the engine; 0: some of the waiting floods. */
-  #run(count: number): void {
+  /** Passes on the packets whose wait is over, and then the `count` received ones, which must not overtake them. */
+  #release(count: number): void {
+    this.#releasing = false;
+    while (this.#engine.heldReviewed() === 0) {
+      this.#run(0, true);
+      this.#counters.batchBegins(this.#engine.floodsWaiting());
+    }
+    if (count > 0) this.#run(count);
+  }
+
+  /** After `batchBegins`: passes `count` received descriptors through the engine; 0: some of the waiting floods, or of the held packets. */
+  #run(count: number, releases = false): void {
     this.#batch = count;
     this.#capture.batchBegins(this.#options.wallNs);
     try {
       if (count > 0 && this.#ports.haveEsp) this.#esp.open(this.#engine, count);
-      let filled = count > 0 ? this.#engine.run(count) : this.#engine.flood();
+      let filled = count > 0 ? this.#engine.run(count) : releases ? this.#engine.release() : this.#engine.flood();
       for (;;) {
         this.#learned?.tell(this.#engine, this.#views);
         if (filled > 0) this.#flush(filled);
@@ -201,6 +217,7 @@ export class Shard {
       this.#flows.save(this.#engine, this.#views);
       this.#connections.save(this.#engine, this.#views);
       if (this.#engine.refusalCount() !== 0) this.#tellRefusals();
+      if (this.#engine.callCount() !== 0) this.#tellCalls();
       this.#capture.drain(this.#engine, this.#views, this.#options.notify);
     } catch (error) {
       if (!(error instanceof WebAssembly.RuntimeError)) throw error;
@@ -215,6 +232,13 @@ export class Shard {
     const refusals = this.#views.bytes.slice(REFUSALS, REFUSALS + this.#engine.refusalCount() * REFUSAL_LENGTH);
     this.#engine.refusalsTold();
     this.#options.notify({ notice: "refused", refusals }, [refusals.buffer]);
+  }
+
+  /** Reports to the main thread who waits for sleeping services. */
+  #tellCalls(): void {
+    const calls = this.#views.bytes.slice(CALLS, CALLS + this.#engine.callCount() * CALL_LENGTH);
+    this.#engine.callsTold();
+    this.#options.notify({ notice: "called", calls }, [calls.buffer]);
   }
 
   #flush(filled: number): void {
@@ -341,6 +365,11 @@ export class Shard {
         return this.#sendAlone(this.#engine.espProbe(request.vtep, request.what));
       case "tell":
         return this.#tell(request);
+      case "dismiss":
+        this.#views.argumentBytes.set(request.addresses);
+        this.#engine.callDismiss(request.domain);
+        this.#releasing = this.#engine.heldReview() !== 0;
+        return null;
       case "trap":
         this.#guarded(() => this.#engine.trap());
         return null;
@@ -361,6 +390,7 @@ export class Shard {
       return { ...nothing, generation: this.#generation, stale: true };
     }
     this.#forgetting = true;
+    this.#releasing = this.#engine.heldReview() !== 0;
     if (removesBackends(request.rows)) this.#flows.forget();
     if (hasBackends(request.rows)) this.#flows.restore(this.#engine, this.#views);
     if (hasLimits(request.rows)) this.#connections.restore(this.#engine, this.#views);

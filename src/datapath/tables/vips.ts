@@ -5,6 +5,7 @@ import {
   VIP_DOMAIN,
   VIP_FLAG_AFFINITY,
   VIP_FLAGS,
+  VIP_HOLD_SHIFT,
   VIP_LENGTH,
   VIP_MAC_HIGH,
   VIP_MAC_LOW,
@@ -32,6 +33,8 @@ export interface VipDeclaration {
   readonly address: string;
   /** All flows of a client go to one member. */
   readonly affinity: boolean;
+  /** For how many seconds new connections wait while no member serves. Absent: they are refused. */
+  readonly holdS?: number;
 }
 
 export interface VipCalls {
@@ -73,10 +76,14 @@ export const vips: Table<"vips", VipDeclaration, VipCalls> = {
   key: ({ domain, address }) => vipKey(domain, address),
   references: ({ domain }) => [[domains, domain]],
   implies: ({ domain, address }) => [neighbors, { domain, address, mac: VIP_MAC }],
-  rows: ({ domain, address, affinity }, { index }) => [
+  rows: ({ domain, address, affinity, holdS = 0 }, { index }) => [
     addressRow(
       VIP_SET,
-      [index(VIP_INDEXES, vipKey(domain, address)), index(DOMAIN_INDEXES, domain), affinity ? VIP_FLAG_AFFINITY : 0],
+      [
+        index(VIP_INDEXES, vipKey(domain, address)),
+        index(DOMAIN_INDEXES, domain),
+        (affinity ? VIP_FLAG_AFFINITY : 0) | (holdS << VIP_HOLD_SHIFT),
+      ],
       addressWords(address),
     ),
   ],
