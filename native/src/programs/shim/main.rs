@@ -9,7 +9,8 @@
 // An empty HOSTNAME keeps the host's. An empty LOG drops the output, and an empty EXIT_FILE the exit code. INPUT is "null", "open" (a pipe that
 // stays empty) or "terminal" (a pseudo-terminal for all three streams). USER is "UID:GID" or empty. HIDDEN is empty, or a socket to hide with
 // all in /run, for a program that must not get around the limits of its sandbox. On descriptor 3 the shim writes one line and closes it:
-// "pid NUMBER", "failed execve ERRNO", or "failed MESSAGE" if it did not get that far.
+// "pid NUMBER", "failed execve ERRNO", or "failed MESSAGE" if it did not get that far. A member of a service that sleeps is started again
+// (sleep.rs).
 //
 //   weft-shim guard plain|covered [SOURCE:TARGET]...
 //
@@ -37,7 +38,9 @@ mod guard;
 mod log;
 mod outside;
 mod relay;
+mod sleep;
 
+use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::fd::{FromRawFd, OwnedFd};
@@ -71,6 +74,10 @@ struct Order {
 /// The program's pid, for the signal handler. 0 if there is none.
 static PROGRAM: AtomicI32 = AtomicI32::new(0);
 
+thread_local! {
+    static INPUT: Cell<Option<OwnedFd>> = const { Cell::new(None) };
+}
+
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
     if words.first().is_some_and(|word| word == "guard") {
@@ -90,7 +97,7 @@ fn main() -> ExitCode {
     let mut report = unsafe { File::from_raw_fd(REPORT_FD) };
     // SAFETY: no pointers; if the program inherited it, its reader would wait for the program to end.
     unsafe { libc::fcntl(REPORT_FD, libc::F_SETFD, libc::FD_CLOEXEC) };
-    let (mut child, output, log) = match start(&order) {
+    let (child, output, log) = match start(&order) {
         Ok(started) => started,
         Err(message) => {
             let _ = writeln!(report, "failed {message}");
@@ -99,15 +106,40 @@ fn main() -> ExitCode {
     };
     PROGRAM.store(child.id() as i32, Ordering::SeqCst);
     forward_signals();
+    if !order.exit_file.is_empty() {
+        sleep::listen();
+    }
     let _ = writeln!(report, "pid {}", child.id());
     drop(report);
-    relay::run(&output, log, child.id());
-    let code = child.wait().map_or(FAILED, |status| status.code().unwrap_or(SIGNALLED + status.signal().unwrap_or(0)));
-    PROGRAM.store(0, Ordering::SeqCst);
-    if !order.exit_file.is_empty() {
-        let _ = record(&order.exit_file, code);
-    }
+    supervise(&order, child, output, log);
     ExitCode::SUCCESS
+}
+
+/// Returns when the program has ended for good.
+fn supervise(order: &Order, mut child: Child, mut output: OwnedFd, mut log: log::Log) {
+    let woken = format!("{}.woken", order.exit_file);
+    loop {
+        relay::run(&output, &mut log, child.id());
+        let ended = child.wait();
+        let code = ended.map_or(FAILED, |status| status.code().unwrap_or(SIGNALLED + status.signal().unwrap_or(0)));
+        PROGRAM.store(0, Ordering::SeqCst);
+        if !order.exit_file.is_empty() {
+            let _ = record(&order.exit_file, &code.to_string());
+        }
+        if !sleep::is_woken() {
+            return;
+        }
+        (child, output) = match spawn(order) {
+            Ok(started) => started,
+            Err(message) => {
+                let _ = record(&woken, &format!("failed {message}"));
+                return;
+            }
+        };
+        PROGRAM.store(child.id() as i32, Ordering::SeqCst);
+        let _ = fs::remove_file(&order.exit_file);
+        let _ = record(&woken, &format!("pid {}", child.id()));
+    }
 }
 
 /// Closes other descriptors inherited from the caller, such as a flock(1) lock, or a pipe whose other end waits for it to close. Otherwise
@@ -154,11 +186,23 @@ fn read_order(words: Vec<String>) -> Option<Order> {
     })
 }
 
+fn refused(error: SystemError) -> String {
+    format!("cannot enter the sandbox: {error}")
+}
+
 fn start(order: &Order) -> Result<(Child, OwnedFd, log::Log), String> {
-    let refused = |error: SystemError| format!("cannot enter the sandbox: {error}");
     let file =
         log::Log::open(&order.log, order.log_bytes).map_err(|error| format!("cannot write {}: {error}", order.log))?;
     let view = enter(order).map_err(refused)?;
+    let (child, output) = spawn(order)?;
+    if let (Some(view), Ok(shim)) = (view, std::env::current_exe()) {
+        view.guard(&shim);
+    }
+    Ok((child, output, file))
+}
+
+/// Starts the program in the namespaces that the shim has entered.
+fn spawn(order: &Order) -> Result<(Child, OwnedFd), String> {
     let mut command = Command::new(&order.argv[0]);
     command.args(&order.argv[1..]);
     let output = streams(&mut command, &order.input).map_err(refused)?;
@@ -166,10 +210,7 @@ fn start(order: &Order) -> Result<(Child, OwnedFd, log::Log), String> {
     let child = command
         .spawn()
         .map_err(|error| format!("execve {}", fault::errno_name(SystemError::io("execve", "", &error).errno)))?;
-    if let (Some(view), Ok(shim)) = (view, std::env::current_exe()) {
-        view.guard(&shim);
-    }
-    Ok((child, output, file))
+    Ok((child, output))
 }
 
 fn enter(order: &Order) -> SystemResult<Option<view::View>> {
@@ -205,8 +246,8 @@ fn streams(command: &mut Command, input: &str) -> SystemResult<OwnedFd> {
     if input == "open" {
         let (empty, keeper) = pipe()?;
         command.stdin(Stdio::from(empty));
-        // The pipe stays open until this process ends.
-        std::mem::forget(keeper);
+        // The pipe stays open until this process ends, or starts the program again.
+        INPUT.set(Some(keeper));
     } else {
         command.stdin(Stdio::null());
     }
@@ -223,6 +264,7 @@ fn pipe() -> SystemResult<(OwnedFd, OwnedFd)> {
 
 fn forward_signals() {
     extern "C" fn forward(signal: libc::c_int) {
+        sleep::heard(signal);
         let program = PROGRAM.load(Ordering::SeqCst);
         if program > 0 {
             // SAFETY: kill(2) may be called in a handler, and takes no pointers.
@@ -230,14 +272,14 @@ fn forward_signals() {
         }
     }
     for signal in FORWARDED {
-        // SAFETY: the handler reads an atomic and makes one system call.
+        // SAFETY: the handler uses atomics and makes one system call.
         unsafe { libc::signal(signal, forward as extern "C" fn(libc::c_int) as libc::sighandler_t) };
     }
 }
 
 /// Writes the complete file or nothing.
-fn record(path: &str, code: i32) -> io::Result<()> {
+fn record(path: &str, line: &str) -> io::Result<()> {
     let fresh = format!("{path}.new");
-    fs::write(&fresh, format!("{code}\n"))?;
+    fs::write(&fresh, format!("{line}\n"))?;
     fs::rename(&fresh, path)
 }

@@ -10,7 +10,7 @@ use crate::log::Log;
 
 const CHUNK_BYTES: usize = 64 * 1024;
 
-pub fn run(output: &OwnedFd, mut log: Log, pid: u32) {
+pub fn run(output: &OwnedFd, log: &mut Log, pid: u32) {
     // SAFETY: no pointers. The PID of a child is not reused before its parent has waited for it.
     let raw = unsafe { libc::syscall(libc::SYS_pidfd_open, pid as libc::pid_t, 0) } as libc::c_int;
     // SAFETY: it was opened just now and nothing else has it.
