@@ -9,17 +9,19 @@ import type {
   ServiceMemberView,
   ServiceSummary,
   ServiceView,
+  SleepRequest,
   UpdateServiceRequest,
 } from "../controller/types.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
 import { bareAddress } from "../net/text.ts";
-import type { ForwardAuth, HealthCheck } from "../records/records.ts";
+import { type ForwardAuth, type HealthCheck, MEMBER_STATES as OWN_STATES } from "../records/records.ts";
 import { networkMessage, portSpec, present } from "./convert.ts";
 import { domainMessage, domainOf } from "./domain.ts";
 import type { HealthCheck__Output } from "./generated/weft/v1/HealthCheck.ts";
 import type { Service } from "./generated/weft/v1/Service.ts";
 import type { ServiceMember } from "./generated/weft/v1/ServiceMember.ts";
 import type { ServiceNetworkRequest__Output } from "./generated/weft/v1/ServiceNetworkRequest.ts";
+import type { Sleep__Output } from "./generated/weft/v1/Sleep.ts";
 import type { UpdateServiceRequest__Output } from "./generated/weft/v1/UpdateServiceRequest.ts";
 import { filtered, hasLabel, inNaturalOrder, type Matchers, matching } from "./lists.ts";
 import type { AllHandlers } from "./server.ts";
@@ -41,7 +43,7 @@ const MATCHERS: Matchers<ServiceSummary | ServiceView> = {
       hasLabel(service.labels, value),
 };
 
-const MEMBER_STATES: readonly ServiceMemberView["state"][] = ["starting", "serving", "unhealthy", "draining", "ended", "unreachable"];
+const MEMBER_STATES: readonly ServiceMemberView["state"][] = [...OWN_STATES, "unreachable"];
 const ENDING: readonly ServiceMemberView["state"][] = ["draining", "ended"];
 
 const MEMBER_MATCHERS: Matchers<ServiceMemberView> = {
@@ -66,7 +68,8 @@ const MEMBER_MATCHERS: Matchers<ServiceMemberView> = {
   },
 };
 
-export function memberMessage({ sandbox, host, hostId, state, failure, weight, addresses, traffic }: ServiceMemberView): ServiceMember {
+export function memberMessage(member: ServiceMemberView): ServiceMember {
+  const { sandbox, host, hostId, state, failure, weight, addresses, traffic, asleepSince = "", wokenBy = "", keptAwakeBy = "" } = member;
   return {
     sandboxId: sandbox.id,
     sandboxName: sandbox.name,
@@ -82,6 +85,7 @@ export function memberMessage({ sandbox, host, hostId, state, failure, weight, a
     fromBytes: String(traffic.fromBytes),
     host: host ?? "",
     hostId: hostId ?? "",
+    ...{ asleepSince, wokenBy, keptAwakeBy },
   };
 }
 
@@ -118,6 +122,7 @@ function serviceMessage(
     domains: (record.domains ?? []).map(domainMessage),
     passwordUsers: Object.keys(record.passwords ?? {}).sort(),
     auth: record.auth === undefined ? "" : authText(record.auth),
+    sleep: record.sleep === undefined ? null : { ...record.sleep, wakeBy: [...record.sleep.wakeBy] },
   };
 }
 
@@ -126,6 +131,13 @@ function healthRequest({ protocol, port, ...rest }: HealthCheck__Output): Health
   const given = Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== 0 && value !== ""));
   return { protocol: protocol as HealthCheck["protocol"], port, ...given };
 }
+
+const sleepRequest = ({ afterMs, way, wakeTimeoutMs, wakeBy }: Sleep__Output): SleepRequest => ({
+  ...(afterMs !== 0 && { afterMs }),
+  ...(way !== "" && { way }),
+  ...(wakeTimeoutMs !== 0 && { wakeTimeoutMs }),
+  ...(wakeBy.length > 0 && { wakeBy }),
+});
 
 const networkRequest = ({ network, ipv4, ipv6 }: ServiceNetworkRequest__Output) => ({ network, ...present({ ipv4, ipv6 }) });
 
@@ -147,7 +159,10 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
     return inspected(await controller.services.inspect(view.service.id).catch(() => view));
   };
   const briefMessage = (view: ServiceSummary): Service =>
-    serviceMessage(view.service, { ...view, members: view.states.map((state) => ({ state })), warnings: [] });
+    serviceMessage(view.service, {
+      ...{ ...view, warnings: [] },
+      members: view.states.map((state, at) => ({ state, asleepSince: view.asleepSince[at] ?? "" })),
+    });
   /** The views that match the filters, in listing order. */
   const selected = <T extends ServiceSummary | ServiceView>(views: readonly T[], filters: readonly string[]): T[] =>
     inNaturalOrder(filtered(views, filters, MATCHERS), ({ service }) => service.name);
@@ -162,6 +177,7 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
         ...(request.domains.length === 0 ? {} : { domains: request.domains.map(domainOf) }),
         ...(Object.keys(request.passwords).length === 0 ? {} : { passwords: request.passwords }),
         ...present({ auth: request.auth }),
+        ...(request.sleep !== null && { sleep: sleepRequest(request.sleep) }),
       };
       return { service: await changed(await controller.services.create(wanted), request.domains.length > 0) };
     },
@@ -176,6 +192,8 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
     async Update(request) {
       const { service, networkRemove, aliasAdd, aliasRemove, affinity, prefer, health, noHealth, drainMs, labelAdd, labelRemove } = request;
       if (noHealth && health !== null) throw invalidArgument("health and no_health can't be combined: set one of them");
+      const { sleep, noSleep } = request;
+      if (noSleep && sleep !== null) throw invalidArgument("sleep and no_sleep can't be combined: set one of them");
       const changes: UpdateServiceRequest = {
         ...{ networkAdd: request.networkAdd.map(networkRequest), networkRemove, aliasAdd, aliasRemove, labelRemove },
         ...{ publishAdd: request.publishAdd.map(portSpec), publishRemove: request.publishRemove.map(portSpec) },
@@ -183,6 +201,7 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
         ...(health === null && !noHealth ? {} : { health: health === null ? null : healthRequest(health) }),
         ...(Object.keys(labelAdd).length === 0 ? {} : { labelAdd }),
         ...domainChanges(request),
+        ...((sleep !== null || noSleep) && { sleep: sleep && sleepRequest(sleep) }),
       };
       const view = await controller.services.update(service, changes);
       return { service: await changed(view, Object.keys(domainChanges(request)).length > 0) };

@@ -32,6 +32,7 @@ export interface MemberFigures {
   /** The name of its host in the cluster. Empty: this host isn't in a cluster. */
   readonly host: string;
   readonly serves: boolean;
+  readonly sleeps: boolean;
   readonly open: number;
   readonly connections: bigint;
   readonly toPackets: bigint;
@@ -102,6 +103,7 @@ export function metricsRegistry(source: MetricsSource): Registry {
   const openFlows = gauge("service_open", "Open connections of a service's member", ["service", "member", "host"]);
   const serving = gauge("service_serving", "Whether a service's member receives new connections", ["service", "member", "host"]);
   const servingMembers = gauge("service_members_serving", "How many members of a service receive new connections", ["service"]);
+  const sleepingMembers = gauge("service_members_asleep", "How many members of a service sleep until a client calls", ["service"]);
   const refused = counter("refused_total", "Connections and names refused, by the list or policy that refused them", ["by"]);
   const rebuilds = counter("engine_rebuilds_total", "How often the engine was rebuilt after a trap");
   const mended = counter("audit_mended_total", "Table entries that audits repaired");
@@ -129,6 +131,7 @@ export function metricsRegistry(source: MetricsSource): Registry {
       openFlows,
       serving,
       servingMembers,
+      sleepingMembers,
       nodes,
       ...[...ports, ...members].map(([, metric]) => metric),
     ];
@@ -141,6 +144,7 @@ export function metricsRegistry(source: MetricsSource): Registry {
     }
     for (const { service, members: figures } of services) {
       servingMembers.set({ service }, figures.filter(({ serves }) => serves).length);
+      sleepingMembers.set({ service }, figures.filter(({ sleeps }) => sleeps).length);
       for (const one of figures) {
         const labels = { service, member: one.member, host: one.host };
         for (const [key, metric] of members) metric.inc(labels, Number(one[key]));

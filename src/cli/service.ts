@@ -10,6 +10,7 @@ import { UsageError } from "./errors.ts";
 import { briefPorts, portsText } from "./ports.ts";
 import { portSpecs, refuseBoth } from "./sandbox-flags.ts";
 import type { CliRun, CliSession } from "./session.ts";
+import { type SleepFlags, sleepersText, sleepFields, sleepOptions, sleepRequest, sleepText } from "./sleep-flags.ts";
 import { textMap } from "./template/values.ts";
 import { figure } from "./text.ts";
 import { attachment, durationMs, labels } from "./values.ts";
@@ -99,6 +100,7 @@ function serviceRow(service: Service__Output) {
     Name: service.name,
     Mode: service.endpointMode,
     Members: `${countServing(service)}/${service.members.length}`,
+    Sleep: sleepersText(service, Date.now()),
     Networks: service.networks.map(({ network }) => network!.name).join(", "),
     Addresses: addresses.join(", "),
     Ports: briefPorts(service),
@@ -118,6 +120,7 @@ function memberRow(member: ServiceMember__Output) {
     Open: member.open,
     Connections: figure(member.connections),
     Error: member.failure,
+    Sleep: sleepText(member, Date.now()),
   };
 }
 
@@ -153,6 +156,7 @@ export function serviceDocument(service: Service__Output) {
           },
     DrainMs: service.drainMs,
     ...domainFields(service),
+    ...sleepFields(service),
     Endpoint: {
       Spec: endpoint,
       Ports: ports,
@@ -173,6 +177,7 @@ export function serviceDocument(service: Service__Output) {
         Addresses: member.addresses,
       },
       ...{ Open: member.open, Connections: figure(member.connections), Error: member.failure },
+      ...{ AsleepSince: member.asleepSince, WokenBy: member.wokenBy, KeptAwakeBy: member.keptAwakeBy },
     })),
     Warnings: service.warnings,
   };
@@ -180,7 +185,7 @@ export function serviceDocument(service: Service__Output) {
 
 // ── commands ──
 
-interface CreateFlags extends HealthFlags {
+interface CreateFlags extends HealthFlags, SleepFlags {
   readonly name?: string;
   readonly network?: readonly string[];
   readonly endpointMode?: string;
@@ -232,6 +237,7 @@ function registerCreate(parent: Command, host: CliRun): void {
         domains: added,
         passwords: await passwords(session, "--password", flags.password),
         auth: flags.auth ?? "",
+        sleep: sleepRequest(flags),
       });
       session.reportWarnings(service!.warnings);
       session.print(`${service!.id}\n`);
@@ -254,7 +260,7 @@ function registerCreate(parent: Command, host: CliRun): void {
     .option("--password <user=@file>", "visitors of the domains need this user's password, which is in the file; repeatable", collect)
     .option("--auth <url>", "ask a service whether a request to the domains may pass: http://SERVICE[:PORT][/PATH]")
     .option("-l, --label <key=value>", "set a label; repeatable", collect);
-  healthOptions(command);
+  healthOptions(sleepOptions(command));
 }
 
 function registerList(parent: Command, host: CliRun): void {
@@ -268,7 +274,15 @@ function registerList(parent: Command, host: CliRun): void {
         services.map((one) => (flags.trunc ? serviceRow(one) : { ...serviceRow(one), ID: one.id, Ports: portsText(one) })),
         {
           header: ["SERVICE ID", "NAME", "MODE", "MEMBERS", "NETWORKS", "ADDRESSES", "PORTS"],
-          cells: (row) => [row.ID, row.Name, row.Mode, row.Members, row.Networks, row.Addresses, row.Ports],
+          cells: (row) => [
+            row.ID,
+            row.Name,
+            row.Mode,
+            [row.Members, row.Sleep].filter(Boolean).join(", "),
+            row.Networks,
+            row.Addresses,
+            row.Ports,
+          ],
           id: (row) => row.ID,
           whole: [0, 1],
         },
@@ -307,10 +321,22 @@ function registerMembers(parent: Command, host: CliRun): void {
         members.push(...(await inspect(session, reference, flags.filter)).members);
       });
       const hasHosts = members.some(({ host }) => host !== "");
+      const sleeps = members.some((one) => sleepText(one, 0) !== "");
       session.printList(
         members.map((one) => (flags.trunc ? memberRow(one) : { ...memberRow(one), ID: one.sandboxId })),
         {
-          header: ["SANDBOX ID", "NAME", ...(hasHosts ? ["HOST"] : []), "ADDRESSES", "STATE", "WEIGHT", "OPEN", "CONNECTIONS", "ERROR"],
+          header: [
+            "SANDBOX ID",
+            "NAME",
+            ...(hasHosts ? ["HOST"] : []),
+            "ADDRESSES",
+            "STATE",
+            "WEIGHT",
+            "OPEN",
+            "CONNECTIONS",
+            ...(sleeps ? ["SLEEP"] : []),
+            "ERROR",
+          ],
           cells: (row) => [
             row.ID,
             row.Name,
@@ -320,6 +346,7 @@ function registerMembers(parent: Command, host: CliRun): void {
             String(row.Weight),
             String(row.Open),
             String(row.Connections),
+            ...(sleeps ? [row.Sleep] : []),
             row.Error,
           ],
           id: (row) => row.ID,
@@ -333,7 +360,7 @@ function registerMembers(parent: Command, host: CliRun): void {
     .option("--no-trunc", "don't truncate ids");
 }
 
-interface UpdateFlags extends Omit<HealthFlags, "health"> {
+interface UpdateFlags extends Omit<HealthFlags, "health">, SleepFlags {
   readonly health?: string | false;
   readonly networkAdd?: readonly string[];
   readonly networkRm?: readonly string[];
@@ -361,6 +388,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
       "weft service update --publish-add 8443:5443 web",
       "weft service update --health http:5000/health --health-interval 1s web",
       "weft service update --domain-add www.example.com,redirect=example.com web",
+      "weft service update --sleep 10m web                  # idle members stop until a client calls",
       "weft service update --network-add back --network-rm shop web",
       "weft sandbox update --availability drain web-1       # one member gets no new connections",
     ],
@@ -393,6 +421,8 @@ function registerUpdate(parent: Command, host: CliRun): void {
         passwordAdd: await passwords(session, "--password-add", flags.passwordAdd),
         passwordRemove: [...(flags.passwordRm ?? [])],
         ...(flags.auth === undefined ? {} : { auth: flags.auth || "" }),
+        sleep: sleepRequest(flags),
+        noSleep: flags.sleep === false,
       });
       session.reportWarnings(service!.warnings);
       session.print(`${service!.name}\n`);
@@ -421,6 +451,8 @@ function registerUpdate(parent: Command, host: CliRun): void {
     .option("--no-auth", "stop asking that service")
     .option("--label-add <key=value>", "label to add or change; repeatable", collect)
     .option("--label-rm <key>", "label to remove; repeatable", collect);
+  sleepOptions(command).option("--no-sleep", "wake the members, and keep them awake");
+  refuseBoth(command, "sleep");
   healthOptions(command).option("--no-health", "remove the health check");
   refuseBoth(command, "health");
   refuseBoth(command, "auth");

@@ -87,6 +87,13 @@ export const FEATURES: readonly Feature[] = [
     ...{ name: PARTS, what: "keys for only some pairs of hosts" },
     userIn: () => null,
   },
+  {
+    ...{ name: "sleep", what: "services with --sleep" },
+    userIn: (key, value) => {
+      const { service } = ((key.startsWith("service/") && value) || {}) as { readonly service?: { sleep?: unknown; name?: unknown } };
+      return service?.sleep === undefined ? null : `service ${service.name}`;
+    },
+  },
 ];
 
 export const namesOf = (features: readonly Feature[]): string[] => features.map(({ name }) => name);

@@ -213,6 +213,10 @@ const endpoint = row({
     since: z.int().min(0).exactOptional(),
     /** Why its last health check failed. Absent: it didn't, or the host's daemon doesn't report it. */
     failure: z.string().exactOptional(),
+    /** Absent: it isn't asleep. */
+    asleepSince: z.string().exactOptional(),
+    /** Who has woken it last. Absent: it is asleep, or hasn't slept since its daemon started. */
+    wokenBy: z.string().exactOptional(),
   }).exactOptional(),
 });
 export type EndpointRow = Readonly<z.infer<typeof endpoint>>;

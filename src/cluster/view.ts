@@ -128,6 +128,7 @@ export interface ClusterHost {
   refusedPorts(service: Id, ports: readonly PublishedPort[]): Promise<PortAnswer>;
   /** What this host itself uses in the subnets. */
   usedSubnets(subnets: readonly string[]): Promise<readonly SubnetUse[]>;
+  readonly wake: UseLink["wake"];
   /** All subnets and ports that this host uses for other things than the cluster. */
   inUse(): Promise<InUse>;
   /** This host's overlay networks, including those that aren't the cluster's. */

@@ -23,6 +23,8 @@ export interface PeerAnswers {
   uses(endpoints: readonly LeavingEndpoint[]): Promise<readonly EndpointUse[]>;
   refusedPorts(service: Id, ports: readonly PublishedPort[]): Promise<PortAnswer>;
   usedSubnets(subnets: readonly string[]): Promise<readonly SubnetUse[]>;
+  /** Begins to wake a member of a service on this host. `by`: its client. `ports`: "80/tcp". */
+  wake(sandbox: Id, call: { readonly by: string; readonly ports: readonly string[] }): Promise<void>;
   /** Stores the addresses of the caller, which is a manager. */
   announce(fingerprint: string, places: readonly string[]): void;
 }
@@ -75,8 +77,8 @@ export interface StandingWire {
   announce(place: string, identity: () => Identity, places: readonly string[]): Promise<void>;
 }
 
-/** A connection to any host of the cluster, to find out what it uses. */
-export interface UseLink extends Pick<PeerAnswers, "refusedPorts" | "usedSubnets"> {
+/** A connection to any host of the cluster, to find out what it uses, or to wake a member there. */
+export interface UseLink extends Pick<PeerAnswers, "refusedPorts" | "usedSubnets" | "wake"> {
   uses(endpoints: readonly LeavingEndpoint[]): Promise<readonly EndpointUse[]>;
   close(): void;
 }

@@ -56,11 +56,12 @@ import { pruneNetworks, removeUserNetwork } from "./changes/networks/removal.ts"
 import { addPeer, removePeer } from "./changes/peers.ts";
 import { createSandbox } from "./changes/sandboxes/create.ts";
 import { removeSandbox } from "./changes/sandboxes/removal.ts";
-import { stopSandbox } from "./changes/sandboxes/stop.ts";
 import { programStarted, removeUnusedTransient, removeWhenEnded } from "./changes/sandboxes/transient.ts";
 import { renameSandbox, updateSandbox } from "./changes/sandboxes/update.ts";
 import { createService, removeUserService, updateService } from "./changes/services/change.ts";
 import { checkDoorService, closeDoorService, openDoorService } from "./changes/services/door.ts";
+import { doze, fallAsleep, finishSleep, stopForGood, wakeMember, wakeTargeted } from "./changes/sleep/members.ts";
+import { removeStandIn } from "./changes/sleep/stand-ins.ts";
 import { refuseOtherOptions } from "./checks/same-options.ts";
 import { placedStations } from "./plan/faults.ts";
 import { holderOf } from "./plan/holders.ts";
@@ -68,10 +69,10 @@ import { nameRecords } from "./plan/name-records.ts";
 import { keyWarnings, listPeers } from "./plan/peers.ts";
 import { programState } from "./plan/programs.ts";
 import { attempt } from "./state/commit.ts";
-import { type Context, type ControllerOptions, createContext, type NetworkHold } from "./state/context.ts";
+import { type Context, type ControllerOptions, createContext, type NetworkHold, sleepWarning } from "./state/context.ts";
 import type { Caller, Destination, Refused } from "./state/refusals.ts";
 import { State } from "./state/state.ts";
-import type { DoorHost, Sizes, UpdateSandboxRequest } from "./types.ts";
+import type { DoorHost, Sizes, Sleeper, UpdateSandboxRequest } from "./types.ts";
 import { ClusterFollower } from "./upkeep/cluster/follower.ts";
 import { yieldsToOthers } from "./upkeep/cluster/host-drain.ts";
 import { discardNetwork, discardPeer, discardSandbox, discardService, storedSandboxIds } from "./upkeep/discard.ts";
@@ -92,6 +93,7 @@ import { listRanges, listRoutes } from "./views/routes.ts";
 import { sandboxWarnings } from "./views/sandbox-warnings.ts";
 import { addressElsewhere, countObjects, findShownSandbox, inspectSandbox, listSandboxes, stackOwner } from "./views/sandboxes.ts";
 import { inspectService, listServices, summarizeServices } from "./views/services.ts";
+import { clientName, maySleep, mayWake, memberState, sleepyMembers, sleepyServiceAt, wakeTarget } from "./views/sleep.ts";
 
 export type { ControllerLog, ControllerOptions } from "./state/context.ts";
 export type { RestoreReport } from "./upkeep/restore.ts";
@@ -147,7 +149,7 @@ const SANDBOXES = {
   remove: (context: Context, reference: string, force: boolean): Promise<SandboxRecord> =>
     discardSandbox(context, reference) ?? unlessContainer("remove", removeSandbox)(context, reference, force),
   rename: unlessContainer("rename", renameSandbox),
-  stop: unlessContainer("stop", stopSandbox),
+  stop: unlessContainer("stop", stopForGood),
   connect: unlessContainer("connect", connect),
   disconnect: unlessContainer("disconnect", disconnect),
   list: listSandboxes,
@@ -255,6 +257,33 @@ const DOORS = {
   closeService: closeDoorService,
 };
 
+/** For services whose members sleep (src/sleep). */
+const SLEEP = {
+  /** `kind`: "program", or a container engine. */
+  attach: ({ sleepers }: Context, kind: string, sleeper: Sleeper): void => void sleepers.set(kind, sleeper),
+  members: sleepyMembers,
+  state: memberState,
+  maySleep,
+  doze,
+  fallAsleep,
+  finishSleep,
+  /** The sandboxes that stand in for stopped containers. */
+  standIns: ({ state }: Context): SandboxRecord[] => [...state.sandboxes.values()].filter(({ asleep }) => asleep?.container !== undefined),
+  removeStandIn,
+  keptAwake: ({ members }: Context, id: Id, by: string): void => members.keptAwake(id, by),
+  serviceAt: sleepyServiceAt,
+  mayWake,
+  clientName,
+  target: wakeTarget,
+  wake: wakeMember,
+  wakeTargeted,
+  /** Shows a warning about the service in `weft status`. Null: there is none any more. */
+  warn({ warnings }: Context, service: Id, text: string | null): void {
+    if (text === null) warnings.delete(sleepWarning(service));
+    else warnings.set(sleepWarning(service), text);
+  },
+};
+
 /** What the plugins of container engines need apart from their containers. */
 const ENGINES = {
   leaseAddress,
@@ -314,6 +343,7 @@ export class CnmController {
   readonly limits: Bound<typeof LIMITS>;
   readonly faults: Bound<typeof FAULTS>;
   readonly doors: Bound<typeof DOORS>;
+  readonly sleep: Bound<typeof SLEEP>;
   readonly events: Pick<EventLog, "follow" | "kept">;
   /** Keeps this host in line with its cluster. */
   readonly clusterHost: ClusterFollower;
@@ -332,6 +362,7 @@ export class CnmController {
     this.limits = bind(context, LIMITS);
     this.faults = bind(context, FAULTS);
     this.doors = bind(context, DOORS);
+    this.sleep = bind(context, SLEEP);
     this.clusterHost = new ClusterFollower(context, (...event) => this.#events.ofNode(...event));
     this.#events = new EventLog(context, Date.parse(context.clock.nowIso()) * 1000);
     this.events = this.#events;

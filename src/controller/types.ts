@@ -17,6 +17,7 @@ import {
   type ProcessId,
   type SandboxRecord,
   type ServiceRecord,
+  type SleepWay,
 } from "../records/records.ts";
 import type { RouteKind } from "../routes/range-routes.ts";
 
@@ -192,6 +193,48 @@ export interface CreateServiceRequest {
   /** As in DomainChanges. */
   passwords?: Record<string, string>;
   auth?: string;
+  sleep?: SleepRequest;
+}
+
+/** Absent fields stay as they are, or get their defaults. */
+export interface SleepRequest {
+  afterMs?: number;
+  /** "stop" (default) or "pause". */
+  way?: string;
+  wakeTimeoutMs?: number;
+  /** Addresses, subnets, "all" or "none". */
+  wakeBy?: readonly string[];
+}
+
+/** A client that waits for a member. */
+export interface WakeCall {
+  /** Who it is, for users. */
+  readonly by: string;
+  /** The ports that it calls: "80/tcp". */
+  readonly ports: readonly string[];
+}
+
+/** Puts one kind of members to sleep, and wakes them. Each call may be repeated, for example after a crash. */
+export interface Sleeper {
+  /** Why the member can't sleep in this way, with a remedy. Null: it can. */
+  obstacle(sandbox: SandboxRecord, way: SleepWay): string | null;
+  /** The ports at which the member listens: "80/tcp". */
+  ports(sandbox: SandboxRecord, protocol: "tcp" | "udp"): Promise<readonly string[]>;
+  sleep(sandbox: SandboxRecord, way: SleepWay): Promise<void>;
+  /** Returns the member's new process, if it has one. UNAVAILABLE: a later attempt may succeed. */
+  wake(sandbox: SandboxRecord, way: SleepWay): Promise<ProcessId | null>;
+  /** Ends the sleep without starting anything: a paused member continues, and a stopped one stays stopped. */
+  release(sandbox: SandboxRecord, way: SleepWay): Promise<void>;
+  /** For a container engine. While a container has a stand-in, the engine reports an obstacle for it. */
+  readonly containers?: {
+    /** The engine's id of the container. */
+    idOf(sandbox: SandboxRecord): string;
+    /** The container's sandbox, once that has the obstacle. */
+    sandboxOf(container: string): Id | undefined;
+    isRunning(container: string): Promise<boolean>;
+    /** Removes the obstacle. */
+    admit(standIn: SandboxRecord): Promise<void>;
+  };
 }
 
 export interface DomainChanges {
@@ -240,6 +283,8 @@ export interface UpdateServiceRequest extends DomainChanges {
   drainMs?: number;
   labelAdd?: Record<string, string>;
   labelRemove?: string[];
+  /** Null: its members never sleep. */
+  sleep?: SleepRequest | null;
 }
 
 export type ProgramState =
@@ -338,6 +383,8 @@ export interface ServiceView {
 export interface ServiceSummary extends Pick<ServiceView, "service" | "networks" | "portPlaces"> {
   /** One for each member. */
   readonly states: readonly ServiceMemberView["state"][];
+  /** Likewise. */
+  readonly asleepSince: readonly (string | undefined)[];
 }
 
 export interface MemberTraffic {
@@ -352,7 +399,15 @@ export interface MemberTraffic {
   readonly fromBytes: bigint;
 }
 
-export interface ServiceMemberView {
+/** What users are told about a member's sleep. */
+export interface SleepStatus {
+  readonly asleepSince?: string;
+  readonly wokenBy?: string;
+  /** The client that has exchanged data with it last. Only its own host knows that. */
+  readonly keptAwakeBy?: string;
+}
+
+export interface ServiceMemberView extends SleepStatus {
   readonly sandbox: Pick<SandboxRecord, "id" | "name">;
   /** The name and the id of its host. Null: this host, which isn't in a cluster. */
   readonly host: string | null;

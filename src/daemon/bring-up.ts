@@ -61,6 +61,7 @@ import { sandboxesOf } from "./fault-hosts.ts";
 import type { OpenNode } from "./kubernetes.ts";
 import { outside, ROOTLESS } from "./outside.ts";
 import { hasPasta, hostAddresses } from "./rootless.ts";
+import { startSleep } from "./sleep.ts";
 import { lockStateDir, makeStateDir, takeStateDir } from "./state-dir.ts";
 import type { InheritedSockets } from "./systemd.ts";
 import type { Teardown } from "./teardown.ts";
@@ -152,6 +153,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   const controller = await startController(startup, { host, store, datapath, faults, names, nat, keys, cluster: view, underlay });
   faults.follow(sandboxesOf(controller, cluster, () => config.nodeName));
   await startUpkeep(startup, controller, nat, host);
+  teardown.push("sleeping services", startSleep(config.stateDir, log, store, controller, datapath));
   await addition?.({ controller, names, datapath }, startup);
 
   const [{ serve }, { createDoors }] = await lateModules();

@@ -43,6 +43,7 @@ const serviceFigures = async (controller: CnmController): Promise<ServiceFigures
       member: sandbox.name,
       host: host ?? "",
       serves: state === "serving",
+      sleeps: state === "asleep",
       ...traffic,
     })),
   }));

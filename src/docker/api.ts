@@ -1,5 +1,6 @@
 // Docker's own API, which has what Docker doesn't tell its drivers.
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
+import { text } from "node:stream/consumers";
 
 const ANSWER_MS = 5000;
 
@@ -9,7 +10,14 @@ export interface DockerEvent {
 }
 
 /** Docker answered, but refused the request. */
-export class DockerRefusal extends Error {}
+export class DockerRefusal extends Error {
+  readonly status: number;
+
+  constructor(message: string, status: number) {
+    super(message);
+    this.status = status;
+  }
+}
 
 export class DockerApi {
   readonly #socketPath: string;
@@ -21,9 +29,16 @@ export class DockerApi {
 
   async get<T>(path: string): Promise<T> {
     const answer = await this.#open(path);
-    let text = "";
-    for await (const part of answer.setEncoding("utf8") as AsyncIterable<string>) text += part;
-    return JSON.parse(text) as T;
+    return JSON.parse(await text(answer)) as T;
+  }
+
+  /** Has Docker do something with a container. It is no error if that is done already. A refusal has Docker's own words. */
+  async post(path: string, timeoutMs: number): Promise<void> {
+    const answer = await this.#request("POST", path, timeoutMs);
+    const body = await text(answer);
+    const { statusCode = 0 } = answer;
+    if (statusCode === 204 || statusCode === 304) return;
+    throw new DockerRefusal(/"message":"((?:[^"\\]|\\.)*)"/.exec(body)?.[1] ?? `Docker's API returned status ${statusCode}`, statusCode);
   }
 
   /** Calls `each` for events of containers after `begun`. Ends when Docker does. */
@@ -44,16 +59,20 @@ export class DockerApi {
     for (const one of this.#running) one.destroy();
   }
 
-  #open(path: string): Promise<IncomingMessage> {
+  async #open(path: string): Promise<IncomingMessage> {
+    const answer = await this.#request("GET", path, ANSWER_MS);
+    const { statusCode = 0 } = answer;
+    if (statusCode === 200) return answer;
+    answer.resume();
+    throw new DockerRefusal(`Docker's API returned status ${statusCode} for ${path}`, statusCode);
+  }
+
+  #request(method: string, path: string, timeoutMs: number): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
-      const asking = request({ socketPath: this.#socketPath, path, timeout: ANSWER_MS, agent: false }, (answer) => {
-        if (answer.statusCode === 200) return resolve(answer);
-        answer.resume();
-        reject(new DockerRefusal(`Docker's API returned status ${answer.statusCode} for ${path}`));
-      });
+      const asking = request({ socketPath: this.#socketPath, method, path, timeout: timeoutMs, agent: false }, resolve);
       this.#running.add(asking);
       asking.on("close", () => this.#running.delete(asking));
-      asking.on("timeout", () => asking.destroy(new Error(`Docker hasn't answered for ${ANSWER_MS / 1000} s`)));
+      asking.on("timeout", () => asking.destroy(new Error(`Docker hasn't answered for ${timeoutMs / 1000} s`)));
       asking.on("error", reject);
       asking.end();
     });

@@ -20,6 +20,7 @@ import { extraHosts } from "./extra-hosts.ts";
 import type { DockerHost } from "./host.ts";
 import { givenLabels, type LabelledContainer } from "./labels.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
+import { DockerSleeper, type StateAnswer } from "./sleeper.ts";
 import { serviceNames } from "./swarm.ts";
 
 const PAUSE_FIRST_MS = 20;
@@ -34,10 +35,6 @@ const STATE_EVENTS = ["health_status", "pause", "unpause"];
 
 interface NetworkAnswer {
   readonly Containers?: Readonly<Record<string, { readonly EndpointID: string }>>;
-}
-
-interface StateAnswer {
-  readonly State?: { readonly Paused?: boolean; readonly Health?: { readonly Status: string } | null };
 }
 
 interface ContainerAnswer extends LabelledContainer {
@@ -59,6 +56,7 @@ export interface DockerContainersOptions {
 export class DockerContainers {
   readonly #options: DockerContainersOptions;
   readonly #api: DockerApi;
+  readonly sleeper: DockerSleeper;
   /** The endpoints whose containers are still being looked for. */
   readonly #awaited = new Set<string>();
   /** The endpoints of containers that couldn't have their names. */
@@ -82,7 +80,12 @@ export class DockerContainers {
   constructor(options: DockerContainersOptions) {
     this.#options = options;
     this.#api = new DockerApi(options.api);
-    const { records } = options;
+    const { records, host } = options;
+    this.sleeper = new DockerSleeper({
+      ...{ api: this.#api, host },
+      isDockerRunning: () => this.isDockerRunning,
+      learnState: (container) => this.#learnState(container),
+    });
     // Unknown ones were just started by Docker.
     this.learn(isDockerRunning() ? records.joined : records.joined.filter((id) => records.endpoint(id)?.stopSignal === null));
   }
@@ -216,6 +219,7 @@ export class DockerContainers {
     const { Aliases } = Object.values(NetworkSettings.Networks).find(({ EndpointID }) => EndpointID === id) ?? { Aliases: null };
     this.#sandboxes.set(container, sandbox.id);
     await this.#learnState(container);
+    this.sleeper.started(container);
     // `docker ps` shows it, and Docker's own resolver answers to it. Without `--hostname`, it is the host name.
     const shownId = Config.Hostname === shortId(container) ? [] : [shortId(container)];
     const obstacle = await host.containers.describe(sandbox.id, {
@@ -260,16 +264,17 @@ export class DockerContainers {
     const learnStates = (): void => {
       for (const container of this.#sandboxes.keys()) void this.#followState(container);
     };
-    await this.#api.follow(["rename", "kill", ...STATE_EVENTS], learnStates, (event) => this.#happened(event)).catch(() => {});
+    await this.#api.follow(["rename", "kill", "destroy", ...STATE_EVENTS], learnStates, (event) => this.#happened(event)).catch(() => {});
     this.#isFollowing = false;
   }
 
   /** Asks whether the container can serve. One request at a time, so the last answer counts. */
   async #learnState(container: string): Promise<void> {
     await this.#locks.run([exclusive(container)], async () => {
-      const { State } = await this.#api.get<StateAnswer>(`/containers/${container}/json`);
+      const answer = await this.#api.get<StateAnswer>(`/containers/${container}/json`);
       const sandbox = this.#sandboxes.get(container);
-      if (sandbox !== undefined) this.#options.host.containers.obstruct(sandbox, obstacleIn(State));
+      if (sandbox === undefined) return;
+      this.#options.host.containers.obstruct(sandbox, this.sleeper.noted(container, sandbox, answer, obstacleIn(answer.State)));
     });
   }
 
@@ -283,6 +288,8 @@ export class DockerContainers {
   #happened({ Action, Actor: { ID, Attributes } }: DockerEvent): void {
     const { host, records, log } = this.#options;
     const { name = "", signal } = Attributes;
+    if (Action === "destroy")
+      this.sleeper.removed(ID).catch((error: Error) => log.warn({ container: name, reason: error.message }, "cannot remove a stand-in"));
     const { sandbox } = host.sandboxes.list().find((one) => one.sandbox.id === this.#sandboxes.get(ID)) ?? {};
     if (sandbox === undefined) return;
     const endpoints = records.endpointsIn(sandbox.namespacePath);

@@ -131,6 +131,7 @@ export class DockerPlugin {
     const { api, clusterPort, log, lookMs = LOOK_MS } = this.#options;
     const records = await DockerRecords.open(store);
     const containers = new DockerContainers({ api, host, records, log });
+    host.sleep.attach("docker", containers.sleeper);
     const networks = new DockerNetworks({ host, records, log, clusterPort });
     const network = new DockerDriver({ host, records, networks, log, joined: (endpoint) => containers.learn([endpoint]) });
     host.engines.holdNetworks(({ id }) => {
@@ -146,6 +147,7 @@ export class DockerPlugin {
       await network.removeEnded();
       await host.containers.settle();
       await containers.describeRefused();
+      await containers.sleeper.findRemoved();
       for (const NetworkID of await containers.lostNetworks()) await network.deleteNetwork({ NetworkID });
       await networks.removeLeft();
       await records.forgetOthers(new Set(host.networks.list().map(({ id }) => id)));

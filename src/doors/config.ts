@@ -37,11 +37,20 @@ const below = (path: string): string =>
 
 /** Notes where the request leads, for the proxies and for texts. */
 function siteRoute(site: Site, isReady: boolean): Route {
-  const { name, path, dial, protocol, redirect, service } = site;
+  const { name, path, dial, protocol, redirect, service, wakeTimeoutMs } = site;
+  const wakes = wakeTimeoutMs === undefined ? {} : { wakes: `${wakeTimeoutMs}ms` };
   const handle =
     redirect !== null
       ? redirectTo(`https://${redirect}{http.request.uri}`)
-      : { handler: "vars", service, callee: service, dial: dial ?? "", protocol: dial === null ? "none" : protocol, ready: isReady };
+      : {
+          handler: "vars",
+          service,
+          callee: service,
+          dial: dial ?? "",
+          protocol: dial === null ? "none" : protocol,
+          ready: isReady,
+          ...wakes,
+        };
   return {
     group: "site",
     match: [{ host: [name], ...(path === "" ? {} : { path_regexp: { pattern: below(path) } }) }],
@@ -98,13 +107,16 @@ const proxy = (match: Route, transport: Route, retries = 0): Route => ({
 
 /**
  * A member that leaves closes its kept connections, and a request may be on its way then. Caddy repeats GET, HEAD and OPTIONS. All others,
- * which may have had an effect, get a connection of their own.
+ * which may have had an effect, get a connection of their own. `wakes`: the proxies are for services that may take so long to wake.
  */
-const PROXIES: readonly Route[] = [
-  proxy({ vars: { protocol: ["http"] }, method: ["GET", "HEAD", "OPTIONS"] }, {}, 2),
-  proxy({ vars: { protocol: ["http"] } }, { keep_alive: { enabled: false } }),
-  proxy({ vars: { protocol: ["h2c"] } }, { versions: ["h2c"] }),
-];
+function proxies(wakes?: string): Route[] {
+  const [vars, waiting] = wakes === undefined ? [{}, {}] : [{ wakes: [wakes] }, { dial_timeout: wakes }];
+  return [
+    proxy({ vars: { protocol: ["http"], ...vars }, method: ["GET", "HEAD", "OPTIONS"] }, waiting, 2),
+    proxy({ vars: { protocol: ["http"], ...vars } }, { keep_alive: { enabled: false }, ...waiting }),
+    proxy({ vars: { protocol: ["h2c"], ...vars } }, { versions: ["h2c"], ...waiting }),
+  ];
+}
 
 /** What `POST /load` gets, and `GET /config/` answers. */
 export function doorConfig({ sites, guards, certificates, ready, challenge, hasHttp3, trust }: DoorSettings): Json {
@@ -121,7 +133,8 @@ export function doorConfig({ sites, guards, certificates, ready, challenge, hasH
       ...SECURE,
       unforged(trust),
       ...guards.map((guard) => guardRoute(guard, FORWARDED)),
-      ...PROXIES,
+      ...[...new Set(sites.flatMap(({ wakeTimeoutMs }) => wakeTimeoutMs ?? []))].flatMap((ms) => proxies(`${ms}ms`)),
+      ...proxies(),
       { match: [{ vars: { protocol: ["none"] } }], handle: [answer(503, "{http.vars.service} has no address yet")] },
       { handle: [answer(404, NOTHING_HERE)] },
     ],

@@ -89,7 +89,7 @@ export class Doors implements DoorHost {
     const { keeper } = this;
     const services = controller.doors.servicesWithDomains();
     if (services.length === 0) return [];
-    const summaries = controller.services.summarize().filter(({ states }) => states.includes("serving"));
+    const summaries = controller.services.summarize().filter(({ states }) => states.includes("serving") || states.includes("asleep"));
     const hosts = keeper.hosts();
     const isServed = summaries.some(({ service }) => isDoor(service));
     const lack = lackOfCaddy(hosts);
@@ -183,7 +183,7 @@ export class Doors implements DoorHost {
   warningsAbout({ service, members }: ServiceView): string[] {
     if (!hasDomains(service)) return [];
     const { sandboxes } = this.#options.controller;
-    const here = members.filter(({ isHere, state }) => isHere && state !== "ended");
+    const here = members.filter(({ isHere, state }) => isHere && state !== "ended" && state !== "asleep");
     return listenerWarnings(
       service,
       here.map(({ sandbox }) => sandboxes.inspect(sandbox.id).sandbox),

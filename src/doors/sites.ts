@@ -12,6 +12,8 @@ export interface Site extends Omit<Domain, "port"> {
   readonly dial: string | null;
   /** The service's name. */
   readonly service: string;
+  /** How long a connection may wait for a member that sleeps. Absent: none does. */
+  readonly wakeTimeoutMs?: number;
 }
 
 /** What a visitor has to pass before a request reaches the service. */
@@ -49,9 +51,10 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>): Sites {
   const sites: Site[] = [];
   const guards: Guard[] = [];
   for (const service of services.servicesWithDomains()) {
-    const { name, domains = [], passwords = {}, auth } = service;
+    const { name, domains = [], passwords = {}, auth, sleep } = service;
+    const waits = sleep && { wakeTimeoutMs: sleep.wakeTimeoutMs };
     for (const domain of domains)
-      sites.push({ ...domain, service: name, dial: domain.redirect === null ? dial(service, portOf(service, domain)) : null });
+      sites.push({ ...domain, ...waits, service: name, dial: domain.redirect === null ? dial(service, portOf(service, domain)) : null });
     const judge = auth === undefined ? null : services.serviceNamed(auth.service);
     const asked = auth === undefined ? null : { ...auth, dial: judge && dial(judge, auth.port ?? httpPort(judge)) };
     if (asked !== null || Object.keys(passwords).length > 0) guards.push({ service: name, passwords, auth: asked });

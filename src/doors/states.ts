@@ -25,7 +25,7 @@ export interface DomainView {
 
 export interface Situation {
   readonly services: readonly ServiceRecord[];
-  /** The names of the services that have a serving member. */
+  /** The names of the services that have a member that serves or sleeps. */
   readonly serving: ReadonlySet<string>;
   readonly certificates: Certificates;
   /** Null: a door serves. */

@@ -45,10 +45,10 @@ export function sockets(file: string, protocol: Protocol, process = "self"): Lis
 }
 
 /** TCP's list starts with the listening sockets. The connections after them, of which a server has very many, aren't read. */
-async function readListeners(file: string, protocol: Protocol): Promise<Listener[]> {
+async function readListeners(file: string, protocol: Protocol, process = "self"): Promise<Listener[]> {
   let text = "";
   try {
-    for await (const chunk of createReadStream(`/proc/self/net/${file}`, { encoding: "latin1", highWaterMark: 4096 })) {
+    for await (const chunk of createReadStream(`/proc/${process}/net/${file}`, { encoding: "latin1", highWaterMark: 4096 })) {
       text += chunk;
       if (protocol === "tcp" && /^ *\d+: \S+ \S+ 0[^A] /m.test(chunk)) break;
     }
@@ -56,6 +56,12 @@ async function readListeners(file: string, protocol: Protocol): Promise<Listener
     return []; // the kernel has no IPv6
   }
   return listenersIn(text, protocol);
+}
+
+/** The ports at which programs wait in a process's network namespace: "80/tcp". */
+export async function portsAt(pid: number, protocol: "tcp" | "udp"): Promise<string[]> {
+  const lists = await Promise.all([protocol, `${protocol}6`].map((file) => readListeners(file, protocol, String(pid))));
+  return [...new Set(lists.flat().map(({ port }) => `${port}/${protocol}`))];
 }
 
 /** Lists the ports of this host at which programs wait, again and again. */

@@ -105,7 +105,8 @@ export class Programs implements ProgramHost {
 
   forget(sandboxId: string): void {
     const log = sandboxLogPath(this.#stateDir, sandboxId);
-    for (const path of [log, `${log}.1`, sandboxExitPath(this.#stateDir, sandboxId)]) removeQuietly(path);
+    const exit = sandboxExitPath(this.#stateDir, sandboxId);
+    for (const path of [log, `${log}.1`, exit, `${exit}.woken`]) removeQuietly(path);
   }
 }
 
@@ -117,7 +118,7 @@ function removeQuietly(path: string): void {
   }
 }
 
-function signalQuietly(pid: number, signal: number): void {
+export function signalQuietly(pid: number, signal: number): void {
   try {
     process.kill(pid, signal);
   } catch {

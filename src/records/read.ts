@@ -17,6 +17,7 @@ import {
   type PublishedPort,
   type SandboxRecord,
   type ServiceRecord,
+  SLEEP_WAYS,
 } from "./records.ts";
 import { ROLES, roleOf } from "./roles.ts";
 import { readStack, storedStack } from "./stack.ts";
@@ -197,6 +198,13 @@ const storedSandbox = z.object({
       hasTaps: z.literal(true).exactOptional(),
     })
     .exactOptional(),
+  asleep: row({
+    way: z.enum(SLEEP_WAYS),
+    since: z.string(),
+    ports: z.array(z.string()),
+    wokenBy: z.string().exactOptional(),
+    container: z.object({ engine: z.enum(ENGINES), id: z.string(), name: z.string() }).exactOptional(),
+  }).exactOptional(),
 });
 const sandbox = storedSandbox.transform(({ ownsNamespace, joinedTo, ...rest }) => ({
   ...rest,
@@ -233,6 +241,7 @@ const service = row({
     })
     .nullable(),
   drainMs: z.number().int().min(0),
+  sleep: row({ afterMs: positive, way: z.enum(SLEEP_WAYS), wakeTimeoutMs: positive, wakeBy: z.array(prefix) }).exactOptional(),
   ports: publishedPorts,
   domains: z
     .array(

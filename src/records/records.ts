@@ -185,6 +185,22 @@ export interface SandboxRecord {
   readonly ingress?: readonly string[];
   /** Set for a virtual machine. Its namespace contains its service interfaces, and no programs. */
   readonly machine?: Machine;
+  /** Set from the moment at which Weft decides to put it to sleep until it is awake again. */
+  readonly asleep?: Asleep;
+}
+
+export const SLEEP_WAYS = ["stop", "pause"] as const;
+export type SleepWay = (typeof SLEEP_WAYS)[number];
+
+export interface Asleep {
+  readonly way: SleepWay;
+  readonly since: string;
+  /** Where it listened: "80/tcp". Clients of these ports wait until it listens there again. */
+  readonly ports: readonly string[];
+  /** Who has called it. Absent: nobody yet. */
+  readonly wokenBy?: string;
+  /** Set if the sandbox stands in for a container that is stopped. */
+  readonly container?: { readonly engine: Engine; readonly id: string; readonly name: string };
 }
 
 export interface Machine {
@@ -223,7 +239,7 @@ export interface Membership {
 }
 
 /** Whether a member serves; controller/state/members.ts decides that. */
-export const MEMBER_STATES = ["starting", "serving", "unhealthy", "draining", "ended"] as const;
+export const MEMBER_STATES = ["starting", "serving", "unhealthy", "draining", "ended", "asleep"] as const;
 export type MemberState = (typeof MEMBER_STATES)[number];
 
 /** A name for several sandboxes that provide the same service. Its networks are those of its endpoints. */
@@ -251,6 +267,18 @@ export interface ServiceRecord {
   /** Visitors of its domains need one of these passwords: bcrypt hashes, by user. Absent: they need none. */
   readonly passwords?: Readonly<Record<string, string>>;
   readonly auth?: ForwardAuth;
+  /** Absent: its members never sleep. */
+  readonly sleep?: SleepSettings;
+}
+
+export interface SleepSettings {
+  /** A member sleeps when its clients have exchanged no data with it for this long. */
+  readonly afterMs: number;
+  readonly way: SleepWay;
+  /** How long clients wait for a member. */
+  readonly wakeTimeoutMs: number;
+  /** The subnets outside Weft's networks whose clients may wake it. */
+  readonly wakeBy: readonly string[];
 }
 
 /** A service that the front door asks whether a request may pass. */

@@ -442,6 +442,8 @@ export class SimController implements ClusterHost {
     return { refused: [], addresses: [] };
   }
 
+  async wake(): Promise<void> {}
+
   async usedSubnets(): Promise<readonly SubnetUse[]> {
     return [];
   }

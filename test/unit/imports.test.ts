@@ -109,17 +109,18 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
     "policy",
     "faults",
     "doors",
+    "sleep",
   ],
   // Beside the daemon: what one leaves on the host, taken without one.
   purge: ["dns", "nat", "netns", "records", "routes", "store"],
-  // The CLI is a client: what it knows of the daemon is the API. Programs in sandboxes are its own children. `weft doctor` also examines the
-  // host as a daemon would, which may not be able to start.
+  // The CLI is a client: what it knows of the daemon is the API. Programs in sandboxes are its own children. `weft doctor` also examines
+  // the host as a daemon would, which may not be able to start.
   cli: ["api", "netns", "nat", "dns", "policy", "map", "records"],
   // The page of `weft map`, and the server that the command is for it. Readings come from the command.
   map: ["api"],
   api: ["controller", "cluster", "trust", "records", "datapath", "keys", "faults", "doors"],
   // What Docker asks of a driver, over the same controller as the API.
-  docker: ["controller", "records", "store"],
+  docker: ["controller", "records", "store", "nat"],
   // The same for the runtimes of CNI and for podman.
   cni: ["controller", "records", "dns", "netns"],
   // What gvproxy's users and their machines ask, over the same controller.
@@ -129,6 +130,8 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   cluster: ["trust", "gossip", "records", "store", "ipam"],
   // Domains that lead to services: it runs Caddy in sandboxes of the controller, and keeps certificates in the cluster's rows.
   doors: ["controller", "cluster", "trust", "records", "store", "netns"],
+  // When members of services fall asleep and wake, and how programs do. The controller stores it.
+  sleep: ["controller", "records", "datapath", "netns", "nat"],
   // What is stored of the CNM, as plain data: known to whoever computes from it.
   records: [],
   // Names are computed from records that the composition root feeds.

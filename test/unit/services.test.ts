@@ -201,6 +201,7 @@ describe("members", () => {
         networks,
         portPlaces,
         states: members.map(({ state }) => state),
+        asleepSince: members.map(({ asleepSince }) => asleepSince),
       })),
     );
     expect(summaries.map(({ states }) => states)).toEqual([[], ["serving", "draining"]]);

@@ -466,6 +466,7 @@ export function connectPeer(address: string, identity: () => Identity, peer: Pee
     takeOver: async (last) => void (await caller.call("peer", "TakeOver", last)),
     refusedPorts: (service, ports) => caller.call("peer", "RefusedPorts", { service, ports: JSON.stringify(ports) }),
     usedSubnets: async (subnets) => (await caller.call("peer", "UsedSubnets", { subnets: [...subnets] })).uses,
+    wake: async (sandbox, { by, ports }) => void (await caller.call("peer", "Wake", { sandbox, by, ports: [...ports] })),
     uses: async (endpoints) => (await caller.call("peer", "Uses", { endpoints: [...endpoints] })).uses,
     announce: async (places) => void (await caller.call("peer", "Announce", { places: [...places] })),
     connections: (selection, signal) => caller.stream("peer", "FollowConnections", { selection }, signal),

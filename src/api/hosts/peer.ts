@@ -14,6 +14,8 @@ import { answerHail, type Hailing } from "./hail.ts";
 import { portsOf } from "./messages.ts";
 import { BETWEEN } from "./services.ts";
 
+const NAME_MAX = 128;
+
 /** The host's connections for managers, until the signal aborts. */
 export type HostWatch = (selection: WatchConnectionsRequest__Output, signal: AbortSignal) => AsyncIterable<FollowConnectionsResponse>;
 
@@ -56,6 +58,11 @@ export function peerHandlers({ answers, addresses, hailing, watch, faults, ...me
       return { refused: [...refused], addresses: [...addresses] };
     },
     UsedSubnets: async ({ subnets }) => ({ uses: [...(await answers.usedSubnets(subnets))] }),
+    async Wake({ sandbox, by, ports }) {
+      // The name is stored, and shown in terminals.
+      await answers.wake(sandbox, { by: by.replace(/[^\w.:-]/g, "").slice(0, NAME_MAX) || "another host", ports });
+      return {};
+    },
     async Announce({ places }, { connection }) {
       if (!isManager(connection)) throw new WeftError("PERMISSION_DENIED", "only managers can say where managers are");
       answers.announce(callerOf(connection) ?? "", places);

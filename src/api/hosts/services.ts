@@ -72,6 +72,7 @@ export const ACCESS: Readonly<Record<string, Access | undefined>> = {
   [BETWEEN.peer.Uses.path]: { by: "members", at: "all" },
   [BETWEEN.peer.RefusedPorts.path]: { by: "members", at: "all" },
   [BETWEEN.peer.UsedSubnets.path]: { by: "members", at: "all" },
+  [BETWEEN.peer.Wake.path]: { by: "members", at: "all" },
   [BETWEEN.peer.Announce.path]: { by: "certified", at: "all" },
   [BETWEEN.peer.FollowConnections.path]: { by: "managers", at: "all" },
   [BETWEEN.peer.FindSandboxes.path]: { by: "managers", at: "all" },

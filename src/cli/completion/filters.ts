@@ -4,7 +4,7 @@ import { type Candidate, type Find, networks, nodes, peers, policies, sandboxes,
 type Values = readonly string[] | Find;
 
 const ANYTHING: Values = [];
-const MEMBER_STATES = ["starting", "serving", "unhealthy", "draining", "ended", "unreachable"];
+const MEMBER_STATES = ["starting", "serving", "unhealthy", "draining", "ended", "asleep", "unreachable"];
 
 /** By the command's name. The option's help lists the keys too. */
 export const FILTERS: Readonly<Record<string, Readonly<Record<string, Values>>>> = {

@@ -22,6 +22,7 @@ export interface ClusterPortOptions extends Omit<LivenessOptions, "wire" | "port
   readonly uses: PeerAnswers["uses"];
   readonly refusedPorts: PeerAnswers["refusedPorts"];
   readonly usedSubnets: PeerAnswers["usedSubnets"];
+  readonly wake: PeerAnswers["wake"];
   /** `from`: the host that claims to be a manager, reachable at `places`. */
   readonly announce: (from: NodeRow | undefined, places: readonly string[]) => void;
 }
@@ -71,6 +72,7 @@ export class ClusterPort {
       uses,
       refusedPorts,
       usedSubnets,
+      wake,
       announce,
       self,
     } = this.#options;
@@ -91,6 +93,7 @@ export class ClusterPort {
         uses,
         refusedPorts,
         usedSubnets,
+        wake,
         announce: (print, places) => announce(this.#holderOf(print), places),
       },
     });

@@ -401,6 +401,7 @@ export class Member {
       uses: async (endpoints) => await this.#started().uses(endpoints),
       refusedPorts: async (service, ports) => await this.#started().refusedPorts(service, ports),
       usedSubnets: async (subnets) => await this.#started().usedSubnets(subnets),
+      wake: async (sandbox, call) => await this.#started().wake(sandbox, call),
       announce: (from, places) => this.#hear(from, places),
       onLife: (life) => {
         void this.#keys

@@ -1,5 +1,5 @@
 // Computes what the data path needs for a service: its VIPs, and the members behind each. A member that can't serve at the moment has
-// weight 0, so it keeps its open connections and gets no new ones.
+// weight 0, so it keeps its open connections and gets no new ones. If members may sleep, new connections wait for one.
 //
 //   VIP on                     members behind it
 //   a network of the service   those on this network, here and on other hosts of the cluster
@@ -32,6 +32,7 @@ interface Candidate {
   readonly isHere: boolean;
   /** Whether its host is down, or has reported that the member is leaving. */
   readonly isAway: boolean;
+  readonly hasEnded: boolean;
 }
 type Here = Candidate & { readonly sandbox: SandboxRecord };
 type Elsewhere = Candidate & { readonly row: EndpointRow };
@@ -52,6 +53,8 @@ interface Vip {
 
 export function serviceDeclaration(context: BackendContext, service: ServiceRecord): Declaration {
   const members = membersOf(context, service);
+  const holds = service.sleep !== undefined && [...members.here, ...members.elsewhere].some(({ hasEnded }) => !hasEnded);
+  const holding = holds && { holdS: Math.ceil(service.sleep.wakeTimeoutMs / 1000) };
   const vips: VipDeclaration[] = [];
   const backends: BackendDeclaration[] = [];
   for (const endpoint of context.state.endpointsOfService(service.id)) {
@@ -59,7 +62,7 @@ export function serviceDeclaration(context: BackendContext, service: ServiceReco
     const domain = driver.domain!(network, endpoint);
     for (const address of [endpoint.ipv4, endpoint.ipv6].filter((text) => text !== null).map(bareAddress)) {
       const vip = { endpoint, address, domain };
-      vips.push({ domain, address, affinity: service.affinity });
+      vips.push({ domain, address, affinity: service.affinity, ...holding });
       backends.push(...(isMesh(network) ? behindMesh(context, vip, members) : behind(context, vip, members)));
     }
   }
@@ -73,6 +76,7 @@ function membersOf(context: BackendContext, service: ServiceRecord): Members {
     weight: members.state(sandbox, service.health) === "serving" ? (sandbox.service?.weight ?? 0) : 0,
     isHere: true,
     isAway: false,
+    hasEnded: members.state(sandbox, service.health) === "ended",
   }));
   const rows = cluster?.membersOf(service.id) ?? [];
   const isAway = awayOn(context);
@@ -81,6 +85,7 @@ function membersOf(context: BackendContext, service: ServiceRecord): Members {
     weight: row.member?.state === "serving" ? row.member.weight : 0,
     isHere: false,
     isAway: isAway(row.node, row.networkId) || leaves(context, row),
+    hasEnded: row.member?.state === "ended",
   }));
   return { here, elsewhere, prefersNear: service.prefersNear };
 }

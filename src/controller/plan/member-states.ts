@@ -24,6 +24,7 @@ export function statusHere(
     state: members.state(sandbox, service.health),
     failure: members.failure(sandbox.id),
     weight: sandbox.service?.weight ?? 0,
+    ...(service.sleep && members.sleep(sandbox.id)),
   };
 }
 
@@ -36,11 +37,13 @@ export function memberPart(
   const service = state.services.get(sandbox.service?.id ?? "");
   if (sandbox.service === null || !service?.cluster) return null;
   const failure = members.failure(sandbox.id);
+  const { keptAwakeBy: _, ...sleep } = members.sleep(sandbox.id);
   return {
     ...{ service: service.id, weight: sandbox.service.weight },
     ...{ state: members.state(sandbox, service.health), since: members.since(sandbox, service.health) },
     reach: publishTargets(context, sandbox).map(({ family }) => family),
     ...(failure === null ? {} : { failure }),
+    ...sleep,
   };
 }
 
@@ -65,7 +68,7 @@ export function membersElsewhere(
   const isAway = awayOn(context);
   return Array.from(bySandbox.values(), (rows) => {
     const { sandboxId: id, name, node, member } = rows[0]!;
-    const { state, failure = null, weight } = member!;
+    const { state, failure = null, weight, asleepSince, wokenBy } = member!;
     const isDown = rows.every((row) => isAway(node, row.networkId));
     const isLeaving = rows.some((row) => leaves(context, row));
     const status: MemberStatus = {
@@ -76,6 +79,8 @@ export function membersElsewhere(
       state: state !== "serving" ? state : isDown ? "unreachable" : isLeaving ? "draining" : "serving",
       failure: isDown ? "its host is down, or can't be reached from here" : failure,
       weight,
+      ...(asleepSince && { asleepSince }),
+      ...(wokenBy && { wokenBy }),
     };
     return { status, rows };
   });

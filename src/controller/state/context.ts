@@ -24,7 +24,7 @@ import type { Id, NetworkRecord, ProgramRecord, PublishedPort, SandboxRecord } f
 import type { KernelRoute } from "../../routes/changes.ts";
 import type { RangeRoute } from "../../routes/range-routes.ts";
 import type { Store } from "../../store/store.ts";
-import type { DoorHost } from "../types.ts";
+import type { DoorHost, Sleeper } from "../types.ts";
 import { AskedNames } from "./asked-names.ts";
 import { DeclaredOwners } from "./declared.ts";
 import { followed, followedRecords, Hidden, noteRecord } from "./followed.ts";
@@ -197,7 +197,7 @@ export interface ViewContext {
   readonly ipam: Pick<Ipam, "usage">;
   readonly keys?: Pick<KeyService, "hasPeer" | "peers">;
   readonly machines?: Pick<MachineHost, "folder" | "userOf">;
-  readonly members: Pick<MemberWatch, "state" | "since" | "failure" | "generation">;
+  readonly members: Pick<MemberWatch, "state" | "since" | "failure" | "sleep" | "generation">;
   readonly leases: Pick<AddressLeases, "asked">;
   readonly nameServers?: () => readonly string[];
   readonly egress?: boolean;
@@ -219,6 +219,8 @@ export interface ViewContext {
   readonly keyPartners: ReadonlySet<string>;
   /** The names of hosts about which nothing was known when a network or service got its subnets or ports here, by its id. */
   readonly unaskedHosts: ReadonlyMap<Id, readonly string[]>;
+  /** By the kind of members: "program", or a container engine. */
+  readonly sleepers: ReadonlyMap<string, Pick<Sleeper, "obstacle">>;
   readonly refusals: Pick<Refusals<Destination>, "of">;
   readonly refusedCallers: Pick<Refusals<Caller>, "of">;
 }
@@ -289,6 +291,9 @@ export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Co
   readonly refusedContainers: Map<Id, string>;
   /** When services that labels made were first seen without members, or with domains that none of them asks for. By id, in ms. */
   readonly unclaimedSince: Map<Id, number>;
+  readonly sleepers: Map<string, Sleeper>;
+  /** The members that are being woken, with the ports at which clients wait for them. */
+  readonly waking: Map<Id, { readonly ports: Set<string>; readonly done: Promise<void> }>;
   /** Null: the daemon is starting, or has no front door. */
   readonly door: { host: DoorHost | null };
   /** `meet` resolves when what was just attached to these networks reaches the other hosts on them, or after some seconds. */
@@ -353,6 +358,8 @@ export function createContext(
     closingNames: new Map(),
     refusedContainers: new Map(),
     unclaimedSince: new Map(),
+    sleepers: new Map(),
+    waking: new Map(),
     door: { host: null },
     others: { meet: async () => {} },
     freeSince: new Map(),
@@ -424,6 +431,9 @@ function followedContext(context: Omit<Context, "followed">, inputs: Inputs, hid
 
 /** The subject of the warning about a container's labels. */
 export const labelWarning = (sandbox: Id): string => `labels/${sandbox}`;
+
+/** The subject of the warning about a member that couldn't sleep or wake. */
+export const sleepWarning = (sandbox: Id): string => `sleep/${sandbox}`;
 
 /** 64 random hexadecimal digits. */
 export const newId = (context: Pick<Context, "randomBytes">): Id => Buffer.from(context.randomBytes(32)).toString("hex");

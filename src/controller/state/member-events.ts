@@ -30,12 +30,14 @@ export class MemberEvents {
     this.#reported.delete(service);
   }
 
-  #add(action: EventAction, service: ServiceRecord, { sandbox, host, failure }: MemberStatus): void {
+  #add(action: EventAction, service: ServiceRecord, { sandbox, host, failure, wokenBy, keptAwakeBy }: MemberStatus): void {
     const isFailure = action === "unhealthy" || action === "unreachable";
     this.report(action, sandbox.id, {
       ...{ name: sandbox.name, service: service.name, serviceId: service.id },
       ...(host === null ? {} : { node: host }),
       ...(isFailure && failure !== null ? { reason: failure } : {}),
+      ...((action === "starting" || action === "serving") && wokenBy && { wokenBy }),
+      ...(action === "asleep" && keptAwakeBy && { lastClient: keptAwakeBy }),
     });
   }
 }

@@ -4,6 +4,7 @@
 //   starting ─ program runs, first check succeeds ─> serving ─ checks fail ─> unhealthy
 //                                                      │  ^────── checks succeed ─┘
 //                                                      ├─ stop, rm, drain of it or its host ─> draining
+//                                                      ├─ idle, with --sleep ─> asleep ─ a client calls ─> starting
 //                                                      └─ program ends ─> ended
 //
 // A container engine may report an obstacle, such as a failure of its own health check. Then the member doesn't serve either.
@@ -13,7 +14,8 @@
 // members keep serving until that check has failed as often as the service allows.
 import { isDeepStrictEqual } from "node:util";
 import type { HealthProbe } from "../../netns/health-probe.ts";
-import type { HealthCheck, Id, MemberState, ProcessId, SandboxRecord } from "../../records/records.ts";
+import type { Asleep, HealthCheck, Id, MemberState, ProcessId, SandboxRecord } from "../../records/records.ts";
+import type { SleepStatus } from "../types.ts";
 
 /** What `follow` needs to know about a member. */
 export interface Followed {
@@ -45,6 +47,12 @@ interface Member {
   watched: ProcessId | null;
   /** Whether it is on a network of the service. */
   hasAddress: boolean;
+  /** As stored. */
+  asleep?: Asleep | undefined;
+  /** Set while it counts as asleep, but its program hasn't been touched. `isFinal`: a call can't stop that any more. */
+  dozing?: { readonly since: string; readonly isFinal: boolean } | undefined;
+  wokenBy?: string;
+  keptAwakeBy?: string;
 }
 
 export interface MemberWatchOptions {
@@ -95,15 +103,19 @@ export class MemberWatch {
       before?.service === service &&
       before?.program === "running" &&
       before.hasAddress &&
+      before.asleep === undefined &&
       (before.check === null || before.check.healthy === true);
     const member: Member = before ?? { service, program, leaving: false, check: null, watched: null, hasAddress: true };
     if (program === "running" && member.program !== "running") member.leaving = false;
     member.service = service;
     member.program = program;
     member.hasAddress = address !== null;
+    member.asleep = sandbox.asleep;
+    if (sandbox.asleep !== undefined) member.dozing = undefined;
+    if (sandbox.asleep?.wokenBy !== undefined) member.wokenBy = sandbox.asleep.wokenBy;
     this.#members.set(id, member);
     const probe = this.#options.probe;
-    const isChecked = check !== null && address !== null && probe !== undefined && program === "running";
+    const isChecked = check !== null && address !== null && probe !== undefined && program === "running" && !sandbox.asleep;
     if (!isChecked || !member.check?.isFor(namespacePath, address, check)) {
       const presumed = restored ? "until-first-result" : wasHealthy ? "until-failures" : null;
       member.check?.end();
@@ -141,6 +153,49 @@ export class MemberWatch {
     if (member !== undefined) member.leaving = false;
   }
 
+  /** The member gets no new connections, because it is about to sleep. */
+  doze(id: Id, since: string): void {
+    this.#touch(id);
+    const member = this.#members.get(id);
+    if (member !== undefined) member.dozing = { since, isFinal: false };
+  }
+
+  /** Decides that a dozing member will sleep. Returns since when it dozes, or null if it was roused or is leaving. */
+  endDoze(id: Id): string | null {
+    const member = this.#members.get(id);
+    if (member?.dozing === undefined || member.leaving || member.program !== "running") return null;
+    member.dozing = { ...member.dozing, isFinal: true };
+    return member.dozing.since;
+  }
+
+  /** Lets a dozing member serve again, unless that is too late and `isForced` isn't set. Reports whether it does. */
+  rouse(id: Id, isForced = false): boolean {
+    const member = this.#members.get(id);
+    if (member?.dozing === undefined || (member.dozing.isFinal && !isForced)) return false;
+    this.#touch(id);
+    member.dozing = undefined;
+    return true;
+  }
+
+  /** Notes the client for which a member was started that has a new sandbox. */
+  woken(id: Id, by: string): void {
+    this.#touch(id);
+    const member = this.#members.get(id);
+    if (member !== undefined) member.wokenBy = by;
+  }
+
+  /** Notes the client that has exchanged data with the member. */
+  keptAwake(id: Id, by: string): void {
+    const member = this.#members.get(id);
+    if (member !== undefined) member.keptAwakeBy = by;
+  }
+
+  sleep(id: Id): SleepStatus {
+    const { asleep, dozing, wokenBy, keptAwakeBy } = this.#members.get(id) ?? {};
+    const asleepSince = asleep?.wokenBy === undefined ? (asleep ?? dozing)?.since : undefined;
+    return { ...(asleepSince === undefined ? wokenBy && { wokenBy } : { asleepSince }), ...(keptAwakeBy && { keptAwakeBy }) };
+  }
+
   /** Notes the state reported by a container's engine; null: nothing keeps it from serving. Reports whether that is new. */
   obstruct(id: Id, obstacle: Obstacle | null): boolean {
     if (isDeepStrictEqual(this.#obstacles.get(id) ?? null, obstacle)) return false;
@@ -154,6 +209,10 @@ export class MemberWatch {
     const { id, service } = sandbox;
     const member = this.#members.get(id);
     if (member === undefined || member.program === "starting") return "starting";
+    if (member.asleep !== undefined || member.dozing !== undefined) {
+      if (member.leaving || service?.draining) return "draining";
+      return member.asleep?.wokenBy === undefined ? "asleep" : "starting";
+    }
     if (member.program === "ended") return "ended";
     if (member.leaving || service?.draining) return "draining";
     if (!member.hasAddress) return "unhealthy";
@@ -176,6 +235,7 @@ export class MemberWatch {
   /** Why the member doesn't serve, if its state doesn't show it. */
   failure(id: Id): string | null {
     const member = this.#members.get(id);
+    if (member?.asleep !== undefined) return null;
     return member?.hasAddress === false
       ? "it isn't on any network of the service"
       : (this.#obstacles.get(id)?.reason ?? member?.check?.failure ?? null);
@@ -194,7 +254,7 @@ export class MemberWatch {
     member.program = "ended";
     member.check?.end();
     member.check = null;
-    this.#options.changed(id, "ended", `process ${process.pid} has ended`);
+    if (member.asleep === undefined) this.#options.changed(id, "ended", `process ${process.pid} has ended`);
   }
 
   #changed(id: Id, reason: string | null): void {

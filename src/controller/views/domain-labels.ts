@@ -54,7 +54,10 @@ export const madeLabel = (domains: readonly Domain[]): Record<string, string> =>
 
 /** Those of `labelledDomains` that no member on this host asks for. A label that can't be read may mean any of them. */
 export function unclaimedDomains({ state }: Pick<ViewContext, "state">, service: ServiceRecord): Domain[] {
-  const members = state.membersOfService(service.id).filter(wantsDomains);
+  const all = state.membersOfService(service.id);
+  // The labels of a container that is stopped while it sleeps aren't known.
+  if (all.some(({ asleep }) => asleep?.container !== undefined)) return [];
+  const members = all.filter(wantsDomains);
   try {
     const claimed = members.flatMap(({ labels }) => parseDomains(labels[DOMAIN_LABEL]!)).map(domainText);
     return labelledDomains(service).filter((domain) => !claimed.includes(domainText(domain)));

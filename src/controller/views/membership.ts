@@ -80,8 +80,8 @@ function checkAvailability(text: string): boolean {
  * Warns about a member that gets connections although Weft knows of no program in it. It can't be left out, because any tool may start
  * programs in its namespace. In a namespace that the user supplied, that is normal, so there is no warning.
  */
-export function unseenProgram(service: ServiceRecord, { name, stack, program }: SandboxRecord): string | null {
-  if (stack.kind !== "own" || program !== null || service.health !== null) return null;
+export function unseenProgram(service: ServiceRecord, { name, stack, program, asleep }: SandboxRecord): string | null {
+  if (stack.kind !== "own" || program !== null || service.health !== null || asleep !== undefined) return null;
   return (
     `service ${service.name} sends connections to sandbox ${name} even if no program is listening there: ` +
     `add a health check with \`weft service update --health tcp:PORT ${service.name}\`, or start the program with \`weft run --service ${service.name}\``

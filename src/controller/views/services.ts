@@ -14,6 +14,7 @@ import { byName, resolve } from "../state/names.ts";
 import type { ServiceMemberView, ServiceSummary, ServiceView } from "../types.ts";
 import { domainWarnings } from "./doors.ts";
 import { unaskedWarning } from "./networks.ts";
+import { sleepWarnings } from "./sleep.ts";
 import { type Figures, readFigures, trafficAt, trafficOf } from "./traffic.ts";
 
 /** `reference`: a name, an id, or the unique start of an id. */
@@ -89,15 +90,19 @@ export async function listServices(context: ViewContext): Promise<ServiceView[]>
 }
 
 export const summarizeServices = (context: ViewContext): ServiceSummary[] =>
-  shownServices(context).map((service) => ({
-    service,
-    networks: viewNetworks(context, vipsOf(context, service)),
-    portPlaces: placesOf(service.ports, entranceTargets(context, service)),
-    states: [
-      ...shownMembers(context, service).map((sandbox) => context.members.state(sandbox, service.health)),
-      ...membersElsewhere(context, service.id).map(({ status }) => status.state),
-    ],
-  }));
+  shownServices(context).map((service) => {
+    const members = [
+      ...shownMembers(context, service).map((sandbox) => statusHere(context, service, sandbox)),
+      ...membersElsewhere(context, service.id).map(({ status }) => status),
+    ];
+    return {
+      service,
+      networks: viewNetworks(context, vipsOf(context, service)),
+      portPlaces: placesOf(service.ports, entranceTargets(context, service)),
+      states: members.map(({ state }) => state),
+      asleepSince: members.map(({ asleepSince }) => asleepSince),
+    };
+  });
 
 const vipsOf = ({ state }: Pick<ViewContext, "state">, { id }: ServiceRecord): EndpointRecord[] =>
   state.endpointsOfService(id).filter(({ service }) => !service?.entrance);
@@ -134,6 +139,7 @@ export function viewService(context: ViewContext, service: ServiceRecord, figure
       ),
       ...entranceWarnings(context, service, members),
       ...domainWarnings(context, service, members),
+      ...sleepWarnings(context, service, members),
       ...[
         unaskedWarning(
           context,

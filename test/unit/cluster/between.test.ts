@@ -66,6 +66,7 @@ async function listen(options: Partial<ListenOptions>): Promise<Listening> {
           refused: ports.map(({ hostPort }) => `${hostPort}/tcp: ${service} has it`),
           addresses: ["192.0.2.1"],
         }),
+        wake: async () => {},
         usedSubnets: async (subnets) => subnets.map((prefix) => ({ prefix, what: ", which host a is attached to" })),
         uses: async (endpoints) => endpoints.map(({ id, since }) => ({ takesNew: id === "new", open: since })),
         announce: (print, places) => {

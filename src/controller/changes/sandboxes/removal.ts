@@ -13,9 +13,10 @@ import { settleRest } from "../../apply/settle.ts";
 import { type EndpointView, viewEndpoints } from "../../plan/endpoints.ts";
 import { isRunning } from "../../plan/programs.ts";
 import { attempt, commit, throwFirstFailure, withdrawThenCommit } from "../../state/commit.ts";
-import { type Context, labelWarning } from "../../state/context.ts";
+import { type Context, labelWarning, sleepWarning } from "../../state/context.ts";
 import { exclusive, sandboxLock } from "../../state/locks.ts";
 import { findSandbox, heldSandbox, stackInode } from "../../views/sandboxes.ts";
+import { kindOf } from "../../views/sleep.ts";
 import { leaveUnused } from "../endpoints/host.ts";
 import { releaseAddresses } from "../endpoints/reserve.ts";
 import { endProgram } from "./programs.ts";
@@ -37,6 +38,8 @@ export async function removeSandbox(context: Context, reference: string, force: 
       await settleRest(context);
     }
     await endProgram(context, sandbox, force);
+    // The supervisor of a stopped member is still waiting.
+    if (sandbox.asleep?.way === "stop") await context.sleepers.get(kindOf(sandbox))?.release(sandbox, "stop");
     const ids = endpoints.map(({ endpoint }) => endpoint.id);
     await withdrawThenCommit(context, {
       ids: [id, ...ids],
@@ -57,7 +60,7 @@ export async function removeSandbox(context: Context, reference: string, force: 
     await releaseAddresses(context, endpoints);
     context.lastAddresses.forget(id);
     context.refusedContainers.delete(id);
-    context.warnings.delete(labelWarning(id));
+    for (const subject of [labelWarning(id), sleepWarning(id)]) context.warnings.delete(subject);
     context.openNames.forget(id);
     context.ledNames.forget(id);
     context.programs?.forget(id);

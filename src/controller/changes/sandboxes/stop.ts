@@ -17,7 +17,7 @@ const TIMEOUT_S_DEFAULT = 10;
  */
 export async function stopSandbox(context: Context, reference: string, request: StopRequest): Promise<SandboxRecord> {
   const sandbox = findSandbox(context, reference);
-  const signal = signalNumber(request.signal ?? "SIGTERM");
+  const signal = signalNumber(request.signal);
   const timeoutS = request.timeoutS ?? TIMEOUT_S_DEFAULT;
   const process = sandbox.program?.process ?? null;
   if (context.programs === undefined || process === null || !isRunning(context, sandbox)) return sandbox;
@@ -28,7 +28,8 @@ export async function stopSandbox(context: Context, reference: string, request: 
   return context.state.sandboxes.get(sandbox.id) ?? sandbox;
 }
 
-function signalNumber(text: string): number {
+/** Throws if there is no such signal. */
+export function signalNumber(text = "SIGTERM"): number {
   const name = text.toUpperCase();
   const named = Object.entries(constants.signals).find(([key]) => key === name || key === `SIG${name}`)?.[1];
   const number = /^\d{1,2}$/.test(text) ? Number(text) : named;

@@ -23,10 +23,11 @@ import {
   checkPublishing,
   checkService,
 } from "../../checks/service-request.ts";
+import { withSleep } from "../../checks/sleep-request.ts";
 import { viewEndpoint } from "../../plan/endpoints.ts";
 import { isShared, refuseLocalNetwork, refuseWorker, rowAfter, rowOf } from "../../plan/shared-services.ts";
 import { attempt, commit, commitThenApply, put, withdrawThenCommit } from "../../state/commit.ts";
-import { type Context, newId } from "../../state/context.ts";
+import { type Context, newId, sleepWarning } from "../../state/context.ts";
 import { exclusive, type LockRequest, networkLock, PORTS_LOCK, serviceLock, shared } from "../../state/locks.ts";
 import { PortBook } from "../../state/port-book.ts";
 import type { CreateServiceRequest, ServiceView, UpdateServiceRequest } from "../../types.ts";
@@ -57,7 +58,7 @@ import {
 const changeLock = ({ id }: Pick<ServiceRecord, "id">): LockRequest => exclusive(`service-change/${id}`);
 
 export async function createService(context: Context, request: CreateServiceRequest): Promise<ServiceView> {
-  const checked = checkService(context, request, newId(context));
+  const checked = withSleep(checkService(context, request, newId(context)), request.sleep);
   const { name } = checked;
   checkPublishing(checked.mode, request.publish ?? []);
   refuseTakenServiceName(context, name);
@@ -184,6 +185,7 @@ export async function removeService(context: Context, reference: string, isGone 
       });
       for (const member of context.state.membersOfService(id)) context.members.forget(member.id);
       forgetPorts(context, id);
+      context.warnings.delete(sleepWarning(id));
       await settleRest(context);
       await releaseVips(context, vips);
       context.log("info", "service removed", { name: service.name, id: shortId(id) });
@@ -204,7 +206,7 @@ function withSettings(service: ServiceRecord, request: UpdateServiceRequest): Se
   const labels = Object.entries({ ...service.labels, ...labelAdd }).filter(([key]) => !labelRemove.includes(key));
   if (affinity === "client" && service.mode === "dnsrr") throw invalidArgument("affinity can't be used with endpoint mode dnsrr");
   return {
-    ...service,
+    ...withSleep(service, request.sleep),
     affinity: affinity === undefined ? service.affinity : checkAffinity(affinity),
     prefersNear: prefer === undefined ? service.prefersNear : checkPreference(prefer, service.mode),
     aliases: checkAliases([...aliases, ...aliasAdd]),

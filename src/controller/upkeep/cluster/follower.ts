@@ -23,6 +23,7 @@ import { settle, settleRest } from "../../apply/settle.ts";
 import { moveDisplacedHost } from "../../changes/endpoints/displaced.ts";
 import { takeNetwork } from "../../changes/networks/take.ts";
 import { shareService } from "../../changes/services/change.ts";
+import { wakeMember } from "../../changes/sleep/members.ts";
 import { hostRow } from "../../plan/host-endpoints.ts";
 import { hostPaths } from "../../plan/host-paths.ts";
 import { inUseHere, usedWithin } from "../../plan/in-use.ts";
@@ -33,7 +34,7 @@ import { isEncrypted } from "../../plan/peers.ts";
 import { hasEnded } from "../../plan/programs.ts";
 import { attempt } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
-import type { EventAction } from "../../types.ts";
+import type { EventAction, WakeCall } from "../../types.ts";
 import { usesOfOthers } from "../../views/traffic.ts";
 import { Due, hasMoved, isArrival, isReachedAnew } from "./due.ts";
 import { HostDrain, isDraining } from "./host-drain.ts";
@@ -243,6 +244,10 @@ export class ClusterFollower implements ClusterHost {
     const prefixes = subnets.map((text) => parsePrefix(text));
     const uses = await usedWithin(this.#context, prefixes, this.#who);
     return uses.map(({ prefix, what }) => ({ prefix: formatPrefix(prefix), what }));
+  }
+
+  async wake(sandbox: Id, call: WakeCall): Promise<void> {
+    void wakeMember(this.#context, sandbox, call);
   }
 
   inUse(): Promise<InUse> {

@@ -1,0 +1,62 @@
+// The options with which a service sleeps, and how its sleep is shown.
+import type { Command } from "commander";
+import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
+import type { ServiceMember__Output } from "../api/generated/weft/v1/ServiceMember.ts";
+import type { Sleep } from "../api/generated/weft/v1/Sleep.ts";
+import { collectList } from "./command.ts";
+import { UsageError } from "./errors.ts";
+import { span } from "./text.ts";
+import { durationMs } from "./values.ts";
+
+export interface SleepFlags {
+  /** False: --no-sleep. */
+  readonly sleep?: string | false;
+  readonly wakeTimeout?: string;
+  readonly wakeBy?: readonly string[];
+}
+
+export const sleepOptions = (command: Command): Command =>
+  command
+    .option("--sleep <duration[,pause]>", "stop or pause members that are idle for this long, until a client calls")
+    .option("--wake-timeout <duration>", "how long clients wait for a member that wakes (default: 30s)")
+    .option("--wake-by <clients>", "outside clients that may wake it: addresses, subnets, all or none (default: none)", collectList);
+
+/** The daemon would treat 0 as not given. */
+function timeMs(option: string, text: string): number {
+  const ms = durationMs(text);
+  if (ms < 1000) throw new UsageError(`invalid ${option} "${text}": use at least 1s`);
+  return ms;
+}
+
+/** Null: none of the options is given. */
+export function sleepRequest({ sleep, wakeTimeout, wakeBy }: SleepFlags): Sleep | null {
+  if (!sleep && sleep !== "" && wakeTimeout === undefined && wakeBy === undefined) return null;
+  if (sleep === false) throw new UsageError("with --no-sleep, nothing has to wake the service: leave out --wake-timeout and --wake-by");
+  if (wakeBy?.length === 0) throw new UsageError("--wake-by is empty: write addresses, subnets, all or none");
+  const [, after, way = "stop"] = /^([^,]+)(?:,(stop|pause))?$/.exec(sleep ?? "") ?? [];
+  if (sleep !== undefined && after === undefined) throw new UsageError(`invalid --sleep "${sleep}": write 10m or 10m,pause`);
+  return {
+    ...(after !== undefined && { afterMs: timeMs("--sleep", after), way }),
+    ...(wakeTimeout !== undefined && { wakeTimeoutMs: timeMs("--wake-timeout", wakeTimeout) }),
+    wakeBy: [...(wakeBy ?? [])],
+  };
+}
+
+const asleepFor = (since: string, nowMs: number): string => `asleep for ${span((nowMs - Date.parse(since)) / 1000).split(" ")[0]}`;
+
+/** For `service ls`: "1 asleep for 3h", with the time of the last one. Empty: no member sleeps. */
+export function sleepersText({ members }: Service__Output, nowMs: number): string {
+  const times = members.flatMap(({ asleepSince }) => asleepSince || []).sort();
+  return times.length === 0 ? "" : `${times.length} ${asleepFor(times.at(-1)!, nowMs)}`;
+}
+
+/** For `service ps`: "asleep for 3h", "woken by web, kept awake by cron". */
+export function sleepText({ asleepSince, wokenBy, keptAwakeBy }: ServiceMember__Output, nowMs: number): string {
+  if (asleepSince !== "") return asleepFor(asleepSince, nowMs);
+  return [wokenBy && `woken by ${wokenBy}`, keptAwakeBy && `kept awake by ${keptAwakeBy}`].filter(Boolean).join(", ");
+}
+
+/** For `service inspect`. */
+export const sleepFields = ({ sleep }: Service__Output) => ({
+  Sleep: sleep && { AfterMs: sleep.afterMs, Way: sleep.way, WakeTimeoutMs: sleep.wakeTimeoutMs, WakeBy: sleep.wakeBy },
+});

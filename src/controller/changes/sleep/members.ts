@@ -1,0 +1,145 @@
+// Puts members of services to sleep, and wakes them. src/sleep decides when.
+//
+//   serving ─ doze ─> counts as asleep, still runs ─ fallAsleep ─> stored as asleep, stopped or paused
+//      ^────── a call ─────────┘                                        │ a call
+//      └────── it listens again <─ started <─ stored with the caller <──┘
+//
+// Each step is stored before it is taken, so the next daemon can finish it. A container that stops has no sandbox: see stand-ins.ts.
+import { systemTimers, within } from "../../../base/clock.ts";
+import { unavailable } from "../../../base/errors.ts";
+import type { Id, SandboxRecord } from "../../../records/records.ts";
+import { settleRest } from "../../apply/settle.ts";
+import { callPlace } from "../../plan/other-hosts.ts";
+import { type Context, sleepWarning } from "../../state/context.ts";
+import type { StopRequest, WakeCall } from "../../types.ts";
+import { findSandbox } from "../../views/sandboxes.ts";
+import { serviceOf } from "../../views/services.ts";
+import type { WakeTarget } from "../../views/sleep.ts";
+import { signalNumber, stopSandbox } from "../sandboxes/stop.ts";
+import { stopContainer, wakeContainer } from "./stand-ins.ts";
+import { awaitListening, mayPass, PORTS_MAX, portsOf, sleeperOf, store, warn, withSandbox } from "./steps.ts";
+
+const ASK_MS = 3000;
+
+/** Gives the member no new connections. Until `fallAsleep`, a call lets it serve again at once. */
+export async function doze(context: Context, id: Id): Promise<void> {
+  context.members.doze(id, context.clock.nowIso());
+  await settleRest(context);
+}
+
+/** Stops or pauses a member that still dozes. Failures become warnings. */
+export async function fallAsleep(context: Context, id: Id): Promise<void> {
+  const sandbox = context.state.sandboxes.get(id);
+  const way = sandbox && serviceOf(context, sandbox)?.sleep?.way;
+  try {
+    if (sandbox === undefined || way === undefined) return;
+    const ports = (await portsOf(context, sandbox)).slice(0, PORTS_MAX);
+    const since = context.members.endDoze(id);
+    if (since === null) return;
+    const asleep = { way, since, ports };
+    if (way === "stop" && sandbox.engine !== undefined) await stopContainer(context, sandbox, asleep);
+    else {
+      await withSandbox(context, id, async (awake) => {
+        const stored = await store(context, awake, asleep);
+        await sleeperOf(context, stored)
+          .sleep(stored, way)
+          .catch(async (error: Error) => {
+            await store(context, stored, null, true);
+            throw error;
+          });
+      });
+    }
+    context.warnings.delete(sleepWarning(id));
+    context.log("info", "a member of a service is asleep", { sandbox: sandbox.name, way });
+  } catch (error) {
+    if (context.state.sandboxes.has(id)) warn(context, sandbox!, `couldn't be put to sleep: ${(error as Error).message}`);
+  } finally {
+    if (context.members.rouse(id, true)) await settleRest(context);
+  }
+}
+
+/** Stops or pauses a member that an earlier daemon has stored as asleep, because it may have ended before it could do that. */
+export async function finishSleep(context: Context, id: Id): Promise<void> {
+  await withSandbox(context, id, async (sandbox) => {
+    const { asleep } = sandbox;
+    if (asleep !== undefined && asleep.wokenBy === undefined) await sleeperOf(context, sandbox).sleep(sandbox, asleep.way);
+  });
+}
+
+/** Resolves when the member is awake, or couldn't be woken, which becomes a warning. Calls in the meantime only add their ports. */
+export function wakeMember(context: Context, id: Id, { by, ports }: WakeCall): Promise<void> {
+  const { members, waking, state, log } = context;
+  if (members.rouse(id)) return settleRest(context);
+  const called = waking.get(id)?.ports ?? new Set<string>();
+  for (const port of ports) if (called.size < PORTS_MAX) called.add(port);
+  const wake = state.sandboxes.get(id)?.asleep?.container === undefined ? wakeSandbox : wakeContainer;
+  const done =
+    waking.get(id)?.done ??
+    wake(context, id, by, called)
+      .catch((error: Error) => log("error", "cannot wake a member of a service", { error: error.message }))
+      .finally(() => waking.delete(id));
+  waking.set(id, { ports: called, done });
+  return done;
+}
+
+async function wakeSandbox(context: Context, id: Id, by: string, called: ReadonlySet<string>): Promise<void> {
+  const started = await withSandbox(context, id, (sandbox) => start(context, sandbox, by));
+  if (!started) return;
+  // Without the lock, so that the sandbox can be stopped or removed in the meantime.
+  const failure = await awaitListening(context, started, called, () => context.programs!.alive(started.program!.process!));
+  await withSandbox(context, id, async (sandbox) => {
+    if (sandbox.asleep === undefined) return;
+    if (failure !== null) warn(context, sandbox, `was woken, but ${failure}: \`weft logs ${sandbox.name}\` shows its output`);
+    await store(context, sandbox, null);
+  });
+}
+
+/** Returns the sandbox if its program has been started, and may not listen yet. The caller holds the sandbox. */
+async function start(context: Context, found: SandboxRecord, by: string): Promise<SandboxRecord | null> {
+  if (found.asleep === undefined || found.asleep.container !== undefined) return null;
+  const asleep = { wokenBy: by, ...found.asleep };
+  const sandbox = found.asleep.wokenBy === undefined ? await store(context, found, asleep) : found;
+  try {
+    const process = await sleeperOf(context, sandbox).wake(sandbox, asleep.way);
+    context.warnings.delete(sleepWarning(sandbox.id));
+    context.log("info", "a member of a service wakes", { sandbox: sandbox.name, by: asleep.wokenBy });
+    if (process !== null) {
+      const program = { ...sandbox.program!, startedAt: context.clock.nowIso(), process };
+      return await store(context, { ...sandbox, program }, asleep);
+    }
+    await store(context, sandbox, null, true);
+  } catch (error) {
+    warn(context, sandbox, `couldn't be woken: ${(error as Error).message}`);
+    if (!mayPass(error)) await store(context, sandbox, null);
+  }
+  return null;
+}
+
+/** Has the member woken on its host. Resolves when that has begun. */
+export async function wakeTargeted(context: Context, { sandbox, host }: WakeTarget, call: WakeCall): Promise<void> {
+  if (host === null) return void wakeMember(context, sandbox, call);
+  const place = callPlace(context, host);
+  if (place === null) throw unavailable(`host ${host.name} accepts no connections from here`);
+  const link = await context.cluster!.askUses(place);
+  try {
+    const asked = link.wake(sandbox, call).then(() => true);
+    if ((await within(systemTimers, ASK_MS, asked)) === null) throw unavailable(`host ${host.name} doesn't answer`);
+  } finally {
+    link.close();
+  }
+}
+
+/** Stops a sandbox's program. If it is asleep, no call starts it again. */
+export async function stopForGood(context: Context, reference: string, request: StopRequest): Promise<SandboxRecord> {
+  const found = findSandbox(context, reference);
+  signalNumber(request.signal);
+  if (found.asleep !== undefined || serviceOf(context, found)?.sleep !== undefined) {
+    await withSandbox(context, found.id, async (sandbox) => {
+      context.warnings.delete(sleepWarning(sandbox.id));
+      if (sandbox.asleep === undefined || sandbox.asleep.container !== undefined) return;
+      await sleeperOf(context, sandbox).release(sandbox, sandbox.asleep.way);
+      await store(context, sandbox, null, true);
+    });
+  }
+  return await stopSandbox(context, found.id, request);
+}

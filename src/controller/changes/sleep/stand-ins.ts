@@ -1,0 +1,95 @@
+// Containers that are stopped while they sleep. Their engine removes their interfaces, and with them their sandboxes. So a sandbox without
+// a program stands in for each: it is the member that users and other hosts see as asleep, and it remembers which container to start.
+//
+//   asleep:  create the stand-in ─> stop the container
+//   waking:  start the container ─> it joins the service, but gets no connections ─ it listens ─> admit it ─> remove the stand-in
+import { systemClock, systemTimers, waitUntil } from "../../../base/clock.ts";
+import { unavailable } from "../../../base/errors.ts";
+import { shortId } from "../../../base/text.ts";
+import type { Asleep, Id, SandboxRecord } from "../../../records/records.ts";
+import { settleRest } from "../../apply/settle.ts";
+import { type Context, sleepWarning } from "../../state/context.ts";
+import { networksOf } from "../../views/membership.ts";
+import { serviceOf } from "../../views/services.ts";
+import { createSandbox } from "../sandboxes/create.ts";
+import { removeSandbox } from "../sandboxes/removal.ts";
+import { updateSandbox } from "../sandboxes/update.ts";
+import { awaitListening, mayPass, sleeperOf, store, warn, withSandbox } from "./steps.ts";
+
+/** Its value is the container's id. */
+const STAND_IN_LABEL = "weft.stands-in-for";
+/** Leaves room for the rest of a stand-in's name. */
+const NAME_MAX = 100;
+/** How long the engine may take to describe a container that it has started. */
+const DESCRIBED_MS = 5000;
+
+/** Removes a stand-in, unless that has happened already. */
+export async function removeStandIn(context: Context, id: Id): Promise<void> {
+  await removeSandbox(context, id, true).catch((error: Error) => {
+    if (context.state.sandboxes.has(id)) throw error;
+  });
+}
+
+export async function stopContainer(context: Context, sandbox: SandboxRecord, asleep: Asleep): Promise<void> {
+  const { state, members } = context;
+  const sleeper = sleeperOf(context, sandbox);
+  const container = { engine: sandbox.engine!, id: sleeper.containers!.idOf(sandbox), name: sandbox.name };
+  const served = networksOf(context, serviceOf(context, sandbox)!).map(({ id }) => id);
+  const networks = state.endpointsOfSandbox(sandbox.id).flatMap(({ networkId: network }) => (served.includes(network) ? { network } : []));
+  // A daemon may have ended before it had stored what the stand-in is for.
+  for (const { id, labels } of [...state.sandboxes.values()]) if (labels[STAND_IN_LABEL] === container.id) await removeStandIn(context, id);
+  const usual = `${sandbox.name.slice(0, NAME_MAX)}-asleep`;
+  const name = state.sandboxByName(usual) === undefined ? usual : `${usual}-${shortId(container.id)}`;
+  const { id } = (await createSandbox(context, { name, networks, labels: { [STAND_IN_LABEL]: container.id } })).sandbox;
+  try {
+    await withSandbox(context, id, async (created) => {
+      members.leave(sandbox.id);
+      await sleeper.sleep(await store(context, { ...created, service: sandbox.service }, { ...asleep, container }), "stop");
+    });
+  } catch (error) {
+    // Without an answer, the engine may still stop the container. Then only the stand-in could start it again.
+    if (!mayPass(error)) await removeStandIn(context, id);
+    members.stay(sandbox.id);
+    await settleRest(context);
+    throw error;
+  }
+}
+
+/** `id`: of the stand-in. */
+export async function wakeContainer(context: Context, id: Id, by: string, called: ReadonlySet<string>): Promise<void> {
+  const { state, members, warnings } = context;
+  const standIn = await withSandbox(context, id, async (found) =>
+    found.asleep!.wokenBy === undefined ? await store(context, found, { ...found.asleep!, wokenBy: by }) : found,
+  );
+  if (standIn === undefined) return;
+  const { container, wokenBy = by } = standIn.asleep!;
+  const service = serviceOf(context, standIn);
+  // A warning has to outlive the stand-in.
+  const subject = service?.id ?? id;
+  try {
+    const sleeper = sleeperOf(context, standIn);
+    await sleeper.wake(standIn, "stop");
+    warnings.delete(sleepWarning(subject));
+    context.log("info", "a member of a service wakes", { sandbox: container!.name, by: wokenBy });
+    const running = (): SandboxRecord | undefined => state.sandboxes.get(sleeper.containers!.sandboxOf(container!.id) ?? "");
+    const late = (): Error => unavailable(`${container!.engine} has started it, but it isn't on Weft's networks`);
+    await waitUntil({ clock: systemClock, timers: systemTimers }, () => running() !== undefined, DESCRIBED_MS, late).catch(
+      async (error) => {
+        if (await sleeper.containers!.isRunning(container!.id)) throw error;
+      },
+    );
+    const woken = running()?.id;
+    if (woken !== undefined && service !== null) {
+      await updateSandbox(context, woken, { service: service.id, serviceWeight: standIn.service!.weight });
+      members.woken(woken, wokenBy);
+    }
+    const failure = woken === undefined ? "its program has ended" : await awaitListening(context, standIn, called, () => !!running());
+    if (failure !== null)
+      warn(context, standIn, `was woken, but ${failure}: \`${container!.engine} logs ${container!.name}\` shows its output`, subject);
+    await sleeper.containers!.admit(standIn);
+  } catch (error) {
+    warn(context, standIn, `couldn't be woken: ${(error as Error).message}`, subject);
+    if (mayPass(error)) return;
+  }
+  await removeStandIn(context, id);
+}

@@ -1,0 +1,130 @@
+// What src/sleep needs to know about services whose members sleep: who these members are, who calls them, and whom a call has to wake.
+import { compareText } from "../../base/text.ts";
+import type { NodeRow } from "../../cluster/rows.ts";
+import { isSameAddress, parseAddress } from "../../net/address.ts";
+import { isOwnAddress } from "../../net/own-addresses.ts";
+import { containsAddress, parsePrefix } from "../../net/prefix.ts";
+import { bareAddress } from "../../net/text.ts";
+import { ipv6Of } from "../../records/ipv6.ts";
+import type { Id, MemberState, SandboxRecord, ServiceRecord, SleepSettings } from "../../records/records.ts";
+import { viewEndpoint, viewEndpoints } from "../plan/endpoints.ts";
+import { awayOn } from "../plan/host-paths.ts";
+import { membersElsewhere, statusHere } from "../plan/member-states.ts";
+import type { ViewContext } from "../state/context.ts";
+
+/** The key of the sandbox's Sleeper. */
+export const kindOf = ({ machine, engine, asleep }: SandboxRecord): string =>
+  machine === undefined ? (asleep?.container?.engine ?? engine ?? "program") : "machine";
+
+/** Why the member can't sleep; null: it can. */
+function obstacleTo({ sleepers }: Pick<ViewContext, "sleepers">, sandbox: SandboxRecord, { way }: SleepSettings): string | null {
+  const sleeper = sleepers.get(kindOf(sandbox));
+  if (sleeper !== undefined) return sleeper.obstacle(sandbox, way);
+  return `Weft can't put ${sandbox.machine === undefined ? `containers of ${sandbox.engine}` : "virtual machines"} to sleep`;
+}
+
+/** `members`: those on this host. */
+export function sleepWarnings(context: ViewContext, { sleep, health }: ServiceRecord, members: readonly SandboxRecord[]): string[] {
+  if (sleep === undefined) return [];
+  return members.flatMap((sandbox) => {
+    const obstacle = context.members.state(sandbox, health) === "serving" ? obstacleTo(context, sandbox, sleep) : null;
+    return obstacle === null ? [] : `member ${sandbox.name} stays awake: ${obstacle}`;
+  });
+}
+
+export interface SleepyMember {
+  readonly sandbox: SandboxRecord;
+  /** Null: it is asleep, but has no service any more whose members sleep. */
+  readonly settings: SleepSettings | null;
+  /** Whether other hosts send it connections. */
+  readonly isShared: boolean;
+  /** Its addresses, with their bridge domains. */
+  readonly places: readonly { readonly domain: string; readonly address: string }[];
+}
+
+/** The sandboxes of this host that are asleep, or whose service lets them sleep. */
+export function sleepyMembers(context: ViewContext): SleepyMember[] {
+  const { state } = context;
+  return [...state.sandboxes.values()].flatMap((sandbox) => {
+    const service = state.services.get(sandbox.service?.id ?? "");
+    if (service?.sleep === undefined && sandbox.asleep === undefined) return [];
+    const places = viewEndpoints(context, sandbox).flatMap(({ driver, network, endpoint }) => {
+      const domain = driver.domain?.(network, endpoint);
+      const addresses = [endpoint.ipv4, ipv6Of(sandbox, endpoint)].filter((text) => text !== null);
+      return domain === undefined ? [] : addresses.map((text) => ({ domain, address: bareAddress(text) }));
+    });
+    return { sandbox, settings: service?.sleep ?? null, isShared: service?.cluster === true, places };
+  });
+}
+
+export function memberState({ state, members }: ViewContext, sandbox: SandboxRecord): MemberState {
+  return members.state(sandbox, state.services.get(sandbox.service?.id ?? "")?.health ?? null);
+}
+
+/** Without a manager, other hosts wouldn't learn that the member sleeps, and would still send it connections. */
+export function maySleep(context: ViewContext, { sandbox, settings, isShared }: SleepyMember): boolean {
+  return settings !== null && (!isShared || context.cluster?.isConnected === true) && obstacleTo(context, sandbox, settings) === null;
+}
+
+/** The service with this VIP, if its members sleep. */
+export function sleepyServiceAt(context: ViewContext, domain: string, vip: string): ServiceRecord | undefined {
+  const { state } = context;
+  const hasVip = ({ id }: ServiceRecord): boolean =>
+    state.endpointsOfService(id).some((endpoint) => {
+      if (![endpoint.ipv4, endpoint.ipv6].some((text) => text !== null && bareAddress(text) === vip)) return false;
+      const { driver, network } = viewEndpoint(context, endpoint);
+      return driver.domain!(network, endpoint) === domain;
+    });
+  return [...state.services.values()].find((service) => service.sleep !== undefined && hasVip(service));
+}
+
+/** Clients on Weft's networks and on its hosts may, including the front door. Others only may if `--wake-by` names them. */
+export function mayWake({ state, cluster }: ViewContext, { wakeBy }: SleepSettings, client: string): boolean {
+  const address = parseAddress(client);
+  const inside = [...state.networks.values()].flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet));
+  if ([...inside, ...wakeBy].some((subnet) => containsAddress(parsePrefix(subnet), address))) return true;
+  return (cluster?.otherNodes() ?? []).some(({ addresses }) => addresses.includes(client)) || isOwnAddress(client);
+}
+
+/** The name of the sandbox that has the address, or else the address itself. */
+export function clientName({ state, cluster }: ViewContext, client: string): string {
+  const address = parseAddress(client);
+  const has = ({ ipv4, ipv6 }: { readonly ipv4: string | null; readonly ipv6: string | null }): boolean =>
+    isSameAddress(ipv4, client) || isSameAddress(ipv6, client);
+  for (const { id, ipam } of state.networks.values()) {
+    if (!ipam.some(({ subnet }) => containsAddress(parsePrefix(subnet), address))) continue;
+    const own = state.sandboxes.get(state.endpointsOfNetwork(id).find(has)?.sandboxId ?? "");
+    const name = (own ?? cluster?.endpointsOf(id).find(has))?.name;
+    if (name !== undefined) return name;
+  }
+  return client;
+}
+
+export interface WakeTarget {
+  readonly sandbox: Id;
+  /** Null: this host. */
+  readonly host: NodeRow | null;
+}
+
+/**
+ * The member that a call has to wake. All hosts choose the same one, so calls at the same time wake only one. "serves": no member is
+ * needed. Null: there is none at the moment.
+ */
+export function wakeTarget(context: ViewContext, id: Id): WakeTarget | "serves" | null {
+  const { state, cluster } = context;
+  const service = state.services.get(id);
+  if (service === undefined) return null;
+  const isAway = awayOn(context);
+  const elsewhere = membersElsewhere(context, id).filter(({ rows }) => rows.some(({ node, networkId }) => !isAway(node, networkId)));
+  const members = [
+    ...state.membersOfService(id).map((sandbox) => statusHere(context, service, sandbox)),
+    ...elsewhere.map((one) => one.status),
+  ]
+    .filter(({ weight }) => weight > 0)
+    .sort((a, b) => compareText(a.sandbox.id, b.sandbox.id));
+  if (members.some((one) => one.state === "serving")) return "serves";
+  const chosen = members.find((one) => one.state === "starting" && one.wokenBy) ?? members.find((one) => one.state === "asleep");
+  if (chosen === undefined) return null;
+  const host = chosen.isHere ? null : cluster?.node(chosen.hostId ?? "");
+  return host === undefined ? null : { sandbox: chosen.sandbox.id, host };
+}

@@ -1,0 +1,29 @@
+// Connects the parts that let services sleep (src/sleep) with the controller, the data path and the store.
+import { systemClock } from "../base/clock.ts";
+import type { Logger } from "../base/log.ts";
+import type { CnmController } from "../controller/controller.ts";
+import type { WeftDatapath } from "../datapath/datapath.ts";
+import { Programs } from "../netns/programs.ts";
+import { native } from "../ports/native.ts";
+import { WaitingClients } from "../sleep/calls.ts";
+import { IdleMembers } from "../sleep/idle.ts";
+import { ProgramSleeper } from "../sleep/programs.ts";
+import { ENDPOINT_PREFIX, SANDBOX_PREFIX, SERVICE_PREFIX } from "../store/keys.ts";
+import type { Store } from "../store/store.ts";
+
+/** Returns the function that ends it. Members that sleep stay asleep. */
+export function startSleep(stateDir: string, log: Logger, store: Store, { sleep }: CnmController, datapath: WeftDatapath): () => void {
+  const failed = (error: Error): void => log.error({ err: error }, "cannot follow the services that sleep");
+  const common = { controller: sleep, clock: systemClock, failed };
+  sleep.attach("program", new ProgramSleeper(new Programs(native(), stateDir), stateDir));
+  const idle = new IdleMembers({ ...common, datapath });
+  const clients = new WaitingClients({ ...common, calls: datapath.calls });
+  const stops = [SERVICE_PREFIX, SANDBOX_PREFIX, ENDPOINT_PREFIX].map((prefix) => store.watch(prefix, () => idle.changed()));
+  idle.start();
+  datapath.calls.listen((call) => clients.heard(call));
+  return () => {
+    for (const stop of stops) stop();
+    clients.end();
+    idle.end();
+  };
+}

@@ -1,0 +1,126 @@
+// Puts programs of `weft run` to sleep. Their shim starts stopped ones again (native/src/programs/shim/sleep.rs), and signals pause them.
+import { readFileSync, readlinkSync, rmSync } from "node:fs";
+import { constants } from "node:os";
+import { pause, systemClock, systemTimers, within } from "../base/clock.ts";
+import { notFound, unavailable } from "../base/errors.ts";
+import { sandboxExitPath } from "../config/defaults.ts";
+import type { Sleeper } from "../controller/types.ts";
+import { portsAt } from "../nat/listeners.ts";
+import { processOf } from "../netns/process.ts";
+import { type ProgramHost, signalQuietly } from "../netns/programs.ts";
+import type { ProcessId, SandboxRecord, SleepWay } from "../records/records.ts";
+
+const { SIGCONT, SIGKILL, SIGSTOP, SIGTERM } = constants.signals;
+const STAY = 40;
+const AGAIN = 41;
+/** As for `weft stop`. */
+const STOP_MS = 10_000;
+/** For what takes a process only milliseconds. */
+const ANSWER_MS = 3000;
+
+/** Null: the file doesn't exist, for example because its process has ended. */
+function attempt(read: () => string): string | null {
+  try {
+    return read();
+  } catch {
+    return null;
+  }
+}
+
+const textOf = (path: string): string | null => attempt(() => readFileSync(path, "latin1"));
+const programOf = ({ pid }: ProcessId): string | null => attempt(() => readlinkSync(`/proc/${pid}/exe`));
+
+export class ProgramSleeper implements Sleeper {
+  readonly #programs: ProgramHost;
+  readonly #stateDir: string;
+
+  constructor(programs: ProgramHost, stateDir: string) {
+    this.#programs = programs;
+    this.#stateDir = stateDir;
+  }
+
+  obstacle({ program }: SandboxRecord, way: SleepWay): string | null {
+    if (!program?.process) return "Weft hasn't started its program: start members with `weft run -d`";
+    if (way === "pause" || this.#canStay(program.supervisor)) return null;
+    return "only programs that `weft run -d` of this version has started can be started again: replace it, or let the service pause";
+  }
+
+  /** The signal would end any other supervisor. */
+  #canStay(supervisor: ProcessId | null): boolean {
+    if (supervisor === null || !this.#programs.alive(supervisor)) return false;
+    const [, caught = "0"] = /^SigCgt:\s*(\w+)/m.exec(textOf(`/proc/${supervisor.pid}/status`) ?? "") ?? [];
+    return ((BigInt(`0x${caught}`) >> BigInt(STAY - 1)) & 1n) === 1n;
+  }
+
+  async ports({ program }: SandboxRecord, protocol: "tcp" | "udp"): Promise<readonly string[]> {
+    return program?.process ? await portsAt(program.process.pid, protocol) : [];
+  }
+
+  async sleep(sandbox: SandboxRecord, way: SleepWay): Promise<void> {
+    if (way === "pause") return await this.#signalAll(sandbox, SIGSTOP);
+    const { process, supervisor } = sandbox.program!;
+    if (!this.#programs.alive(process!)) return;
+    if (!this.#canStay(supervisor)) throw notFound("its weft-shim has ended, so nothing could start it again");
+    rmSync(this.#reportOf(sandbox), { force: true });
+    this.#signal(supervisor, STAY);
+    this.#signal(process, SIGTERM);
+    await this.#ended(process, STOP_MS);
+    // What the program has left behind might keep its ports.
+    await this.#signalAll(sandbox, SIGKILL);
+    await this.#ended(process, ANSWER_MS);
+  }
+
+  async wake(sandbox: SandboxRecord, way: SleepWay): Promise<ProcessId | null> {
+    const { process, supervisor } = sandbox.program!;
+    if (way === "pause") {
+      await this.#signalAll(sandbox, SIGCONT);
+      return null;
+    }
+    const path = this.#reportOf(sandbox);
+    const report = (): string | null => textOf(path);
+    // Without a report, the program still runs if an earlier daemon ended before it could stop it.
+    if (report() === null && this.#programs.alive(process!)) return process;
+    this.#signal(supervisor, AGAIN);
+    const isThere = (): boolean => supervisor !== null && this.#programs.alive(supervisor);
+    const untilMs = systemClock.monotonicMs() + ANSWER_MS;
+    while (report() === null && isThere()) {
+      if (systemClock.monotonicMs() > untilMs) throw unavailable("its weft-shim doesn't answer");
+      await pause(systemTimers, 1);
+    }
+    const [, pid, failure] = /^(?:pid (\d+)|failed (.*))/.exec(report() ?? "") ?? [];
+    const started = pid === undefined || !isThere() ? null : processOf(Number(pid));
+    if (started !== null) return started;
+    const reason = pid !== undefined ? "its program has ended" : failure !== undefined ? `its program can't start (${failure})` : null;
+    throw notFound(`${reason ?? "its weft-shim has ended, as after a reboot"}: replace it with a new member`);
+  }
+
+  async release(sandbox: SandboxRecord, way: SleepWay): Promise<void> {
+    if (way === "pause") return await this.#signalAll(sandbox, SIGCONT);
+    const { process, supervisor } = sandbox.program!;
+    if (this.#programs.alive(process!)) return; // it is waking, and its shim ends with it
+    this.#signal(supervisor, SIGTERM);
+    await this.#ended(supervisor, ANSWER_MS);
+  }
+
+  #reportOf({ id }: SandboxRecord): string {
+    return `${sandboxExitPath(this.#stateDir, id)}.woken`;
+  }
+
+  #signal(process: ProcessId | null, signal: number): void {
+    if (process !== null && this.#programs.alive(process)) signalQuietly(process.pid, signal);
+  }
+
+  /** Sends the signal to the sandbox's processes, except its supervisor and the other shims, which keep its files in place. */
+  async #signalAll({ id, program }: SandboxRecord, signal: number): Promise<void> {
+    const { process, supervisor } = program!;
+    this.#signal(process, signal);
+    for (const one of await this.#programs.find(id))
+      if (one.pid !== supervisor?.pid && !/\/weft-shim( \(deleted\))?$/.test(programOf(one) ?? "")) this.#signal(one, signal);
+  }
+
+  async #ended(process: ProcessId | null, timeoutMs: number): Promise<void> {
+    if (process === null) return;
+    const ended = new Promise<void>((resolve) => this.#programs.watch(process, resolve) || resolve());
+    await within(systemTimers, timeoutMs, ended);
+  }
+}

@@ -1,0 +1,177 @@
+// Services that sleep, on the real kernel: who wakes them, what their clients get, and what survives the daemon.
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, it } from "vitest";
+import { eventually } from "../support/daemon.ts";
+import type { Host } from "../support/hosts.ts";
+import { dual, HOST4, OUTSIDE4, PYTHON, useRoutedHost } from "../support/routed-host.ts";
+import { answersLike, call, fallenAsleep, membersOf, PORT, startMember } from "../support/sleepers.ts";
+
+const world = useRoutedHost("file", { args: ["--underlay-address", HOST4] });
+const [VIP4, VIP6] = ["10.80.1.100", "fd00:80:1::100"];
+
+/** Each test's member has its own name, by which its lines in the log are found. */
+let member = "";
+let members = 0;
+
+/** Creates service wiki with a member that takes 0.3 s to start, and returns a client. */
+async function wiki(...flags: string[]): Promise<Host> {
+  const { daemon } = world;
+  await daemon.must("network", "create", ...dual(1), "shop");
+  await daemon.must("service", "create", "--network", `shop,ip=${VIP4},ip6=${VIP6}`, "-p", `8080:${PORT}`, "wiki");
+  await daemon.must("sandbox", "create", "--network", "shop", "reader");
+  member = `wiki-${++members}`;
+  await startMember(daemon, "wiki", member, 0.3, ...flags);
+  return await daemon.enter("reader");
+}
+
+/** Lets the member fall asleep once. Otherwise it might do so again between two clients on a busy machine. */
+async function asleep(way = "stop"): Promise<void> {
+  const { daemon } = world;
+  await daemon.must("service", "update", "--sleep", `1s,${way}`, "wiki");
+  await fallenAsleep(daemon, member);
+  await daemon.must("service", "update", "--sleep", `1h,${way}`, "wiki");
+}
+
+const pidOf = async (): Promise<number> => (await world.daemon.sandbox(member)).program!.pid;
+const states = async (): Promise<string[]> => (await membersOf(world.daemon, "wiki")).map(({ State }) => State);
+
+/** Starts a client that stays connected. `sends`: it exchanges data all the time. Otherwise it does once for each SIGUSR1. */
+async function connected(from: Host, sends: boolean) {
+  const program = `
+import signal, socket, time
+s = socket.create_connection(("${VIP4}", ${PORT}))
+for option in socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL: s.setsockopt(socket.IPPROTO_TCP, option, 1)
+s.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+def ask(word): s.send(word); print(s.recv(999).decode(), flush=True)
+signal.signal(signal.SIGUSR1, lambda *_: ask(b"again"))
+ask(b"first")
+while True:
+    time.sleep(0.1)
+    if ${sends ? "True" : "False"}: ask(b"more")`;
+  const client = world.lab.background(from, [...PYTHON, program]);
+  await client.until(/first/);
+  return client;
+}
+
+it("stops an idle member, and starts it as it was for 200 clients of TCP and of UDP", async () => {
+  const { daemon } = world;
+  const reader = await wiki("-e", "WORD=kept");
+  const first = await pidOf();
+  await asleep();
+  expect(existsSync(`/proc/${first}`)).toBe(false);
+  expect(await daemon.must("service", "ls")).toMatch(/wiki +vip +0\/1, 1 asleep for \d+s /);
+  for (const [address, kind] of [
+    [VIP4, "tcp"],
+    [VIP6, "udp"],
+  ] as const) {
+    await asleep();
+    const answers = await call(reader, address, kind, 200);
+    expect(answers[0]).toMatch(/^\d+ kept \/\S* 0$/);
+    expect(answers).toEqual(answersLike(answers, 200));
+  }
+  expect((await daemon.must("logs", member)).match(/listening/g)).toHaveLength(3);
+  const events = await daemon.must("events", "--since", "10m", "--until", "0s", "--filter", "service=wiki");
+  expect(events).toMatch(/member serving .*wokenBy=reader/);
+  expect(events).toMatch(/member asleep .*lastClient=reader/);
+  await daemon.law();
+});
+
+it("stays awake for data, but not for idle connections or health checks, and continues from a pause when data comes", async () => {
+  const { daemon } = world;
+  const reader = await wiki();
+  // The connections are older than the setting, so the engine hasn't seen them begin.
+  const [pool, talker] = [await connected(reader, false), await connected(reader, true)];
+  await daemon.must("service", "update", "--sleep", "3s,pause", "--health", `tcp:${PORT}`, "--health-interval", "100ms", "wiki");
+  const before = talker.stdout.split("more").length;
+  await eventually("the client has talked for 5 s", () => talker.stdout.split("more").length > before + 50);
+  expect(await membersOf(daemon, "wiki")).toMatchObject([{ State: "serving", Sleep: "kept awake by reader" }]);
+  await talker.end();
+  await asleep("pause");
+  const pid = await pidOf();
+  await expect.poll(() => readFileSync(`/proc/${pid}/status`, "utf8")).toMatch(/State:\s+T/);
+  process.kill(pool.pid, "SIGUSR1");
+  await pool.until(new RegExp(`${pid} .*again`));
+  await asleep("pause");
+  expect(await call(reader, VIP4)).toEqual([expect.stringMatching(`^${pid} `)]);
+  await asleep("pause");
+  await daemon.must("service", "update", "--no-sleep", "wiki");
+  await expect.poll(states).toEqual(["serving"]);
+});
+
+it("is woken at its published port by the host, and by outside clients only with --wake-by", async () => {
+  const { daemon, host, outside } = world;
+  await wiki();
+  await asleep("pause");
+  expect(await call(outside, HOST4, "tcp", 1, 8080)).toEqual(["ConnectionRefusedError"]);
+  expect([await states(), (await daemon.drops())["wake-denied"]]).toEqual([["asleep"], 1]);
+  expect(await call(host, "127.0.0.1", "tcp", 1, 8080)).toEqual([expect.stringMatching(/ 0$/)]);
+  await daemon.must("service", "update", "--wake-by", "192.0.2.0/24", "wiki");
+  await asleep("pause");
+  expect(await call(outside, HOST4, "tcp", 1, 8080)).toEqual([expect.stringMatching(/ 0$/)]);
+  expect(daemon.log).toContain(`"by":"${OUTSIDE4}"`);
+});
+
+it("keeps sleeping while the daemon is killed, and the next one finishes waking it", async () => {
+  const { daemon } = world;
+  const reader = await wiki();
+  await asleep();
+  await daemon.kill9();
+  await daemon.start();
+  expect(await states()).toEqual(["asleep"]);
+  const answers = call(reader, VIP4, "tcp", 20);
+  await eventually("it wakes", () => daemon.log.includes("a member of a service wakes"));
+  await daemon.kill9();
+  await daemon.start();
+  expect(await answers).toEqual(answersLike(await answers, 20));
+  expect((await daemon.must("logs", member)).match(/listening/g)).toHaveLength(2);
+});
+
+it("refuses clients at once if the program ends when it wakes, and says why", async () => {
+  const { daemon } = world;
+  const broken = join(daemon.stateDir, "broken");
+  const reader = await wiki("-e", `BROKEN=${broken}`);
+  await asleep();
+  writeFileSync(broken, "");
+  expect(await call(reader, VIP4)).toEqual(["ConnectionRefusedError"]);
+  expect(await states()).toEqual(["ended"]);
+  expect(await daemon.must("status")).toMatch(new RegExp(`member ${member} of service wiki .*its program has ended`));
+  expect(await daemon.must("logs", member)).toContain("broken");
+  await daemon.must("rm", member);
+  expect(await daemon.must("status")).not.toContain(member);
+});
+
+it.each(["stop", "rm"])("leaves no process and no sleeper after weft %s", async (command) => {
+  const { daemon } = world;
+  const reader = await wiki();
+  const [, pid] = /^PPid:\s*(\d+)/m.exec(readFileSync(`/proc/${await pidOf()}/status`, "utf8"))!;
+  await asleep();
+  expect(existsSync(`/proc/${pid}/exe`)).toBe(true);
+  await daemon.must(command, member);
+  await eventually("the shim has ended", () => !existsSync(`/proc/${pid}/exe`));
+  expect(await states()).toEqual(command === "stop" ? ["ended"] : []);
+  expect(await call(reader, VIP4)).toEqual(["ConnectionRefusedError"]);
+});
+
+it("refuses settings that can't work, and warns of members that stay awake", async () => {
+  const { daemon } = world;
+  await daemon.must("network", "create", ...dual(1), "shop");
+  const create = (...flags: string[]) => daemon.cli(["service", "create", "--network", "shop", ...flags, "wiki"]);
+  for (const [flags, text] of [
+    [["--sleep", "10m,freeze"], "write 10m or 10m,pause"],
+    [["--sleep", "0"], "use at least 1s"],
+    [["--wake-by", "all"], "add --sleep"],
+    [["--sleep", "10m", "--wake-by", "lan"], 'invalid --wake-by "lan"'],
+    [["--sleep", "10m", "--wake-timeout", "1h"], "use 1s to 10m"],
+    [["--sleep", "10m", "--endpoint-mode", "dnsrr"], "dnsrr can't sleep"],
+  ] as const)
+    expect((await create(...flags)).stderr).toContain(text);
+  expect((await create("--sleep", "10m", "--wake-by", "192.0.2.2,fd00::/8")).code).toBe(0);
+  await daemon.must("sandbox", "create", "--service", "wiki", "plain");
+  expect(await daemon.json("service", "inspect", "wiki")).toMatchObject([
+    {
+      Sleep: { AfterMs: 600_000, Way: "stop", WakeTimeoutMs: 30_000, WakeBy: ["192.0.2.2/32", "fd00::/8"] },
+      Warnings: expect.arrayContaining([expect.stringContaining("member plain stays awake")]),
+    },
+  ]);
+});
