@@ -1,0 +1,101 @@
+// Containers that sleep, with a real Docker and Compose.
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { ROOT } from "../../src/base/paths.ts";
+import { composeProgram, type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+
+const EXAMPLE = readFileSync(join(ROOT, "examples/sleep.yml"), "utf8");
+/** It listens only after some seconds, as real servers do. There is no registry for the example's image. */
+const SERVER = `image: weft-oracle:busybox
+    container_name: app
+    command: /bin/busybox sh -c "echo starting; /bin/busybox sleep 3; exec /bin/busybox httpd -f -h /etc"
+    stop_signal: SIGKILL`;
+const SOON = { timeout: 30_000, interval: 200 };
+
+let world: DockerHosts;
+let host: DockerHost;
+let program: string;
+
+async function compose(...argv: string[]): Promise<void> {
+  const { code, stderr } = await host.machine.do([program, "-f", join(host.disk, "wiki/sleep.yml"), ...argv]);
+  expect(code, `docker-compose ${argv.join(" ")}: ${stderr}`).toBe(0);
+}
+
+beforeAll(async () => {
+  program = await composeProgram();
+  world = await dockerHosts(1);
+  host = world.hosts[0]!;
+  await host.startWeft();
+  await host.startDocker();
+  for (const [, command = ""] of EXAMPLE.matchAll(/^# {3}(.*)$/gm)) {
+    const [name, ...argv] = command.split(" ");
+    await (name === "weft" ? host.weft(...argv) : host.docker(...argv));
+  }
+  mkdirSync(join(host.disk, "wiki"));
+  writeFileSync(join(host.disk, "wiki/sleep.yml"), EXAMPLE.replace("image: nginx", SERVER));
+  await compose("up", "-d");
+}, 180_000);
+afterAll(() => world?.end());
+
+const status = async (): Promise<string> => (await host.docker("container-inspect", "--format", "{{.State.Status}}", "app")).trim();
+const members = async (): Promise<string> => (await host.weft("service", "ps", "--format", "{{.Name}} {{.State}}", "wiki")).trim();
+const sleepAfter = (time: string): Promise<string> => host.weft("service", "update", "--sleep", time, "wiki");
+
+/** One attempt from a sandbox. Returns the container's host name, or the error. */
+async function visit(): Promise<string> {
+  const curl = ["curl", "-sS", "-m", "30", "--noproxy", "*", "http://wiki/hostname"];
+  const { stdout, stderr } = await host.machine.do([join(ROOT, "bin/weft"), "run", "--rm", "--network", "shop", "--", ...curl]);
+  return (stdout || stderr).trim();
+}
+
+/** Lets the container fall asleep once. */
+async function asleep(way = ""): Promise<void> {
+  await sleepAfter(`1s${way}`);
+  await expect.poll(status, SOON).toBe(way === "" ? "exited" : "paused");
+  await sleepAfter(`1h${way}`);
+  await expect.poll(members, SOON).toBe(way === "" ? "app-asleep asleep" : "app asleep");
+}
+
+const HOST_NAME = /^[0-9a-f]{12}$/;
+
+it("stops the example's container, and starts it for a client, also after a crash of the daemon", async () => {
+  await expect.poll(visit, SOON).toMatch(HOST_NAME);
+  for (const crashes of [false, true]) {
+    await asleep();
+    if (crashes) {
+      host.killWeft();
+      await host.startWeft();
+    }
+    expect(await visit()).toMatch(HOST_NAME);
+    await expect.poll(members, SOON).toBe("app serving");
+  }
+  expect(await host.weft("status")).not.toContain("member app");
+});
+
+it("pauses it, and lets it continue for a client", async () => {
+  await asleep(",pause");
+  expect(await visit()).toMatch(HOST_NAME);
+  expect([await status(), await members()]).toEqual(["running", "app serving"]);
+});
+
+it("says where to look if it doesn't listen in time", async () => {
+  await asleep();
+  await host.weft("service", "update", "--wake-timeout", "1s", "wiki");
+  expect(await visit()).not.toMatch(HOST_NAME);
+  const advice = async (): Promise<string> => /didn't listen at 80\/tcp.*`docker (.*)` shows/.exec(await host.weft("status"))?.[1] ?? "";
+  await expect.poll(advice, SOON).toBe("logs app");
+  expect(await host.docker(...(await advice()).split(" "))).toContain("starting");
+  await host.weft("service", "update", "--wake-timeout", "30s", "wiki");
+  await expect.poll(visit, SOON).toMatch(HOST_NAME);
+});
+
+it("follows a user who starts or removes it while it sleeps", async () => {
+  await asleep();
+  await compose("start");
+  await expect.poll(members, SOON).toBe("app serving");
+  await asleep();
+  await compose("down");
+  await expect.poll(members, SOON).toBe("");
+  expect(await visit()).toMatch(/Couldn't connect|Connection refused|Failed to connect/);
+});

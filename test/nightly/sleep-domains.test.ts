@@ -1,0 +1,46 @@
+// A site sleeps on host b of a cluster. Visitors come from the internet through host a, to its domain and to its published port.
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { addressOf, join } from "../support/cluster-hosts.ts";
+import { eventually } from "../support/daemon.ts";
+import { DoorHosts, SITE, visitorAddress } from "../support/door-hosts.ts";
+import { Lab } from "../support/hosts.ts";
+import { fallenAsleep } from "../support/sleepers.ts";
+
+const NAME = "wiki.example.com";
+/** Longer than a door waits for a member that doesn't sleep. */
+const START_S = 4;
+
+const lab = new Lab();
+let doors: DoorHosts;
+
+beforeAll(async () => {
+  doors = await DoorHosts.start(lab, 2);
+  await join(doors.cluster);
+  const [a, b] = doors.daemons;
+  await doors.point(NAME, addressOf(0));
+  await a!.must("network", "create", "-d", "overlay", "--ipv6", "shop");
+  await a!.must("service", "create", "--network", "shop", "--domain", `${NAME},port=5000`, "-p", "8080:5000", "wiki");
+  await eventually("host b has the service", async () => (await b!.cli(["service", "inspect", "wiki"])).code === 0);
+  const program = ["sh", "-c", `sleep ${START_S}; exec "$@"`, "sh", process.execPath, SITE, "wiki-1", "5000"];
+  await b!.must("run", "-d", "--name", "wiki-1", "--service", "wiki", "--", ...program);
+  await doors.opened(addressOf(0), `https://${NAME}/`);
+  await a!.must("service", "update", "--sleep", "1s", "wiki");
+}, 180_000);
+afterAll(() => lab.dispose());
+
+it("wakes it for a visitor of its domain, which counts as open in the meantime", async () => {
+  const [a, b] = doors.daemons;
+  await fallenAsleep(b!, "wiki-1");
+  expect(await a!.must("domain", "ls", "--format", "{{.Open}}")).toBe("true");
+  expect(await doors.visit(addressOf(0), `https://${NAME}/`, "-d", "once")).toMatchObject({ member: "wiki-1", method: "POST" });
+});
+
+it("wakes it at its published port only for clients in --wake-by", async () => {
+  const [a, b] = doors.daemons;
+  await fallenAsleep(b!, "wiki-1");
+  const url = "http://wiki:8080/";
+  // The code with which curl reports a refused connection.
+  expect((await doors.curl(addressOf(0), url)).code).toBe(7);
+  await a!.must("service", "update", "--wake-by", visitorAddress(), "wiki");
+  expect(await doors.visit(addressOf(0), url)).toMatchObject({ member: "wiki-1" });
+});
