@@ -136,6 +136,8 @@ export const TARGETS = [
     { figure: "the same, 64-byte rate", metric: "kpps", atLeast: 0.9 },
     { figure: "the same, new connections", metric: "requests", atLeast: 0.9 },
   ].map((target) => ({ question: "policies", subject: CLOSED, against: OPEN, ...target })),
+  { figure: "first answer of a stopped service, ms", question: "sleep", metric: "wakeMs", subject: "stop", atMost: 50 },
+  { figure: "first answer of a paused service, ms", question: "sleep", metric: "wakeMs", subject: "pause", atMost: 20 },
   { figure: "local DNS answers a second of a core", question: "dns", metric: "perCore", subject: "2 names", atLeast: 20_000 },
   ...[
     { figure: "a sandbox is reached from another of 10 hosts, p99, ms", metric: "reachP99Ms", atMost: 50 },

@@ -42,6 +42,7 @@ import * as rtt from "./rtt.mjs";
 import * as scale from "./scale.mjs";
 import * as service from "./service.mjs";
 import * as simulatedHosts from "./simulated-hosts.mjs";
+import * as sleep from "./sleep.mjs";
 import * as slow from "./slow.mjs";
 import * as start from "./start.mjs";
 import * as tcp from "./tcp.mjs";
@@ -82,6 +83,7 @@ const OWN_QUESTIONS = {
   machines,
   hosts,
   simulatedHosts,
+  sleep,
 };
 /** All benchmarks, by their names for --only. */
 export const QUESTIONS = { ...PATH_QUESTIONS, ...OWN_QUESTIONS };
