@@ -34,6 +34,7 @@ async function asleep(way = "stop"): Promise<void> {
 }
 
 const pidOf = async (): Promise<number> => (await world.daemon.sandbox(member)).program!.pid;
+const events = (): Promise<string> => world.daemon.must("events", "--since", "10m", "--until", "0s", "--filter", "service=wiki");
 const states = async (): Promise<string[]> => (await membersOf(world.daemon, "wiki")).map(({ State }) => State);
 
 /** Starts a client that stays connected. `sends`: it exchanges data all the time. Otherwise it does once for each SIGUSR1. */
@@ -71,9 +72,7 @@ it("stops an idle member, and starts it as it was for 200 clients of TCP and of 
     expect(answers).toEqual(answersLike(answers, 200));
   }
   expect((await daemon.must("logs", member)).match(/listening/g)).toHaveLength(3);
-  const events = await daemon.must("events", "--since", "10m", "--until", "0s", "--filter", "service=wiki");
-  expect(events).toMatch(/member serving .*wokenBy=reader/);
-  expect(events).toMatch(/member asleep .*lastClient=reader/);
+  expect(await events()).toMatch(/member serving .*wokenBy=reader/);
   await daemon.law();
 });
 
@@ -88,6 +87,7 @@ it("stays awake for data, but not for idle connections or health checks, and con
   expect(await membersOf(daemon, "wiki")).toMatchObject([{ State: "serving", Sleep: "kept awake by reader" }]);
   await talker.end();
   await asleep("pause");
+  expect(await events()).toMatch(new RegExp(`member asleep .*lastClient=reader.*name=${member}`));
   const pid = await pidOf();
   await expect.poll(() => readFileSync(`/proc/${pid}/status`, "utf8")).toMatch(/State:\s+T/);
   process.kill(pool.pid, "SIGUSR1");
