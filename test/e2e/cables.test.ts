@@ -40,8 +40,10 @@ async function flows(datagrams: { readonly stdout: string }): Promise<void> {
 async function disturb(from: Host, command: string): Promise<void> {
   const datagrams = sequence(lab, from, "10.84.0.12", 2);
   await flows(datagrams);
-  await from.must(["sh", "-c", command]);
+  await from.must(["sh", "-ec", command]);
   await new Promise((resolve) => setTimeout(resolve, 100));
+  // A renamed gateway works until the daemon replaces it, which may be a second later.
+  await eventually("the gateway has its name", async () => (await daemon.host.links()).some(({ ifname }) => ifname === gateway), 10_000);
   await flows(datagrams);
   await datagrams.end();
 }
@@ -59,7 +61,7 @@ test.each([
 test.each([
   ["deleted", () => `ip link delete ${gateway}`],
   ["switched off", () => `ip link set ${gateway} down`],
-  ["renamed", () => `ip link set ${gateway} down; ip link set ${gateway} name mine0; ip link set mine0 up`],
+  ["renamed", () => `ip link set ${gateway} down; ip link set ${gateway} name mine0 up`],
   [
     "in a bridge for a moment",
     () => `ip link add br0 type bridge; ip link set ${gateway} master br0; ip link set ${gateway} nomaster; ip link del br0`,
@@ -72,7 +74,7 @@ const cable = "$(ip -o link | grep -o 'wfcable[0-9]*' | tail -1)";
 test.each([
   ["deleted", `ip link delete ${cable}`],
   ["switched off", `ip link set ${cable} down`],
-  ["renamed", `c=${cable}; ip link set $c down; ip link set $c name mine1; ip link set mine1 up`],
+  ["renamed", `c=${cable}; ip link set $c down; ip link set $c name mine1 up`],
 ])("the cable of a gateway is %s", async (_what, command) => {
   await disturb(daemon.host, command);
 });
