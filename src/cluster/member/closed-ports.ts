@@ -86,12 +86,14 @@ export class ClosedPorts {
     return near.flatMap((node) => (this.#needs(node) === null ? [] : (this.#tested.get(node.id)?.shut ?? [])));
   }
 
-  /** The hosts whose last test is old enough, the oldest first. */
+  /** The hosts whose last test is old enough, the oldest first. Each host starts behind its own number, so not all test the same one. */
   #due(ageMs: (last: Tested) => number): NodeRow[] {
     const { replica, self, clock } = this.#options;
     const distances = this.#options.distances();
     const nowMs = clock.monotonicMs();
-    const sinceMs = ({ id }: NodeRow): number => this.#tested.get(id)?.atMs ?? Number.NEGATIVE_INFINITY;
+    const sinceMs = ({ id }: NodeRow): number => this.#tested.get(id)?.atMs ?? Number.MIN_SAFE_INTEGER;
+    const own = replica.nodes.get(self)?.number ?? 0;
+    const behind = ({ number }: NodeRow): number => (number - own) >>> 0;
     if (replica.nodes.get(self)?.isRoaming) return []; // firewalls only let answers in
     return [...replica.nodes.values()]
       .filter((node) => {
@@ -100,7 +102,7 @@ export class ClosedPorts {
         const isNear = node.id !== self && placesOf(node).length > 0 && distances.get(node.id) !== Number.POSITIVE_INFINITY;
         return isNear && isOld && this.#needs(node) !== null;
       })
-      .sort((one, other) => sinceMs(one) - sinceMs(other));
+      .sort((one, other) => sinceMs(one) - sinceMs(other) || behind(one) - behind(other));
   }
 
   /** Which networks the two share. Null: none. */

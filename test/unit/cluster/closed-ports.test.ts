@@ -33,12 +33,12 @@ function cluster(): Replica {
   return replica;
 }
 
-function watch(answer: (request: PortsRequest) => readonly string[] | null) {
+function watch(answer: (request: PortsRequest) => readonly string[] | null, self = 1) {
   const time = new SimTime();
   const asked: PortsRequest[] = [];
   const distances = new Map([[idOfHost(2), Number.POSITIVE_INFINITY]]);
   const ports = new ClosedPorts({
-    ...{ replica: cluster(), self: idOfHost(1), addresses: ["192.0.2.1"], identity: () => expect.unreachable() },
+    ...{ replica: cluster(), self: idOfHost(self), addresses: ["192.0.2.1"], identity: () => expect.unreachable() },
     wire: {
       findShut: async (request) => {
         asked.push(request);
@@ -64,6 +64,17 @@ it("asks one host each five seconds, and none that is down or shares no network"
   expect(asked.find(({ host }) => host.name === "h3")).toMatchObject({ place: "192.0.2.3:7946", needs: { plain: true, encrypted: false } });
   expect(asked.find(({ host }) => host.name === "h10")).toMatchObject({ needs: { plain: false, encrypted: true } });
   expect(ports.warnings).toEqual([]);
+});
+
+it("starts with another host on each, so that none is asked by all at once", async () => {
+  const firsts: string[] = [];
+  for (const self of [3, 4, 28, 29]) {
+    const { time, asked, ports } = watch(() => [], self);
+    ports.start();
+    await time.pass(6000);
+    firsts.push(asked[0]!.host.name);
+  }
+  expect(firsts).toEqual(["h4", "h5", "h29", "h1"]);
 });
 
 it("warns if a port stays closed, and until it is open or the host is down", async () => {
