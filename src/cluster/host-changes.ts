@@ -1,15 +1,18 @@
 // What a host changes in the cluster's rows when it creates, changes or removes networks and services, and when it needs ranges. Each
 // change resolves when this host's copy has it, so whatever comes next is computed from that.
 import { isDeepStrictEqual } from "node:util";
-import { WeftError } from "../base/errors.ts";
+import { unavailable, WeftError } from "../base/errors.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
+import type { Json } from "../store/store.ts";
+import { FEATURES } from "./features.ts";
 import { obstacleToNetwork } from "./manager/networks.ts";
 import { obstacleToService } from "./manager/services.ts";
 import type { Member } from "./member/member.ts";
 import { addressesOf, type ClusterPools } from "./member/pools.ts";
 import type { ManagerLink, NetworkChange, ServiceChange } from "./protocol.ts";
 import type { Replica } from "./replica.ts";
-import type { RangeRow } from "./rows.ts";
+import { type RangeRow, serviceKey } from "./rows.ts";
+import { servingNode } from "./status.ts";
 
 export interface HostChangesOptions {
   /** Throws if this host isn't in a cluster. */
@@ -52,6 +55,7 @@ export class HostChanges {
     const { call, member, pools } = this.#options;
     const { before, after } = change;
     const { id } = (after ?? before)!.service;
+    if (after !== null) this.#refuseUnknown(serviceKey(id), after as unknown as Json);
     const addresses = (after?.vips ?? []).flatMap((vip) => addressesOf(vip.networkId, vip));
     const isPrecluded = (replica: Replica): boolean => obstacleToService(change, replica) !== undefined;
     await this.#unless(isPrecluded, () => pools.handOver(addresses, () => call((link) => link.changeService(change), true)));
@@ -77,6 +81,16 @@ export class HostChanges {
       throw error;
     }
     await member().known((replica) => ranges.every((first) => !replica.rangesOf(networkId).has(first)));
+  }
+
+  /** A manager of an earlier version would store the row without the fields that it doesn't know. */
+  #refuseUnknown(key: string, row: Json): void {
+    const serving = servingNode(this.#options.member());
+    const lacking = serving && FEATURES.find(({ name, userIn }) => !serving.features?.includes(name) && userIn(key, row) !== null);
+    if (lacking === undefined) return;
+    throw unavailable(
+      `host ${serving!.name} serves the cluster, and its version of Weft doesn't support ${lacking.what}: install this host's version there`,
+    );
   }
 
   /** If another host was faster, this host sees the stored change before the error arrives, and can choose again. */
