@@ -3,7 +3,7 @@ import { invalidArgument } from "../base/errors.ts";
 import { sandboxExitPath, sandboxFilesPath, sandboxLogPath } from "../config/defaults.ts";
 import type { AttachRequest, NetworkView, ProgramState, SandboxView } from "../controller/types.ts";
 import { parseAddress } from "../net/address.ts";
-import { machineSockets } from "../net/machine-sockets.ts";
+import { machineSockets, monitorPath } from "../net/machine-sockets.ts";
 import {
   type Exposed,
   formatRange,
@@ -131,7 +131,12 @@ function cardMessage({ path, tap, mtuBytes }: MachineCard) {
   return { datagramPath: datagram, streamPath: stream, machinePath: machine, mtuBytes };
 }
 
-const machineMessage = ({ ownerUid, mtuBytes, hasTaps }: Machine) => ({ ownerUid, mtuBytes, taps: hasTaps === true });
+const machineMessage = ({ folder, ownerUid, mtuBytes, hasTaps }: Machine) => ({
+  ownerUid,
+  mtuBytes,
+  taps: hasTaps === true,
+  monitorPath: monitorPath(folder),
+});
 
 /** The path that other processes on this host can use to open the namespace. */
 const namespacePath = ({ stack, namespacePath: path }: SandboxRecord): string =>

@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import type { SandboxEndpoint__Output } from "../api/generated/weft/v1/SandboxEndpoint.ts";
+import { monitorWords } from "../net/machine-sockets.ts";
 import { bareAddress } from "../net/text.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
 import { sandboxRow } from "./documents.ts";
@@ -87,6 +88,7 @@ function document(sandbox: Sandbox__Output) {
     ID: sandbox.id,
     Name: sandbox.name,
     Owner: sandbox.machine?.ownerUid ?? 0,
+    Monitor: sandbox.machine?.monitorPath ?? "",
     Cards: cardsOf(sandbox).map(({ endpoint, network }) => ({
       Network: network!.name,
       MacAddress: endpoint!.mac,
@@ -106,9 +108,10 @@ const addresses = ({ ipv4, ipv6 }: { readonly ipv4: string; readonly ipv6: strin
 type Card = ReturnType<typeof document>["Cards"][number];
 
 function words(sandbox: Sandbox__Output): string {
-  const cards = document(sandbox).Cards;
+  const { Cards: cards, Monitor } = document(sandbox);
   const places = cards.map((card) => `${card.Addresses.join(" and ") || "no address"} on ${card.Network}`);
   const ways = sandbox.machine?.taps ? tapWays(cards) : socketWays(cards);
+  if (sandbox.service && Monitor !== "") ways.push(["QEMU also needs this if the service has --sleep", `  ${monitorWords(Monitor)}`]);
   const lines = ways.map(([program, text]) => `${program}:\n${text}`);
   return [`${sandbox.name} has ${places.join(", ")}. It gets this over DHCP if you start it with:`, "", ...lines, ""].join("\n");
 }

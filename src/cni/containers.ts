@@ -56,10 +56,13 @@ const HOSTNAME_MAX = 63;
 export class Containers {
   readonly #host: CnmController["containers"];
   readonly #log: Logger;
+  readonly #created: (sandbox: SandboxRecord) => void;
   /** An engine that gives up may ask to remove a container that is still starting. */
   readonly #locks = new KeyedLocks();
 
-  constructor(host: CnmController["containers"], log: Logger) {
+  /** `created` is called for each new sandbox, before it joins a service. */
+  constructor(host: CnmController["containers"], log: Logger, created: (sandbox: SandboxRecord) => void = () => {}) {
+    this.#created = created;
     this.#host = host;
     this.#log = log;
   }
@@ -85,6 +88,7 @@ export class Containers {
       }
       try {
         const view = known === undefined ? await this.#create(wanted) : await this.#connect(known, wanted);
+        if (known === undefined) this.#created(view.sandbox);
         await (wantsDomains(view.sandbox) ? this.#host.applyDomainLabel(view.sandbox.id) : this.#enlist(view.sandbox));
         return await this.#limited(attached(view, interfaceName)!, wanted);
       } catch (error) {

@@ -13,6 +13,7 @@ import { Containers } from "./containers.ts";
 import { MissedOrders } from "./missed.ts";
 import { NetavarkPlugin, netavarkOrder } from "./netavark.ts";
 import { type NetworkHost, Networks } from "./networks.ts";
+import { PodmanSleeper } from "./podman-sleeper.ts";
 import { Refusal } from "./protocol.ts";
 
 const LOOK_MS = 60_000;
@@ -22,7 +23,9 @@ const REQUEST_MAX_BYTES = 64 * 1024 * 1024;
 export interface CniServerOptions {
   /** The API's socket. */
   readonly socket: string;
-  readonly host: NetworkHost & Pick<CnmController, "containers">;
+  readonly host: NetworkHost & Pick<CnmController, "containers" | "sleep">;
+  /** The socket of podman's API. */
+  readonly podman: string;
   readonly log: Logger;
   /** Undefined: this host isn't a Kubernetes node. */
   readonly pods?: PodLabels | undefined;
@@ -31,10 +34,12 @@ export interface CniServerOptions {
 export class CniServer {
   readonly #server: JsonServer;
   readonly #looks: Repeated;
+  readonly #sleeper: PodmanSleeper;
 
-  static async start({ socket, host, log, pods }: CniServerOptions): Promise<CniServer> {
+  static async start({ socket, podman, host, log, pods }: CniServerOptions): Promise<CniServer> {
     const paths = cniPaths(socket);
-    const containers = new Containers(host.containers, log);
+    const sleeper = new PodmanSleeper(podman, host);
+    const containers = new Containers(host.containers, log, (sandbox) => sleeper.created(sandbox));
     const networks = new Networks(host);
     const cni = new CniPlugin(host.containers, containers, networks, pods);
     const netavark = new NetavarkPlugin(containers, networks);
@@ -49,6 +54,9 @@ export class CniServer {
       };
     rmSync(paths.away, { force: true });
     await missed.catchUp();
+    for (const engine of ["podman", "cni"]) host.sleep.attach(engine, sleeper);
+    // A container that is still running counts as woken.
+    for (const sandbox of host.containers.list()) sleeper.created(sandbox);
     const server = await JsonServer.listen({
       path: paths.socket,
       remedy: "stop it, or use a separate folder for each daemon's sockets",
@@ -75,17 +83,20 @@ export class CniServer {
       await missed.catchUp();
       await containers.removeEnded();
       await containers.enlistAll();
+      await sleeper.review();
     };
     const looks = repeat(look, LOOK_MS, (error) => log.warn({ err: error }, "cannot check the containers: retrying within a minute"));
-    return new CniServer(server, looks);
+    return new CniServer(server, looks, sleeper);
   }
 
-  private constructor(server: JsonServer, looks: Repeated) {
+  private constructor(server: JsonServer, looks: Repeated, sleeper: PodmanSleeper) {
+    this.#sleeper = sleeper;
     this.#server = server;
     this.#looks = looks;
   }
 
   async close(): Promise<void> {
+    this.#sleeper.close();
     await this.#looks.end();
     await this.#server.close();
   }

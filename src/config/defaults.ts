@@ -62,6 +62,7 @@ export const RELAY_MBIT_MAX = 100_000;
 /** Docker looks for plugins in this folder. */
 export const DOCKER_PLUGIN = "/run/docker/plugins/weft.sock";
 export const DOCKER_API = "/var/run/docker.sock";
+export const PODMAN_API = "/run/podman/podman.sock";
 export const SOCKET_VARIABLE = "WEFT_SOCKET";
 /** The state directory of a user's daemon (bin/rootless). */
 export const STATE_VARIABLE = "WEFT_STATE_DIR";
@@ -91,6 +92,8 @@ export const cablesPath = (stateDir: string): string => join(stateDir, "cables")
 
 /** The file beside it with the connections of sandboxes that have an egress list. */
 export const connectionsPath = (flows: string): string => `${flows}.limits`;
+/** The file beside it with the datagrams that wait for sleeping services. */
+export const waitingPath = (flows: string): string => `${flows}.waiting`;
 /** The file with the addresses that names have opened for sandboxes. */
 export const openNamesPath = (socket: string): string => `${socket}.names`;
 

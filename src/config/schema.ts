@@ -15,6 +15,7 @@ import {
   ETCD_CLIENT_PORT,
   ETCD_PEER_PORT,
   FAULTS_MIB,
+  PODMAN_API,
   RELAY_MBIT_MANAGER,
   RELAY_MBIT_MAX,
   SPIN_US_DEFAULT,
@@ -78,8 +79,11 @@ export const schema = z.strictObject({
         .describe(
           `socket on which Docker finds Weft as a driver, such as ${DOCKER_PLUGIN}; its name is the driver's; null: only that of weft-docker.socket`,
         ),
-      api: location.default(DOCKER_API).describe("socket of Docker's API, used to find out the names of containers"),
+      api: location.default(DOCKER_API).describe("socket of Docker's API, used to find out the names of containers, and to let them sleep"),
     })
+    .prefault({}),
+  podman: z
+    .strictObject({ api: location.default(PODMAN_API).describe("socket of podman's API, used to let containers sleep") })
     .prefault({}),
   kubernetes: z
     .strictObject({

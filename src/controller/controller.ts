@@ -259,7 +259,7 @@ const DOORS = {
 
 /** For services whose members sleep (src/sleep). */
 const SLEEP = {
-  /** `kind`: "program", or a container engine. */
+  /** `kind`: "program", "machine", or a container engine. */
   attach: ({ sleepers }: Context, kind: string, sleeper: Sleeper): void => void sleepers.set(kind, sleeper),
   members: sleepyMembers,
   state: memberState,

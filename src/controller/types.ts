@@ -218,6 +218,8 @@ export interface WakeCall {
 export interface Sleeper {
   /** Why the member can't sleep in this way, with a remedy. Null: it can. */
   obstacle(sandbox: SandboxRecord, way: SleepWay): string | null;
+  /** Finds out what `obstacle` and `ports` need, just before the member falls asleep. */
+  prepare?(sandbox: SandboxRecord): Promise<void>;
   /** The ports at which the member listens: "80/tcp". */
   ports(sandbox: SandboxRecord, protocol: "tcp" | "udp"): Promise<readonly string[]>;
   sleep(sandbox: SandboxRecord, way: SleepWay): Promise<void>;
@@ -227,6 +229,7 @@ export interface Sleeper {
   release(sandbox: SandboxRecord, way: SleepWay): Promise<void>;
   /** For a container engine. While a container has a stand-in, the engine reports an obstacle for it. */
   readonly containers?: {
+    readonly engine: Engine;
     /** The engine's id of the container. */
     idOf(sandbox: SandboxRecord): string;
     /** The container's sandbox, once that has the obstacle. */

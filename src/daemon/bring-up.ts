@@ -509,7 +509,7 @@ async function startUpkeep(
 function openCni({ config, log, teardown }: Startup, host: CnmController, pods: PodLabels | undefined): void {
   const started = new Promise(setImmediate)
     .then(() => import("../cni/server.ts"))
-    .then(({ CniServer }) => CniServer.start({ socket: config.socket, host, log, pods }));
+    .then(({ CniServer }) => CniServer.start({ socket: config.socket, podman: config.podman.api, host, log, pods }));
   started.catch((error: Error) => log.warn(`container runtimes that use CNI, and podman, can't start containers: ${error.message}`));
   teardown.push("plugin of container runtimes", () =>
     started.then(

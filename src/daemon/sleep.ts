@@ -7,6 +7,7 @@ import { Programs } from "../netns/programs.ts";
 import { native } from "../ports/native.ts";
 import { WaitingClients } from "../sleep/calls.ts";
 import { IdleMembers } from "../sleep/idle.ts";
+import { MachineSleeper } from "../sleep/machines.ts";
 import { ProgramSleeper } from "../sleep/programs.ts";
 import { ENDPOINT_PREFIX, SANDBOX_PREFIX, SERVICE_PREFIX } from "../store/keys.ts";
 import type { Store } from "../store/store.ts";
@@ -16,11 +17,13 @@ export function startSleep(stateDir: string, log: Logger, store: Store, { sleep 
   const failed = (error: Error): void => log.error({ err: error }, "cannot follow the services that sleep");
   const common = { controller: sleep, clock: systemClock, failed };
   sleep.attach("program", new ProgramSleeper(new Programs(native(), stateDir), stateDir));
+  sleep.attach("machine", new MachineSleeper());
   const idle = new IdleMembers({ ...common, datapath });
   const clients = new WaitingClients({ ...common, calls: datapath.calls });
   const stops = [SERVICE_PREFIX, SANDBOX_PREFIX, ENDPOINT_PREFIX].map((prefix) => store.watch(prefix, () => idle.changed()));
   idle.start();
   datapath.calls.listen((call) => clients.heard(call));
+  datapath.waiting.restore().catch(failed);
   return () => {
     for (const stop of stops) stop();
     clients.end();

@@ -70,6 +70,7 @@ import { limits } from "./tables/limits.ts";
 import { ports } from "./tables/ports.ts";
 import { rules } from "./tables/rules.ts";
 import { runTrace } from "./trace/tracer.ts";
+import { WaitingDatagrams } from "./waiting-datagrams.ts";
 import { ConnectionWatch, type WatchOptions } from "./watched/watch.ts";
 
 /**
@@ -97,6 +98,7 @@ export class WeftDatapath implements DatapathService {
   readonly #connections = new ConnectionWatch(this.#state);
   /** Clients that wait for sleeping services. */
   readonly calls = new Calls(this.#state);
+  readonly waiting = new WaitingDatagrams(this.#state);
   #prepared: Promise<Prepared> | null = null;
   #auditTimer: NodeJS.Timeout | undefined;
   #refused: (refusals: readonly Refusal[]) => void = () => {};
@@ -236,6 +238,7 @@ export class WeftDatapath implements DatapathService {
       state.knownFlows.end();
       if (cables !== null) await uplinks.release().catch((error: Error) => state.log("warn", error.message));
       await this.#supervisor.stop();
+      this.waiting.close();
       await closeFds(this.#esp.forgetPorts());
       await closePorts(state.openPorts.clear(), keepInterfaces, state.log);
       await state.openPorts.closed();
@@ -262,6 +265,9 @@ export class WeftDatapath implements DatapathService {
         break;
       case "called":
         this.calls.take(notice.calls);
+        break;
+      case "waiting":
+        this.waiting.save(notice.changes);
         break;
       case "port-failed":
         this.#repair.portFailed(names.port(notice.port) ?? `#${notice.port}`, notice.error);

@@ -112,6 +112,10 @@ export interface EngineExports extends TableCalls {
   release(): number;
   /** Returns 0 until `release` has looked at all of them. */
   heldReviewed(): number;
+  /** Returns how many places have got or lost a waiting datagram. */
+  heldChanges(): number;
+  /** Describes one of them at ARGUMENTS (WAITING_*). `from`: 0, and then the last result. Call it only while there are changes. */
+  heldChange(from: number): number;
 
   // ── several workers (shard/shard-learned.ts) ──
   /** Sets which of the host's workers the engine belongs to, and how many there are. `reset` makes it the only one. */

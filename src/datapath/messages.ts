@@ -157,6 +157,8 @@ export interface Protocol {
   watch: { request: { kind: "watch"; domains: Uint8Array; all: boolean }; reply: WatchReply };
   /** Refuses the packets with which a client waits for a sleeping service. `addresses`: 16 bytes of the VIP, and 16 of the client. */
   dismiss: { request: { kind: "dismiss"; domain: number; addresses: Uint8Array }; reply: null };
+  /** Receives a frame again that has waited in an earlier engine. It starts with its virtio-net header. */
+  replay: { request: { kind: "replay"; port: number; frame: Uint8Array }; reply: null };
   /** Makes the engine trap, for tests. */
   trap: { request: { kind: "trap" }; reply: null };
   /** Ends the loop; the poller releases all descriptors. */
@@ -178,9 +180,19 @@ export type Notice =
   | { readonly notice: "refused"; readonly refusals: Uint8Array<ArrayBuffer> }
   /** Records of CALLS. */
   | { readonly notice: "called"; readonly calls: Uint8Array<ArrayBuffer> }
+  | { readonly notice: "waiting"; readonly changes: readonly WaitingChange[] }
   | { readonly notice: "port-failed"; readonly port: number; readonly error: string }
   /** Records of the capture ring. The main thread acknowledges them with `captured`. */
   | { readonly notice: "captured"; readonly records: Uint8Array<ArrayBuffer>; readonly lost: number };
+
+/** A place of the engine that has got a datagram for a sleeping service, or has lost it. Then `frame` is empty. */
+export interface WaitingChange {
+  readonly slot: number;
+  readonly port: number;
+  readonly holdS: number;
+  /** With its virtio-net header. */
+  readonly frame: Uint8Array;
+}
 
 export type FromWorker = { readonly id: number; readonly reply: unknown } | { readonly id: number; readonly failure: string } | Notice;
 

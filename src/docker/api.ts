@@ -1,4 +1,4 @@
-// Docker's own API, which has what Docker doesn't tell its drivers.
+// Docker's own API, which has what Docker doesn't tell its drivers. podman has the same one.
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import { text } from "node:stream/consumers";
 
@@ -20,10 +20,13 @@ export class DockerRefusal extends Error {
 }
 
 export class DockerApi {
+  /** The engine's name in messages. */
+  readonly name: string;
   readonly #socketPath: string;
   readonly #running = new Set<ClientRequest>();
 
-  constructor(socketPath: string) {
+  constructor(socketPath: string, name = "Docker") {
+    this.name = name;
     this.#socketPath = socketPath;
   }
 
@@ -38,7 +41,10 @@ export class DockerApi {
     const body = await text(answer);
     const { statusCode = 0 } = answer;
     if (statusCode === 204 || statusCode === 304) return;
-    throw new DockerRefusal(/"message":"((?:[^"\\]|\\.)*)"/.exec(body)?.[1] ?? `Docker's API returned status ${statusCode}`, statusCode);
+    throw new DockerRefusal(
+      /"message":"((?:[^"\\]|\\.)*)"/.exec(body)?.[1] ?? `${this.name}'s API returned status ${statusCode}`,
+      statusCode,
+    );
   }
 
   /** Calls `each` for events of containers after `begun`. Ends when Docker does. */
@@ -64,7 +70,7 @@ export class DockerApi {
     const { statusCode = 0 } = answer;
     if (statusCode === 200) return answer;
     answer.resume();
-    throw new DockerRefusal(`Docker's API returned status ${statusCode} for ${path}`, statusCode);
+    throw new DockerRefusal(`${this.name}'s API returned status ${statusCode} for ${path}`, statusCode);
   }
 
   #request(method: string, path: string, timeoutMs: number): Promise<IncomingMessage> {
@@ -72,7 +78,7 @@ export class DockerApi {
       const asking = request({ socketPath: this.#socketPath, method, path, timeout: timeoutMs, agent: false }, resolve);
       this.#running.add(asking);
       asking.on("close", () => this.#running.delete(asking));
-      asking.on("timeout", () => asking.destroy(new Error(`Docker hasn't answered for ${timeoutMs / 1000} s`)));
+      asking.on("timeout", () => asking.destroy(new Error(`${this.name} hasn't answered for ${timeoutMs / 1000} s`)));
       asking.on("error", reject);
       asking.end();
     });

@@ -16,11 +16,12 @@ import type { Obstacle } from "../controller/state/members.ts";
 import { SERVICE_LABEL, wantsDomains } from "../controller/views/domain-labels.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { DockerApi, type DockerEvent, DockerRefusal } from "./api.ts";
+import type { StateAnswer } from "./engine-sleeper.ts";
 import { extraHosts } from "./extra-hosts.ts";
 import type { DockerHost } from "./host.ts";
 import { givenLabels, type LabelledContainer } from "./labels.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
-import { DockerSleeper, type StateAnswer } from "./sleeper.ts";
+import { DockerSleeper } from "./sleeper.ts";
 import { serviceNames } from "./swarm.ts";
 
 const PAUSE_FIRST_MS = 20;

@@ -32,7 +32,7 @@ function passwordHandlers(realm: string, passwords: Guard["passwords"]): Json[] 
 }
 
 /** A status of 2xx lets the request pass. Any other answer goes to the visitor, such as a redirect to a login page. */
-function authHandlers({ service, dial, path }: NonNullable<Guard["auth"]>, forwarded: Route): Json[] {
+function authHandlers({ service, dial, path, wakeTimeoutMs }: NonNullable<Guard["auth"]>, forwarded: Route): Json[] {
   if (dial === null) return [answer(503, `${service} doesn't exist, so nobody is let in`)];
   const copy = (name: string): Route => {
     const value = `{http.reverse_proxy.header.${name}}`;
@@ -44,6 +44,7 @@ function authHandlers({ service, dial, path }: NonNullable<Guard["auth"]>, forwa
     {
       handler: "reverse_proxy",
       upstreams: [{ dial }],
+      ...(wakeTimeoutMs !== undefined && { transport: { protocol: "http", dial_timeout: `${wakeTimeoutMs}ms` } }),
       // The visitor's query would otherwise be taken for options of the check.
       rewrite: { method: "GET", uri: path.includes("?") ? path : `${path}?` },
       headers: { request: { set: { ...forwarded, ...original } } },

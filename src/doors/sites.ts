@@ -22,7 +22,7 @@ export interface Guard {
   /** bcrypt hashes, by user. */
   readonly passwords: Readonly<Record<string, string>>;
   /** The service that is asked about each request. Without a `dial`, no request passes. */
-  readonly auth: { readonly service: string; readonly dial: string | null; readonly path: string } | null;
+  readonly auth: { readonly service: string; readonly dial: string | null; readonly path: string; readonly wakeTimeoutMs?: number } | null;
 }
 
 export interface Sites {
@@ -35,6 +35,8 @@ export interface Sites {
 }
 
 type Services = Pick<CnmController["doors"], "servicesWithDomains" | "serviceNamed" | "addressesOfService">;
+
+const waits = ({ sleep }: ServiceRecord): Pick<Site, "wakeTimeoutMs"> | undefined => sleep && { wakeTimeoutMs: sleep.wakeTimeoutMs };
 
 /** `joined`: the networks that this host's door is on. */
 export function sitesOf(services: Services, joined: ReadonlySet<Id>): Sites {
@@ -51,12 +53,17 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>): Sites {
   const sites: Site[] = [];
   const guards: Guard[] = [];
   for (const service of services.servicesWithDomains()) {
-    const { name, domains = [], passwords = {}, auth, sleep } = service;
-    const waits = sleep && { wakeTimeoutMs: sleep.wakeTimeoutMs };
+    const { name, domains = [], passwords = {}, auth } = service;
     for (const domain of domains)
-      sites.push({ ...domain, ...waits, service: name, dial: domain.redirect === null ? dial(service, portOf(service, domain)) : null });
+      sites.push({
+        ...domain,
+        ...waits(service),
+        service: name,
+        dial: domain.redirect === null ? dial(service, portOf(service, domain)) : null,
+      });
     const judge = auth === undefined ? null : services.serviceNamed(auth.service);
-    const asked = auth === undefined ? null : { ...auth, dial: judge && dial(judge, auth.port ?? httpPort(judge)) };
+    const asked =
+      auth === undefined ? null : { ...auth, ...(judge && waits(judge)), dial: judge && dial(judge, auth.port ?? httpPort(judge)) };
     if (asked !== null || Object.keys(passwords).length > 0) guards.push({ service: name, passwords, auth: asked });
   }
   return { sites, guards, networks: [...networks.values()], egress: dials.size === 0 ? ["none"] : [...dials].sort() };

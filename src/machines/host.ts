@@ -6,7 +6,8 @@
 //
 // On an overlay the machine's namespace is its router. The machine has the address of the egress interface there, so the host treats it
 // like any sandbox.
-import { readFileSync } from "node:fs";
+import { readFileSync, rmdirSync, rmSync } from "node:fs";
+import { monitorPath } from "../net/machine-sockets.ts";
 import type { Native } from "../ports/native.ts";
 import type { Id } from "../records/records.ts";
 import { MachineServices, type MachineServicesOptions } from "./machines.ts";
@@ -67,6 +68,15 @@ export class ServedMachines implements MachineHost {
       if (warning !== null) return warning;
     }
     return null;
+  }
+
+  removeFolder(folder: string): void {
+    try {
+      rmSync(monitorPath(folder), { force: true });
+      rmdirSync(folder);
+    } catch {
+      // It is gone already, or its owner keeps other files there.
+    }
   }
 
   async close(id: Id): Promise<void> {

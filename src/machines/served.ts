@@ -15,6 +15,8 @@ export interface MachineHost {
   /** Returns why the machine doesn't get its addresses; null: no known reason. */
   warning(id: Id): string | null;
   /** Stops serving it. An unknown id isn't an error. */
+  /** Removes the folder of a machine that is gone, with the socket that QEMU has created there. */
+  removeFolder(folder: string): void;
   close(id: Id): Promise<void>;
 }
 

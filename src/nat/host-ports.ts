@@ -43,6 +43,7 @@ interface Wanted {
   readonly place: Place | null;
   /** The sandbox's addresses that it is relayed to. */
   readonly addresses: readonly SandboxAddress[];
+  readonly admitted?: readonly string[] | undefined;
 }
 
 const SCTP_TRACKING = "/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_established";
@@ -145,14 +146,14 @@ export class HostPorts {
     return lost;
   }
 
-  #settle(key: string, { port, place, addresses }: Wanted): Lost[] {
+  #settle(key: string, { port, place, addresses, admitted }: Wanted): Lost[] {
     const isKnown = this.#lost.has(key);
     // At the limit, each change would otherwise fail again for thousands of ports.
     if (isKnown && this.#held.size >= this.#mostHeld) return [];
     try {
       if (!this.#held.has(key)) this.#hold(port);
       const kept = addresses.map(({ address }) => address);
-      this.#native.leadPort(this.#held.get(key)!.handle, place?.address ?? null, place?.port ?? 0, kept);
+      this.#native.leadPort(this.#held.get(key)!.handle, place?.address ?? null, place?.port ?? 0, kept, admitted);
       this.#lost.delete(key);
       return [];
     } catch (error) {
@@ -234,11 +235,12 @@ export class HostPorts {
 const single = (port: Publication): Wanted[] =>
   port.count === 1 && !port.isShared && port.protocol !== "sctp" && translates(port) ? [{ port, place: null, addresses: [] }] : [];
 
-const singly = ({ protocol, hostAddress, hostPort, count, target, targetPort, addresses = [] }: RelayedPorts): Wanted[] =>
+const singly = ({ protocol, hostAddress, hostPort, count, target, targetPort, addresses = [], admitted }: RelayedPorts): Wanted[] =>
   Array.from({ length: count }, (_, n) => ({
     port: { protocol, hostAddress, hostPort: hostPort + n, count: 1 },
     place: { address: target, port: targetPort + n },
     addresses,
+    admitted,
   }));
 
 function requireSctp(): void {

@@ -93,6 +93,8 @@ export interface RelayedPorts extends HostPort {
   readonly targetPort: number;
   /** As in `Publication`. */
   readonly addresses?: readonly SandboxAddress[];
+  /** The subnets from which new clients are accepted, besides the host's own. Absent: all are. */
+  readonly admitted?: readonly string[];
 }
 
 /** A port of another host. */

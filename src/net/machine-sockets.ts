@@ -1,4 +1,4 @@
-// The names of a network card's sockets. Each virtual machine has one folder for them.
+// The names of the sockets of network cards, and of QEMU's monitor. Each virtual machine has one folder for them.
 
 const EXTENSION = ".datagram";
 
@@ -16,3 +16,9 @@ export function machineSockets(path: string): MachineSockets {
   const base = path.slice(0, -EXTENSION.length);
   return { datagram: path, stream: `${base}.stream`, machine: `${base}.machine` };
 }
+
+/** Where QEMU has to listen for QMP, so that the machine can sleep. */
+export const monitorPath = (folder: string): string => `${folder}/qmp`;
+
+/** QEMU's options for that. */
+export const monitorWords = (path: string): string => `-qmp unix:${path},server=on,wait=off`;

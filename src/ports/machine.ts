@@ -3,7 +3,8 @@
 //   eth0.datagram   one Ethernet frame per datagram; the answers go to eth0.machine, or to where the machine sends from
 //   eth0.stream     the frame's length in four bytes, big-endian, then the frame
 //
-// They are in a folder that belongs to the machine's owner. Programs that support neither get a TAP on the host.
+// They are in a folder that belongs to the machine's owner. Programs that support neither get a TAP on the host, and only need the folder
+// for the socket of QEMU's monitor.
 import { chownSync, lstatSync, mkdirSync, readdirSync, rmdirSync, unlinkSync } from "node:fs";
 import { dirname } from "node:path";
 import { forbidden } from "../base/errors.ts";
@@ -24,14 +25,12 @@ export interface MachinePlace {
 }
 
 export async function openMachinePort({ path, tap, ownerUid, namespacePath, mtuBytes }: MachinePlace): Promise<number> {
-  if (tap !== undefined) {
-    const opened = native().openMachineTap({ name: tap, ownerUid, mtuBytes });
-    return await opened.catch((error) => Promise.reject(portError(`cannot open interface ${tap} for a virtual machine`, error)));
-  }
   try {
     makeOwnedFolder(dirname(path), ownerUid);
+    if (tap !== undefined) return await native().openMachineTap({ name: tap, ownerUid, mtuBytes });
     return await native().openMachine({ namespace: namespacePath, path, ownerUid });
   } catch (error) {
+    if (tap !== undefined) throw portError(`cannot open interface ${tap} for a virtual machine`, error);
     throw portError(`cannot open socket ${path} for a virtual machine`, error, {
       ENAMETOOLONG: "its path has more than 107 bytes: use a shorter name for the machine",
       EADDRINUSE: "it exists and isn't a socket: remove it",

@@ -367,9 +367,10 @@ export interface Native {
   holdPort(protocol: "tcp" | "udp", address: string, port: number): number;
   /**
    * Relays an IPv6 port to an IPv4 address and port, and ends connections that were relayed elsewhere. A null address ends the relay.
-   * Connections to the same port at an address in `kept` continue.
+   * Connections to the same port at an address in `kept` continue. With `admitted`, new clients must be the host's own, or in one of
+   * these IPv6 subnets.
    */
-  leadPort(held: number, address: string | null, port: number, kept?: readonly string[]): void;
+  leadPort(held: number, address: string | null, port: number, kept?: readonly string[], admitted?: readonly string[]): void;
   /** Closes the socket and ends the connections that it relays. */
   releasePort(held: number): void;
   /** Limits how many TCP connections and UDP clients are relayed, and how long a silent UDP client is remembered. */

@@ -11,7 +11,7 @@ import { existsSync, lstatSync, readdirSync, readFileSync, rmdirSync, rmSync, un
 import { connect } from "node:net";
 import { dirname, join, resolve } from "node:path";
 import { forbidden } from "../base/errors.ts";
-import { cablesPath, cniPaths, connectionsPath, DEFAULT_SOCKET, flowsPath, openNamesPath } from "../config/defaults.ts";
+import { cablesPath, cniPaths, connectionsPath, DEFAULT_SOCKET, flowsPath, openNamesPath, waitingPath } from "../config/defaults.ts";
 import { DNS_TABLE } from "../dns/dns.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { Forwarding } from "../nat/forwarding.ts";
@@ -147,7 +147,8 @@ function namespacesIn(folder: string): string[] {
 function removeSocket(path: string): boolean {
   const there = lstatSync(path, { throwIfNoEntry: false })?.isSocket() === true;
   if (there) rmSync(path);
-  for (const file of [flowsPath(path), connectionsPath(flowsPath(path)), openNamesPath(path)]) rmSync(file, { force: true });
+  const flows = flowsPath(path);
+  for (const file of [flows, connectionsPath(flows), waitingPath(flows), openNamesPath(path)]) rmSync(file, { force: true });
   for (const beside of Object.values(cniPaths(path))) rmSync(beside, { recursive: true, force: true });
   // This folder is also ours, whatever the socket: the lock for the host's rules is there (nat/claim.ts).
   const folder = dirname(DEFAULT_SOCKET);

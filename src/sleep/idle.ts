@@ -54,8 +54,8 @@ export class IdleMembers {
   start(): void {
     const { controller, failed } = this.#options;
     // A container that is still running counts as woken by its engine.
-    const programs = this.#list().filter(({ sandbox }) => sandbox.asleep !== undefined && sandbox.program !== null);
-    for (const { sandbox } of programs) controller.finishSleep(sandbox.id).catch(failed);
+    const own = this.#list().filter(({ sandbox }) => sandbox.asleep !== undefined && (sandbox.program ?? sandbox.machine));
+    for (const { sandbox } of own) controller.finishSleep(sandbox.id).catch(failed);
     this.changed();
   }
 

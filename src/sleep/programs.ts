@@ -8,7 +8,7 @@ import type { Sleeper } from "../controller/types.ts";
 import { portsAt } from "../nat/listeners.ts";
 import { processOf } from "../netns/process.ts";
 import { type ProgramHost, signalQuietly } from "../netns/programs.ts";
-import type { ProcessId, SandboxRecord, SleepWay } from "../records/records.ts";
+import type { Id, ProcessId, SandboxRecord, SleepWay } from "../records/records.ts";
 
 const { SIGCONT, SIGKILL, SIGSTOP, SIGTERM } = constants.signals;
 const STAY = 40;
@@ -19,7 +19,7 @@ const STOP_MS = 10_000;
 const ANSWER_MS = 3000;
 
 /** Null: the file doesn't exist, for example because its process has ended. */
-function attempt(read: () => string): string | null {
+function ifThere(read: () => string): string | null {
   try {
     return read();
   } catch {
@@ -27,12 +27,14 @@ function attempt(read: () => string): string | null {
   }
 }
 
-const textOf = (path: string): string | null => attempt(() => readFileSync(path, "latin1"));
-const programOf = ({ pid }: ProcessId): string | null => attempt(() => readlinkSync(`/proc/${pid}/exe`));
+const textOf = (path: string): string | null => ifThere(() => readFileSync(path, "latin1"));
+const programOf = ({ pid }: ProcessId): string | null => ifThere(() => readlinkSync(`/proc/${pid}/exe`));
 
 export class ProgramSleeper implements Sleeper {
   readonly #programs: ProgramHost;
   readonly #stateDir: string;
+  /** The processes of paused sandboxes. Searching them would take longer than the rest of waking. */
+  readonly #paused = new Map<Id, readonly ProcessId[]>();
 
   constructor(programs: ProgramHost, stateDir: string) {
     this.#programs = programs;
@@ -57,7 +59,7 @@ export class ProgramSleeper implements Sleeper {
   }
 
   async sleep(sandbox: SandboxRecord, way: SleepWay): Promise<void> {
-    if (way === "pause") return await this.#signalAll(sandbox, SIGSTOP);
+    if (way === "pause") return await this.#pause(sandbox);
     const { process, supervisor } = sandbox.program!;
     if (!this.#programs.alive(process!)) return;
     if (!this.#canStay(supervisor)) throw notFound("its weft-shim has ended, so nothing could start it again");
@@ -73,7 +75,7 @@ export class ProgramSleeper implements Sleeper {
   async wake(sandbox: SandboxRecord, way: SleepWay): Promise<ProcessId | null> {
     const { process, supervisor } = sandbox.program!;
     if (way === "pause") {
-      await this.#signalAll(sandbox, SIGCONT);
+      await this.#resume(sandbox);
       return null;
     }
     const path = this.#reportOf(sandbox);
@@ -95,11 +97,24 @@ export class ProgramSleeper implements Sleeper {
   }
 
   async release(sandbox: SandboxRecord, way: SleepWay): Promise<void> {
-    if (way === "pause") return await this.#signalAll(sandbox, SIGCONT);
+    if (way === "pause") return await this.#resume(sandbox);
     const { process, supervisor } = sandbox.program!;
     if (this.#programs.alive(process!)) return; // it is waking, and its shim ends with it
     this.#signal(supervisor, SIGTERM);
     await this.#ended(supervisor, ANSWER_MS);
+  }
+
+  /** The second search finds the children that were started during the first one. */
+  async #pause(sandbox: SandboxRecord): Promise<void> {
+    await this.#signalAll(sandbox, SIGSTOP);
+    this.#paused.set(sandbox.id, await this.#signalAll(sandbox, SIGSTOP));
+  }
+
+  async #resume(sandbox: SandboxRecord): Promise<void> {
+    const paused = this.#paused.get(sandbox.id);
+    this.#paused.delete(sandbox.id);
+    if (paused === undefined) await this.#signalAll(sandbox, SIGCONT);
+    else for (const one of [sandbox.program!.process, ...paused]) this.#signal(one, SIGCONT);
   }
 
   #reportOf({ id }: SandboxRecord): string {
@@ -111,11 +126,13 @@ export class ProgramSleeper implements Sleeper {
   }
 
   /** Sends the signal to the sandbox's processes, except its supervisor and the other shims, which keep its files in place. */
-  async #signalAll({ id, program }: SandboxRecord, signal: number): Promise<void> {
+  async #signalAll({ id, program }: SandboxRecord, signal: number): Promise<ProcessId[]> {
     const { process, supervisor } = program!;
     this.#signal(process, signal);
-    for (const one of await this.#programs.find(id))
-      if (one.pid !== supervisor?.pid && !/\/weft-shim( \(deleted\))?$/.test(programOf(one) ?? "")) this.#signal(one, signal);
+    const isShim = (one: ProcessId): boolean => one.pid === supervisor?.pid || /\/weft-shim( \(deleted\))?$/.test(programOf(one) ?? "");
+    const found = (await this.#programs.find(id)).filter((one) => !isShim(one));
+    for (const one of found) this.#signal(one, signal);
+    return found;
   }
 
   async #ended(process: ProcessId | null, timeoutMs: number): Promise<void> {

@@ -4,8 +4,10 @@
 import { describe, expect, it } from "vitest";
 import { addressBytes, addressText, readAddress } from "../../src/datapath/address-codec.ts";
 import { VIP_MAC } from "../../src/datapath/declarations.ts";
-import { CALL_CLIENT, CALL_LENGTH, CALL_PORT, CALL_PROTOCOL, CALL_VIP, VIP_HOLD_SHIFT } from "../../wasm/shared/abi.ts";
-import { CALLS } from "../../wasm/shared/layout.ts";
+import type { WaitingChange } from "../../src/datapath/messages.ts";
+import { waitingChanges } from "../../src/datapath/shard/shard-waiting.ts";
+import { CALL_CLIENT, CALL_LENGTH, CALL_PORT, CALL_PROTOCOL, CALL_VIP, VIP_HOLD_SHIFT, VNET_HEADER_LENGTH } from "../../wasm/shared/abi.ts";
+import { ARGUMENTS, CALLS } from "../../wasm/shared/layout.ts";
 import { HELD_MAX, HELD_PER_CLIENT } from "../../wasm/shared/limits.ts";
 import { ACK, ethernet, ipv4, ipv6, type L4, pattern, SYN, tcp, udp } from "../support/packet-builder.ts";
 import { BUILDS, Engine, type Sent } from "../support/wasm.ts";
@@ -61,6 +63,29 @@ describe.each(BUILDS.flatMap((build) => ([4, 6] as const).map((family) => [build
     expect(expected).toHaveLength(inputs.length);
     expect(frames(engine.release())).toEqual(expected);
     expect([engine.release(), engine.drops(), engine.lawDifference()]).toEqual([[], {}, 0]);
+  });
+
+  it("reports the datagrams that wait, oldest first, and their places when they leave", () => {
+    const engine = network();
+    const views = { argumentBytes: engine.bytes.subarray(ARGUMENTS), argumentData: new DataView(engine.bytes.buffer, ARGUMENTS) };
+    const changes = (): WaitingChange[] => waitingChanges(engine.exports, views);
+    const inputs = [from(3, datagram(10)), from(1, syn(40000)), from(1, datagram(1400), 101), from(1, datagram(12))];
+    engine.run(inputs);
+    const waiting = changes();
+    const saved = waiting.map(({ port, holdS, frame }) => ({ port, holdS, frame: frame.slice(VNET_HEADER_LENGTH) }));
+    expect(saved).toEqual(
+      inputs.filter((_, at) => at !== 1).map(({ port, frame }) => ({ port, holdS: HOLD_S, frame: Uint8Array.from(frame) })),
+    );
+    expect(changes()).toEqual([]);
+    weigh(engine, 1);
+    engine.release();
+    // The place that was freed last gets the next datagram before anybody has asked.
+    engine.run([from(3, datagram(13), 101)]);
+    const lengths = changes().map(({ slot, frame }) => [slot, frame.length > 0]);
+    expect(lengths).toEqual([
+      [waiting[2]!.slot, true],
+      [waiting[0]!.slot, false],
+    ]);
   });
 
   it("keeps one SYN of a connection, and tells the daemon of a client again after a second", () => {

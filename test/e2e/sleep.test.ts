@@ -2,9 +2,10 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
+import { flowsPath, waitingPath } from "../../src/config/defaults.ts";
 import { eventually } from "../support/daemon.ts";
 import type { Host } from "../support/hosts.ts";
-import { dual, HOST4, OUTSIDE4, PYTHON, useRoutedHost } from "../support/routed-host.ts";
+import { askBriefly, dual, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, useRoutedHost } from "../support/routed-host.ts";
 import { answersLike, call, fallenAsleep, membersOf, PORT, startMember } from "../support/sleepers.ts";
 
 const world = useRoutedHost("file", { args: ["--underlay-address", HOST4] });
@@ -112,6 +113,22 @@ it("is woken at its published port by the host, and by outside clients only with
   expect(daemon.log).toContain(`"by":"${OUTSIDE4}"`);
 });
 
+it("is woken by relayed IPv6 clients only if they are the host's own, or in --wake-by", async () => {
+  const { daemon, host, outside } = world;
+  await daemon.must("network", "create", "--subnet", "10.80.1.0/24", "shop");
+  await daemon.must("service", "create", "--network", "shop", "-p", `8080:${PORT}`, "-p", `8080:${PORT}/udp`, "wiki");
+  member = `wiki-${++members}`;
+  await startMember(daemon, "wiki", member, 0);
+  await asleep("pause");
+  expect(await askBriefly(outside, HOST6, 8080, "udp")).not.toMatch(/^\d+ /);
+  expect([await call(outside, HOST6, "tcp", 1, 8080), await states()]).toEqual([["ConnectionResetError"], ["asleep"]]);
+  expect(await call(host, HOST6, "udp", 1, 8080)).toEqual([expect.stringMatching(/ 0$/)]);
+  await expect.poll(() => call(outside, HOST6, "tcp", 1, 8080)).toEqual([expect.stringMatching(/ 0$/)]);
+  await daemon.must("service", "update", "--wake-by", OUTSIDE6, "wiki");
+  await asleep("pause");
+  expect(await call(outside, HOST6, "tcp", 1, 8080)).toEqual([expect.stringMatching(/ 0$/)]);
+});
+
 it("keeps sleeping while the daemon is killed, and the next one finishes waking it", async () => {
   const { daemon } = world;
   const reader = await wiki();
@@ -119,11 +136,14 @@ it("keeps sleeping while the daemon is killed, and the next one finishes waking 
   await daemon.kill9();
   await daemon.start();
   expect(await states()).toEqual(["asleep"]);
-  const answers = call(reader, VIP4, "tcp", 20);
+  // One datagram, so that it is waiting when the member wakes. Its sender doesn't repeat it.
+  const datagram = call(reader, VIP6, "udp");
   await eventually("it wakes", () => daemon.log.includes("a member of a service wakes"));
+  const answers = call(reader, VIP4, "tcp", 20);
   await daemon.kill9();
   await daemon.start();
-  expect(await answers).toEqual(answersLike(await answers, 20));
+  expect([await answers, await datagram]).toEqual([answersLike(await answers, 20), answersLike(await answers, 1)]);
+  await eventually("no datagram is saved", () => !existsSync(waitingPath(flowsPath(daemon.socket))));
   expect((await daemon.must("logs", member)).match(/listening/g)).toHaveLength(2);
 });
 

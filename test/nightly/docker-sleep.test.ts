@@ -9,7 +9,7 @@ const EXAMPLE = readFileSync(join(ROOT, "examples/sleep.yml"), "utf8");
 /** It listens only after some seconds, as real servers do. There is no registry for the example's image. */
 const SERVER = `image: weft-oracle:busybox
     container_name: app
-    command: /bin/busybox sh -c "echo starting; /bin/busybox sleep 3; exec /bin/busybox httpd -f -h /etc"
+    command: /bin/busybox sh -c "echo starting; /bin/busybox sleep 5; exec /bin/busybox httpd -f -h /etc"
     stop_signal: SIGKILL`;
 const SOON = { timeout: 30_000, interval: 200 };
 

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { addressOf, join } from "../support/cluster-hosts.ts";
 import { eventually } from "../support/daemon.ts";
-import { DoorHosts, SITE, visitorAddress } from "../support/door-hosts.ts";
+import { DoorHosts, SITE, startMember, visitorAddress } from "../support/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
 import { fallenAsleep } from "../support/sleepers.ts";
 
@@ -43,4 +43,15 @@ it("wakes it at its published port only for clients in --wake-by", async () => {
   expect((await doors.curl(addressOf(0), url)).code).toBe(7);
   await a!.must("service", "update", "--wake-by", visitorAddress(), "wiki");
   expect(await doors.visit(addressOf(0), url)).toMatchObject({ member: "wiki-1" });
+});
+
+it("wakes it when another service's visitor has to be checked by it", async () => {
+  const [a, b] = doors.daemons;
+  await a!.must("service", "create", "--network", "shop", "--domain", "shop.example.com,port=5000", "web");
+  await startMember(a!, "web-1", "web");
+  await doors.point("shop.example.com", addressOf(0));
+  await doors.opened(addressOf(0), "https://shop.example.com/");
+  await a!.must("service", "update", "--auth", "http://wiki:5000/verify", "web");
+  await fallenAsleep(b!, "wiki-1");
+  expect(await doors.visit(addressOf(0), "https://shop.example.com/", "-b", "in=1")).toMatchObject({ headers: { "remote-user": "bert" } });
 });

@@ -95,6 +95,7 @@ export async function serveApi(): Promise<ServedApi> {
     userOf: (uid) => uid,
     async serve() {},
     warning: () => null,
+    removeFolder: () => {},
     async close() {},
   };
   const clock = { now: "2026-01-31T12:00:00.000Z" };

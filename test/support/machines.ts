@@ -37,6 +37,7 @@ export interface Card {
 export interface MachineDocument {
   readonly ID: string;
   readonly Name: string;
+  readonly Monitor: string;
   readonly Cards: readonly Card[];
 }
 
@@ -45,8 +46,9 @@ const HEADINGS = { datagram: "QEMU 7.2 or newer", stream: "QEMU 8.0 or newer, ov
 
 /** Starts a machine with the arguments printed by `weft vm show`. */
 export async function bootMachine(lab: Lab, daemon: Daemon, name: string, by: keyof typeof HEADINGS): Promise<KernelGuest> {
-  const [, behind = ""] = `\n${await daemon.must("vm", "show", name)}`.split(`\n${HEADINGS[by]}:\n`);
-  const [printed = ""] = behind.split(/\n(?=\S)/);
+  const shown = `\n${await daemon.must("vm", "show", name)}`;
+  const under = (heading: string): string => shown.split(`\n${heading}:\n`)[1]?.split(/\n(?=\S)/)[0] ?? "";
+  const printed = `${under(HEADINGS[by])} ${under("QEMU also needs this if the service has --sleep")}`;
   const words = printed.replaceAll("\\\n", " ").trim().split(/\s+/);
   // QEMU 7.2 supports streams, but can't reconnect them. No machine boots from its network card here.
   const arguments_ = words.map((word) => word.replace("reconnect=1,", "").replace(/^virtio-net-pci.*/, "$&,romfile="));

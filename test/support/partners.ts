@@ -45,6 +45,7 @@ export const PARTNERS = {
   traversal: both("stun-client", "stun-server", "python3-aioice"),
   wirefilter: both("vde-wirefilter", "vde-switch"),
   door: both("caddy", "pebble"),
+  databases: both("postgresql", "redis-server"),
   visitors: both("curl", "libnss3-tools"),
 } as const satisfies Readonly<Record<string, Readonly<Record<Edition, Source>>>>;
 

@@ -121,8 +121,8 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   api: ["controller", "cluster", "trust", "records", "datapath", "keys", "faults", "doors"],
   // What Docker asks of a driver, over the same controller as the API.
   docker: ["controller", "records", "store", "nat"],
-  // The same for the runtimes of CNI and for podman.
-  cni: ["controller", "records", "dns", "netns"],
+  // The same for the runtimes of CNI and for podman, which has Docker's API.
+  cni: ["controller", "records", "dns", "netns", "docker"],
   // What gvproxy's users and their machines ask, over the same controller.
   gvproxy: ["controller", "records", "dns"],
   controller: ["cluster", "records", "dns", "drivers", "ipam", "keys", "store", "datapath", "netns", "nat", "routes", "machines", "policy"],
@@ -130,7 +130,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   cluster: ["trust", "gossip", "records", "store", "ipam"],
   // Domains that lead to services: it runs Caddy in sandboxes of the controller, and keeps certificates in the cluster's rows.
   doors: ["controller", "cluster", "trust", "records", "store", "netns"],
-  // When members of services fall asleep and wake, and how programs do. The controller stores it.
+  // When members of services fall asleep and wake, and how programs and machines do. The controller stores it.
   sleep: ["controller", "records", "datapath", "netns", "nat"],
   // What is stored of the CNM, as plain data: known to whoever computes from it.
   records: [],

@@ -118,3 +118,11 @@ export function heldReview(): u32 {
 export function heldReviewed(): u32 {
   return <u32>held.isReviewed();
 }
+
+export function heldChanges(): u32 {
+  return held.changeCount();
+}
+
+export function heldChange(from: u32): u32 {
+  return held.nextChange(from);
+}

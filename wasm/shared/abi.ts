@@ -1,7 +1,7 @@
 // Layouts and numbers that engine and host share. They travel in captures, traces and metrics, so the lists are APPEND ONLY.
 
 /** Raised whenever a layout or a call changes. The host refuses a module with another number. */
-export const ABI_VERSION = 20;
+export const ABI_VERSION = 21;
 
 // ── Returns of calls that set something ──────────────────────────────────────────────────────────────────────────────
 export const DONE = 0;
@@ -449,6 +449,13 @@ export const CALL_CLIENT = 16; // 16 B
 export const CALL_DOMAIN = 32; // u16
 export const CALL_PORT = 34; // u16: the VIP's, big-endian
 export const CALL_PROTOCOL = 36; // u8
+
+// ── a place for a waiting packet that has changed, in ARGUMENTS (state/held) ──
+export const WAITING_SLOT = 0; // u16
+export const WAITING_PORT = 2; // u16: where the datagram was received
+export const WAITING_HOLD = 4; // u16: the seconds for which it may wait
+export const WAITING_FRAME_LENGTH = 6; // u16: with the virtio-net header. 0: no datagram waits there any more
+export const WAITING_FRAME = 8;
 
 // ── Refused destinations of such sandboxes, and refused clients, in REFUSALS ─────────────────────────────────────────
 export const REFUSAL_LENGTH = 32;

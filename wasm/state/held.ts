@@ -8,13 +8,19 @@
 // the frame. A client has at most HELD_PER_CLIENT packets here. Neither a client nor a VIP gets more packets than there are free slots, so
 // others always find room.
 //
+// The daemon saves waiting datagrams for its successor, because their senders may not repeat them: `nextChange` reports each slot that
+// got or lost one.
+//
 // A packet counts as received when it leaves, so the law of packets holds after every batch.
 //
-import { CALL_CLIENT, CALL_DOMAIN, CALL_LENGTH, CALL_PORT, CALL_PROTOCOL, CALL_VIP } from "../shared/abi";
+import {
+  CALL_CLIENT, CALL_DOMAIN, CALL_LENGTH, CALL_PORT, CALL_PROTOCOL, CALL_VIP, VNET_HEADER_LENGTH, WAITING_FRAME, WAITING_FRAME_LENGTH,
+  WAITING_HOLD, WAITING_PORT, WAITING_SLOT,
+} from "../shared/abi";
 import {
   COUNTER_RX, DROP_PORT_DOWN, DROP_VIP_UNKNOWN, DROP_WAKE_DENIED, DROP_WAKE_LIMIT, DROP_WAKE_REPEATED, DROP_WAKE_TIMEOUT,
 } from "../shared/counters";
-import { CALLS, CALLS_LENGTH, HELD, HELD_FRAMES, HELD_FRAMES_LENGTH, HELD_LENGTH } from "../shared/layout";
+import { ARGUMENTS, CALLS, CALLS_LENGTH, HELD, HELD_FRAMES, HELD_FRAMES_LENGTH, HELD_LENGTH } from "../shared/layout";
 import { HELD_MAX, HELD_PER_CLIENT } from "../shared/limits";
 import { NODE_LB } from "../shared/nodes";
 import { IP_PROTOCOL_TCP } from "../shared/protocol";
@@ -22,6 +28,7 @@ import * as arena from "../core/arena";
 import * as clock from "../core/clock";
 import { add, drop, dropAt } from "../core/counters";
 import { free, FROM_UNDERLAY, Packet, SIZE, take, TRACED } from "../core/packet";
+import { describe } from "../offload/deliver";
 import * as backends from "../tables/backend";
 import * as vips from "../tables/vip";
 
@@ -35,6 +42,7 @@ import * as vips from "../tables/vip";
   protocol: u8;
   isTold: u8; // 1: the daemon was told of this packet
   isDismissed: u8;
+  isChanged: u8; // 1: `nextChange` has to report its slot
 }
 
 const ENTRY: usize = 32;
@@ -49,6 +57,8 @@ let count: u32 = 0;
 /** The entries from `count` up to here are free, and name the slots that were used before. */
 let fresh: u32 = 0;
 let calls: u32 = 0;
+/** How many entries have `isChanged`. */
+let changes: u32 = 0;
 /** Where `next` continues. */
 let cursor: u32 = 0;
 /** Why the packet that `next` has returned must be refused. 0: it enters node lb. */
@@ -106,6 +116,7 @@ export function hold(packet: Packet, vip: u32, low: u64, high: u64, ports: u32):
       const entry = append(vip, low, high, ports, packet.protocol);
       entry.isTold = <u8>!isTold;
       keep(packetOf(entry), packet, own);
+      if (isSaved(entry)) change(entry);
     }
     isTold = true;
   }
@@ -113,7 +124,10 @@ export function hold(packet: Packet, vip: u32, low: u64, high: u64, ports: u32):
 
 function append(vip: u32, low: u64, high: u64, ports: u32, protocol: u8): Entry {
   const entry = at(count);
-  if (count++ == fresh) entry.slot = <u16>(fresh++);
+  if (count++ == fresh) {
+    entry.slot = <u16>(fresh++);
+    entry.isChanged = 0;
+  }
   entry.clientLow = low;
   entry.clientHigh = high;
   entry.ports = ports;
@@ -150,12 +164,49 @@ function tell(packet: Packet, vip: u32, low: u64, high: u64, ports: u32): void {
 /** Removes the entry. Its slot stays as it is until the next `hold`. */
 function remove(index: u32): void {
   const entry = at(index);
+  if (isSaved(entry)) change(entry);
   const slot = entry.slot;
+  const isChanged = entry.isChanged;
   vips.at(entry.vip).held--;
   count--;
   memory.copy(changetype<usize>(entry), changetype<usize>(entry) + ENTRY, <usize>(count - index) * ENTRY);
   at(count).slot = slot;
+  at(count).isChanged = isChanged;
   add(COUNTER_RX, 1);
+}
+
+/** Packets from other hosts aren't saved, because they can't be received again at a port. */
+function isSaved(entry: Entry): bool {
+  return <u32>entry.protocol != <u32>IP_PROTOCOL_TCP && (packetOf(entry).flags & FROM_UNDERLAY) == 0;
+}
+
+function change(entry: Entry): void {
+  if (entry.isChanged == 0) changes++;
+  entry.isChanged = 1;
+}
+
+export function changeCount(): u32 {
+  return changes;
+}
+
+/** Describes the first changed slot from entry `from` on at ARGUMENTS, oldest packets first. Returns the entry after it. */
+export function nextChange(from: u32): u32 {
+  let index = from;
+  while (at(index).isChanged == 0) index++;
+  const entry = at(index);
+  const kept = packetOf(entry);
+  const waits = index < count && isSaved(entry);
+  entry.isChanged = 0;
+  changes--;
+  store<u16>(ARGUMENTS, entry.slot, WAITING_SLOT);
+  store<u16>(ARGUMENTS, waits ? <u16>(VNET_HEADER_LENGTH + kept.length) : 0, WAITING_FRAME_LENGTH);
+  if (waits) {
+    store<u16>(ARGUMENTS, kept.port, WAITING_PORT);
+    store<u16>(ARGUMENTS, <u16>vips.holdS(entry.vip), WAITING_HOLD);
+    describe(kept, <usize>ARGUMENTS + WAITING_FRAME, 0);
+    memory.copy(<usize>ARGUMENTS + WAITING_FRAME + VNET_HEADER_LENGTH, kept.offset, kept.length);
+  }
+  return index + 1;
 }
 
 /** Makes `next` look at all packets again. Reports whether there are any. */
@@ -227,5 +278,6 @@ export function reset(): void {
   count = 0;
   fresh = 0;
   calls = 0;
+  changes = 0;
   cursor = 0;
 }

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::epoll::{EpollFlags, EpollTimeout};
 
+use super::admitted::Admitted;
 use super::sockets::{Client, datagrams_to, receive, send};
 use super::state::{Item, Session, State, UdpPort};
 use super::{Relay, Token};
@@ -20,7 +21,7 @@ const SHARE: usize = 64;
 
 impl UdpPort {
     pub fn new(socket: UdpSocket) -> Self {
-        Self { socket: Arc::new(socket), place: None, sessions: HashMap::new() }
+        Self { socket: Arc::new(socket), place: None, admitted: Admitted::default(), sessions: HashMap::new() }
     }
 }
 
@@ -48,6 +49,9 @@ impl State {
                 Err(_) => continue,
             };
             let (Some(place), Some(client)) = (port.place, client) else { continue };
+            if !port.admitted.has(client.address.into(), Some(client.asked.into())) {
+                continue;
+            }
             let known = port.sessions.get(&client).copied();
             let Some(session) = known.or_else(|| self.begin(relay, token, port, client, place)) else { continue };
             if let Some(Item::Session(session)) = self.items.get_mut(&session) {

@@ -12,6 +12,7 @@
 // share a limit on connections and clients, so these can't use up the daemon's file descriptors. When the limit is reached, each port keeps
 // its share (`State::has_room`).
 
+mod admitted;
 mod datagram;
 mod outside;
 mod sockets;
@@ -33,6 +34,7 @@ use nix::sys::epoll::{Epoll, EpollEvent, EpollFlags, EpollTimeout};
 
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::service::{Begin, Service};
+use admitted::Admitted;
 use sockets::{bind_datagrams, listen};
 use state::{Item, State, TcpPort, UdpPort};
 
@@ -58,7 +60,7 @@ pub fn hold_port(env: &Env, protocol: String, address: String, port: u32) -> nap
 }
 
 /// Sets the destination address and port of a held port; null means none. `kept` has other addresses of the same sandbox; existing
-/// connections to them stay open.
+/// connections to them stay open. With `admitted`, new clients must be the host's own, or in one of these IPv6 subnets.
 #[napi(catch_unwind)]
 pub fn lead_port(
     env: &Env,
@@ -66,6 +68,7 @@ pub fn lead_port(
     address: Option<String>,
     port: u32,
     kept: Option<Vec<String>>,
+    admitted: Option<Vec<String>>,
 ) -> napi::Result<()> {
     let parsed = address.map(|text| match (text.parse(), u16::try_from(port)) {
         (Ok(address), Ok(port)) => Ok(SocketAddr::new(address, port)),
@@ -74,7 +77,7 @@ pub fn lead_port(
     let place = parsed.transpose().map_err(|error| error.into_js(env))?;
     if let Some(relay) = RELAY.running() {
         let kept: Vec<_> = kept.iter().flatten().filter_map(|text| text.parse().ok()).collect();
-        relay.borrow().lead(held as Token, place, &kept);
+        relay.borrow().lead(held as Token, place, &kept, Admitted::of(admitted.as_deref()));
     }
     Ok(())
 }
@@ -84,7 +87,7 @@ pub fn lead_port(
 pub fn release_port(held: f64) {
     if let Some(relay) = RELAY.running() {
         let mut state = relay.borrow();
-        state.lead(held as Token, None, &[]);
+        state.lead(held as Token, None, &[], Admitted::default());
         state.items.remove(&(held as Token));
     }
 }
@@ -112,7 +115,12 @@ fn hold(protocol: &str, address: &str, port: u32) -> SystemResult<Token> {
     let local = SocketAddr::new(ip, u16::try_from(port).map_err(|_| refuse())?);
     let relay = running()?;
     let item = match protocol {
-        "tcp" => Item::Tcp(TcpPort { listener: listen(local, &object)?, place: None, pairs: HashSet::new() }),
+        "tcp" => Item::Tcp(TcpPort {
+            listener: listen(local, &object)?,
+            place: None,
+            admitted: Admitted::default(),
+            pairs: HashSet::new(),
+        }),
         "udp" => Item::Udp(UdpPort::new(bind_datagrams(local, &object)?)),
         _ => return Err(refuse()),
     };

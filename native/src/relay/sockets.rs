@@ -97,10 +97,10 @@ pub fn reset(stream: TcpStream) {
 /// A client, and the address of this host that it used. An answer needs both.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Client {
-    address: [u8; 16],
+    pub address: [u8; 16],
     port: u16,
     scope: u32,
-    asked: [u8; 16],
+    pub asked: [u8; 16],
     interface: u32,
 }
 

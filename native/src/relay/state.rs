@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use nix::errno::Errno;
 use nix::sys::epoll::EpollFlags;
 
+use super::admitted::Admitted;
 use super::stream::{Pair, Progress};
 use super::{Relay, Token, sockets};
 
@@ -29,12 +30,14 @@ pub enum Item {
 pub struct TcpPort {
     pub listener: TcpListener,
     pub place: Option<SocketAddr>,
+    pub admitted: Admitted,
     pub pairs: HashSet<Token>,
 }
 
 pub struct UdpPort {
     pub socket: Arc<UdpSocket>,
     pub place: Option<SocketAddr>,
+    pub admitted: Admitted,
     pub sessions: HashMap<sockets::Client, Token>,
 }
 
@@ -131,6 +134,9 @@ impl State {
     fn accept(&mut self, relay: &Relay, token: Token, port: &mut TcpPort) {
         for _ in 0..ACCEPTED {
             match port.listener.accept() {
+                Ok((client, from)) if !port.admitted.has(from.ip(), client.local_addr().ok().map(|own| own.ip())) => {
+                    sockets::reset(client);
+                }
                 Ok((client, _)) => match port.place {
                     Some(place) if self.has_room(token) => {
                         let number = self.number();
@@ -229,14 +235,14 @@ impl State {
     }
 
     /// Sets the port's destination. Connections to the same port on `kept` addresses stay open.
-    pub fn lead(&mut self, token: Token, place: Option<SocketAddr>, kept: &[IpAddr]) {
+    pub fn lead(&mut self, token: Token, place: Option<SocketAddr>, kept: &[IpAddr], admitted: Admitted) {
         let clients: Vec<Token> = match self.items.get_mut(&token) {
             Some(Item::Tcp(port)) => {
-                port.place = place;
+                (port.place, port.admitted) = (place, admitted);
                 port.pairs.iter().copied().collect()
             }
             Some(Item::Udp(port)) => {
-                port.place = place;
+                (port.place, port.admitted) = (place, admitted);
                 port.sessions.values().copied().collect()
             }
             _ => return,

@@ -13,8 +13,9 @@ import { isGuarded } from "./limits.ts";
 import { hostModePorts, openPortsOf } from "./open-ports.ts";
 import { addressesOf } from "./policies.ts";
 import { mayBeRelayed, type PublishTarget, publicationsOf, publishTargets, relaysOf, translationOf } from "./publications.ts";
+import { relayedWakers } from "./wakers.ts";
 
-type PartContext = Pick<ViewContext, "state" | "drivers" | "members" | "openPorts">;
+type PartContext = Pick<ViewContext, "state" | "drivers" | "members" | "openPorts" | "cluster">;
 type PlanContext = Pick<ViewContext, "cluster" | "state" | "drivers" | "ranges" | "underlay">;
 
 /** What the plan contains because of one sandbox or service. */
@@ -122,26 +123,30 @@ export interface Published extends Omit<PortRules, "port"> {
   readonly rules: readonly PortRules[];
   /** Whether connections may come through a relay, which hides their clients. */
   readonly isRelayed: boolean;
+  /** As in `RelayedPorts`. */
+  readonly admitted?: readonly string[] | undefined;
 }
 
-type Publisher = Pick<Published, "ports" | "targets" | "isRelayed">;
+type Publisher = Pick<Published, "ports" | "targets" | "isRelayed" | "admitted">;
 
 const portsOfSandbox = (context: PartContext, sandbox: SandboxRecord, ports = sandbox.ports): Publisher[] =>
   ports.length === 0 ? [] : [{ ports, targets: publishTargets(context, sandbox), isRelayed: mayBeRelayed(context, sandbox) }];
 
 function portsOfService(context: PartContext, service: ServiceRecord): Publisher[] {
   const own = hostModePorts(context, service);
+  const [ports, targets] = [openPortsOf(context, service), entranceTargets(context, service)];
+  const admitted = service.sleep && relaysOf(ports, targets).length > 0 ? relayedWakers(context, service) : undefined;
   const publishers = [
-    { ports: openPortsOf(context, service), targets: entranceTargets(context, service), isRelayed: true },
+    { ports, targets, isRelayed: true, admitted },
     ...(own === null ? [] : portsOfSandbox(context, own.sandbox, own.ports)),
   ];
   return publishers.some(({ ports }) => ports.length > 0) ? publishers : [];
 }
 
 /** If one port changes, the others keep their objects. */
-function publishedPorts({ ports, targets, isRelayed }: Publisher, last?: Published): Published {
+function publishedPorts({ ports, targets, isRelayed, admitted }: Publisher, last?: Published): Published {
   const known = last?.targets === targets && last.isRelayed === isRelayed ? last : undefined;
-  if (known?.ports === ports) return known;
+  if (known?.ports === ports && known.admitted?.join() === admitted?.join()) return known;
   // Ports keep their order, and a change adds or removes only a few.
   let next = 0;
   const rules = ports.map((port): PortRules => {
@@ -151,10 +156,11 @@ function publishedPorts({ ports, targets, isRelayed }: Publisher, last?: Publish
     return known!.rules[next - 1]!;
   });
   const publications = concat(rules.map((one) => one.publications));
+  const relays = isRelayed ? concat(rules.map((one) => one.relays)) : [];
   return {
-    ...{ ports, targets, rules, isRelayed },
+    ...{ ports, targets, rules, isRelayed, admitted },
     publications: targets.flatMap((target) => publications.filter(({ family }) => family === target.family)),
-    relays: isRelayed ? concat(rules.map(({ relays }) => relays)) : [],
+    relays: admitted === undefined ? relays : relays.map((one) => ({ ...one, admitted })),
   };
 }
 

@@ -6,30 +6,37 @@ import { isOwnAddress } from "../../net/own-addresses.ts";
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
-import type { Id, MemberState, SandboxRecord, ServiceRecord, SleepSettings } from "../../records/records.ts";
+import type { Id, MemberState, SandboxRecord, ServiceRecord, SleepSettings, SleepWay } from "../../records/records.ts";
 import { viewEndpoint, viewEndpoints } from "../plan/endpoints.ts";
 import { awayOn } from "../plan/host-paths.ts";
 import { membersElsewhere, statusHere } from "../plan/member-states.ts";
+import { wakersOf } from "../plan/wakers.ts";
 import type { ViewContext } from "../state/context.ts";
 
 /** The key of the sandbox's Sleeper. */
 export const kindOf = ({ machine, engine, asleep }: SandboxRecord): string =>
   machine === undefined ? (asleep?.container?.engine ?? engine ?? "program") : "machine";
 
+/** Virtual machines always pause, because Weft couldn't start them again. */
+export const wayOf = ({ machine }: SandboxRecord, { way }: SleepSettings): SleepWay => (machine === undefined ? way : "pause");
+
 /** Why the member can't sleep; null: it can. */
-function obstacleTo({ sleepers }: Pick<ViewContext, "sleepers">, sandbox: SandboxRecord, { way }: SleepSettings): string | null {
+function obstacleTo({ sleepers }: Pick<ViewContext, "sleepers">, sandbox: SandboxRecord, settings: SleepSettings): string | null {
   const sleeper = sleepers.get(kindOf(sandbox));
-  if (sleeper !== undefined) return sleeper.obstacle(sandbox, way);
-  return `Weft can't put ${sandbox.machine === undefined ? `containers of ${sandbox.engine}` : "virtual machines"} to sleep`;
+  return sleeper === undefined ? `the daemon has no connection to ${kindOf(sandbox)}` : sleeper.obstacle(sandbox, wayOf(sandbox, settings));
 }
 
 /** `members`: those on this host. */
-export function sleepWarnings(context: ViewContext, { sleep, health }: ServiceRecord, members: readonly SandboxRecord[]): string[] {
+export function sleepWarnings(context: ViewContext, { sleep, health, ports }: ServiceRecord, members: readonly SandboxRecord[]): string[] {
   if (sleep === undefined) return [];
-  return members.flatMap((sandbox) => {
+  const closing = ports
+    .filter(({ hostMode }) => hostMode)
+    .map(({ hostPort }) => `port ${hostPort} has mode=host, so it is closed while the members sleep: publish it without that mode`);
+  const awake = members.flatMap((sandbox) => {
     const obstacle = context.members.state(sandbox, health) === "serving" ? obstacleTo(context, sandbox, sleep) : null;
     return obstacle === null ? [] : `member ${sandbox.name} stays awake: ${obstacle}`;
   });
+  return [...closing, ...awake];
 }
 
 export interface SleepyMember {
@@ -79,11 +86,10 @@ export function sleepyServiceAt(context: ViewContext, domain: string, vip: strin
 }
 
 /** Clients on Weft's networks and on its hosts may, including the front door. Others only may if `--wake-by` names them. */
-export function mayWake({ state, cluster }: ViewContext, { wakeBy }: SleepSettings, client: string): boolean {
+export function mayWake(context: ViewContext, settings: SleepSettings, client: string): boolean {
   const address = parseAddress(client);
-  const inside = [...state.networks.values()].flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet));
-  if ([...inside, ...wakeBy].some((subnet) => containsAddress(parsePrefix(subnet), address))) return true;
-  return (cluster?.otherNodes() ?? []).some(({ addresses }) => addresses.includes(client)) || isOwnAddress(client);
+  const { subnets, hosts } = wakersOf(context, settings);
+  return subnets.some((subnet) => containsAddress(parsePrefix(subnet), address)) || hosts.includes(client) || isOwnAddress(client);
 }
 
 /** The name of the sandbox that has the address, or else the address itself. */

@@ -43,6 +43,7 @@ import { CONNECTIONS, ShardFlows } from "./shard-flows.ts";
 import { ShardLearned } from "./shard-learned.ts";
 import { ShardPorts } from "./shard-ports.ts";
 import { applyRows, copyOut, dumpTable, hasBackends, hasLimits, readMemory, removesBackends } from "./shard-tables.ts";
+import { waitingChanges } from "./shard-waiting.ts";
 import { ShardWatch } from "./shard-watch.ts";
 import { saveTrap } from "./trap-file.ts";
 
@@ -217,6 +218,7 @@ export class Shard {
       this.#flows.save(this.#engine, this.#views);
       this.#connections.save(this.#engine, this.#views);
       if (this.#engine.refusalCount() !== 0) this.#tellRefusals();
+      this.#tellWaiting();
       if (this.#engine.callCount() !== 0) this.#tellCalls();
       this.#capture.drain(this.#engine, this.#views, this.#options.notify);
     } catch (error) {
@@ -239,6 +241,10 @@ export class Shard {
     const calls = this.#views.bytes.slice(CALLS, CALLS + this.#engine.callCount() * CALL_LENGTH);
     this.#engine.callsTold();
     this.#options.notify({ notice: "called", calls }, [calls.buffer]);
+  }
+
+  #tellWaiting(): void {
+    if (this.#engine.heldChanges() !== 0) this.#options.notify({ notice: "waiting", changes: waitingChanges(this.#engine, this.#views) });
   }
 
   #flush(filled: number): void {
@@ -349,7 +355,7 @@ export class Shard {
         if (request.address !== null) this.#views.argumentBytes.set(request.address);
         const count = this.#engine.traceCount() >>> 0;
         this.#engine.traceSet(request.port, request.address === null ? 0 : 1, request.budget);
-        if (request.probe !== null) this.#inject(request.probe.port, request.probe.frame);
+        if (request.probe !== null) this.#inject(request.probe.port, request.probe.frame, true);
         return { count };
       }
       case "traceRead": {
@@ -369,6 +375,9 @@ export class Shard {
         this.#views.argumentBytes.set(request.addresses);
         this.#engine.callDismiss(request.domain);
         this.#releasing = this.#engine.heldReview() !== 0;
+        return null;
+      case "replay":
+        this.#inject(request.port, request.frame, false);
         return null;
       case "trap":
         this.#guarded(() => this.#engine.trap());
@@ -391,6 +400,7 @@ export class Shard {
     }
     this.#forgetting = true;
     this.#releasing = this.#engine.heldReview() !== 0;
+    this.#tellWaiting();
     if (removesBackends(request.rows)) this.#flows.forget();
     if (hasBackends(request.rows)) this.#flows.restore(this.#engine, this.#views);
     if (hasLimits(request.rows)) this.#connections.restore(this.#engine, this.#views);
@@ -413,19 +423,23 @@ export class Shard {
     return { generation: this.#generation, ...read, poller: this.#poller.stats() };
   }
 
-  /** Processes a frame from the host as if `port` had received it. The arena is free between two polls. */
-  #inject(port: number, frame: Uint8Array): void {
+  /**
+   * Processes a frame from the host as if `port` had received it. A probe is traced, and has no virtio-net header. The arena is free
+   * between two polls.
+   */
+  #inject(port: number, frame: Uint8Array, isProbe: boolean): void {
     if (frame.length > FRAME_LENGTH_MAX) throw new RangeError(`a frame of ${frame.length} bytes is longer than ${FRAME_LENGTH_MAX}`);
     const { bytes, data } = this.#views;
     const offset = RX_ARENA + HEADROOM;
-    bytes.fill(0, offset, offset + VNET_HEADER_LENGTH);
-    bytes.set(frame, offset + VNET_HEADER_LENGTH);
+    const header = isProbe ? VNET_HEADER_LENGTH : 0;
+    bytes.fill(0, offset, offset + header);
+    bytes.set(frame, offset + header);
     const at = rxDescriptor(0);
     data.setUint32(at + RX_OFFSET, offset, true);
-    data.setUint32(at + RX_LENGTH, VNET_HEADER_LENGTH + frame.length, true);
+    data.setUint32(at + RX_LENGTH, header + frame.length, true);
     data.setUint16(at + RX_PORT, port, true);
     data.setUint16(at + RX_SEGMENT, 0, true);
-    data.setUint32(at + RX_FLAGS, RX_FLAG_INJECTED, true);
+    data.setUint32(at + RX_FLAGS, isProbe ? RX_FLAG_INJECTED : 0, true);
     this.#counters.batchBegins(this.#engine.floodsWaiting());
     this.#run(1);
   }

@@ -38,8 +38,8 @@ export async function removeSandbox(context: Context, reference: string, force: 
       await settleRest(context);
     }
     await endProgram(context, sandbox, force);
-    // The supervisor of a stopped member is still waiting.
-    if (sandbox.asleep?.way === "stop") await context.sleepers.get(kindOf(sandbox))?.release(sandbox, "stop");
+    // The supervisor of a stopped member is still waiting, and nobody else would let a paused machine continue.
+    if (sandbox.asleep !== undefined) await context.sleepers.get(kindOf(sandbox))?.release(sandbox, sandbox.asleep.way);
     const ids = endpoints.map(({ endpoint }) => endpoint.id);
     await withdrawThenCommit(context, {
       ids: [id, ...ids],
@@ -64,6 +64,7 @@ export async function removeSandbox(context: Context, reference: string, force: 
     context.openNames.forget(id);
     context.ledNames.forget(id);
     context.programs?.forget(id);
+    if (sandbox.machine !== undefined) context.machines?.removeFolder(sandbox.machine.folder);
     forgetMember(context, id);
     await settleRest(context);
     await endConnections(context, endpoints);

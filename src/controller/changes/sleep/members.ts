@@ -14,10 +14,10 @@ import { type Context, sleepWarning } from "../../state/context.ts";
 import type { StopRequest, WakeCall } from "../../types.ts";
 import { findSandbox } from "../../views/sandboxes.ts";
 import { serviceOf } from "../../views/services.ts";
-import type { WakeTarget } from "../../views/sleep.ts";
+import { type WakeTarget, wayOf } from "../../views/sleep.ts";
 import { signalNumber, stopSandbox } from "../sandboxes/stop.ts";
 import { stopContainer, wakeContainer } from "./stand-ins.ts";
-import { awaitListening, mayPass, PORTS_MAX, portsOf, sleeperOf, store, warn, withSandbox } from "./steps.ts";
+import { awaitListening, isTemporary, PORTS_MAX, portsOf, sleeperOf, store, warn, withSandbox } from "./steps.ts";
 
 const ASK_MS = 3000;
 
@@ -30,9 +30,12 @@ export async function doze(context: Context, id: Id): Promise<void> {
 /** Stops or pauses a member that still dozes. Failures become warnings. */
 export async function fallAsleep(context: Context, id: Id): Promise<void> {
   const sandbox = context.state.sandboxes.get(id);
-  const way = sandbox && serviceOf(context, sandbox)?.sleep?.way;
+  const settings = sandbox && serviceOf(context, sandbox)?.sleep;
   try {
-    if (sandbox === undefined || way === undefined) return;
+    if (sandbox === undefined || settings === undefined) return;
+    const way = wayOf(sandbox, settings);
+    await sleeperOf(context, sandbox).prepare?.(sandbox);
+    if (sleeperOf(context, sandbox).obstacle(sandbox, way) !== null) return;
     const ports = (await portsOf(context, sandbox)).slice(0, PORTS_MAX);
     const since = context.members.endDoze(id);
     if (since === null) return;
@@ -110,7 +113,7 @@ async function start(context: Context, found: SandboxRecord, by: string): Promis
     await store(context, sandbox, null, true);
   } catch (error) {
     warn(context, sandbox, `couldn't be woken: ${(error as Error).message}`);
-    if (!mayPass(error)) await store(context, sandbox, null);
+    if (!isTemporary(error)) await store(context, sandbox, null);
   }
   return null;
 }

@@ -14,7 +14,7 @@ import { serviceOf } from "../../views/services.ts";
 import { createSandbox } from "../sandboxes/create.ts";
 import { removeSandbox } from "../sandboxes/removal.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
-import { awaitListening, mayPass, sleeperOf, store, warn, withSandbox } from "./steps.ts";
+import { awaitListening, isTemporary, sleeperOf, store, warn, withSandbox } from "./steps.ts";
 
 /** Its value is the container's id. */
 const STAND_IN_LABEL = "weft.stands-in-for";
@@ -33,7 +33,7 @@ export async function removeStandIn(context: Context, id: Id): Promise<void> {
 export async function stopContainer(context: Context, sandbox: SandboxRecord, asleep: Asleep): Promise<void> {
   const { state, members } = context;
   const sleeper = sleeperOf(context, sandbox);
-  const container = { engine: sandbox.engine!, id: sleeper.containers!.idOf(sandbox), name: sandbox.name };
+  const container = { engine: sleeper.containers!.engine, id: sleeper.containers!.idOf(sandbox), name: sandbox.name };
   const served = networksOf(context, serviceOf(context, sandbox)!).map(({ id }) => id);
   const networks = state.endpointsOfSandbox(sandbox.id).flatMap(({ networkId: network }) => (served.includes(network) ? { network } : []));
   // A daemon may have ended before it had stored what the stand-in is for.
@@ -48,7 +48,7 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
     });
   } catch (error) {
     // Without an answer, the engine may still stop the container. Then only the stand-in could start it again.
-    if (!mayPass(error)) await removeStandIn(context, id);
+    if (!isTemporary(error)) await removeStandIn(context, id);
     members.stay(sandbox.id);
     await settleRest(context);
     throw error;
@@ -89,7 +89,7 @@ export async function wakeContainer(context: Context, id: Id, by: string, called
     await sleeper.containers!.admit(standIn);
   } catch (error) {
     warn(context, standIn, `couldn't be woken: ${(error as Error).message}`, subject);
-    if (mayPass(error)) return;
+    if (isTemporary(error)) return;
   }
   await removeStandIn(context, id);
 }

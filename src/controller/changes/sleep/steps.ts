@@ -32,7 +32,7 @@ export function sleeperOf({ sleepers }: Context, sandbox: SandboxRecord): Sleepe
   return sleeper;
 }
 
-export const mayPass = (error: unknown): boolean => error instanceof WeftError && error.code === "UNAVAILABLE";
+export const isTemporary = (error: unknown): boolean => error instanceof WeftError && error.code === "UNAVAILABLE";
 
 /** `asleep` null: it is awake. `isHealthy`: it serves without waiting for a health check. The caller holds the sandbox. */
 export async function store(context: Context, sandbox: SandboxRecord, asleep: Asleep | null, isHealthy = false): Promise<SandboxRecord> {

@@ -1,0 +1,78 @@
+// Puts podman's containers to sleep. podman has no daemon: systemd starts its API for each request. So it is only asked when a member falls
+// asleep or wakes, and its events aren't followed. With CNI, only that API can tell whether a container is podman's.
+import { existsSync } from "node:fs";
+import type { CnmController } from "../controller/controller.ts";
+import { DockerApi } from "../docker/api.ts";
+import { EngineSleeper, isUnknown, type StateAnswer, WAKING } from "../docker/engine-sleeper.ts";
+import type { Id, SandboxRecord, SleepWay } from "../records/records.ts";
+
+/** What only podman's own description of a container has. */
+interface PodmanAnswer extends StateAnswer {
+  readonly Pod?: string;
+  readonly Config?: { readonly Labels?: Readonly<Record<string, string>> | null };
+}
+
+type PodmanHost = Pick<CnmController, "containers" | "sleep">;
+
+const FOREIGN = "it isn't one of podman's containers, and Weft can't start those of other runtimes";
+
+export class PodmanSleeper extends EngineSleeper {
+  readonly #host: PodmanHost;
+  readonly #api: DockerApi;
+  readonly #absence: () => string | null;
+  /** Why containers can't sleep, by their sandboxes. `way`: they can in the other one. */
+  readonly #obstacles = new Map<Id, { readonly text: string; readonly way?: SleepWay }>();
+
+  /** `socket`: of podman's API. */
+  constructor(socket: string, host: PodmanHost) {
+    const api = new DockerApi(socket, "podman");
+    const absence = (): string | null =>
+      existsSync(socket) ? null : `Weft needs podman's API at ${socket} for that: run \`systemctl enable --now podman.socket\``;
+    super({ engine: "podman", api, sleep: host.sleep, absence });
+    [this.#host, this.#api, this.#absence] = [host, api, absence];
+  }
+
+  /** Call this when a container has got its sandbox, before it joins a service. If it was asleep, it must not serve until it listens. */
+  created({ id, container }: SandboxRecord): void {
+    if (this.standInOf(container!.id) === undefined) return;
+    this.#host.containers.obstruct(id, WAKING);
+    this.started(container!.id);
+  }
+
+  /** Call this from time to time. Forgets containers that have ended. */
+  async review(): Promise<void> {
+    const running = new Set(this.#host.containers.list().map(({ id }) => id));
+    for (const id of this.#obstacles.keys()) if (!running.has(id)) this.#obstacles.delete(id);
+    for (const [container, { sandbox }] of this.known) if (!running.has(sandbox)) this.known.delete(container);
+    await this.findRemoved();
+  }
+
+  close(): void {
+    this.#api.close();
+  }
+
+  obstacle(sandbox: SandboxRecord, way: SleepWay): string | null {
+    const noted = this.#obstacles.get(sandbox.id);
+    if (noted !== undefined && (noted.way ?? way) === way) return noted.text;
+    return this.#absence() ?? this.removal(this.idOf(sandbox), way);
+  }
+
+  async prepare(sandbox: SandboxRecord): Promise<void> {
+    const isForeign = (error: Error): void => {
+      if (!isUnknown(error)) throw error;
+      this.#obstacles.set(sandbox.id, { text: FOREIGN });
+    };
+    await this.asked(() => this.learn(this.idOf(sandbox)).catch(isForeign));
+  }
+
+  protected async learn(container: string): Promise<void> {
+    const answer = await this.#api.get<PodmanAnswer>(`/v4.0.0/libpod/containers/${container}/json`);
+    const { id } = this.#host.containers.list().find((one) => one.container!.id === container) ?? {};
+    if (id === undefined) return;
+    // The interfaces of a pod belong to its infra container, which runs none of its programs.
+    if (answer.Pod) this.#obstacles.set(id, { text: "it is a pod, and Weft only puts single containers to sleep" });
+    else if (answer.Config?.Labels?.PODMAN_SYSTEMD_UNIT !== undefined)
+      this.#obstacles.set(id, { text: "only systemd may stop and start it: let the service pause", way: "stop" });
+    this.#host.containers.obstruct(id, this.note(container, id, answer) ? WAKING : null);
+  }
+}

@@ -1,0 +1,109 @@
+// Containers that sleep, with a real podman: Debian 12's by CNI, or the newest by netavark (partners.ts).
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { ROOT } from "../../src/base/paths.ts";
+import { EDITION } from "../support/partners.ts";
+import { type PodmanHost, type PodmanHosts, podmanHosts } from "../support/podman-hosts.ts";
+import { list, WEFT } from "../support/podman-steps.ts";
+
+const edition = EDITION ?? "debian12";
+/** It listens only after some seconds, as real servers do. */
+const SERVER = ["sh", "-c", "echo starting; sleep 2; exec httpd -f -h /etc"];
+const SOON = { timeout: 30_000, interval: 200 };
+
+let world: PodmanHosts;
+let host: PodmanHost;
+
+async function member(name: string, ...options: string[]): Promise<void> {
+  await host.start(name, ["--network", "shop", "--hostname", name, "--stop-signal", "KILL", ...options], SERVER);
+  await host.weft("sandbox", "update", "--service", "wiki", name);
+}
+
+beforeAll(async () => {
+  world = await podmanHosts(edition);
+  [host] = world.hosts;
+  await host.startWeft();
+  await host.weft("network", "create", "shop");
+  await host.weft("service", "create", "--network", "shop", "--sleep", "1h", "wiki");
+  if (edition === "debian12") await host.write("/etc/cni/net.d/shop.conflist", list("shop", WEFT));
+  else await host.podman("network", "create", "-d", "weft", "shop");
+  await member("app");
+}, 900_000);
+afterAll(() => world?.end());
+
+const status = async (): Promise<string> => (await host.podman("inspect", "--format", "{{.State.Status}}", "app")).trim();
+const members = async (): Promise<string> => (await host.weft("service", "ps", "--format", "{{.Name}} {{.State}}", "wiki")).trim();
+const sleepAfter = (time: string): Promise<string> => host.weft("service", "update", "--sleep", time, "wiki");
+const warnings = (): Promise<string> => host.weft("service", "inspect", "--format", "{{.Warnings}}", "wiki");
+
+/** One attempt from a sandbox. Returns the container's host name, or the error. */
+async function visit(): Promise<string> {
+  const curl = ["curl", "-sS", "-m", "30", "--noproxy", "*", "http://wiki/hostname"];
+  const { stdout, stderr } = await host.machine.do([join(ROOT, "bin/weft"), "run", "--rm", "--network", "shop", "--", ...curl]);
+  return (stdout || stderr).trim();
+}
+
+/** Lets the container fall asleep once. */
+async function asleep(way = ""): Promise<void> {
+  await sleepAfter(`1s${way}`);
+  await expect.poll(status, SOON).toBe(way === "" ? "exited" : "paused");
+  await sleepAfter(`1h${way}`);
+  await expect.poll(members, SOON).toBe(way === "" ? "app-asleep asleep" : "app asleep");
+}
+
+it("says that it needs podman's API", async () => {
+  expect(await warnings()).toContain("member app stays awake: Weft needs podman's API at /run/podman/podman.sock");
+  // The machine has no systemd. This is the socket of the unit that the warning names, and the command of its service.
+  const [, unit] = /`systemctl enable --now (\S+)`/.exec(await warnings())!;
+  expect(await host.shell(`cat /usr/lib/systemd/system/${unit}`)).toContain("ListenStream=%t/podman/podman.sock");
+  await host.shell("mkdir -p /run/podman");
+  host.machine.serve(["podman", "system", "service", "--time", "0"], "podman-api");
+  await expect.poll(warnings, SOON).not.toContain("stays awake");
+});
+
+it("stops a container, and starts it for a client, also after a crash of the daemon", async () => {
+  await expect.poll(visit, SOON).toBe("app");
+  for (const crashes of [false, true]) {
+    await asleep();
+    if (crashes) {
+      host.killWeft();
+      await host.startWeft();
+    }
+    expect(await visit()).toBe("app");
+    await expect.poll(members, SOON).toBe("app serving");
+  }
+  expect(await host.weft("status")).not.toContain("member app");
+});
+
+it("pauses it, and lets it continue for a client", async () => {
+  await asleep(",pause");
+  expect(await visit()).toBe("app");
+  expect([await status(), await members()]).toEqual(["running", "app serving"]);
+});
+
+it("says where to look if it doesn't listen in time", async () => {
+  await asleep();
+  await host.weft("service", "update", "--wake-timeout", "1s", "wiki");
+  expect(await visit()).not.toBe("app");
+  const advice = async (): Promise<string> => /didn't listen at 80\/tcp.*`podman (.*)` shows/.exec(await host.weft("status"))?.[1] ?? "";
+  await expect.poll(advice, SOON).toBe("logs app");
+  expect(await host.podman(...(await advice()).split(" "))).toContain("starting");
+  await host.weft("service", "update", "--wake-timeout", "30s", "wiki");
+  await expect.poll(visit, SOON).toBe("app");
+});
+
+it("follows a user who starts or removes it while it sleeps", async () => {
+  await asleep();
+  await host.podman("start", "app");
+  await expect.poll(members, SOON).toBe("app serving");
+  await asleep();
+  await host.podman("rm", "app");
+  await expect.poll(members, { timeout: 70_000, interval: 1000 }).toBe("");
+});
+
+it("leaves a container awake that podman would remove", async () => {
+  await member("brief", "--rm");
+  await sleepAfter("1s");
+  await expect.poll(warnings, SOON).toContain("member brief stays awake: podman would remove it when it stops");
+  expect([await members(), await visit()]).toEqual(["brief serving", "brief"]);
+});
