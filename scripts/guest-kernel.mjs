@@ -9,13 +9,13 @@ export const GUEST_FOLDER = join(ROOT, "build/guest");
 export const GUEST_BUSYBOX = join(GUEST_FOLDER, "busybox");
 
 /**
- * For a network card, the host's files, ESP with AES-GCM and ChaCha20-Poly1305, and VXLAN. Without drbg, security associations have no IV
+ * For a network card, the host's files, ESP with AES-GCM and ChaCha20-Poly1305, VXLAN and ipvlan. Without drbg, security associations have no IV
  * generator.
  */
 export const GUEST_MODULES = [
   ...["virtio_pci", "virtio_net", "9p", "9pnet_virtio"],
   ...["drbg", "ctr", "ghash-generic", "gcm", "seqiv", "chacha_generic", "poly1305_generic", "chacha20poly1305"],
-  ...["xfrm_user", "esp4", "esp6", "vxlan"],
+  ...["xfrm_user", "esp4", "esp6", "vxlan", "ipvlan", "veth"],
 ];
 
 /**

@@ -49,12 +49,14 @@ import * as vteps from "./tables/vtep";
 import * as watched from "./state/watched";
 import * as aead from "./crypto/aead";
 import { espPrepare as prepare } from "./nodes/esp-decrypt";
+import * as groups from "./state/group";
 import * as graph from "./graph";
 
 export * from "./calls/balance";
 export * from "./calls/encryption";
 export * from "./calls/faults";
 export * from "./calls/firewall";
+export * from "./calls/multicast";
 export * from "./calls/observe";
 export * from "./calls/tables";
 export * from "./calls/watch";
@@ -102,6 +104,7 @@ export function reset(fdbSlots: u32): void {
   backends.reset();
   flows.reset();
   fragments.reset();
+  groups.reset();
   known.reset();
   syns.reset();
   fdb.reset(fdbSlots);

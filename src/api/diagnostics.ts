@@ -161,7 +161,7 @@ async function* fdbChunks(network: string, controller: Controller, datapath: Dat
     yield {
       entries: entries.slice(at, at + FDB_CHUNK).map((entry): FdbEntry => {
         const to = "port" in entry.to ? { port: names.name(entry.to.port) } : { vtep: entry.to.vtep };
-        return { mac: entry.mac, ...to, static: entry.static, ageS: Math.round(entry.ageS) };
+        return { mac: entry.mac, group: entry.group ?? "", ...to, static: entry.static, ageS: Math.round(entry.ageS) };
       }),
     };
   }

@@ -106,6 +106,7 @@ export function sandboxHandlers(
         ...{ publishAdd: publishAdd.map(portSpec), publishRemove: publishRemove.map(portSpec) },
         ...(service === undefined ? {} : { service }),
         ...present({ serviceWeight, availability }),
+        ...(Object.keys(request.settings).length === 0 ? {} : { settings: request.settings }),
         ...changedList("egress", request.egress, request.noEgress),
         ...changedList("ingress", request.ingress, request.noIngress),
       };

@@ -71,21 +71,22 @@ async function showRefused(session: CliSession, sandbox: string): Promise<void> 
 const fdbRow = (entry: FdbEntry__Output) => ({
   Mac: entry.mac,
   To: entry.to === "vtep" ? `vtep ${entry.vtep}` : portText(entry.port!),
-  Kind: entry.static ? "static" : "learned",
+  Kind: entry.group !== "" ? "group" : entry.static ? "static" : "learned",
+  Group: entry.group,
   AgeS: entry.ageS,
 });
 
 function registerFdb(program: Command, host: CliRun): void {
   addCommand(program, host, {
     usage: "fdb <network>",
-    summary: "Show the port or host behind each MAC address of a network",
+    summary: "Show the port or host behind each MAC address of a network, and who wants its multicast groups",
     examples: ["weft fdb prod"],
     async run(session, [network]) {
       const rows = [];
       for await (const { entries } of session.client.stream("diagnostics", "Fdb", { network: network! })) rows.push(...entries.map(fdbRow));
       session.printList(rows, {
         header: ["MAC", "TO", "KIND", "AGE"],
-        cells: (row) => [row.Mac, row.To, row.Kind, row.Kind === "static" ? "" : span(row.AgeS)],
+        cells: (row) => [row.Mac, row.To, `${row.Kind} ${row.Group}`.trim(), row.Kind === "static" ? "" : span(row.AgeS)],
         id: (row) => row.Mac,
         whole: [0],
       });

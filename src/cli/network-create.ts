@@ -138,6 +138,7 @@ export function registerCreate(parent: Command, host: CliRun): void {
       "weft network create -d overlay prod                               # across hosts, over VXLAN",
       "weft network create -d overlay --opt encrypted secret             # the same, encrypted",
       "weft network create -d macvlan -o parent=eth0.100 --subnet 10.4.0.0/24 vlan100     # on VLAN 100 of eth0",
+      "weft network create -d ipvlan -o parent=wlan0 --subnet 192.168.1.0/24 wifi         # all sandboxes use the MAC of wlan0",
       "weft network create -d routed --subnet 10.244.0.0/16 pods          # across hosts; each host gets its own 10.244.N.0/24",
       "weft network create -d routed --encapsulate never --subnet 10.245.0.0/16 plain    # the same, without VXLAN",
       "weft network create --ipam-driver dhcp --ipam-opt if=eth0 lan     # addresses from the plugin dhcp",
@@ -152,7 +153,7 @@ export function registerCreate(parent: Command, host: CliRun): void {
     ],
     run: (session, [name], flags) => create(session, name!, flags),
   })
-    .option("-d, --driver <driver>", "bridge, overlay, routed or macvlan (default: bridge)")
+    .option("-d, --driver <driver>", "bridge, overlay, routed, macvlan or ipvlan (default: bridge)")
     .option("--subnet <cidr>", "subnet, such as 10.1.0.0/24; repeatable", collectList)
     .option("--host-prefix <length>", "with -d routed: prefix length of each host's range (default: 24)")
     .option("--encapsulate <when>", "with -d routed: use VXLAN between hosts: auto, always or never (default: auto)")

@@ -7,9 +7,10 @@ import { parseExposed, parsePortSpec } from "../net/port-spec.ts";
 import { collect, collectList, integer } from "./command.ts";
 import { type EnvironmentFlags, environment, environmentOptions } from "./environment.ts";
 import { UsageError } from "./errors.ts";
+import { type SettingFlags, settingLabels, settingOptions } from "./setting-flags.ts";
 import { type AttachmentFlags, attachment, labels, link, pairs } from "./values.ts";
 
-export interface SandboxFlags extends EnvironmentFlags {
+export interface SandboxFlags extends EnvironmentFlags, SettingFlags {
   readonly network?: readonly string[];
   /** Older names in Docker. */
   readonly net?: readonly string[];
@@ -83,7 +84,7 @@ export const changedLists = ({ egress, ingress }: ListFlags) => ({
 
 export function sandboxOptions(command: Command): Command {
   return (
-    environmentOptions(command)
+    settingOptions(environmentOptions(command))
       .option(
         "--network <network>",
         "connect to a network: NET[,KEY=VALUE]... with the keys ip, ip6, mac, link-local-ip, alias, gw-priority, driver-opt; repeatable. Or host, none, or sandbox:NAME to share that sandbox's stack",
@@ -107,7 +108,7 @@ export function sandboxOptions(command: Command): Command {
       .option("--domainname <name>", "domain name inside the sandbox")
       .option("--add-host <host:ip>", "add a line to its /etc/hosts; the address host-gateway means this host; repeatable", collect)
       .option("--sysctl <net.key=value>", "set a sysctl of its network namespace; repeatable", collect)
-      .option("--ip <address>", "IPv4 address on the first network")
+      .option("--ip <address>", "IPv4 address on the first network, or dhcp to ask the DHCP server of a macvlan or ipvlan network")
       .option("--ip6 <address>", "IPv6 address on the first network")
       .option("--mac-address <mac>", "MAC address on the first network")
       .option(
@@ -220,7 +221,7 @@ export function createRequest(
     domainname: flags.domainname ?? "",
     extraHosts: (flags.addHost ?? []).map(addHost),
     sysctls: sysctls(flags.sysctl ?? []),
-    labels: labels(flags.label),
+    labels: { ...labels(flags.label), ...settingLabels(flags) },
     environment: environment(flags, caller),
     publish: portSpecs(flags.publish),
     expose: (flags.expose ?? []).map((text) => parsed(text, exposeMessage)),

@@ -17,6 +17,7 @@ import {
   weight,
 } from "./sandbox-flags.ts";
 import type { CliRun } from "./session.ts";
+import { type SettingFlags, settingChanges, settingLabels } from "./setting-flags.ts";
 import { seconds } from "./values.ts";
 
 export function register(program: Command, host: CliRun): void {
@@ -94,7 +95,7 @@ function registerInspect(parent: Command, host: CliRun): void {
   }).option("-f <format>", "same as --format");
 }
 
-interface UpdateFlags extends ListFlags {
+interface UpdateFlags extends ListFlags, SettingFlags {
   readonly publishAdd?: string[];
   readonly publishRm?: string[];
   readonly service?: string;
@@ -119,6 +120,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
       const { service, serviceWeight, availability = "" } = flags;
       const changes = {
         ...changedLists(flags),
+        settings: settingLabels(flags),
         ...{ publishAdd: portSpecs(flags.publishAdd), publishRemove: portSpecs(flags.publishRm), availability },
         ...(service === undefined ? {} : { service }),
         ...(serviceWeight === undefined ? {} : { serviceWeight }),
@@ -137,7 +139,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
     .option("--service <service>", 'make it a member of this service; "" for none')
     .option("--service-weight <number>", "its share of the service's new connections, relative to other members", weight)
     .option("--availability <state>", "active: gets new connections from the service; drain: gets none");
-  listOptions(command);
+  listOptions(settingChanges(command));
 }
 
 function registerRemove(parent: Command, host: CliRun): void {

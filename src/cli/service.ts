@@ -10,6 +10,7 @@ import { UsageError } from "./errors.ts";
 import { briefPorts, portsText } from "./ports.ts";
 import { portSpecs, refuseBoth } from "./sandbox-flags.ts";
 import type { CliRun, CliSession } from "./session.ts";
+import { type SettingFlags, settingChanges, settingLabels, settingOptions } from "./setting-flags.ts";
 import { type SleepFlags, sleepersText, sleepFields, sleepOptions, sleepRequest, sleepText } from "./sleep-flags.ts";
 import { textMap } from "./template/values.ts";
 import { figure } from "./text.ts";
@@ -185,7 +186,7 @@ export function serviceDocument(service: Service__Output) {
 
 // ── commands ──
 
-interface CreateFlags extends HealthFlags, SleepFlags {
+interface CreateFlags extends HealthFlags, SleepFlags, SettingFlags {
   readonly name?: string;
   readonly network?: readonly string[];
   readonly endpointMode?: string;
@@ -233,7 +234,7 @@ function registerCreate(parent: Command, host: CliRun): void {
         health: health(flags),
         ...(flags.drain === undefined ? {} : { drainMs: durationMs(flags.drain) }),
         publish: portSpecs(flags.publish),
-        labels: labels(flags.label),
+        labels: { ...labels(flags.label), ...settingLabels(flags) },
         domains: added,
         passwords: await passwords(session, "--password", flags.password),
         auth: flags.auth ?? "",
@@ -260,7 +261,7 @@ function registerCreate(parent: Command, host: CliRun): void {
     .option("--password <user=@file>", "visitors of the domains need this user's password, which is in the file; repeatable", collect)
     .option("--auth <url>", "ask a service whether a request to the domains may pass: http://SERVICE[:PORT][/PATH]")
     .option("-l, --label <key=value>", "set a label; repeatable", collect);
-  healthOptions(sleepOptions(command));
+  healthOptions(sleepOptions(settingOptions(command)));
 }
 
 function registerList(parent: Command, host: CliRun): void {
@@ -360,7 +361,7 @@ function registerMembers(parent: Command, host: CliRun): void {
     .option("--no-trunc", "don't truncate ids");
 }
 
-interface UpdateFlags extends Omit<HealthFlags, "health">, SleepFlags {
+interface UpdateFlags extends Omit<HealthFlags, "health">, SleepFlags, SettingFlags {
   readonly health?: string | false;
   readonly networkAdd?: readonly string[];
   readonly networkRm?: readonly string[];
@@ -401,6 +402,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
           : health({ ...rest, ...(given && { health: given }) }, before ? (await inspect(session, reference!)).health : null);
       if (flags.auth === "") throw new UsageError("--auth is empty: write http://SERVICE[:PORT][/PATH], or use --no-auth");
       const added = domains(flags.domainAdd);
+      const settings = Object.entries(settingLabels(flags));
       const { service } = await session.client.call("service", "Update", {
         service: reference!,
         networkAdd: (flags.networkAdd ?? []).map(network),
@@ -414,8 +416,8 @@ function registerUpdate(parent: Command, host: CliRun): void {
         health: changed,
         noHealth: given === false,
         ...(flags.drain === undefined ? {} : { drainMs: durationMs(flags.drain) }),
-        labelAdd: labels(flags.labelAdd),
-        labelRemove: [...(flags.labelRm ?? [])],
+        labelAdd: { ...labels(flags.labelAdd), ...Object.fromEntries(settings.filter(([, text]) => text !== "")) },
+        labelRemove: [...(flags.labelRm ?? []), ...settings.flatMap(([label, text]) => (text === "" ? [label] : []))],
         domainAdd: added,
         domainRemove: domains(flags.domainRm),
         passwordAdd: await passwords(session, "--password-add", flags.passwordAdd),
@@ -451,7 +453,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
     .option("--no-auth", "stop asking that service")
     .option("--label-add <key=value>", "label to add or change; repeatable", collect)
     .option("--label-rm <key>", "label to remove; repeatable", collect);
-  sleepOptions(command).option("--no-sleep", "wake the members, and keep them awake");
+  sleepOptions(settingChanges(command)).option("--no-sleep", "wake the members, and keep them awake");
   refuseBoth(command, "sleep");
   healthOptions(command).option("--no-health", "remove the health check");
   refuseBoth(command, "health");

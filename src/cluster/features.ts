@@ -7,6 +7,7 @@
 // To add a feature, add an entry to FEATURES. The manager looks for its users in each change of the rows, and refuses the first user while
 // a host lacks the feature (manager/needs.ts).
 import { forbidden, type WeftError } from "../base/errors.ts";
+import { SETTING_LABELS } from "../records/settings.ts";
 import type { Json } from "../store/store.ts";
 
 export interface Feature {
@@ -92,6 +93,14 @@ export const FEATURES: readonly Feature[] = [
     userIn: (key, value) => {
       const { service } = ((key.startsWith("service/") && value) || {}) as { readonly service?: { sleep?: unknown; name?: unknown } };
       return service?.sleep === undefined ? null : `service ${service.name}`;
+    },
+  },
+  {
+    // Without this, members on some hosts would have no limit, or leave with another address.
+    ...{ name: "settings", what: "services with --bandwidth, --egress-address or --advertise" },
+    userIn: (key, value) => {
+      const { service } = ((key.startsWith("service/") && value) || {}) as { readonly service?: { labels?: object; name?: unknown } };
+      return SETTING_LABELS.some((label) => label in (service?.labels ?? {})) ? `service ${service!.name}` : null;
     },
   },
 ];

@@ -16,6 +16,7 @@ export type NetavarkOrder = Readonly<z.output<typeof netavarkOrder>>;
 
 /** podman's Docker API sets options with Docker's names by itself. */
 const OPTION_NAMES: Readonly<Record<string, string>> = { mtu: "com.docker.network.driver.mtu" };
+const DHCP_OPTION = "weft.dhcp";
 const BRIDGE_OPTION = "com.docker.network.bridge.name";
 
 const texts = z
@@ -158,7 +159,10 @@ function refuseIneffective(given: PodmanNetwork): void {
   const found = [
     ...(hasRange(given) ? [RANGE] : []),
     ...(routes.length > 0 ? [`--route: leave it out, and add the route on the host with ${commands.join(", ")}`] : []),
-    ...(ipam.driver && ipam.driver !== "host-local"
+    ...(ipam.driver === "dhcp" && !given.options[NETWORK_OPTION] && !given.options.parent
+      ? [`--ipam-driver dhcp: leave it out, or add -o ${DRIVER_OPTION}=macvlan -o parent=INTERFACE`]
+      : []),
+    ...(ipam.driver && !["host-local", "dhcp"].includes(ipam.driver)
       ? [`--ipam-driver ${ipam.driver}: leave it out, because Weft assigns the addresses`]
       : []),
     ...(servers.length > 0 ? ["--dns: leave it out. Weft uses the host's DNS servers, or those in its setting resolvConf"] : []),
@@ -174,9 +178,10 @@ function networkOf(given: PodmanNetwork): WantedNetwork {
   const { [NETWORK_OPTION]: existing, [DRIVER_OPTION]: driver, ...rest } = given.options;
   if (hasRange(given)) throw ineffective([RANGE]);
   const renamed = Object.entries(rest).map(([key, value]) => [OPTION_NAMES[key] ?? key, value] as const);
+  const dhcp = given.ipam_options.driver === "dhcp" ? [[DHCP_OPTION, "true"] as const] : [];
   return {
     ...{ existing, name, driver, ipv6, internal },
-    options: Object.fromEntries([...renamed, ...(bridge ? [[BRIDGE_OPTION, bridge] as const] : [])]),
+    options: Object.fromEntries([...renamed, ...(bridge ? [[BRIDGE_OPTION, bridge] as const] : []), ...dhcp]),
     subnets: subnets.map(({ subnet, gateway }) => ({ subnet, gateway: gateway ?? undefined })),
   };
 }

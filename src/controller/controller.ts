@@ -14,6 +14,7 @@
 //   await controller.ensurePredefined();                                 creates the networks bridge, host and none
 //   ...
 //   await controller.removeTransient();                                  when the daemon stops: removes sandboxes of `run --rm`
+
 import type { NameRecords } from "../dns/names.ts";
 import type { GatewaySkips } from "../ipam/ipam.ts";
 import type { Id, NetworkRecord, PeerRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
@@ -73,8 +74,10 @@ import { type Context, type ControllerOptions, createContext, type NetworkHold, 
 import type { Caller, Destination, Refused } from "./state/refusals.ts";
 import { State } from "./state/state.ts";
 import type { DoorHost, Sizes, Sleeper, UpdateSandboxRequest } from "./types.ts";
+import { followBandwidths } from "./upkeep/bandwidth.ts";
 import { ClusterFollower } from "./upkeep/cluster/follower.ts";
 import { yieldsToOthers } from "./upkeep/cluster/host-drain.ts";
+import { renewLeases } from "./upkeep/dhcp.ts";
 import { discardNetwork, discardPeer, discardSandbox, discardService, storedSandboxIds } from "./upkeep/discard.ts";
 import { EventLog } from "./upkeep/events.ts";
 import { followMtu } from "./upkeep/link-mtu.ts";
@@ -83,6 +86,7 @@ import { createRangeRoutes } from "./upkeep/ranges.ts";
 import { auditHost, configureAgain } from "./upkeep/repair.ts";
 import { type RestoreReport, restore } from "./upkeep/restore.ts";
 import { type EngineTask, hasContainerEnded, refuseContainer } from "./views/containers.ts";
+import { discoveringNetworks } from "./views/discovery.ts";
 import { addressesOfService, doorSandboxes, doorService, isDoorInUse, serviceNamed, servicesWithDomains } from "./views/doors.ts";
 import { endsOfSandbox, judge, listEnds, openConnections, outsideName } from "./views/ends.ts";
 import { explain } from "./views/explain.ts";
@@ -258,6 +262,18 @@ const DOORS = {
 };
 
 /** For services whose members sleep (src/sleep). */
+/** What sandboxes have from the host's LAN, and their share of it. */
+const LAN = {
+  renewLeases,
+  followBandwidths,
+  discoveringNetworks,
+  /** Replaces the warnings of discovery in `weft status`. */
+  warnOfDiscovery({ warnings }: Context, texts: readonly string[]): void {
+    for (const key of warnings.keys()) if (key.startsWith("discovery ")) warnings.delete(key);
+    for (const text of texts) warnings.set(`discovery ${text}`, text);
+  },
+};
+
 const SLEEP = {
   /** `kind`: "program", "machine", or a container engine. */
   attach: ({ sleepers }: Context, kind: string, sleeper: Sleeper): void => void sleepers.set(kind, sleeper),
@@ -344,6 +360,7 @@ export class CnmController {
   readonly faults: Bound<typeof FAULTS>;
   readonly doors: Bound<typeof DOORS>;
   readonly sleep: Bound<typeof SLEEP>;
+  readonly lan: Bound<typeof LAN>;
   readonly events: Pick<EventLog, "follow" | "kept">;
   /** Keeps this host in line with its cluster. */
   readonly clusterHost: ClusterFollower;
@@ -363,6 +380,7 @@ export class CnmController {
     this.faults = bind(context, FAULTS);
     this.doors = bind(context, DOORS);
     this.sleep = bind(context, SLEEP);
+    this.lan = bind(context, LAN);
     this.clusterHost = new ClusterFollower(context, (...event) => this.#events.ofNode(...event));
     this.#events = new EventLog(context, Date.parse(context.clock.nowIso()) * 1000);
     this.events = this.#events;

@@ -159,6 +159,8 @@ export interface StartedProgram {
 
 /** Ports to remove are given as they were published, or just by the sandbox's port. */
 export interface UpdateSandboxRequest {
+  /** New values for the labels of records/settings.ts. An empty one removes its label. */
+  settings?: Readonly<Record<string, string>>;
   publishAdd?: PortSpec[];
   publishRemove?: PortSpec[];
   /** Empty: the sandbox leaves its service. */

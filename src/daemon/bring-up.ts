@@ -23,6 +23,7 @@ import { parseEntryAhead } from "../controller/state/state.ts";
 import { RECONCILE_INTERVAL_MS } from "../controller/upkeep/pools.ts";
 import { WeftDatapath } from "../datapath/datapath.ts";
 import type { DatapathLog, DatapathOptions } from "../datapath/datapath-api.ts";
+import { LanDhcp } from "../dhcp/client.ts";
 import { EmbeddedDns } from "../dns/dns.ts";
 import { hostNameServers, resolverFiles } from "../dns/resolv-conf.ts";
 import type { DockerPlugin } from "../docker/plugin.ts";
@@ -59,6 +60,7 @@ import { removeAbandoned, removeOldLogs } from "./abandoned.ts";
 import { createCluster, managerPlaces } from "./cluster.ts";
 import { sandboxesOf } from "./fault-hosts.ts";
 import type { OpenNode } from "./kubernetes.ts";
+import { startLan } from "./lan.ts";
 import { outside, ROOTLESS } from "./outside.ts";
 import { hasPasta, hostAddresses } from "./rootless.ts";
 import { startSleep } from "./sleep.ts";
@@ -154,6 +156,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   faults.follow(sandboxesOf(controller, cluster, () => config.nodeName));
   await startUpkeep(startup, controller, nat, host);
   teardown.push("sleeping services", startSleep(config.stateDir, log, store, controller, datapath));
+  teardown.push("leases, discovery and bandwidths", startLan(log, store, host, controller));
   await addition?.({ controller, names, datapath }, startup);
 
   const [{ serve }, { createDoors }] = await lateModules();
@@ -423,6 +426,7 @@ async function startController({ config, log, teardown }: Startup, subsystems: S
     programs: new Programs(native(), stateDir),
     namespaces: new NativeNamespaces(native()),
     healthProbe: healthProbe(native()),
+    dhcp: new LanDhcp(native()),
     ...machineHost({ config, log }),
     drivers: new DriverRegistry(builtinDrivers(subsystems.underlay)),
     ipam: new IpamRegistry(

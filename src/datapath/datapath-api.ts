@@ -115,6 +115,8 @@ export interface DatapathStats {
 export interface FdbEntry {
   readonly domain: string;
   readonly mac: MacText;
+  /** Set if `to` wants a multicast group: its address, or "all IPv4" and "all IPv6". The VTEP may then be "all". */
+  readonly group?: string;
   readonly to: { readonly port: string } | { readonly vtep: AddressText };
   readonly static: boolean;
   /** The time since the MAC last sent a frame; 0 for static entries. */

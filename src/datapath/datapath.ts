@@ -14,6 +14,7 @@ import { ABI_VERSION } from "../../wasm/shared/abi.ts";
 import { MEMORY_LENGTH } from "../../wasm/shared/layout.ts";
 import { FDB_SLOTS_DEFAULT, FDB_SLOTS_MAX, RULE_MAX } from "../../wasm/shared/limits.ts";
 import { VXLAN_PORT } from "../../wasm/shared/protocol.ts";
+import { systemClock, systemTimers } from "../base/clock.ts";
 import { forbidden, invalidArgument } from "../base/errors.ts";
 import { COMPILED_ENGINE_PATH, ENGINE_RELEASE_PATH } from "../base/paths.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
@@ -58,6 +59,7 @@ import { openKernelPath } from "./kernel-path.ts";
 import { missingText } from "./macvlan-parents.ts";
 import type { Notice } from "./messages.ts";
 import { compileEngine } from "./module.ts";
+import { Snooping } from "./multicast/snooping.ts";
 import { closePorts } from "./open-ports.ts";
 import { readRefusals } from "./refusals.ts";
 import { Repair } from "./repair.ts";
@@ -98,6 +100,14 @@ export class WeftDatapath implements DatapathService {
   readonly #connections = new ConnectionWatch(this.#state);
   /** Clients that wait for sleeping services. */
   readonly calls = new Calls(this.#state);
+  readonly #snooping = new Snooping({
+    ...{ names: this.#state.names, clock: systemClock, timers: systemTimers },
+    // A worker that has just died gets all groups again when its successor has heard one.
+    change: (changes) => {
+      for (const { client } of this.#state.shards) client.request({ kind: "groups", ...changes }).catch(() => {});
+    },
+    query: (domain, frame) => void this.#state.shards[0]?.client.request({ kind: "query", domain, frame }).catch(() => {}),
+  });
   readonly waiting = new WaitingDatagrams(this.#state);
   #prepared: Promise<Prepared> | null = null;
   #auditTimer: NodeJS.Timeout | undefined;
@@ -235,6 +245,7 @@ export class WeftDatapath implements DatapathService {
       clearInterval(this.#auditTimer);
       this.#repair.watchParents(false);
       this.#captures.endAll();
+      this.#snooping.end();
       state.knownFlows.end();
       if (cables !== null) await uplinks.release().catch((error: Error) => state.log("warn", error.message));
       await this.#supervisor.stop();
@@ -268,6 +279,9 @@ export class WeftDatapath implements DatapathService {
         break;
       case "waiting":
         this.waiting.save(notice.changes);
+        break;
+      case "heard":
+        if (this.#state.settings !== null) this.#snooping.heard(notice.heard);
         break;
       case "port-failed":
         this.#repair.portFailed(names.port(notice.port) ?? `#${notice.port}`, notice.error);
@@ -351,7 +365,8 @@ export class WeftDatapath implements DatapathService {
 
   async dumpFdb(domain?: string): Promise<readonly FdbEntry[]> {
     this.#checkQuestion(domain);
-    return await dumpFdb(this.#state, domain);
+    const groups = this.#snooping.entries().filter((entry) => domain === undefined || entry.domain === domain);
+    return [...(await dumpFdb(this.#state, domain)), ...groups];
   }
 
   async dumpNeighbors(domain?: string): Promise<readonly NeighborEntry[]> {

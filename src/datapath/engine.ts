@@ -117,6 +117,16 @@ export interface EngineExports extends TableCalls {
   /** Describes one of them at ARGUMENTS (WAITING_*). `from`: 0, and then the last result. Call it only while there are changes. */
   heldChange(from: number): number;
 
+  // ── multicast groups (multicast/snooping.ts) ──
+  /** Returns how many bytes GROUP_LOG has, and empties it. */
+  groupsHeard(): number;
+  /** Adds or removes a key of GROUPS. */
+  groupSet(last: number, place: number, isWanted: number): void;
+  /** Makes the domain's groups of one family go only where they are wanted. */
+  groupsSnoop(domain: number, isIpv6: number): void;
+  /** Floods the query at ARGUMENTS to the domain's ports and VTEPs, except its uplink. */
+  groupsAsk(domain: number, length: number): void;
+
   // ── several workers (shard/shard-learned.ts) ──
   /** Sets which of the host's workers the engine belongs to, and how many there are. `reset` makes it the only one. */
   workerSet(number: number, count: number): void;

@@ -1,7 +1,9 @@
-// The parents of macvlan networks: which frames their packet sockets accept. This follows from the declared ports: from the MACs of the
-// stations in the domains of a parent's uplinks. The interfaces belong to the host, and may be deleted and recreated at any time
-// (repair.ts).
+// The parents of macvlan and ipvlan networks: which frames their packet sockets accept. This follows from the declared ports: from the MACs
+// or addresses of the stations in the domains of a parent's uplinks. The interfaces belong to the host, and may be deleted and recreated at
+// any time (repair.ts).
+import { parseAddress } from "../net/address.ts";
 import { DEAF, filtersVlans, hasInterface, type Listening, listenPacketPort } from "../ports/packet.ts";
+import { macWords } from "./address-codec.ts";
 import type { DatapathLog } from "./datapath-api.ts";
 import type { OpenPortDeclaration, PortDeclaration } from "./declarations.ts";
 import { LOST, type OpenPort } from "./open-ports.ts";
@@ -25,6 +27,7 @@ export const isWithoutParent = ({ port, fd }: OpenPort): boolean => port.kind ==
 
 interface Accepted {
   readonly macs: Set<string>;
+  readonly tails: Set<number>;
   everything: boolean;
   vlans: boolean;
 }
@@ -34,7 +37,8 @@ function acceptedBy(declared: Iterable<PortDeclaration>): Map<string, Accepted> 
   const all = [...declared];
   const parentOf = new Map<string, string>();
   const accepted = new Map<string, Accepted>();
-  for (const port of all) if (port.kind === "packet") accepted.set(port.id, { macs: new Set(), everything: false, vlans: false });
+  for (const port of all)
+    if (port.kind === "packet") accepted.set(port.id, { macs: new Set(), tails: new Set(), everything: false, vlans: false });
   for (const port of all) {
     if (port.kind !== "uplink") continue;
     parentOf.set(port.domain, port.parent);
@@ -45,10 +49,17 @@ function acceptedBy(declared: Iterable<PortDeclaration>): Map<string, Accepted> 
   }
   for (const port of all) {
     const isStation = port.kind === "machine" || (port.kind === "tap" && !port.isService);
-    if (isStation) accepted.get(parentOf.get(port.domain) ?? "")?.macs.add(port.mac);
+    const parent = isStation ? accepted.get(parentOf.get(port.domain) ?? "") : undefined;
+    if (!isStation || parent === undefined) continue;
+    if (port.addresses === undefined) parent.macs.add(port.mac);
+    else for (const tail of [...port.addresses.map(tailOf), derivedTail(port.mac)]) parent.tails.add(tail);
   }
   return accepted;
 }
+
+const tailOf = (address: string): number => Number(parseAddress(address).value & 0xffffffffn);
+/** How the IPv6 addresses end that a kernel derives from the MAC (RFC 4291 appendix A). */
+const derivedTail = (mac: string): number => (0xfe000000 | (macWords(mac)[1] & 0xffffff)) >>> 0;
 
 export class ParentFilters {
   /** The filter of each socket, by the number of its opening. */
@@ -76,14 +87,15 @@ export class ParentFilters {
   }
 }
 
-function listeningOf({ macs, everything, vlans }: Accepted, fd: number): Listening {
-  return { macs, everything, promiscuous: everything || (vlans && macs.size > 0 && filtersVlans(fd)) };
+function listeningOf({ macs, tails, everything, vlans }: Accepted, fd: number): Listening {
+  return { macs, tails, everything, promiscuous: everything || (vlans && macs.size + tails.size > 0 && filtersVlans(fd)) };
 }
 
 function isSame(a: Listening, b: Listening): boolean {
   return (
     a.everything === b.everything &&
     a.promiscuous === b.promiscuous &&
+    [...a.tails].join() === [...b.tails].join() &&
     a.macs.size === b.macs.size &&
     [...a.macs].every((mac) => b.macs.has(mac))
   );

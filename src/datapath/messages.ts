@@ -159,6 +159,9 @@ export interface Protocol {
   dismiss: { request: { kind: "dismiss"; domain: number; addresses: Uint8Array }; reply: null };
   /** Receives a frame again that has waited in an earlier engine. It starts with its virtio-net header. */
   replay: { request: { kind: "replay"; port: number; frame: Uint8Array }; reply: null };
+  groups: { request: { kind: "groups" } & GroupChanges; reply: null };
+  /** Floods a query for multicast groups. */
+  query: { request: { kind: "query"; domain: number; frame: Uint8Array }; reply: null };
   /** Makes the engine trap, for tests. */
   trap: { request: { kind: "trap" }; reply: null };
   /** Ends the loop; the poller releases all descriptors. */
@@ -181,6 +184,7 @@ export type Notice =
   /** Records of CALLS. */
   | { readonly notice: "called"; readonly calls: Uint8Array<ArrayBuffer> }
   | { readonly notice: "waiting"; readonly changes: readonly WaitingChange[] }
+  | { readonly notice: "heard"; readonly heard: readonly Heard[] }
   | { readonly notice: "port-failed"; readonly port: number; readonly error: string }
   /** Records of the capture ring. The main thread acknowledges them with `captured`. */
   | { readonly notice: "captured"; readonly records: Uint8Array<ArrayBuffer>; readonly lost: number };
@@ -192,6 +196,23 @@ export interface WaitingChange {
   readonly holdS: number;
   /** With its virtio-net header. */
   readonly frame: Uint8Array;
+}
+
+/** A record of GROUP_LOG. */
+export interface Heard {
+  readonly domain: number;
+  readonly station: number;
+  /** HEARD_* */
+  readonly kind: number;
+  readonly isIpv6: boolean;
+  readonly frame: Uint8Array;
+}
+
+export interface GroupChanges {
+  /** The arguments of `groupSet`, one call after the other. */
+  readonly keys: Uint32Array;
+  /** The arguments of `groupsSnoop`, which is called last. */
+  readonly snooped: readonly (readonly [domain: number, isIpv6: number])[];
 }
 
 export type FromWorker = { readonly id: number; readonly reply: unknown } | { readonly id: number; readonly failure: string } | Notice;

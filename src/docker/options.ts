@@ -55,6 +55,10 @@ export function readNetworkOptions(options: DockerOptions): NetworkOptions {
   if (gateway !== undefined && gateway !== "true" && gateway !== "false")
     throw invalidArgument(`invalid value ${gateway} for ${GATEWAY_OPTION}: use true or false`);
   refuseMisspelt(Object.keys(rest), [NETWORK_OPTION, DRIVER_OPTION, GATEWAY_OPTION, ...LIMIT_OPTIONS]);
+  if (TRUE.includes(rest["weft.dhcp"] ?? ""))
+    throw invalidArgument(
+      "weft.dhcp can't work, because Docker assigns the addresses: leave it out, and use an --ip-range that the server doesn't",
+    );
   const hasGateway = gateway === "true" || limit !== undefined;
   for (const [key, text] of Object.entries(rest)) {
     const own = OF_GATEWAY_BRIDGE.get(key);
@@ -89,6 +93,7 @@ const OF_GATEWAY_BRIDGE = new Map<string, { readonly accepted: readonly string[]
     // An isolated network is internal, and has no egress through any bridge.
     "com.docker.network.bridge.gateway_mode_ipv4": { accepted: ["nat", "isolated"], remedy: ON_THAT_BRIDGE },
     "com.docker.network.bridge.gateway_mode_ipv6": { accepted: ["nat", "isolated"], remedy: ON_THAT_BRIDGE },
+    "weft.discover": { accepted: [], remedy: "leave it out" },
     "com.docker.network.host_ipv4": { accepted: [], remedy: ON_THAT_BRIDGE },
     "com.docker.network.host_ipv6": { accepted: [], remedy: ON_THAT_BRIDGE },
   }),

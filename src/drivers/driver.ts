@@ -30,6 +30,13 @@ export interface Underlay {
   readonly vxlanPort: number;
 }
 
+/** An interface of the host, or a VLAN on it. */
+export interface Parent {
+  readonly interfaceName: string;
+  /** The VLAN; 0: untagged frames. */
+  readonly vid: number;
+}
+
 /** An interface in the daemon's own namespace. */
 export type HostLink = Pick<LinkInfo, "name" | "mac" | "mtuBytes">;
 
@@ -61,6 +68,8 @@ export interface EndpointDraft {
   readonly ipv6: string | null;
   /** The MAC address that the user requested, in canonical form; null: none. */
   readonly mac: string | null;
+  /** False if `mac` is only there because an IPAM plugin had to know it. */
+  readonly isMacChosen?: boolean;
   /** MAC addresses on the network, and on other networks that share its link. */
   readonly takenMacs: ReadonlySet<string>;
   /** MAC addresses of the host's interfaces. Only set if the user requested a MAC address and the network uses such an interface. */
@@ -140,8 +149,8 @@ export interface Driver {
   readonly addressSpace: AddressSpace | null;
   /** Whether its networks work without addresses (`--ipam-driver null`). */
   readonly withoutAddresses?: boolean;
-  /** Whether the host gets an address in its subnets. If so, they must not overlap the host's own. */
-  readonly joinsHost: boolean;
+  /** Reports whether the host gets an address in the network's subnets. If so, they must not overlap the host's own. */
+  joinsHost(draft: Pick<NetworkRecord, "options">): boolean;
   /** Returns the families in which no gateway address is reserved unless the user sets one. Absent: none. */
   skipsGateway?(draft: Pick<NetworkRecord, "options" | "internal">): GatewaySkips;
   /** Whether its networks can have no gateway. Sandboxes that are only on such networks then need another network for egress. */
@@ -165,6 +174,12 @@ export interface Driver {
   /** Throws a WeftError if the network can't be created. */
   createNetwork(draft: NetworkDraft, host: DriverHost): Promise<DriverState>;
   declareNetwork(network: NetworkRecord, peers: readonly PeerRecord[]): Declaration;
+  /** Names the host's interface that the network's sandboxes are stations behind, and whether they use its MAC. Null: there is none. */
+  parentOf?(network: NetworkRecord): (Parent & { readonly sharesMac: boolean }) | null;
+  /** Reports whether sandboxes get their addresses from the parent's DHCP server unless they ask for others. */
+  usesDhcp?(network: NetworkRecord): boolean;
+  /** Returns where the network's programs find devices by mDNS and SSDP: "lan", or interfaces of the host. Null: nowhere. */
+  discoversOn?(network: NetworkRecord): readonly string[] | null;
   /** Returns the network's interfaces in the daemon's own namespace. They are configured after the declaration is applied. */
   hostInterfaces(network: NetworkRecord): readonly HostInterface[];
   /** Describes how the host routes for the network. Absent or undefined: it doesn't. */
@@ -183,7 +198,7 @@ export interface Driver {
     draft: EndpointDraft,
     host: DriverHost,
   ): { readonly mac: string | null; readonly driverState: DriverState };
-  join(network: NetworkRecord, endpoint: Pick<EndpointRecord, "ipv4" | "ipv6">): Join;
+  join(network: NetworkRecord, endpoint: Pick<EndpointRecord, "ipv4" | "ipv6" | "dhcp">): Join;
   /** The endpoint has joined: its interfaceName is set. */
   declareEndpoint(network: NetworkRecord, endpoint: EndpointRecord, namespacePath: string): Declaration;
   /**

@@ -77,9 +77,10 @@ function parse<S extends OptionSchema>(
 
 /** Options that belong to one driver. Configuration-only networks need them to find an option's driver. */
 const OPTION_DRIVERS: readonly (readonly [RegExp, string])[] = [
-  [/^(?:parent|macvlan_mode)$/, "macvlan"],
+  [/^(?:parent|macvlan_mode|weft\.dhcp)$/, "macvlan"],
+  [/^ipvlan_(?:mode|flag)$/, "ipvlan"],
   [/^(?:encrypted|com\.docker\.network\.driver\.overlay\..+)$/, "overlay"],
-  [/^com\.docker\.network\.bridge\./, "bridge"],
+  [/^(?:com\.docker\.network\.bridge\.|weft\.discover$)/, "bridge"],
 ];
 
 /** Returns the remedy for an unknown option. */

@@ -2,6 +2,7 @@
 import { invalidArgument } from "../base/errors.ts";
 import { BridgeDriver } from "./bridge/bridge.ts";
 import type { Driver, Drivers, Underlay } from "./driver.ts";
+import { IpvlanDriver } from "./ipvlan/ipvlan.ts";
 import { MacvlanDriver } from "./macvlan/macvlan.ts";
 import { OverlayDriver } from "./overlay/overlay.ts";
 import { RoutedDriver } from "./routed/routed.ts";
@@ -12,6 +13,7 @@ export const builtinDrivers = (underlay: Underlay | null = null): Driver[] => [
   new OverlayDriver(underlay),
   new RoutedDriver(underlay),
   new MacvlanDriver(),
+  new IpvlanDriver(),
   new HostDriver(),
   new NullDriver(),
 ];

@@ -1,9 +1,5 @@
 // DHCPv4 for a client with a known address (RFC 2131): a message in, the frame of the answer out.
 //
-//   0  op · htype · hlen · hops      16  yiaddr, the client's address by us     236  magic cookie
-//   4  xid                           20  siaddr                                 240  options: code · length · data
-//   8  secs · flags                  24  giaddr, a relay agent's 12  ciaddr, the client's own      28  chaddr, its MAC; then sname and file
-//
 // Some options depend on how clients interpret them:
 // - Clients that read classless routes (121) ignore the router (3), so the default route is among them (RFC 3442). So is a route to the DNS
 //   server, which is on the link, but in no subnet.
@@ -11,54 +7,34 @@
 // - udhcpc has room for 576 bytes. Options that don't fit are left out, and never moved into the fields `sname` and `file`, where many
 //   clients don't look for them.
 // - The search list is compressed (RFC 3397), and continues in a second option if it is longer than one may be (RFC 3396).
+import {
+  CHADDR_AT,
+  COOKIE,
+  COOKIE_AT,
+  FLAG_BROADCAST,
+  MESSAGE_BYTES_MIN,
+  OPTION,
+  OPTIONS_AT,
+  optionsOf,
+  SNAME_AT,
+  TYPE,
+} from "../net/dhcp.ts";
 import { datagramFrame, u16, u32, type Way } from "./frames.ts";
 import { compressedNames, type Lease, type Notice, SERVICE } from "./lease.ts";
 
 export const SERVER_PORT = 67;
 const CLIENT_PORT = 68;
 
-const CHADDR_AT = 28;
-const SNAME_AT = 44;
-const FILE_AT = 108;
-const COOKIE_AT = 236;
-const OPTIONS_AT = 240;
-const COOKIE = 0x63825363;
 const BOOTREQUEST = 1;
 const BOOTREPLY = 2;
 const ETHERNET = 1;
-const FLAG_BROADCAST = 0x8000;
 const OPTION_BYTES_MAX = 255;
-/** Some clients drop shorter messages (RFC 1542 section 2.1). */
-const MESSAGE_BYTES_MIN = 300;
 /** The IP packet size that every client accepts (RFC 2131 section 2). */
 const PACKET_BYTES_MIN = 576;
 const HEADERS_BYTES = 20 + 8;
 
-const TYPE = { DISCOVER: 1, OFFER: 2, REQUEST: 3, DECLINE: 4, ACK: 5, NAK: 6, RELEASE: 7, INFORM: 8 } as const;
-
-// RFC 2132; 80: RFC 4039; 119: RFC 3397; 121: RFC 3442
-const PAD = 0;
-const SUBNET_MASK = 1;
-const ROUTER = 3;
-const DNS_SERVER = 6;
-const HOSTNAME = 12;
-const DOMAIN = 15;
-const MTU = 26;
-const REQUESTED_ADDRESS = 50;
-const LEASE_TIME = 51;
-const OVERLOAD = 52;
-const MESSAGE_TYPE = 53;
-const SERVER = 54;
-const REQUESTED_OPTIONS = 55;
-const REASON = 56;
-const PACKET_BYTES = 57;
-const RENEWAL_TIME = 58;
-const REBINDING_TIME = 59;
-const CLIENT = 61;
-const RAPID_COMMIT = 80;
-const SEARCH = 119;
-const ROUTES = 121;
-const END = 255;
+const { SUBNET_MASK, ROUTER, DNS_SERVER, HOSTNAME, DOMAIN, MTU, SEARCH, ROUTES, LEASE_TIME, RENEWAL_TIME, REBINDING_TIME } = OPTION;
+const { MESSAGE_TYPE, SERVER, CLIENT, REQUESTED_ADDRESS, REQUESTED_OPTIONS, REASON, PACKET_BYTES, RAPID_COMMIT, END } = OPTION;
 
 const LEASE_S = 3600;
 /** The defaults of RFC 2131 section 4.4.5: half and 7/8 of the lease time. */
@@ -125,30 +101,12 @@ export function answerDhcpv4(message: Buffer, lease: Lease, notice: Notice): Buf
 }
 
 function readRequest(bytes: Buffer, mac: Buffer, notice: Notice): Request | null {
-  if (bytes.length < OPTIONS_AT || bytes.readUInt32BE(COOKIE_AT) !== COOKIE) return null;
+  const options = optionsOf(bytes);
+  if (options === null) return null;
   if (bytes[0] !== BOOTREQUEST || bytes[1] !== ETHERNET || bytes[2] !== mac.length) return null;
   const isRelayed = !bytes.subarray(24, 28).equals(NOWHERE);
   if (isRelayed || !bytes.subarray(CHADDR_AT, CHADDR_AT + mac.length).equals(mac)) return null;
-  const options = new Map<number, Buffer>();
-  readOptions(bytes.subarray(OPTIONS_AT), options);
-  const overload = options.get(OVERLOAD)?.[0] ?? 0;
-  if (overload & 1) readOptions(bytes.subarray(FILE_AT, COOKIE_AT), options);
-  if (overload & 2) readOptions(bytes.subarray(SNAME_AT, FILE_AT), options);
   return { bytes, ciaddr: bytes.subarray(12, 16), options, notice };
-}
-
-/** Stops at a truncated option. If an option occurs several times, its parts are joined (RFC 3396). */
-function readOptions(field: Buffer, options: Map<number, Buffer>): void {
-  for (let at = 0; at < field.length && field[at] !== END; ) {
-    const code = field[at++]!;
-    if (code === PAD) continue;
-    const end = at + 1 + (field[at] ?? field.length);
-    if (end > field.length) return;
-    const data = field.subarray(at + 1, end);
-    const before = options.get(code);
-    options.set(code, before === undefined ? data : Buffer.concat([before, data]));
-    at = end;
-  }
 }
 
 /** The options that the client asks for, in its order. The subnet mask is always included, before the router (RFC 2132 section 3.3). */

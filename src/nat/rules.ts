@@ -27,6 +27,7 @@ import { PROTOCOL_NUMBERS } from "../net/port-spec.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import { guardChains, guardSets, sharedSets } from "./guards.ts";
 import { callerChains, callerSets, keptSources } from "./kept-callers.ts";
+import { parentRules, stationChains, stationSets } from "./parents.ts";
 import { type Collection, chain, collection, collectionLines, outermost, prefixSet, quoted, TABLE } from "./table.ts";
 import type { GatewayMode, NatFamily, NatNetwork, NatPlan, NearRange, Opened, Publication } from "./types.ts";
 
@@ -46,7 +47,8 @@ export interface Rules {
 export const NO_RULES = `table ${TABLE}\ndelete table ${TABLE}\n`;
 
 /** Reports whether the plan needs a table. */
-export const needsRules = ({ networks, tunnels = [] }: NatPlan): boolean => networks.length + tunnels.length > 0;
+export const needsRules = ({ networks, tunnels = [], stations = [] }: NatPlan): boolean =>
+  networks.length + tunnels.length + stations.length > 0;
 
 /** The table for a plan; null if none is needed. */
 export function rulesOf(plan: NatPlan, opened: Opened, linux = LINUX): Rules | null {
@@ -63,6 +65,8 @@ export function rulesOf(plan: NatPlan, opened: Opened, linux = LINUX): Rules | n
       ...guarded(opened),
       ...maps(plan.publications),
       ...callerSets(plan),
+      ...stationSets(plan),
+      ...departureMaps(plan),
     ],
     chains: chains({ ...plan, networks }, opened.ipv6 === "all", linux),
   };
@@ -122,6 +126,12 @@ function sets(networks: readonly NatNetwork[]): Collection[] {
   }
   return all;
 }
+
+const departureMaps = ({ departures }: NatPlan): Collection[] =>
+  (departures === undefined ? [] : [4, 6]).map((digit) => {
+    const elements = departures!.filter(({ from }) => isIpv6(from) === (digit === 6)).map(({ from, as }) => `${from} : ${as}`);
+    return collection("map", `departures${digit}`, `ipv${digit}_addr : ipv${digit}_addr`, elements);
+  });
 
 const isExposed = ({ exposed }: NatNetwork): boolean => exposed !== undefined;
 
@@ -289,6 +299,7 @@ function chains(plan: NatPlan, closesIpv6: boolean, linux: number): string[] {
   return [
     ...guardChains(plan),
     ...callerChains(plan),
+    ...stationChains(plan),
     ...chain(
       "published",
       lookups(true).map(({ ip, key, map }) => `${WITH_PORTS} dnat ${ip} to ${key} map ${map}`),
@@ -380,6 +391,7 @@ function forwardChains(closesIpv6: boolean, plan: Pick<NatPlan, "networks" | "ne
         "oifname @internal drop",
         // If an uplink has a smaller MTU than the network, and ICMP is filtered, large segments would never arrive.
         CLAMP,
+        ...parentRules(plan),
         "ct state established,related accept",
         // Connection tracking doesn't translate these, so they would leave with the sandbox's address.
         "ct state invalid ip saddr . iifname @hairpin4 drop",
@@ -398,7 +410,7 @@ function forwardChains(closesIpv6: boolean, plan: Pick<NatPlan, "networks" | "ne
  * Only packets that a sandbox or the host itself sends get another source. With br_netfilter, frames between members of other programs'
  * bridges pass here too, and may have addresses from the same subnets.
  */
-function sourceChains({ networks, source, own }: NatPlan, linux: number): string[] {
+function sourceChains({ networks, source, own, departures }: NatPlan, linux: number): string[] {
   const fixed = networks.flatMap(({ internal, ipv4, ipv6 }) =>
     [ipv4, ipv6].flatMap((family, index) => {
       if (family === null || internal || !translates(family) || !family.masquerade || family.source === null) return [];
@@ -418,7 +430,8 @@ function sourceChains({ networks, source, own }: NatPlan, linux: number): string
         return [local, `meta nfproto ${family} fib saddr type local`].map((from) => `oifname ${quoted(interfaceName)} ${from} ${become}`);
       }),
     );
-  const outward = [...fixed, "ip saddr @masquerade4 masquerade", "ip6 saddr @masquerade6 masquerade"];
+  const chosen = departures === undefined ? [] : PROTOCOLS.map(([ip, , digit]) => `snat ${ip} to ${ip} saddr map @departures${digit}`);
+  const outward = [...chosen, ...fixed, "ip saddr @masquerade4 masquerade", "ip6 saddr @masquerade6 masquerade"];
   return [
     ...chain("outward", outward),
     ...chain(

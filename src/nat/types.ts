@@ -29,6 +29,8 @@ export interface NatNetwork {
   readonly interfaceName: string;
   /** The host's interface for packets to the parts of the subnet that other hosts have. Absent: there are none. */
   readonly transitName?: string;
+  /** The only interface that it exchanges packets with, apart from networks with the same one. All pass there. Absent: any interface. */
+  readonly parent?: string;
   /** Whether its sandboxes reach each other through the host, so that clients of translated ports keep their address. */
   readonly keepsCallers?: boolean;
   /** Nothing is forwarded to or from it. */
@@ -121,7 +123,23 @@ export interface NearRange {
   readonly isShut?: boolean;
 }
 
+/** An address of a sandbox that shares the MAC of one of the host's interfaces. */
+export interface Station {
+  readonly parent: string;
+  readonly address: string;
+}
+
+/** An address of a sandbox, and the one of the host with which its packets leave. */
+export interface Departure {
+  readonly from: string;
+  readonly as: string;
+}
+
 export interface NatPlan {
+  /** Absent: there are none. */
+  readonly stations?: readonly Station[];
+  /** Absent: all sandboxes leave as their networks say. */
+  readonly departures?: readonly Departure[];
   /** Absent: no such packets arrive. */
   readonly near?: readonly NearRange[];
   /** Absent: no network is shared with other hosts' sandboxes. */

@@ -106,6 +106,7 @@ export interface MachineOptions {
  */
 export interface PacketListening {
   macs: string[];
+  tails?: number[];
   add: string[];
   remove: string[];
   everything: boolean;
@@ -322,9 +323,10 @@ export interface Native {
   ignorePathMtu(fd: number): void;
   /**
    * Opens a packet socket on an interface that only receives requests to DHCP servers and router solicitations. `onRequest` is called when
-   * one has arrived, once after each time that `takeRequest` has returned null. It doesn't keep the process alive.
+   * one has arrived, once after each time that `takeRequest` has returned null. It doesn't keep the process alive. With `answersOn`, it
+   * only receives the answers of DHCPv4 servers on this VLAN instead, without their tags; 0: untagged ones.
    */
-  openRequests(namespace: string | null, interfaceName: string, onRequest: () => void): Promise<number>;
+  openRequests(namespace: string | null, interfaceName: string, onRequest: () => void, answersOn?: number): Promise<number>;
   /** Returns the next frame; null: none is waiting. */
   takeRequest(socket: number): Buffer | null;
   /** Sends a whole frame through the socket's interface. Throws ENETDOWN, EMSGSIZE and others. */

@@ -20,13 +20,15 @@ const REMEDIES: Readonly<Record<string, string>> = {
 /** Which frames a socket receives. */
 export interface Listening {
   readonly macs: ReadonlySet<string>;
+  /** Frames to the interface's own MAC are received if they are ARP, or if their IP destination ends with one of these four bytes. */
+  readonly tails: ReadonlySet<number>;
   /** All frames, whatever their destination. */
   readonly everything: boolean;
   /** Whether the card passes on all frames. */
   readonly promiscuous: boolean;
 }
 
-export const DEAF: Listening = { macs: new Set(), everything: false, promiscuous: false };
+export const DEAF: Listening = { macs: new Set(), tails: new Set(), everything: false, promiscuous: false };
 
 /** Reports whether the socket's interface drops frames of VLANs unless it is promiscuous. */
 export const filtersVlans = (fd: number): boolean => native().filtersVlans(fd);
@@ -45,6 +47,7 @@ export async function openPacketPort(interfaceName: string): Promise<number> {
 export function listenPacketPort(fd: number, now: Listening, wanted: Listening): void {
   native().listenPacket(fd, {
     macs: [...wanted.macs],
+    tails: [...wanted.tails],
     add: [...wanted.macs].filter((mac) => !now.macs.has(mac)),
     remove: [...now.macs].filter((mac) => !wanted.macs.has(mac)),
     everything: wanted.everything,

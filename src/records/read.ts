@@ -133,6 +133,9 @@ const endpoint = z.object({
   service: z.object({ id, entrance: z.boolean() }).nullable().default(null),
   guest: z.object({ hostName: z.string(), isMoved: z.boolean() }).exactOptional(),
   cniNetwork: z.string().exactOptional(),
+  dhcp: z
+    .object({ server: address, serverMac: mac, router: address.nullable(), renewMs: z.number(), rebindMs: z.number(), endMs: z.number() })
+    .exactOptional(),
   card: z
     .object({ path: z.string().startsWith("/"), tap: z.string().exactOptional(), ownerUid: z.int().min(0), mtuBytes: z.int().positive() })
     .exactOptional(),

@@ -113,6 +113,21 @@ export interface EndpointRecord {
   readonly cniNetwork?: string;
   /** Set if it is a network card of a virtual machine. The interface in the namespace is then the machine's service interface. */
   readonly card?: MachineCard;
+  /** Set if a DHCP server has assigned `ipv4`. */
+  readonly dhcp?: DhcpLease;
+}
+
+export interface DhcpLease {
+  /** The server's identifier, which is an address. */
+  readonly server: string;
+  /** Where frames for it go: the server's MAC, or a relay's. */
+  readonly serverMac: string;
+  /** Null: the server has named none. */
+  readonly router: string | null;
+  /** When the lease has to be renewed, when other servers are asked too, and when it ends: milliseconds since 1970. */
+  readonly renewMs: number;
+  readonly rebindMs: number;
+  readonly endMs: number;
 }
 
 export interface MachineCard {

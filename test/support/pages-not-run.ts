@@ -1,5 +1,5 @@
-// The commands of the documentation that no test runs (pages.ts), with the reason. Each is here in full, so that a new or changed one is run until somebody
-// lists it, and one that is on its page no longer has to go.
+// The commands of the documentation that no test runs (pages.ts), with the reason. Each is here in full, so that a new or changed one is
+// run until somebody lists it, and one that is on its page no longer has to go.
 
 interface NotRun {
   readonly page: string;
@@ -33,6 +33,11 @@ export const NOT_RUN: readonly NotRun[] = [
       "grpcurl -plaintext -unix /run/weft/weft.sock describe weft.v1.NetworkService",
       `grpcurl -plaintext -unix -d '{"network": "bridge"}' /run/weft/weft.sock weft.v1.NetworkService/Inspect`,
     ],
+  },
+  {
+    page: "docs/macvlan.md",
+    reason: "test/nightly/lan-dhcp.test.ts has a DHCP server",
+    commands: ["weft sandbox create --network lan --ip dhcp nas"],
   },
   {
     page: "docs/routes.md",

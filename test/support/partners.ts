@@ -1,8 +1,8 @@
-// Programs of others that Weft is tested with, each in two versions: the one of Debian 12, and the newest that Debian has. They are unpacked
-// under build/partners, and not installed.
+// Programs of others that Weft is tested with, each in two versions: the one of Debian 12, and the newest that Debian has. They are
+// unpacked under build/partners, and not installed.
 //
-// Tests use the programs that `npm test` provides, which are Debian 12's there. WEFT_PARTNERS=newest has them use those of this table instead, and
-// `npm run nightly` runs the files concerned a second time with it.
+// Tests use the programs that `npm test` provides, which are Debian 12's there. WEFT_PARTNERS=newest has them use those of this table
+// instead, and `npm run nightly` runs the files concerned a second time with it.
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { run } from "../../scripts/steps.mjs";
@@ -44,6 +44,7 @@ export const PARTNERS = {
   prometheus: both("prometheus"),
   traversal: both("stun-client", "stun-server", "python3-aioice"),
   wirefilter: both("vde-wirefilter", "vde-switch"),
+  avahi: both("avahi-daemon", "avahi-utils", "dbus-daemon", "dbus-system-bus-common"),
   door: both("caddy", "pebble"),
   databases: both("postgresql", "redis-server"),
   visitors: both("curl", "libnss3-tools"),

@@ -56,7 +56,7 @@ describe("completion", () => {
     ["run -d --service ", ["shop"]],
     ["run -dp 80 --network p", ["prod"]],
     ["run -p80 --n", ["--name", "--network", "--network-alias", "--netns"]],
-    ["network create -d ", ["bridge", "overlay", "routed", "macvlan"]],
+    ["network create -d ", ["bridge", "overlay", "routed", "macvlan", "ipvlan"]],
     ["network create --driver=o", ["--driver=overlay"]],
     ["network create ", []],
     ["events --filter ", ["type=", "event=", "container=", "network=", "service=", "member=", "peer=", "node=", "policy=", "label="]],

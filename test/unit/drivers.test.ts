@@ -44,7 +44,7 @@ describe("options are refused and nothing is changed", () => {
     [
       { driver: "nosuch" },
       "INVALID_ARGUMENT",
-      'unknown network driver "nosuch": this version of Weft has bridge, host, macvlan, null, overlay',
+      'unknown network driver "nosuch": this version of Weft has bridge, host, ipvlan, macvlan, null, overlay',
     ],
     [
       macvlan("macvlan_mode", "tap"),

@@ -110,6 +110,8 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
     "faults",
     "doors",
     "sleep",
+    "dhcp",
+    "discovery",
   ],
   // Beside the daemon: what one leaves on the host, taken without one.
   purge: ["dns", "nat", "netns", "records", "routes", "store"],
@@ -125,13 +127,32 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   cni: ["controller", "records", "dns", "netns", "docker"],
   // What gvproxy's users and their machines ask, over the same controller.
   gvproxy: ["controller", "records", "dns"],
-  controller: ["cluster", "records", "dns", "drivers", "ipam", "keys", "store", "datapath", "netns", "nat", "routes", "machines", "policy"],
+  controller: [
+    "cluster",
+    "records",
+    "dns",
+    "drivers",
+    "ipam",
+    "keys",
+    "store",
+    "datapath",
+    "netns",
+    "nat",
+    "routes",
+    "machines",
+    "policy",
+    "dhcp",
+  ],
   // What hosts have in common. It knows no host's interfaces: what it needs of them is passed in, so that tests can simulate many hosts.
   cluster: ["trust", "gossip", "records", "store", "ipam"],
   // Domains that lead to services: it runs Caddy in sandboxes of the controller, and keeps certificates in the cluster's rows.
   doors: ["controller", "cluster", "trust", "records", "store", "netns"],
   // When members of services fall asleep and wake, and how programs and machines do. The controller stores it.
   sleep: ["controller", "records", "datapath", "netns", "nat"],
+  // A client of the LAN's DHCP server. The controller stores its leases.
+  dhcp: ["records"],
+  // mDNS and SSDP between networks and the LAN.
+  discovery: ["controller"],
   // What is stored of the CNM, as plain data: known to whoever computes from it.
   records: [],
   // Names are computed from records that the composition root feeds.

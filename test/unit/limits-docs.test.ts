@@ -1,5 +1,5 @@
-// docs/limits.md has the limits of wasm/shared/limits.ts that users can reach. A new limit there belongs either to the page or to the list of those
-// that nobody notices.
+// docs/limits.md has the limits of wasm/shared/limits.ts that users can reach. A new limit there belongs either to the page or to the list
+// of those that nobody notices.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
@@ -30,6 +30,7 @@ const ON_PAGE: Readonly<Record<string, readonly [limit: number, name?: keyof typ
   "groups of sandboxes": [numbered(limits.GROUP_MAX), "GROUP_MAX"],
   "packets that wait": [limits.HELD_MAX, "HELD_MAX"],
   "waiting packets": [limits.HELD_PER_CLIENT, "HELD_PER_CLIENT"],
+  "multicast groups, counted": [limits.MEMBERSHIP_MAX, "MEMBERSHIP_MAX"],
   "keys for": [numbered(limits.SA_MAX), "SA_MAX"],
   "pairs of hosts": [RELAYED_MAX, "RELAY_MAX"],
   "connections that": [limits.WATCHED_MAX, "WATCHED_MAX"],

@@ -111,7 +111,7 @@ describe("a damaged network", () => {
   });
 
   it.each([
-    ["whose driver is unknown", { driver: "ipvlan" }, /unknown network driver "ipvlan"/],
+    ["whose driver is unknown", { driver: "sriov" }, /unknown network driver "sriov"/],
     ["with another's name", { name: "web" }, /another network has its name/],
     [
       "whose gateway is no address",

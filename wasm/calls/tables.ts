@@ -14,6 +14,7 @@ import * as agreement from "../tables/agreement";
 import * as domains from "../tables/bridge-domain";
 import * as fdb from "../tables/fdb";
 import * as floods from "../state/flood";
+import * as groups from "../state/group";
 import * as held from "../state/held";
 import * as known from "../state/known";
 import * as members from "../tables/member";
@@ -74,6 +75,12 @@ export function uplinkSet(port: u32, parent: u32, vid: u32): u32 {
   return DONE;
 }
 
+export function sharedMacSet(port: u32, high: u32, low: u32): u32 {
+  if (!ports.isSet(port) || ports.at(port).kind != PORT_UPLINK) return REFUSED_UNKNOWN;
+  ports.at(port).sharedMac = macOf(high, low);
+  return DONE;
+}
+
 /** Sets which interface serves a virtual machine, and the machine's MTU. */
 export function machineSet(port: u32, service: u32, mtuBytes: u32): u32 {
   if (mtuBytes < <u32>MTU_MIN || mtuBytes > <u32>MTU_MAX) return REFUSED_RANGE;
@@ -123,11 +130,12 @@ export function domainDelete(domain: u32): void {
   forgetVips(domain);
   members.removeDomain(domain);
   floods.forgetDomain(domain);
+  groups.forgetDomain(domain);
   while (domains.at(domain).firstPort != 0) {
     const port = <u32>domains.at(domain).firstPort - 1;
     floods.forgetPort(port);
     held.forgetPort(port);
-      forgetRules(port);
+    forgetRules(port);
     uplinks.forget(port);
     ports.remove(port);
   }
@@ -172,6 +180,7 @@ export function vtepDelete(vtep: u32): void {
 
 export function memberSet(domain: u32, vtep: u32): u32 {
   if (!domains.isSet(domain) || !vteps.isSet(vtep)) return REFUSED_UNKNOWN;
+  if (!members.has(domain, vtep)) groups.noteNewcomer(domain);
   return members.add(domain, vtep) ? DONE : REFUSED_FULL;
 }
 

@@ -41,6 +41,7 @@ import * as neighbors from "../tables/neighbor";
 import * as ports from "../tables/port";
 import * as connections from "../state/connection";
 import * as fragments from "../state/fragment";
+import * as groups from "../state/group";
 import * as refusals from "../state/refusal";
 import { allow, end, isOver, mayGoOn, OF_SENDER } from "./revise";
 
@@ -64,6 +65,7 @@ export function passes(packet: Packet, errors: u32, onward: u32, isForLb: bool):
   const receiver = isFlood || isForLb ? 0 : limitedReceiver(packet);
   if ((lists == 0 && receiver == 0) || isNeighborDiscovery(packet)) return true;
   if ((lists & OF_SENDER) != 0 && isFlood && !isRouterSolicitation(packet)) {
+    groups.noteDropped(packet);
     drop(packet, DROP_EGRESS_DENIED);
     return false;
   }

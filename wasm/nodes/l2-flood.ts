@@ -8,7 +8,7 @@
 //
 // in   flood-queue: frames for one receiver with their batch, others when it is their turn
 // out  port-output, packet-output (uplinks), vxlan-encap
-// not  here: snooping of IGMP and MLD
+// not  here: who wants a multicast group (state/group)
 //
 // Copies are descriptors over the same bytes (SHARED), and the last one is the packet itself. So a flood to one port needs no copy. The
 // node knows that a target is the last one when it finds no other. Therefore it holds each target until it has found the next.
@@ -28,13 +28,14 @@ import * as arena from "../core/arena";
 import { completeChecksum } from "../core/checksum";
 import { isNeighborDiscovery } from "../core/classify";
 import { add, drop } from "../core/counters";
-import { CHECKSUM_GOOD, clone, free, FROM_UNDERLAY, NEEDS_CHECKSUM, Packet, REFLECTED } from "../core/packet";
+import { CHECKSUM_GOOD, clone, free, FROM_UNDERLAY, NEEDS_CHECKSUM, ORIGINATED, Packet, REFLECTED } from "../core/packet";
 import * as trace from "../core/trace";
 import * as transmit from "../core/transmit";
 import { packetAt, room, send, shift, waiting } from "../core/vector";
 import * as seal from "../esp/seal";
 import { copiesSegments } from "../offload/segment";
 import { areLinked } from "../firewall/links";
+import * as groups from "../state/group";
 import * as domains from "../tables/bridge-domain";
 import * as fdb from "../tables/fdb";
 import * as members from "../tables/member";
@@ -126,8 +127,10 @@ function start(packet: Packet): void {
   holding = false;
   except = packet.port;
   const from = ports.at(packet.port);
+  groups.start(packet);
   if (packet.flags & REFLECTED) reach = returnsTo(packet);
-  else if (from.kind == PORT_UPLINK) reach = BRIDGE | VEPA | PRIVATE;
+  // The daemon's queries are for the stations here. The network outside has a querier of its own, or wants none.
+  else if (from.kind == PORT_UPLINK || (packet.flags & ORIGINATED) != 0) reach = BRIDGE | VEPA | PRIVATE;
   else reach = (from.flags & MODES) != 0 ? UPLINK : BRIDGE | UPLINK;
   // VTEPs need a finished checksum, and local ports accept it. It must be written before the bytes are shared.
   if ((packet.flags & NEEDS_CHECKSUM) != 0 && packet.gso == 0 && domain.members != 0) {
@@ -168,7 +171,7 @@ function find(packet: Packet): bool {
         (isolated && (candidate.flags & PORT_FLAG_ISOLATED) != 0 && !(asks && areLinked(packet.port, port))) ||
         (unknown && (candidate.flags & PORT_FLAG_NO_FLOOD) != 0) ||
         (closes && <u32>candidate.lists >> RULE_LIST_CALLERS != 0);
-      if (!skip) return true;
+      if (!skip && groups.isForPort(port)) return true;
       upcoming = candidate.next;
     }
     const domain = domains.at(packet.domain);
@@ -176,6 +179,7 @@ function find(packet: Packet): bool {
     stage = STAGE_VTEPS;
     upcoming = tunnels ? members.first(packet.domain) : 0;
   }
+  while (upcoming != 0 && !groups.isForVtep(members.vtepOf(upcoming))) upcoming = members.next(upcoming);
   if (upcoming != 0) return true;
   stage = STAGE_NEW;
   return false;

@@ -1,4 +1,4 @@
-// packet-input: takes frames from the parent of macvlan networks, an interface of the host on which an AF_PACKET socket listens.
+// packet-input: takes frames from the parent of macvlan and ipvlan networks, an interface of the host with an AF_PACKET socket.
 //
 //   descriptor's offset ─> ┌ vnet_hdr 10 ┬ Ethernet frame without its outer tag ...      the tag, if any, in the descriptor
 //
@@ -29,6 +29,7 @@ import { classify } from "../core/classify";
 import { drop, rx } from "../core/counters";
 import * as cursor from "../core/cursor";
 import { Packet } from "../core/packet";
+import * as sharedMac from "../tables/shared-mac";
 import * as trace from "../core/trace";
 import { send } from "../core/vector";
 import * as vnet from "../offload/vnet";
@@ -78,6 +79,7 @@ export function packetInput(): void {
     else if (trace.armed()) trace.considerPort(packet);
     if (length > <u32>VNET_HEADER_LENGTH && load<u8>(header, VNET_GSO_TYPE) != VNET_GSO_NONE) leaveChecksumUnfinished(packet, header);
     const reason = vnet.check(packet, header, flags);
+    if (reason == vnet.NO_REASON && ports.at(packet.port).sharedMac != 0) sharedMac.restore(packet, ports.at(packet.port).sharedMac);
     if (reason != vnet.NO_REASON) drop(packet, reason);
     else if (!isOurs(packet)) drop(packet, DROP_NOT_OURS);
     else send(NODE_ETHERNET_INPUT, packet);

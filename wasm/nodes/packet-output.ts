@@ -20,10 +20,11 @@ import * as arena from "../core/arena";
 import * as capture from "../core/capture";
 import { drop, tx } from "../core/counters";
 import { FROM_UNDERLAY, Packet, SHARED } from "../core/packet";
+import * as sharedMac from "../tables/shared-mac";
 import * as trace from "../core/trace";
 import * as transmit from "../core/transmit";
 import { clear, packetAt, waiting } from "../core/vector";
-import { describe } from "../offload/deliver";
+import { describe } from "../core/vnet-header";
 import * as ports from "../tables/port";
 
 /** Bytes of a frame before its type. */
@@ -43,9 +44,11 @@ export function packetOutput(): void {
       drop(packet, DROP_VLAN_FORBIDDEN);
     } else if (!transmit.fits(2)) {
       drop(packet, DROP_TX_RING_FULL);
+    } else if (uplink.sharedMac != 0 && !sharedMac.announce(packet, uplink.sharedMac)) {
+      drop(packet, DROP_ENGINE_FULL);
     } else {
       if (capturing && ports.captured(packet.toPort, packet.domain)) capture.copy(packet, packet.toPort, DIRECTION_TX);
-      write(packet, parent, uplink.vid);
+      write(packet, parent, uplink.vid, uplink.sharedMac);
     }
   }
   clear(NODE_PACKET_OUTPUT);
@@ -67,7 +70,8 @@ function namesVlan(packet: Packet): bool {
   return true;
 }
 
-function write(packet: Packet, parent: u32, vid: u32): void {
+/** `source`: the MAC that replaces the station's, or 0. */
+function write(packet: Packet, parent: u32, vid: u32, source: u64): void {
   const tag: u32 = vid != 0 ? vlan.LENGTH : 0;
   let descriptor: usize;
   if ((packet.flags & (SHARED | FROM_UNDERLAY)) == 0) {
@@ -76,6 +80,7 @@ function write(packet: Packet, parent: u32, vid: u32): void {
       vlan.moveMacs(packet.offset, frame);
       vlan.write(<usize>frame + MACS, ETHERTYPE_VLAN, vid);
     }
+    if (source != 0) ethernet.setSource(frame, source);
     describe(packet, <usize>frame - VNET_HEADER_LENGTH, tag);
     descriptor = transmit.begin(parent, 0, 1);
     transmit.piece(descriptor, frame - VNET_HEADER_LENGTH, packet.length + tag + VNET_HEADER_LENGTH);
@@ -87,6 +92,7 @@ function write(packet: Packet, parent: u32, vid: u32): void {
     }
     const frame = slot + VNET_HEADER_LENGTH;
     vlan.moveMacs(packet.offset, frame);
+    if (source != 0) ethernet.setSource(frame, source);
     if (tag != 0) vlan.write(frame + MACS, ETHERTYPE_VLAN, vid);
     describe(packet, slot, tag);
     descriptor = transmit.begin(parent, 0, 1);

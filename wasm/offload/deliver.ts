@@ -11,7 +11,7 @@
 //
 // not here: super-frames that the engine made of several packets (offload/aggregates)
 //
-import { EVENT_SENT, VNET_CHECKSUM_START, VNET_FLAG_NEEDS_CHECKSUM, VNET_GSO_SIZE, VNET_HEADER_LENGTH } from "../shared/abi";
+import { EVENT_SENT, VNET_HEADER_LENGTH } from "../shared/abi";
 import { DROP_ENGINE_FULL, DROP_TX_RING_FULL } from "../shared/counters";
 import { HEADER_SLOT_LENGTH, PLAIN_VNET_HEADER } from "../shared/layout";
 import * as arena from "../core/arena";
@@ -20,33 +20,10 @@ import { drop, tx } from "../core/counters";
 import { FROM_UNDERLAY, NEEDS_CHECKSUM, ORIGINATED, Packet, SHARED } from "../core/packet";
 import * as trace from "../core/trace";
 import * as transmit from "../core/transmit";
+import { describe } from "../core/vnet-header";
 
 /** Frames up to this size are copied to the end of their header instead of being sent as two iovecs. */
 const COPY_MAX: u32 = 192;
-
-/** Writes all ten bytes of a virtio-net header. */
-// @ts-ignore: decorator
-@inline export function writeVnetHeader(
-  at: usize, flags: u32, gso: u32, headers: u32, size: u32, checksumStart: u32, checksumOffset: u32,
-): void {
-  store<u32>(at, flags | (gso << 8) | (headers << 16));
-  store<u32>(at, size | (checksumStart << 16), VNET_GSO_SIZE);
-  store<u16>(at, <u16>checksumOffset, VNET_CHECKSUM_START + 2);
-}
-
-/** Writes the packet's virtio-net header. A tag moves the headers of the frame by `shift` bytes. */
-// @ts-ignore: decorator
-@inline export function describe(packet: Packet, at: usize, shift: u32): void {
-  if (packet.flags & NEEDS_CHECKSUM) {
-    // hdr_len is how much the kernel keeps linear. Only super-frames need it.
-    const headers: u32 = packet.gso == 0 ? 0 : packet.payload + shift;
-    writeVnetHeader(
-      at, VNET_FLAG_NEEDS_CHECKSUM, packet.gso, headers, packet.segment, packet.checksumStart + shift, packet.checksumOffset,
-    );
-  } else {
-    writeVnetHeader(at, 0, 0, 0, 0, 0, 0); // super-frames always have NEEDS_CHECKSUM: tap-input checks that
-  }
-}
 
 /** Sends the packet to `packet.toPort`, or drops it. */
 export function deliver(packet: Packet): void {

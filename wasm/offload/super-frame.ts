@@ -19,7 +19,7 @@ import { copy16, copy8 } from "../core/bytes";
 import { Packet } from "../core/packet";
 import * as transmit from "../core/transmit";
 import { Aggregate, PIECES } from "./aggregate";
-import { writeVnetHeader } from "./deliver";
+import { writeVnetHeader } from "../core/vnet-header";
 import { fitIp } from "./part";
 
 const COPY_MAX: u32 = 128;

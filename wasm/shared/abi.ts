@@ -268,6 +268,7 @@ export const PORT_SERVES = 72; // u16: of a machine, its service interface + 1, 
 export const PORT_MTU = 74; // u16: of a machine
 export const PORT_LISTS = 76; // u16
 export const PORT_OWNER = 80; // u64
+export const PORT_SHARED_MAC = 104; // u64: of an uplink, the MAC that its stations have outside; 0: their own
 export const PORT_DROPS = 56; // of frames that it received, or that the kernel refused to send by it
 
 export const DOMAIN_LENGTH = 64;
@@ -629,3 +630,30 @@ export const ESP_EVENT_TOLD = 7;
 /** What espProbe sends. */
 export const PROBE_DUMMY = 0; // an ESP datagram without content (RFC 4303 section 2.6): shows that the sender is alive and has the key
 export const PROBE_KEEPALIVE = 1; // one byte 0xff without authentication (RFC 3948 section 2.3), which keeps a NAT's mapping
+
+// ── a record of GROUP_LOG (state/group). The frame follows it, padded to four bytes ──
+export const HEARD_LENGTH = 12;
+export const HEARD_DOMAIN = 0; // u16
+export const HEARD_STATION = 2; // u16: the port, or STATION_VTEP and the VTEP
+export const HEARD_KIND = 4; // u8: HEARD_*
+export const HEARD_IPV6 = 5; // u8: 0 or 1
+export const HEARD_FRAME_LENGTH = 8; // u32
+/** IGMP or MLD, with its frame. */
+export const HEARD_MESSAGE = 0;
+/** The first packet to a group, in a domain that the host hasn't been told of. */
+export const HEARD_DATA = 1;
+/** The station needs all groups: it is a router, or its reports had no room. */
+export const HEARD_ROUTER = 2;
+/** The domain has a new VTEP. */
+export const HEARD_NEWCOMER = 3;
+/** The firewall has dropped a report of the port, so other hosts don't know what it wants. */
+export const HEARD_SILENT = 4;
+
+// ── a key of GROUPS has two words: the group's last four bytes, big-endian, and the place that wants it ──
+/** Without a number, it stands for all VTEPs. */
+export const STATION_VTEP = 0x1000;
+export const PLACE_DOMAIN_SHIFT = 13;
+export const PLACE_IPV6 = 0x2000000;
+/** The station wants all groups, or one. The first word is 0 for all. */
+export const PLACE_ALL = 0x4000000;
+export const PLACE_ONE = 0x8000000;

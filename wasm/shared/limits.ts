@@ -43,6 +43,9 @@ export const GRO_SEGMENTS_MAX = 64;
 export const GRO_SLOTS = 32;
 export const RUN_SLOTS = 64;
 
+/** Pairs of a multicast group and a port or VTEP that wants it. */
+export const MEMBERSHIP_MAX = 200000;
+
 export const VIP_MAX = 4096;
 /** Packets that may wait for sleeping services: of all clients, and of one. */
 export const HELD_MAX = 2048;

@@ -7,10 +7,12 @@ export const ETHERTYPE_IPV6 = 0x86dd; // RFC 2464
 export const ETHERTYPE_QINQ = 0x88a8; // IEEE 802.1ad
 
 export const IP_PROTOCOL_ICMP = 1;
+export const IP_PROTOCOL_IGMP = 2;
 export const IP_PROTOCOL_TCP = 6;
 export const IP_PROTOCOL_UDP = 17;
 export const IP_PROTOCOL_ESP = 50;
 export const IP_PROTOCOL_ICMPV6 = 58;
+export const IP_PROTOCOL_PIM = 103;
 export const IP_PROTOCOL_SCTP = 132;
 /** "No next header". In ESP, it marks a dummy packet (RFC 4303 section 2.6). */
 export const IP_PROTOCOL_NONE = 59;

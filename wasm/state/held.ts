@@ -28,7 +28,7 @@ import * as arena from "../core/arena";
 import * as clock from "../core/clock";
 import { add, drop, dropAt } from "../core/counters";
 import { free, FROM_UNDERLAY, Packet, SIZE, take, TRACED } from "../core/packet";
-import { describe } from "../offload/deliver";
+import { describe } from "../core/vnet-header";
 import * as backends from "../tables/backend";
 import * as vips from "../tables/vip";
 

@@ -20,7 +20,7 @@
 import {
   DOMAIN_FLAG_CAPTURE, PORT_DOMAIN, PORT_DROPS, PORT_ESP, PORT_FLAG_CAPTURE, PORT_FLAGS, PORT_HANDOVER, PORT_KIND, PORT_LENGTH, PORT_LISTS,
   PORT_MTU, PORT_NONE, PORT_OWNER, PORT_PACKET, PORT_PARENT, PORT_PATH_MTU, PORT_RX_BYTES, PORT_RX_PACKETS, PORT_SERVES, PORT_SERVICE,
-  PORT_SOCKETS,
+  PORT_SHARED_MAC, PORT_SOCKETS,
   PORT_TX_BYTES, PORT_TX_PACKETS, PORT_UDP_PORT, PORT_UNDERLAY, PORT_VID, RX_PORT,
 } from "../shared/abi";
 import { PORTS, PORTS_LENGTH } from "../shared/layout";
@@ -59,9 +59,11 @@ import * as domains from "./bridge-domain";
   callersSecond: u32;
   narrowed: u32; // the revision in which its connections are due, because its rules may have become stricter
   answersUntil: u32; // the second until which it may answer datagrams from before its first limits
+  sharedMac: u64; // uplink: the MAC that its stations have outside (tables/shared-mac); 0: their own
 }
 
-if (offsetof<Port>() != 104) ERROR("Port's fields must end at 104 bytes");
+if (offsetof<Port>() != 112) ERROR("Port's fields must end at 112 bytes");
+if (offsetof<Port>("sharedMac") != PORT_SHARED_MAC) ERROR("sharedMac is not at PORT_SHARED_MAC");
 if (offsetof<Port>("lists") != PORT_LISTS) ERROR("lists is not at PORT_LISTS");
 if (offsetof<Port>("owner") != PORT_OWNER) ERROR("owner is not at PORT_OWNER");
 if (offsetof<Port>("serves") != PORT_SERVES) ERROR("serves is not at PORT_SERVES");

@@ -44,6 +44,10 @@ const PREFIX_MASK: u64 = 0x0000ffffffffffff;
   return load<u32>(p, TARGET_IP);
 }
 
+export function setSenderMac(p: usize, mac: u64): void {
+  write(p, operation(p), mac, senderIp(p), bswap<u64>(load<u64>(p, TARGET_MAC)) >> 16, targetIp(p));
+}
+
 /** Writes the whole packet. */
 export function write(p: usize, operation: u32, senderMac: u64, senderIp: u32, targetMac: u64, targetIp: u32): void {
   store<u64>(p, ETHERNET_IPV4);

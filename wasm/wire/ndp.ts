@@ -17,6 +17,7 @@ export const HOP_LIMIT: u32 = 255;
 const CHECKSUM = 2;
 const TARGET = 8;
 const OPTION: u32 = 24;
+const ROUTER_OPTION: u32 = 8; // a router solicitation has no target
 const FLAGS_SOLICITED_OVERRIDE: u32 = 0x60000000; // S and O. R is clear, because the target may not be a router
 const OPTION_TARGET_LINK_LAYER: u64 = 0x0102; // type 2, one unit of 8 bytes, as little-endian
 
@@ -29,6 +30,18 @@ export function optionsFit(p: usize, length: u32): bool {
     at += units << 3;
   }
   return at == length;
+}
+
+/** Replaces the MAC in the options for the source's and the target's link-layer address, in a message of `length` bytes. */
+export function setMacs(p: usize, length: u32, mac: u64): void {
+  let at = <u32>load<u8>(p) == ROUTER_SOLICITATION ? ROUTER_OPTION : OPTION;
+  while (at + 8 <= length) {
+    const kind: u32 = load<u8>(p + at);
+    const units: u32 = load<u8>(p + at, 1);
+    if (units == 0) return;
+    if (units == 1 && (kind == 1 || kind == 2)) store<u64>(p + at, <u64>load<u16>(p + at) | (bswap<u64>(mac << 16) << 16));
+    at += units << 3;
+  }
 }
 
 /** Address of the 16 target bytes. */

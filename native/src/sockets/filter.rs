@@ -10,6 +10,8 @@ pub const DROP: libc::sock_filter = statement(libc::BPF_RET | libc::BPF_K, 0);
 
 /// linux/filter.h: where a filter reads whether a frame had a VLAN tag. The kernel has already removed the tag.
 pub const SKF_AD_VLAN_TAG_PRESENT: u32 = (-0x1000_i32 + 48) as u32;
+/// Where it reads that tag.
+pub const SKF_AD_VLAN_TAG: u32 = (-0x1000_i32 + 44) as u32;
 
 pub const fn statement(code: u32, k: u32) -> libc::sock_filter {
     libc::sock_filter { code: code as u16, jt: 0, jf: 0, k }

@@ -1,4 +1,4 @@
-// AF_PACKET sockets on an interface of the host, the parent of macvlan networks.
+// AF_PACKET sockets on an interface of the host, the parent of macvlan and ipvlan networks.
 //
 // They are bound to all protocols, because a socket for one protocol never gets tagged frames of it. Frames have virtio-net headers, so
 // super-frames and unfinished checksums pass in both directions, and auxiliary data, where the kernel leaves the VLAN tag that it removes.
@@ -22,7 +22,7 @@ use napi_derive::napi;
 use nix::errno::Errno;
 
 use super::ethtool::has_feature;
-use super::filter::{ACCEPT, DROP, attach, if_any_bit, if_equal, statement};
+use super::filter::{ACCEPT, DROP, attach, if_any_bit, if_equal, jump, statement, unless_equal};
 use super::{bind_name, set_buffers, set_option};
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult};
@@ -35,6 +35,8 @@ const PACKET_MR_ALLMULTI: libc::c_int = 2;
 const PACKET_MR_UNICAST: libc::c_int = 3;
 /// The filter compares a frame with one MAC after another, and few cards can filter this many.
 const FILTERED_MACS: usize = 256;
+/// A station has up to three: for IPv4, for IPv6, and for the addresses that follow from its MAC.
+const FILTERED_TAILS: usize = 3 * FILTERED_MACS;
 /// linux/filter.h: where a filter reads the kernel's type of a frame ...
 const SKF_AD_PKTTYPE: u32 = (-0x1000_i32 + 4) as u32;
 /// ... and the type of frames to the interface's own MAC (linux/if_packet.h).
@@ -65,7 +67,7 @@ fn open(place: &Place, options: &PacketOptions) -> SystemResult<OwnedFd> {
     enable(libc::PACKET_AUXDATA, "PACKET_AUXDATA")?;
     enable(PACKET_IGNORE_OUTGOING, "PACKET_IGNORE_OUTGOING")?;
     set_buffers(fd, options.receive_buffer_bytes, options.send_buffer_bytes, &object)?;
-    filter(fd, &[], &object)?;
+    filter(fd, &[], &[], &object)?;
     membership(fd, libc::PACKET_ADD_MEMBERSHIP, index, PACKET_MR_ALLMULTI, None, &object)?;
     bind_to_interface(fd, index, &object)?;
     Ok(socket)
@@ -95,7 +97,9 @@ pub fn bind_to_interface(fd: RawFd, index: u32, object: &str) -> SystemResult<()
 pub struct PacketListening {
     /// The MACs whose frames are accepted, such as "02:42:ac:11:00:02".
     pub macs: Vec<String>,
-    /// Those among them that the interface doesn't listen to yet.
+    /// For ipvlan: how the IP addresses end whose frames are accepted although they are for the interface's own MAC.
+    pub tails: Option<Vec<u32>>,
+    /// Those among `macs` that the interface doesn't listen to yet.
     pub add: Vec<String>,
     /// MACs that the interface must stop listening to.
     pub remove: Vec<String>,
@@ -129,7 +133,7 @@ fn listen(fd: RawFd, wanted: &PacketListening) -> SystemResult<()> {
         attach(fd, &[ACCEPT], &object)?;
     } else {
         let macs: SystemResult<Vec<[u8; 6]>> = wanted.macs.iter().map(|mac| parse(mac)).collect();
-        filter_or_coarse(fd, &macs?, &object)?;
+        filter_or_coarse(fd, &macs?, wanted.tails.as_deref().unwrap_or(&[]), &object)?;
     }
     if wanted.was_promiscuous && !wanted.promiscuous {
         change(libc::PACKET_DROP_MEMBERSHIP, libc::PACKET_MR_PROMISC, None)?;
@@ -174,31 +178,41 @@ pub fn filters_vlans(fd: i32) -> bool {
     found && has_feature(fd, name, "rx-vlan-filter")
 }
 
-/// Attaches a filter with all MACs. If that would be too long, attaches a filter that only drops frames to the interface itself.
-fn filter_or_coarse(fd: RawFd, macs: &[[u8; 6]], object: &str) -> SystemResult<()> {
-    if macs.len() <= FILTERED_MACS {
-        match filter(fd, macs, object) {
+/// Attaches a filter with all MACs and addresses. If that would be too long, attaches a filter that only drops frames to the interface
+/// itself, or none if stations share its MAC.
+fn filter_or_coarse(fd: RawFd, macs: &[[u8; 6]], tails: &[u32], object: &str) -> SystemResult<()> {
+    if macs.len() <= FILTERED_MACS && tails.len() <= FILTERED_TAILS {
+        match filter(fd, macs, tails, object) {
             Err(error) if error.errno == Errno::ENOMEM => {}
             answer => return answer,
         }
     }
     // The current filter would count towards the limit until it is replaced.
     let _ = set_option(fd, libc::SOL_SOCKET, libc::SO_DETACH_FILTER, &0, "SO_DETACH_FILTER", object);
-    let code =
-        [statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, SKF_AD_PKTTYPE), if_equal(PACKET_HOST), DROP, ACCEPT];
-    attach(fd, &code, object)
+    let own = if tails.is_empty() { DROP } else { ACCEPT };
+    attach(fd, &[word(SKF_AD_PKTTYPE), if_equal(PACKET_HOST), own, ACCEPT], object)
 }
 
-/// Accepts multicast, and unicast to these MACs. The filter compares their last four bytes, and the engine all six.
-fn filter(fd: RawFd, macs: &[[u8; 6]], object: &str) -> SystemResult<()> {
-    let mut code = vec![
-        statement(libc::BPF_LD | libc::BPF_B | libc::BPF_ABS, 0),
-        if_any_bit(1),
-        ACCEPT,
-        statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 2),
-    ];
+const fn word(at: u32) -> libc::sock_filter {
+    statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, at)
+}
+
+/// Accepts multicast, and unicast to these MACs or addresses. The filter compares their last four bytes, and the engine all of them.
+fn filter(fd: RawFd, macs: &[[u8; 6]], tails: &[u32], object: &str) -> SystemResult<()> {
+    let mut code = vec![statement(libc::BPF_LD | libc::BPF_B | libc::BPF_ABS, 0), if_any_bit(1), ACCEPT, word(2)];
     for [_, _, a, b, c, d] in macs {
         code.extend([if_equal(u32::from_be_bytes([*a, *b, *c, *d])), ACCEPT]);
+    }
+    if !tails.is_empty() {
+        code.extend([word(SKF_AD_PKTTYPE), unless_equal(PACKET_HOST), DROP]);
+        code.extend([
+            statement(libc::BPF_LD | libc::BPF_H | libc::BPF_ABS, 12),
+            if_equal(libc::ETH_P_ARP as u32),
+            ACCEPT,
+        ]);
+        // The end of the destination address, in IPv4 or IPv6.
+        code.extend([if_equal(libc::ETH_P_IPV6 as u32), jump(2), word(14 + 16), jump(1), word(14 + 36)]);
+        code.extend(tails.iter().flat_map(|tail| [if_equal(*tail), ACCEPT]));
     }
     code.push(DROP);
     attach(fd, &code, object)

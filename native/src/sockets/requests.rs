@@ -1,5 +1,5 @@
 // Requests of a virtual machine for its addresses: DHCPv4, DHCPv6 and router solicitations, as whole frames. src/machines composes the
-// answers, which are whole frames too.
+// answers, which are whole frames too. src/dhcp uses such a socket the other way round, for the answers of a LAN's DHCP server.
 //
 // A packet socket needs no address and no route of the interface, and answers can have a router's address that the host doesn't have. A
 // socket filter drops all other frames before they are copied.
@@ -19,7 +19,7 @@ use nix::errno::Errno;
 use nix::sys::epoll::{Epoll, EpollEvent, EpollFlags, EpollTimeout};
 
 use super::filter::{
-    ACCEPT, DROP, SKF_AD_VLAN_TAG_PRESENT, attach, if_any_bit, if_equal, jump, statement, unless_equal,
+    ACCEPT, DROP, SKF_AD_VLAN_TAG, SKF_AD_VLAN_TAG_PRESENT, attach, if_any_bit, if_equal, jump, statement, unless_equal,
 };
 use super::packet::{PACKET_IGNORE_OUTGOING, bind_to_interface, interface_index};
 use super::{set_buffers, set_option};
@@ -31,10 +31,12 @@ use crate::node::visit::{Place, in_namespace};
 const STACK_BYTES: usize = 64 * 1024;
 /// Room for about ten requests. A client that starts after a flood then only waits a second or two.
 const BUFFER_BYTES: u32 = 8 * 1024;
+const ANSWER_BUFFER_BYTES: u32 = 256 * 1024;
 /// Longer frames don't come from such clients.
 const FRAME_BYTES_MAX: usize = 2048;
 
 const DHCPV4_SERVER: u32 = 67;
+const DHCPV4_CLIENT: u32 = 68;
 const DHCPV6_SERVER: u32 = 547;
 const ROUTER_SOLICITATION: u32 = 133;
 
@@ -49,16 +51,18 @@ struct Requests {
 static REQUESTS: Service<Requests> = Service::new();
 
 /// Opens a socket on an interface. `on_request` is called when there is a frame, once each time after `take_request` has found none.
+/// With `answers_on`, it receives the answers of DHCPv4 servers on this VLAN instead; 0: untagged ones.
 #[napi(catch_unwind)]
 pub fn open_requests<'env>(
     env: &'env Env,
     namespace: Option<String>,
     name: String,
     on_request: Function<'_, (), ()>,
+    answers_on: Option<u32>,
 ) -> napi::Result<Object<'env>> {
     let ready = on_request.build_threadsafe_function::<()>().weak::<true>().build()?;
     in_namespace(env, namespace, move |place| {
-        let socket = open(place, &name)?;
+        let socket = open(place, &name, answers_on)?;
         running()?.add(socket, ready, &place.object(&name))
     })
 }
@@ -87,15 +91,16 @@ pub fn close_requests(env: &Env, socket: i32) -> napi::Result<Object<'_>> {
     })
 }
 
-fn open(place: &Place, name: &str) -> SystemResult<OwnedFd> {
+fn open(place: &Place, name: &str, answers_on: Option<u32>) -> SystemResult<OwnedFd> {
     let object = place.object(name);
     let index = interface_index(name, &object)?;
     // With protocol 0, it receives nothing until it is bound.
     let socket = super::open(libc::AF_PACKET, libc::SOCK_RAW | libc::SOCK_NONBLOCK, 0, &object)?;
     let fd = socket.as_raw_fd();
     set_option(fd, libc::SOL_PACKET, PACKET_IGNORE_OUTGOING, &1, "PACKET_IGNORE_OUTGOING", &object)?;
-    set_buffers(fd, BUFFER_BYTES, 0, &object)?;
-    attach(fd, &filter(), &object)?;
+    // Each client sees the broadcasts for all others that start with it.
+    set_buffers(fd, if answers_on.is_some() { ANSWER_BUFFER_BYTES } else { BUFFER_BYTES }, 0, &object)?;
+    attach(fd, &answers_on.map_or_else(|| filter().to_vec(), answer_filter), &object)?;
     bind_to_interface(fd, index, &object)?;
     Ok(socket)
 }
@@ -140,6 +145,31 @@ fn filter() -> [libc::sock_filter; 32] {
         ACCEPT,
         DROP,
     ]
+}
+
+/// Accepts unfragmented UDP to the client's port on one VLAN.
+fn answer_filter(vid: u32) -> Vec<libc::sock_filter> {
+    let load = |size, at| statement(libc::BPF_LD | size | libc::BPF_ABS, at);
+    let vlan = [
+        load(libc::BPF_W, SKF_AD_VLAN_TAG_PRESENT),
+        if_equal(0),
+        jump(2),
+        load(libc::BPF_W, SKF_AD_VLAN_TAG),
+        statement(libc::BPF_ALU | libc::BPF_AND | libc::BPF_K, 0xfff),
+        unless_equal(vid),
+        DROP,
+    ];
+    let ipv4 = [load(libc::BPF_H, 12), unless_equal(libc::ETH_P_IP as u32), DROP];
+    let udp = [load(libc::BPF_B, 14 + 9), unless_equal(libc::IPPROTO_UDP as u32), DROP];
+    let whole = [load(libc::BPF_H, 14 + 6), if_any_bit(0x3fff), DROP];
+    let port = [
+        statement(libc::BPF_LDX | libc::BPF_B | libc::BPF_MSH, 14),
+        statement(libc::BPF_LD | libc::BPF_H | libc::BPF_IND, 14 + 2),
+        if_equal(DHCPV4_CLIENT),
+        ACCEPT,
+        DROP,
+    ];
+    [&vlan[..], &ipv4, &udp, &whole, &port].concat()
 }
 
 fn unknown(socket: RawFd) -> SystemError {

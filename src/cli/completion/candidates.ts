@@ -42,7 +42,7 @@ export const VALUES: Readonly<Record<string, readonly string[]>> = {
   target: ["underlay"],
   "--type": ["sandbox", "network", "service"],
   "--format": ["table", "json"],
-  "--driver": ["bridge", "overlay", "routed", "macvlan"],
+  "--driver": ["bridge", "overlay", "routed", "macvlan", "ipvlan"],
   "--scope": ["local", "global"],
   "--ipam-driver": ["default", "null"],
   "--endpoint-mode": ["vip", "dnsrr"],

@@ -40,7 +40,7 @@ export const FILTERS: Readonly<Record<string, Readonly<Record<string, Values>>>>
   "network ls": {
     name: networks,
     id: ANYTHING,
-    driver: ["bridge", "overlay", "routed", "macvlan", "host", "null"],
+    driver: ["bridge", "overlay", "routed", "macvlan", "ipvlan", "host", "null"],
     scope: ["local", "global"],
     label: ANYTHING,
     type: ["builtin", "custom"],

@@ -31,12 +31,30 @@ export async function auditOverlaps(context: ApplyContext): Promise<void> {
   warnOfOverlaps(context, [...context.state.networks.values()], await hostNeeds(context));
 }
 
-/** Notes the host's addresses and subnets, which rules depend on. */
+/** Notes the host's addresses, subnets and MACs, which declarations depend on. */
 export async function followAddresses({ attached, inputs, ...context }: ApplyContext): Promise<void> {
   const [subnets, addresses] = [await attachedSubnets(context), await ownAddresses(context)];
   if (subnets.map(formatPrefix).join() !== attached.subnets.map(formatPrefix).join()) inputs.changed("attached.subnets");
   if (addresses.join() !== attached.addresses.join()) inputs.changed("attached.addresses");
-  Object.assign(attached, { subnets, addresses });
+  const macs = await sharedMacs(context, attached.macs);
+  if ([...macs].join() !== [...attached.macs].join()) inputs.changed("attached.macs");
+  Object.assign(attached, { subnets, addresses, macs });
+}
+
+/** A parent that is missing keeps the MAC that it had `before`. */
+async function sharedMacs(
+  { drivers, namespaces, state }: Pick<ApplyContext, "drivers" | "namespaces" | "state">,
+  before: ReadonlyMap<string, string>,
+): Promise<Map<string, string>> {
+  const parents = [...state.networks.values()].flatMap((one) => (one.configOnly ? [] : (drivers.get(one.driver).parentOf?.(one) ?? [])));
+  const names = parents.filter(({ sharesMac }) => sharesMac).map(({ interfaceName }) => interfaceName);
+  const links = names.length === 0 ? [] : await namespaces.hostLinks();
+  return new Map(
+    names.flatMap((name) => {
+      const mac = links.find((link) => link.name === name)?.mac || before.get(name);
+      return mac === undefined ? [] : [[name, mac] as const];
+    }),
+  );
 }
 
 /** Updates the warnings of these networks. */

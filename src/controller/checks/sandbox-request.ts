@@ -1,4 +1,5 @@
 // Checks a complete request for a sandbox before anything changes. So a refused request leaves no network, address or port behind.
+
 import { hostname as hostName } from "node:os";
 import { isAbsolute, join } from "node:path";
 import { addressInUse, forbidden, invalidArgument, notFound } from "../../base/errors.ts";
@@ -7,6 +8,7 @@ import { shortId } from "../../base/text.ts";
 import { bootId } from "../../netns/host.ts";
 import { requestedWords } from "../../policy/words.ts";
 import type { Id, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import { checkSettings } from "../../records/settings.ts";
 import { refuseEgressNetwork } from "../plan/egress.ts";
 import type { ViewContext } from "../state/context.ts";
 import { checkHostname, checkName } from "../state/names.ts";
@@ -34,6 +36,8 @@ export interface CheckedSandbox {
 export function checkSandbox(context: ViewContext, request: CreateSandboxRequest, id: Id): CheckedSandbox {
   const name = request.name || `sandbox-${shortId(id)}`;
   checkName(name, "sandbox name");
+  // Nobody would see the error about a container's labels, so they only cause a warning.
+  if (request.container === undefined) checkSettings(request.labels ?? {});
   if (request.hostname) checkHostname(request.hostname);
   const owner = findStackOwner(context, request);
   const service = requestedService(context, request, owner);

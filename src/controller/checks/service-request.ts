@@ -1,7 +1,9 @@
 // Checks a request for a service before anything changes. Where Docker users know the refusal, the message has Docker's words.
+
 import { invalidArgument } from "../../base/errors.ts";
 import { PORT_MAX } from "../../net/port-spec.ts";
 import type { HealthCheck, Id, ServiceMode, ServiceRecord } from "../../records/records.ts";
+import { checkSettings } from "../../records/settings.ts";
 import type { ViewContext } from "../state/context.ts";
 import { checkName } from "../state/names.ts";
 import type { CreateServiceRequest, HealthRequest } from "../types.ts";
@@ -22,6 +24,7 @@ const TIME_MS_MAX = 86_400_000;
 /** Returns the new service, without its ports. */
 export function checkService(context: Pick<ViewContext, "clock">, request: CreateServiceRequest, id: Id): ServiceRecord {
   const { name, aliases = [], labels = {} } = request;
+  checkSettings(labels);
   if (!NAME.test(name)) {
     throw invalidArgument(
       `invalid service name ${JSON.stringify(name)}: name must be valid as a DNS name component: letters, digits, - and _`,

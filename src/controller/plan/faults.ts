@@ -9,7 +9,7 @@ import { networkOwner } from "../state/declared.ts";
 import { networkDeclaration } from "./networks.ts";
 import { addressesOf, ownStation, remoteStation } from "./policies.ts";
 
-type Records = Pick<PlanContext, "absent" | "cluster" | "declared" | "drivers" | "keys" | "state" | "underlay">;
+type Records = Pick<PlanContext, "absent" | "attached" | "cluster" | "declared" | "drivers" | "keys" | "state" | "underlay">;
 
 /** One entry for each endpoint. */
 export const placedStations = (context: Records): PlacedStation[] =>

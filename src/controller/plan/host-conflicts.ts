@@ -224,7 +224,7 @@ export function neededWithin(
 /** The subnets in which the host has an address. Others don't affect the host's own traffic. */
 function hostSubnets({ drivers }: Pick<ViewContext, "drivers">, networks: readonly NetworkRecord[]): HostSubnet[] {
   const joined = networks.filter(
-    (network) => !network.configOnly && (drivers.get(network.driver).joinsHost || isMesh(network) || network.host !== undefined),
+    (network) => !network.configOnly && (drivers.get(network.driver).joinsHost(network) || isMesh(network) || network.host !== undefined),
   );
   return joined.flatMap((network) => network.ipam.map(({ subnet, gateway }) => ({ network, prefix: parsePrefix(subnet), gateway })));
 }

@@ -2,7 +2,7 @@
 //
 // The plan is always complete, and nat/ finds out what has changed. For unchanged sandboxes, it contains the same objects as last time,
 // which makes that comparison cheap.
-import type { NatPlan, OwnAddress, Place, Publication, RelayedPorts } from "../../nat/types.ts";
+import type { Departure, NatPlan, OwnAddress, Place, Publication, RelayedPorts, Station } from "../../nat/types.ts";
 import { isIpv6 } from "../../net/text.ts";
 import type { Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -13,6 +13,7 @@ import { isGuarded } from "./limits.ts";
 import { hostModePorts, openPortsOf } from "./open-ports.ts";
 import { addressesOf } from "./policies.ts";
 import { mayBeRelayed, type PublishTarget, publicationsOf, publishTargets, relaysOf, translationOf } from "./publications.ts";
+import { departuresOf } from "./settings.ts";
 import { relayedWakers } from "./wakers.ts";
 
 type PartContext = Pick<ViewContext, "state" | "drivers" | "members" | "openPorts" | "cluster">;
@@ -26,6 +27,8 @@ export interface HostPart {
   /** The sandbox's addresses, if it only accepts connections from some others. */
   readonly judging: readonly string[];
   readonly sources: readonly string[];
+  readonly stations: readonly Station[];
+  readonly departures: readonly Departure[];
 }
 
 /** `id`: of a sandbox or service. `before`: the last result, whose objects are used again. Null: the host has no rules for it. */
@@ -35,7 +38,10 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
   const publishers =
     sandbox !== undefined ? portsOfSandbox(context, sandbox) : service === undefined ? [] : portsOfService(context, service);
   const published = publishers.map((one, at) => publishedPorts(one, before?.published[at]));
-  const part = { published, ...(sandbox === undefined ? { own: [], judging: [], sources: [] } : rulesOfSandbox(context, sandbox)) };
+  const part = {
+    published,
+    ...(sandbox === undefined ? { own: [], judging: [], sources: [], stations: [], departures: [] } : rulesOfSandbox(context, sandbox)),
+  };
   return Object.values(part).every(({ length }) => length === 0) ? null : part;
 }
 
@@ -43,13 +49,14 @@ export const isSamePart = (a: HostPart | null, b: HostPart | null): boolean =>
   a === b ||
   (a?.published.length === b?.published.length &&
     a?.published.every((one, at) => one === b?.published[at]) === true &&
-    JSON.stringify([a.own, a.judging, a.sources]) === JSON.stringify([b?.own, b?.judging, b?.sources]));
+    JSON.stringify({ ...a, published: null }) === JSON.stringify({ ...b, published: null }));
 
 export function natPlan(context: PlanContext, parts: readonly HostPart[]): NatPlan {
   const all = [...context.state.networks.values()];
   const networks = all.flatMap((network) => translationOf(context, network) ?? []);
   const published = parts.flatMap((part) => part.published);
   const sources = parts.flatMap((part) => part.sources);
+  const [stations, departures] = [parts.flatMap((part) => part.stations), parts.flatMap((part) => part.departures)];
   const judging = new Set(parts.flatMap((part) => part.judging));
   const address = (byIpv6: boolean): string | null => context.underlay.addresses.find((one) => isIpv6(one) === byIpv6) ?? null;
   const source = networks.some(({ spansHosts }) => spansHosts) ? { source: { ipv4: address(false), ipv6: address(true) } } : {};
@@ -61,6 +68,8 @@ export function natPlan(context: PlanContext, parts: readonly HostPart[]): NatPl
     ...otherHosts(context),
     ...(isServing ? { own } : {}),
     ...(judging.size === 0 ? {} : { judging: [...judging] }),
+    ...(stations.length === 0 ? {} : { stations }),
+    ...(departures.length === 0 ? {} : { departures }),
     near: context.ranges.near,
     sources,
     networks,
@@ -90,6 +99,13 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
       endpoints.length > 1
         ? endpoints.filter(({ network }) => isUnrouted(context, network)).flatMap(({ endpoint }) => addressesOf(endpoint))
         : [],
+    stations: endpoints.flatMap(({ driver, network, endpoint }) => {
+      const parent = driver.parentOf?.(network);
+      return parent?.sharesMac && parent.vid === 0
+        ? addressesOf(endpoint).map((address) => ({ parent: parent.interfaceName, address }))
+        : [];
+    }),
+    departures: departuresOf(context, sandbox, endpoints),
   };
 }
 

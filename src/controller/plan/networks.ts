@@ -9,9 +9,16 @@ import { joinsOtherHosts } from "./ranges.ts";
 
 type Records = Pick<ViewContext, "cluster" | "drivers" | "keys" | "state" | "underlay">;
 
-export function networkDeclaration(context: Records, network: NetworkRecord): Declaration {
+export function networkDeclaration(context: Records & Pick<ViewContext, "attached">, network: NetworkRecord): Declaration {
   const driver = context.drivers.get(network.driver);
-  const own = driver.declareNetwork(network, admissiblePeers(context, network));
+  const declared = driver.declareNetwork(network, admissiblePeers(context, network));
+  const parent = driver.parentOf?.(network);
+  // Wi-Fi cards get another MAC with each network that they join.
+  const sharedMac = parent?.sharesMac ? context.attached.macs.get(parent.interfaceName) : undefined;
+  const own =
+    sharedMac === undefined
+      ? declared
+      : { ...declared, ports: declared.ports!.map((port) => (port.kind === "uplink" ? { ...port, sharedMac } : port)) };
   const self = ownNode(context, network);
   return self === undefined ? own : merged(own, driver.declareHosts!(network, self.number, hostPlaces(context, network)));
 }

@@ -5,6 +5,7 @@ import type { ClusterView } from "../../cluster/view.ts";
 import type { DatapathService } from "../../datapath/datapath-api.ts";
 import type { Datapath, Declaration } from "../../datapath/declarations.ts";
 import type { CipherInfo } from "../../datapath/messages.ts";
+import type { DhcpClient } from "../../dhcp/types.ts";
 import type { NameService } from "../../dns/names.ts";
 import type { DriverHost, Drivers, Underlay } from "../../drivers/driver.ts";
 import type { Ipam } from "../../ipam/ipam.ts";
@@ -84,6 +85,8 @@ export interface ControllerOptions {
   readonly healthProbe?: HealthProbe;
   /** Absent: the daemon has no folder for the sockets of virtual machines. */
   readonly machines?: MachineHost;
+  /** Absent: no sandbox gets its address from a DHCP server. */
+  readonly dhcp?: DhcpClient;
   /** Whether sandboxes get an egress endpoint if their own networks have no gateway. */
   readonly egress?: boolean;
   readonly underlay: Underlay;
@@ -210,7 +213,12 @@ export interface ViewContext {
   readonly leavingElsewhere: ReadonlyMap<Id, number>;
   readonly ranges: Omit<RangeRouter, "apply" | "end">;
   /** The subnets that this host is attached to apart from its networks, and its addresses there, as last seen. */
-  readonly attached: { readonly subnets: readonly Prefix[]; readonly addresses: readonly string[] };
+  readonly attached: {
+    readonly subnets: readonly Prefix[];
+    readonly addresses: readonly string[];
+    /** Of the parents of ipvlan networks, by their names. */
+    readonly macs: ReadonlyMap<string, string>;
+  };
   /** Warnings for the administrator, by subject. Each is deleted as soon as its cause is gone. */
   readonly warnings: ReadonlyMap<string, string>;
   /** Kubernetes namespaces whose policies allow nothing here, because they need more rules than there is room for (policy/shares.ts). */
@@ -246,7 +254,9 @@ export interface ApplyContext extends ViewContext {
   readonly freeSince: Map<string, number>;
   readonly store: Store;
   readonly ranges: RangeRouter;
-  readonly attached: { subnets: readonly Prefix[]; addresses: readonly string[] };
+  readonly attached: { subnets: readonly Prefix[]; addresses: readonly string[]; macs: ReadonlyMap<string, string> };
+  /** The limits of `--bandwidth` that this daemon has applied, by sandbox. */
+  readonly bandwidths: Map<Id, number>;
   readonly warnings: Map<string, string>;
   readonly keyPartners: Set<string>;
   readonly unaskedHosts: Map<Id, readonly string[]>;
@@ -296,6 +306,8 @@ export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Co
   readonly waking: Map<Id, { readonly ports: Set<string>; readonly done: Promise<void> }>;
   /** Null: the daemon is starting, or has no front door. */
   readonly door: { host: DoorHost | null };
+  /** When a DHCP server that hasn't answered is asked again, by endpoint. */
+  readonly leaseAttempts: Map<Id, number>;
   /** `meet` resolves when what was just attached to these networks reaches the other hosts on them, or after some seconds. */
   readonly others: { meet: (networks: readonly Pick<NetworkRecord, "id">[]) => Promise<void> };
   /** Return why container engines still need a network. */
@@ -333,7 +345,9 @@ export function createContext(
     openPorts: new InputMap(inputs, "openPorts.get"),
     leavingElsewhere: new InputMap(inputs, "leavingElsewhere.get"),
     ranges: createRouter(options, () => whole),
-    attached: { subnets: [], addresses: [] },
+    attached: { subnets: [], addresses: [], macs: new Map() },
+    bandwidths: new Map(),
+    leaseAttempts: new Map(),
     lastAddresses: new LastAddresses(),
     hostUsers: new Map(),
     leases: new AddressLeases(keptAddresses(state)),

@@ -9,7 +9,8 @@ import type { AttachRequest } from "../types.ts";
 export class LastAddresses {
   readonly #byEndpoint = new Map<string, Pick<AttachRequest, "ipv4" | "ipv6">>();
 
-  remember({ networkId, sandboxId, ipv4, ipv6 }: EndpointRecord): void {
+  remember({ networkId, sandboxId, ipv4, ipv6, dhcp }: EndpointRecord): void {
+    if (dhcp !== undefined) return; // the address is the server's again
     this.#byEndpoint.set(`${networkId} ${sandboxId}`, {
       ...(ipv4 === null ? {} : { ipv4: bareAddress(ipv4) }),
       ...(ipv6 === null ? {} : { ipv6: bareAddress(ipv6) }),

@@ -8,6 +8,7 @@ import type { ViewContext } from "../state/context.ts";
 import { firewallWarnings } from "./firewalls.ts";
 import { unseenProgram } from "./membership.ts";
 import { serviceOf } from "./services.ts";
+import { settingWarnings } from "./settings.ts";
 
 export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): readonly string[] {
   const warning = context.names.warning?.(sandbox.id) ?? null;
@@ -20,5 +21,6 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
     ...firewallWarnings(context, networks),
     ...sharedNames(context, sandbox),
     ...roamingObstacles(context, sandbox),
+    ...settingWarnings(context, sandbox),
   ];
 }

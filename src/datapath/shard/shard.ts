@@ -40,6 +40,7 @@ import { ShardCapture } from "./shard-capture.ts";
 import { ShardCounters } from "./shard-counters.ts";
 import { ShardEsp } from "./shard-esp.ts";
 import { CONNECTIONS, ShardFlows } from "./shard-flows.ts";
+import { changeGroups, ShardGroups } from "./shard-groups.ts";
 import { ShardLearned } from "./shard-learned.ts";
 import { ShardPorts } from "./shard-ports.ts";
 import { applyRows, copyOut, dumpTable, hasBackends, hasLimits, readMemory, removesBackends } from "./shard-tables.ts";
@@ -87,6 +88,7 @@ export class Shard {
   readonly #counters: ShardCounters;
   readonly #capture = new ShardCapture();
   readonly #watch = new ShardWatch();
+  readonly #groups = new ShardGroups();
   readonly #floods = new FloodShare();
   readonly #esp: ShardEsp;
   readonly #flows: ShardFlows;
@@ -219,6 +221,7 @@ export class Shard {
       this.#connections.save(this.#engine, this.#views);
       if (this.#engine.refusalCount() !== 0) this.#tellRefusals();
       this.#tellWaiting();
+      this.#tellHeard();
       if (this.#engine.callCount() !== 0) this.#tellCalls();
       this.#capture.drain(this.#engine, this.#views, this.#options.notify);
     } catch (error) {
@@ -245,6 +248,12 @@ export class Shard {
 
   #tellWaiting(): void {
     if (this.#engine.heldChanges() !== 0) this.#options.notify({ notice: "waiting", changes: waitingChanges(this.#engine, this.#views) });
+  }
+
+  #tellHeard(): void {
+    const length = this.#engine.groupsHeard();
+    const heard = length === 0 ? null : this.#groups.take(this.#views, length, this.#options.nowMs());
+    if (heard?.length) this.#options.notify({ notice: "heard", heard });
   }
 
   #flush(filled: number): void {
@@ -379,6 +388,13 @@ export class Shard {
       case "replay":
         this.#inject(request.port, request.frame, false);
         return null;
+      case "groups":
+        changeGroups(this.#engine, request);
+        return null;
+      case "query":
+        this.#views.argumentBytes.set(request.frame);
+        this.#engine.groupsAsk(request.domain, request.frame.length);
+        return null;
       case "trap":
         this.#guarded(() => this.#engine.trap());
         return null;
@@ -401,6 +417,7 @@ export class Shard {
     this.#forgetting = true;
     this.#releasing = this.#engine.heldReview() !== 0;
     this.#tellWaiting();
+    this.#tellHeard();
     if (removesBackends(request.rows)) this.#flows.forget();
     if (hasBackends(request.rows)) this.#flows.restore(this.#engine, this.#views);
     if (hasLimits(request.rows)) this.#connections.restore(this.#engine, this.#views);

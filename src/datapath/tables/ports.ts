@@ -22,6 +22,7 @@ import {
   PORT_PARENT,
   PORT_SERVES,
   PORT_SERVICE,
+  PORT_SHARED_MAC,
   PORT_SOCKETS,
   PORT_TAP,
   PORT_UDP_PORT,
@@ -34,6 +35,7 @@ import { MTU_MAX, MTU_MIN, PORT_MAX } from "../../../wasm/shared/limits.ts";
 import { VID_MAX } from "../../../wasm/shared/protocol.ts";
 import { addressInUse, invalidArgument } from "../../base/errors.ts";
 import { breaksEqualTrains, kernelVersion } from "../../base/kernel.ts";
+import { macWords } from "../address-codec.ts";
 import { checkName, checkRange, checkUnicast } from "./checks.ts";
 import { DOMAIN_INDEXES, domains } from "./domains.ts";
 import type { Row } from "./row.ts";
@@ -44,6 +46,7 @@ export const PORT_DELETE = 4;
 export const UNDERLAY_SET = 5;
 const UPLINK_SET = 14;
 const MACHINE_SET = 25;
+const SHARED_MAC_SET = 49;
 
 const INTERFACE_NAME_BYTES_MAX = 15;
 
@@ -68,6 +71,8 @@ export interface TapPortDeclaration {
   readonly cable?: true;
   /** Set for a station of a macvlan network: the mode determines which neighbours it reaches, and through which switch. */
   readonly macvlan?: MacvlanMode;
+  /** Set for a station of an ipvlan network: the addresses for which the parent's socket accepts frames. */
+  readonly addresses?: readonly string[];
   /**
    * Whether the host itself is behind it. Such a port also sends what others sent to the host, and gets no frames from other hosts with
    * addresses of stations here.
@@ -95,6 +100,7 @@ export interface MachinePortDeclaration {
   readonly mtuBytes: number;
   readonly isolated: boolean;
   readonly macvlan?: MacvlanMode;
+  readonly addresses?: readonly string[];
 }
 
 export type MacvlanMode = "bridge" | "private" | "vepa" | "passthru";
@@ -119,6 +125,8 @@ export interface UplinkPortDeclaration {
   readonly vid: number;
   /** The uplink also receives frames for stations that aren't here, and keeps the VLAN tags of the frames it sends. */
   readonly passthru: boolean;
+  /** The MAC with which all stations appear outside, for ipvlan. Absent: each has its own. */
+  readonly sharedMac?: string;
 }
 
 export type PortDeclaration = TapPortDeclaration | MachinePortDeclaration | PacketPortDeclaration | UplinkPortDeclaration;
@@ -210,6 +218,8 @@ export interface PortCalls {
   underlaySet(port: number, udpPort: number, socketCount: number): number;
   /** Binds an uplink to a VLAN of a packet port; VID 0: untagged frames. */
   uplinkSet(port: number, parent: number, vid: number): number;
+  /** Has an uplink exchange the MACs of its stations for this one. */
+  sharedMacSet(port: number, macHigh: number, macLow: number): number;
   /** Connects a virtual machine with its service interface, and sets how long its packets can be. */
   machineSet(port: number, service: number, mtuBytes: number): number;
 }
@@ -264,6 +274,23 @@ const uplinkTable: EngineTable<PortCalls> = {
       for (const [at, index] of entriesOf(ports!, PORT_LENGTH)) {
         if (ports!.getUint8(at + PORT_KIND) !== PORT_UPLINK) continue;
         yield [UPLINK_SET, index, ports!.getUint16(at + PORT_PARENT, true), ports!.getUint16(at + PORT_VID, true)];
+      }
+    },
+  },
+};
+
+const sharedMacTable: EngineTable<PortCalls> = {
+  name: "shared MAC",
+  setCode: SHARED_MAC_SET,
+  deleteCode: null,
+  keyWords: 1,
+  set: (engine, a, b, c) => engine.sharedMacSet(a, b, c),
+  readBack: {
+    regions: [REGION],
+    *rowsIn(ports): Generator<Row> {
+      for (const [at, index] of entriesOf(ports!, PORT_LENGTH)) {
+        const [low, high] = [ports!.getUint32(at + PORT_SHARED_MAC, true), ports!.getUint32(at + PORT_SHARED_MAC + 4, true)];
+        if (ports!.getUint8(at + PORT_KIND) === PORT_UPLINK && low + high !== 0) yield [SHARED_MAC_SET, index, high, low];
       }
     },
   },
@@ -336,7 +363,8 @@ export const ports: Table<"ports", PortDeclaration, PortCalls> = {
     return [
       [PORT_SET, number, PORT_UPLINK, domain, flags],
       [UPLINK_SET, number, index(PORT_INDEXES, port.parent), port.vid],
+      ...(port.sharedMac === undefined ? [] : [[SHARED_MAC_SET, number, ...macWords(port.sharedMac)]]),
     ];
   },
-  engineTables: [portTable, underlayTable, uplinkTable, machineTable],
+  engineTables: [portTable, underlayTable, uplinkTable, sharedMacTable, machineTable],
 };

@@ -44,7 +44,7 @@ export class BridgeDriver implements Driver {
   readonly scope = "local";
   readonly stack = "interfaces";
   readonly addressSpace = "local";
-  readonly joinsHost = true;
+  readonly joinsHost = (): boolean => true;
   readonly hasPeers = false;
   /** A start needs this several times for each endpoint. A changed network gets a new record. */
   readonly #joins = new WeakMap<NetworkRecord, Join>();
@@ -73,6 +73,11 @@ export class BridgeDriver implements Driver {
     if ((options.gatewayModeIpv4 === "isolated" || options.gatewayModeIpv6 === "isolated") && !draft.internal) {
       throw invalidArgument("gateway mode 'isolated' can only be used for an internal network: add --internal");
     }
+    if (options.discover !== null && draft.internal)
+      throw invalidArgument("weft.discover needs a network that reaches the LAN: leave out the option, or --internal");
+    const missing = options.discover?.find((name) => name !== "lan" && !host.hasLink(name));
+    if (missing !== undefined)
+      throw invalidArgument(`invalid weft.discover: this host has no interface ${missing}: use lan, or another name`);
     const interfaceName = options.bridgeName ?? `br-${shortId(draft.id)}`;
     const user = host.networks.find((network) => network.driver === this.name && network.driverState.interfaceName === interfaceName);
     if (user !== undefined) {
@@ -95,6 +100,10 @@ export class BridgeDriver implements Driver {
 
   translation(network: NetworkRecord): Translation {
     return { ...bridgeTranslation(network), hostBindingIpv4: readBridgeOptions(network.options).hostBindingIpv4 };
+  }
+
+  discoversOn({ options }: NetworkRecord): readonly string[] | null {
+    return readBridgeOptions(options).discover;
   }
 
   hostInterfaces(network: NetworkRecord): readonly HostInterface[] {

@@ -71,6 +71,12 @@ export const BRIDGE_OPTIONS = {
     fallback: false,
     read: boolean,
   } as Option<boolean>,
+  discover: {
+    key: "weft.discover",
+    doc: "Where the network's programs find devices by mDNS and SSDP: lan, which is the interface of the default route, or names of interfaces.",
+    fallback: null,
+    read: (text, key) => text.split(",").map((name) => interfaceName(name, key)),
+  } as Option<readonly string[] | null>,
   hostIpv4: {
     key: "com.docker.network.host_ipv4",
     doc: "The host's address for IPv4 packets that leave the network. The default is the address of the interface on which they leave.",

@@ -10,7 +10,8 @@ import type { Declaration, PortDeclaration } from "../../datapath/declarations.t
 import { subnetPairs } from "../../ipam/pairs.ts";
 import type { EndpointRecord, NetworkRecord } from "../../records/records.ts";
 import { interfaceText, macText, mtuBytes, pairIndex, tapEndpoint } from "../declarations.ts";
-import { MODES, type Parent } from "./options.ts";
+import type { Parent } from "../driver.ts";
+import { MODES } from "./options.ts";
 
 export const macvlanSchema = z.object({
   /** Null: the network has no parent. */
@@ -71,12 +72,15 @@ export function macvlanEndpoint(network: NetworkRecord, endpoint: EndpointRecord
   return { ...declaration, ports };
 }
 
-/** The gateways are routers on the parent's network, in the subnet of the endpoint. */
+/** The gateways are routers on the parent's network, in the subnet of the endpoint. A DHCP server names its own. */
 export function macvlanGateways(
   network: NetworkRecord,
-  endpoint: Pick<EndpointRecord, "ipv4" | "ipv6">,
+  endpoint: Pick<EndpointRecord, "ipv4" | "ipv6" | "dhcp">,
 ): { gatewayIpv4: string | null; gatewayIpv6: string | null } {
   if (network.internal || macvlanState(network).parent === null) return { gatewayIpv4: null, gatewayIpv6: null };
   const pair = subnetPairs(network.ipam)[pairIndex(network, endpoint)];
-  return { gatewayIpv4: pair?.ipv4?.gateway ?? null, gatewayIpv6: pair?.ipv6?.gateway ?? null };
+  return {
+    gatewayIpv4: endpoint.dhcp === undefined ? (pair?.ipv4?.gateway ?? null) : endpoint.dhcp.router,
+    gatewayIpv6: pair?.ipv6?.gateway ?? null,
+  };
 }

@@ -12,8 +12,8 @@ import type { Declaration } from "../../datapath/declarations.ts";
 import { randomMac } from "../../net/mac.ts";
 import type { InterfaceConfig } from "../../ports/native.ts";
 import type { EndpointRecord, NetworkRecord } from "../../records/records.ts";
-import type { Driver, DriverHost, DriverState, EndpointDraft, Join, NetworkDraft } from "../driver.ts";
-import { announcing, checkMtu, ETHERNET_MTU_BYTES, MTU_KEY } from "../options.ts";
+import type { Driver, DriverHost, DriverState, EndpointDraft, Join, NetworkDraft, Parent } from "../driver.ts";
+import { announcing } from "../options.ts";
 import {
   type MacvlanState,
   macvlanDomain,
@@ -24,7 +24,8 @@ import {
   macvlanState,
   parentText,
 } from "./declarations.ts";
-import { MODE_KEY, type Mode, type Parent, readMacvlanOptions, readParent } from "./options.ts";
+import { MODE_KEY, type Mode, readMacvlanOptions } from "./options.ts";
+import { chooseParent, parentWarnings } from "./parent.ts";
 
 export class MacvlanDriver implements Driver {
   readonly name = "macvlan";
@@ -32,7 +33,7 @@ export class MacvlanDriver implements Driver {
   readonly scope = "local";
   readonly stack = "interfaces";
   readonly addressSpace = "local";
-  readonly joinsHost = false;
+  readonly joinsHost = (): boolean => false;
   readonly hasPeers = false;
 
   readOptions(given: Readonly<Record<string, string>>): object {
@@ -41,27 +42,12 @@ export class MacvlanDriver implements Driver {
 
   async createNetwork(draft: NetworkDraft, host: DriverHost): Promise<DriverState> {
     const options = readMacvlanOptions(draft.options);
-    const links = await host.links();
-    const parent =
-      options.parent === ""
-        ? null
-        : readParent(
-            options.parent,
-            links.map(({ name }) => name),
-          );
+    const { parent, link, mtuBytes, others } = await chooseParent(draft, options, host);
     const { mode } = options;
     if (parent === null && mode === "passthru") {
       throw invalidArgument(`macvlan mode passthru gives a sandbox its parent interface: add -o parent=, or use another ${MODE_KEY}`);
     }
-    if (parent !== null) refuseShared(parent, mode, host.networks);
-    const link = links.find(({ name }) => name === parent?.interfaceName);
-    const mtuBytes = options.mtuBytes ?? link?.mtuBytes ?? ETHERNET_MTU_BYTES;
-    if (link !== undefined && mtuBytes > link.mtuBytes) {
-      throw invalidArgument(
-        `MTU ${mtuBytes} is too large: parent interface ${link.name} has ${link.mtuBytes}; lower ${MTU_KEY} or raise the parent's MTU`,
-      );
-    }
-    checkMtu(mtuBytes, draft.enableIpv6);
+    if (parent !== null) refuseShared(parent, mode, others);
     const state: MacvlanState = { parent, mode, mtuBytes, mac: mode === "passthru" ? (link?.mac ?? null) : null };
     return { ...state };
   }
@@ -70,12 +56,17 @@ export class MacvlanDriver implements Driver {
     return macvlanNetwork(network);
   }
 
-  /** An empty parent often comes from a script with an unset variable. */
-  warnings({ name, options }: NetworkRecord): readonly string[] {
-    if (options.parent !== "") return [];
-    return [
-      `option parent of network ${name} is empty, so its sandboxes only reach each other: create it with -o parent=eth0 to put it on eth0`,
-    ];
+  usesDhcp({ options }: NetworkRecord): boolean {
+    return readMacvlanOptions(options).dhcp;
+  }
+
+  parentOf(network: NetworkRecord): ReturnType<NonNullable<Driver["parentOf"]>> {
+    const { parent } = macvlanState(network);
+    return parent && { ...parent, sharesMac: false };
+  }
+
+  warnings(network: NetworkRecord): readonly string[] {
+    return parentWarnings(network);
   }
 
   hostInterfaces(): readonly InterfaceConfig[] {
@@ -118,7 +109,7 @@ export class MacvlanDriver implements Driver {
     return { mac: randomMac(host.randomBytes, draft.takenMacs), driverState: {} };
   }
 
-  join(network: NetworkRecord, endpoint: Pick<EndpointRecord, "ipv4" | "ipv6">): Join {
+  join(network: NetworkRecord, endpoint: Pick<EndpointRecord, "ipv4" | "ipv6" | "dhcp">): Join {
     const options = readMacvlanOptions(network.options);
     return {
       interfacePrefix: options.interfacePrefix,
@@ -137,13 +128,10 @@ export class MacvlanDriver implements Driver {
 function refuseShared(parent: Parent, mode: Mode, networks: readonly NetworkRecord[]): void {
   const text = parentText(parent);
   for (const network of networks) {
-    if (network.driver !== "macvlan" || network.configOnly) continue;
-    const other = macvlanState(network);
-    if (other.parent === null || parentText(other.parent) !== text) continue;
     if (mode === "passthru") {
       throw addressInUse(`cannot use mode passthru, macvlan network ${network.name} is already using parent interface ${text}`);
     }
-    if (other.mode === "passthru") {
+    if (macvlanState(network).mode === "passthru") {
       throw addressInUse(`macvlan network ${network.name} is already using parent interface ${text} in mode passthru`);
     }
   }

@@ -1,17 +1,19 @@
 // The options of macvlan networks. The option `parent` names an interface of the host, or a VLAN of one.
 import { VID_MAX } from "../../../wasm/shared/protocol.ts";
 import { invalidArgument } from "../../base/errors.ts";
-import { COMMON_OPTIONS, type Option, type OptionValues, readOptions } from "../options.ts";
+import type { Parent } from "../driver.ts";
+import { boolean, COMMON_OPTIONS, type Option, type OptionValues, readOptions } from "../options.ts";
 
-const PARENT_KEY = "parent";
 export const MODE_KEY = "macvlan_mode";
+export const DHCP_KEY = "weft.dhcp";
 
 export const MODES = ["bridge", "private", "vepa", "passthru"] as const;
 export type Mode = (typeof MODES)[number];
 
 const VID_MIN = 1;
 
-const MACVLAN_OPTIONS = {
+/** The options that ipvlan networks have too. */
+export const PARENT_OPTIONS = {
   mtuBytes: COMMON_OPTIONS.mtuBytes,
   interfacePrefix: COMMON_OPTIONS.interfacePrefix,
   announcements: COMMON_OPTIONS.announcements,
@@ -19,11 +21,21 @@ const MACVLAN_OPTIONS = {
   egress: COMMON_OPTIONS.egress,
   ingress: COMMON_OPTIONS.ingress,
   parent: {
-    key: PARENT_KEY,
+    key: "parent",
     doc: "The interface of the host that the network is on, or NAME.VLAN for a VLAN on it. Without a parent, sandboxes only reach each other.",
     fallback: "",
     read: (text) => text,
   } as Option<string>,
+  dhcp: {
+    key: DHCP_KEY,
+    doc: "Whether sandboxes without --ip get their IPv4 address from the DHCP server of the parent's network.",
+    fallback: false,
+    read: boolean,
+  } as Option<boolean>,
+} as const;
+
+const MACVLAN_OPTIONS = {
+  ...PARENT_OPTIONS,
   mode: {
     key: MODE_KEY,
     doc: "How sandboxes reach each other: bridge (directly), vepa (through the parent's switch) or private (not at all). passthru gives the parent to one sandbox.",
@@ -43,15 +55,9 @@ function readMode(text: string): Mode {
   );
 }
 
-export interface Parent {
-  readonly interfaceName: string;
-  /** The VLAN; 0: untagged frames. */
-  readonly vid: number;
-}
-
 /** `interfaces`: those of the host. If one of them is itself named NAME.VLAN, the text means that interface. */
-export function readParent(text: string, interfaces: readonly string[]): Parent {
-  if (text === "lo") throw invalidArgument("loopback interface is not a valid macvlan parent link");
+export function readParent(text: string, interfaces: readonly string[], driver = "macvlan"): Parent {
+  if (text === "lo") throw invalidArgument(`loopback interface is not a valid ${driver} parent link`);
   if (interfaces.includes(text)) return { interfaceName: text, vid: 0 };
   const others = interfaces.filter((name) => name !== "lo").join(", ");
   if (!text.includes(".")) {

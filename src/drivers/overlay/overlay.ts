@@ -65,7 +65,7 @@ export class OverlayDriver implements Driver {
   readonly stack = "interfaces";
   readonly addressSpace = "global";
   readonly withoutAddresses = true;
-  readonly joinsHost = false;
+  readonly joinsHost = (): boolean => false;
   readonly hasPeers = true;
   readonly needsEgress = true;
   readonly #underlay: Underlay | null;

@@ -72,7 +72,7 @@ export class RoutedDriver implements Driver {
   readonly stack = "interfaces";
   /** Pools belong to this host. */
   readonly addressSpace = "local";
-  readonly joinsHost = true;
+  readonly joinsHost = (): boolean => true;
   readonly hasPeers = false;
   readonly #underlay: Underlay | null;
 

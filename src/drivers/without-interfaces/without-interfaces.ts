@@ -13,7 +13,7 @@ abstract class DriverWithoutInterfaces implements Driver {
   readonly stateSchema = z.object({});
   readonly scope = "local";
   readonly addressSpace = null;
-  readonly joinsHost = false;
+  readonly joinsHost = (): boolean => false;
   readonly hasPeers = false;
 
   readOptions(): object {

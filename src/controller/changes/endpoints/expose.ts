@@ -79,7 +79,8 @@ function refuseClosed({ drivers }: Context, network: NetworkRecord): void {
   if (internal) refuse("it is internal: create it without --internal");
   if (network.ingress || policyOf(network).isAutomatic) refuse("sandboxes can't be reached through it: expose their own networks");
   const { joinsHost, admitsHosts } = drivers.get(driver);
-  if (!joinsHost && admitsHosts === undefined) refuse(`this host has no routes to sandboxes of driver ${driver}`);
+  if (driver === "ipvlan" && joinsHost(network)) refuse("all clients on its parent with a route can reach it already");
+  if (!joinsHost(network) && admitsHosts === undefined) refuse(`this host has no routes to sandboxes of driver ${driver}`);
 }
 
 /** Without prefixes inside others, which the kernel refuses. */

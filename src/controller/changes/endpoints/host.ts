@@ -61,7 +61,7 @@ async function joinAsked(context: Context, id: Id): Promise<void> {
   });
 }
 
-const isBridge = ({ drivers }: Pick<Context, "drivers">, { driver }: NetworkRecord): boolean => drivers.get(driver).joinsHost;
+const isBridge = ({ drivers }: Pick<Context, "drivers">, network: NetworkRecord): boolean => drivers.get(network.driver).joinsHost(network);
 
 /** Throws if containers can't use this host's address on the network as their gateway. */
 export async function requireGateway(context: Context, { id, name }: Pick<NetworkRecord, "id" | "name">): Promise<void> {

@@ -26,6 +26,7 @@ import { type Context, newId } from "../../state/context.ts";
 import type { AttachRequest } from "../../types.ts";
 import { heldNetwork } from "../../views/networks.ts";
 import { requestAddresses, takeLeased } from "./addresses.ts";
+import { DHCP, leaseAddresses, releaseLease, stationOf, storedLease, usesDhcp } from "./dhcp.ts";
 
 /** An endpoint whose addresses are reserved, but which isn't stored yet. */
 export interface ReservedEndpoint {
@@ -82,12 +83,20 @@ async function reserveEndpoint(
     );
   }
   const hasAddresses = driver.addressSpace !== null;
-  const mac = requestedMac ?? (hasAddresses && (await ipam.requiresMac(network.id)) ? randomMac(context.randomBytes) : null);
+  const isByDhcp = usesDhcp(context, sandbox, network, original);
+  const mac = requestedMac ?? (isByDhcp || (hasAddresses && (await ipam.requiresMac(network.id))) ? randomMac(context.randomBytes) : null);
   const isOnHostLink = mac !== null && driver.linkOf !== undefined;
   const hostMacs = new Set(isOnHostLink ? (await context.namespaces.hostLinks()).map((link) => link.mac) : []);
   const wanted = { ipv4: request.ipv4 || null, ipv6: request.ipv6 || null, mac };
   const take = isServedByEngine(sandbox) ? takeLeased : requestAddresses;
-  const lease = hasAddresses ? await take(context, network, wanted) : { ipv4: null, ipv6: null, puts: [] };
+  const station = isByDhcp ? stationOf(context, network, mac!, sandbox.name) : null;
+  const preferred = { ipv4: request.ipv4 === DHCP ? undefined : request.ipv4, ipv6: wanted.ipv6 };
+  const byDhcp = station && (await leaseAddresses(context, network, station, preferred));
+  const lease = byDhcp ?? (hasAddresses ? await take(context, network, wanted) : { ipv4: null, ipv6: null, puts: [] });
+  const giveBack = async (): Promise<void> => {
+    await ipam.releaseAddresses(network.id, lease);
+    if (byDhcp !== null) await context.dhcp!.release(station!, byDhcp.leased);
+  };
   const reservation = (address: string): string => `${driver.linkOf?.(network) ?? network.id} ${address}`;
   let endpoint: EndpointRecord;
   try {
@@ -101,7 +110,10 @@ async function reserveEndpoint(
       if (text.startsWith(reservation(""))) takenMacs.add(text.slice(reservation("").length));
     }
     const id = newId(context);
-    const created = driver.createEndpoint(network, { id, ipv4: lease.ipv4, ipv6: lease.ipv6, mac, takenMacs, hostMacs }, context.host);
+    // Docker 28 chooses a MAC for each container by itself.
+    const isMacChosen = requestedMac !== null && !isServedByEngine(sandbox);
+    const draft = { id, ipv4: lease.ipv4, ipv6: lease.ipv6, mac, isMacChosen, takenMacs, hostMacs };
+    const created = driver.createEndpoint(network, draft, context.host);
     const { interfacePrefix, mtuBytes } = driver.join(network, lease);
     const interfaceName =
       interfacePrefix === null
@@ -116,7 +128,11 @@ async function reserveEndpoint(
       mac: created.mac,
       ipv4: lease.ipv4,
       ipv6: lease.ipv6,
-      requested: { ipv4: ifRequested(original.ipv4, lease.ipv4), ipv6: ifRequested(original.ipv6, lease.ipv6), linkLocal },
+      requested: {
+        ipv4: isByDhcp ? null : ifRequested(original.ipv4, lease.ipv4),
+        ipv6: ifRequested(original.ipv6, lease.ipv6),
+        linkLocal,
+      },
       aliases: [...(request.aliases ?? [])],
       links,
       interfaceName,
@@ -124,11 +140,12 @@ async function reserveEndpoint(
       driverOptions: { ...request.driverOptions },
       driverState: created.driverState,
       service: null,
+      ...(byDhcp && { dhcp: storedLease(byDhcp.leased) }),
       ...(request.cniNetwork === undefined ? {} : { cniNetwork: request.cniNetwork }),
       ...(sandbox.machine === undefined || isEgress(network) ? {} : { card: cardOf(sandbox.machine, id, interfaceName!, mtuBytes) }),
     };
   } catch (error) {
-    await ipam.releaseAddresses(network.id, lease);
+    await giveBack();
     throw error;
   }
   const reservations = [...(endpoint.mac === null ? [] : [endpoint.mac]), ...linkLocal].map(reservation);
@@ -142,7 +159,7 @@ async function reserveEndpoint(
     confirm,
     release: async () => {
       confirm();
-      await ipam.releaseAddresses(network.id, endpoint);
+      await giveBack();
     },
   };
 }
@@ -194,6 +211,14 @@ export async function storeEndpoints(
  * Releases the addresses of endpoints that were deleted from the store. All at the same time: an address that waits for another network's
  * slow plugin would look leaked to the reconciliation (upkeep/pools.ts) and be released twice.
  */
-export async function releaseAddresses({ ipam }: Pick<Context, "ipam">, endpoints: readonly EndpointView[]): Promise<void> {
-  await Promise.all(endpoints.map(({ network, endpoint }) => ipam.releaseAddresses(network.id, endpoint)));
+export async function releaseAddresses(
+  context: Pick<Context, "dhcp" | "drivers" | "ipam">,
+  endpoints: readonly EndpointView[],
+): Promise<void> {
+  await Promise.all(
+    endpoints.flatMap(({ network, endpoint }) => [
+      context.ipam.releaseAddresses(network.id, endpoint),
+      releaseLease(context, network, endpoint),
+    ]),
+  );
 }

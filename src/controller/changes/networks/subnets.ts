@@ -57,7 +57,7 @@ export async function chooseSubnets(
     ...(skips === undefined ? {} : { withoutGateway: skips }),
     networks: [...takenSubnets(context), ...ofCluster, ...context.state.setAside.subnets],
     host: [...hostObstacles(needs), ...(driver.scope === "global" ? attachedElsewhere(context) : []), ...used],
-    joinsHost: driver.joinsHost || (request.ingress === true && context.cluster?.self != null),
+    joinsHost: driver.joinsHost({ options: request.options ?? {} }) || (request.ingress === true && context.cluster?.self != null),
     ulaGlobalId: ulaGlobalId(context, enableIpv6 && ipam.name === DEFAULT_IPAM ? puts : []),
   };
   return { subnets: await ipam.chooseSubnets(plan, { networkId, options: request.ipamOptions ?? {} }), needs };

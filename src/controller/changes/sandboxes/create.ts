@@ -5,6 +5,7 @@ import { shortId } from "../../../base/text.ts";
 import { hasOwnFiles } from "../../../records/own-files.ts";
 import type { NetworkRecord, SandboxRecord } from "../../../records/records.ts";
 import { sandboxKey } from "../../../store/keys.ts";
+import { applyBandwidth } from "../../apply/bandwidth.ts";
 import { notePorts, releasePorts } from "../../apply/host-rules.ts";
 import { reportMembers } from "../../apply/members.ts";
 import { applyEndpoints, applySysctls, withdrawEndpoints } from "../../apply/sandboxes.ts";
@@ -113,6 +114,7 @@ async function createHeld(
       if (ports.length > 0) notePorts(context);
       await applyEndpoints(context, sandbox, endpoints, []);
       await applySysctls(context, sandbox);
+      await applyBandwidth(context, sandbox);
       if (hasOwnFiles(sandbox)) await context.names.open(sandbox);
       if (sandbox.service === null) return;
       followMember(context, sandbox);

@@ -3,7 +3,9 @@
 import { invalidArgument } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
 import type { SandboxRecord } from "../../../records/records.ts";
+import { checkSettings, SETTING_LABELS } from "../../../records/settings.ts";
 import { endpointKey, sandboxKey } from "../../../store/keys.ts";
+import { applyBandwidth } from "../../apply/bandwidth.ts";
 import { notePorts, releasePorts } from "../../apply/host-rules.ts";
 import { openListed } from "../../apply/open-names.ts";
 import { refreshLinkingSandboxes } from "../../apply/sandboxes.ts";
@@ -26,11 +28,11 @@ import { choosePorts, withoutPorts } from "../ports.ts";
 /** Changes published ports and membership in one step. Connections through unchanged ports aren't interrupted. */
 export async function updateSandbox(context: Context, reference: string, request: UpdateSandboxRequest): Promise<SandboxView> {
   const { id } = findShownSandbox(context, reference);
-  const { service, serviceWeight, availability, egress, ingress } = request;
+  const { service, serviceWeight, availability, egress, ingress, settings } = request;
   const changesPorts = (request.publishAdd ?? []).length + (request.publishRemove ?? []).length > 0;
-  if (!changesPorts && [service, serviceWeight, availability, egress, ingress].every((one) => one === undefined)) {
+  if (!changesPorts && [service, serviceWeight, availability, egress, ingress, settings].every((one) => one === undefined)) {
     throw invalidArgument(
-      "nothing to update: use --publish-add, --publish-rm, --service, --service-weight, --availability, --egress or --ingress",
+      "nothing to update: use --publish-add, --publish-rm, --service, --service-weight, --availability, --egress, --ingress or another option in --help",
     );
   }
   const joined = service ? [shared(serviceLock(findService(context, service)))] : [];
@@ -58,7 +60,13 @@ async function updateHeld(context: Context, sandbox: SandboxRecord, request: Upd
   const membership = changedMembership(context, sandbox, request);
   const isChecked = (context.state.services.get(membership?.id ?? "")?.health ?? null) !== null;
   const program = request.availability === "active" ? await adoptedProgram(context, sandbox, isChecked) : sandbox.program;
-  const changed: SandboxRecord = { ...withLists(sandbox, request), ports: [...kept, ...added], service: membership, program };
+  const changed: SandboxRecord = {
+    ...withLists(sandbox, request),
+    ports: [...kept, ...added],
+    service: membership,
+    program,
+    labels: withSettings(sandbox, request),
+  };
   const changesLists = request.egress !== undefined || request.ingress !== undefined;
   const ids = endpoints.map(({ endpoint }) => endpoint.id);
   await commitThenApply(context, {
@@ -68,6 +76,7 @@ async function updateHeld(context: Context, sandbox: SandboxRecord, request: Upd
       await openListed(context, sandbox, changed);
       if (added.length > 0) notePorts(context);
       await settle(context, [id, ...ids]);
+      await applyBandwidth(context, changed);
     },
     release: () => settleRest(context),
     remedy: "update the sandbox again",
@@ -76,6 +85,14 @@ async function updateHeld(context: Context, sandbox: SandboxRecord, request: Upd
   await settleRest(context);
   context.log("info", "sandbox updated", { name, added: added.length, ports: changed.ports.length });
   return { ...viewSandbox(context, changed), discarded: changesLists ? unknownNames(context, changed) : [] };
+}
+
+/** Other labels can't be changed, because they may give a sandbox access. */
+function withSettings({ labels }: SandboxRecord, { settings = {} }: UpdateSandboxRequest): SandboxRecord["labels"] {
+  const other = Object.keys(settings).find((key) => !SETTING_LABELS.some((label) => label === key));
+  if (other !== undefined) throw invalidArgument(`label ${other} can't be changed: use ${SETTING_LABELS.join(", ")}`);
+  checkSettings(Object.fromEntries(Object.entries(settings).filter(([, text]) => text !== "")));
+  return Object.fromEntries(Object.entries({ ...labels, ...settings }).filter(([key]) => settings[key] !== ""));
 }
 
 /** The sandbox with its new lists. Unchanged lists aren't checked again, because earlier versions accepted other words. */

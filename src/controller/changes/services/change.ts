@@ -7,6 +7,7 @@ import { isOwnAddress } from "../../../net/own-addresses.ts";
 import { hasDomains, takenDomain } from "../../../records/domains.ts";
 import { isDoor } from "../../../records/doors.ts";
 import type { EndpointRecord, Id, ServiceRecord } from "../../../records/records.ts";
+import { checkSettings } from "../../../records/settings.ts";
 import { endpointKey, serviceKey } from "../../../store/keys.ts";
 import type { Put } from "../../../store/store.ts";
 import { notePorts } from "../../apply/host-rules.ts";
@@ -202,6 +203,7 @@ function withSettings(service: ServiceRecord, request: UpdateServiceRequest): Se
       `service ${service.name} has no alias ${unknown}: ${service.aliases.length === 0 ? "it has none" : `it has ${service.aliases.join(", ")}`}`,
     );
   }
+  checkSettings(labelAdd);
   const aliases = service.aliases.filter((alias) => !aliasRemove.includes(alias));
   const labels = Object.entries({ ...service.labels, ...labelAdd }).filter(([key]) => !labelRemove.includes(key));
   if (affinity === "client" && service.mode === "dnsrr") throw invalidArgument("affinity can't be used with endpoint mode dnsrr");

@@ -1,0 +1,44 @@
+// What `--bandwidth`, `--egress-address` and `--advertise` mean for a sandbox (records/settings.ts).
+import type { Departure } from "../../nat/types.ts";
+import { isIpv6 } from "../../net/text.ts";
+import type { SandboxRecord } from "../../records/records.ts";
+import { BANDWIDTH_LABEL, EGRESS_ADDRESS_LABEL, type SettingLabel, settingOf } from "../../records/settings.ts";
+import type { ViewContext } from "../state/context.ts";
+import type { EndpointView } from "./endpoints.ts";
+import { addressesOf } from "./policies.ts";
+import { translationOf } from "./publications.ts";
+
+type Records = Pick<ViewContext, "state">;
+
+/** The sandbox's own setting, or else its service's. */
+export function settingOfSandbox<Label extends SettingLabel>(
+  { state }: Records,
+  { labels, service }: SandboxRecord,
+  label: Label,
+): ReturnType<typeof settingOf<Label>> {
+  return settingOf(label, labels, service === null ? undefined : state.services.get(service.id)?.labels);
+}
+
+/** Reports whether its packets begin and end in a namespace of its own, where the kernel can limit them. */
+export const canBeLimited = ({ stack, machine }: SandboxRecord): boolean => machine === undefined && ["own", "given"].includes(stack.kind);
+
+/** Bytes per second in each direction. Null: it has no limit. */
+export const bandwidthOf = (context: Records, sandbox: SandboxRecord): number | null =>
+  canBeLimited(sandbox) ? (settingOfSandbox(context, sandbox, BANDWIDTH_LABEL) ?? null) : null;
+
+/** The sandbox's addresses that leave with another address of the host than their networks'. */
+export function departuresOf(
+  context: Pick<ViewContext, "drivers" | "state">,
+  sandbox: SandboxRecord,
+  endpoints: readonly EndpointView[],
+): Departure[] {
+  const chosen = settingOfSandbox(context, sandbox, EGRESS_ADDRESS_LABEL) ?? [];
+  return chosen.flatMap((as) =>
+    endpoints.flatMap(({ network, endpoint }) => {
+      const translation = translationOf(context, network);
+      const family = translation?.internal === false ? translation[isIpv6(as) ? "ipv6" : "ipv4"] : null;
+      const isTranslated = family?.masquerade === true && family.mode.startsWith("nat");
+      return isTranslated ? addressesOf(endpoint).flatMap((from) => (isIpv6(from) === isIpv6(as) ? { from, as } : [])) : [];
+    }),
+  );
+}

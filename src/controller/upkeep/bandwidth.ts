@@ -1,0 +1,24 @@
+// Keeps the limits of `--bandwidth` in line with the labels of containers and services, which may change at any time and on other hosts.
+import { BANDWIDTH_LABEL } from "../../records/settings.ts";
+import { applyBandwidth } from "../apply/bandwidth.ts";
+import { bandwidthOf } from "../plan/settings.ts";
+import { attempt } from "../state/commit.ts";
+import type { Context } from "../state/context.ts";
+import { exclusive, sandboxLock } from "../state/locks.ts";
+
+/** `isFirst`: a service of the cluster may have lost its limit while no daemon ran. Limits that CNI has asked for stay. */
+export async function followBandwidths(context: Context, isFirst = false): Promise<void> {
+  const { state, bandwidths, locks } = context;
+  for (const id of bandwidths.keys()) if (!state.sandboxes.has(id)) bandwidths.delete(id);
+  for (const found of [...state.sandboxes.values()]) {
+    const { id, name, service, engine, labels } = found;
+    if (service === null && labels[BANDWIDTH_LABEL] === undefined && !bandwidths.has(id)) continue;
+    const isUnknown = isFirst && engine !== "cni" && state.services.get(service?.id ?? "")?.cluster === true;
+    if (!isUnknown && bandwidthOf(context, found) === (bandwidths.get(id) ?? null)) continue;
+    await locks.run([exclusive(sandboxLock({ id }))], async () => {
+      const sandbox = state.sandboxes.get(id);
+      if (sandbox !== undefined)
+        await attempt(context, `limiting the bandwidth of ${name}`, () => applyBandwidth(context, sandbox, isUnknown));
+    });
+  }
+}

@@ -1,0 +1,46 @@
+// What src/discovery needs to know: the networks with `weft.discover`, and their sandboxes.
+import type { NetworkRecord, PublishedPort } from "../../records/records.ts";
+import { ADVERTISE_LABEL } from "../../records/settings.ts";
+import { openPortsOf } from "../plan/open-ports.ts";
+import { addressesOf } from "../plan/policies.ts";
+import { settingOfSandbox } from "../plan/settings.ts";
+import type { ViewContext } from "../state/context.ts";
+
+export interface DiscoveringSandbox {
+  readonly mac: string;
+  readonly addresses: readonly string[];
+  /** The ports at which the LAN reaches it. Null: it isn't advertised. */
+  readonly advertised: readonly PublishedPort[] | null;
+}
+
+export interface DiscoveringNetwork {
+  readonly name: string;
+  /** The gateway's. */
+  readonly interfaceName: string;
+  /** "lan", or the names of the host's interfaces. */
+  readonly lans: readonly string[];
+  readonly sandboxes: readonly DiscoveringSandbox[];
+}
+
+export const discoversOn = ({ drivers }: Pick<ViewContext, "drivers">, network: NetworkRecord): readonly string[] | null =>
+  network.configOnly ? null : (drivers.get(network.driver).discoversOn?.(network) ?? null);
+
+export function discoveringNetworks(context: ViewContext): DiscoveringNetwork[] {
+  const { state, drivers } = context;
+  return [...state.networks.values()].flatMap((network) => {
+    const lans = discoversOn(context, network);
+    if (lans === null) return [];
+    const sandboxes = state.endpointsOfNetwork(network.id).flatMap((endpoint) => {
+      const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
+      if (sandbox === undefined || endpoint.mac === null) return [];
+      const service = state.services.get(sandbox.service?.id ?? "");
+      const ports = [...sandbox.ports, ...(service === undefined ? [] : openPortsOf(context, service))];
+      return {
+        mac: endpoint.mac,
+        addresses: addressesOf(endpoint),
+        advertised: settingOfSandbox(context, sandbox, ADVERTISE_LABEL) ? ports : null,
+      };
+    });
+    return { name: network.name, interfaceName: drivers.get(network.driver).hostInterfaces(network)[0]!.name, lans, sandboxes };
+  });
+}

@@ -1,0 +1,32 @@
+// Warns of `--bandwidth`, `--egress-address` and `--advertise` that have no effect on a sandbox.
+import { isOwnAddress } from "../../net/own-addresses.ts";
+import type { SandboxRecord } from "../../records/records.ts";
+import { ADVERTISE_LABEL, BANDWIDTH_LABEL, checkSettings, EGRESS_ADDRESS_LABEL } from "../../records/settings.ts";
+import { viewEndpoints } from "../plan/endpoints.ts";
+import { canBeLimited, departuresOf, settingOfSandbox } from "../plan/settings.ts";
+import type { ViewContext } from "../state/context.ts";
+import { discoversOn } from "./discovery.ts";
+
+export function settingWarnings(context: Pick<ViewContext, "drivers" | "state">, sandbox: SandboxRecord): string[] {
+  const { name, labels, ports, service } = sandbox;
+  const warnings: string[] = [];
+  try {
+    checkSettings(labels);
+  } catch (error) {
+    warnings.push(`a label of ${name} has no effect: ${(error as Error).message}`);
+  }
+  if (settingOfSandbox(context, sandbox, BANDWIDTH_LABEL) !== undefined && !canBeLimited(sandbox))
+    warnings.push(`the bandwidth of ${name} isn't limited, because it is a virtual machine or has no network stack of its own`);
+  for (const address of settingOfSandbox(context, sandbox, EGRESS_ADDRESS_LABEL) ?? []) {
+    if (!departuresOf(context, sandbox, viewEndpoints(context, sandbox)).some(({ as }) => as === address))
+      warnings.push(`${name} doesn't leave as ${address}, because Weft translates none of its addresses of that family`);
+    else if (!isOwnAddress(address)) warnings.push(`${name} leaves as ${address}, which this host doesn't have, so it gets no answers`);
+  }
+  if (settingOfSandbox(context, sandbox, ADVERTISE_LABEL)) {
+    if (!viewEndpoints(context, sandbox).some(({ network }) => discoversOn(context, network) !== null))
+      warnings.push(`${name} isn't advertised, because none of its networks has -o weft.discover=lan`);
+    else if (ports.length + (context.state.services.get(service?.id ?? "")?.ports.length ?? 0) === 0)
+      warnings.push(`${name} is only advertised with its published ports, and has none: add -p`);
+  }
+  return warnings;
+}

@@ -1,0 +1,44 @@
+// Starts what sandboxes have from the host's LAN: the renewal of DHCP leases, discovery by mDNS and SSDP, and their limits of bandwidth.
+import { systemTimers } from "../base/clock.ts";
+import type { Logger } from "../base/log.ts";
+import { paced, repeat } from "../base/repeat.ts";
+import type { CnmController } from "../controller/controller.ts";
+import type { Reflector } from "../discovery/reflector.ts";
+import { readSides } from "../discovery/sides.ts";
+import type { ChangingHost } from "../host/host-watch.ts";
+import { native } from "../ports/native.ts";
+import { ENDPOINT_PREFIX, NETWORK_PREFIX, SANDBOX_PREFIX, SERVICE_PREFIX } from "../store/keys.ts";
+import type { Store } from "../store/store.ts";
+
+const LEASES_MS = 2000;
+const PAUSE_MS = 100;
+
+/** Returns the function that ends it. */
+export function startLan(log: Logger, store: Store, host: ChangingHost, { lan }: CnmController): () => void {
+  const failed = (error: Error): void => log.error({ err: error }, "cannot follow what sandboxes have from the LAN");
+  const leases = repeat(() => lan.renewLeases(), LEASES_MS, failed);
+
+  let rounds = 0;
+  const bandwidths = paced(() => lan.followBandwidths(rounds++ === 0), PAUSE_MS, failed, systemTimers);
+  bandwidths.cause();
+
+  let reflector: Reflector | undefined;
+  const reflect = async (): Promise<void> => {
+    const networks = lan.discoveringNetworks();
+    if (networks.length === 0 && reflector === undefined) return;
+    reflector ??= new (await import("../discovery/reflector.ts")).Reflector();
+    lan.warnOfDiscovery(await reflector.follow(networks, networks.length === 0 ? [] : await readSides(native())));
+  };
+  const discovery = host.follow(["links", "addresses", "routes"], "the interfaces for mDNS and SSDP", reflect, PAUSE_MS);
+
+  const changed = (): void => {
+    bandwidths.cause();
+    discovery.cause();
+  };
+  const stops = [NETWORK_PREFIX, SANDBOX_PREFIX, ENDPOINT_PREFIX, SERVICE_PREFIX].map((prefix) => store.watch(prefix, changed));
+  return () => {
+    for (const stop of stops) stop();
+    for (const one of [leases, bandwidths]) void one.end();
+    void discovery.end().then(() => reflector?.close());
+  };
+}

@@ -1,0 +1,123 @@
+// Reads IGMP (RFC 2236, 3376) and MLD (RFC 2710, 3810) from frames whose IP header the engine has checked, and writes what Weft sends.
+//
+// Sources don't count, as RFC 4541 allows: a station that wants a group from one source gets it from all.
+import { type Address, addressBytes, type Family, parseAddress } from "../../net/address.ts";
+import { complement, sum } from "../../net/internet-checksum.ts";
+
+const ETHERNET_BYTES = 14;
+const IPV6_BYTES = 40;
+const [IGMP, ICMPV6] = [2, 58];
+/** The source of Weft's queries. It has no address in the subnet, and a router's querier wins the election against both of these. */
+const QUERIER_MAC = Buffer.from("027765667451", "hex");
+const QUERIER_IPV6 = addressBytes(parseAddress("fe80::ffff:ffff:ffff:ffff"));
+const ALL_NODES = { 4: "224.0.0.1", 6: "ff02::1" };
+const ALL_SNOOPERS = { 4: "224.0.0.106", 6: "ff02::6a" };
+export const QUERY_INTERVAL_S = 125;
+const ROBUSTNESS = 2;
+
+const TYPES = {
+  4: { query: 0x11, joins: [0x12, 0x16], leave: 0x17, records: 0x22, router: 0x30, groupAt: 4, addressBytes: 4 },
+  6: { query: 130, joins: [131], leave: 132, records: 143, router: 151, groupAt: 8, addressBytes: 16 },
+} as const;
+// Types of records.
+const [IS_INCLUDE, TO_INCLUDE, BLOCK] = [1, 3, 6];
+
+export interface Change {
+  readonly group: Address;
+  readonly isMember: boolean;
+}
+
+export type Message =
+  | { readonly kind: "query"; readonly isGeneral: boolean; readonly isOfWeft: boolean }
+  /** `isOld`: by a version whose members stay silent when they hear another. `sender`: its MAC. */
+  | { readonly kind: "report"; readonly sender: number; readonly isOld: boolean; readonly changes: readonly Change[] };
+
+/** Null: it is neither, or its checksum is wrong. */
+export function readMessage(bytes: Uint8Array, family: Family): Message | null {
+  const frame = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  const message = contentOf(frame.subarray(ETHERNET_BYTES), family);
+  const types = TYPES[family];
+  if (message === null || message.length < 8) return null;
+  const groupAt = (at: number): Address => ({ family, value: BigInt(`0x0${message.toString("hex", at, at + types.addressBytes)}`) });
+  const [type, sender] = [message[0]!, frame.readUIntBE(6, 6)];
+  if (type === types.records) return { kind: "report", sender, isOld: false, changes: recordsOf(message, types.addressBytes, groupAt) };
+  if (message.length < types.groupAt + types.addressBytes) return null;
+  const group = groupAt(types.groupAt);
+  if (type === types.query) return { kind: "query", isGeneral: group.value === 0n, isOfWeft: sender === QUERIER_MAC.readUIntBE(0, 6) };
+  const isMember = (types.joins as readonly number[]).includes(type);
+  return isMember || type === types.leave ? { kind: "report", sender, isOld: true, changes: [{ group, isMember }] } : null;
+}
+
+function contentOf(packet: Buffer, family: Family): Buffer | null {
+  if (family === 4) {
+    const content = packet.subarray((packet[0]! & 15) * 4, packet.readUInt16BE(2));
+    return complement(sum(content)) === 0 ? content : null;
+  }
+  // MLD has exactly one extension header, with the router alert.
+  if (packet[6] !== 0 || packet[IPV6_BYTES] !== ICMPV6) return null;
+  const content = packet.subarray(IPV6_BYTES + 8 * (packet[IPV6_BYTES + 1]! + 1), IPV6_BYTES + packet.readUInt16BE(4));
+  return complement(sum(packet.subarray(8, IPV6_BYTES)) + content.length + ICMPV6 + sum(content)) === 0 ? content : null;
+}
+
+function recordsOf(message: Buffer, addressBytes: number, groupAt: (at: number) => Address): Change[] {
+  const changes: Change[] = [];
+  for (let at = 8, left = message.readUInt16BE(6); left > 0 && at + 4 + addressBytes <= message.length; left--) {
+    const [type, sources] = [message[at]!, message.readUInt16BE(at + 2)];
+    // A station that blocks some sources may still want others. If it doesn't, its membership expires.
+    if (type !== BLOCK) changes.push({ group: groupAt(at + 4), isMember: sources > 0 || (type !== IS_INCLUDE && type !== TO_INCLUDE) });
+    at += 4 + (1 + sources) * addressBytes + 4 * message[at + 1]!;
+  }
+  return changes;
+}
+
+/** Reports whether the address is a group that isn't flooded in any case. */
+export const isSnooped = ({ family, value }: Address): boolean =>
+  family === 4 ? value >> 28n === 0xen && value >> 8n !== 0xe00000n : value >> 120n === 0xffn && ((value >> 112n) & 0xfn) > 2n;
+
+/** The frame of a general query. Stations answer within `answerMs`, which is at most 12,700. */
+export function generalQuery(family: Family, answerMs: number): Buffer {
+  const { query, addressBytes } = TYPES[family];
+  const start = family === 4 ? Buffer.of(query, answerMs / 100, 0, 0) : Buffer.of(query, 0, 0, 0, answerMs >> 8, answerMs, 0, 0);
+  return frameOf(ALL_NODES[family], Buffer.concat([start, Buffer.alloc(addressBytes), Buffer.of(ROBUSTNESS, QUERY_INTERVAL_S, 0, 0)]));
+}
+
+/** The frame by which a multicast router asks switches for all groups (RFC 4286). */
+export const routerAdvertisement = (family: Family): Buffer =>
+  frameOf(ALL_SNOOPERS[family], Buffer.of(TYPES[family].router, QUERY_INTERVAL_S, 0, 0, 0, QUERY_INTERVAL_S, 0, ROBUSTNESS));
+
+/** Puts the message into a packet with a hop limit of 1 and the router alert. In IPv4, its source is 0.0.0.0. */
+function frameOf(groupText: string, message: Buffer): Buffer {
+  const group = parseAddress(groupText);
+  const to = addressBytes(group);
+  const checked = (bytes: Buffer, at: number, pseudo = 0): Buffer => {
+    bytes.writeUInt16BE(complement(pseudo + sum(bytes)), at);
+    return bytes;
+  };
+  const macs = [Buffer.from(groupMac(group).replaceAll(":", ""), "hex"), QUERIER_MAC];
+  if (group.family === 4) {
+    const header = [
+      Buffer.of(0x46, 0xc0, 0, 24 + message.length, 0, 0, 0x40, 0, 1, IGMP, 0, 0),
+      Buffer.alloc(4),
+      to,
+      Buffer.of(0x94, 4, 0, 0),
+    ];
+    return Buffer.concat([...macs, Buffer.of(0x08, 0), checked(Buffer.concat(header), 10), checked(message, 2)]);
+  }
+  const alert = Buffer.of(ICMPV6, 0, 5, 2, 0, 0, 1, 0);
+  const header = [Buffer.of(0x60, 0, 0, 0, 0, alert.length + message.length, 0, 1), QUERIER_IPV6, to, alert];
+  return Buffer.concat([
+    ...macs,
+    Buffer.of(0x86, 0xdd),
+    ...header,
+    checked(message, 2, sum(QUERIER_IPV6) + sum(to) + message.length + ICMPV6),
+  ]);
+}
+
+/** RFC 1112 section 6.4, and RFC 2464 section 7. */
+export function groupMac({ family, value }: Address): string {
+  const mac = family === 4 ? 0x01005e000000n | (value & 0x7fffffn) : 0x333300000000n | (value & 0xffffffffn);
+  return mac
+    .toString(16)
+    .padStart(12, "0")
+    .replace(/..(?=.)/g, "$&:");
+}

@@ -1,0 +1,141 @@
+// A DHCPv4 client for sandboxes on macvlan and ipvlan networks. It talks through a packet socket on the network's parent, so a sandbox has
+// its address before it exists, like any other, and needs neither a client nor capabilities of its own.
+//
+// A parent only has a socket during an exchange.
+import { randomInt } from "node:crypto";
+import { systemTimers, within } from "../base/clock.ts";
+import { unavailable } from "../base/errors.ts";
+import { addressRange, parseAddress } from "../net/address.ts";
+import { TYPE } from "../net/dhcp.ts";
+import { bareAddress } from "../net/text.ts";
+import type { Native } from "../ports/native.ts";
+import { type Answer, type Request, readAnswer, requestFrame } from "./messages.ts";
+import type { DhcpClient, DhcpStation, Leased } from "./types.ts";
+
+/** How long each attempt waits. Servers ping an address for some seconds before they offer it. */
+const WAITS_MS = [1000, 2000, 4000, 6000];
+const RENEW_WAITS_MS = [2000, 2000];
+/** A server may offer one address to several clients that start together, and refuses all but the first. */
+const REFUSALS_MAX = 8;
+/** A shorter lease would keep the daemon busy. */
+const LEASE_S_MIN = 10;
+
+type Sockets = Pick<Native, "openRequests" | "takeRequest" | "sendFrame" | "closeRequests" | "links">;
+type Part = Omit<Request, "id" | "mac" | "from" | "vid" | "hostname">;
+
+interface Exchange {
+  send(part: Part): void;
+  /** Sends the request until an answer has one of these types. Null: none has come. */
+  ask(part: Part, types: readonly number[], waitsMs: readonly number[]): Promise<Answer | null>;
+}
+
+export class LanDhcp implements DhcpClient {
+  readonly #native: Sockets;
+
+  constructor(native: Sockets) {
+    this.#native = native;
+  }
+
+  acquire(station: DhcpStation, wanted?: string): Promise<Leased> {
+    const where = `${station.interfaceName}${station.vid === 0 ? "" : `.${station.vid}`}`;
+    return this.#exchange(station, async ({ ask }) => {
+      const sentMs = Date.now();
+      const attempt = async (): Promise<Answer | null> => {
+        const offer = await ask({ type: TYPE.DISCOVER, wanted }, [TYPE.OFFER], WAITS_MS);
+        return offer && ask({ type: TYPE.REQUEST, wanted: offer.address, server: offer.server }, [TYPE.ACK, TYPE.NAK], WAITS_MS);
+      };
+      let answer = await attempt();
+      for (let refusals = 1; answer?.type === TYPE.NAK && refusals < REFUSALS_MAX; refusals++) answer = await attempt();
+      if (answer === null) {
+        throw unavailable(
+          `no DHCP server on ${where} has given ${station.name} an address: check that one on another machine has free addresses, or choose one with --ip`,
+        );
+      }
+      const leased = leaseOf(answer, sentMs);
+      if (leased !== null) return leased;
+      const reason = answer.type === TYPE.NAK ? answer.reason || "it gave no reason" : "its answer has no valid address and subnet mask";
+      throw unavailable(
+        `DHCP server ${answer.server} on ${where} has refused ${station.name}: ${reason}: try again, or choose one with --ip`,
+      );
+    });
+  }
+
+  renew(station: DhcpStation, { address, server, serverMac }: Leased, asksAll: boolean): Promise<Leased | "refused" | null> {
+    return this.#exchange(station, async ({ ask }) => {
+      const [sentMs, to] = [Date.now(), asksAll ? undefined : { mac: serverMac, address: server }];
+      const answer = await ask({ type: TYPE.REQUEST, own: bareAddress(address), to }, [TYPE.ACK, TYPE.NAK], RENEW_WAITS_MS);
+      return answer?.type === TYPE.NAK ? "refused" : answer && leaseOf(answer, sentMs);
+    });
+  }
+
+  async release(station: DhcpStation, { address, server, serverMac }: Leased, isInUse = false): Promise<void> {
+    const part: Part = isInUse
+      ? { type: TYPE.DECLINE, wanted: bareAddress(address), server }
+      : { type: TYPE.RELEASE, own: bareAddress(address), server, to: { mac: serverMac, address: server } };
+    // Otherwise the lease ends by itself.
+    await this.#exchange(station, async ({ send }) => send(part)).catch(() => {});
+  }
+
+  async #exchange<T>({ interfaceName, vid, mac, sharesMac, name }: DhcpStation, work: (exchange: Exchange) => Promise<T>): Promise<T> {
+    const native = this.#native;
+    const link = (await native.links(null)).find((one) => one.name === interfaceName);
+    if (!link?.running) throw unavailable(`cannot ask a DHCP server, because interface ${interfaceName} is ${link ? "down" : "missing"}`);
+    const common = { id: randomInt(2 ** 32), mac, from: sharesMac ? link.mac : mac, vid, hostname: hostnameOf(name) };
+    let heard = (_answer: Answer): void => {};
+    let socket: number | null = null;
+    const take = (): void => {
+      for (let frame = socket && native.takeRequest(socket); frame; frame = socket && native.takeRequest(socket)) {
+        const answer = readAnswer(frame);
+        if (answer?.id === common.id && answer.mac === mac) heard(answer);
+      }
+    };
+    const opened = await native.openRequests(null, interfaceName, take, vid);
+    socket = opened;
+    const send: Exchange["send"] = (part) => native.sendFrame(opened, requestFrame({ ...common, ...part }));
+    const ask: Exchange["ask"] = async (part, types, waitsMs) => {
+      const answered = new Promise<Answer>((resolve) => {
+        heard = (answer) => types.includes(answer.type) && (part.server ?? answer.server) === answer.server && resolve(answer);
+      });
+      for (const waitMs of waitsMs) {
+        send(part);
+        const answer = await within(systemTimers, waitMs, answered);
+        if (answer !== null) return answer;
+      }
+      return null;
+    };
+    try {
+      take();
+      return await work({ send, ask });
+    } finally {
+      socket = null;
+      void native.closeRequests(opened).catch(() => {});
+    }
+  }
+}
+
+/** Servers put it into DNS, so it has to be one label (RFC 1123). */
+const hostnameOf = (name: string): string =>
+  name
+    .replace(/[^a-z0-9]+/gi, "-")
+    .slice(0, 63)
+    .replace(/^-|-$/g, "");
+
+/** Null: the answer assigns nothing that can be used. */
+function leaseOf({ type, address, prefixLength, server, serverMac, router, times }: Answer, sentMs: number): Leased | null {
+  const isUsable = !["unspecified", "loopback", "multicast", "broadcast"].includes(addressRange(parseAddress(address)));
+  if (type !== TYPE.ACK || prefixLength === null || !isUsable) return null;
+  // The defaults of RFC 2131 section 4.4.5. An infinite lease has the largest number.
+  const leaseS = Math.max(times.lease ?? 0xffffffff, LEASE_S_MIN);
+  const rebindS = Math.max(Math.min(times.rebinding ?? leaseS, (leaseS * 7) / 8), LEASE_S_MIN / 2);
+  const renewS = Math.max(Math.min(times.renewal ?? leaseS / 2, rebindS), LEASE_S_MIN / 2);
+  const at = (seconds: number): number => sentMs + Math.round(1000 * seconds);
+  return {
+    address: `${address}/${prefixLength}`,
+    server,
+    serverMac,
+    router,
+    renewMs: at(renewS),
+    rebindMs: at(rebindS),
+    endMs: at(leaseS),
+  };
+}

@@ -1,0 +1,104 @@
+// The frames of a DHCPv4 client (RFC 2131), and the answers of servers.
+import { addressBytes, parseAddress } from "../net/address.ts";
+import { CHADDR_AT, COOKIE, COOKIE_AT, FLAG_BROADCAST, MESSAGE_BYTES_MIN, OPTION, optionsOf, TYPE } from "../net/dhcp.ts";
+import { complement, sum } from "../net/internet-checksum.ts";
+
+const [SERVER_PORT, CLIENT_PORT, UDP] = [67, 68, 17];
+const [BOOTREQUEST, BOOTREPLY, ETHERNET] = [1, 2, 1];
+const EVERYWHERE = { mac: "ff:ff:ff:ff:ff:ff", address: "255.255.255.255" };
+const NOWHERE = "0.0.0.0";
+const ASKED = Buffer.of(OPTION.SUBNET_MASK, OPTION.ROUTER, OPTION.LEASE_TIME, OPTION.RENEWAL_TIME, OPTION.REBINDING_TIME);
+
+const macBytes = (mac: string): Buffer => Buffer.from(mac.replaceAll(":", ""), "hex");
+const bytesOf = (address: string): Uint8Array => addressBytes(parseAddress(address));
+const u16 = (value: number): Buffer => Buffer.of(value >>> 8, value);
+
+export interface Request {
+  readonly type: (typeof TYPE)["DISCOVER" | "REQUEST" | "DECLINE" | "RELEASE"];
+  readonly id: number;
+  readonly mac: string;
+  /** The source of the frame. */
+  readonly from: string;
+  readonly vid: number;
+  /** Empty: none. */
+  readonly hostname: string;
+  /** The address that the client has. */
+  readonly own?: string;
+  readonly wanted?: string | undefined;
+  readonly server?: string;
+  /** Absent: it is a broadcast. */
+  readonly to?: { readonly mac: string; readonly address: string } | undefined;
+}
+
+export function requestFrame({ type, id, mac, from, vid, hostname, own, wanted, server, to = EVERYWHERE }: Request): Buffer {
+  const isAsking = type === TYPE.DISCOVER || type === TYPE.REQUEST;
+  const options: (readonly [number, Uint8Array | undefined | false | ""])[] = [
+    [OPTION.MESSAGE_TYPE, Buffer.of(type)],
+    [OPTION.CLIENT, Buffer.concat([Buffer.of(ETHERNET), macBytes(mac)])],
+    [OPTION.REQUESTED_ADDRESS, wanted && bytesOf(wanted)],
+    [OPTION.SERVER, server && bytesOf(server)],
+    [OPTION.HOSTNAME, isAsking && hostname && Buffer.from(hostname)],
+    [OPTION.REQUESTED_OPTIONS, isAsking && ASKED],
+  ];
+  const fixed = Buffer.alloc(COOKIE_AT + 4);
+  fixed.set([BOOTREQUEST, ETHERNET, 6]);
+  fixed.writeUInt32BE(id, 4);
+  // The parent doesn't listen to the station's MAC yet, and with ipvlan it never does.
+  if (isAsking && own === undefined) fixed.writeUInt16BE(FLAG_BROADCAST, 10);
+  fixed.set(bytesOf(own ?? NOWHERE), 12);
+  fixed.set(macBytes(mac), CHADDR_AT);
+  fixed.writeUInt32BE(COOKIE, COOKIE_AT);
+  const message = Buffer.concat([
+    fixed,
+    ...options.flatMap(([code, data]) => (data ? [Buffer.of(code, data.length), data] : [])),
+    Buffer.of(OPTION.END),
+  ]);
+  const length = 8 + Math.max(message.length, MESSAGE_BYTES_MIN);
+  const datagram = Buffer.concat([u16(CLIENT_PORT), u16(SERVER_PORT), u16(length), u16(0), message], length);
+  const ends = Buffer.concat([bytesOf(own ?? NOWHERE), bytesOf(to.address)]);
+  datagram.writeUInt16BE(complement(sum(ends) + length + UDP + sum(datagram)) || 0xffff, 6);
+  const header = Buffer.concat([Buffer.of(0x45, 0), u16(20 + length), Buffer.of(0, 0, 0, 0, 64, UDP, 0, 0), ends]);
+  header.writeUInt16BE(complement(sum(header)), 10);
+  return Buffer.concat([macBytes(to.mac), macBytes(from), ...(vid === 0 ? [] : [u16(0x8100), u16(vid)]), u16(0x0800), header, datagram]);
+}
+
+export interface Answer {
+  readonly type: number;
+  readonly id: number;
+  /** The client's. */
+  readonly mac: string;
+  readonly address: string;
+  /** Null: the server has named no mask, or an invalid one. */
+  readonly prefixLength: number | null;
+  readonly server: string;
+  readonly serverMac: string;
+  readonly router: string | null;
+  /** In seconds. Undefined: the server has named none. */
+  readonly times: Readonly<Record<"lease" | "renewal" | "rebinding", number | undefined>>;
+  readonly reason: string;
+}
+
+/** `frame`: without a VLAN tag, and with UDP to the client's port. Null: it is no answer of a server. */
+export function readAnswer(frame: Buffer): Answer | null {
+  const message = frame.subarray(14 + 4 * ((frame[14] ?? 0) & 15) + 8);
+  const options = message[0] === BOOTREPLY ? optionsOf(message) : null;
+  const word = (code: number): number | undefined =>
+    (options?.get(code)?.length ?? 0) >= 4 ? options!.get(code)!.readUInt32BE() : undefined;
+  const [type, server, router, mask] = [
+    options?.get(OPTION.MESSAGE_TYPE)?.[0],
+    word(OPTION.SERVER),
+    word(OPTION.ROUTER),
+    word(OPTION.SUBNET_MASK),
+  ];
+  if (type === undefined || server === undefined) return null;
+  const text = (address: number): string => [24, 16, 8, 0].map((shift) => (address >>> shift) & 0xff).join(".");
+  const macAt = (bytes: Buffer, at: number): string => bytes.toString("hex", at, at + 6).replace(/..(?=.)/g, "$&:");
+  const length = Math.clz32(~(mask ?? 0));
+  return {
+    ...{ type, id: message.readUInt32BE(4), mac: macAt(message, CHADDR_AT), address: text(message.readUInt32BE(16)) },
+    prefixLength: length > 0 && mask === (0xffffffff << (32 - length)) >>> 0 ? length : null,
+    ...{ server: text(server), serverMac: macAt(frame, 6), router: router ? text(router) : null },
+    times: { lease: word(OPTION.LEASE_TIME), renewal: word(OPTION.RENEWAL_TIME), rebinding: word(OPTION.REBINDING_TIME) },
+    reason: (options!.get(OPTION.REASON)?.toString("latin1") ?? "").replace(/[^ -~]/g, ""),
+  };
+}

@@ -1,0 +1,109 @@
+// Containers of Docker and podman on the LAN. The machine's uplink leads to 192.0.2.2.
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { Host, Lab } from "../support/hosts.ts";
+import { DhcpServer } from "../support/lan.ts";
+import { EDITION } from "../support/partners.ts";
+import { type PodmanHost, type PodmanHosts, podmanHosts } from "../support/podman-hosts.ts";
+import { list, WEFT } from "../support/podman-steps.ts";
+
+const SOON = { timeout: 30_000, interval: 200 };
+const PING = ["ping", "-c", "1", "-W", "3", "192.0.2.2"];
+const outsideOf = ({ machine }: DockerHost | PodmanHost): Host => new Host(machine.lab.namespacePath(`${machine.short}-out`));
+
+describe("Docker", () => {
+  let world: DockerHosts;
+  let host: DockerHost;
+
+  beforeAll(async () => {
+    world = await dockerHosts(1);
+    [host] = world.hosts as [DockerHost];
+    await host.startWeft();
+    await host.startDocker();
+  }, 900_000);
+  afterAll(() => world?.end());
+
+  it("puts containers on the LAN with the host's MAC", async () => {
+    const lan = ["-o", "parent=uplink", "--subnet", "192.0.2.0/24", "--gateway", "192.0.2.2", "--ip-range", "192.0.2.64/26"];
+    await host.docker("network", "create", "-d", "weft", "-o", "weft.driver=ipvlan", ...lan, "lan");
+    await host.docker("start", "web", "--network", "lan", "--ip", "192.0.2.70");
+    await host.docker("exec", "web", ...PING);
+    const macs = await outsideOf(host).must(["sh", "-c", "ping -c 1 192.0.2.1 >/dev/null; ip -brief neighbour show to 192.0.2.0/24"]);
+    expect(macs.trim().split("\n")).toHaveLength(2);
+    expect(new Set(macs.match(/(\w\w:){5}\w\w/g)).size).toBe(1);
+    await host.docker("remove", "web");
+    await host.docker("network", "rm", "lan");
+  });
+
+  it.each(["ipvlan_mode=l4", "parent=lo"])("refuses %s in the words of its own driver", async (option) => {
+    const refusal = async (...driver: string[]): Promise<string> =>
+      (await host.try("network", "create", ...driver, "-o", option, "--subnet", "10.79.0.0/24", "bad")).stderr;
+    const [words] = /requested ipvlan \w+ '\w+' is not valid|loopback interface is not a valid ipvlan/.exec(
+      await refusal("-d", "weft", "-o", "weft.driver=ipvlan"),
+    )!;
+    expect(await refusal("-d", "ipvlan")).toContain(words);
+  });
+
+  it("applies labels for bandwidth and egress address", async () => {
+    await host.machine.do(["sh", "-c", "ip address add 192.0.2.7/24 dev uplink; iptables -P FORWARD ACCEPT"]);
+    await host.docker("network", "create", "-d", "weft", "-o", "weft.driver=bridge", "-o", "weft.gateway=true", "shop");
+    await host.docker("start", "mail", "--network", "shop", "--label", "weft.bandwidth=8mbit", "--label", "weft.egress-address=192.0.2.7");
+    await expect.poll(() => host.weft("exec", "mail", "nft", "list", "ruleset").catch(String), SOON).toContain("rate over 1000000 bytes");
+    await outsideOf(host).must(["nft", "table ip only { chain in { type filter hook input priority 0; ip saddr != 192.0.2.7 drop; }; }"]);
+    expect((await host.try("exec", "mail", ...PING)).code).toBe(0);
+  });
+
+  it("refuses options that its containers would ignore", async () => {
+    const create = async (...options: string[]): Promise<string> =>
+      (await host.try("network", "create", "-d", "weft", ...options, "x")).stderr;
+    expect(await create("-o", "weft.driver=macvlan", "-o", "parent=uplink", "-o", "weft.dhcp=true")).toContain(
+      "Docker assigns the addresses",
+    );
+    const discover = ["-o", "weft.driver=bridge", "-o", "weft.discover=lan"];
+    expect(await create(...discover)).toContain("add `-o weft.gateway=true`");
+    expect(await create(...discover, "-o", "weft.gateway=true")).toBe("");
+  });
+});
+
+describe("podman", () => {
+  const edition = EDITION ?? "debian12";
+  const lab = new Lab();
+  let world: PodmanHosts;
+
+  beforeAll(async () => {
+    world = await podmanHosts(edition);
+  }, 900_000);
+  afterAll(async () => {
+    await lab.dispose();
+    await world?.end();
+  });
+
+  it("gets addresses from the LAN's server on an ipvlan network, and gives them back", async () => {
+    const [host] = world.hosts;
+    const server = new DhcpServer(lab, outsideOf(host));
+    await server.start("192.0.2.100,192.0.2.120");
+    await host.startWeft();
+    const config = { ...WEFT, driver: "ipvlan", options: { parent: "uplink", "weft.dhcp": "true" } };
+    if (edition === "debian12") await host.write("/etc/cni/net.d/lan.conflist", list("lan", config));
+    else
+      await host.podman(
+        "network",
+        "create",
+        "-d",
+        "weft",
+        "-o",
+        "weft.driver=ipvlan",
+        "-o",
+        "parent=uplink",
+        "--ipam-driver",
+        "dhcp",
+        "lan",
+      );
+    await host.start("nas", ["--network", "lan", "--stop-signal", "KILL"]);
+    await host.podman("exec", "nas", ...PING);
+    const shown = await host.podman("inspect", "--format", "{{.NetworkSettings.Networks.lan.IPAddress}}", "nas");
+    expect(server.leases()).toEqual({ nas: shown.trim() });
+    await host.podman("rm", "-f", "nas");
+    await expect.poll(() => server.leases(), SOON).toEqual({});
+  });
+});

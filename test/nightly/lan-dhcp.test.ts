@@ -1,0 +1,97 @@
+// `--ip dhcp` against dnsmasq.
+import { fileURLToPath } from "node:url";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { Daemon } from "../support/daemon.ts";
+import { type Host, Lab } from "../support/hosts.ts";
+import { DhcpServer, hostOnLan, LAN } from "../support/lan.ts";
+
+const VLAN_PEER = fileURLToPath(new URL("../support/vlan-peer.py", import.meta.url));
+const SOON = { timeout: 30_000, interval: 200 };
+
+describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
+  const lab = new Lab();
+  let router: Host;
+  let daemon: Daemon;
+  let server: DhcpServer;
+  const addressesIn = async (name: string): Promise<string[]> =>
+    (await (await daemon.enter(name)).must(["ip", "-4", "-brief", "address", "show", "eth0"])).match(/[\d.]+\/\d+/g) ?? [];
+  const network = (...args: string[]): Promise<string> => daemon.must("network", "create", "-d", driver, ...args);
+
+  beforeAll(async () => {
+    const lan = await hostOnLan(lab);
+    router = lan.router;
+    server = new DhcpServer(lab, router);
+    await server.start("10.70.0.100,10.70.0.120", 6);
+    daemon = await Daemon.start(lab, lan.host);
+    await network("-o", "parent=eth0", ...LAN, "lan");
+    await daemon.must("sandbox", "create", "--network", "lan", "--ip", "dhcp", "my_web");
+    await daemon.must("sandbox", "create", "--network", "lan", "peer");
+  });
+  afterEach(() => daemon?.law());
+  afterAll(() => lab.dispose());
+
+  test("the server chooses the address, and knows the name", async () => {
+    const address = server.leases()["my-web"]!;
+    expect(await addressesIn("my_web")).toEqual([`${address}/24`]);
+    expect(await router.must(["dig", "+short", "@127.0.0.1", "my-web"])).toBe(`${address}\n`);
+    expect(await router.ping(address)).toBe(3);
+    expect(await (await daemon.enter("my_web")).must(["ip", "route"])).toContain("default via 10.70.0.1");
+    expect((await daemon.cli(["sandbox", "create", "--network", "lan", "--ip", address, "twin"])).stderr).toContain("already in use");
+  });
+
+  test("the lease is renewed, also by the next daemon", async () => {
+    const address = server.leases()["my-web"]!;
+    await expect.poll(() => server.count("ACK", address), SOON).toBeGreaterThan(1);
+    await daemon.kill9();
+    const before = server.count("ACK", address);
+    await daemon.start();
+    await expect.poll(() => server.count("ACK", address), SOON).toBeGreaterThan(before);
+    expect([server.count("OFFER", address), await addressesIn("my_web")]).toEqual([1, [`${address}/24`]]);
+  });
+
+  test("the sandbox and its name get another address if the server refuses the old one", async () => {
+    const before = server.leases()["my-web"]!;
+    await server.start("10.70.0.130,10.70.0.130", 6);
+    await expect.poll(() => addressesIn("my_web"), SOON).toEqual(["10.70.0.130/24"]);
+    expect(await router.ping("10.70.0.130")).toBe(3);
+    expect(await daemon.must("exec", "peer", "getent", "hosts", "my_web")).toContain("10.70.0.130");
+    expect(await (await daemon.enter("my_web")).must(["ip", "route"])).toContain("default via 10.70.0.1");
+    await daemon.must("sandbox", "create", "--network", "lan", "--ip", before, "heir");
+  });
+
+  test("without a free address, nothing is created", async () => {
+    const before = await daemon.state();
+    const { stderr } = await daemon.cli(["sandbox", "create", "--network", "lan", "--ip", "dhcp", "late"]);
+    expect(stderr).toMatch(/no DHCP server on eth0 has given late an address/);
+    expect(await daemon.state()).toBe(before);
+  });
+
+  test("the address is given back when the sandbox leaves the network", async () => {
+    await daemon.must("network", "disconnect", "lan", "my_web");
+    await expect.poll(() => server.leases(), SOON).toEqual({});
+    await daemon.must("network", "connect", "--ip", "dhcp", "lan", "my_web");
+    expect(await router.ping("10.70.0.130")).toBe(3);
+  });
+
+  test("weft.dhcp needs no subnet, and serves many sandboxes of a VLAN at once", async () => {
+    await lab.background(router, ["/usr/bin/python3", VLAN_PEER, "lan0", "v100=100"]).until(/ready/);
+    await router.ip("address add 10.71.0.1/24 dev v100\nlink set v100 up");
+    await server.start("10.71.0.100,10.71.0.200");
+    await network("-o", "parent=eth0.100", "-o", "weft.dhcp=true", "office");
+    const names = Array.from({ length: 20 }, (_, at) => `desk${at}`);
+    await Promise.all(names.map((name) => daemon.api.call("sandbox", "Create", { name, attachments: [{ network: "office" }] })));
+    await expect.poll(() => Object.keys(server.leases()), SOON).toEqual(expect.arrayContaining(names));
+    for (const name of names) expect(await addressesIn(name)).toEqual([`${server.leases()[name]}/24`]);
+    await daemon.kill9().then(() => daemon.start());
+    expect(await daemon.must("exec", "desk0", "ping", "-c", "1", "desk1")).toContain(server.leases().desk1);
+    expect(await router.ping(server.leases().desk0!)).toBe(3);
+    expect((await daemon.json("status")).Warnings ?? []).not.toContainEqual(expect.stringMatching(/desk|office/));
+    await daemon.must("rm", ...names);
+    await expect.poll(() => Object.keys(server.leases()).filter((name) => name.startsWith("desk")), SOON).toEqual([]);
+  });
+
+  test("other networks refuse it", async () => {
+    await daemon.must("network", "create", "shop");
+    expect((await daemon.cli(["sandbox", "create", "--network", "shop", "--ip", "dhcp", "x"])).stderr).toMatch(/shop has no DHCP server/);
+  });
+});
