@@ -60,6 +60,8 @@ describe.each(Object.keys(SWITCHES))("%s", (kind) => {
 
   test("sends groups to their members, and link-local ones to all", async () => {
     await stations.tell("modern", "join", ...FILM);
+    // Until the kernel's bridge snoops, old members hear each other's reports, and then don't say that they leave.
+    await expect.poll(() => stations.reached(sender, ALL), SOON).toEqual({ modern: FILM, old: [], older: [], idle: [] });
     for (const name of ["old", "older"]) await stations.tell(name, "join", ...RADIO);
     await expect.poll(() => stations.reached(sender, ALL), SOON).toEqual({ modern: FILM, old: RADIO, older: RADIO, idle: [] });
     expect((await stations.reached(sender, ["224.0.0.251", "ff02::1"])).idle).toEqual(["224.0.0.251", "ff02::1"]);
