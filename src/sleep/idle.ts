@@ -42,7 +42,7 @@ export class IdleMembers {
   /** The same by "DOMAIN ADDRESS". */
   #byPlace = new Map<string, SleepyMember>();
   readonly #times = new Map<Id, Times>();
-  /** The payload of the members' open connections at the last reading, by their numbers. */
+  /** The payload of open connections at the last reading, by their numbers. Those to other servers count, because they may sleep later. */
   readonly #bytes = new Map<number, number>();
   #watching: Promise<void> | null = null;
 
@@ -121,8 +121,8 @@ export class IdleMembers {
       const member = this.#byPlace.get(`${domain} ${server.address}`);
       const [before, bytes] = [this.#bytes.get(number), clientBytes + serverBytes];
       if (hasEnded) this.#bytes.delete(number);
+      else this.#bytes.set(number, bytes);
       if (member === undefined || protocol === IP_PROTOCOL_ICMP || protocol === IP_PROTOCOL_ICMPV6) continue;
-      if (!hasEnded) this.#bytes.set(number, bytes);
       // A client that has connected at the last moment is about to send.
       const isLate = before === undefined && !hasEnded && (this.#times.get(member.sandbox.id)?.dozesMs ?? null) !== null;
       if (bytes > (before ?? 0) || isLate) clients.set(member, client.address);

@@ -1,7 +1,7 @@
 // What src/sleep needs to know about services whose members sleep: who these members are, who calls them, and whom a call has to wake.
 import { compareText } from "../../base/text.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
-import { isSameAddress, parseAddress } from "../../net/address.ts";
+import { formatAddress, parseAddress } from "../../net/address.ts";
 import { isOwnAddress } from "../../net/own-addresses.ts";
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
@@ -95,8 +95,10 @@ export function mayWake(context: ViewContext, settings: SleepSettings, client: s
 /** The name of the sandbox that has the address, or else the address itself. */
 export function clientName({ state, cluster }: ViewContext, client: string): string {
   const address = parseAddress(client);
+  // Stored addresses have one form. Parsing each would be slow, because this runs every second for each busy member.
+  const start = `${formatAddress(address)}/`;
   const has = ({ ipv4, ipv6 }: { readonly ipv4: string | null; readonly ipv6: string | null }): boolean =>
-    isSameAddress(ipv4, client) || isSameAddress(ipv6, client);
+    `${address.family === 4 ? ipv4 : ipv6}/`.startsWith(start);
   for (const { id, ipam } of state.networks.values()) {
     if (!ipam.some(({ subnet }) => containsAddress(parsePrefix(subnet), address))) continue;
     const own = state.sandboxes.get(state.endpointsOfNetwork(id).find(has)?.sandboxId ?? "");
