@@ -34,6 +34,8 @@ class FollowedMap<V> implements ReadonlyMap<Id, V> {
   }
 
   get(id: Id): V | undefined {
+    // Callers write "" for none. That input would stand for all records.
+    if (id === "") return undefined;
     this.#inputs.note(this.#prefix + id);
     return this.#hidden.has(id) ? undefined : this.#map.get(id);
   }
