@@ -115,9 +115,16 @@ export class Lab {
   async end(pid) {
     const alive = watch(pid);
     if (!alive()) return;
-    process.kill(pid, "SIGTERM");
+    const signal = (/** @type {NodeJS.Signals} */ name) => {
+      try {
+        process.kill(pid, name);
+      } catch (error) {
+        if (alive()) throw error; // otherwise it has just ended by itself
+      }
+    };
+    signal("SIGTERM");
     for (const deadline = Date.now() + TERMINATE_MS; alive() && Date.now() < deadline; ) await wait(20);
-    if (alive()) process.kill(pid, "SIGKILL");
+    if (alive()) signal("SIGKILL");
     while (alive()) await wait(20);
   }
 
