@@ -90,7 +90,8 @@ export class DockerDriver {
         ...{ SrcName, DstPrefix: interfacePrefix(network, endpoint.interfaceName) },
         ...(endpoint.interfaceName === "" ? {} : { DstName: endpoint.interfaceName }),
       },
-      ...(leavesByHost ? this.#gatewaysOf(namespacePath, network.id) : {}),
+      // As with Docker's own ipvlan. On macvlan, users rely on the ports that Docker publishes through its bridge.
+      ...(leavesByHost || network.driver === "ipvlan" ? this.#gatewaysOf(namespacePath, network.id) : {}),
       // Otherwise Docker would give the container egress through its own bridge.
       ...(network.internal ? { DisableGatewayService: true } : {}),
     };

@@ -1,5 +1,6 @@
 // Containers of Docker and podman on the LAN. The machine's uplink leads to 192.0.2.2.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 import { Host, Lab } from "../support/hosts.ts";
 import { DhcpServer } from "../support/lan.ts";
@@ -28,11 +29,25 @@ describe("Docker", () => {
     await host.docker("network", "create", "-d", "weft", "-o", "weft.driver=ipvlan", ...lan, "lan");
     await host.docker("start", "web", "--network", "lan", "--ip", "192.0.2.70");
     await host.docker("exec", "web", ...PING);
+    expect(await host.docker("exec", "web", "ip", "route")).toContain("default via 192.0.2.2");
     const macs = await outsideOf(host).must(["sh", "-c", "ping -c 1 192.0.2.1 >/dev/null; ip -brief neighbour show to 192.0.2.0/24"]);
     expect(macs.trim().split("\n")).toHaveLength(2);
     expect(new Set(macs.match(/(\w\w:){5}\w\w/g)).size).toBe(1);
     await host.docker("remove", "web");
     await host.docker("network", "rm", "lan");
+  });
+
+  it("routes their own addresses in mode l3, once Docker's firewall lets them pass", async () => {
+    const options = ["-o", "weft.driver=ipvlan", "-o", "parent=uplink", "-o", "ipvlan_mode=l3", "--subnet", "10.71.0.0/24"];
+    await host.docker("network", "create", "-d", "weft", ...options, "routed");
+    await host.docker("start", "web", "--network", "routed", "--ip", "10.71.0.5");
+    await outsideOf(host).ip("route add 10.71.0.0/24 via 192.0.2.1");
+    const remedy = await eventually("a remedy", async () => /another firewall blocks [^`]*`([^`]*)`/.exec(await host.weft("status")));
+    await host.machine.do(["sh", "-c", remedy[1]!]);
+    expect(await host.docker("exec", "web", "ip", "route")).toContain("default via 10.71.0.1");
+    expect(await outsideOf(host).ping("10.71.0.5")).toBe(3);
+    await host.docker("remove", "web");
+    await host.docker("network", "rm", "routed");
   });
 
   it.each(["ipvlan_mode=l4", "parent=lo"])("refuses %s in the words of its own driver", async (option) => {

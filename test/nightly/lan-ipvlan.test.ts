@@ -35,7 +35,8 @@ beforeAll(async () => {
   ({ host, router } = await hostOnLan(lab));
   await admitOnly((await host.link("eth0")).address);
   await servers(lab, router);
-  daemon = await Daemon.start(lab, host);
+  // Then only ipvlan needs rules on the host.
+  daemon = await Daemon.start(lab, host, { args: ["--set", "bridge.enabled=false"] });
 });
 afterEach(() => daemon?.law());
 afterAll(() => lab.dispose());

@@ -24,6 +24,8 @@ it.each(RELEASED)("multicast reaches members on a host of %s, and from there", a
   await old.must("cluster", "join", "--token", await fresh.must("cluster", "token", "worker", "-q"), addressOf(0));
   await fresh.must("network", "create", "-d", "overlay", "--opt", "encrypted", "--ipv6", "shop");
   await eventually("both have the network", async () => (await old.must("network", "ls")).includes("shop"));
+  // That host would ignore the limit.
+  expect((await fresh.cli(["service", "create", "--network", "shop", "--bandwidth", "5mbit", "web"])).stderr).toMatch(/\bold\b.*version/);
   const stations = new Stations();
   for (const [name, daemon] of Object.entries({ near: fresh, idle: fresh, far: old })) {
     await daemon.must("sandbox", "create", "--network", "shop", name);
