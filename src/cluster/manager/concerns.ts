@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { Id } from "../../records/records.ts";
 import type { Json } from "../../store/store.ts";
 import type { Replica } from "../replica.ts";
-import { CLUSTER_KEY, isForAll, NODE_PREFIX, type NodeId, networkIn, RING_KEY } from "../rows.ts";
+import { CLUSTER_KEY, type EndpointRow, isForAll, NODE_PREFIX, type NodeId, networkIn, RING_KEY } from "../rows.ts";
 import type { Changed } from "./journal.ts";
 import { hostOf, isEndpoint, serviceOf } from "./parts.ts";
 
@@ -17,6 +17,8 @@ export interface Concerned {
   isUrgent: boolean;
   /** Whether a member of a service with published ports has changed. All hosts send clients to such members. */
   isPublished: boolean;
+  /** Whether a member of a sleeping service has begun to serve. Clients are waiting for that. */
+  isAwaited: boolean;
   /** Whether all workers get something. */
   isNews: boolean;
 }
@@ -40,8 +42,17 @@ function canWait({ key, before = null, value }: Changed): boolean {
   return old === null || differsOnlyIn(old.mtuBytes === undefined ? FIRST_REPORT : DESCRIPTIVE, old, row);
 }
 
+const serves = (endpoint: Json | undefined): boolean => (endpoint as Partial<EndpointRow> | null | undefined)?.member?.state === "serving";
+
 export function concernedBy(changes: readonly Changed[], { services }: Pick<Replica, "services">): Concerned {
-  const concerned: Concerned = { hosts: new Set(), networks: new Set(), isUrgent: false, isPublished: false, isNews: false };
+  const concerned: Concerned = {
+    hosts: new Set(),
+    networks: new Set(),
+    isUrgent: false,
+    isPublished: false,
+    isAwaited: false,
+    isNews: false,
+  };
   for (const change of changes) {
     const { key, before, value } = change;
     const host = key.startsWith(NODE_PREFIX) ? key.slice(NODE_PREFIX.length) : hostOf(key, value ?? before);
@@ -51,6 +62,7 @@ export function concernedBy(changes: readonly Changed[], { services }: Pick<Repl
       for (const row of [before, value].map((endpoint) => services.get(serviceOf(endpoint) ?? ""))) {
         if (row === undefined) continue;
         concerned.isPublished ||= row.service.ports.length > 0;
+        concerned.isAwaited ||= row.service.sleep !== undefined && serves(value) && !serves(before);
         for (const { networkId } of row.vips) concerned.networks.add(networkId);
       }
       concerned.isNews ||= (serviceOf(before) ?? serviceOf(value)) !== undefined;

@@ -49,12 +49,13 @@ export class Followers {
 
   #committed(changes: readonly Changed[]): void {
     this.#since.clear();
-    const { hosts, networks, isUrgent, isPublished, isNews } = concernedBy(changes, this.#ledger.replica);
+    const { hosts, networks, isUrgent, isPublished, isAwaited, isNews } = concernedBy(changes, this.#ledger.replica);
     const { size } = this.#streams;
     const own = [...hosts].flatMap((host) => [...(this.#byHost.get(host) ?? [])]);
     for (const stream of isUrgent ? this.#streams : [...this.#managers, ...own]) stream.hurry(0, GATHER_MS);
     const groups = networks.size === 0 ? [] : [...networks, ALL].flatMap((id) => this.#byNetwork.get(id) ?? []);
-    for (const streams of isPublished ? [this.#streams] : groups) for (const stream of streams) stream.hurry(0, gatherMs(streams.size));
+    for (const streams of isPublished ? [this.#streams] : groups)
+      for (const stream of streams) stream.hurry(0, isAwaited ? 0 : gatherMs(streams.size));
     if (isUrgent || !isNews || newsMs(size) >= BEAT_MS) return;
     for (const stream of this.#streams) stream.hurry(newsMs(size), GATHER_MS);
   }

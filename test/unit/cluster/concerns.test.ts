@@ -1,5 +1,6 @@
 // Which workers get a change immediately, which later, and which never.
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { concernedBy } from "../../../src/cluster/manager/concerns.ts";
 import { type Batch, BEAT_MS, type ManagerLink, newsMs } from "../../../src/cluster/protocol.ts";
 import type { NodeRow } from "../../../src/cluster/rows.ts";
 import { endpointRow, idOf, nothingKnown, overlayRecord, TestCluster } from "../../support/cluster.ts";
@@ -86,6 +87,17 @@ it("gathers the endpoints of a network with many hosts, but not a change that a 
   await cluster.manager.linkFor(cluster.first.id).createNetwork(overlayRecord("new", ["10.3.0.0/24"], 4098));
   await pass(20);
   expect(told()).toHaveLength(HOSTS);
+});
+
+it.each([
+  [{}, "starting", "serving", true],
+  [{}, "serving", "asleep", false],
+  [{}, "serving", "serving", false],
+  [undefined, "starting", "serving", false],
+])("with sleep %j, a member that goes from %s to %s is awaited: %s", (sleep, from, to, isAwaited) => {
+  const [before, value] = [from, to].map((state) => ({ node: workers[0]!.node.id, member: { service: "wiki", state } }));
+  const services = new Map([["wiki", { service: { sleep, ports: [] }, vips: [] }]]);
+  expect(concernedBy([{ key: `endpoint/${web.id}/1`, before, value } as never], { services } as never)).toMatchObject({ isAwaited });
 });
 
 it("tells all hosts immediately that a host drains or was removed", async () => {
