@@ -24,18 +24,19 @@ export function startLan(log: Logger, store: Store, host: ChangingHost, { lan }:
 
   let reflector: Reflector | undefined;
   const reflect = async (): Promise<void> => {
-    const networks = lan.discoveringNetworks();
-    if (networks.length === 0 && reflector === undefined) return;
+    if (reflector === undefined && lan.discoveringNetworks().length === 0) return;
     reflector ??= new (await import("../discovery/reflector.ts")).Reflector();
+    const networks = lan.discoveringNetworks();
     lan.warnOfDiscovery(await reflector.follow(networks, networks.length === 0 ? [] : await readSides(native())));
   };
   const discovery = host.follow(["links", "addresses", "routes"], "the interfaces for mDNS and SSDP", reflect, PAUSE_MS);
 
-  const changed = (): void => {
-    bandwidths.cause();
-    discovery.cause();
-  };
-  const stops = [NETWORK_PREFIX, SANDBOX_PREFIX, ENDPOINT_PREFIX, SERVICE_PREFIX].map((prefix) => store.watch(prefix, changed));
+  const stops = [
+    ...[SANDBOX_PREFIX, SERVICE_PREFIX].map((prefix) => store.watch(prefix, () => bandwidths.cause())),
+    store.watch(NETWORK_PREFIX, () => discovery.cause()),
+    // Most hosts never have such a network.
+    ...[SANDBOX_PREFIX, ENDPOINT_PREFIX, SERVICE_PREFIX].map((prefix) => store.watch(prefix, () => reflector && discovery.cause())),
+  ];
   return () => {
     for (const stop of stops) stop();
     for (const one of [leases, bandwidths]) void one.end();
