@@ -95,3 +95,24 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     expect((await daemon.cli(["sandbox", "create", "--network", "shop", "--ip", "dhcp", "x"])).stderr).toMatch(/shop has no DHCP server/);
   });
 });
+
+test("a sandbox keeps its address while the server is down, with a warning once the lease has ended", async () => {
+  const lab = new Lab();
+  try {
+    const { host, router } = await hostOnLan(lab);
+    const server = new DhcpServer(lab, router);
+    // dnsmasq has no shorter leases.
+    await server.start("10.70.0.100,10.70.0.100", 60, "2m");
+    const daemon = await Daemon.start(lab, host);
+    await daemon.must("network", "create", "-d", "macvlan", "-o", "parent=eth0", ...LAN, "lan");
+    await daemon.must("sandbox", "create", "--network", "lan", "--ip", "dhcp", "nas");
+    await server.stop();
+    const warning = "nas still uses 10.70.0.100 on network lan, although its lease has ended";
+    await expect.poll(() => daemon.must("status"), { timeout: 180_000, interval: 1000 }).toContain(warning);
+    expect(await router.ping("10.70.0.100")).toBe(3);
+    await server.start("10.70.0.100,10.70.0.100");
+    await expect.poll(() => daemon.must("status"), SOON).not.toContain(warning);
+  } finally {
+    await lab.dispose();
+  }
+}, 300_000);

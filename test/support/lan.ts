@@ -29,11 +29,11 @@ export class DhcpServer {
   }
 
   /** `range`: the first and the last address. Clients have to renew after `renewS`. */
-  async start(range: string, renewS = 1800): Promise<void> {
+  async start(range: string, renewS = 1800, lease = "1h"): Promise<void> {
     await this.stop();
     this.#program = this.#lab.background(this.#host, [
       ...["dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--no-ping", "--dhcp-authoritative"],
-      ...[`--dhcp-range=${range},1h`, `--dhcp-option=option:T1,${renewS}`, `--dhcp-leasefile=${join(this.#folder, "leases")}`],
+      ...[`--dhcp-range=${range},${lease}`, `--dhcp-option=option:T1,${renewS}`, `--dhcp-leasefile=${join(this.#folder, "leases")}`],
     ]);
     await this.#program.until(/DHCP, IP range/);
   }
