@@ -1,4 +1,6 @@
 // Applies a stored network to this host: its part of the data path, the host's own interfaces on it, and the host's rules.
+import type { WeftError } from "../../base/errors.ts";
+import { isIpv6 } from "../../net/text.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { hidesSubnet } from "../plan/host-conflicts.ts";
 import { ownNode } from "../plan/networks.ts";
@@ -32,7 +34,12 @@ export async function configureHostInterfaces(
   for (const { withoutIpv6, ...config } of driver.hostInterfaces(network)) {
     if (config.name === missing) continue;
     if (withoutIpv6) await context.namespaces.enableIpv6(null, config.name, false);
-    await context.namespaces.configure(null, config);
+    await context.namespaces.configure(null, config).catch(async (error: WeftError) => {
+      if (error.code !== "PERMISSION_DENIED" || !config.addresses?.some(isIpv6)) throw error;
+      // The host disables IPv6 on new interfaces. Like Docker, Weft enables it on its own.
+      await context.namespaces.enableIpv6(null, config.name, true);
+      await context.namespaces.configure(null, config);
+    });
   }
   if (driver.transit !== undefined) await attempt(context, "setting the routes to other hosts' ranges", () => context.ranges.apply());
   // Last, because the kernel refuses IPv6 routes through an interface that is down.
