@@ -2,7 +2,7 @@
 // joined. VXLAN and ESP give no answers, so the two hosts send a word to each other's ports (src/api/hosts/hail.ts).
 //
 // Each host tries one other at a time, and only those that it has networks in common with. So the traffic of a host doesn't grow with the
-// cluster.
+// cluster. While all ports are open, it tests two hosts a minute: a firewall that closes a port closes it for most of the others too.
 import type { Clock, Timers } from "../../base/clock.ts";
 import { type Repeated, repeat } from "../../base/repeat.ts";
 import type { Identity } from "../../trust/credentials.ts";
@@ -28,8 +28,11 @@ interface Tested {
   readonly shut: readonly string[];
 }
 
-/** A test takes about 50 small datagrams and one request. */
 const LOOK_MS = 5000;
+/** A test takes about 50 small datagrams and a TLS connection, which costs more than all else that an idle host does in 10 s. */
+const ROUTINE_MS = 30_000;
+/** So many tests can follow each other without that pause, such as those of a host that has just started. */
+const QUICK_TESTS = 10;
 const AGAIN_MS = 60_000;
 /** If something is closed, an administrator may be about to open it. */
 const SHUT_AGAIN_MS = 10_000;
@@ -40,6 +43,8 @@ export class ClosedPorts {
   readonly #options: ClosedPortsOptions;
   readonly #tested = new Map<NodeId, Tested>();
   #looks: Repeated | null = null;
+  /** How many hosts that seem open may be tested now. */
+  #allowed = QUICK_TESTS;
   /** The test that users are waiting for. */
   #all: Promise<unknown> | null = null;
 
@@ -50,19 +55,29 @@ export class ClosedPorts {
   start(): void {
     if (this.#options.wire.findShut === undefined) return;
     this.#looks = repeat(
-      async () => {
-        const [next] = this.#due(({ shut }) => (shut.length > 0 ? SHUT_AGAIN_MS : AGAIN_MS));
-        if (next === undefined) return;
-        const known = this.#tested.get(next.id)?.shut ?? [];
-        const shut = await this.#ask(next);
-        // No warning should appear because a host was busy for a few seconds.
-        const isNew = shut.some((text) => !known.includes(text));
-        this.#note(next, isNew ? await this.#ask(next) : shut);
-      },
+      () => this.#look(),
       LOOK_MS,
       () => {},
       this.#options.timers,
     );
+  }
+
+  async #look(): Promise<void> {
+    if (this.#allowed < QUICK_TESTS) this.#allowed += LOOK_MS / ROUTINE_MS;
+    const shutOf = ({ id }: NodeRow): readonly string[] => this.#tested.get(id)?.shut ?? [];
+    const isRoutineDue = this.#allowed >= 1;
+    if (!isRoutineDue && [...this.#tested.values()].every(({ shut }) => shut.length === 0)) return;
+    const due = this.#due(({ shut }) => (shut.length > 0 ? SHUT_AGAIN_MS : AGAIN_MS));
+    const next = due.find((node) => isRoutineDue || shutOf(node).length > 0);
+    if (next === undefined) return;
+    const known = shutOf(next);
+    if (known.length === 0) this.#allowed--;
+    const first = await this.#ask(next);
+    // No warning should appear because a host was busy for a few seconds.
+    const shut = first.some((text) => !known.includes(text)) ? await this.#ask(next) : first;
+    this.#note(next, shut);
+    // The same firewall may be in front of any other host.
+    if (known.length === 0 && shut.length > 0) this.#allowed = Math.max(this.#allowed, this.#options.replica.nodes.size);
   }
 
   async end(): Promise<void> {

@@ -53,11 +53,13 @@ function watch(answer: (request: PortsRequest) => readonly string[] | null, self
   return { time, asked, ports, distances };
 }
 
-it("asks one host each five seconds, and none that is down or shares no network", async () => {
+it("asks ten hosts soon and then two a minute, and none that is down or shares no network", async () => {
   const { time, asked, ports } = watch(() => []);
   ports.start();
-  await time.pass(300_000);
-  expect(asked.length).toBeLessThanOrEqual(61);
+  await time.pass(47_000);
+  expect(asked).toHaveLength(10);
+  await time.pass(900_000);
+  expect(asked.length).toBeLessThanOrEqual(10 + 2 * 16);
   const names = new Set(asked.map(({ host }) => host.name));
   expect(names.size).toBe(HOSTS - 3);
   expect(names).not.toContain("h2");
@@ -84,7 +86,7 @@ it("warns if a port stays closed, and until it is open or the host is down", asy
   await time.pass(150_000);
   expect(ports.warnings).toEqual([]); // it was busy once
   closed = Number.POSITIVE_INFINITY;
-  await time.pass(150_000);
+  await time.pass(HOSTS * 30_000);
   expect(ports.warnings).toEqual([CLOSED]);
   distances.set(idOfHost(3), Number.POSITIVE_INFINITY);
   expect(ports.warnings).toEqual([]);
@@ -92,6 +94,18 @@ it("warns if a port stays closed, and until it is open or the host is down", asy
   closed = 0;
   await time.pass(150_000);
   expect(ports.warnings).toEqual([]);
+});
+
+it("asks all hosts soon once a port is closed", async () => {
+  let isClosed = false;
+  const { time, ports } = watch(({ host }) => (isClosed ? [`${CLOSED} on ${host.name}`] : []));
+  ports.start();
+  await time.pass(600_000);
+  isClosed = true;
+  await time.pass(40_000);
+  expect(ports.warnings).not.toEqual([]);
+  await time.pass(HOSTS * 7000);
+  expect(ports.warnings).toHaveLength(HOSTS - 3);
 });
 
 it("asks a part of the hosts at once for users who wait, and the others the next time", async () => {
