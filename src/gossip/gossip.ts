@@ -252,13 +252,13 @@ export class Gossip {
 
   /** Sends news to some members. One of them is nearby, which keeps part of the traffic off long links. */
   #spread(nowMs: number): void {
-    if (this.#news.isEmpty || nowMs < this.#newsMs) return;
+    if (!this.#news.isUrgent || nowMs < this.#newsMs) return;
     this.#newsMs = nowMs + this.#tuning.newsIntervalMs;
     const { random } = this.#options;
     const partners = this.#members.draw(this.#tuning.newsPartners - 1, random);
     const near = this.#members.drawNear(random, (member) => !partners.includes(member));
     if (near !== undefined) partners.push(near);
-    for (const partner of partners) if (!this.#news.isEmpty) this.#datagrams.post("news", partner);
+    for (const partner of partners) if (this.#news.isUrgent) this.#datagrams.post("news", partner);
   }
 
   async #reach(number: number): Promise<void> {
@@ -276,7 +276,7 @@ export class Gossip {
   }
 
   #arm(): void {
-    const newsMs = this.#news.isEmpty ? Number.POSITIVE_INFINITY : this.#newsMs;
+    const newsMs = this.#news.isUrgent ? this.#newsMs : Number.POSITIVE_INFINITY;
     const dueMs = Math.min(this.#prober.dueMs(), this.#verdicts.dueMs, this.#sync.dueMs, newsMs);
     const wakeMs = this.#clock.expect(dueMs);
     if (wakeMs === this.#wakeMs) return;

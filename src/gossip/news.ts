@@ -1,22 +1,26 @@
 // What this host passes on: the newest claim about each member, a fixed number of times. Claims take turns, so many claims delay each other
-// but never block one.
+// but never block one. Urgent claims cause datagrams of their own. The others wait for datagrams that are sent anyway.
 import type { Claim } from "./claims.ts";
 
 export class News {
   /** In sending order. */
   readonly #pending = new Map<number, { readonly claim: Claim; sent: number }>();
+  /** The members whose claims are urgent. */
+  readonly #urgent = new Set<number>();
 
-  get isEmpty(): boolean {
-    return this.#pending.size === 0;
+  get isUrgent(): boolean {
+    return this.#urgent.size > 0;
   }
 
-  add(claim: Claim): void {
-    this.#pending.delete(claim.member);
+  add(claim: Claim, isUrgent = true): void {
+    this.forget(claim.member);
+    if (isUrgent) this.#urgent.add(claim.member);
     this.#pending.set(claim.member, { claim, sent: 0 });
   }
 
   forget(member: number): void {
     this.#pending.delete(member);
+    this.#urgent.delete(member);
   }
 
   /** Returns up to `count` claims. Each is forgotten after it was returned `repeats` times. */
@@ -30,6 +34,7 @@ export class News {
       this.#pending.delete(news.claim.member);
       news.sent++;
       if (news.sent < repeats) this.#pending.set(news.claim.member, news);
+      else this.#urgent.delete(news.claim.member);
     }
     return taken.map(({ claim }) => claim);
   }

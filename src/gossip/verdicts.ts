@@ -69,6 +69,8 @@ export class Verdicts {
       return;
     }
     const was = known.state;
+    // A member counts as alive until anything is known of it, so the first word of a newcomer changes nobody's view.
+    const isFirstWord = known.life === 0 && was === "alive" && claim.state === "alive";
     members.setStanding(member, claim, this.#parts.clockMs());
     this.#suspicions.delete(claim.member);
     if (claim.state === "suspect") {
@@ -78,7 +80,7 @@ export class Verdicts {
     }
     // A host that is cut off considers all others dead, and would report that as soon as it is back. Others reach their own verdicts.
     const isOwnVerdict = claim.state === "dead" && claim.accuser === self;
-    if (!isOwnVerdict || this.#parts.health.isGood) news.add(claim);
+    if (!isOwnVerdict || this.#parts.health.isGood) news.add(claim, !isFirstWord);
     if (was === claim.state) return;
     const accuser = claim.state === "alive" || claim.accuser === 0 ? null : claim.accuser;
     this.#parts.changed({ number: claim.member, state: claim.state, was, accuser });

@@ -21,17 +21,18 @@ function host(life = 1) {
   );
   const changes: MemberChange[] = [];
   const lives: number[] = [];
+  const news = new News();
   const verdicts = new Verdicts(life, {
     self: SELF,
     tuning: TUNING,
     members,
-    news: new News(),
+    news,
     health: new Health(8),
     outlived: (taken) => lives.push(taken),
     changed: (change) => changes.push(change),
     clockMs: () => 0,
   });
-  return { members, verdicts, changes, lives };
+  return { members, verdicts, changes, lives, news };
 }
 
 const anyClaim = (dice: Random): Claim => ({
@@ -46,6 +47,20 @@ const anyClaim = (dice: Random): Claim => ({
 const weight = ({ life, refutations, state }: Standing): number => life * 100 + refutations * 10 + STATES.indexOf(state);
 
 describe("claims", () => {
+  it("cause datagrams of their own, unless they are the first word of a member that is alive", () => {
+    const first: Claim = { member: 2, life: 1, refutations: 0, state: "alive", accuser: 0 };
+    const newsAfter = (...claims: Claim[]): News => {
+      const { verdicts, news } = host();
+      for (const claim of claims) verdicts.hear(claim, 0);
+      return news;
+    };
+    expect(newsAfter(first).isUrgent).toBe(false);
+    expect(newsAfter(first).take(5, 1)).toEqual([first]);
+    expect(newsAfter(first, { ...first, life: 2 }).isUrgent).toBe(true);
+    expect(newsAfter({ ...first, state: "suspect" }).isUrgent).toBe(true);
+    expect(newsAfter({ ...first, life: 0, state: "suspect" }, first).isUrgent).toBe(true);
+  });
+
   it("lead to one standing, the greatest, in any order", () => {
     for (let seed = 0; seed < RUNS; seed++) {
       const dice = random(seed);

@@ -72,7 +72,7 @@ describe("news", () => {
       [3, 1],
       [2, 3],
     ]);
-    expect(news.isEmpty).toBe(true);
+    expect(news.isUrgent).toBe(false);
     news.add(claim(1));
     news.take(1, 2);
     news.add(claim(1, 2));
