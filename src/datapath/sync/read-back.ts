@@ -2,7 +2,7 @@
 // in between.
 import type { ShardClient } from "../shard-client.ts";
 import { ENGINE_TABLES } from "../tables/all.ts";
-import type { Row } from "../tables/row.ts";
+import { type Row, RowSum } from "../tables/row.ts";
 import type { EngineTable, Region } from "../tables/table.ts";
 import { type Image, imageOf } from "./image.ts";
 import type { IndexTables } from "./indexes.ts";
@@ -42,19 +42,34 @@ export async function* dump(
 /** Reads all declared entries. Returns null if the engine isn't of this generation. */
 export async function readTables(client: Requester, indexes: IndexTables, generation: number): Promise<Image | null> {
   const rows: Row[] = [];
+  return (await visitRows(client, indexes, generation, (row) => rows.push(row))) ? imageOf(rows) : null;
+}
+
+/**
+ * Reports whether the engine has exactly these entries. It keeps none of the rows that it reads: with thousands of endpoints, they would
+ * cause a full garbage collection at each audit.
+ */
+export async function hasImage(client: Requester, indexes: IndexTables, generation: number, image: Image): Promise<boolean> {
+  const [found, wanted] = [new RowSum(), new RowSum()];
+  for (const row of image.values()) wanted.add(row);
+  return (await visitRows(client, indexes, generation, (row) => found.add(row))) && found.equals(wanted);
+}
+
+/** Returns false if the engine isn't of this generation. */
+async function visitRows(client: Requester, indexes: IndexTables, generation: number, visit: (row: Row) => void): Promise<boolean> {
   const regions = [...new Set(ENGINE_TABLES.flatMap(({ readBack }) => ("regions" in readBack ? readBack.regions : [])))];
   const memory = await readRegions(client, indexes, regions);
-  if (memory.generation !== generation) return null;
+  if (memory.generation !== generation) return false;
   for (const table of ENGINE_TABLES) {
     const { readBack } = table;
     if ("regions" in readBack) {
-      rows.push(...readBack.rowsIn(...readBack.regions.map((region) => memory.views[regions.indexOf(region)]!)));
+      for (const row of readBack.rowsIn(...readBack.regions.map((region) => memory.views[regions.indexOf(region)]!))) visit(row);
       continue;
     }
     for await (const part of dump(client, table, true)) {
-      if (part.generation !== generation) return null;
-      for (let at = 0; at < part.entries.byteLength; at += readBack.entryBytes) rows.push(readBack.rowAt(part.entries, at));
+      if (part.generation !== generation) return false;
+      for (let at = 0; at < part.entries.byteLength; at += readBack.entryBytes) visit(readBack.rowAt(part.entries, at));
     }
   }
-  return imageOf(rows);
+  return true;
 }

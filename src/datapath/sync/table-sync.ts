@@ -17,7 +17,7 @@ import type { PortHandover } from "../messages.ts";
 import { packRows, type Row } from "../tables/row.ts";
 import { applyPatch, applyRow, callName, callsFor, difference, type Image, type Patch, patchBetween, remedyFor } from "./image.ts";
 import type { IndexTables } from "./indexes.ts";
-import { type Requester, readTables } from "./read-back.ts";
+import { hasImage, type Requester, readTables } from "./read-back.ts";
 
 /** A table call that traps the engine each time must not occupy the control plane forever. */
 const ATTEMPTS = 4;
@@ -167,6 +167,8 @@ export class TableSync {
   audit(): Promise<AuditReport> {
     return this.#queue.run(async () => {
       await this.#returnPorts();
+      if (this.#have === null && !this.#keysDue && (await hasImage(this.#client, this.#indexes, this.#generation, this.#want)))
+        return { checked: this.#want.size, mended: 0 };
       const have = await readTables(this.#client, this.#indexes, this.#generation);
       if (have !== null) this.#have = have;
       return { checked: have?.size ?? 0, mended: await this.#send(NO_PATCH, NO_DESCRIPTORS) };

@@ -52,8 +52,9 @@ export const fdbTable: EngineTable<FdbCalls> = {
     next: (engine, cursor) => engine.fdbDump(cursor),
     isDeclared: isStatic,
     rowAt(entries, at) {
-      const { domain, macHigh, macLow, port, vtep } = readFdbEntry(entries, at);
-      return [FDB_SET, domain, macHigh, macLow, vtep === 0 ? port : 0, vtep];
+      const { domain, macHigh, macLow } = readDomainMac(entries, at + FDB_KEY);
+      const vtep = entries.getUint16(at + FDB_VTEP, true);
+      return [FDB_SET, domain, macHigh, macLow, vtep === 0 ? entries.getUint16(at + FDB_PORT, true) : 0, vtep];
     },
   },
 };

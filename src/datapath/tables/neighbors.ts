@@ -40,8 +40,8 @@ export const neighborTable: EngineTable<NeighborCalls> = {
     entryBytes: NEIGHBOR_ENTRY_LENGTH,
     next: (engine, cursor) => engine.neighborDump(cursor),
     rowAt(entries, at) {
-      const { domain, macHigh, macLow, address } = readNeighbor(entries, at);
-      return addressRow(NEIGHBOR_SET, [domain, macHigh, macLow], address);
+      const { domain, macHigh, macLow } = readDomainMac(entries, at + NEIGHBOR_KEY);
+      return addressRow(NEIGHBOR_SET, [domain, macHigh, macLow], readAddress(entries, at + NEIGHBOR_ADDRESS));
     },
   },
 };

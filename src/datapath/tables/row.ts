@@ -39,3 +39,32 @@ export function packRows(rows: readonly Row[]): Uint32Array<ArrayBuffer> {
   });
   return packed;
 }
+
+/** MurmurHash3's last step. It is a bijection in which each bit of the input changes half of the output. */
+function mixed(word: number): number {
+  const first = Math.imul(word ^ (word >>> 16), 0x85ebca6b);
+  const second = Math.imul(first ^ (first >>> 13), 0xc2b2ae35);
+  return second ^ (second >>> 16);
+}
+
+/** A checksum of rows that doesn't depend on their order. It always changes with a single word, and has 64 bits for other differences. */
+export class RowSum {
+  /** The number of rows, and two sums of their hashes. */
+  readonly #sums = new Int32Array(3);
+
+  add(row: Row): void {
+    let low = row.length;
+    let high = ~row.length;
+    for (let at = 0; at < row.length; at++) {
+      low = mixed(low ^ row[at]!);
+      high = mixed((high + Math.imul(row[at]!, 0x9e3779b1)) | 0);
+    }
+    this.#sums[0]!++;
+    this.#sums[1]! += low;
+    this.#sums[2]! += high;
+  }
+
+  equals(other: RowSum): boolean {
+    return this.#sums.every((sum, at) => sum === other.#sums[at]);
+  }
+}

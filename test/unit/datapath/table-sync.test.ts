@@ -89,6 +89,15 @@ describe("an audit", () => {
     expect(await sync.audit()).toEqual({ checked: 12, mended: 0 });
   });
 
+  it("finds entries whose values are exchanged", async () => {
+    const { sync, shard, want, tamper } = rig();
+    await sync.become(want(network()));
+    const domain = shard.rows.indexes.of(DOMAIN_INDEXES).indexOf("n1")!;
+    const vtep = shard.rows.indexes.of(HOST_INDEXES).indexOf("10.9.0.2")!;
+    tamper([FDB_SET, domain, ...macWords(MAC[0]), shard.port("e1"), 0], [FDB_SET, domain, ...macWords(MAC[1]), 0, vtep]);
+    expect(await sync.audit()).toEqual({ checked: 12, mended: 2 });
+  });
+
   it("mends what is missing, what is wrong and what is left over, and counts it", async () => {
     const made = rig();
     const { sync, shard, want, tamper } = made;
