@@ -1,6 +1,6 @@
 // Keeps a host's copy of the rows on its disk, so it has all networks, names and addresses after a restart without a manager. The copy is
 // written immediately while little changes, and once a second while much changes; a manager that stands by writes more often. The manager
-// that serves sends again what the copy lacks.
+// that serves sends again what the copy lacks. So a worker writes the labels of hosts, on which nothing depends, only with other changes.
 import { isDeepStrictEqual } from "node:util";
 import type { Timers } from "../../base/clock.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
@@ -32,6 +32,8 @@ export class StoredCopy {
   #due = new Map<string, Json>();
   /** Whether rows that aren't due are to be deleted. */
   #isComplete = false;
+  /** Whether something is due that can't wait. */
+  #isUrgent = false;
   #place: Place | null = null;
   #part: readonly Id[] | null;
   readonly #timers: Timers;
@@ -63,7 +65,8 @@ export class StoredCopy {
     this.#failed = failed;
   }
 
-  add({ store, revision, complete, rows, ring, part }: Batch): void {
+  /** `canWait`: the batch needs no write of its own. */
+  add({ store, revision, complete, rows, ring, part }: Batch, canWait = false): void {
     if (complete) {
       this.#due.clear();
       this.#isComplete = true;
@@ -72,14 +75,16 @@ export class StoredCopy {
     if (ring !== null) this.#due.set(RING_KEY, { ...ring });
     const networks = part !== undefined ? part : complete ? null : this.#part;
     // An empty batch changes nothing that matters after a restart.
-    if (rows.length > 0 || complete || ring !== null || !isDeepStrictEqual(networks, this.#part))
+    const isMore = complete || ring !== null || !isDeepStrictEqual(networks, this.#part);
+    if (rows.length > 0 || isMore)
       this.#place = networks === null ? { store, revision } : { store, revision: 0, part: { revision, networks } };
     this.#part = networks;
+    this.#isUrgent ||= isMore || (rows.length > 0 && !canWait);
     if (this.#pause === null) this.#writeSoon();
   }
 
   #writeSoon(): void {
-    if (this.#place === null) return;
+    if (this.#place === null || !this.#isUrgent) return;
     this.writeNow();
     this.#pause = this.#timers.after(this.isStandby ? STANDBY_PAUSE_MS : WRITE_PAUSE_MS, () => {
       this.#pause = null;
@@ -104,6 +109,7 @@ export class StoredCopy {
     const [due, isComplete] = [this.#due, this.#isComplete];
     this.#due = new Map();
     this.#isComplete = false;
+    this.#isUrgent = false;
     this.#place = null;
     try {
       const puts = [...due].filter(([, value]) => value !== null).map(([key, value]) => ({ key, value }));
@@ -113,6 +119,7 @@ export class StoredCopy {
     } catch (error) {
       if (!this.#isComplete) for (const [key, value] of due) if (!this.#due.has(key)) this.#due.set(key, value);
       this.#isComplete ||= isComplete;
+      this.#isUrgent = true;
       this.#place ??= place;
       throw error;
     }

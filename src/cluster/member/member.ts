@@ -54,6 +54,9 @@ const SESSION_BYTES = 16;
 /** Each report of where a manager is interrupts the search, so some time must pass between two. */
 const HEARD_MS = 2000;
 
+const isRelabelled = ({ before, after }: Record<"before" | "after", NodeRow | null>): boolean =>
+  before !== null && after !== null && isDeepStrictEqual({ ...before, labels: after.labels }, after);
+
 export class Member {
   readonly #options: MemberOptions;
   readonly #link: ManagerLink | null;
@@ -70,6 +73,8 @@ export class Member {
   #heardMs = Number.NEGATIVE_INFINITY;
   /** Whether this host follows that manager in the meantime. */
   #followsMovedManager = false;
+  /** How many hosts have only got other labels in the last batch. */
+  #relabelled = 0;
   #unwatch = (): void => {};
   readonly #keys: OwnKeys;
   readonly #renewal: Renewal;
@@ -143,6 +148,7 @@ export class Member {
       introduce: () => this.#description.send(),
     });
     replica.onChange((changes) => {
+      this.#relabelled = [...changes.nodes.values()].filter(isRelabelled).length;
       events.changed(changes);
       for (const { before, after } of changes.nodes.values()) {
         this.#host?.nodeEvent(before === null ? "create" : after === null ? "remove" : "update", (after ?? before)!);
@@ -217,7 +223,8 @@ export class Member {
       },
       describe: () => ({ life: self.life, starts: self.starts ?? [], ...this.#description.take() }),
       applied: (batch) => {
-        this.#copy!.add(batch);
+        this.#copy!.add(batch, !this.isManager && this.#relabelled === batch.rows.length);
+        this.#relabelled = 0;
         this.#comeHome();
         this.liveness?.follow();
         void this.#search.findSuccessor().then((isFound) => {

@@ -23,3 +23,16 @@ it("writes the first change at once, and others after a pause, or when no manage
   await expect.poll(stored).toEqual(["copy", "network/1", "network/2"]);
   expect(failures).toEqual([]);
 });
+
+it("writes a change that can wait together with the next one", async () => {
+  const store = new MemoryStore();
+  const timers = { after: () => () => {} };
+  const copy = await StoredCopy.open(store, new Replica(), timers, () => expect.unreachable());
+  copy.add(batch(1), true);
+  copy.add({ ...batch(1), rows: [] });
+  await new Promise(setImmediate);
+  expect(copy.isWritten).toBe(false);
+  expect((await store.survey("")).entries).toEqual([]);
+  copy.add(batch(2));
+  await expect.poll(async () => (await store.survey("")).entries.map(({ key }) => key)).toEqual(["copy", "network/1", "network/2"]);
+});
