@@ -27,6 +27,8 @@ export interface Batch {
   /** Whether `rows` is complete. Any other rows of the copy were deleted. */
   readonly complete: boolean;
   readonly rows: readonly RowChange[];
+  /** The first of these rows again, in lists that many batches share. Only the sender has them. */
+  readonly pages?: readonly (readonly RowChange[])[];
   /** The gossip keys, if they have changed. */
   readonly ring: RingRow | null;
   /** Whether the copy has changes that the store has lost, for example after it was restored. */

@@ -7,6 +7,7 @@ import type { Timers } from "../base/clock.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
 import type { Needs } from "./features.ts";
+import { NodeIndex } from "./node-index.ts";
 import type { Batch, RowChange } from "./protocol.ts";
 import {
   ADDRESS_PREFIX,
@@ -133,7 +134,7 @@ export class Replica {
   readonly #members = new Map<Id, Map<Id, EndpointRow>>();
   /** How many endpoints each host has, by network. */
   readonly #hosts = new Map<Id, Map<NodeId, number>>();
-  readonly #byFingerprint = new Map<string, NodeRow>();
+  readonly #nodeIndex = new NodeIndex();
   readonly #listeners = new Set<(changes: ReplicaChanges) => void>();
 
   /** The listener is called after each batch that changes something. Returns a function that stops this. */
@@ -148,12 +149,14 @@ export class Replica {
   }
 
   nodeByName(name: string): NodeRow | undefined {
-    return [...this.nodes.values()].find((node) => node.name === name);
+    return this.#nodeIndex.with("name", name)[0];
   }
+
+  nodesWith: NodeIndex["with"] = (field, value) => this.#nodeIndex.with(field, value);
 
   /** The host that may present the certificate with this fingerprint. */
   nodeByFingerprint(fingerprint: string): NodeRow | undefined {
-    return this.#byFingerprint.get(fingerprint);
+    return this.#nodeIndex.with("fingerprint", fingerprint).at(-1);
   }
 
   /** The hosts that have addresses on the network, by address without prefix length. */
@@ -275,8 +278,7 @@ export class Replica {
       case NODE_PREFIX:
         replace(this.nodes, owner, row as NodeRow | null);
         replace(this.managers, owner, (row as NodeRow | null)?.role === "manager" ? (row as NodeRow) : null);
-        for (const print of (before as NodeRow | null)?.fingerprints ?? []) this.#byFingerprint.delete(print);
-        for (const print of (row as NodeRow | null)?.fingerprints ?? []) this.#byFingerprint.set(print, row as NodeRow);
+        this.#nodeIndex.replace(before as NodeRow | null, row as NodeRow | null);
         changes.nodes.set(owner, { before: before as NodeRow | null, after: row as NodeRow | null });
         if (row === null) this.#ids.delete(owner);
         return;

@@ -34,6 +34,7 @@ import type { EnrolRequest } from "../generated/weft/v1/EnrolRequest.ts";
 import type { FollowResponse, FollowResponse__Output } from "../generated/weft/v1/FollowResponse.ts";
 import type { Part, Part__Output } from "../generated/weft/v1/Part.ts";
 import type { PublishRequest, PublishRequest__Output } from "../generated/weft/v1/PublishRequest.ts";
+import type { Row } from "../generated/weft/v1/Row.ts";
 import type { RowChange as RowChangeMessage, RowChange__Output as RowChangeMessage__Output } from "../generated/weft/v1/RowChange.ts";
 
 type Json = RowChange["value"];
@@ -61,11 +62,16 @@ export const partMessage = (part: readonly Id[] | null | undefined): Part | null
 export const partOf = (message: Part__Output | null): Pick<Batch, "part"> =>
   message ? { part: message.all ? null : message.networkIds } : {};
 
+const rowMessage = ({ key, value }: RowChange): Row => ({ key, value: value === null ? "" : JSON.stringify(value) });
+
+/** The same for pages. Receivers only take the rows from a message that isn't the last one. */
+const ofPages = new WeakMap<readonly RowChange[], FollowResponse>();
+
 function messageAt({ store, revision, complete, rows, ring, isSetBack = false, part }: Batch, at: number): FollowResponse {
   const some = rows.slice(at, at + ROWS_PER_MESSAGE);
   return {
     ...{ store, revision, complete, ring: ring === null ? "" : JSON.stringify(ring) },
-    rows: some.map(({ key, value }) => ({ key, value: value === null ? "" : JSON.stringify(value) })),
+    rows: some.map(rowMessage),
     more: at + ROWS_PER_MESSAGE < rows.length,
     setBack: isSetBack,
     part: partMessage(part),
@@ -73,10 +79,19 @@ function messageAt({ store, revision, complete, rows, ring, isSetBack = false, p
 }
 
 export async function* batchMessages(batch: Batch): AsyncGenerator<FollowResponse, void, undefined> {
+  let first = 0;
+  for (const page of batch.pages ?? []) {
+    if (!ofPages.has(page)) {
+      ofPages.set(page, { rows: page.map(rowMessage), more: true });
+      await new Promise(setImmediate);
+    }
+    yield ofPages.get(page)!;
+    first += page.length;
+  }
   const messages = shared.get(batch) ?? [];
   shared.set(batch, messages);
   for (let index = 0; ; index++) {
-    messages[index] ??= messageAt(batch, index * ROWS_PER_MESSAGE);
+    messages[index] ??= messageAt(batch, first + index * ROWS_PER_MESSAGE);
     yield messages[index]!;
     if (!messages[index]!.more) return;
     await new Promise(setImmediate); // lets other calls run

@@ -27,7 +27,7 @@ import {
   tokenKey,
 } from "../rows.ts";
 import { FEATURES_MAX, isHostName, isWord, refuseHostName } from "../texts.ts";
-import { holdersOf, ownAddresses, without } from "./holders.ts";
+import { holdersOf, othersAt, ownAddresses, without } from "./holders.ts";
 import type { Ledger } from "./ledger.ts";
 import { inTheWay } from "./networks.ts";
 import type { Tokens } from "./tokens.ts";
@@ -82,8 +82,7 @@ export async function admit(ledger: Ledger, tokens: Tokens, options: AdmissionOp
     // Everything is checked again, because other hosts may have joined in the meantime.
     const { before, token, isRepeated } = place();
     const cluster = replica.cluster!;
-    const others = [...replica.nodes.values()].filter((one) => one.id !== id);
-    const named = { ...request, name: before?.name ?? freeName(others, request.name) };
+    const named = { ...request, name: before?.name ?? freeName(replica, request.name) };
     const row = rowOf(named, {
       id,
       role,
@@ -92,6 +91,7 @@ export async function admit(ledger: Ledger, tokens: Tokens, options: AdmissionOp
       joinedAt: before?.joinedAt ?? options.clock.nowIso(),
     });
     // It gets the addresses of hosts that are down in the same way as members: as soon as it answers there with its certificate.
+    const others = othersAt(replica, row.addresses, id);
     const taken = request.isRoaming ? [] : row.addresses.filter((address) => holdersOf(others, address, request).length > 0);
     const puts: [string, Json][] = [[nodeKey(id), taken.reduce(without, row)]];
     if (before === undefined) puts.push([CLUSTER_KEY, { ...cluster, nextNumber: cluster.nextNumber + 1 } as unknown as Json]);
@@ -120,8 +120,7 @@ interface Attempt {
  * joining, although the host's name and public key are public.
  */
 function earlierAttempt(ledger: Ledger, request: JoinRequest, { id, role }: TokenRow): Attempt | null {
-  const { nodes } = ledger.replica;
-  const before = [...nodes.values()].find(({ publicKey }) => publicKey === request.publicKey) ?? ledger.replica.nodeByName(request.name);
+  const before = ledger.replica.nodesWith("publicKey", request.publicKey)[0] ?? ledger.replica.nodeByName(request.name);
   if (before === undefined || before.role !== role || !ledger.has(joiningGuard(before.id))) return null;
   const isSamePlace = isDeepStrictEqual(
     before.addresses,
@@ -168,12 +167,11 @@ export function rowOf(host: NewHost, place: Pick<NodeRow, "id" | "role" | "numbe
  * The workers with this host's name or addresses that are down. Clouds give both to the next machine within minutes, before anyone has
  * removed the old host. A manager is never replaced like this, because it may have the cluster's rows.
  */
-async function awayHolders({ nodes }: Replica, request: JoinRequest, { isAway }: AdmissionOptions): Promise<ReadonlySet<NodeId>> {
-  const all = [...nodes.values()];
+async function awayHolders(replica: Replica, request: JoinRequest, { isAway }: AdmissionOptions): Promise<ReadonlySet<NodeId>> {
   const addresses = request.isRoaming ? [] : ownAddresses(request.addresses);
   const holders = new Set([
-    ...all.filter(({ name }) => name === request.name),
-    ...addresses.flatMap((address) => holdersOf(all, address, request)),
+    ...replica.nodesWith("name", request.name),
+    ...addresses.flatMap((address) => holdersOf(othersAt(replica, [address]), address, request)),
   ]);
   const workers = [...holders].filter(({ role }) => role === "worker");
   const found = await Promise.all(workers.map(async (node) => ((await isAway?.(node)) === true ? [node.id] : [])));
@@ -181,11 +179,10 @@ async function awayHolders({ nodes }: Replica, request: JoinRequest, { isAway }:
 }
 
 /** The name itself, or "web-2" if a host that is down has it. */
-function freeName(others: readonly NodeRow[], wanted: string): string {
-  const names = new Set(others.map(({ name }) => name));
+function freeName(replica: Replica, wanted: string): string {
   for (let number = 1; ; number++) {
     const name = number === 1 ? wanted : `${wanted.slice(0, NAME_BASE_MAX)}-${number}`;
-    if (!names.has(name)) return name;
+    if (replica.nodeByName(name) === undefined) return name;
   }
 }
 
@@ -193,22 +190,22 @@ function freeName(others: readonly NodeRow[], wanted: string): string {
 function checkFits(replica: Replica, request: JoinRequest, before: NodeRow | undefined, away: ReadonlySet<NodeId>): void {
   const lack = refuseLacking(`host ${request.name}`, replica.needs, request.features ?? []);
   if (lack !== null) throw lack;
-  const others = [...replica.nodes.values()].filter(({ id }) => id !== before?.id && !away.has(id));
-  if (others.some(({ name }) => name === request.name)) {
+  const counts = ({ id }: NodeRow): boolean => id !== before?.id && !away.has(id);
+  if (replica.nodesWith("name", request.name).some(counts)) {
     throw alreadyExists(
       `the cluster already has a host named ${request.name}. If that is this host before a reinstallation, or if it is gone for good, run \`weft node rm --force ${request.name}\` on a manager. Otherwise rename this host with \`hostnamectl\` or the setting nodeName, and restart its daemon`,
     );
   }
   // A roaming host's address is private, and other hosts may have the same address in their own networks.
   for (const address of request.isRoaming ? [] : ownAddresses(request.addresses)) {
-    const [holder] = holdersOf(others, address, request);
+    const [holder] = holdersOf(othersAt(replica, [address]).filter(counts), address, request);
     if (holder === undefined) continue;
     const { name } = holder;
     throw addressInUse(
       `${address} is the address of host ${name}: choose another with --advertise-address. If that host is gone for good, run \`weft node rm --force ${name}\` on a manager`,
     );
   }
-  checkVersion(others, request.version);
+  checkVersion([...replica.managers.values()].find(counts), request.version);
   const obstacles = request.networks.flatMap((network) => inTheWay(replica.networks.values(), network));
   if (obstacles.length === 0) return;
   throw forbidden(
@@ -218,8 +215,7 @@ function checkFits(replica: Replica, request: JoinRequest, before: NodeRow | und
 
 const majorOf = (version: string): string => version.split(".", 1)[0]!;
 
-function checkVersion(others: readonly NodeRow[], version: string): void {
-  const manager = others.find(({ role }) => role === "manager");
+function checkVersion(manager: NodeRow | undefined, version: string): void {
   if (manager === undefined || majorOf(manager.version) === majorOf(version)) return;
   throw forbidden(
     `this host has version ${version} of Weft, and manager ${manager.name} has ${manager.version}: hosts of one cluster need the same major version`,

@@ -127,9 +127,11 @@ export class Followers {
     const shared = isShared ? batches.get(key) : undefined;
     if (shared !== undefined) return shared;
     const ofManager = (): Batch["rows"] => changes?.map(({ key, value }) => ({ key, value })) ?? [...ledger.rows()];
-    const rows = isManager ? ofManager() : changes === null ? this.#parts.all(part) : this.#parts.difference(changes, had, part);
+    const ofWorker = (): Pick<Batch, "rows" | "pages"> =>
+      changes === null ? this.#parts.all(part) : { rows: this.#parts.difference(changes, had, part) };
+    const rows = isManager ? { rows: ofManager() } : ofWorker();
     const ring = changes === null || ledger.revisionOf(RING_KEY) > known! ? ledger.replica.ring : null;
-    const batch = { store: ledger.storeId, revision: ledger.revision, complete: changes === null, rows, ring };
+    const batch = { store: ledger.storeId, revision: ledger.revision, complete: changes === null, ...rows, ring };
     if (isShared) batches.set(key, batch);
     return batch;
   }

@@ -5,6 +5,7 @@ import { invalidArgument } from "../../base/errors.ts";
 import { canonicalAddress } from "../../net/address.ts";
 import { isRoamingAddress, roamingAddress } from "../../net/roaming-address.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
+import type { Replica } from "../replica.ts";
 import type { NodeId, NodeRow } from "../rows.ts";
 
 type Ports = Pick<NodeRow, "vxlanPort" | "clusterPort">;
@@ -14,6 +15,10 @@ export const holdersOf = (others: Iterable<NodeRow>, address: string, { vxlanPor
   [...others].filter(
     (one) => !one.isRoaming && (one.vxlanPort === vxlanPort || one.clusterPort === clusterPort) && one.addresses.includes(address),
   );
+
+/** The hosts that have one of the addresses, apart from `self`. */
+export const othersAt = (replica: Pick<Replica, "nodesWith">, addresses: readonly string[], self?: NodeId): NodeRow[] =>
+  [...new Set(addresses.flatMap((address) => replica.nodesWith("address", address)))].filter(({ id }) => id !== self);
 
 /** Reads a host's addresses. Throws INVALID_ARGUMENT for those at which no host can be reached. */
 export function ownAddresses(addresses: readonly string[]): string[] {

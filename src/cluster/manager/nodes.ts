@@ -21,7 +21,7 @@ import {
 } from "../rows.ts";
 import { acceptable, isWord, namesIn } from "../texts.ts";
 import { refuseRoaming } from "./admission.ts";
-import { ownAddresses, settled } from "./holders.ts";
+import { othersAt, ownAddresses, settled } from "./holders.ts";
 import type { Ledger } from "./ledger.ts";
 import { turned } from "./ring.ts";
 
@@ -144,15 +144,16 @@ export class Nodes {
     return await this.#ledger.change(() => {
       const before = this.member(id);
       const facts = acceptable(said, before);
-      const others = [...this.#ledger.replica.nodes.values()].filter((node) => node.id !== id);
-      const name = others.some((node) => node.name === facts.name) ? before.name : facts.name;
+      const { replica } = this.#ledger;
+      const others = othersAt(replica, current, id);
+      const name = replica.nodesWith("name", facts.name).some((node) => node.id !== id) ? before.name : facts.name;
       const { addresses, disputed, losers } = settled(before, current, facts, others, proven);
       const isKnown = certificate === null || before.fingerprints.includes(certificate);
       const fingerprints = isKnown ? before.fingerprints : [...before.fingerprints, certificate];
       const after = { ...withAbilities(before, facts), name, addresses, fingerprints };
       // No host may get the name or the address at the same time, whether it is joining or being changed.
       const isMoved = name !== before.name || !isDeepStrictEqual(addresses, before.addresses) || losers.length > 0;
-      const compared = isMoved ? [CLUSTER_KEY, ...others.map((node) => nodeKey(node.id))] : [];
+      const compared = isMoved ? [CLUSTER_KEY, ...Array.from(replica.nodes.keys(), nodeKey)] : [];
       const joining = joiningGuard(id);
       return {
         checks: [nodeKey(id), ...compared],

@@ -8,8 +8,19 @@
 import type { PolicyRecord } from "../../records/policies.ts";
 import type { Id } from "../../records/records.ts";
 import type { Json } from "../../store/store.ts";
-import type { RowChange } from "../protocol.ts";
-import { ADDRESS_PREFIX, ENDPOINT_PREFIX, endpointKey, isForAll, type NodeId, type NodeRow, networkIn, RANGE_PREFIX } from "../rows.ts";
+import type { Batch, RowChange } from "../protocol.ts";
+import {
+  ADDRESS_PREFIX,
+  ENDPOINT_PREFIX,
+  endpointKey,
+  isForAll,
+  NODE_PREFIX,
+  type NodeId,
+  type NodeRow,
+  networkIn,
+  RANGE_PREFIX,
+} from "../rows.ts";
+import { HostPages } from "./host-pages.ts";
 import type { Changed } from "./journal.ts";
 import { type Ledger, ownerOf } from "./ledger.ts";
 
@@ -39,8 +50,9 @@ const selectsNetworks = ({ ingress = [], egress = [] }: PolicyRecord): boolean =
 
 export class Parts {
   readonly #ledger: Ledger;
-  /** The keys of the rows that all workers get, apart from endpoints. */
+  /** The keys of the rows that all workers get, apart from endpoints and hosts. */
   readonly #common = new Set<string>();
+  readonly #hosts = new HostPages();
   /** How many rows each host has on each network. */
   readonly #rowsOn = new Map<NodeId, Map<Id, number>>();
   /** The results of `selectsNetworks` for a network's policies. */
@@ -57,7 +69,8 @@ export class Parts {
   #index({ key, before, value }: Changed): void {
     this.#count(key, before, -1);
     this.#count(key, value, 1);
-    if (value === null) this.#common.delete(key);
+    if (key.startsWith(NODE_PREFIX)) this.#hosts.set(key, value);
+    else if (value === null) this.#common.delete(key);
     else if (isForAll(key) && !isEndpoint(key)) this.#common.add(key);
   }
 
@@ -87,7 +100,7 @@ export class Parts {
   }
 
   /** All rows of a worker with this part. */
-  all(part: Part): RowChange[] {
+  all(part: Part): Pick<Batch, "rows" | "pages"> {
     const { replica } = this.#ledger;
     const members = [...replica.members()].filter(({ networkId }) => part?.has(networkId) === false);
     const keys = [
@@ -95,7 +108,9 @@ export class Parts {
       ...[...(part ?? replica.networks.keys())].flatMap((network) => this.#endpointsOf(network)),
       ...members.map(({ networkId, id }) => endpointKey(networkId, id)),
     ];
-    return keys.map((key) => ({ key, value: this.#ledger.valueOf(key) }));
+    const pages = this.#hosts.all();
+    const others = keys.map((key) => ({ key, value: this.#ledger.valueOf(key) }));
+    return { rows: ([] as RowChange[]).concat(...pages, others), pages };
   }
 
   /** The rows that turn a worker's copy with the part `had` into one with `part`. `changes`: all since the copy's revision. */
