@@ -297,6 +297,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
 
   membersOf: ClusterView["membersOf"] = (...request) => this.#others.membersOf(...request);
   otherNodes: ClusterView["otherNodes"] = (...request) => this.#others.otherNodes(...request);
+  otherNode: ClusterView["otherNode"] = (...request) => this.#others.otherNode(...request);
   node: ClusterView["node"] = (...request) => this.#others.node(...request);
   nodesOn: ClusterView["nodesOn"] = (...request) => this.#others.nodesOn(...request);
   endpointsOf: ClusterView["endpointsOf"] = (...request) => this.#others.endpointsOf(...request);

@@ -35,6 +35,11 @@ export class OtherHosts {
       : [...(this.#member?.replica.nodes.values() ?? [])].filter(({ id }) => id !== self);
   }
 
+  otherNode(id: NodeId): NodeRow | undefined {
+    const member = this.#member;
+    return this.#options.isLeaving() || member?.isRemoved || id === member?.membership.self.id ? undefined : this.node(id);
+  }
+
   node(id: NodeId): NodeRow | undefined {
     return this.#member?.replica.nodes.get(id);
   }

@@ -30,6 +30,8 @@ export interface ClusterView {
   membersOf(serviceId: Id): readonly EndpointRow[];
   /** All hosts except this one. */
   otherNodes(): readonly NodeRow[];
+  /** One of these. */
+  otherNode(id: NodeId): NodeRow | undefined;
   node(id: NodeId): NodeRow | undefined;
   /** The other hosts with sandboxes on one of the networks. */
   nodesOn(networks: readonly Id[]): readonly NodeRow[];

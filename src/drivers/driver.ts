@@ -219,6 +219,8 @@ export interface Driver {
   transit?(network: NetworkRecord): { readonly encapsulation: Encapsulation; readonly interfaceName: string };
   /** Declares the interfaces that connect this host and others to a network: the ingress network of their cluster, or a routed network. */
   declareHosts?(network: NetworkRecord, self: number, others: readonly HostPlace[]): Declaration;
+  /** Declares one of the other hosts, so that a new one costs the same in any cluster. If present, `declareHosts` gets no others. */
+  declareOtherHost?(network: NetworkRecord, other: HostPlace): Declaration;
   /**
    * Declares which ports links open between endpoints that otherwise can't reach each other. Absent: endpoints can always reach each other.
    */

@@ -151,6 +151,10 @@ export class KubernetesView implements ClusterView {
     return [...this.#nodes.values()].filter(({ id }) => id !== this.self.id);
   }
 
+  otherNode(id: NodeId): NodeRow | undefined {
+    return id === this.self.id ? undefined : this.#nodes.get(id);
+  }
+
   node(id: NodeId): NodeRow | undefined {
     return this.#nodes.get(id);
   }

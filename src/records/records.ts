@@ -375,3 +375,8 @@ export interface PeerRecord {
   readonly networkId: Id | null;
   readonly createdAt: string;
 }
+
+/** Reports whether the two states of a network differ in their policies, and in nothing else. It compares the stored forms. */
+export const differOnlyInPolicies = (one: NetworkRecord, other: NetworkRecord): boolean =>
+  JSON.stringify(one.policies) !== JSON.stringify(other.policies) &&
+  JSON.stringify({ ...one, policies: undefined }) === JSON.stringify({ ...other, policies: undefined });

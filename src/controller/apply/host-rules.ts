@@ -1,5 +1,5 @@
 // Applies the plan for the host's forwarding and address translation (plan/host-rules.ts).
-import type { HostNat, NatPlan } from "../../nat/types.ts";
+import type { HostNat, NatPlan, Place } from "../../nat/types.ts";
 import { bareAddress } from "../../net/text.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import type { EndpointView } from "../plan/endpoints.ts";
@@ -98,15 +98,19 @@ async function apply(context: ApplyContext, nat: HostNat): Promise<void> {
 /** Rules of unchanged sandboxes are the same objects. The other parts are short. */
 const isSamePlan = (a: NatPlan, b: NatPlan | null): boolean => {
   if (b === null) return false;
-  const { networks, publications, relays, ...rest } = a;
-  const { networks: _, publications: __, relays: ___, ...others } = b;
+  const short = (plan: NatPlan): string => JSON.stringify({ ...plan, networks: [], publications: [], relays: [], tunnels: [], calls: [] });
   return (
-    isSameList(networks, b.networks) &&
-    isSameList(publications, b.publications) &&
-    isSameList(relays, b.relays) &&
-    JSON.stringify(rest) === JSON.stringify(others)
+    isSamePlaces(a.tunnels, b.tunnels) &&
+    isSamePlaces(a.calls, b.calls) &&
+    isSameList(a.networks, b.networks) &&
+    isSameList(a.publications, b.publications) &&
+    isSameList(a.relays, b.relays) &&
+    short(a) === short(b)
   );
 };
+
+const isSamePlaces = (a: readonly Place[] = [], b: readonly Place[] = []): boolean =>
+  a.length === b.length && a.every((one, at) => one === b[at] || (one.address === b[at]!.address && one.port === b[at]!.port));
 
 const isSameList = (a: readonly unknown[], b: readonly unknown[]): boolean => a.length === b.length && a.every((one, at) => one === b[at]);
 

@@ -8,7 +8,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Declaration, DeclareOptions } from "../../datapath/declarations.ts";
 import type { Id } from "../../records/records.ts";
 import { sandboxKey } from "../../store/keys.ts";
-import { declarationOf, hasRules, isGone, nameOwnersOf, ownersOf, ownersOfObject, SINGLE_OWNERS } from "../plan/owners.ts";
+import { declarationOf, hasRules, hostOwnersOf, isGone, nameOwnersOf, ownersOf, ownersOfObject, SINGLE_OWNERS } from "../plan/owners.ts";
 import { attempt } from "../state/commit.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { endpointOwner, FAULTS, networkOwner, serviceOwner } from "../state/declared.ts";
@@ -16,6 +16,7 @@ import { HOST, HOST_PART } from "../state/inputs.ts";
 import { firstLimits, followConnections } from "./first-limits.ts";
 import { followPart, needsHost, requireRules, settleHost } from "./host-rules.ts";
 import { publishMembers, reportMembers } from "./members.ts";
+import { followPolicies } from "./policy-changes.ts";
 
 type Changes = Map<string, Declaration | null>;
 
@@ -113,10 +114,14 @@ function changesOf(context: ApplyContext): Changes {
   const { due, records } = inputs;
   const changes: Changes = new Map();
   const services = new Set<Id>();
+  followPolicies(context);
   for (const key of records) {
     records.delete(key);
     for (const owner of ownersOf(key)) due.add(owner);
-    const endpoint = state.endpoints.get(key.slice(key.indexOf("/") + 1));
+    const id = key.slice(key.indexOf("/") + 1);
+    const network = state.networks.get(id);
+    if (network !== undefined) for (const owner of hostOwnersOf(context, network)) due.add(owner);
+    const endpoint = state.endpoints.get(id);
     if (endpoint !== undefined && !hidden.has(endpoint.id)) for (const owner of nameOwnersOf(context, endpoint)) due.add(owner);
   }
   for (let owner = inputs.next(); owner !== undefined; owner = inputs.next()) {

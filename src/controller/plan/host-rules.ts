@@ -2,6 +2,7 @@
 //
 // The plan is always complete, and nat/ finds out what has changed. For unchanged sandboxes, it contains the same objects as last time,
 // which makes that comparison cheap.
+import type { NodeRow } from "../../cluster/rows.ts";
 import type { Departure, NatPlan, OwnAddress, Place, Publication, RelayedPorts, Station } from "../../nat/types.ts";
 import { isIpv6 } from "../../net/text.ts";
 import type { Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
@@ -111,18 +112,44 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
 
 /** Where other hosts are reached, which only this daemon may use. */
 function otherHosts({ cluster, state }: Pick<ViewContext, "cluster" | "state">): Pick<NatPlan, "tunnels" | "calls" | "callPort"> {
-  const nodes = (cluster?.otherNodes() ?? []).filter(({ isRoaming }) => !isRoaming);
-  const placesAt = (port: "vxlanPort" | "clusterPort"): Place[] =>
-    nodes.flatMap((node) => node.addresses.map((address) => ({ address, port: node[port] })));
+  const [tunnels, calls] = [new Map<string, Place>(), new Map<string, Place>()];
+  for (const node of cluster?.otherNodes() ?? []) {
+    const places = placesOf(node);
+    for (const { key, place } of places.tunnels) tunnels.set(key, place);
+    for (const { key, place } of places.calls) calls.set(key, place);
+  }
+  for (const { address, port } of state.peers.values()) {
+    const { key, place } = keyed(address, port);
+    if (!tunnels.has(key)) tunnels.set(key, place);
+  }
   return {
-    tunnels: unique([...placesAt("vxlanPort"), ...Array.from(state.peers.values(), ({ address, port }) => ({ address, port }))]),
-    // Kubernetes nodes have no such port.
-    calls: unique(placesAt("clusterPort").filter(({ port }) => port !== 0)),
+    tunnels: [...tunnels.values()],
+    calls: [...calls.values()],
     callPort: cluster?.node(cluster.self?.id ?? "")?.clusterPort || null,
   };
 }
 
-const unique = (places: readonly Place[]): Place[] => [...new Map(places.map((one) => [`${one.address} ${one.port}`, one])).values()];
+interface KeyedPlace {
+  readonly key: string;
+  readonly place: Place;
+}
+
+const keyed = (address: string, port: number): KeyedPlace => ({ key: `${address} ${port}`, place: { address, port } });
+
+type HostPlaces = Readonly<Record<"tunnels" | "calls", readonly KeyedPlace[]>>;
+const knownPlaces = new WeakMap<NodeRow, HostPlaces>();
+
+/** Returns the same objects as long as the host's row is the same. */
+function placesOf(node: NodeRow): HostPlaces {
+  let places = knownPlaces.get(node);
+  if (places === undefined) {
+    const at = (port: number): KeyedPlace[] => (node.isRoaming ? [] : node.addresses.map((address) => keyed(address, port)));
+    // Kubernetes nodes have no port for calls.
+    places = { tunnels: at(node.vxlanPort), calls: node.clusterPort === 0 ? [] : at(node.clusterPort) };
+    knownPlaces.set(node, places);
+  }
+  return places;
+}
 
 /** Several times as fast as flatMap, which matters with thousands of ports. */
 const concat = <T>(lists: readonly (readonly T[])[]): T[] => ([] as T[]).concat(...lists);

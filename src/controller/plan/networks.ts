@@ -1,9 +1,9 @@
 // What a network needs from the data path on this host.
-import type { NodeRow } from "../../cluster/rows.ts";
+import type { NodeId, NodeRow } from "../../cluster/rows.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
-import type { NetworkRecord } from "../../records/records.ts";
+import type { Id, NetworkRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
-import { hostPlaces } from "./other-hosts.ts";
+import { hostPlaces, reachedAt } from "./other-hosts.ts";
 import { admissiblePeers } from "./peers.ts";
 import { joinsOtherHosts } from "./ranges.ts";
 
@@ -20,7 +20,22 @@ export function networkDeclaration(context: Records & Pick<ViewContext, "attache
       ? declared
       : { ...declared, ports: declared.ports!.map((port) => (port.kind === "uplink" ? { ...port, sharedMac } : port)) };
   const self = ownNode(context, network);
-  return self === undefined ? own : merged(own, driver.declareHosts!(network, self.number, hostPlaces(context, network)));
+  if (self === undefined) return own;
+  const others = driver.declareOtherHost === undefined ? hostPlaces(context, network) : [];
+  return merged(own, driver.declareHosts!(network, self.number, others));
+}
+
+/** Reports whether each other host has an owner of its own on the network (`hostOwner`). */
+export const hasHostOwners = (context: Pick<Records, "drivers">, network: NetworkRecord): boolean =>
+  joinsOtherHosts(context, network) && context.drivers.get(network.driver).declareOtherHost !== undefined;
+
+/** What such a network needs to reach this one of the other hosts. */
+export function otherHostDeclaration(context: Records, id: Id, host: NodeId): Declaration | null {
+  const [network, node] = [context.state.networks.get(id), context.cluster?.otherNode(host)];
+  if (network === undefined || node === undefined || ownNode(context, network) === undefined) return null;
+  const address = reachedAt(context, network, node);
+  if (address === null) return null;
+  return context.drivers.get(network.driver).declareOtherHost!(network, { number: node.number, vtep: { address, port: node.vxlanPort } });
 }
 
 /**

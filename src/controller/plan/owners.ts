@@ -6,10 +6,10 @@
 import type { Declaration } from "../../datapath/declarations.ts";
 import { formatPrefix } from "../../net/prefix.ts";
 import { insideRules } from "../../policy/rules.ts";
-import type { EndpointRecord, Id, SandboxRecord } from "../../records/records.ts";
+import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { ENDPOINT_PREFIX, NETWORK_PREFIX, SANDBOX_PREFIX, SERVICE_PREFIX } from "../../store/keys.ts";
 import type { PlanContext } from "../state/context.ts";
-import { nameOwner } from "../state/declared.ts";
+import { hostOwner, nameOwner } from "../state/declared.ts";
 import { HOST, HOST_PART } from "../state/inputs.ts";
 import { serviceDeclaration } from "./backends.ts";
 import { doorResetDeclaration } from "./door-resets.ts";
@@ -17,7 +17,7 @@ import { viewEndpoint } from "./endpoints.ts";
 import { placedStations } from "./faults.ts";
 import { callerRules, endpointDeclaration, isLimited, nameRules } from "./limits.ts";
 import { linkDeclaration } from "./link-ports.ts";
-import { networkDeclaration } from "./networks.ts";
+import { hasHostOwners, networkDeclaration, otherHostDeclaration } from "./networks.ts";
 import { groupDeclaration, needsGroups } from "./policies.ts";
 
 interface Kind {
@@ -103,14 +103,26 @@ export const SINGLE_OWNERS: readonly string[] = Object.entries(KINDS).flatMap(([
 export const nameOwnersOf = ({ openNames }: Pick<PlanContext, "openNames">, { id, sandboxId }: EndpointRecord): string[] =>
   openNames.of(sandboxId ?? "").map((looked) => nameOwner(id, looked));
 
+/** The owners that other hosts have on the network. Absent `hosts`: all of them. */
+export function hostOwnersOf(
+  context: Pick<PlanContext, "cluster" | "drivers">,
+  network: NetworkRecord,
+  hosts?: readonly string[],
+): string[] {
+  if (!hasHostOwners(context, network)) return [];
+  return (hosts ?? context.cluster?.otherNodes().map(({ id }) => id) ?? []).map((host) => hostOwner(network.id, host));
+}
+
 export function declarationOf(context: PlanContext, owner: string): Declaration | null {
   const [kind = "", id = "", address = "", name = ""] = owner.split("/");
+  if (kind === "gateway") return otherHostDeclaration(context, id, address);
   return kind === "names" ? nameDeclaration(context, id, name, address) : KINDS[kind]!.declare(context, id);
 }
 
 /** Reports whether nothing can ask for the owner again, because its record or its name is gone. */
-export function isGone({ openNames, state }: Pick<PlanContext, "openNames" | "state">, owner: string): boolean {
+export function isGone({ cluster, openNames, state }: Pick<PlanContext, "cluster" | "openNames" | "state">, owner: string): boolean {
   const [kind = "", id = "", address = "", name = ""] = owner.split("/");
+  if (kind === "gateway") return !state.networks.has(id) || cluster?.node(address) === undefined;
   const endpoint = state.endpoints.get(id);
   if (kind === "names") return endpoint === undefined || openNames.find(endpoint.sandboxId ?? "", name, address) === undefined;
   return ![endpoint, state.networks.get(id), state.services.get(id)].some((one) => one !== undefined) && !SINGLE_OWNERS.includes(owner);

@@ -84,9 +84,7 @@ function allStations({ state, cluster }: Records, network: NetworkRecord): Stati
 export function needsGroups(context: Records, { id, cluster, driver, policies }: NetworkRecord): boolean {
   if (policies === undefined) return false;
   if (!cluster || context.cluster?.self?.isManager !== false || context.drivers.get(driver).withRanges !== undefined) return true;
-  return stationsHere(context, id).some(
-    (one) => policiesOn(policies, "ingress", one).length + policiesOn(policies, "egress", one).length > 0,
-  );
+  return stationsHere(context, id).some((one) => isClosed(policies, one));
 }
 
 /** The addresses of the sandboxes that the network's policies name, and the namespaces whose policies don't fit. */
@@ -106,6 +104,16 @@ export function groupDeclaration(
   const left = policiesWithout(policies, new Set(over.map(({ namespace }) => namespace)));
   return { declaration: left === policies ? declaration : policyGroups(own, left, others), over };
 }
+
+/** This host's sandboxes that one of the policies would close on the network. */
+export const sandboxesClosedBy = ({ state }: Pick<Records, "state">, network: Id, policies: readonly PolicyRecord[]): Id[] =>
+  (policies.length === 0 ? [] : state.endpointsOfNetwork(network)).flatMap((endpoint) => {
+    const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
+    return sandbox !== undefined && (sandbox.isUnnamed || isClosed(policies, ownStation({ state }, sandbox, endpoint))) ? sandbox.id : [];
+  });
+
+const isClosed = (policies: readonly PolicyRecord[], station: Station): boolean =>
+  policiesOn(policies, "ingress", station).length + policiesOn(policies, "egress", station).length > 0;
 
 /** The network's sandboxes on this host. */
 const stationsHere = ({ state }: Pick<Records, "state">, network: Id): Station[] =>

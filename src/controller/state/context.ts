@@ -28,7 +28,7 @@ import type { Store } from "../../store/store.ts";
 import type { DoorHost, Sleeper } from "../types.ts";
 import { AskedNames } from "./asked-names.ts";
 import { DeclaredOwners } from "./declared.ts";
-import { followed, followedRecords, Hidden, noteRecord } from "./followed.ts";
+import { followed, followedRecords, Hidden, notePolicies, noteRecord } from "./followed.ts";
 import { InputMap, Inputs } from "./inputs.ts";
 import { LastAddresses } from "./last-addresses.ts";
 import { LastConnections } from "./last-connections.ts";
@@ -330,7 +330,7 @@ export function createContext(
   const absent = new InputMap<true>(inputs, "absent.has");
   state.onChange = (key, before, after) => {
     const id = key.slice(key.indexOf("/") + 1);
-    if (!hidden.has(id)) noteRecord(inputs, key, before, after);
+    if (!hidden.has(id) && !notePolicies(inputs, key, before, after)) noteRecord(inputs, key, before, after);
     if (after === undefined) absent.delete(id);
   };
   const context: Omit<Context, "followed"> = {

@@ -52,8 +52,11 @@ const rulesIn = (declaration: Declaration | null | undefined): number => declara
 export const networkOwner = (id: Id): string => `network/${id}`;
 export const endpointOwner = (id: Id): string => `endpoint/${id}`;
 export const serviceOwner = (id: Id): string => `service/${id}`;
+export const groupOwner = (network: Id): string => `policies/${network}`;
 export const FAULTS = "faults";
 const NAMES = "names/";
 /** For an address that an endpoint can reach because of a name. */
 export const nameOwner = (endpoint: Id, { name, address }: Pick<LookedUp, "name" | "address">): string =>
   `${NAMES}${endpoint}/${address}/${name}`;
+/** For another host on a network that all hosts are on. */
+export const hostOwner = (network: Id, host: string): string => `gateway/${network}/${host}`;

@@ -1,6 +1,14 @@
 // What declarations are computed from. Each question of a computation is noted as an input (inputs.ts), and the answers leave out objects
 // that are about to be created or removed.
-import type { EndpointRecord, Id, NetworkRecord, PeerRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import {
+  differOnlyInPolicies,
+  type EndpointRecord,
+  type Id,
+  type NetworkRecord,
+  type PeerRecord,
+  type SandboxRecord,
+  type ServiceRecord,
+} from "../../records/records.ts";
 import { ENDPOINT_PREFIX, NETWORK_PREFIX, PEER_PREFIX, SANDBOX_PREFIX, SERVICE_PREFIX } from "../../store/keys.ts";
 import type { Inputs } from "./inputs.ts";
 import type { State, StoredRecord, StoredRecords } from "./state.ts";
@@ -144,6 +152,15 @@ export class Hidden extends Set<Id> {
 export function noteRecord(inputs: Inputs, key: string, ...states: readonly StoredRecord[]): void {
   inputs.records.add(key);
   for (const record of states) for (const input of inputsOf(key, record)) inputs.changed(input);
+}
+
+/** Notes the change of a network if only its policies have changed (apply/policy-changes.ts), and reports whether that is so. */
+export function notePolicies({ formerPolicies }: Inputs, key: string, before: StoredRecord, after: StoredRecord): boolean {
+  if (!key.startsWith(NETWORK_PREFIX) || before === undefined || after === undefined) return false;
+  const [old, network] = [before as NetworkRecord, after as NetworkRecord];
+  if (!differOnlyInPolicies(old, network)) return false;
+  formerPolicies.set(network.id, [...(formerPolicies.get(network.id) ?? []), old.policies ?? []]);
+  return true;
 }
 
 /** The same for anything else: "cluster.endpointsOf ID". Whoever changes it has to report the change under this name. */

@@ -2,6 +2,7 @@
 //
 //   a record, a row, a member's state ... changes ─> `changed(input)` ─> `due`: the owners whose declaration has read it
 //   apply/settle.ts ─> `read(owner, compute)` ─> notes the inputs that the computation asks for (followed.ts)
+import type { PolicyRecord } from "../../records/policies.ts";
 import type { Id } from "../../records/records.ts";
 
 /** The host's rules (apply/host-rules.ts), which are computed like a declaration. */
@@ -16,6 +17,8 @@ export class Inputs {
   readonly held = new Set<string>();
   /** Records that have changed, by their keys in the store. New ones may have owners that nothing was computed for. */
   readonly records = new Set<string>();
+  /** Networks of which only the policies have changed, with each list that they have had since the last declarations. */
+  readonly formerPolicies = new Map<Id, readonly (readonly PolicyRecord[])[]>();
   readonly #readers = new Map<string, Set<string>>();
   readonly #inputs = new Map<string, ReadonlySet<string>>();
   #reading: Set<string> | null = null;

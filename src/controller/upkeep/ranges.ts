@@ -64,8 +64,9 @@ export async function rangesOfCluster(context: RangeContext): Promise<Ranges> {
       ranges: rows.map(([first, row]) => rangeOf(first, row)),
     });
   }
+  const others = networks.length === 0 ? [] : (cluster?.otherNodes() ?? []);
   // Earlier versions refuse packets that aren't encapsulated.
-  const near = (cluster?.otherNodes() ?? []).filter(({ isRoaming, features }) => !isRoaming && features?.includes(DIRECT));
+  const near = others.filter(({ isRoaming, features }) => !isRoaming && features?.includes(DIRECT));
   const narrow = near.filter(({ mtuBytes }) => mtuBytes !== undefined && mtuBytes < underlay.mtuBytes);
   return {
     ...{ self: cluster?.self?.id ?? "", networks },
@@ -136,10 +137,7 @@ export class RangeRoutes implements RangeRouter {
     const { namespaces } = this.#options;
     const { self, networks, addresses, narrow } = await this.#options.ranges();
     if (networks.length === 0 && !this.#hasRoutes) return;
-    const [{ routes: present, interfaces }, found] = await Promise.all([
-      kernelRoutes(namespaces),
-      neighborsOf(namespaces, networks.length === 0 ? new Map() : addresses),
-    ]);
+    const [{ routes: present, interfaces }, found] = await Promise.all([kernelRoutes(namespaces), neighborsOf(namespaces, addresses)]);
     const neighbors = new Map(
       [...found].map(([id, all]): [string, readonly Neighbor[]] => [
         id,

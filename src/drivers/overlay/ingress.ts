@@ -32,18 +32,20 @@ export function ingressTranslation(network: NetworkRecord): Translation {
 
 export const ingressInterface = (network: NetworkRecord): HostInterface => ({ name: INTERFACE, addresses: gateways(network), up: true });
 
-export function ingressHosts(network: NetworkRecord, self: number, others: readonly HostPlace[]): Declaration {
+export function ingressGateway(network: NetworkRecord, self: number): Declaration {
   const domain = overlayDomain(network, 0);
   const port = `${network.id}/gateway`;
   const mac = gatewayMac(self);
   const mtuBytes = interfaceMtu(network);
   return {
     ports: [{ kind: "tap", id: port, domain, namespacePath: null, interfaceName: INTERFACE, mac, mtuBytes, isolated: false, isHost: true }],
-    vteps: others.map(({ vtep }) => ({ domain, ...vtep })),
-    fdb: [
-      { domain, mac, to: { port } },
-      ...others.map(({ number, vtep }) => ({ domain, mac: gatewayMac(number), to: { vtep: vtep.address } })),
-    ],
+    fdb: [{ domain, mac, to: { port } }],
     neighbors: neighbors(domain, mac, gateways(network)),
   };
+}
+
+/** The gateway of another host. */
+export function remoteGateway(network: NetworkRecord, { number, vtep }: HostPlace): Declaration {
+  const domain = overlayDomain(network, 0);
+  return { vteps: [{ domain, ...vtep }], fdb: [{ domain, mac: gatewayMac(number), to: { vtep: vtep.address } }] };
 }

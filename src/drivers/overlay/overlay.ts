@@ -45,7 +45,7 @@ import {
   overlayState,
 } from "./declarations.ts";
 import { admitsHosts, gatewayInterface, gatewayPort, gatewayTranslation, nextHops } from "./gateway.ts";
-import { ingressHosts, ingressInterface, ingressTranslation } from "./ingress.ts";
+import { ingressGateway, ingressInterface, ingressTranslation, remoteGateway } from "./ingress.ts";
 import { readOverlayOptions, VNI_AUTOMATIC_MIN, VNI_KEY } from "./options.ts";
 
 /**
@@ -156,8 +156,12 @@ export class OverlayDriver implements Driver {
     return network.host === undefined ? [] : [gatewayInterface(network, network.host)];
   }
 
-  declareHosts(network: NetworkRecord, self: number, others: readonly HostPlace[]): Declaration {
-    return ingressHosts(this.#here(network), self, others);
+  declareHosts(network: NetworkRecord, self: number): Declaration {
+    return ingressGateway(this.#here(network), self);
+  }
+
+  declareOtherHost(network: NetworkRecord, other: HostPlace): Declaration {
+    return remoteGateway(network, other);
   }
 
   domain(network: NetworkRecord, endpoint: Pick<EndpointRecord, "ipv4" | "ipv6">): string {

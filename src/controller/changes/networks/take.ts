@@ -2,7 +2,7 @@
 // everything it needs; on routed networks each has its own ranges.
 import { alreadyExists } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
-import { type NetworkRecord, sharedPart } from "../../../records/records.ts";
+import { differOnlyInPolicies, type NetworkRecord, sharedPart } from "../../../records/records.ts";
 import { networkKey } from "../../../store/keys.ts";
 import { applyNetwork } from "../../apply/networks.ts";
 import { settle } from "../../apply/settle.ts";
@@ -37,7 +37,9 @@ export async function replaceHeld(context: Context, shared: NetworkRecord): Prom
     );
   }
   state.setAside.refuseName("network", name);
+  const isPolicyChange = before !== undefined && differOnlyInPolicies(before, network);
   const apply = async (as: NetworkRecord): Promise<void> => {
+    if (isPolicyChange) return await settle(context, [id]);
     const space = addressSpaceOf(context, as);
     if (space !== null) context.ipam.openNetwork(as, space, [...state.endpointsOfNetwork(id), ...context.leases.of(id)], state.ipam);
     await applyNetwork(context, as);

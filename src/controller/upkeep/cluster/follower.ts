@@ -30,6 +30,7 @@ import { inUseHere, usedWithin } from "../../plan/in-use.ts";
 import { encryptedNetworks } from "../../plan/key-pairs.ts";
 import { memberPart } from "../../plan/member-states.ts";
 import { remoteOwner, vtepAddress } from "../../plan/other-hosts.ts";
+import { hostOwnersOf } from "../../plan/owners.ts";
 import { isEncrypted } from "../../plan/peers.ts";
 import { hasEnded } from "../../plan/programs.ts";
 import { attempt } from "../../state/commit.ts";
@@ -124,6 +125,7 @@ export class ClusterFollower implements ClusterHost {
         due.all ||= isSelf;
         if (before !== null && hasMoved(before, after)) due.moved.add(id);
         inputs.changed("cluster.otherNodes");
+        this.#hostsChanged([id]);
         inputs.changed(`cluster.node ${id}`);
       }
       // Only managers take over services.
@@ -134,6 +136,12 @@ export class ClusterFollower implements ClusterHost {
         this.#report("drained", after.id, after.name);
     }
     this.#soon();
+  }
+
+  /** Nothing has read the row of a new host yet, so its owners are named. Absent `hosts`: all. */
+  #hostsChanged(hosts?: readonly NodeId[]): void {
+    const { inputs, state } = this.#context;
+    for (const network of state.networks.values()) for (const owner of hostOwnersOf(this.#context, network, hosts)) inputs.due.add(owner);
   }
 
   /** Names and members lead to hosts that are reachable. */
@@ -170,6 +178,7 @@ export class ClusterFollower implements ClusterHost {
   async follow(): Promise<void> {
     this.#due.all = true;
     this.#context.inputs.changed("cluster.self");
+    this.#hostsChanged();
     this.#distancesChanged();
     await this.#queue.run(() => this.#step());
   }

@@ -13,8 +13,10 @@ const OWNER = "paths to other hosts";
 
 /** One path for each address by which this host knows the other's VTEP. A relay on the path may have the narrowest link. */
 function narrowPaths(context: PathContext, cluster: ClusterView): PathDeclaration[] {
+  const [nodes, own] = [cluster.otherNodes(), context.underlay.mtuBytes];
+  if (nodes.every(({ mtuBytes = own }) => mtuBytes >= own)) return [];
   const paths = new Map<string, PathDeclaration>();
-  for (const node of cluster.otherNodes()) {
+  for (const node of nodes) {
     for (const encrypted of [false, true]) {
       const address = vtepAddress(context, node, encrypted);
       // Hosts with earlier versions don't report it.
@@ -27,7 +29,7 @@ function narrowPaths(context: PathContext, cluster: ClusterView): PathDeclaratio
   return [...paths.values()].flatMap((path) => {
     const byRelay = paths.get(relays.get(path.address) ?? "")?.mtuBytes ?? Number.POSITIVE_INFINITY;
     const mtuBytes = Math.min(path.mtuBytes, byRelay);
-    return mtuBytes < context.underlay.mtuBytes ? { ...path, mtuBytes: Math.max(mtuBytes, leastMtu(path.address)) } : [];
+    return mtuBytes < own ? { ...path, mtuBytes: Math.max(mtuBytes, leastMtu(path.address)) } : [];
   });
 }
 
@@ -41,6 +43,7 @@ export class HostPaths {
 
   /** Releases everything that names a host with a port it no longer has, because networks couldn't declare the new one. */
   async release(cluster: ClusterView): Promise<void> {
+    if (this.#declared.length === 0) return;
     const ports = new Map(narrowPaths(this.#context, cluster).map(({ address, port }) => [address, port]));
     await this.#declare(this.#declared.filter(({ address, port }) => ports.get(address) === port));
   }

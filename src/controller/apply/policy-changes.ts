@@ -1,0 +1,31 @@
+// Finds whom a change of a network's policies concerns. Everything on a network reads its record, but most policies close only a few
+// sandboxes, and on most hosts of a cluster none. So such a change isn't an input of the record's readers (`notePolicies`).
+
+import type { Id } from "../../records/records.ts";
+import { endpointKey, sandboxKey } from "../../store/keys.ts";
+import { hasPolicies, sandboxesClosedBy } from "../plan/policies.ts";
+import type { ApplyContext } from "../state/context.ts";
+import { FAULTS, groupOwner, serviceOwner } from "../state/declared.ts";
+import { noteRecord } from "../state/followed.ts";
+
+/** Marks the owners as due that depend on changed policies. */
+export function followPolicies(context: Pick<ApplyContext, "inputs" | "state">): void {
+  const { inputs, state } = context;
+  const concerned = new Set<Id>();
+  for (const [id, before] of inputs.formerPolicies) {
+    inputs.due.add(groupOwner(id)).add(FAULTS);
+    for (const policies of [...before, state.networks.get(id)?.policies ?? []])
+      for (const sandbox of sandboxesClosedBy(context, id, policies)) concerned.add(sandbox);
+  }
+  inputs.formerPolicies.clear();
+  // Policies select members by their service's names, which an owner hasn't read if the network had no policies then.
+  const prefix = serviceOwner("");
+  for (const key of inputs.records) {
+    if (!key.startsWith(prefix)) continue;
+    for (const member of state.membersOfService(key.slice(prefix.length))) if (hasPolicies(context, member)) concerned.add(member.id);
+  }
+  for (const id of concerned) {
+    noteRecord(inputs, sandboxKey(id), state.sandboxes.get(id));
+    for (const endpoint of state.endpointsOfSandbox(id)) noteRecord(inputs, endpointKey(endpoint.id), endpoint);
+  }
+}
