@@ -75,9 +75,9 @@ export class Fleet {
     return client.call("cluster", "Join", { token: this.#token, managers: [this.manager.address] });
   }
 
-  /** Creates an internal overlay. @param {string} name @param {Record<string, string>} [options] */
-  createNetwork(name, options = {}) {
-    const ipam = [{ subnet: `10.${100 + this.#subnets++}.0.0/16` }];
+  /** Creates an internal overlay. @param {string} name @param {Record<string, string>} [options] @param {string} [subnet] */
+  createNetwork(name, options = {}, subnet = `10.${100 + this.#subnets++}.0.0/16`) {
+    const ipam = [{ subnet }];
     return this.manager.client.call("network", "Create", { name, driver: "overlay", internal: true, ipam, options });
   }
 

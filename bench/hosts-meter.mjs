@@ -1,9 +1,10 @@
 // Measures what a change costs a cluster: the processor time of its daemons and the bytes that its hosts send, less what they use anyway.
 // It only reads /proc, because a call to each daemon would cost more than some of the changes.
 //
-// Idle hosts don't work evenly: once a minute, each audits its tables and collects that garbage, which costs more than most changes. The
-// machine's speed drifts too. So a change is made several times, each followed by an idle span of the same length, and each host's median
-// difference counts. The mean is also reported. It includes rare costs, such as compiling code that has become hot, and all of the noise.
+// Idle hosts don't work evenly: about ten times a minute, each audits something or opens a TLS connection, which costs more than most
+// changes. The machine's speed drifts too. So a change is made many times, each followed by an idle span of the same length, and each
+// host's median difference counts. The mean is also reported. It includes rare costs, such as compiling code that has become hot, and all
+// of the noise.
 import { readFileSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { StepError } from "../scripts/steps.mjs";
@@ -15,8 +16,10 @@ import { processSeconds } from "./cpu.mjs";
 /** @typedef {{ cpuSeconds: number, meanCpuSeconds: number, bytes: number }} Cost of one change, for all hosts together */
 
 const LOOK_MS = 250;
-/** A host writes its copy of the rows up to a second after a change. */
-const WRITTEN_MS = 1500;
+/** By then, hosts have written their copies of the rows, and new sandboxes have announced their addresses for the last time. */
+const DONE_MS = 2500;
+/** Hosts that joined together do their periodic work together. Uneven pauses keep that from always falling into the same span. */
+const PAUSE_MS_MAX = 2000;
 const START_MS = 5000;
 const CALM_MS = 300_000;
 /** A daemon that takes more of a core than this is still working. */
@@ -71,7 +74,7 @@ export class Meter {
 
   /**
    * @param {Hosts} hosts @param {number} calmCores above which they are still busy with a change
-   * @param {number} spreadMs within which a change reaches all hosts
+   * @param {number} spreadMs within which news reaches all hosts
    */
   constructor(hosts, calmCores, spreadMs) {
     this.#hosts = hosts;
@@ -84,27 +87,29 @@ export class Meter {
     const { newsMs } = await load("cluster/protocol.js");
     let cores = 0;
     for (let times = 0; times < 3; times++) cores = await below(hosts, IDLE_CORES_MAX * hosts.length, START_MS);
-    return new Meter(hosts, 1.5 * cores + 0.05, Math.max(newsMs(hosts.length), WRITTEN_MS));
+    return new Meter(hosts, 1.5 * cores + 0.05, Math.max(newsMs(hosts.length), DONE_MS));
   }
 
-  /** Resolves when the hosts have done all that follows from the last change. */
-  async settle() {
-    await wait(this.#spreadMs);
+  /** Resolves when the hosts have done all that follows from the last change. @param {boolean} [isNews] as for `cost` */
+  async settle(isNews = true) {
+    await wait(isNews ? this.#spreadMs : DONE_MS);
     await below(this.#hosts, this.#calmCores, LOOK_MS);
   }
 
   /**
-   * Makes a change `times` times, which must be odd. `undo` isn't measured.
-   * @param {number} times @param {(n: number) => Promise<unknown>} change @param {(n: number) => Promise<unknown>} [undo]
+   * Makes a change `times` times, which must be odd. `undo` isn't measured. `isNews`: the manager doesn't send the change immediately.
+   * @param {number} times @param {(n: number) => Promise<unknown>} change
+   * @param {{ undo?: (n: number) => Promise<unknown>, isNews?: boolean }} [options]
    * @returns {Promise<Cost>}
    */
-  async cost(times, change, undo) {
+  async cost(times, change, { undo, isNews = false } = {}) {
     /** For each time, what each host has used above idle. @type {Record<"cpuSeconds" | "bytes", number[][]>} */
     const above = { cpuSeconds: [], bytes: [] };
     for (let n = 0; n < times; n++) {
+      await wait(Math.random() * PAUSE_MS_MAX);
       const from = read(this.#hosts);
       await change(n);
-      await this.settle();
+      await this.settle(isNews);
       const changed = read(this.#hosts);
       await wait(changed.atMs - from.atMs);
       const rested = read(this.#hosts);
@@ -114,7 +119,7 @@ export class Meter {
       }
       if (undo === undefined) continue;
       await undo(n);
-      await this.settle();
+      await this.settle(false);
     }
     const typical = (/** @type {number[][]} */ all) => sum(this.#hosts.map((_, host) => median(all.map((one) => one[host] ?? 0))));
     return { cpuSeconds: typical(above.cpuSeconds), meanCpuSeconds: sum(above.cpuSeconds.flat()) / times, bytes: typical(above.bytes) };

@@ -18,10 +18,13 @@ import { lab, socketOf, weft } from "./topology.mjs";
 /** A manager and two workers. */
 const HOSTS_MIN = 3;
 /** The link has a subnet of 256 addresses. */
-const HOSTS_MAX = 250;
-/** How often each change is made. Changes on all hosts take long, and are far above the noise. */
-const TIMES = 5;
+const HOSTS_MAX = 240;
+/** How often each change is made: most often those whose targets are near the noise, and least often those on all hosts. */
+const TIMES_SMALL = 15;
+const TIMES = 7;
 const TIMES_ON_ALL = 3;
+/** Each newcomer makes the cluster larger until all of them leave. */
+const JOINS = 11;
 const IDLE_MS = 60_000;
 const DAEMON_BYTES = 200e6;
 /** By then, the hosts have noticed that the manager is gone, and have slowed their attempts. */
@@ -44,6 +47,7 @@ const CHANGES = {
   policy: "a policy for two sandboxes",
   service: "a service with a port",
   sandboxes: "a sandbox on each host",
+  apart: "a sandbox on each host, on a network that no other host is on",
   members: "a sandbox on each host that is a member of a service",
   encrypted: "the first encrypted network",
 };
@@ -67,7 +71,7 @@ export async function measure(subject) {
   const count = sizeOf(subject);
   if (!(Number.isInteger(count) && count >= HOSTS_MIN && count <= HOSTS_MAX))
     throw new StepError(`invalid WEFT_BENCH_HOSTS ${process.env.WEFT_BENCH_HOSTS}: give whole numbers from ${HOSTS_MIN} to ${HOSTS_MAX}`);
-  const fleet = await Fleet.start(count, TIMES);
+  const fleet = await Fleet.start(count, JOINS);
   if (process.env.WEFT_BENCH_PAUSE === "1") await pause(fleet);
   const { hosts, manager } = fleet;
   const meter = await Meter.start(hosts);
@@ -81,9 +85,9 @@ export async function measure(subject) {
     return manager.client.call("service", "Create", { name: `web-${n}`, networks: [{ network }], publish });
   };
 
-  await take("label", TIMES, (n) =>
-    manager.client.call("cluster", "UpdateNode", { node: fleet.worker(n).name, labelsAdd: { rack: `${n}` } }),
-  );
+  const label = (/** @type {number} */ n) =>
+    manager.client.call("cluster", "UpdateNode", { node: fleet.worker(n).name, labelsAdd: { rack: `${n}` } });
+  await take("label", TIMES_SMALL, label, { isNews: true });
   await take("network", TIMES, (n) => fleet.createNetwork(`more-${n}`));
 
   // The first service isn't measured, because it also creates the network ingress.
@@ -103,15 +107,21 @@ export async function measure(subject) {
 
   // Each policy is the first of its network.
   const sides = ["--from", sandboxOf(fleet.worker(0), 0), "--to", `${sandboxOf(fleet.worker(1), 0)}:80`];
-  await take("policy", TIMES, (n) => weft(manager.name, ["policy", "allow", "-y", "--network", NETWORKS[n] ?? "", ...sides]));
+  const policy = (/** @type {string} */ verb, /** @type {number} */ n, /** @type {string[]} */ rest) =>
+    weft(manager.name, ["policy", verb, "--network", NETWORKS[n % NETWORKS.length] ?? "", ...rest]);
+  const allow = (/** @type {number} */ n) => policy("allow", n, ["-y", "--name", "two", ...sides]);
+  await take("policy", TIMES_SMALL, allow, { undo: (n) => policy("rm", n, ["two"]) });
   const idleCores = await coresWithin(hosts, IDLE_MS);
   // Hosts forget their keys with the last encrypted network, so each one is the first.
-  await take(
-    "encrypted",
-    TIMES,
-    () => encryptedPair(fleet),
-    () => removeEncrypted(fleet),
-  );
+  await take("encrypted", TIMES, () => encryptedPair(fleet), { undo: () => removeEncrypted(fleet) });
+
+  // This comes last, because it needs a network for each host.
+  const createApart = (/** @type {number} */ n) =>
+    each(hosts, 4, (host) => fleet.createSandbox(host, `apart-${n}-${host.name}`, [`of-${host.name}`]));
+  for (const [n, { name }] of hosts.entries()) await fleet.createNetwork(`of-${name}`, {}, `10.99.${n}.0/24`);
+  await createApart(0);
+  await meter.settle();
+  await take("apart", TIMES_ON_ALL, (n) => createApart(n + 1));
 
   process.kill(manager.daemon, "SIGKILL");
   await wait(NOTICED_MS);
@@ -131,13 +141,14 @@ export async function measure(subject) {
 async function joins(fleet, meter) {
   /** @type {{ cpuSeconds: number[], bytes: number[] }} */
   const own = { cpuSeconds: [], bytes: [] };
-  const cost = await meter.cost(TIMES, async (n) => {
+  const joinNext = async (/** @type {number} */ n) => {
     const host = /** @type {import("./hosts-fleet.mjs").Host} */ (fleet.outsiders[n]);
     const from = read([host]);
     await fleet.join(host);
     const to = read([host]);
     for (const what of /** @type {const} */ (["cpuSeconds", "bytes"])) own[what].push(...used(from, to, what));
-  });
+  };
+  const cost = await meter.cost(JOINS, joinNext, { isNews: true });
   for (const { client } of fleet.outsiders) await client.call("cluster", "Leave", {});
   await meter.settle();
   return { cost: { ...cost, bytes: cost.bytes + median(own.bytes) }, newcomerSeconds: median(own.cpuSeconds) };
