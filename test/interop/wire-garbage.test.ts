@@ -81,7 +81,9 @@ async function counted(payloads: readonly string[], source: string = theirs): Pr
     await eventually(`all ${payloads.length} datagrams are counted as received`, async () => (await underlayRx()) >= expected);
   }
   const after = await daemon.drops();
-  const grown = Object.keys(after).filter((name) => after[name]! > (before[name] ?? 0));
+  // Multicast that reaches nobody, such as the sandbox's reports of its groups, may be counted at any time.
+  const isOfOthers = (name: string): boolean => payloads.length === 1 && name === "no-members";
+  const grown = Object.keys(after).filter((name) => after[name]! > (before[name] ?? 0) && !isOfOthers(name));
   return {
     rx: (await underlayRx()) - rxBefore,
     drops: Object.fromEntries(grown.map((name) => [name, after[name]! - (before[name] ?? 0)])),

@@ -25,13 +25,15 @@ it("makes containers members of the service that their label names, also of one 
   const refused = bench.controller.events.kept.events.find(({ action }) => action === "refuse");
   expect(refused).toMatchObject({ type: "member", attributes: { name: "web-1", service: "web" } });
   await bench.controller.services.create({ name: "web", networks: [{ network: "shop" }] });
+  await expect.poll(() => events).not.toBeNull();
+  const earlier = events;
   await plugin.close();
   await start();
   await expect.poll(() => sandboxes()[0]?.service?.name).toBe("web");
 
   const state = async () => (await bench.controller.services.inspect("web")).members.map((member) => member.state);
   expect(await state()).toEqual(["serving"]);
-  await expect.poll(() => events).not.toBeNull();
+  await expect.poll(() => events !== earlier).toBe(true);
   tell("kill", { name: "web-1", signal: "1" });
   list("web-2");
   tell("rename", { name: "web-2", oldName: "/web-1" });
