@@ -1,4 +1,4 @@
-// Finds hosts by what they must not share, so that a join doesn't have to look at all of them.
+// Indexes hosts by name, address, public key and fingerprint, so that a join doesn't have to look at all of them.
 import type { NodeRow } from "./rows.ts";
 
 const VALUES = {

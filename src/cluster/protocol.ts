@@ -27,7 +27,7 @@ export interface Batch {
   /** Whether `rows` is complete. Any other rows of the copy were deleted. */
   readonly complete: boolean;
   readonly rows: readonly RowChange[];
-  /** The first of these rows again, in lists that many batches share. Only the sender has them. */
+  /** The leading part of `rows`, split into pages that many batches share. Only the sender has this field. */
   readonly pages?: readonly (readonly RowChange[])[];
   /** The gossip keys, if they have changed. */
   readonly ring: RingRow | null;

@@ -30,7 +30,7 @@ export interface ClusterView {
   membersOf(serviceId: Id): readonly EndpointRow[];
   /** All hosts except this one. */
   otherNodes(): readonly NodeRow[];
-  /** One of these. */
+  /** The host with this id, if `otherNodes` lists it. */
   otherNode(id: NodeId): NodeRow | undefined;
   node(id: NodeId): NodeRow | undefined;
   /** The other hosts with sandboxes on one of the networks. */

@@ -64,7 +64,7 @@ export const partOf = (message: Part__Output | null): Pick<Batch, "part"> =>
 
 const rowMessage = ({ key, value }: RowChange): Row => ({ key, value: value === null ? "" : JSON.stringify(value) });
 
-/** The same for pages. Receivers only take the rows from a message that isn't the last one. */
+/** Each page is encoded once. Its message needs only rows, because receivers read all other fields from a batch's last message. */
 const ofPages = new WeakMap<readonly RowChange[], FollowResponse>();
 
 function messageAt({ store, revision, complete, rows, ring, isSetBack = false, part }: Batch, at: number): FollowResponse {

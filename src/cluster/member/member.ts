@@ -73,7 +73,7 @@ export class Member {
   #heardMs = Number.NEGATIVE_INFINITY;
   /** Whether this host follows that manager in the meantime. */
   #followsMovedManager = false;
-  /** How many hosts have only got other labels in the last batch. */
+  /** The number of hosts in the last batch whose only change was their labels. */
   #relabelled = 0;
   #unwatch = (): void => {};
   readonly #keys: OwnKeys;

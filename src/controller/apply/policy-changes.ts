@@ -1,4 +1,4 @@
-// Finds whom a change of a network's policies concerns. Everything on a network reads its record, but most policies close only a few
+// Finds the sandboxes that a policy change affects. Everything on a network reads its record, but most policies close only a few
 // sandboxes, and on most hosts of a cluster none. So such a change isn't an input of the record's readers (`notePolicies`).
 
 import type { Id } from "../../records/records.ts";

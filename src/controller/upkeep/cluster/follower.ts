@@ -138,7 +138,7 @@ export class ClusterFollower implements ClusterHost {
     this.#soon();
   }
 
-  /** Nothing has read the row of a new host yet, so its owners are named. Absent `hosts`: all. */
+  /** Marks the owners of these hosts as due, or of all hosts. No declaration has read a new host's row, so no input leads to them. */
   #hostsChanged(hosts?: readonly NodeId[]): void {
     const { inputs, state } = this.#context;
     for (const network of state.networks.values()) for (const owner of hostOwnersOf(this.#context, network, hosts)) inputs.due.add(owner);
