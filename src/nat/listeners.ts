@@ -1,5 +1,6 @@
 // The sockets at which programs wait for clients, from the kernel's lists in /proc/net.
-import { createReadStream, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { formatAddress } from "../net/address.ts";
 import type { Protocol } from "../net/port-spec.ts";
 import type { ListeningPort } from "./types.ts";
@@ -44,16 +45,27 @@ export function sockets(file: string, protocol: Protocol, process = "self"): Lis
   }
 }
 
-/** TCP's list starts with the listening sockets. The connections after them, of which a server has very many, aren't read. */
+/** The kernel answers a read with the lines that fit into a page. */
+const PAGE_BYTES = 4096;
+const LINE_BYTES_MAX = 256;
+
+/**
+ * TCP's list starts with the listening sockets. The connections after them, of which a server has very many, aren't read. Nor is a list
+ * read again after its end, because the kernel would search the connections of all namespaces a second time.
+ */
 async function readListeners(file: string, protocol: Protocol, process = "self"): Promise<Listener[]> {
+  const list = await open(`/proc/${process}/net/${file}`).catch(() => null);
+  if (list === null) return []; // the kernel has no IPv6, or the process has ended
+  const page = Buffer.alloc(PAGE_BYTES);
   let text = "";
   try {
-    for await (const chunk of createReadStream(`/proc/${process}/net/${file}`, { encoding: "latin1", highWaterMark: 4096 })) {
+    for (let isLast = false; !isLast; ) {
+      const chunk = page.toString("latin1", 0, (await list.read(page, 0, PAGE_BYTES, null)).bytesRead);
       text += chunk;
-      if (protocol === "tcp" && /^ *\d+: \S+ \S+ 0[^A] /m.test(chunk)) break;
+      isLast = chunk.length < PAGE_BYTES - LINE_BYTES_MAX || (protocol === "tcp" && /^ *\d+: \S+ \S+ 0[^A] /m.test(chunk));
     }
-  } catch {
-    return []; // the kernel has no IPv6
+  } finally {
+    await list.close();
   }
   return listenersIn(text, protocol);
 }
