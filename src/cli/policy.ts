@@ -45,13 +45,13 @@ function registerAllow(parent: Command, host: CliRun): void {
     async run(session, _, { network, from = [], to = [], name, yes = false }) {
       if (from.length === 0 || to.length === 0) throw new UsageError("name both sides: --from web --to db:5432");
       const policy = allowingPolicy(from, to, name);
-      const trial = await apply(session, requireNetwork(network), [policy], true);
-      const losing = losingText(trial);
-      if (losing !== "" && !yes && !(await session.confirmed(losing))) {
+      const reference = requireNetwork(network);
+      const losing = yes ? "" : losingText(await apply(session, reference, [policy], true));
+      if (losing !== "" && !(await session.confirmed(losing))) {
         session.report("policy allow has been cancelled, and nothing was changed: -y skips the question");
         throw new ReportedError();
       }
-      const { warnings } = await apply(session, network!, [policy]);
+      const { warnings } = await apply(session, reference, [policy]);
       session.reportWarnings(warnings);
       session.print(`${policy.name}\n`);
     },
