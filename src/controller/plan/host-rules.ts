@@ -114,7 +114,7 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
 function otherHosts({ cluster, state }: Pick<ViewContext, "cluster" | "state">): Pick<NatPlan, "tunnels" | "calls" | "callPort"> {
   const [tunnels, calls] = [new Map<string, Place>(), new Map<string, Place>()];
   for (const node of cluster?.otherNodes() ?? []) {
-    const places = placesOf(node);
+    const places = keyedPlaces(node);
     for (const { key, place } of places.tunnels) tunnels.set(key, place);
     for (const { key, place } of places.calls) calls.set(key, place);
   }
@@ -140,7 +140,7 @@ type HostPlaces = Readonly<Record<"tunnels" | "calls", readonly KeyedPlace[]>>;
 const knownPlaces = new WeakMap<NodeRow, HostPlaces>();
 
 /** Returns the same objects as long as the host's row is the same. */
-function placesOf(node: NodeRow): HostPlaces {
+function keyedPlaces(node: NodeRow): HostPlaces {
   let places = knownPlaces.get(node);
   if (places === undefined) {
     const at = (port: number): KeyedPlace[] => (node.isRoaming ? [] : node.addresses.map((address) => keyed(address, port)));
