@@ -4,7 +4,7 @@
 // A batch is applied as a whole. A row that can't be read is set aside and reported, so one bad row doesn't stop the others.
 import { isDeepStrictEqual } from "node:util";
 import type { Timers } from "../base/clock.ts";
-import type { Id, NetworkRecord } from "../records/records.ts";
+import { differOnlyInPolicies, type Id, type NetworkRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
 import type { Needs } from "./features.ts";
 import { NodeIndex } from "./node-index.ts";
@@ -59,6 +59,8 @@ export interface ReplicaChanges {
   readonly nodes: ReadonlyMap<NodeId, { readonly before: NodeRow | null; readonly after: NodeRow | null }>;
   /** Including those on which a range was assigned to a host or released. */
   readonly networks: ReadonlySet<Id>;
+  /** Networks whose rows differ only in their policies. They needn't be in `networks`. */
+  readonly policies?: ReadonlySet<Id>;
   readonly services: ReadonlySet<Id>;
   /** Networks on which an address was claimed or released. */
   readonly addresses: ReadonlySet<Id>;
@@ -210,9 +212,10 @@ export class Replica {
     return node === undefined ? null : { node };
   }
 
-  apply({ store, revision, complete, rows, ring, part }: Batch): void {
+  apply({ store, revision, complete, rows, ring, part }: Batch): ReplicaChanges {
     const changes: Collected = {
-      ...{ nodes: new Map(), networks: new Set(), services: new Set(), addresses: new Set(), endpoints: [], doorRows: new Set() },
+      ...{ nodes: new Map(), networks: new Set(), policies: new Set(), services: new Set() },
+      ...{ addresses: new Set(), endpoints: [], doorRows: new Set() },
     };
     if (complete) {
       const kept = new Set(rows.map(({ key }) => key));
@@ -224,9 +227,11 @@ export class Replica {
     this.revision = revision;
     if (ring !== null) this.ring = ring;
     if (part !== undefined || complete) this.part = part ? new Set(part) : null;
-    if (rows.length === 0 && !complete && part === undefined) return;
-    if (changes.nodes.size + changes.networks.size + changes.services.size + changes.endpoints.length > 0) this.generation++;
+    if (rows.length === 0 && !complete && part === undefined) return changes;
+    const { nodes, networks, policies, services, endpoints } = changes;
+    if (nodes.size + networks.size + policies.size + services.size + endpoints.length > 0) this.generation++;
     for (const listener of [...this.#listeners]) listener(changes);
+    return changes;
   }
 
   #applyOne(key: string, value: Json, changes: Collected): void {
@@ -284,7 +289,9 @@ export class Replica {
         return;
       case NETWORK_PREFIX:
         replace(this.networks, owner, row as NetworkRecord | null);
-        changes.networks.add(owner);
+        if (before !== null && row !== null && differOnlyInPolicies(before as NetworkRecord, row as NetworkRecord))
+          changes.policies.add(owner);
+        else changes.networks.add(owner);
         if (row === null) this.#ids.delete(owner);
         return;
       case GONE_PREFIX:
@@ -363,6 +370,7 @@ type NodeChange = { readonly before: NodeRow | null; readonly after: NodeRow | n
 interface Collected {
   readonly nodes: Map<NodeId, NodeChange>;
   readonly networks: Set<Id>;
+  readonly policies: Set<Id>;
   readonly services: Set<Id>;
   readonly addresses: Set<Id>;
   readonly endpoints: Change[];

@@ -116,7 +116,8 @@ export interface ClusterHost {
   follow(): Promise<void>;
   /** Stops following. Resolves when no step is in progress. */
   end(): Promise<void>;
-  ownEndpoints(): readonly OwnEndpoint[];
+  /** On these networks, or on all. */
+  ownEndpoints(networks?: Iterable<Id>): readonly OwnEndpoint[];
   /** The paths of encrypted traffic to the hosts that this host shares keys with. */
   paths(): ReadonlyMap<NodeId, HostPath>;
   /** Reports whether the cluster has encrypted networks, but this host shares none with the other, so that no path was looked for. */

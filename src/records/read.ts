@@ -283,6 +283,9 @@ export function readRecord<K extends RecordKind>(kind: K, value: unknown): Recor
   return record as RecordOf<K>;
 }
 
+/** Spares `readRecord` the parsing of a network that consists of parts of parsed ones. */
+export const noteParsed = (network: NetworkRecord): void => void parsed.set(network, network);
+
 /** Parses a record before it is needed, so that `readRecord` returns it immediately. Errors are left to `readRecord`. */
 export function parseRecordAhead(kind: RecordKind, value: object): void {
   const result = (SCHEMAS[kind] as z.ZodType).safeParse(value);

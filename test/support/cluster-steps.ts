@@ -3,6 +3,7 @@
 import { WeftError } from "../../src/base/errors.ts";
 import {
   addressKey,
+  CLUSTER_KEY,
   type EndpointRow,
   endpointKey as endpointRowKey,
   isForAll,
@@ -476,9 +477,10 @@ async function copyDifferences(host: SimHost, all: ReadonlyMap<string, unknown>)
   );
   // Workers get the ring in addition to the rows, and keep it to be able to start without a manager.
   const expected = (key: string): unknown => (isManager || isForAll(key) || key === RING_KEY ? rows.get(key) : undefined);
-  const wrong = [...new Set([...rows.keys(), ...stored.keys()])].filter(
-    (key) => JSON.stringify(stored.get(key)) !== JSON.stringify(expected(key)),
-  );
+  // Only managers number hosts.
+  const text = (key: string, row: unknown): string =>
+    JSON.stringify(!isManager && key === CLUSTER_KEY ? { ...(row as object), nextNumber: null } : row);
+  const wrong = [...new Set([...rows.keys(), ...stored.keys()])].filter((key) => text(key, stored.get(key)) !== text(key, expected(key)));
   const found = wrong.length === 0 ? [] : [`${host.name} has another copy of ${wrong.length} rows, such as ${wrong[0]}`];
   const { cluster } = host;
   const shown = (cluster!.networks() ?? []).flatMap(({ id }) => cluster!.endpointsOf(id).map((row) => endpointRowKey(id, row.id)));

@@ -2,6 +2,8 @@
 // the rows what hosts use: simulated hosts can't be asked.
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { FEATURES, PARTS } from "../../src/cluster/features.ts";
+import { ROWS } from "../../src/cluster/member/options.ts";
+import { CLUSTER_KEY, nodeKey } from "../../src/cluster/rows.ts";
 import { Inputs } from "../../src/controller/state/inputs.ts";
 import { parsePortSpec } from "../../src/net/port-spec.ts";
 import { ControlledCluster, type ControlledHost, startControlled } from "../support/cluster-controllers.ts";
@@ -23,6 +25,7 @@ const start = ({ controller }: ControlledHost, name: string, network: string, mo
   cluster.finish(controller.sandboxes.create({ name, networks: [{ network }], ...more }));
 const remotes = ({ datapath }: ControlledHost): number =>
   [...datapath.declared.keys()].filter((owner) => owner.startsWith("remote/")).length;
+const storedRow = async ({ store }: ControlledHost["host"], key: string) => (await cluster.finish(store.get(ROWS + key)))?.value;
 /** For each host, the numbers of those with which it has keys. */
 const pairs = (): string[] =>
   cluster.hosts.map(({ keys }) =>
@@ -91,6 +94,53 @@ describe("a worker", () => {
     await cluster.settle();
     expect(a!.host.cluster!.endpointsOf(id)).toEqual(rows);
     expect(declared.filter((what) => what.includes("remote/"))).toEqual([]);
+  });
+
+  it("publishes the labels that a policy names, and looks at no other network for that", async () => {
+    await start(b!, "web", "shop", { labels: { app: "web" } });
+    await start(b!, "other", "safe");
+    await cluster.settle();
+    const looks = vi.spyOn(b!.controller.clusterHost, "ownEndpoints");
+    const ingress = [{ peers: [{ kind: "sandboxes", selector: { labels: { app: "web" } } } as const], ports: [] }];
+    await cluster.finish(a!.controller.policies.apply("shop", [{ name: "p", subject: { name: "db" }, ingress }], false));
+    await cluster.settle();
+    const { id } = a!.controller.networks.inspect("shop").network;
+    expect(a!.host.cluster!.endpointsOf(id)).toMatchObject([{ name: "web", labels: { app: "web" } }]);
+    expect(looks.mock.calls).toEqual([[new Set([id])]]);
+    expect(a!.host.cluster!.endpointsOf(a!.controller.networks.inspect("safe").network.id)).toMatchObject([{ name: "other" }]);
+  });
+
+  it("gets a policy that it couldn't store at first", async () => {
+    d!.host.isFull = () => true;
+    await cluster.finish(a!.controller.policies.apply("shop", [{ name: "p", subject: { name: "db" }, ingress: [] }], false));
+    await cluster.settle();
+    const policies = () => d!.controller.networks.inspect("shop").network.policies;
+    expect(policies()).toBeUndefined();
+    d!.host.isFull = () => false;
+    await cluster.compare();
+    expect(policies()).toMatchObject([{ name: "p" }]);
+  });
+
+  it("writes a host's labels to its disk only with the next other change", async () => {
+    const stored = ({ host }: ControlledHost) => storedRow(host, nodeKey(b!.host.nodeId));
+    await cluster.finish(a!.host.cluster!.updateNode(b!.host.nodeId, { labelsAdd: { rack: "7" } }));
+    await cluster.compare();
+    expect(d!.host.cluster!.node(b!.host.nodeId)?.labels).toEqual({ rack: "7" });
+    expect(await stored(d!)).toHaveProperty("labels", {});
+    await cluster.finish(a!.host.cluster!.updateNode(b!.host.nodeId, { labelsAdd: { row: "2" }, availability: "pause" }));
+    await cluster.settle();
+    expect(await stored(d!)).toMatchObject({ labels: { rack: "7", row: "2" }, availability: "pause" });
+  });
+
+  it("learns the next number for hosts only when it is promoted", async () => {
+    const before = await storedRow(d!.host, CLUSTER_KEY);
+    await cluster.joinWorker();
+    await cluster.settle();
+    expect(d!.host.cluster!.otherNodes()).toHaveLength(4);
+    expect(await storedRow(d!.host, CLUSTER_KEY)).toEqual(before);
+    await cluster.finish(a!.host.cluster!.updateNode(d!.host.nodeId, { role: "manager" }));
+    await cluster.compare();
+    expect(await storedRow(d!.host, CLUSTER_KEY)).toMatchObject({ nextNumber: 6 });
   });
 });
 

@@ -1,12 +1,11 @@
 // Finds the workers that a change of a row concerns. They get it immediately. The others get it a little later, together with further
 // changes (`newsMs`), or never if it is outside their part (parts.ts).
-import { isDeepStrictEqual } from "node:util";
 import type { Id } from "../../records/records.ts";
 import type { Json } from "../../store/store.ts";
 import type { Replica } from "../replica.ts";
-import { CLUSTER_KEY, type EndpointRow, isForAll, NODE_PREFIX, type NodeId, networkIn, RING_KEY } from "../rows.ts";
+import { type EndpointRow, NODE_PREFIX, type NodeId, networkIn, RING_KEY } from "../rows.ts";
 import type { Changed } from "./journal.ts";
-import { hostOf, isEndpoint, serviceOf } from "./parts.ts";
+import { differsOnlyIn, type Fields, hostOf, isEndpoint, isForWorkers, serviceOf } from "./parts.ts";
 
 export interface Concerned {
   /** Hosts whose own rows have changed. */
@@ -28,16 +27,10 @@ const DESCRIPTIVE = ["labels", "version", "attached", "authority", "caddy"];
 /** What a host first reports just after it has joined. */
 const FIRST_REPORT = [...DESCRIPTIVE, "mtuBytes", "relays"];
 
-type Fields = Readonly<Record<string, Json | undefined>>;
-
-const differsOnlyIn = (fields: readonly string[], before: Fields, after: Fields): boolean =>
-  Object.keys({ ...before, ...after }).every((field) => fields.includes(field) || isDeepStrictEqual(before[field], after[field]));
-
 /** Reports whether workers can get the change later. They get the row of a new worker with its first endpoint on their networks. */
 function canWait({ key, before = null, value }: Changed): boolean {
   const [old, row] = [before as Fields | null, value as Fields | null];
   if (row === null) return false;
-  if (key === CLUSTER_KEY) return old !== null && differsOnlyIn(["nextNumber"], old, row);
   if (!key.startsWith(NODE_PREFIX) || (old === null && row.role === "manager")) return false;
   return old === null || differsOnlyIn(old.mtuBytes === undefined ? FIRST_REPORT : DESCRIPTIVE, old, row);
 }
@@ -66,7 +59,7 @@ export function concernedBy(changes: readonly Changed[], { services }: Pick<Repl
         for (const { networkId } of row.vips) concerned.networks.add(networkId);
       }
       concerned.isNews ||= (serviceOf(before) ?? serviceOf(value)) !== undefined;
-    } else if (isForAll(key) || key === RING_KEY) {
+    } else if (isForWorkers(change) || key === RING_KEY) {
       concerned.isNews = true;
       concerned.isUrgent ||= !canWait(change);
     }

@@ -5,12 +5,14 @@
 //   members of services           go to all hosts, because each of them lists the services and opens their published ports
 //
 // The manager finds the part in the rows, so a host gets a network's endpoints as soon as it has claimed its first address there.
+import { isDeepStrictEqual } from "node:util";
 import type { PolicyRecord } from "../../records/policies.ts";
 import type { Id } from "../../records/records.ts";
 import type { Json } from "../../store/store.ts";
 import type { Batch, RowChange } from "../protocol.ts";
 import {
   ADDRESS_PREFIX,
+  CLUSTER_KEY,
   ENDPOINT_PREFIX,
   endpointKey,
   isForAll,
@@ -38,6 +40,15 @@ export const hostOf = (key: string, value: Json | undefined): NodeId | null =>
 /** The service of a member's endpoint. */
 export const serviceOf = (endpoint: Json | undefined): Id | undefined =>
   (endpoint as { readonly member?: { readonly service: Id } } | null | undefined)?.member?.service;
+
+export type Fields = Readonly<Record<string, Json | undefined>>;
+
+export const differsOnlyIn = (fields: readonly string[], before: Fields, after: Fields): boolean =>
+  Object.keys({ ...before, ...after }).every((field) => fields.includes(field) || isDeepStrictEqual(before[field], after[field]));
+
+/** Reports whether workers get the change. Only managers number hosts, and a worker gets all rows again when it is promoted. */
+export const isForWorkers = ({ key, before, value }: Changed): boolean =>
+  key === CLUSTER_KEY && before && value ? !differsOnlyIn(["nextNumber"], before as Fields, value as Fields) : isForAll(key);
 
 export const isSamePart = (one: Part, other: Part): boolean =>
   one === null || other === null ? one === other : one.size === other.size && [...one].every((id) => other.has(id));
@@ -122,7 +133,7 @@ export class Parts {
     };
     for (const change of changes) {
       if (isEndpoint(change.key)) add(change);
-      else if (isForAll(change.key)) rows.push({ key: change.key, value: change.value });
+      else if (isForWorkers(change)) rows.push({ key: change.key, value: change.value });
     }
     if (had === part) return rows;
     const changed = new Set(changes.map(({ key }) => key));

@@ -7,7 +7,7 @@ import { SerialQueue } from "../../base/serial-queue.ts";
 import type { Id } from "../../records/records.ts";
 import type { Entry, Json, Store } from "../../store/store.ts";
 import type { Batch } from "../protocol.ts";
-import type { Replica } from "../replica.ts";
+import type { Replica, ReplicaChanges } from "../replica.ts";
 import { ADDRESS_PREFIX, RING_KEY, STORE_KEY } from "../rows.ts";
 
 /** The host's own records wait for these writes, because both are in the same file. */
@@ -26,6 +26,11 @@ interface Place {
    */
   readonly part?: { readonly revision: number; readonly networks: readonly Id[] };
 }
+
+/** Reports whether each row of the batch is that of a host which has other labels, and is otherwise the same. */
+export const hasOnlyLabels = ({ rows }: Batch, { nodes }: ReplicaChanges): boolean =>
+  nodes.size === rows.length &&
+  [...nodes.values()].every(({ before, after }) => before && after && isDeepStrictEqual({ ...before, labels: after.labels }, after));
 
 export class StoredCopy {
   readonly #store: Store;

@@ -19,7 +19,7 @@ import type { ClusterHost } from "../view.ts";
 import type { LastRevision } from "../wire.ts";
 import { type Announcements, announce } from "./announcements.ts";
 import { ClusterPort } from "./cluster-port.ts";
-import { StoredCopy } from "./copy.ts";
+import { hasOnlyLabels, StoredCopy } from "./copy.ts";
 import { Description } from "./description.ts";
 import { type Membership, nextLife } from "./identity.ts";
 import { InUseReports } from "./in-use-reports.ts";
@@ -54,9 +54,6 @@ const SESSION_BYTES = 16;
 /** Each report of where a manager is interrupts the search, so some time must pass between two. */
 const HEARD_MS = 2000;
 
-const isRelabelled = ({ before, after }: Record<"before" | "after", NodeRow | null>): boolean =>
-  before !== null && after !== null && isDeepStrictEqual({ ...before, labels: after.labels }, after);
-
 export class Member {
   readonly #options: MemberOptions;
   readonly #link: ManagerLink | null;
@@ -73,8 +70,6 @@ export class Member {
   #heardMs = Number.NEGATIVE_INFINITY;
   /** Whether this host follows that manager in the meantime. */
   #followsMovedManager = false;
-  /** The number of hosts in the last batch whose only change was their labels. */
-  #relabelled = 0;
   #unwatch = (): void => {};
   readonly #keys: OwnKeys;
   readonly #renewal: Renewal;
@@ -148,7 +143,6 @@ export class Member {
       introduce: () => this.#description.send(),
     });
     replica.onChange((changes) => {
-      this.#relabelled = [...changes.nodes.values()].filter(isRelabelled).length;
       events.changed(changes);
       for (const { before, after } of changes.nodes.values()) {
         this.#host?.nodeEvent(before === null ? "create" : after === null ? "remove" : "update", (after ?? before)!);
@@ -222,9 +216,8 @@ export class Member {
         return connectOwn({ link: own.linkFor(self.id, session), shown: fingerprint(this.membership.self.certificate), timers });
       },
       describe: () => ({ life: self.life, starts: self.starts ?? [], ...this.#description.take() }),
-      applied: (batch) => {
-        this.#copy!.add(batch, !this.isManager && this.#relabelled === batch.rows.length);
-        this.#relabelled = 0;
+      applied: (batch, changes) => {
+        this.#copy!.add(batch, !this.isManager && hasOnlyLabels(batch, changes));
         this.#comeHome();
         this.liveness?.follow();
         void this.#search.findSuccessor().then((isFound) => {
@@ -357,15 +350,12 @@ export class Member {
     const publisher = new Publisher({ node: self.id, host, pools, call: this.call, failed });
     this.#host = host;
     this.#publisher = publisher;
-    const stops = ["endpoint/", "sandbox/", "network/"].map((prefix) => store.watch(prefix, () => void publisher.changed()));
+    this.#unwatch = publisher.follow(store);
     this.#reports = new InUseReports({
       ...{ store, inUse: () => host.inUse(), call: this.call, timers },
       isHeard: () => this.isConnected && this.node?.isRoaming !== true && this.keepsInUse,
       failed: (error) => log.info({ err: error }, "cannot tell the manager yet which subnets and ports this host uses"),
     });
-    this.#unwatch = () => {
-      for (const stop of stops) stop();
-    };
     this.#followStore();
     this.session?.start();
     if (this.manager !== null) {

@@ -6,6 +6,8 @@ import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../base/errors.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import type { Id } from "../../records/records.ts";
+import { ENDPOINT_PREFIX, NETWORK_PREFIX, SANDBOX_PREFIX } from "../../store/keys.ts";
+import type { Store } from "../../store/store.ts";
 import type { ManagerLink, NetworkAddress } from "../protocol.ts";
 import type { EndpointRow, NodeId } from "../rows.ts";
 import type { ClusterHost, OwnEndpoint } from "../view.ts";
@@ -30,7 +32,8 @@ export class Publisher {
   readonly #options: PublisherOptions;
   #published = new Map<Id, Published>();
   #isComplete = false;
-  #isDue = false;
+  /** The networks on which rows may have changed. */
+  #due: Set<Id> | "all" | null = null;
   /** The endpoints in each call that is in progress. Their next changes wait for its end, because calls may overtake each other. */
   readonly #calls = new Map<Promise<void>, ReadonlySet<Id>>();
   /** Whether a change is waiting for the end of a call. */
@@ -46,9 +49,20 @@ export class Publisher {
     this.#options = options;
   }
 
-  /** The store has changed. Resolves when the manager has the differences. Never rejects. */
-  changed(): Promise<void> {
-    this.#isDue = true;
+  /** Publishes each change of this host's store. Returns a function that stops this. */
+  follow(store: Pick<Store, "watch">): () => void {
+    const stops = [
+      ...[ENDPOINT_PREFIX, SANDBOX_PREFIX].map((prefix) => store.watch(prefix, () => void this.changed())),
+      store.watch(NETWORK_PREFIX, (changes) => void this.changed(changes.map(({ key }) => key.slice(NETWORK_PREFIX.length)))),
+    ];
+    return () => {
+      for (const stop of stops) stop();
+    };
+  }
+
+  /** Rows may have changed, on these networks or on any. Resolves when the manager has the differences. Never rejects. */
+  changed(networks?: readonly Id[]): Promise<void> {
+    this.#due = networks === undefined || this.#due === "all" ? "all" : new Set([...(this.#due ?? []), ...networks]);
     this.#wake();
     this.#running ??= this.#run().finally(() => {
       this.#running = null;
@@ -74,9 +88,10 @@ export class Publisher {
 
   async #run(): Promise<void> {
     for (;;) {
-      if (this.#isDue && !this.#isEnded) {
-        this.#isDue = false;
-        if (this.#isComplete) this.#publishChanges();
+      const due = this.#due;
+      if (due !== null && !this.#isEnded) {
+        this.#due = null;
+        if (this.#isComplete) this.#publishChanges(due === "all" ? undefined : due);
         else await this.#attempt(() => this.#publishAll());
       } else if (this.#calls.size > 0) {
         await new Promise<void>((resolve) => {
@@ -100,10 +115,10 @@ export class Publisher {
   }
 
   /** The current rows. Rows of unchanged records are reused. */
-  #rows(): Map<Id, Published> {
+  #rows(networks?: ReadonlySet<Id>): Map<Id, Published> {
     const { node, host } = this.#options;
     const rows = new Map<Id, Published>();
-    for (const own of host.ownEndpoints()) {
+    for (const own of host.ownEndpoints(networks)) {
       const before = this.#published.get(own.endpoint.id);
       const isSame =
         before?.endpoint === own.endpoint &&
@@ -130,8 +145,10 @@ export class Publisher {
     });
   }
 
-  #publishChanges(): void {
-    const [before, rows] = [this.#published, this.#rows()];
+  #publishChanges(networks?: ReadonlySet<Id>): void {
+    const rows = this.#rows(networks);
+    const before = new Map<Id, Published>();
+    for (const one of this.#published.values()) if (networks?.has(one.row.networkId) ?? true) before.set(one.row.id, one);
     const busy = new Set([...this.#calls.values()].flatMap((ids) => [...ids]));
     const ids = new Set<Id>();
     for (const id of new Set([...before.keys(), ...rows.keys()])) {
@@ -139,11 +156,12 @@ export class Publisher {
       const isChanged = old?.row !== own?.row && JSON.stringify(old?.row) !== JSON.stringify(own?.row);
       if (isChanged && (busy.has(id) || this.#calls.size >= CALLS_MAX)) {
         this.#isHeldBack = true;
-        if (old === undefined) rows.delete(id);
-        else rows.set(id, old);
-      } else if (isChanged) ids.add(id);
+        continue;
+      }
+      if (isChanged) ids.add(id);
+      if (own === undefined) this.#published.delete(id);
+      else this.#published.set(id, own);
     }
-    this.#published = rows;
     if (ids.size === 0) return;
     const endpoints = [...ids].flatMap((id) => rows.get(id)?.row ?? []);
     const removed = [...ids].flatMap((id) => (rows.has(id) ? [] : [{ networkId: before.get(id)!.row.networkId, id }]));
@@ -151,7 +169,7 @@ export class Publisher {
       this.#options.call((link) => link.publish({ endpoints, removed, complete: false, addresses: [] })),
     ).finally(() => {
       this.#calls.delete(call);
-      this.#isDue ||= this.#isHeldBack;
+      if (this.#isHeldBack) this.#due = "all";
       this.#isHeldBack = false;
       this.#wake();
     });

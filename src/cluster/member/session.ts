@@ -5,7 +5,7 @@
 import { pause, type Timers } from "../../base/clock.ts";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { type Batch, type FollowRequest, type ManagerLink, SILENCE_MS } from "../protocol.ts";
-import type { Replica } from "../replica.ts";
+import type { Replica, ReplicaChanges } from "../replica.ts";
 import type { Connection } from "../wire.ts";
 import { type LostRow, lostRows, olderList } from "./lost-rows.ts";
 
@@ -17,7 +17,7 @@ export interface SessionOptions {
   /** This host's current description. */
   readonly describe: () => Omit<FollowRequest, "store" | "revision" | "isWhole" | "wantsPart" | "part">;
   /** Called after each applied batch. */
-  readonly applied: (batch: Batch) => void;
+  readonly applied: (batch: Batch, changes: ReplicaChanges) => void;
   /** Called when a manager has sent everything that the copy lacked. */
   readonly connected: () => void;
   /** Called when none of the managers accepts this host. Others may be found before they are tried again. */
@@ -224,9 +224,9 @@ export class Session {
         this.#lost = next.value.isSetBack ? lostRows(next.value, replica) : [];
         if (this.#lost.length > 0) throw olderList(manager, this.#lost);
         if (this.#connection === null && part !== null && next.value.part === undefined && !next.value.complete) return;
-        replica.apply(next.value);
+        const changes = replica.apply(next.value);
         this.currentAt = nowIso();
-        applied(next.value);
+        applied(next.value, changes);
         if (this.#connection !== null) continue;
         this.#connection = connection;
         this.follows = manager;

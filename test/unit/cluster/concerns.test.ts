@@ -71,7 +71,7 @@ it("lets new hosts, labels and the members of other networks' services wait, and
   await pass(newsMs(HOSTS) - 1);
   expect(told()).toEqual([3, 5]);
   await pass(1);
-  expect(workers[9]!.batches.map(({ rows }) => rows.map(({ key }) => key.split("/")[0]))).toEqual([["node", "node", "meta", "endpoint"]]);
+  expect(workers[9]!.batches.map(({ rows }) => rows.map(({ key }) => key.split("/")[0]))).toEqual([["node", "node", "endpoint"]]);
 });
 
 it("gathers the endpoints of a network with many hosts, but not a change that a user waits for", async () => {

@@ -2,6 +2,7 @@
 // everything it needs; on routed networks each has its own ranges.
 import { alreadyExists } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
+import { noteParsed } from "../../../records/read.ts";
 import { differOnlyInPolicies, type NetworkRecord, sharedPart } from "../../../records/records.ts";
 import { networkKey } from "../../../store/keys.ts";
 import { applyNetwork } from "../../apply/networks.ts";
@@ -38,6 +39,7 @@ export async function replaceHeld(context: Context, shared: NetworkRecord): Prom
   }
   state.setAside.refuseName("network", name);
   const isPolicyChange = before !== undefined && differOnlyInPolicies(before, network);
+  if (isPolicyChange) noteParsed(network);
   const apply = async (as: NetworkRecord): Promise<void> => {
     if (isPolicyChange) return await settle(context, [id]);
     const space = addressSpaceOf(context, as);

@@ -8,6 +8,8 @@ export class Due {
   /** Everything: at the start, with each new manager, and once a minute in case a step has failed. */
   all = false;
   readonly networks = new Set<Id>();
+  /** Networks of which only the policies have changed. No service, key or route depends on them. */
+  readonly policies = new Set<Id>();
   readonly services = new Set<Id>();
   /** Whether hosts have come or gone, or are reached in another way. */
   hosts = false;

@@ -97,7 +97,7 @@ export class ClusterFollower implements ClusterHost {
     this.#soon();
   }
 
-  changed({ nodes, networks, services, endpoints }: ReplicaChanges): void {
+  changed({ nodes, networks, policies, services, endpoints }: ReplicaChanges): void {
     const { cluster, inputs, keyPartners } = this.#context;
     const due = this.#due;
     const relays = cluster?.node(cluster.self?.id ?? "")?.relays === true;
@@ -114,6 +114,7 @@ export class ClusterFollower implements ClusterHost {
       }
     }
     for (const id of services) due.services.add(id);
+    for (const id of policies ?? []) due.policies.add(id);
     for (const id of networks) {
       due.networks.add(id);
       inputs.changed(`cluster.rangesOf ${id}`);
@@ -201,9 +202,9 @@ export class ClusterFollower implements ClusterHost {
     await attempt(this.#context, "applying the endpoints of other hosts", () => within(systemTimers, MEET_MS, meet()));
   }
 
-  ownEndpoints(): readonly OwnEndpoint[] {
+  ownEndpoints(ids: Iterable<Id> = this.#context.state.networks.keys()): readonly OwnEndpoint[] {
     const { state } = this.#context;
-    const networks = [...state.networks.values()].filter(({ cluster }) => cluster);
+    const networks = [...ids].flatMap((id) => state.networks.get(id) ?? []).filter(({ cluster }) => cluster);
     const ofSandboxes = networks.flatMap(({ id, policies }) =>
       state.endpointsOfNetwork(id).flatMap((endpoint): OwnEndpoint[] => {
         const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
@@ -298,6 +299,7 @@ export class ClusterFollower implements ClusterHost {
     this.#due = new Due();
     try {
       if (due.all || due.hosts) await this.#followHosts(cluster, due);
+      for (const id of due.policies) await this.#followPolicies(cluster, due, id);
       if (due.all || due.networks.size + due.services.size > 0) await this.#followRecords(cluster, due);
       if (due.all || due.hosts || due.keys || due.networks.size + due.services.size > 0) await this.#followPlaces(cluster, due);
       if (due.all || due.hosts || due.paths) await this.#paths.follow(cluster);
@@ -315,6 +317,14 @@ export class ClusterFollower implements ClusterHost {
     if (due.all) for (const part of ["addresses", "mtuBytes", "vxlanPort"]) this.#context.inputs.changed(`underlay.${part}`);
     await settleRest(this.#context);
     await followAbilities(this.#context, cluster);
+  }
+
+  /** A network that this host lacks, or couldn't change the last time, needs the whole step. */
+  async #followPolicies(cluster: ClusterView, due: Due, id: Id): Promise<void> {
+    const { state, warnings } = this.#context;
+    const network = cluster.networks()?.find((one) => one.id === id);
+    if (network === undefined || !state.networks.has(id) || warnings.has(WARNING_KEY + id)) due.networks.add(id);
+    else await this.#guard(id, () => takeNetwork(this.#context, network));
   }
 
   /** A service needs its networks: it is removed before them, and added after them. */
