@@ -40,6 +40,7 @@ export const rounds = 1;
 
 /** The changes, by the start of their metrics' names. */
 const CHANGES = {
+  nothing: "no change, which shows the error of the measurement",
   label: "a label on a host",
   host: "a host",
   network: "a network",
@@ -49,6 +50,7 @@ const CHANGES = {
   sandboxes: "a sandbox on each host",
   apart: "a sandbox on each host, on a network that no other host is on",
   members: "a sandbox on each host that is a member of a service",
+  silent: "the same on a network whose sandboxes don't announce their addresses",
   encrypted: "the first encrypted network",
 };
 
@@ -80,14 +82,15 @@ export async function measure(subject) {
   /** @param {keyof typeof CHANGES} key @param {Parameters<Meter["cost"]>} how */
   const take = async (key, ...how) => costs.set(key, await meter.cost(...how));
   const [network = ""] = NETWORKS;
-  const createService = (/** @type {number} */ n) => {
+  const createService = (/** @type {number} */ n, on = network) => {
     const publish = [{ protocol: "tcp", hostPortFirst: 9000 + n, hostPortLast: 9000 + n, portFirst: 80, portLast: 80 }];
-    return manager.client.call("service", "Create", { name: `web-${n}`, networks: [{ network }], publish });
+    return manager.client.call("service", "Create", { name: `web-${n}`, networks: [{ network: on }], publish });
   };
 
   const label = (/** @type {number} */ n) =>
     manager.client.call("cluster", "UpdateNode", { node: fleet.worker(n).name, labelsAdd: { rack: `${n}` } });
   await take("label", TIMES_SMALL, label, { isNews: true });
+  await take("nothing", TIMES_SMALL, async () => {}, { isNews: true });
   await take("network", TIMES, (n) => fleet.createNetwork(`more-${n}`));
 
   // The first service isn't measured, because it also creates the network ingress.
@@ -96,8 +99,8 @@ export async function measure(subject) {
   await meter.settle();
   await take("sandbox", TIMES, (n) => fleet.createSandbox(fleet.worker(n % 2), `further-${n}`, ["more-0"]));
   await take("service", TIMES, (n) => createService(n + 1));
-  const onAll = (/** @type {string} */ name, service = "") =>
-    each(hosts, 4, (host) => fleet.createSandbox(host, `${name}-${host.name}`, [network], service));
+  const onAll = (/** @type {string} */ name, service = "", on = network) =>
+    each(hosts, 4, (host) => fleet.createSandbox(host, `${name}-${host.name}`, [on], service));
   await take("sandboxes", TIMES_ON_ALL, (n) => onAll(`plain-${n}`));
   await take("members", TIMES_ON_ALL, (n) => onAll(`member-${n}`, `web-${n}`));
 
@@ -114,6 +117,13 @@ export async function measure(subject) {
   const idleCores = await coresWithin(hosts, IDLE_MS);
   // Hosts forget their keys with the last encrypted network, so each one is the first.
   await take("encrypted", TIMES, () => encryptedPair(fleet), { undo: () => removeEncrypted(fleet) });
+
+  await fleet.createNetwork("silent", { "com.docker.network.advertise_addr_nmsgs": "0" });
+  await onAll("silent", "", "silent");
+  const firstSilent = TIMES + 1;
+  for (let n = 0; n < TIMES_ON_ALL; n++) await createService(firstSilent + n, "silent");
+  await meter.settle();
+  await take("silent", TIMES_ON_ALL, (n) => onAll(`silent-${n}`, `web-${firstSilent + n}`, "silent"));
 
   // This comes last, because it needs a network for each host.
   const createApart = (/** @type {number} */ n) =>
