@@ -2,7 +2,7 @@
 // It only reads /proc, because a call to each daemon would cost more than some of the changes.
 //
 // Idle hosts don't work evenly: about ten times a minute, each audits something or opens a TLS connection, which costs more than most
-// changes. The machine's speed drifts too. So a change is made many times, each followed by an idle span of the same length, and each
+// changes. The machine's speed drifts too. So a change is made many times, each next to an idle span of the same length, and each
 // host's median difference counts. The mean is also reported. It includes rare costs, such as compiling code that has become hot, and all
 // of the noise.
 import { readFileSync } from "node:fs";
@@ -96,6 +96,13 @@ export class Meter {
     await below(this.#hosts, this.#calmCores, LOOK_MS);
   }
 
+  /** Returns the readings at both ends of an idle span. @param {number} ms @returns {Promise<[Reading, Reading]>} */
+  async #rest(ms) {
+    const from = read(this.#hosts);
+    await wait(ms);
+    return [from, read(this.#hosts)];
+  }
+
   /**
    * Makes a change `times` times, which must be odd. `undo` isn't measured. `isNews`: the manager doesn't send the change immediately.
    * @param {number} times @param {(n: number) => Promise<unknown>} change
@@ -105,17 +112,21 @@ export class Meter {
   async cost(times, change, { undo, isNews = false } = {}) {
     /** For each time, what each host has used above idle. @type {Record<"cpuSeconds" | "bytes", number[][]>} */
     const above = { cpuSeconds: [], bytes: [] };
+    let spanMs = 0;
     for (let n = 0; n < times; n++) {
       await wait(Math.random() * PAUSE_MS_MAX);
+      // In a fixed order, periodic work can fall into the same span for many times in a row, in spite of the pauses.
+      const earlier = n > 0 && Math.random() < 0.5 ? await this.#rest(spanMs) : null;
       const from = read(this.#hosts);
       await change(n);
       await this.settle(isNews);
       const changed = read(this.#hosts);
-      await wait(changed.atMs - from.atMs);
-      const rested = read(this.#hosts);
+      spanMs = changed.atMs - from.atMs;
+      const [resting, rested] = earlier ?? (await this.#rest(spanMs));
+      const scale = spanMs / (rested.atMs - resting.atMs);
       for (const what of /** @type {const} */ (["cpuSeconds", "bytes"])) {
-        const idle = used(changed, rested, what);
-        above[what].push(used(from, changed, what).map((value, host) => value - (idle[host] ?? 0)));
+        const idle = used(resting, rested, what);
+        above[what].push(used(from, changed, what).map((value, host) => value - scale * (idle[host] ?? 0)));
       }
       if (undo === undefined) continue;
       await undo(n);
