@@ -283,7 +283,7 @@ export function readRecord<K extends RecordKind>(kind: K, value: unknown): Recor
   return record as RecordOf<K>;
 }
 
-/** Spares `readRecord` the parsing of a network that consists of parts of parsed ones. */
+/** Marks a network as valid, so that `readRecord` skips it. All of its fields must come from parsed records. */
 export const noteParsed = (network: NetworkRecord): void => void parsed.set(network, network);
 
 /** Parses a record before it is needed, so that `readRecord` returns it immediately. Errors are left to `readRecord`. */

@@ -27,7 +27,7 @@ interface Place {
   readonly part?: { readonly revision: number; readonly networks: readonly Id[] };
 }
 
-/** Reports whether each row of the batch is that of a host which has other labels, and is otherwise the same. */
+/** Reports whether the batch changes nothing but the labels of hosts. */
 export const hasOnlyLabels = ({ rows }: Batch, { nodes }: ReplicaChanges): boolean =>
   nodes.size === rows.length &&
   [...nodes.values()].every(({ before, after }) => before && after && isDeepStrictEqual({ ...before, labels: after.labels }, after));
