@@ -35,6 +35,7 @@ export const PARTS = "parts";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
+const SNOOPING = "weft.multicast.snooping";
 
 const networksWith =
   (option: string): Feature["userIn"] =>
@@ -102,6 +103,11 @@ export const FEATURES: readonly Feature[] = [
       const { service } = ((key.startsWith("service/") && value) || {}) as { readonly service?: { labels?: object; name?: unknown } };
       return SETTING_LABELS.some((label) => label in (service?.labels ?? {})) ? `service ${service!.name}` : null;
     },
+  },
+  {
+    // Earlier versions can't create a network with an option that they don't know.
+    ...{ name: "snooping", what: `networks with option ${SNOOPING}` },
+    userIn: networksWith(SNOOPING),
   },
 ];
 

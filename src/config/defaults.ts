@@ -94,6 +94,9 @@ export const cablesPath = (stateDir: string): string => join(stateDir, "cables")
 export const connectionsPath = (flows: string): string => `${flows}.limits`;
 /** The file beside it with the datagrams that wait for sleeping services. */
 export const waitingPath = (flows: string): string => `${flows}.waiting`;
+
+/** The multicast groups that sandboxes have joined. */
+export const groupsPath = (flows: string): string => `${flows}.groups`;
 /** The file with the addresses that names have opened for sandboxes. */
 export const openNamesPath = (socket: string): string => `${socket}.names`;
 

@@ -59,6 +59,7 @@ import { openKernelPath } from "./kernel-path.ts";
 import { missingText } from "./macvlan-parents.ts";
 import type { Notice } from "./messages.ts";
 import { compileEngine } from "./module.ts";
+import { joinedOf } from "./multicast/joined.ts";
 import { Snooping } from "./multicast/snooping.ts";
 import { closePorts } from "./open-ports.ts";
 import { readRefusals } from "./refusals.ts";
@@ -101,7 +102,7 @@ export class WeftDatapath implements DatapathService {
   /** Clients that wait for sleeping services. */
   readonly calls = new Calls(this.#state);
   readonly #snooping = new Snooping({
-    ...{ names: this.#state.names, clock: systemClock, timers: systemTimers },
+    ...{ names: this.#state.names, joined: joinedOf(this.#state), clock: systemClock, timers: systemTimers },
     // A worker that has just died gets all groups again when its successor has heard one.
     change: (changes) => {
       for (const { client } of this.#state.shards) client.request({ kind: "groups", ...changes }).catch(() => {});

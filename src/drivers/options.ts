@@ -200,6 +200,12 @@ export const COMMON_OPTIONS = {
     fallback: FDB_DOMAIN_LIMIT_DEFAULT,
     read: integer(1, FDB_SLOTS_MAX),
   } as Option<number>,
+  snooping: {
+    key: "weft.multicast.snooping",
+    doc: "Whether a multicast group only goes to the sandboxes that have joined it.",
+    fallback: true,
+    read: boolean,
+  } as Option<boolean>,
 } as const;
 
 export const announcing = (options: Readonly<Record<"announcements" | "announcementIntervalMs", number>>): Announcing => ({

@@ -16,6 +16,13 @@ const [FILM, RADIO, UNWANTED] = [
 const ALL = [...FILM, ...RADIO, ...UNWANTED];
 const NAMES = ["sender", "modern", "old", "older", "idle"];
 
+/** As ufw's default rules do. */
+const dropQueries = (host: Host): Promise<unknown> =>
+  host.must([
+    "nft",
+    "table inet own { chain in { type filter hook input priority 0; meta l4proto igmp drop; icmpv6 type mld-listener-query drop; }; }",
+  ]);
+
 /** Each returns the stations of NAMES. */
 const SWITCHES: Readonly<Record<string, (lab: Lab) => Promise<Host[]>>> = {
   async "the kernel's bridge"(lab) {
@@ -83,6 +90,8 @@ describe("an overlay", () => {
   beforeAll(async () => {
     world = await twoHosts(lab, TRAPS);
     for (const name of ["a2", "b1", "b2"]) await stations.add(lab, name, world.sandboxes[name]!);
+    // Its host has to remember its groups, and to answer for it.
+    await dropQueries(world.sandboxes.b1!);
   });
   afterAll(() => lab.dispose());
 
@@ -113,12 +122,80 @@ describe("an overlay", () => {
     const first = await reached();
     expect(first).toMatchObject({ a2: expect.arrayContaining(RADIO), b1: expect.arrayContaining(FILM) });
     await expect.poll(reached, SOON).toEqual({ a2: RADIO, b1: FILM, b2: [] });
+    await expect.poll(() => world.a.must("fdb", NETWORK), SOON).toMatch(/vtep \S+ +group 239.1.1.1/);
+    await expect.poll(() => world.a.must("fdb", NETWORK), SOON).toMatch(/vtep \S+ +group ff15::101/);
   });
 
   test("serves a member whose --egress drops its reports", async () => {
     await world.b.must("sandbox", "update", "--egress", "192.0.2.1", "b2");
     await stations.tell("b2", "join", ...UNWANTED);
     await expect.poll(reached, SOON).toEqual({ a2: RADIO, b1: FILM, b2: ALL });
+  });
+});
+
+describe("on one host", () => {
+  const lab = new Lab();
+  let daemon: Daemon;
+
+  beforeAll(async () => {
+    daemon = await Daemon.start(lab, await lab.host("h"));
+  });
+  afterAll(() => lab.dispose());
+
+  /** Returns a sender and another sandbox on a new network. */
+  async function pairOn(network: string, ...options: string[]): Promise<Host[]> {
+    await daemon.must("network", "create", "--ipv6", ...options, network);
+    const names = [`${network}-sender`, `${network}-other`];
+    for (const name of names) await daemon.must("sandbox", "create", "--network", network, name);
+    return await daemon.enterAll(...names);
+  }
+
+  test("a member whose firewall drops queries keeps its groups after a crash of the daemon", async () => {
+    const [sender, member] = await pairOn("walled");
+    const stations = new Stations();
+    await dropQueries(member!);
+    await stations.add(lab, "member", member!);
+    await stations.tell("member", "join", ...FILM);
+    await expect.poll(() => stations.reached(sender!, ALL), SOON).toEqual({ member: FILM });
+    await daemon.kill9();
+    await daemon.start();
+    await expect.poll(() => stations.reached(sender!, ALL), SOON).toEqual({ member: FILM });
+  });
+
+  test("after a leave of IGMPv2 or MLDv1, the group's other members are asked, and their kernels answer", async () => {
+    const [stays, leaves] = await pairOn("old");
+    const stations = new Stations();
+    for (const [name, host] of Object.entries({ stays: stays!, leaves: leaves! })) {
+      const versions = ["net.ipv4.conf.eth0.force_igmp_version=2", "net.ipv6.conf.eth0.force_mld_version=1"];
+      const once = ["net.ipv4.conf.eth0.igmpv2_unsolicited_report_interval=1", "net.ipv6.conf.eth0.mldv1_unsolicited_report_interval=1"];
+      await host.must(["sysctl", ...versions, ...once]);
+      await stations.add(lab, name, host);
+      await stations.tell(name, "join", ...FILM);
+    }
+    // Once it snoops, the first queries are over, and the next is two minutes away.
+    const receiver = new Stations();
+    await receiver.add(lab, "leaves", leaves!);
+    await expect.poll(() => receiver.reached(stays!, ALL), SOON).toEqual({ leaves: FILM });
+    const reports = "meta l4proto igmp ip daddr 239.1.1.1 counter; icmpv6 type mld-listener-report ip6 daddr ff15::101 counter;";
+    await stays!.must(["nft", `table inet own { chain out { type filter hook output priority 0; ${reports} }; }`]);
+    await stations.tell("leaves", "leave", ...FILM);
+    await expect.poll(() => stays!.must(["nft", "list ruleset"]), SOON).not.toContain("packets 0");
+    await expect.poll(() => receiver.reached(stays!, ALL), SOON).toEqual({ leaves: [] });
+  });
+
+  test("weft.multicast.snooping=false sends all groups to all", async () => {
+    const [sender, member] = await pairOn("open", "-o", "weft.multicast.snooping=false");
+    const [control] = await pairOn("control");
+    const stations = new Stations();
+    await stations.add(lab, "member", member!);
+    await stations.tell("member", "join", ...FILM);
+    await stations.reached(sender!, ALL);
+    // A network that began later snoops by now.
+    const others = new Stations();
+    await others.add(lab, "idle", await daemon.enter("control-other"));
+    await expect.poll(() => others.reached(control!, ALL), SOON).toEqual({ idle: [] });
+    expect(await stations.reached(sender!, ALL)).toEqual({ member: ALL });
+    expect(await daemon.must("fdb", "open")).not.toContain("group");
   });
 });
 

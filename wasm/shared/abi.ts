@@ -163,6 +163,8 @@ export const DOMAIN_FLAG_ENCRYPTED = 32;
 export const DOMAIN_FLAG_FIRST_WORKER = 64;
 /** Sandboxes may not send to the host with another sandbox's address, because the host forwards packets to other sandboxes. */
 export const DOMAIN_FLAG_OWN_SOURCES = 128;
+/** No multicast snooping: groups, IGMP and MLD go to all, like broadcast. */
+export const DOMAIN_FLAG_FLOOD_GROUPS = 256;
 
 export const VNI_NONE = 0xffffffff;
 

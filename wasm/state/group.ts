@@ -9,9 +9,9 @@
 // Uplinks and the host's own ports count as routers. So do sandboxes with an egress list, because their reports can't leave.
 //
 import {
-  HEARD_DATA, HEARD_DOMAIN, HEARD_FRAME_LENGTH, HEARD_IPV6, HEARD_KIND, HEARD_LENGTH, HEARD_MESSAGE, HEARD_NEWCOMER, HEARD_ROUTER,
-  HEARD_SILENT, HEARD_STATION, PLACE_ALL, PLACE_DOMAIN_SHIFT, PLACE_IPV6, PLACE_ONE, PORT_FLAG_HOST, PORT_UPLINK, RULE_LIST_CALLERS,
-  STATION_VTEP,
+  DOMAIN_FLAG_FLOOD_GROUPS, HEARD_DATA, HEARD_DOMAIN, HEARD_FRAME_LENGTH, HEARD_IPV6, HEARD_KIND, HEARD_LENGTH, HEARD_MESSAGE,
+  HEARD_NEWCOMER, HEARD_ROUTER, HEARD_SILENT, HEARD_STATION, PLACE_ALL, PLACE_DOMAIN_SHIFT, PLACE_IPV6, PLACE_ONE, PORT_FLAG_HOST,
+  PORT_UPLINK, RULE_LIST_CALLERS, STATION_VTEP,
 } from "../shared/abi";
 import { GROUP_DOMAINS, GROUP_DOMAINS_LENGTH, GROUP_LOG, GROUP_LOG_LENGTH, GROUPS, GROUPS_LENGTH } from "../shared/layout";
 import { DOMAIN_MAX, MEMBERSHIP_MAX, PORT_MAX, VTEP_MAX } from "../shared/limits";
@@ -24,6 +24,7 @@ import * as table from "../core/hash-table";
 import { clear } from "../core/memory";
 import { mix64 } from "../core/mix";
 import { FROM_UNDERLAY, ORIGINATED, Packet } from "../core/packet";
+import * as domains from "../tables/bridge-domain";
 import * as ports from "../tables/port";
 
 @unmanaged class Entry {
@@ -89,7 +90,7 @@ export function start(packet: Packet): void {
   const ip = <usize>packet.offset + ethernet.LENGTH;
   const isIpv6 = <u32>packet.ethertype == <u32>ETHERTYPE_IPV6;
   const destination = isIpv6 ? ipv6.destination(ip) : ip + 16;
-  if (!membership.isGroup(destination, isIpv6)) return;
+  if (!membership.isGroup(destination, isIpv6) || !snoops(packet)) return;
   place = (<u32>packet.domain << PLACE_DOMAIN_SHIFT) | (isIpv6 ? PLACE_IPV6 : 0);
   const kind = kindOf(packet, ip, isIpv6);
   if (kind == membership.ROUTER) note(packet, HEARD_ROUTER, isIpv6);
@@ -108,9 +109,14 @@ export function start(packet: Packet): void {
 
 /** Call this for a flood that the firewall drops. */
 export function noteDropped(packet: Packet): void {
-  if (<u32>packet.l3 != ethernet.LENGTH) return;
+  if (<u32>packet.l3 != ethernet.LENGTH || !snoops(packet)) return;
   const isIpv6 = <u32>packet.ethertype == <u32>ETHERTYPE_IPV6;
   if (kindOf(packet, <usize>packet.offset + ethernet.LENGTH, isIpv6) == membership.REPORT) note(packet, HEARD_SILENT, isIpv6);
+}
+
+// @ts-ignore: decorator
+@inline function snoops(packet: Packet): bool {
+  return (domains.at(packet.domain).flags & DOMAIN_FLAG_FLOOD_GROUPS) == 0;
 }
 
 function kindOf(packet: Packet, ip: usize, isIpv6: bool): u32 {

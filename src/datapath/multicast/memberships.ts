@@ -65,6 +65,11 @@ export class Memberships {
     station.groups.set(last, members.set(name, membership));
   }
 
+  /** Undefined: the sender isn't a member. */
+  find(station: number, group: Address, sender: number): Membership | undefined {
+    return this.#stations.get(station)?.groups.get(lastOf(group))?.get(nameOf(group, sender));
+  }
+
   leave(station: number, group: Address, sender: number): void {
     this.#remove(station, lastOf(group), nameOf(group, sender));
   }

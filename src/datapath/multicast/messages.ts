@@ -1,7 +1,7 @@
 // Reads IGMP (RFC 2236, 3376) and MLD (RFC 2710, 3810) from frames whose IP header the engine has checked, and writes what Weft sends.
 //
 // Sources don't count, as RFC 4541 allows: a station that wants a group from one source gets it from all.
-import { type Address, addressBytes, type Family, parseAddress } from "../../net/address.ts";
+import { type Address, addressBytes, type Family, formatAddress, parseAddress } from "../../net/address.ts";
 import { complement, sum } from "../../net/internet-checksum.ts";
 
 const ETHERNET_BYTES = 14;
@@ -11,6 +11,7 @@ const [IGMP, ICMPV6] = [2, 58];
 const QUERIER_MAC = Buffer.from("027765667451", "hex");
 const QUERIER_IPV6 = addressBytes(parseAddress("fe80::ffff:ffff:ffff:ffff"));
 const ALL_NODES = { 4: "224.0.0.1", 6: "ff02::1" };
+const ALL_ROUTERS = { 4: "224.0.0.22", 6: "ff02::16" };
 const ALL_SNOOPERS = { 4: "224.0.0.106", 6: "ff02::6a" };
 export const QUERY_INTERVAL_S = 125;
 const ROBUSTNESS = 2;
@@ -20,15 +21,17 @@ const TYPES = {
   6: { query: 130, joins: [131], leave: 132, records: 143, router: 151, groupAt: 8, addressBytes: 16 },
 } as const;
 // Types of records.
-const [IS_INCLUDE, TO_INCLUDE, BLOCK] = [1, 3, 6];
+const [IS_INCLUDE, IS_EXCLUDE, TO_INCLUDE, BLOCK] = [1, 2, 3, 6];
 
 export interface Change {
   readonly group: Address;
-  readonly isMember: boolean;
+  /** "block": the station no longer wants some sources, and may still want others. */
+  readonly step: "join" | "leave" | "block";
 }
 
 export type Message =
-  | { readonly kind: "query"; readonly isGeneral: boolean; readonly isOfWeft: boolean }
+  /** `answerMs`: how long members may wait with their answers. Exact up to 12,700. */
+  | { readonly kind: "query"; readonly isGeneral: boolean; readonly isOfWeft: boolean; readonly answerMs: number }
   /** `isOld`: by a version whose members stay silent when they hear another. `sender`: its MAC. */
   | { readonly kind: "report"; readonly sender: number; readonly isOld: boolean; readonly changes: readonly Change[] };
 
@@ -43,9 +46,13 @@ export function readMessage(bytes: Uint8Array, family: Family): Message | null {
   if (type === types.records) return { kind: "report", sender, isOld: false, changes: recordsOf(message, types.addressBytes, groupAt) };
   if (message.length < types.groupAt + types.addressBytes) return null;
   const group = groupAt(types.groupAt);
-  if (type === types.query) return { kind: "query", isGeneral: group.value === 0n, isOfWeft: sender === QUERIER_MAC.readUIntBE(0, 6) };
+  if (type === types.query) {
+    const answerMs = family === 4 ? 100 * message[1]! : message.readUInt16BE(4);
+    return { kind: "query", isGeneral: group.value === 0n, isOfWeft: sender === QUERIER_MAC.readUIntBE(0, 6), answerMs };
+  }
   const isMember = (types.joins as readonly number[]).includes(type);
-  return isMember || type === types.leave ? { kind: "report", sender, isOld: true, changes: [{ group, isMember }] } : null;
+  if (!isMember && type !== types.leave) return null;
+  return { kind: "report", sender, isOld: true, changes: [{ group, step: isMember ? "join" : "leave" }] };
 }
 
 function contentOf(packet: Buffer, family: Family): Buffer | null {
@@ -63,8 +70,8 @@ function recordsOf(message: Buffer, addressBytes: number, groupAt: (at: number) 
   const changes: Change[] = [];
   for (let at = 8, left = message.readUInt16BE(6); left > 0 && at + 4 + addressBytes <= message.length; left--) {
     const [type, sources] = [message[at]!, message.readUInt16BE(at + 2)];
-    // A station that blocks some sources may still want others. If it doesn't, its membership expires.
-    if (type !== BLOCK) changes.push({ group: groupAt(at + 4), isMember: sources > 0 || (type !== IS_INCLUDE && type !== TO_INCLUDE) });
+    const isLeave = sources === 0 && (type === IS_INCLUDE || type === TO_INCLUDE);
+    changes.push({ group: groupAt(at + 4), step: type === BLOCK ? "block" : isLeave ? "leave" : "join" });
     at += 4 + (1 + sources) * addressBytes + 4 * message[at + 1]!;
   }
   return changes;
@@ -75,15 +82,29 @@ export const isSnooped = ({ family, value }: Address): boolean =>
   family === 4 ? value >> 28n === 0xen && value >> 8n !== 0xe00000n : value >> 120n === 0xffn && ((value >> 112n) & 0xfn) > 2n;
 
 /** The frame of a general query. Stations answer within `answerMs`, which is at most 12,700. */
-export function generalQuery(family: Family, answerMs: number): Buffer {
-  const { query, addressBytes } = TYPES[family];
-  const start = family === 4 ? Buffer.of(query, answerMs / 100, 0, 0) : Buffer.of(query, 0, 0, 0, answerMs >> 8, answerMs, 0, 0);
-  return frameOf(ALL_NODES[family], Buffer.concat([start, Buffer.alloc(addressBytes), Buffer.of(ROBUSTNESS, QUERY_INTERVAL_S, 0, 0)]));
+export const generalQuery = (family: Family, answerMs: number): Buffer =>
+  frameOf(ALL_NODES[family], queryFor({ family, value: 0n }, answerMs));
+
+/** The same for the members of one group. */
+export const groupQuery = (group: Address, answerMs: number): Buffer => frameOf(formatAddress(group), queryFor(group, answerMs));
+
+function queryFor(group: Address, answerMs: number): Buffer {
+  const { query } = TYPES[group.family];
+  const start = group.family === 4 ? Buffer.of(query, answerMs / 100, 0, 0) : Buffer.of(query, 0, 0, 0, answerMs >> 8, answerMs, 0, 0);
+  return Buffer.concat([start, addressBytes(group), Buffer.of(ROBUSTNESS, QUERY_INTERVAL_S, 0, 0)]);
+}
+
+/** The frame of a report for these groups, of which there are at most 255. Members don't stay silent when they hear this version. */
+export function groupsReport(family: Family, groups: readonly Address[]): Buffer {
+  const records = groups.flatMap((group) => [Buffer.of(IS_EXCLUDE, 0, 0, 0), addressBytes(group)]);
+  return frameOf(ALL_ROUTERS[family], Buffer.concat([Buffer.of(TYPES[family].records, 0, 0, 0, 0, 0, 0, groups.length), ...records]));
 }
 
 /** The frame by which a multicast router asks switches for all groups (RFC 4286). */
 export const routerAdvertisement = (family: Family): Buffer =>
   frameOf(ALL_SNOOPERS[family], Buffer.of(TYPES[family].router, QUERY_INTERVAL_S, 0, 0, 0, QUERY_INTERVAL_S, 0, ROBUSTNESS));
+
+const twoBytes = (value: number): number[] => [value >> 8, value & 0xff];
 
 /** Puts the message into a packet with a hop limit of 1 and the router alert. In IPv4, its source is 0.0.0.0. */
 function frameOf(groupText: string, message: Buffer): Buffer {
@@ -96,7 +117,7 @@ function frameOf(groupText: string, message: Buffer): Buffer {
   const macs = [Buffer.from(groupMac(group).replaceAll(":", ""), "hex"), QUERIER_MAC];
   if (group.family === 4) {
     const header = [
-      Buffer.of(0x46, 0xc0, 0, 24 + message.length, 0, 0, 0x40, 0, 1, IGMP, 0, 0),
+      Buffer.of(0x46, 0xc0, ...twoBytes(24 + message.length), 0, 0, 0x40, 0, 1, IGMP, 0, 0),
       Buffer.alloc(4),
       to,
       Buffer.of(0x94, 4, 0, 0),
@@ -104,7 +125,7 @@ function frameOf(groupText: string, message: Buffer): Buffer {
     return Buffer.concat([...macs, Buffer.of(0x08, 0), checked(Buffer.concat(header), 10), checked(message, 2)]);
   }
   const alert = Buffer.of(ICMPV6, 0, 5, 2, 0, 0, 1, 0);
-  const header = [Buffer.of(0x60, 0, 0, 0, 0, alert.length + message.length, 0, 1), QUERIER_IPV6, to, alert];
+  const header = [Buffer.of(0x60, 0, 0, 0, ...twoBytes(alert.length + message.length), 0, 1), QUERIER_IPV6, to, alert];
   return Buffer.concat([
     ...macs,
     Buffer.of(0x86, 0xdd),

@@ -1,11 +1,14 @@
 // Multicast snooping (RFC 4541): learns from IGMP and MLD who wants which groups, and tells the engines (wasm/state/group.ts). Like learned
-// MACs, none of this is declared or stored. An engine that knows nothing floods, so nothing is lost after a restart.
+// MACs, none of this is declared. An engine that knows nothing floods, so nothing is lost after a restart.
 //
 //   the first report or packet of a group ─> two queries ─> groups only go to their members ─> a query every two minutes
 //
 // So a network without multicast has no queries and costs nothing. Queries also go to other hosts, and the kernels of sandboxes answer
 // them. So earlier versions and other VXLAN devices needn't take part. A host leaves its query out if it has heard another one, unless a
 // member hasn't answered that.
+//
+// A sandbox's firewall may drop queries. So the groups that a sandbox has joined and not left are remembered (joined.ts), and this host
+// answers for the members that don't: to itself, and to other hosts.
 import {
   HEARD_DATA,
   HEARD_MESSAGE,
@@ -16,11 +19,21 @@ import {
   STATION_VTEP,
 } from "../../../wasm/shared/abi.ts";
 import type { Clock, Timers } from "../../base/clock.ts";
-import { type Family, formatAddress } from "../../net/address.ts";
+import { type Address, type Family, formatAddress } from "../../net/address.ts";
 import type { FdbEntry } from "../datapath-api.ts";
 import type { GroupChanges, Heard } from "../messages.ts";
+import type { Joined } from "./joined.ts";
 import { type Keys, type Membership, Memberships } from "./memberships.ts";
-import { generalQuery, groupMac, isSnooped, QUERY_INTERVAL_S, readMessage, routerAdvertisement } from "./messages.ts";
+import {
+  generalQuery,
+  groupMac,
+  groupQuery,
+  groupsReport,
+  isSnooped,
+  QUERY_INTERVAL_S,
+  readMessage,
+  routerAdvertisement,
+} from "./messages.ts";
 
 const INTERVAL_MS = 1000 * QUERY_INTERVAL_S;
 const ANSWER_MS = 10_000;
@@ -33,10 +46,17 @@ const SPREAD_MS = 5000;
 const UNANSWERED_MS = INTERVAL_MS + SPREAD_MS + ANSWER_MS;
 /** A member may miss two queries. */
 const EXPIRY_MS = 2 * UNANSWERED_MS + ANSWER_MS;
+/** The time that an answer may be under way. */
+const TRANSIT_MS = 250;
+/** So many groups fit into a report of 1280 bytes. A host with more silent members asks for all groups. */
+const REPORTED_MAX = 50;
+/** Limits the queries that leaves cause. Other groups stay until they expire. */
+const LEAVING_MAX = 32;
 
 export interface SnoopingOptions {
   /** The names for the engines' numbers. Undefined: there is no such thing any more. */
   readonly names: Readonly<Record<"domain" | "port" | "vtep", (index: number) => string | undefined>>;
+  readonly joined: Joined;
   /** Changes the groups of all engines. */
   readonly change: (changes: GroupChanges) => void;
   readonly query: (domain: number, frame: Uint8Array) => void;
@@ -55,6 +75,10 @@ interface Link {
   askedMs: number;
   /** Until then, a new VTEP needs no queries of its own. */
   hurriesMs: number;
+  /** The times for answers that are running. */
+  readonly answering: Set<number>;
+  /** How many groups wait for a member after a leave. */
+  leaving: number;
 }
 
 export class Snooping {
@@ -90,21 +114,49 @@ export class Snooping {
   }
 
   #read({ domain, station, isIpv6, frame }: Heard): void {
-    const message = readMessage(frame, isIpv6 ? 6 : 4);
+    const { joined, names } = this.#options;
+    const family = isIpv6 ? 6 : 4;
+    const message = readMessage(frame, family);
     if (message === null) return;
     if (message.kind === "query") {
-      const link = message.isOfWeft ? this.#links.get(placeOf(domain, isIpv6)) : this.#linkOf(domain, isIpv6);
-      if (link !== undefined && message.isGeneral) link.askedMs = this.#options.clock.monotonicMs();
+      const isNeeded = !message.isOfWeft || joined.has(names.domain(domain) ?? "", family);
+      const link = isNeeded ? this.#linkOf(domain, isIpv6) : this.#links.get(placeOf(domain, isIpv6));
+      if (link !== undefined && message.isGeneral) this.#asked(link, message.answerMs < ANSWER_MS ? QUICK_ANSWER_MS : ANSWER_MS);
       if (!message.isOfWeft) link?.memberships.join(this.#membership(station, null), 0);
       return;
     }
-    for (const { group, isMember } of message.changes.filter(({ group }) => isSnooped(group))) {
-      const memberships = this.#linkOf(domain, isIpv6)?.memberships;
-      if (!isMember) memberships?.leave(station, group, message.sender);
-      else memberships?.join(this.#membership(station, group), message.sender);
-      // A host that doesn't snoop passes the report on, and then its own members stay silent.
-      if (isMember && message.isOld) memberships?.join(this.#membership(STATION_VTEP, group), 0);
+    const { sender, isOld } = message;
+    for (const { group, step } of message.changes.filter(({ group }) => isSnooped(group))) {
+      const link = this.#linkOf(domain, isIpv6);
+      if (link === undefined) return;
+      // A station that blocks some sources may still want others. If it doesn't say so, its membership expires.
+      if ((station & STATION_VTEP) === 0) joined.set(link.name, { port: station, group, sender }, step === "join");
+      if (step === "join") {
+        link.memberships.join(this.#membership(station, group), sender);
+        // A host that doesn't snoop passes the report on, and then its own members stay silent.
+        if (isOld) link.memberships.join(this.#membership(STATION_VTEP, group), 0);
+      } else if (step === "leave") {
+        if (isOld && link.memberships.find(station, group, sender) !== undefined) this.#askForOthers(link, station, group);
+        link.memberships.leave(station, group, sender);
+      }
     }
+  }
+
+  /**
+   * Members of IGMPv2 and MLDv1 behind one port stay silent for each other. So after a leave, the station keeps the group until they have
+   * been asked (RFC 2236, section 3). Each host asks for its own ports.
+   */
+  #askForOthers(link: Link, station: number, group: Address): void {
+    const meanwhile = this.#membership(station, group);
+    link.memberships.join(meanwhile, 0);
+    if (link.leaving >= LEAVING_MAX) return;
+    link.leaving++;
+    if ((station & STATION_VTEP) === 0) this.#options.query(link.domain, groupQuery(group, QUICK_ANSWER_MS));
+    this.#after(link, QUICK_ANSWER_MS + TRANSIT_MS, () => {
+      link.leaving--;
+      if (link.memberships.find(station, group, 0) === meanwhile) link.memberships.leave(station, group, 0);
+      this.#flush([]);
+    });
   }
 
   #membership(station: number, group: Membership["group"]): Membership {
@@ -119,7 +171,10 @@ export class Snooping {
     if (known !== undefined) this.#forget(known);
     if (name === undefined) return undefined;
     const memberships = new Memberships(place, this.#keys);
-    const link: Link = { domain, name, family: isIpv6 ? 6 : 4, memberships, isSnooped: false, askedMs: 0, hurriesMs: 0 };
+    const link: Link = {
+      ...{ domain, name, family: isIpv6 ? 6 : 4, memberships },
+      ...{ isSnooped: false, askedMs: 0, hurriesMs: 0, answering: new Set(), leaving: 0 },
+    };
     this.#links.set(place, link);
     this.#hurry(link);
     this.#after(link, LEARNED_MS, () => {
@@ -150,8 +205,32 @@ export class Snooping {
   }
 
   #ask(link: Link, answerMs: number): void {
-    link.askedMs = this.#options.clock.monotonicMs();
+    this.#asked(link, answerMs);
     this.#options.query(link.domain, generalQuery(link.family, answerMs));
+  }
+
+  /** Call this for each general query, whoever has sent it. */
+  #asked(link: Link, answerMs: number): void {
+    const askedMs = this.#options.clock.monotonicMs();
+    link.askedMs = askedMs;
+    if (link.answering.has(answerMs)) return;
+    link.answering.add(answerMs);
+    this.#after(link, answerMs + TRANSIT_MS, () => {
+      link.answering.delete(answerMs);
+      this.#answerForSilent(link, askedMs);
+    });
+  }
+
+  #answerForSilent({ domain, name, family, memberships }: Link, askedMs: number): void {
+    const groups = new Map<bigint, Address>();
+    for (const { port, group, sender } of this.#options.joined.of(name, family)) {
+      if ((memberships.find(port, group, sender)?.heardMs ?? Number.NEGATIVE_INFINITY) >= askedMs) continue;
+      memberships.join(this.#membership(port, group), sender);
+      groups.set(group.value, group);
+    }
+    this.#flush([]);
+    if (groups.size === 0) return;
+    this.#options.query(domain, groups.size > REPORTED_MAX ? routerAdvertisement(family) : groupsReport(family, [...groups.values()]));
   }
 
   /** Does nothing if the link's domain is gone by then. */
@@ -213,6 +292,7 @@ export class Snooping {
     this.#cancels.clear();
     this.#links.clear();
     this.#keys.count = 0;
+    this.#options.joined.end();
   }
 }
 

@@ -6,6 +6,7 @@ import {
   DOMAIN_FLAG_CLAMP_MSS,
   DOMAIN_FLAG_ENCRYPTED,
   DOMAIN_FLAG_FIRST_WORKER,
+  DOMAIN_FLAG_FLOOD_GROUPS,
   DOMAIN_FLAG_HAS_VNI,
   DOMAIN_FLAG_LEARNING,
   DOMAIN_FLAG_OWN_SOURCES,
@@ -48,6 +49,8 @@ export interface DomainDeclaration {
   readonly encrypted?: boolean;
   /** Sandboxes can't send to the host with another sandbox's address. Absent: only the rules of sandboxes with limits check that. */
   readonly ownSources?: boolean;
+  /** Multicast goes to all stations. Absent: a group only goes to its members. */
+  readonly floodGroups?: boolean;
   readonly fdbLimit: number;
   readonly fdbAgeS: number;
 }
@@ -134,6 +137,7 @@ export const domains: Table<"domains", DomainDeclaration, DomainCalls> = {
       (domain.clampMss ? DOMAIN_FLAG_CLAMP_MSS : 0) |
       (domain.encrypted === true ? DOMAIN_FLAG_ENCRYPTED : 0) |
       (domain.ownSources === true ? DOMAIN_FLAG_OWN_SOURCES : 0) |
+      (domain.floodGroups === true ? DOMAIN_FLAG_FLOOD_GROUPS : 0) |
       (firstWorkerOnly.has(id) ? DOMAIN_FLAG_FIRST_WORKER : 0) |
       (captured.domains.has(id) ? DOMAIN_FLAG_CAPTURE : 0);
     const number = index(DOMAIN_INDEXES, id);

@@ -62,6 +62,7 @@ export function bridgeNetwork(network: NetworkRecord): Declaration {
         clampMss: false,
         fdbLimit: options.fdbLimit,
         fdbAgeS: options.fdbAgeS,
+        ...(options.snooping ? {} : { floodGroups: true }),
       },
     ],
     ports: [{ kind: "tap", id: port, domain, ...place, isolated: false, isHost: true, cable: true }],

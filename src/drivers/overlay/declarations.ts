@@ -66,7 +66,7 @@ function vtepsOf(network: NetworkRecord, { address, port }: Pick<PeerRecord, "ad
 const behindVtep = new WeakMap<VtepDeclaration, Pick<Required<Declaration>, "vteps"> & { readonly to: { readonly vtep: string } }>();
 
 export function overlayNetwork(network: NetworkRecord, peers: readonly PeerRecord[]): Declaration {
-  const { fdbAgeS, fdbLimit } = readOverlayOptions(network.options);
+  const { fdbAgeS, fdbLimit, snooping } = readOverlayOptions(network.options);
   const { vnis, mtuBytes } = overlayState(network);
   const vteps = effectivePeers(network, peers).map((peer) => vtepsOf(network, peer));
   return {
@@ -80,6 +80,7 @@ export function overlayNetwork(network: NetworkRecord, peers: readonly PeerRecor
       clampMss: true,
       fdbLimit,
       fdbAgeS,
+      ...(snooping ? {} : { floodGroups: true }),
       ...(isEncryptedOverlay(network) ? { encrypted: true } : {}),
     })),
     vteps: vnis.flatMap((_, index) => vteps.map((domains) => domains[index]!)),
