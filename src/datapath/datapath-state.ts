@@ -91,7 +91,9 @@ export class DatapathState {
   /** The shard that handles all ESP and all flows to VIPs. Throws unless the data path is running. */
   get firstShard(): ShardHandle {
     this.requireSettings();
-    return this.shards[0]!;
+    const [first] = this.shards;
+    if (first === undefined) throw unavailable("the datapath's workers are being replaced; try again");
+    return first;
   }
 
   /**

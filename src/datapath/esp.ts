@@ -1,8 +1,8 @@
 // ESP on the host's side: its sockets, which are opened for the first association that needs them (on a host that encrypts nothing, another
 // program may use the port); the keys on their way to the worker; and the engine's events about keys and paths.
 //
-// The keys die with a worker, and so does the record of how far each was used: sending with one of them again could repeat a nonce. So its
-// associations are dropped, encrypted networks stop, and the listener has to derive new keys.
+// The keys end with a worker, whether it dies or is replaced, and so does the record of how far each was used: sending with one of them
+// again could repeat a nonce. So its associations are dropped, encrypted networks stop, and the listener has to derive new keys.
 import {
   ESP_EVENT_BYTES,
   ESP_EVENT_FIRST_USE,

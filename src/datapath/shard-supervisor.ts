@@ -135,17 +135,36 @@ export class ShardSupervisor {
 
   /**
    * Has other workers take over with these settings. If that fails, workers with the former settings continue, and the reason is thrown.
+   * If the former addresses are gone too, the workers only connect the sandboxes of this host, until the next call.
    */
   async replace(settings: Settings): Promise<void> {
     const former = this.#state.requireSettings();
     const clients = await this.startClients(settings);
-    await this.stop();
-    try {
-      await this.start(settings, clients);
-    } catch (error) {
-      await this.start(former, await this.startClients(former));
-      throw error;
-    }
+    const restart = async (next: Settings): Promise<void> => await this.start(next, await this.startClients(next));
+    // Known flows to other hosts have the former address as their source.
+    await this.#state.knownFlows.judgeAnew(null, async () => {
+      await this.stop();
+      await closeFds(this.#loseKeys());
+      try {
+        await this.start(settings, clients);
+      } catch (error) {
+        await restart(former).catch(() => restart({ ...former, addresses: [] }));
+        throw error;
+      } finally {
+        this.#captures.updateEngine().catch(() => undefined);
+      }
+    });
+  }
+
+  /**
+   * Drops the associations after the first worker has ended, however it ended: the next one would repeat their nonces (esp.ts). Returns
+   * ESP's sockets, which the caller closes before any change needs their ports.
+   */
+  #loseKeys(): number[] {
+    const orphaned = this.#esp.forgetPorts();
+    // A peer that has to send first has no associations yet, but needs a socket again.
+    if (this.#changes.dropAssociations() || orphaned.length > 0) this.#esp.report({ kind: "lost" });
+    return orphaned;
   }
 
   /** Ends the workers and closes the underlay. */
@@ -191,11 +210,10 @@ export class ShardSupervisor {
     state.log("error", error.message);
     const shard = state.shards.find((one) => one.client === client);
     if (state.settings === null || shard === undefined) return; // the function that was starting it gets the error
-    // The keys of associations die with the first worker (esp.ts).
-    const orphaned = shard.number === 0 ? this.#esp.forgetPorts() : [];
-    if (shard.number === 0 && this.#changes.dropAssociations()) this.#esp.report({ kind: "lost" });
+    const orphaned = shard.number === 0 ? this.#loseKeys() : [];
     state.serially(async () => {
-      await closeFds(orphaned); // the next sockets need their ports
+      await closeFds(orphaned);
+      if (!state.shards.includes(shard)) return; // `replace` was about to replace it
       for (let attempt = 1; state.settings !== null; attempt++) {
         try {
           await this.#restart(state.settings, shard.number);

@@ -2,7 +2,7 @@
 // peer's state is stored, then declared, before anything else happens.
 //
 //   setPeer   stores the secret and the first state, then declares it. On failure the secret is removed again
-//   lost      the worker died with all keys: every pair starts a new session
+//   lost      the worker has ended with all keys: every pair starts a new session
 //   tick      once a second: retries what failed, sends probes, renews keys. If the clock was set, this may be a virtual machine that was
 //   set back
 //             to a snapshot with its memory, and would count packets again from there: every pair with a seed starts a new session
