@@ -280,7 +280,7 @@ describe("two servers that don't reach each other", () => {
     cluster.world.cut(a.host.address, b.host.address, Number.POSITIVE_INFINITY);
     await cluster.meet();
     expect(await cluster.talk(a, b, 20)).toBe(Number.POSITIVE_INFINITY);
-    expect(cluster.pathOf(a, b)).toEqual({ kind: "none", reason: "this host can't reach any relay" });
+    expect(cluster.pathOf(a, b)).toEqual({ kind: "none", reason: "it doesn't answer", shut: "there" });
   });
 });
 
