@@ -34,7 +34,7 @@ interface Interfaces extends OwnInterfaces {
 
 const KERNEL: Interfaces = {
   ...{ present, sourceTowards, withOtherFamily, underlayMtu },
-  isAnswered: (from, place, authority) => isAnswered({ from, authority, ...managerAt(place, 0) }),
+  isAnswered: (from, place, trust) => isAnswered({ from, ...trust, ...managerAt(place, 0) }),
 };
 
 export interface UnderlayOptions extends Omit<OwnPlaceOptions, "interfaces"> {
@@ -59,6 +59,8 @@ export class HostUnderlay implements Underlay {
   readonly #timers: Timers;
   /** Whether the cluster still has to be told about a change. */
   #isNew = false;
+  /** Whether the last change failed, which may have left the data path without any address. */
+  #hasFailed = false;
 
   /** `options`: where the settings say managers are, and the interfaces, which by default are the kernel's. */
   constructor(
@@ -139,14 +141,16 @@ export class HostUnderlay implements Underlay {
     if (found === null) return self.addresses;
     const { addresses } = found;
     const before = { addresses: [...this.addresses], mtuBytes: this.mtuBytes };
-    if (!isDeepStrictEqual(addresses, before.addresses)) {
+    if (this.#hasFailed || !isDeepStrictEqual(addresses, before.addresses)) {
       this.#take(addresses, await this.#interfaces.underlayMtu(addresses));
       try {
         await datapath.setUnderlay(this.addresses);
       } catch (error) {
         this.#take(before.addresses, before.mtuBytes); // the next call retries
+        this.#hasFailed = true;
         throw error;
       }
+      this.#hasFailed = false;
       this.#isNew = true;
       log.info({ before: before.addresses, addresses }, "overlays use this host's current address");
     }

@@ -1,8 +1,8 @@
-// Finds out whether a host of the cluster answers when this one contacts it from a particular address.
+// Finds out whether another host of the cluster answers when this one contacts it from a particular address.
 import { isIP } from "node:net";
 import { connect } from "node:tls";
 import { isIpv6 } from "../net/text.ts";
-import { PEER_NAMES } from "./authority.ts";
+import { fingerprint, PEER_NAMES } from "./authority.ts";
 
 /** Long enough to retransmit a lost first packet. */
 const ANSWER_MS = 2500;
@@ -15,10 +15,12 @@ export interface Call {
   readonly port: number;
   /** PEM: the certificates of the cluster's authorities. */
   readonly authority: string;
+  /** PEM: this host's certificate. A name or a former address may lead to this host itself, which answers each of its addresses. */
+  readonly own: string;
 }
 
-/** Resolves to false if the connection fails for any reason, or if the other end isn't a host of the cluster. */
-export function isAnswered({ from, host, port, authority }: Call): Promise<boolean> {
+/** Resolves to false if the connection fails for any reason, or if the other end isn't another host of the cluster. */
+export function isAnswered({ from, host, port, authority, own }: Call): Promise<boolean> {
   const family = isIpv6(from) ? 6 : 4;
   if (![0, family].includes(isIP(host))) return Promise.resolve(false);
   return new Promise((resolve) => {
@@ -29,7 +31,7 @@ export function isAnswered({ from, host, port, authority }: Call): Promise<boole
     const timer = setTimeout(() => socket.destroy(), ANSWER_MS).unref();
     let isProven = false;
     socket.once("secureConnect", () => {
-      isProven = socket.authorized;
+      isProven = socket.authorized && fingerprint(socket.getPeerCertificate().raw) !== fingerprint(own);
       socket.destroy();
     });
     socket.on("error", () => {}); // "close" follows

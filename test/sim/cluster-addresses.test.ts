@@ -102,3 +102,15 @@ it("leaves the address of another card that an earlier version has kept", async 
   expect(known()).toEqual(before);
   expect(host.cluster!.status().state).toBe("following");
 });
+
+// The host waits seconds for answers from the other card, and decides afterwards.
+it.each([13_000, 14_000, 15_000, 16_000, 17_000, 18_000])("doesn't leave an address that has returned after %i ms", async (forMs) => {
+  await begin(false);
+  const host = hosts[1]!;
+  host.move(null);
+  await world.time.pass(forMs);
+  const hasLeft = moves(host).length > 0;
+  host.move(host.address);
+  await world.time.pass(30_000);
+  expect(moves(host)).toHaveLength(hasLeft ? 2 : 0);
+});

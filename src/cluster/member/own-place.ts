@@ -25,8 +25,11 @@ export interface OwnInterfaces {
   sourceTowards(others: readonly string[]): Promise<string | null>;
   /** Adds the same interface's address of the other family. */
   withOtherFamily(address: string): Promise<string[]>;
-  /** Reports whether a host of the cluster answers at the place, "192.0.2.1:7946", when connected to from the address. `authority`: PEM. */
-  isAnswered(from: string, place: string, authority: string): Promise<boolean>;
+  /**
+   * Reports whether another host of the cluster answers at the place, "192.0.2.1:7946", when connected to from the address. `trust`: the
+   * certificates of the authorities and of this host, as PEM.
+   */
+  isAnswered(from: string, place: string, trust: { readonly authority: string; readonly own: string }): Promise<boolean>;
 }
 
 export interface OwnPlaceOptions {
@@ -103,6 +106,8 @@ export class OwnPlace {
     const all = route === null || [...atHome, ...here].includes(route) ? own : [...own, route];
     const isOnly = own.length === 1 && all.length === 1;
     const answered = all.length === 0 || isOnly ? null : await this.#firstAnswered(all, nodes, self);
+    // An address may have returned while this host was waiting for answers.
+    if (own.length === 0 && (await interfaces.present([...addresses, ...home])).length > 0) return await this.find(store, self);
     this.#isConfirmed ||= isOnly || answered !== null;
     const chosen = answered ?? own[0] ?? null;
     if (chosen !== null) return await this.#settle(nodes, self, chosen);
@@ -155,9 +160,9 @@ export class OwnPlace {
     const last = this.#answers.get(all.join());
     if (last !== undefined && clock.monotonicMs() < last.untilMs) return last.address;
     const places = await this.#asked(nodes, self);
-    const authority = self.authorities.join("\n");
+    const trust = { authority: self.authorities.join("\n"), own: self.certificate };
     const isAnswered = async (from: string): Promise<boolean> =>
-      (await Promise.all(places.map((place) => interfaces.isAnswered(from, place, authority)))).includes(true);
+      (await Promise.all(places.map((place) => interfaces.isAnswered(from, place, trust)))).includes(true);
     const answers = await Promise.all(all.map(isAnswered));
     const first = answers.indexOf(true);
     // A busy host may have answered the better address too late.
