@@ -202,6 +202,8 @@ const endpoint = row({
   hasEnded: z.literal(true).exactOptional(),
   /** The sandbox's labels that the network's policies use; null: it has no such label. See `toldLabels`. */
   labels: z.record(z.string(), z.string().nullable()).exactOptional(),
+  /** Labels that may come from its image, and so only close it. See `toldDoubts`. */
+  doubtful: row({ labels: z.record(z.string(), z.string()), names: z.array(z.string()).readonly() }).exactOptional(),
   /** The service that it is a member of. Absent: none. */
   member: row({
     service: id,

@@ -94,7 +94,7 @@ export interface OwnEndpoint {
     EndpointRecord,
     "id" | "networkId" | "name" | "aliases" | "mac" | "ipv4" | "ipv6" | "interfaceName" | "requested"
   >;
-  readonly sandbox: Pick<SandboxRecord, "id" | "name" | "hostname" | "exposed" | "ports" | "sysctls">;
+  readonly sandbox: Pick<SandboxRecord, "id" | "name" | "hostname" | "exposed" | "ports" | "sysctls" | "doubtful">;
   /** Whether the sandbox's program has ended. */
   readonly hasEnded?: boolean;
   /** The sandbox's labels that the network's policies use. See `toldLabels`. */

@@ -90,6 +90,7 @@ import { discoveringNetworks } from "./views/discovery.ts";
 import { addressesOfService, doorSandboxes, doorService, isDoorInUse, serviceNamed, servicesWithDomains } from "./views/doors.ts";
 import { endsOfSandbox, judge, listEnds, openConnections, outsideName } from "./views/ends.ts";
 import { explain } from "./views/explain.ts";
+import { allLabelWarnings } from "./views/label-warnings.ts";
 import { inspectNetwork, listNetworks, withAllEndpoints } from "./views/networks.ts";
 import { listPolicies } from "./views/policy-effects.ts";
 import { routeNotes, routeWarnings } from "./views/range-routes.ts";
@@ -494,6 +495,7 @@ export class CnmController {
       ...(nat?.warnings ?? []),
       ...routeWarnings(this.#context),
       ...keyWarnings(this.#context),
+      ...allLabelWarnings(this.#context),
       ...(keys?.warnings ?? []),
     ];
   }

@@ -19,7 +19,7 @@ import { DockerApi, type DockerEvent, DockerRefusal } from "./api.ts";
 import type { StateAnswer } from "./engine-sleeper.ts";
 import { extraHosts } from "./extra-hosts.ts";
 import type { DockerHost } from "./host.ts";
-import { givenLabels, type LabelledContainer } from "./labels.ts";
+import { type LabelledContainer, sortLabels } from "./labels.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
 import { DockerSleeper } from "./sleeper.ts";
 import { serviceNames } from "./swarm.ts";
@@ -135,6 +135,15 @@ export class DockerContainers {
     return [...before].flatMap(([id, record]) => (records.network(id) === record && !this.#networkNames.has(id) ? [id] : []));
   }
 
+  /** Call this from time to time. Forgets the verdicts on the labels of containers that Docker no longer has. */
+  async forgetRemoved(): Promise<void> {
+    const { records } = this.#options;
+    const stopped = records.labelled.filter((id) => !this.#sandboxes.has(id));
+    if (!this.#isFollowing || stopped.length === 0) return;
+    const listed = new Set((await this.#api.get<{ Id: string }[]>("/containers/json?all=1")).map(({ Id }) => Id));
+    await Promise.all(stopped.filter((id) => !listed.has(id)).map((id) => records.setGivenLabels(id, null)));
+  }
+
   /** Asks Docker's API. Null: Docker isn't running, or doesn't answer, for example because it is starting. */
   async ask<T>(path: string): Promise<T | null> {
     return this.isDockerRunning ? await this.#api.get<T>(path).catch(() => null) : null;
@@ -206,7 +215,8 @@ export class DockerContainers {
     const { host, records } = this.#options;
     const answer = await this.#api.get<ContainerAnswer>(`/containers/${container}/json`);
     const { Name, Config, HostConfig, NetworkSettings } = answer;
-    const labels = await givenLabels(this.#api, answer, this.#options.log);
+    const sorted = await sortLabels(this.#api, records, container, answer);
+    const { labels } = sorted;
     const hosts = await extraHosts(this.#api, HostConfig?.ExtraHosts ?? []);
     const endpoint = records.endpoint(id);
     const view = host.sandboxes.list().find(({ sandbox }) => isOfDocker(sandbox) && sandbox.namespacePath === endpoint?.joined);
@@ -224,7 +234,7 @@ export class DockerContainers {
     // `docker ps` shows it, and Docker's own resolver answers to it. Without `--hostname`, it is the host name.
     const shownId = Config.Hostname === shortId(container) ? [] : [shortId(container)];
     const obstacle = await host.containers.describe(sandbox.id, {
-      ...{ name: bare(Name), hostname: Config.Hostname, labels, extraHosts: hosts },
+      ...{ name: bare(Name), hostname: Config.Hostname, ...sorted, extraHosts: hosts },
       ...{ network, aliases: [...new Set([...(Aliases ?? []), ...shownId, ...serviceNames(labels)])] },
     });
     if (obstacle === null) this.#unnamed.delete(id);

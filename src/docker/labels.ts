@@ -1,9 +1,13 @@
-// Finds the labels that a container got from the user who runs it. Docker lists them together with those of the image, whose author may
-// have chosen them to be admitted by a policy, to join a service, to claim a domain, or to answer for another container's name. So a label
-// with the same value as in the image doesn't count.
-import type { Logger } from "../base/log.ts";
-import { COMPOSE_LABELS } from "../controller/views/domain-labels.ts";
+// Tells the labels that a container got from its user from those that may come from its image. Docker lists them together, and the image's
+// author may have chosen them to be admitted by a policy, to join a service, to claim a domain, or to answer for another container's name.
+// So a label with the same value as in the image is doubtful (records/doubtful.ts), and so are all if the image can't be inspected.
+//
+// An image may go before its containers, as in `docker compose up --build`. Their labels never change, so the verdict is stored.
+import { COMPOSE_LABELS, ONE_OFF_LABEL, SERVICE_LABEL, serviceNameOf, wantsDomains } from "../controller/views/domain-labels.ts";
+import type { Doubtful } from "../records/doubtful.ts";
 import { type DockerApi, DockerRefusal } from "./api.ts";
+import type { DockerRecords } from "./records.ts";
+import { serviceNames } from "./swarm.ts";
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -11,7 +15,14 @@ export type Labels = Readonly<Record<string, string>>;
 const COMPOSE_HASH_LABEL = "com.docker.compose.config-hash";
 
 interface ImageAnswer {
+  readonly Architecture?: string;
+  readonly Variant?: string;
   readonly Config?: { readonly Labels?: Labels | null } | null;
+}
+
+interface Platform {
+  readonly architecture?: string;
+  readonly variant?: string;
 }
 
 export interface LabelledContainer {
@@ -19,29 +30,61 @@ export interface LabelledContainer {
   /** The image's id. */
   readonly Image: string;
   /** For an image with several platforms: the one that the container uses. */
-  readonly ImageManifestDescriptor?: { readonly platform?: object | null } | null;
+  readonly ImageManifestDescriptor?: { readonly platform?: Platform | null } | null;
   readonly Config: { readonly Labels: Labels | null };
 }
 
-/** Leaves out labels that the image has with the same value, because nobody can tell who set them. */
-export async function givenLabels(api: DockerApi, container: LabelledContainer, log: Logger): Promise<Labels> {
+export interface SortedLabels {
+  /** Those that the user has given. */
+  readonly labels: Labels;
+  readonly doubtful?: Doubtful;
+}
+
+/** `id`: Docker's id of the container. */
+export async function sortLabels(api: DockerApi, records: DockerRecords, id: string, container: LabelledContainer): Promise<SortedLabels> {
+  const all = container.Config.Labels ?? {};
+  if (Object.keys(all).length === 0) return { labels: {} };
+  let given = records.givenLabels(id) ?? null;
+  if (given === null) {
+    given = await givenKeys(api, container);
+    if (given !== null) await records.setGivenLabels(id, given);
+  }
+  const those = (areGiven: boolean): Labels =>
+    Object.fromEntries(Object.entries(all).filter(([key]) => (given?.includes(key) ?? false) === areGiven));
+  const [labels, others] = [those(true), those(false)];
+  if (Object.keys(others).length === 0) return { labels };
+  const sure = namesBy(container, labels);
+  return { labels, doubtful: { labels: others, names: namesBy(container, all).filter((name) => !sure.includes(name)) } };
+}
+
+/** The names that these labels give the container. Other hosts get them, so they have to be plain ones. */
+function namesBy({ Name }: LabelledContainer, labels: Labels): string[] {
+  const isMember = Boolean(labels[SERVICE_LABEL]) || wantsDomains({ engine: "docker", labels });
+  const names = [...(isMember ? [serviceNameOf({ name: Name, labels })] : []), ...serviceNames(labels)];
+  return [...new Set(names)].filter((name) => /^[\w.-]{1,255}$/.test(name));
+}
+
+/** Null: Docker doesn't say which labels the image has. */
+async function givenKeys(api: DockerApi, container: LabelledContainer): Promise<string[] | null> {
+  const image = await imageOf(api, container);
+  if (image === null) return null;
   const labels = Object.entries(container.Config.Labels ?? {});
-  if (labels.length === 0) return {};
-  const { platform } = container.ImageManifestDescriptor ?? {};
+  const ofImage = new Map(Object.entries(image.Config?.Labels ?? {}));
+  const given = labels.flatMap(([key, value]) => (ofImage.get(key) === value ? [] : key));
+  // Compose sets these for each container, and also writes its project and service into the images that it builds.
+  return given.includes(COMPOSE_HASH_LABEL) ? [...new Set([...given, ...COMPOSE_LABELS, ONE_OFF_LABEL])] : given;
+}
+
+async function imageOf(api: DockerApi, { Image, ImageManifestDescriptor }: LabelledContainer): Promise<ImageAnswer | null> {
+  const { platform } = ImageManifestDescriptor ?? {};
   const query = platform ? `?platform=${encodeURIComponent(JSON.stringify(platform))}` : "";
   try {
-    const { Config } = await api.get<ImageAnswer>(`/images/${container.Image}/json${query}`);
-    const ofImage = new Map(Object.entries(Config?.Labels ?? {}));
-    const isGiven = ([key, value]: readonly [string, string]): boolean => ofImage.get(key) !== value;
-    // Compose also writes its project and service into the images that it builds.
-    const isOfCompose = labels.some((label) => label[0] === COMPOSE_HASH_LABEL && isGiven(label));
-    return Object.fromEntries(labels.filter((label) => isGiven(label) || (isOfCompose && COMPOSE_LABELS.includes(label[0]))));
+    const image = await api.get<ImageAnswer>(`/images/${Image}/json${query}`);
+    // Before version 1.49 of its API, Docker ignores the query, and may describe another platform's image, which has labels of its own.
+    const differ = (one?: string, other?: string): boolean => Boolean(one && other) && one !== other;
+    return differ(image.Architecture, platform?.architecture) || differ(image.Variant, platform?.variant) ? null : image;
   } catch (error) {
-    if (!(error instanceof DockerRefusal)) throw error;
-    log.warn(
-      { container: container.Name, reason: error.message },
-      "ignoring all labels of a container, because Docker doesn't say which of them come from its image: create the container again from an image that still exists",
-    );
-    return {};
+    if (error instanceof DockerRefusal) return null;
+    throw error;
   }
 }

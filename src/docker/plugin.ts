@@ -152,6 +152,7 @@ export class DockerPlugin {
       await networks.removeLeft();
       await records.forgetOthers(new Set(host.networks.list().map(({ id }) => id)));
       await addresses.compare();
+      await containers.forgetRemoved();
     };
     this.#looks = repeat(look, lookMs, (error) =>
       log.warn({ err: error }, "cannot check Docker's containers and networks: retrying within a minute"),

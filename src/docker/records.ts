@@ -38,6 +38,8 @@ export type DockerEndpoint = Readonly<z.infer<typeof endpoint>>;
 /** By the id of the Weft network. */
 const chosen = z.object({ addresses: z.array(z.string()) });
 const released = z.object({ groups: z.array(z.array(z.string())) });
+/** By Docker's id of a container: the keys of the labels that come from its user. */
+const given = z.object({ keys: z.array(z.string()) });
 /** If there are more, the oldest are forgotten. */
 const CHOSEN_MAX = 1000;
 
@@ -49,6 +51,7 @@ export class DockerRecords {
   readonly #networks = new Map<string, DockerNetwork>();
   readonly #endpoints = new Map<string, DockerEndpoint>();
   readonly #chosen = new Map<string, readonly string[]>();
+  readonly #given = new Map<string, readonly string[]>();
   readonly #released = new Map<string, ReleasedAddresses>();
   /** IPv4 addresses by the IPv6 address that was assigned with them. */
   readonly #partners = new Map<string, string>();
@@ -63,6 +66,7 @@ export class DockerRecords {
         if (key.startsWith("network/")) records.#networks.set(id, readBy(network, value));
         else if (key.startsWith("endpoint/")) records.#endpoints.set(id, readBy(endpoint, value));
         else if (key.startsWith("chosen/")) records.#chosen.set(id, readBy(chosen, value).addresses);
+        else if (key.startsWith("given/")) records.#given.set(id, readBy(given, value).keys);
         else if (key.startsWith("released/")) records.#released.set(id, new ReleasedAddresses(readBy(released, value).groups));
       } catch {
         // Docker removes a network that it can't use, and recreates endpoints when the container next starts.
@@ -125,6 +129,23 @@ export class DockerRecords {
     else this.#endpoints.set(id, record);
     if (record !== null && record.ipv4 !== "" && record.ipv6 !== "") this.#partners.set(record.ipv6, record.ipv4);
     return this.#write(endpointKey(id), record);
+  }
+
+  /** The keys of the container's labels that come from its user. Undefined: that isn't known. */
+  givenLabels(container: string): readonly string[] | undefined {
+    return this.#given.get(container);
+  }
+
+  /** The containers for which that is known. They may be stopped. */
+  get labelled(): readonly string[] {
+    return [...this.#given.keys()];
+  }
+
+  /** `keys` null: the container was removed. */
+  async setGivenLabels(container: string, keys: readonly string[] | null): Promise<void> {
+    await this.#write(`given/${container}`, keys && { keys });
+    if (keys === null) this.#given.delete(container);
+    else this.#given.set(container, keys);
   }
 
   /** Reports whether a user chose the address for a container, which may be stopped. */

@@ -7,6 +7,7 @@ import type { Declaration, RuleDeclaration } from "../datapath/declarations.ts";
 import { addressBits, parseAddress } from "../net/address.ts";
 import type { PolicyPeer, PolicyPorts, PolicyRecord, PolicyRule } from "../records/policies.ts";
 import { partsOf } from "./blocks.ts";
+import { closingInDoubt } from "./doubts.ts";
 import { Selection } from "./selection.ts";
 import { isMeantNetwork, type SandboxPeer, type Station, type StationNetwork } from "./stations.ts";
 import { ANY_PORT } from "./words.ts";
@@ -36,6 +37,8 @@ function kept<K extends object, V>(map: WeakMap<K, V>, key: K, make: () => V): V
 export function policiesOn(policies: Policies, direction: Direction, station: Station): Policies {
   const byStation = kept(closing, policies, () => new WeakMap());
   return kept(byStation, station, () => {
+    if (station.doubtful !== undefined)
+      return { ingress: closingInDoubt(policies, "ingress", station), egress: closingInDoubt(policies, "egress", station) };
     const selecting = kept(subjects, policies, () => new Selection(policies, ({ subject }) => subject)).of(station);
     const of = (one: Direction): Policies => selecting.filter((policy) => policy[one] !== undefined);
     return { ingress: of("ingress"), egress: of("egress") };

@@ -1,4 +1,5 @@
 // The sandboxes that selectors of policies select.
+import type { Doubtful } from "../records/doubtful.ts";
 import { type LabelExpression, labelKeys, negatedKeys, type PolicyPeer, type PolicyRecord, type Selector } from "../records/policies.ts";
 
 /** A sandbox on a network, on this host or another, or the address of a service. */
@@ -6,8 +7,13 @@ export interface Station {
   readonly isService: boolean;
   /** Its own first, then its aliases, and those of its service. */
   readonly names: readonly string[];
-  /** Null: it has no such label. Undefined: its host hasn't reported the label, so nothing that depends on the label selects it. */
+  /**
+   * Null: it has no such label. Undefined: its host hasn't reported the label, or it is doubtful, so nothing that depends on the label
+   * selects it.
+   */
   readonly label: (key: string) => string | null | undefined;
+  /** Policies still close it because of these (doubts.ts). */
+  readonly doubtful?: Doubtful;
   readonly addresses: readonly string[];
 }
 
@@ -53,7 +59,14 @@ export const isSelected = (
   Object.entries(labels).every(([key, value]) => label(key) === value) &&
   expressions.every((one) => holds(one, label(one.key)));
 
-function holds({ operator, values }: LabelExpression, value: string | null | undefined): boolean {
+/** The selector's labels and expressions, all as expressions. */
+export const conditionsOf = ({ labels = {}, expressions = [] }: Selector): LabelExpression[] => [
+  ...Object.entries(labels).map(([key, value]): LabelExpression => ({ key, operator: "In", values: [value] })),
+  ...expressions,
+];
+
+/** Reports whether a label with this value, as in Station, satisfies the expression. */
+export function holds({ operator, values }: LabelExpression, value: string | null | undefined): boolean {
   if (value === undefined) return false;
   switch (operator) {
     case "In":

@@ -189,6 +189,7 @@ const storedSandbox = z.object({
     .nullable()
     .default(null),
   engine: z.enum(ENGINES).exactOptional(),
+  doubtful: z.object({ labels: texts, names: z.array(z.string()) }).exactOptional(),
   isUnnamed: z.literal(true).exactOptional(),
   container: z.object({ id: z.string(), inode: z.number().int(), boot: z.string() }).exactOptional(),
   egress: z.array(z.string()).exactOptional(),

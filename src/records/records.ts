@@ -1,7 +1,9 @@
 // The objects of the container network model as they are stored. These records survive a restart, and every forwarding table, rule and DNS
 // answer is computed from them. They are plain data and depend on no other part of the daemon.
+
 import type { Domain } from "../net/domain.ts";
 import type { Exposed, Protocol } from "../net/port-spec.ts";
+import type { Doubtful } from "./doubtful.ts";
 import type { PolicyRecord } from "./policies.ts";
 
 /** 64 hexadecimal digits. */
@@ -171,6 +173,8 @@ export interface SandboxRecord {
   readonly namespacePath: string;
   readonly stack: Stack;
   readonly labels: Readonly<Record<string, string>>;
+  /** Further labels of a container, which may come from its image. */
+  readonly doubtful?: Doubtful;
   /** Whether it is removed when its program ends or the daemon stops (`run --rm`). */
   readonly removeOnExit: boolean;
   readonly dns: DnsSettings;

@@ -50,6 +50,31 @@ it("are closed by policies of the network, by their names and labels", async () 
   await host.docker("network", "rm", "shop");
 });
 
+it("stay closed if their image has the same labels, or is gone", async () => {
+  await host.docker("network", "create", "-d", "weft", "--subnet", "10.89.0.0/24", "shop");
+  const shop = (await host.weft("network", "ls", "--format", "{{.Name}}")).split("\n").find((name) => name.startsWith("docker-"))!;
+  await host.weft("policy", "allow", "-y", "--network", shop, "--from", "app=web", "--to", "app=db");
+  await host.docker("start", "guest", "--network", "shop");
+  await host.command("commit", "--change", "LABEL app=db", "guest", "db-image");
+  await host.command("commit", "--change", "LABEL stage=test", "guest", "web-image");
+  await host.command("run", "-d", "--name", "db", "--network", "shop", "--ip", "10.89.0.20", "--label", "app=db", "db-image");
+  await host.command("run", "-d", "--name", "web", "--network", "shop", "--label", "app=web", "web-image");
+  const isClosed = async (): Promise<void> => {
+    await eventually("web's label is known", async () => (await ping("web", "10.89.0.20")) === 0);
+    expect(await ping("guest", "10.89.0.20")).toBe(1);
+    expect((await host.weft("status")).match(/labels of container \w+ grant nothing/g)).toEqual(["labels of container db grant nothing"]);
+  };
+  await isClosed();
+  await host.command("stop", "-t", "0", "db", "web");
+  await host.command("rmi", "-f", "db-image", "web-image");
+  host.killWeft();
+  await host.startWeft();
+  await host.command("start", "db", "web");
+  await isClosed();
+  for (const name of ["db", "web", "guest"]) await host.docker("remove", name);
+  await host.docker("network", "rm", "shop");
+});
+
 it("reach what the option names once they have asked for it", async () => {
   await host.weft("network", "create", "--subnet", "10.85.0.0/24", "-o", "weft.egress=web", "cell");
   const options = ["--subnet", "10.85.0.0/24", "--ipam-driver", "weft", "--ipam-opt", "weft.network=cell", "-o", "weft.network=cell"];

@@ -90,7 +90,7 @@ describe("labels of a container's image", () => {
     expect(await described()).toHaveProperty("labels", {});
   });
 
-  it("can't be told from others if the image is gone, so none counts", async () => {
+  it("can't be told from others if the image is gone, so none grants anything", async () => {
     await run("guest", { Labels: labels }, {}, { Image: "sha256:2" });
     expect(await described()).toEqual({ labels: {}, aliases: ["www"], service: undefined });
   });

@@ -347,7 +347,10 @@ export class Member {
     const { store, log, timers } = this.#options;
     const { self } = this.membership;
     const failed = (error: Error): void => log.warn({ err: error }, "cannot publish this host's endpoints on the cluster's networks");
-    const publisher = new Publisher({ node: self.id, host, pools, call: this.call, failed });
+    const publisher = new Publisher({
+      ...{ node: self.id, host, pools, call: this.call, failed },
+      policiesOf: (network) => this.replica.networks.get(network)?.policies,
+    });
     this.#host = host;
     this.#publisher = publisher;
     this.#unwatch = publisher.follow(store);

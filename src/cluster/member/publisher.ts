@@ -4,7 +4,9 @@
 //   a new manager, a failure, now and then ─> all rows, which the manager compares with those it has
 import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../base/errors.ts";
+import { type Doubtful, toldDoubts } from "../../records/doubtful.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
+import type { PolicyRecord } from "../../records/policies.ts";
 import type { Id } from "../../records/records.ts";
 import { ENDPOINT_PREFIX, NETWORK_PREFIX, SANDBOX_PREFIX } from "../../store/keys.ts";
 import type { Store } from "../../store/store.ts";
@@ -18,6 +20,7 @@ export interface PublisherOptions {
   readonly host: ClusterHost;
   readonly pools: ClusterPools;
   readonly call: <T>(request: (link: ManagerLink) => Promise<T>) => Promise<T>;
+  readonly policiesOf: (network: Id) => readonly PolicyRecord[] | undefined;
   readonly failed: (error: Error) => void;
 }
 
@@ -116,17 +119,19 @@ export class Publisher {
 
   /** The current rows. Rows of unchanged records are reused. */
   #rows(networks?: ReadonlySet<Id>): Map<Id, Published> {
-    const { node, host } = this.#options;
+    const { node, host, policiesOf } = this.#options;
     const rows = new Map<Id, Published>();
     for (const own of host.ownEndpoints(networks)) {
       const before = this.#published.get(own.endpoint.id);
+      const doubtful = toldDoubts(policiesOf(own.endpoint.networkId), own.sandbox.doubtful);
       const isSame =
         before?.endpoint === own.endpoint &&
         before.sandbox === own.sandbox &&
         before.hasEnded === own.hasEnded &&
         isDeepStrictEqual(before.labels, own.labels) &&
+        isDeepStrictEqual(before.row.doubtful, doubtful) &&
         isDeepStrictEqual(before.member, own.member);
-      rows.set(own.endpoint.id, isSame ? before : { ...own, row: endpointRow(node, own) });
+      rows.set(own.endpoint.id, isSame ? before : { ...own, row: endpointRow(node, own, doubtful) });
     }
     return rows;
   }
@@ -177,7 +182,9 @@ export class Publisher {
   }
 }
 
-function endpointRow(node: NodeId, { endpoint, sandbox, hasEnded = false, labels, member }: OwnEndpoint): EndpointRow {
+function endpointRow(node: NodeId, { endpoint, sandbox, hasEnded = false, labels, member }: OwnEndpoint, doubtful?: Doubtful): EndpointRow {
+  // Null would say that it lacks the label, for which a policy may admit it.
+  const sure = Object.entries(labels ?? {}).filter(([key, value]) => value !== null || !Object.hasOwn(sandbox.doubtful?.labels ?? {}, key));
   const { id, networkId, name, aliases, mac, ipv4, requested } = endpoint;
   return {
     ...{ id, networkId, node, name, sandboxId: sandbox.id, hostname: sandbox.hostname, aliases: [...aliases] },
@@ -187,7 +194,8 @@ function endpointRow(node: NodeId, { endpoint, sandbox, hasEnded = false, labels
       ...sandbox.ports.map(({ protocol, port, count }) => ({ protocol, first: port, last: port + count - 1 })),
     ],
     ...(hasEnded ? { hasEnded } : {}),
-    ...(labels === undefined ? {} : { labels }),
+    ...(sure.length === 0 ? {} : { labels: Object.fromEntries(sure) }),
+    ...(doubtful === undefined ? {} : { doubtful }),
     ...(member === null ? {} : { member }),
   };
 }

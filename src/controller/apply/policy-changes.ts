@@ -24,6 +24,10 @@ export function followPolicies(context: Pick<ApplyContext, "inputs" | "state">):
     if (!key.startsWith(prefix)) continue;
     for (const member of state.membersOfService(key.slice(prefix.length))) if (hasPolicies(context, member)) concerned.add(member.id);
   }
+  // The same goes for containers whose doubtful labels name a service.
+  if ([...inputs.records].some((key) => key.startsWith(prefix))) {
+    for (const one of state.sandboxes.values()) if (one.doubtful?.names.length && hasPolicies(context, one)) concerned.add(one.id);
+  }
   for (const id of concerned) {
     noteRecord(inputs, sandboxKey(id), state.sandboxes.get(id));
     for (const endpoint of state.endpointsOfSandbox(id)) noteRecord(inputs, endpointKey(endpoint.id), endpoint);

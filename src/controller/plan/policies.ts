@@ -5,6 +5,7 @@ import { bareAddress } from "../../net/text.ts";
 import { type Direction, policiesOn, policyGroups } from "../../policy/policies.ts";
 import { type Need, needsOf, overShare, policiesWithout } from "../../policy/shares.ts";
 import type { Station, StationNetwork } from "../../policy/stations.ts";
+import type { Doubtful } from "../../records/doubtful.ts";
 import type { PolicyRecord } from "../../records/policies.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
@@ -124,7 +125,23 @@ const stationsHere = ({ state }: Pick<Records, "state">, network: Id): Station[]
 
 export function ownStation({ state }: Pick<Records, "state">, sandbox: SandboxRecord, endpoint: EndpointRecord): Station {
   const service = state.services.get(sandbox.service?.id ?? "");
-  return kept(ownStations, endpoint, [sandbox, service], () => makeStation(sandbox, endpoint, service));
+  const claimed = claimedServices({ state }, sandbox);
+  const make = (): Station => withDoubts(makeStation(sandbox, endpoint, service), sandbox.doubtful, claimed);
+  return kept(ownStations, endpoint, [sandbox, service, claimed.length, ...claimed], make);
+}
+
+/** The services that doubtful labels name. The container isn't a member, but what closes and limits members applies to it too. */
+export const claimedServices = ({ state }: Pick<Records, "state">, { doubtful }: Pick<SandboxRecord, "doubtful">): ServiceRecord[] =>
+  (doubtful?.names ?? []).flatMap((name) => state.serviceByName(name) ?? []);
+
+function withDoubts(station: Station, doubtful: Doubtful | undefined, claimed: readonly ServiceRecord[] = []): Station {
+  if (doubtful === undefined) return station;
+  const { labels, names } = doubtful;
+  return {
+    ...station,
+    label: (key) => station.label(key) ?? (Object.hasOwn(labels, key) ? undefined : station.label(key)),
+    doubtful: { labels, names: [...names, ...claimed.flatMap(namesOfService)] },
+  };
 }
 
 function makeStation(sandbox: SandboxRecord, endpoint: EndpointRecord, service: ServiceRecord | undefined): Station {
@@ -142,7 +159,7 @@ function makeStation(sandbox: SandboxRecord, endpoint: EndpointRecord, service: 
 }
 
 export const remoteStation = (row: EndpointRow, service: ServiceRecord | undefined): Station =>
-  kept(remoteStations, row, [service], () => makeRemoteStation(row, service));
+  kept(remoteStations, row, [service], () => withDoubts(makeRemoteStation(row, service), row.doubtful));
 
 function makeRemoteStation(row: EndpointRow, service: ServiceRecord | undefined): Station {
   const { name, aliases, labels } = row;

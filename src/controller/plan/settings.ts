@@ -5,7 +5,7 @@ import type { SandboxRecord } from "../../records/records.ts";
 import { BANDWIDTH_LABEL, EGRESS_ADDRESS_LABEL, type SettingLabel, settingOf } from "../../records/settings.ts";
 import type { ViewContext } from "../state/context.ts";
 import type { EndpointView } from "./endpoints.ts";
-import { addressesOf } from "./policies.ts";
+import { addressesOf, claimedServices } from "./policies.ts";
 import { translationOf } from "./publications.ts";
 
 type Records = Pick<ViewContext, "state">;
@@ -23,8 +23,14 @@ export function settingOfSandbox<Label extends SettingLabel>(
 export const canBeLimited = ({ stack, machine }: SandboxRecord): boolean => machine === undefined && ["own", "given"].includes(stack.kind);
 
 /** Bytes per second in each direction. Null: it has no limit. */
-export const bandwidthOf = (context: Records, sandbox: SandboxRecord): number | null =>
-  canBeLimited(sandbox) ? (settingOfSandbox(context, sandbox, BANDWIDTH_LABEL) ?? null) : null;
+export function bandwidthOf(context: Records, sandbox: SandboxRecord): number | null {
+  if (!canBeLimited(sandbox)) return null;
+  // Labels that may come from an image can lower the service's limit, but not raise it.
+  const others = BANDWIDTH_LABEL in sandbox.labels ? [] : [sandbox.doubtful, ...claimedServices(context, sandbox)];
+  const rates = [settingOfSandbox(context, sandbox, BANDWIDTH_LABEL), ...others.map((one) => settingOf(BANDWIDTH_LABEL, one?.labels))];
+  const set = rates.filter((rate) => rate !== undefined);
+  return set.length === 0 ? null : Math.min(...set);
+}
 
 /** The sandbox's addresses that leave with another address of the host than their networks'. */
 export function departuresOf(

@@ -11,8 +11,8 @@ export async function followBandwidths(context: Context, isFirst = false): Promi
   const { state, bandwidths, locks } = context;
   for (const id of bandwidths.keys()) if (!state.sandboxes.has(id)) bandwidths.delete(id);
   for (const found of [...state.sandboxes.values()]) {
-    const { id, name, service, engine, labels } = found;
-    if (service === null && labels[BANDWIDTH_LABEL] === undefined && !bandwidths.has(id)) continue;
+    const { id, name, service, engine, labels, doubtful } = found;
+    if (service === null && labels[BANDWIDTH_LABEL] === undefined && doubtful === undefined && !bandwidths.has(id)) continue;
     const isUnknown = isFirst && engine !== "cni" && state.services.get(service?.id ?? "")?.cluster === true;
     if (!isUnknown && bandwidthOf(context, found) === (bandwidths.get(id) ?? null)) continue;
     await locks.run([exclusive(sandboxLock({ id }))], async () => {

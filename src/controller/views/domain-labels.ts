@@ -16,7 +16,7 @@ export const MADE_LABEL = "weft.from-labels";
 
 /** Together, they name the service of a Compose file. */
 export const COMPOSE_LABELS = ["com.docker.compose.project", "com.docker.compose.service"];
-const ONE_OFF_LABEL = "com.docker.compose.oneoff";
+export const ONE_OFF_LABEL = "com.docker.compose.oneoff";
 const SWARM_LABEL = "com.docker.swarm.service.name";
 const NAME_MAX = 63;
 

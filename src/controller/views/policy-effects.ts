@@ -1,7 +1,8 @@
 // What policies do to the sandboxes of a network, for users who are about to change them.
 import { isMeant } from "../../policy/decide.ts";
+import { isSubject } from "../../policy/doubts.ts";
 import { type Direction, policiesOn } from "../../policy/policies.ts";
-import { isSelected, type Station, type StationNetwork, stationsOf } from "../../policy/stations.ts";
+import { type Station, type StationNetwork, stationsOf } from "../../policy/stations.ts";
 import type { PolicyPeer, PolicyRecord } from "../../records/policies.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { stationNetwork } from "../plan/policies.ts";
@@ -53,7 +54,7 @@ export function listPolicies(context: ViewContext, reference?: string): ListedPo
     return network.policies.map((policy) => ({
       ...{ network, policy },
       closes: stations
-        .filter((station) => isSelected(policy.subject, station))
+        .filter((station) => isSubject(policy.subject, station))
         .map(nameOf)
         .sort(),
     }));
@@ -69,7 +70,7 @@ export function policyWarnings(context: Records, network: NetworkRecord, names: 
     const peers = [...ingress, ...egress].flatMap((rule) => rule.peers);
     const missing = peers.some((peer) => peer.kind === "sandboxes" && stationsOf(peer, own, others).length === 0);
     return [
-      ...(own.stations().some((station) => isSelected(subject, station))
+      ...(own.stations().some((station) => isSubject(subject, station))
         ? []
         : [`policy ${name} has no effect yet: it selects no sandbox on network ${network.name}`]),
       ...(missing ? [`policy ${name} refers to sandboxes that don't exist yet`] : []),

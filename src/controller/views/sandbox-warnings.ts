@@ -6,6 +6,7 @@ import { roamingObstacles, sharedNames } from "../plan/other-hosts.ts";
 import { publishWarnings } from "../plan/publications.ts";
 import type { ViewContext } from "../state/context.ts";
 import { firewallWarnings } from "./firewalls.ts";
+import { labelWarnings } from "./label-warnings.ts";
 import { unseenProgram } from "./membership.ts";
 import { serviceOf } from "./services.ts";
 import { settingWarnings } from "./settings.ts";
@@ -22,5 +23,6 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
     ...sharedNames(context, sandbox),
     ...roamingObstacles(context, sandbox),
     ...settingWarnings(context, sandbox),
+    ...labelWarnings(context, sandbox),
   ];
 }

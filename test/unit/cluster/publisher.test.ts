@@ -20,6 +20,7 @@ class Bench {
         }),
     } as Pick<ManagerLink, "publish"> as ManagerLink;
     this.publisher = new Publisher({
+      policiesOf: () => undefined,
       node: "a",
       host: { ownEndpoints: () => [...this.own.values()], ownAddresses: () => [] } as unknown as ClusterHost,
       pools: { publishing: (publish: (held: []) => Promise<void>) => publish([]) } as unknown as ClusterPools,

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../../base/errors.ts";
 import type { ExtraHost, Id, SandboxRecord } from "../../../records/records.ts";
+import { SETTING_LABELS } from "../../../records/settings.ts";
 import { endpointKey, sandboxKey } from "../../../store/keys.ts";
 import { refreshLinkingSandboxes } from "../../apply/sandboxes.ts";
 import { settleRest } from "../../apply/settle.ts";
@@ -11,7 +12,7 @@ import { exclusive, sandboxLock } from "../../state/locks.ts";
 import { checkName } from "../../state/names.ts";
 import { refuseTakenName } from "../../views/sandboxes.ts";
 
-export interface ContainerDescription extends Pick<SandboxRecord, "name" | "hostname" | "labels"> {
+export interface ContainerDescription extends Pick<SandboxRecord, "name" | "hostname" | "labels" | "doubtful"> {
   /** Other names that the network's members can use for it. */
   readonly aliases: readonly string[];
   readonly network: Id;
@@ -24,14 +25,19 @@ export interface ContainerDescription extends Pick<SandboxRecord, "name" | "host
  * name, or has ended.
  */
 export async function describeContainer(context: Context, id: Id, description: ContainerDescription): Promise<string | null> {
-  const { hostname, labels, aliases, network, extraHosts = [] } = description;
+  const { hostname, labels, doubtful, aliases, network, extraHosts = [] } = description;
   const obstacle = await context.locks.run([exclusive(`sandbox-name/${description.name}`), exclusive(sandboxLock({ id }))], async () => {
     const sandbox = context.state.sandboxes.get(id);
     if (sandbox === undefined) return null;
     const refused = refusal(context, sandbox, description.name);
     const name = refused === null ? description.name : sandbox.name;
-    const { isUnnamed: _, ...known } = sandbox;
-    const described: SandboxRecord = { ...known, name, hostname, labels: { ...labels }, extraHosts: [...extraHosts] };
+    const { isUnnamed: _, doubtful: __, ...known } = sandbox;
+    // The engine is asked again after each restart of the daemon, and doesn't know about `weft sandbox update`.
+    const settings = Object.entries(sandbox.labels).filter(([key]) => SETTING_LABELS.some((one) => one === key));
+    const described: SandboxRecord = {
+      ...{ ...known, name, hostname, labels: { ...labels, ...Object.fromEntries(settings) }, extraHosts: [...extraHosts] },
+      ...(doubtful && { doubtful }),
+    };
     const endpoints = context.state.endpointsOfSandbox(id).map((endpoint) => ({
       before: endpoint,
       after: {
