@@ -1,4 +1,5 @@
 // Answers the controller's questions about other hosts from this host's copy of the rows. view.ts describes each of them.
+import { isDoor, mayBeDoor } from "../records/doors.ts";
 import type { Id } from "../records/records.ts";
 import { PARTS } from "./features.ts";
 import type { Member } from "./member/member.ts";
@@ -25,7 +26,16 @@ export class OtherHosts {
 
   membersOf(serviceId: Id): readonly EndpointRow[] {
     const self = this.#member?.membership.self.id;
-    return [...(this.#member?.replica.membersOf(serviceId) ?? [])].filter(({ node }) => node !== self);
+    const rows = [...(this.#member?.replica.membersOf(serviceId) ?? [])].filter(({ node }) => node !== self);
+    const service = this.#member?.replica.services.get(serviceId)?.service;
+    return service !== undefined && isDoor(service) ? rows.map((row) => this.#asDoor(row)) : rows;
+  }
+
+  /** A host gets no visitors by claiming to have a door. One whose door was just turned off keeps its open connections. */
+  #asDoor(row: EndpointRow): EndpointRow {
+    const host = this.node(row.node);
+    if (row.member?.state !== "serving" || (host !== undefined && mayBeDoor(host))) return row;
+    return { ...row, member: { ...row.member, state: "draining", failure: "its host may not run a door" } };
   }
 
   otherNodes(): readonly NodeRow[] {

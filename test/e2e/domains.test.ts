@@ -126,6 +126,14 @@ it("says where a member listens if the domain leads elsewhere", async () => {
 
 const hasKeys = ({ stateDir }: Daemon): boolean => readFileSync(join(stateDir, "store.lmdb"), "latin1").includes("doors/copy/");
 
+it("sends no visitor to a worker that makes itself a door", async () => {
+  const server = [process.execPath, "-e", "for (const port of [80, 443]) require('http').createServer((_, to) => to.end()).listen(port)"];
+  await b.must("run", "-qd", "--name", "false-door", "--label", "weft.door=x", "--service", "door", "--", ...server);
+  await expect.poll(() => a.must("service", "inspect", "door")).toContain("its host may not run a door");
+  await serving(a, "door", "door-a");
+  await b.must("rm", "-f", "false-door");
+});
+
 it("gives keys to a worker only when it is told to run a door", async () => {
   expect([hasKeys(b), hasKeys(c)]).toEqual([false, false]);
   await a.must("node", "update", "--door", "on", "b");

@@ -17,6 +17,7 @@ import { type Allowed, ANY_PORT, allowedFor, mayAsk, type Ports, readEgress, rea
 import type { ExtraHost, Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { isEgress, policyOf } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
+import { withoutFalseDoor } from "./door-name.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { isInside } from "./inside.ts";
 import { type ClosingPolicies, closingPolicies, hasIngressPolicy } from "./policies.ts";
@@ -218,9 +219,9 @@ function addressesOfCaller(context: Records & Pick<ViewContext, "cluster">, sand
       const sandbox = state.sandboxes.get(sandboxId ?? "");
       return (sandbox !== undefined && hasName([sandbox.name], name)) || hasName(aliases, name);
     });
-    const remote = (cluster?.endpointsOf(id) ?? []).filter(
-      (row) => !isOfHost(row) && (hasName([row.name], name) || hasName(row.aliases, name)),
-    );
+    const remote = (cluster?.endpointsOf(id) ?? [])
+      .map((row) => withoutFalseDoor(context, row))
+      .filter((row) => !isOfHost(row) && (hasName([row.name], name) || hasName(row.aliases, name)));
     return [...others.flatMap((one) => (one.sandboxId === null ? [] : state.endpointsOfSandbox(one.sandboxId))), ...remote];
   });
   const service = [...state.services.values()].find((one) => hasName([one.name, ...one.aliases], name));
@@ -229,7 +230,7 @@ function addressesOfCaller(context: Records & Pick<ViewContext, "cluster">, sand
       ? []
       : [
           ...state.membersOfService(service.id).flatMap(({ id }) => state.endpointsOfSandbox(id)),
-          ...(cluster?.membersOf(service.id) ?? []),
+          ...(cluster?.membersOf(service.id) ?? []).filter((row) => withoutFalseDoor(context, row).member !== undefined),
         ];
   return [...callers, ...members].flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].flatMap((text) => (text ? bareAddress(text) : [])));
 }

@@ -16,6 +16,7 @@ import type { ClusterHost, ClusterView, NodeAction, OwnEndpoint } from "../../..
 import { formatPrefix, parsePrefix } from "../../../net/prefix.ts";
 import { bareAddress } from "../../../net/text.ts";
 import { toldLabels } from "../../../policy/stations.ts";
+import { DOOR, mayBeDoor } from "../../../records/doors.ts";
 import { type Id, type NetworkRecord, type PublishedPort, sharedPart } from "../../../records/records.ts";
 import { remoteDeclarations } from "../../apply/other-hosts.ts";
 import { refusedPorts, retryPorts } from "../../apply/service-ports.ts";
@@ -132,6 +133,7 @@ export class ClusterFollower implements ClusterHost {
       // Only managers take over services.
       due.all ||= isSelf && before?.role !== after?.role;
       if (before?.availability !== after?.availability) inputs.changed(`cluster.node ${id}`);
+      if ((before !== null && mayBeDoor(before)) !== (after !== null && mayBeDoor(after))) this.#doorChanged(id);
       if (isDraining(before) !== isDraining(after)) this.#drainChanged();
       if (before !== null && before.drain?.state !== "drained" && after?.drain?.state === "drained")
         this.#report("drained", after.id, after.name);
@@ -155,6 +157,14 @@ export class ClusterFollower implements ClusterHost {
 
   #distancesChanged(): void {
     for (const isEncrypted of ["", " false", " true", " undefined"]) this.#context.inputs.changed(`cluster.distances${isEncrypted}`);
+  }
+
+  /** Only doors on hosts that may run one count. */
+  #doorChanged(host: NodeId): void {
+    const { inputs, state } = this.#context;
+    const door = state.serviceByName(DOOR);
+    inputs.changed(`cluster.node ${host}`);
+    if (door !== undefined) inputs.changed(`cluster.membersOf ${door.id}`);
   }
 
   /** A draining host leaves services to hosts that aren't. */
