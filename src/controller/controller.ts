@@ -57,7 +57,7 @@ import { pruneNetworks, removeUserNetwork } from "./changes/networks/removal.ts"
 import { addPeer, removePeer } from "./changes/peers.ts";
 import { createSandbox } from "./changes/sandboxes/create.ts";
 import { removeSandbox } from "./changes/sandboxes/removal.ts";
-import { programStarted, removeUnusedTransient, removeWhenEnded } from "./changes/sandboxes/transient.ts";
+import { programStarted, removeUnusedTransient, removeWhenEnded, whileHeld } from "./changes/sandboxes/transient.ts";
 import { renameSandbox, updateSandbox } from "./changes/sandboxes/update.ts";
 import { createService, removeUserService, updateService } from "./changes/services/change.ts";
 import { checkDoorService, closeDoorService, openDoorService } from "./changes/services/door.ts";
@@ -257,6 +257,7 @@ const DOORS = {
   addressesOfService,
   service: doorService,
   sandboxes: doorSandboxes,
+  whileHeld,
   checkService: checkDoorService,
   openService: openDoorService,
   closeService: closeDoorService,

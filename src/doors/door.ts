@@ -13,7 +13,7 @@ import { sandboxExitPath, sandboxLogPath } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
 import { processOf, SANDBOX_ID_VARIABLE } from "../netns/process.ts";
 import type { ProgramHost } from "../netns/programs.ts";
-import { startShim } from "../netns/shim.ts";
+import { type Detached, type ShimFailure, startShim } from "../netns/shim.ts";
 import { DOOR, DOOR_LABELS, DOOR_NETWORK } from "../records/doors.ts";
 import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
 import { policyOf } from "../records/roles.ts";
@@ -47,7 +47,7 @@ export interface DoorOptions {
   readonly socket: string;
   readonly user: User;
   readonly log: Logger;
-  /** Called when a door that was replaced has ended. */
+  /** Called when a door that was replaced has ended, or one was removed. */
   readonly changed: () => void;
 }
 
@@ -168,21 +168,33 @@ export class Door {
     this.#starts = { stamp, count: count + 1, atMs: nowMs };
   }
 
-  async #start(sandbox: SandboxRecord, caddy: Caddy, config: Json): Promise<void> {
-    const { controller, programs, own, stateDir, socket, user, log } = this.#options;
-    const { id, name, namespacePath } = sandbox;
+  /** Returns null if the sandbox is gone: its removal may be what has ended the last Caddy. */
+  async #launch(sandbox: SandboxRecord, caddy: Caddy): Promise<Detached | ShimFailure | null> {
+    const { controller, programs, own, stateDir, socket, user } = this.#options;
+    const { id, namespacePath } = sandbox;
     const folder = this.#folderOf(sandbox);
-    const admin = new CaddyAdmin(folder);
-    this.#countStart(sandbox, caddy);
-    // A killed daemon may have started one without storing that.
-    await programs.kill(id, [], sandbox.program?.supervisor ?? null);
-    furnish(folder, user, { "start.json": JSON.stringify(INITIAL_CONFIG) });
-    await own.change([{ key: STARTED + id, before: own.get(STARTED + id), after: caddy.stamp }]);
-    const started = await startShim({
-      ...{ namespacePath, argv: [caddy.path, ...RUN], cwd: folder, input: "null", hidden: [socket], ...(user && { user }) },
-      env: { ...ENVIRONMENT, [SANDBOX_ID_VARIABLE]: id },
-      output: { logPath: sandboxLogPath(stateDir, id), logBytes: LOG_BYTES, exitPath: sandboxExitPath(stateDir, id) },
+    let started: Detached | ShimFailure | null = null;
+    await controller.doors.whileHeld(id, async () => {
+      this.#countStart(sandbox, caddy);
+      // A killed daemon may have started one without storing that.
+      await programs.kill(id, [], sandbox.program?.supervisor ?? null);
+      furnish(folder, user, { "start.json": JSON.stringify(INITIAL_CONFIG) });
+      await own.change([{ key: STARTED + id, before: own.get(STARTED + id), after: caddy.stamp }]);
+      started = await startShim({
+        ...{ namespacePath, argv: [caddy.path, ...RUN], cwd: folder, input: "null", hidden: [socket], ...(user && { user }) },
+        env: { ...ENVIRONMENT, [SANDBOX_ID_VARIABLE]: id },
+        output: { logPath: sandboxLogPath(stateDir, id), logBytes: LOG_BYTES, exitPath: sandboxExitPath(stateDir, id) },
+      });
     });
+    return started;
+  }
+
+  async #start(sandbox: SandboxRecord, caddy: Caddy, config: Json): Promise<void> {
+    const { controller, log } = this.#options;
+    const { id, name } = sandbox;
+    const admin = new CaddyAdmin(this.#folderOf(sandbox));
+    const started = await this.#launch(sandbox, caddy);
+    if (started === null) return this.#options.changed();
     this.#failure = "pid" in started ? null : whyNotStarted(caddy, started);
     if (!("pid" in started)) throw unavailable(this.#failure!);
     const process = processOf(started.pid);

@@ -1,5 +1,6 @@
 // Records the processes of sandboxes, and kills them when the sandbox is removed. stop.ts ends them gracefully.
 import { forbidden } from "../../../base/errors.ts";
+import { isDoor } from "../../../records/doors.ts";
 import type { SandboxRecord } from "../../../records/records.ts";
 import { sandboxKey } from "../../../store/keys.ts";
 import { isRunning } from "../../plan/programs.ts";
@@ -37,4 +38,12 @@ export async function endProgram({ programs }: Pick<Context, "programs">, sandbo
   }
   const { process, supervisor } = sandbox.program!;
   await programs.kill(sandbox.id, process === null ? [] : [process], supervisor);
+}
+
+/**
+ * Kills what was started in the sandbox while it was being removed, or too late to be recorded. Call this when its namespace is deleted, so
+ * that nothing can start afterwards. Without `force`, this only concerns programs that Weft starts by itself.
+ */
+export async function endLatecomers({ programs }: Pick<Context, "programs">, sandbox: SandboxRecord, force: boolean): Promise<void> {
+  if (isDoor(sandbox) || sandbox.asleep?.way === "stop" || (force && !sandbox.removeOnExit)) await programs?.kill(sandbox.id, [], null);
 }

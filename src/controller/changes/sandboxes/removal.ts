@@ -19,7 +19,7 @@ import { findSandbox, heldSandbox, stackInode } from "../../views/sandboxes.ts";
 import { kindOf } from "../../views/sleep.ts";
 import { leaveUnused } from "../endpoints/host.ts";
 import { releaseAddresses } from "../endpoints/reserve.ts";
-import { endProgram } from "./programs.ts";
+import { endLatecomers, endProgram } from "./programs.ts";
 
 /** With `force`, ends the sandbox's program, and removes the sandbox even if part of it can't be withdrawn. */
 export async function removeSandbox(context: Context, reference: string, force: boolean): Promise<SandboxRecord> {
@@ -53,6 +53,7 @@ export async function removeSandbox(context: Context, reference: string, force: 
           if (!force && hasStack) throw error;
           context.log("warn", "sandbox removed by force", { name: sandbox.name, error: (error as Error).message });
         }
+        if (sandbox.stack.kind === "own") await endLatecomers(context, sandbox, force);
       },
       commit: () => commit(context, [], [sandboxKey(id), ...ids.map(endpointKey)]),
       restore: () => attempt(context, `restoring sandbox ${sandbox.name}`, () => applySandbox(context, sandbox, endpoints)),

@@ -11,6 +11,12 @@ import { findSandbox, heldSandbox } from "../../views/sandboxes.ts";
 import { noteProgram } from "./programs.ts";
 import { removeSandbox } from "./removal.ts";
 
+/** Runs `start` unless the sandbox is removed first. A removal waits for it, and so finds the program that it starts. */
+export const whileHeld = (context: Context, id: Id, start: () => Promise<void>): Promise<void> =>
+  context.locks.run([exclusive(sandboxLock({ id }))], async () => {
+    if (context.state.sandboxes.has(id)) await start();
+  });
+
 /** Records the processes of a program that was started in the sandbox, and watches them. */
 export async function programStarted(context: Context, reference: string, started: StartedProgram): Promise<SandboxRecord> {
   const { id } = findSandbox(context, reference);
