@@ -4,7 +4,7 @@ import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import { WeftError } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import { decodeText, textLines } from "../base/text-input.ts";
-import { domainText, parseDomains } from "../net/domain.ts";
+import { domainText, isPrivateName, parseDomains } from "../net/domain.ts";
 import { UsageError } from "./errors.ts";
 import { readSecretFile } from "./secret-file.ts";
 import type { CliSession } from "./session.ts";
@@ -48,6 +48,11 @@ export function announceDomains(session: CliSession, added: readonly Domain[]): 
   const places = added.map(({ name = "", path = "" }) => `https://${domainText({ name, path })}`);
   const opens = places.length === 1 ? "opens when its certificate is" : "open when their certificates are";
   session.report(`${someOf(places)} ${opens} there: see \`weft domain ls\``);
+  const hidden = added.flatMap(({ name = "" }) => (isPrivateName(name) ? domainText({ name, path: "" }) : []));
+  if (hidden.length === 0) return;
+  session.report(
+    `only visitors that the setting door.private allows reach ${someOf([...new Set(hidden)])}: by default, those with local addresses`,
+  );
 }
 
 /** For `service inspect`. */

@@ -234,6 +234,16 @@ export const schema = z.strictObject({
         .array(z.union([z.cidrv4(), z.cidrv6(), address], { error: 'must be an address or a subnet: "192.0.2.0/24"' }))
         .default([])
         .describe("addresses and subnets of proxies in front of this host's door, whose X-Forwarded-For it believes"),
+      private: z
+        .array(
+          z.union([z.literal("local"), z.cidrv4(), z.cidrv6(), address], {
+            error: 'must be "local", an address or a subnet: "192.0.2.0/24"',
+          }),
+        )
+        .default(["local"])
+        .describe(
+          "addresses and subnets that may visit private names at this host's door; local: private addresses, the hosts and their LANs",
+        ),
       uid: z
         .int()
         .min(1)

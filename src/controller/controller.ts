@@ -87,7 +87,16 @@ import { auditHost, configureAgain } from "./upkeep/repair.ts";
 import { type RestoreReport, restore } from "./upkeep/restore.ts";
 import { type EngineTask, hasContainerEnded, refuseContainer } from "./views/containers.ts";
 import { discoveringNetworks } from "./views/discovery.ts";
-import { addressesOfService, doorSandboxes, doorService, isDoorInUse, serviceNamed, servicesWithDomains } from "./views/doors.ts";
+import {
+  addressesOfService,
+  attachedHere,
+  doorSandboxes,
+  doorService,
+  gapsByLabels,
+  isDoorInUse,
+  serviceNamed,
+  servicesWithDomains,
+} from "./views/doors.ts";
 import { endsOfSandbox, judge, listEnds, openConnections, outsideName } from "./views/ends.ts";
 import { explain } from "./views/explain.ts";
 import { allLabelWarnings } from "./views/label-warnings.ts";
@@ -257,6 +266,8 @@ const DOORS = {
   addressesOfService,
   service: doorService,
   sandboxes: doorSandboxes,
+  attached: attachedHere,
+  gapsByLabels,
   whileHeld,
   checkService: checkDoorService,
   openService: openDoorService,

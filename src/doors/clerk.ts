@@ -78,7 +78,7 @@ export class Clerk {
     return Math.max(0, Math.min(...wanted.map(nextMs)) - nowMs());
   }
 
-  /** A certificate is renewed when a third of its time is left, as Let's Encrypt advises. */
+  /** A certificate is renewed when a third of its time is left: Let's Encrypt's advice for clients that don't ask it when (ARI). */
   #isDue(rows: Certificates, name: string): boolean {
     const held = rows.forName(name);
     if (held === undefined) return true;

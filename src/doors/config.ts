@@ -1,17 +1,21 @@
 // What leads where, and the certificates for it, as the configuration of a door: JSON for Caddy 2.8 or newer. By default, Caddy looks after
 // certificates. A door doesn't: it writes no key, asks no authority, and logs no visitor.
 //
-// One server has both ports. A request passes its routes in order: challenges, the site that it belongs to, the redirect to HTTPS, the
-// service's guard, and one of three proxies, which all sites share.
-import { compareText } from "../base/text.ts";
-import { isWildcard } from "../net/domain.ts";
+// One server has both ports. A request passes its routes in order: challenges, the site that it belongs to, who may visit that,
+// redirects, the checks of its path, the service's guard, and one of three proxies, which all sites share.
+import { isPrivateName } from "../net/domain.ts";
+import { byPrecedence } from "../records/domains.ts";
 import type { Json } from "../store/store.ts";
+import { depthOf, judgedRoutes, pathRoutes } from "./ambiguous.ts";
 import { INITIAL_CONFIG } from "./caddy.ts";
 import type { Pair } from "./certificates.ts";
-import { answer, guardRoute, type Route } from "./guards.ts";
+import { guardRoute } from "./guards.ts";
+import { FORWARDED, UNFORGED } from "./headers.ts";
+import { answer, type Route } from "./routes.ts";
 import type { Site, Sites } from "./sites.ts";
+import { enclosureRoute, privateRoute } from "./visitors.ts";
 
-export interface DoorSettings extends Pick<Sites, "sites" | "guards"> {
+export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosures"> {
   readonly certificates: readonly Pair[];
   /** Names that have a certificate now. Others get 503 by HTTP and a TLS alert by HTTPS. */
   readonly ready: ReadonlySet<string>;
@@ -21,40 +25,30 @@ export interface DoorSettings extends Pick<Sites, "sites" | "guards"> {
   readonly hasHttp3: boolean;
   /** Proxies in front whose X-Forwarded-For counts: prefixes. */
   readonly trust: readonly string[];
+  /** Who may visit private names: prefixes. */
+  readonly insiders: readonly string[];
 }
 
 export const NOTHING_HERE = "Nothing is here by this name.";
 
 const redirectTo = (place: string): Json => ({ handler: "static_response", status_code: 308, headers: { Location: [place] } });
 
-/** The first match counts: exact names before wildcards, longer paths before shorter ones. */
-const byPrecedence = (a: Site, b: Site): number =>
-  Number(isWildcard(a.name)) - Number(isWildcard(b.name)) || b.path.length - a.path.length || compareText(a.name + a.path, b.name + b.path);
-
 /** Not Caddy's `path`, which ignores case: /s and /S may belong to different services. */
 const below = (path: string): string =>
   `^${path.replace(/[^\w/]/g, (character) => `\\x{${character.codePointAt(0)!.toString(16)}}`)}(?:/|$)`;
 
-/** Notes where the request leads, for the proxies and for texts. */
+/** Notes where the request leads, for the routes that follow and for texts. */
 function siteRoute(site: Site, isReady: boolean): Route {
   const { name, path, dial, protocol, redirect, service, wakeTimeoutMs } = site;
   const wakes = wakeTimeoutMs === undefined ? {} : { wakes: `${wakeTimeoutMs}ms` };
-  const handle =
+  const way =
     redirect !== null
-      ? redirectTo(`https://${redirect}{http.request.uri}`)
-      : {
-          handler: "vars",
-          service,
-          callee: service,
-          dial: dial ?? "",
-          protocol: dial === null ? "none" : protocol,
-          ready: isReady,
-          ...wakes,
-        };
+      ? { protocol: "redirect", redirect }
+      : { callee: service, dial: dial ?? "", protocol: dial === null ? "none" : protocol, ready: isReady, ...wakes };
   return {
     group: "site",
     match: [{ host: [name], ...(path === "" ? {} : { path_regexp: { pattern: below(path) } }) }],
-    handle: [handle],
+    handle: [{ handler: "vars", service, private: isPrivateName(name), depth: depthOf(site), ...way }],
   };
 }
 
@@ -76,19 +70,11 @@ const LEAVING: Route = {
  */
 const PLAIN = { protocol: "http", not: [{ header: { "X-Forwarded-Proto": ["https"] } }] };
 
-const SECURE: readonly Route[] = [
+const REDIRECTS: readonly Route[] = [
+  { match: [{ vars: { protocol: ["redirect"] } }], handle: [redirectTo("https://{http.vars.redirect}{http.request.uri}")] },
   { match: [{ ...PLAIN, vars: { ready: ["true"] } }], handle: [redirectTo("https://{http.request.host}{http.request.uri}")] },
   { match: [{ ...PLAIN, vars: { ready: ["false"] } }], handle: [answer(503, "{http.request.host} has no certificate yet")] },
 ];
-
-/** What only proxies in front may say. Caddy itself replaces X-Forwarded-For, -Host and -Proto alone. */
-const unforged = (trust: readonly string[]): Route => ({
-  ...(trust.length === 0 ? {} : { match: [{ not: [{ remote_ip: { ranges: trust } }] }] }),
-  handle: [{ handler: "headers", request: { delete: ["Forwarded", "X-Forwarded-*", "X-Real-Ip"] } }],
-});
-
-/** Members get exactly one address, so nothing that the client wrote before it can be taken for the client's. */
-const FORWARDED = { "X-Forwarded-For": ["{http.vars.client_ip}"], "X-Real-Ip": ["{http.vars.client_ip}"], "X-Forwarded-Proto": ["https"] };
 
 const proxy = (match: Route, transport: Route, retries = 0): Route => ({
   match: [match],
@@ -119,10 +105,13 @@ function proxies(wakes?: string): Route[] {
 }
 
 /** What `POST /load` gets, and `GET /config/` answers. */
-export function doorConfig({ sites, guards, certificates, ready, challenge, hasHttp3, trust }: DoorSettings): Json {
+export function doorConfig(settings: DoorSettings): Json {
+  const { sites, guards, enclosures, certificates, ready, challenge, hasHttp3, trust, insiders } = settings;
   const door = {
     listen: [":80", ":443"],
     protocols: ["h1", "h2", ...(hasHttp3 ? ["h3"] : [])],
+    // The default from Caddy 2.9 on. Before that, a client that never ends its headers keeps its connection for ever.
+    read_header_timeout: "1m",
     automatic_https: { disable: true },
     tls_connection_policies: [{}],
     ...(trust.length === 0 ? {} : { trusted_proxies: { source: "static", ranges: trust }, trusted_proxies_strict: 1 }),
@@ -130,9 +119,13 @@ export function doorConfig({ sites, guards, certificates, ready, challenge, hasH
       LEAVING,
       ...(challenge === null || challenge.names.length === 0 ? [] : [challengeRoute(challenge)]),
       ...[...sites].sort(byPrecedence).map((site) => siteRoute(site, ready.has(site.name))),
-      ...SECURE,
-      unforged(trust),
-      ...guards.map((guard) => guardRoute(guard, FORWARDED)),
+      ...enclosures.map(enclosureRoute),
+      ...(sites.some(({ name }) => isPrivateName(name)) ? [privateRoute(insiders)] : []),
+      ...REDIRECTS,
+      ...pathRoutes(sites),
+      ...judgedRoutes(guards.flatMap(({ service, auth }) => (auth === null ? [] : service))),
+      UNFORGED,
+      ...guards.map(guardRoute),
       ...[...new Set(sites.flatMap(({ wakeTimeoutMs }) => wakeTimeoutMs ?? []))].flatMap((ms) => proxies(`${ms}ms`)),
       ...proxies(),
       { match: [{ vars: { protocol: ["none"] } }], handle: [answer(503, "{http.vars.service} has no address yet")] },

@@ -176,7 +176,10 @@ export class Doors implements DoorHost {
     const isAsked = cluster.self !== null && cluster.nodes().some(({ isSelf, node }) => isSelf && node.labels[DOOR_LABEL] === "on");
     const lack = lackOfCaddy(hosts) ?? (isAsked && !isUsable(keeper.caddy?.version) ? installCaddy(hosts, ({ isSelf }) => isSelf) : null);
     const isBesidePackage = existsSync(PACKAGE_SERVICE) && controller.warnings().some((text) => text.includes(`of service ${DOOR} can't`));
-    return [...keeper.troubles, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : []), ...domainWarnings(domains)];
+    return [
+      ...[...keeper.troubles, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : [])],
+      ...[...domainWarnings(domains), ...controller.doors.gapsByLabels()],
+    ];
   }
 
   /** For `weft service inspect`. */

@@ -1,30 +1,57 @@
 // `--password` and `--auth` as routes of a door. Both tell members who the visitor is, in headers that visitors can't set themselves.
 import type { Json } from "../store/store.ts";
+import { ANONYMOUS, FORWARDED, IDENTITY } from "./headers.ts";
+import { answer, type Route } from "./routes.ts";
 import type { Guard } from "./sites.ts";
 
-export type Route = { readonly [key: string]: Json };
+/** No real user has this name. With its colon it has three bytes, so its base64 can stand before any other. */
+const NOBODY = "##";
+const BASIC = "^(?i:basic) ";
+/** "$2b$10$": the part of a bcrypt hash that says how long a check takes. Salt and result follow. */
+const [COST_LENGTH, HASH_LENGTH] = [7, 60];
 
-/** Those of Authelia and tinyauth, and of oauth2-proxy. */
-const IDENTITY = [
-  ...["User", "Groups", "Email", "Name"].map((name) => `Remote-${name}`),
-  ...["User", "Groups", "Email", "Preferred-Username"].map((name) => `X-Auth-Request-${name}`),
-];
+const base64 = (text: string): string => Buffer.from(text, "latin1").toString("base64");
 
-/** CGI and its heirs make the same variable of Remote_User and Remote-User. */
-const ANONYMOUS = { handler: "headers", request: { delete: ["Remote-*", "Remote_*", "X-Auth-*", "X-Auth_*", "X_Auth*"] } };
-
-export const answer = (status: number, body: string): Json => ({ handler: "static_response", status_code: status, body: `${body}\n` });
-
-/** `forwarded`: the headers that say where a request comes from. */
-export const guardRoute = ({ service, passwords, auth }: Guard, forwarded: Route): Route => ({
+export const guardRoute = ({ service, passwords, auth }: Guard): Route => ({
   match: [{ vars: { service: [service] } }],
-  handle: [ANONYMOUS, ...passwordHandlers(service, passwords), ...(auth === null ? [] : authHandlers(auth, forwarded))],
+  handle: [ANONYMOUS, ...passwordHandlers(service, passwords), ...(auth === null ? [] : authHandlers(auth))],
+});
+
+/** A pattern for the base64 of all texts that begin with "USER:". Its last character may also have bits of the password. */
+export function credentialsOf(user: string): string {
+  const length = Math.ceil(((user.length + 1) * 8) / 6);
+  const starts = Array.from({ length: 16 }, (_, high) => base64(`${user}:${String.fromCharCode(high << 4)}`).slice(0, length));
+  return `${starts[0]!.slice(0, -1).replaceAll("+", "\\+")}[${[...new Set(starts.map((start) => start.at(-1)))].join("")}]`;
+}
+
+/**
+ * Caddy checks unknown users against a hash of its own, which takes a second. So their credentials become a password of NOBODY. That takes
+ * as long as any wrong password, and the time doesn't tell which users exist.
+ */
+const unknownUsers = (users: readonly string[]): Json => ({
+  handler: "subroute",
+  routes: [
+    // This joins several headers into one. Otherwise the pattern could match the second, while Caddy checks the first.
+    { handle: [{ handler: "headers", request: { set: { Authorization: ["{http.request.header.Authorization}"] } } }] },
+    {
+      match: [{ not: [{ header_regexp: { Authorization: { pattern: `${BASIC}(?:${users.map(credentialsOf).join("|")})` } } }] }],
+      handle: [
+        {
+          handler: "headers",
+          request: { replace: { Authorization: [{ search_regexp: BASIC, replace: `Basic ${base64(`${NOBODY}:`)}` }] } },
+        },
+      ],
+    },
+  ],
 });
 
 function passwordHandlers(realm: string, passwords: Guard["passwords"]): Json[] {
-  const accounts = Object.entries(passwords).map(([username, password]) => ({ username, password }));
-  if (accounts.length === 0) return [];
+  const real = Object.entries(passwords).map(([username, password]) => ({ username, password }));
+  if (real.length === 0) return [];
+  // Its result is all zeros, which no known password gives.
+  const accounts = [...real, { username: NOBODY, password: real[0]!.password.slice(0, COST_LENGTH).padEnd(HASH_LENGTH, ".") }];
   return [
+    unknownUsers(Object.keys(passwords)),
     // Without the cache, each request would cost a run of bcrypt.
     { handler: "authentication", providers: { http_basic: { realm, accounts, hash: { algorithm: "bcrypt" }, hash_cache: {} } } },
     { handler: "headers", request: { delete: ["Authorization"], set: { "Remote-User": ["{http.auth.user.id}"] } } },
@@ -32,7 +59,7 @@ function passwordHandlers(realm: string, passwords: Guard["passwords"]): Json[] 
 }
 
 /** A status of 2xx lets the request pass. Any other answer goes to the visitor, such as a redirect to a login page. */
-function authHandlers({ service, dial, path, wakeTimeoutMs }: NonNullable<Guard["auth"]>, forwarded: Route): Json[] {
+function authHandlers({ service, dial, path, wakeTimeoutMs }: NonNullable<Guard["auth"]>): Json[] {
   if (dial === null) return [answer(503, `${service} doesn't exist, so nobody is let in`)];
   const copy = (name: string): Route => {
     const value = `{http.reverse_proxy.header.${name}}`;
@@ -44,10 +71,15 @@ function authHandlers({ service, dial, path, wakeTimeoutMs }: NonNullable<Guard[
     {
       handler: "reverse_proxy",
       upstreams: [{ dial }],
-      ...(wakeTimeoutMs !== undefined && { transport: { protocol: "http", dial_timeout: `${wakeTimeoutMs}ms` } }),
+      transport: {
+        protocol: "http",
+        // Up to 2.11.4, Caddy may dial a spare connection to the member instead, and then ask that (caddyserver/caddy#7859).
+        keep_alive: { enabled: false },
+        ...(wakeTimeoutMs !== undefined && { dial_timeout: `${wakeTimeoutMs}ms` }),
+      },
       // The visitor's query would otherwise be taken for options of the check.
       rewrite: { method: "GET", uri: path.includes("?") ? path : `${path}?` },
-      headers: { request: { set: { ...forwarded, ...original } } },
+      headers: { request: { set: { ...FORWARDED, ...original } } },
       handle_response: [{ match: { status_code: [2] }, routes: [{ handle: [{ handler: "vars" }] }, ...IDENTITY.map(copy)] }],
     },
     { handler: "vars", callee: "{http.vars.service}" },

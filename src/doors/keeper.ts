@@ -19,6 +19,7 @@ import type { ControllerEvent } from "../controller/types.ts";
 import type { ProgramHost } from "../netns/programs.ts";
 import { hasDomains } from "../records/domains.ts";
 import { isDoor } from "../records/doors.ts";
+import type { ServiceRecord } from "../records/records.ts";
 import { order } from "./acme.ts";
 import { type Caddy, findCaddy, isUsable, type User, userWith } from "./caddy.ts";
 import { Certificates, type Held, type Pair } from "./certificates.ts";
@@ -28,7 +29,8 @@ import { Door, type WantedDoor } from "./door.ts";
 import type { HostRows } from "./host-rows.ts";
 import { clerkOf, clusterHosts, type DoorHostView, keeperOf, loneHost } from "./hosts.ts";
 import { KeyCopies } from "./key-copies.ts";
-import { sitesOf } from "./sites.ts";
+import { type Sites, sitesOf } from "./sites.ts";
+import { privateVisitors } from "./visitors.ts";
 
 /** For what has no event: a new Caddy, the end of a certificate, something to try again. */
 const ROUND_MS = 5000;
@@ -241,7 +243,7 @@ export class Keeper {
     const sites = sitesOf(controller.doors, this.#door.joined);
     const thumbprint = rows.publicPart("account");
     const settings = {
-      ...{ ...sites, certificates: [...pairs.values()], trust: config.door.trust },
+      ...{ ...sites, certificates: [...pairs.values()], trust: config.door.trust, insiders: this.#insiders(service, sites) },
       hasHttp3: service.ports.some(({ protocol }) => protocol === "udp"),
       ready: new Set(names.filter((name) => pairs.has(rows.forName(name)?.id ?? ""))),
       challenge: thumbprint === null ? null : { thumbprint, names: names.filter((name) => needsChallenge(name, rows.forName(name))) },
@@ -253,6 +255,19 @@ export class Keeper {
       caddy: isUsable(this.caddy?.version) ? this.caddy : null,
       config: doorConfig(settings),
     };
+  }
+
+  /** Visitors may come through any host of the cluster, so the surroundings of all count. */
+  #insiders(door: ServiceRecord, { networks }: Sites): string[] {
+    const { controller, cluster, config } = this.#options;
+    const here = controller.doors.attached();
+    const nodes = this.isShared ? cluster.nodes().map(({ node }) => node) : [];
+    const joined = [...networks, ...controller.doors.addressesOfService(door.id).map(({ network }) => network)];
+    const subnets = joined.flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet));
+    return privateVisitors(config.door.private, {
+      attached: [...here.subnets, ...nodes.flatMap(({ attached = [] }) => attached)],
+      own: [...here.addresses, ...nodes.flatMap(({ addresses }) => addresses), ...subnets, ...config.door.trust],
+    });
   }
 
   /** By the ids of the certificates. */

@@ -25,11 +25,19 @@ export interface Guard {
   readonly auth: { readonly service: string; readonly dial: string | null; readonly path: string; readonly wakeTimeoutMs?: number } | null;
 }
 
+/** An internal network that a door is on. */
+export interface Enclosure {
+  readonly subnets: readonly string[];
+  /** The names of the services that are on it. */
+  readonly services: readonly string[];
+}
+
 export interface Sites {
   readonly sites: readonly Site[];
   readonly guards: readonly Guard[];
   /** The networks that a door has to be on. */
   readonly networks: readonly NetworkRecord[];
+  readonly enclosures: readonly Enclosure[];
   /** All that a door may reach, in the words of `--egress`. */
   readonly egress: readonly string[];
 }
@@ -66,7 +74,14 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>): Sites {
       auth === undefined ? null : { ...auth, ...(judge && waits(judge)), dial: judge && dial(judge, auth.port ?? httpPort(judge)) };
     if (asked !== null || Object.keys(passwords).length > 0) guards.push({ service: name, passwords, auth: asked });
   }
-  return { sites, guards, networks: [...networks.values()], egress: dials.size === 0 ? ["none"] : [...dials].sort() };
+  const enclosures = [...networks.values()].filter(({ internal }) => internal).map((network) => enclosureOf(services, network));
+  return { sites, guards, enclosures, networks: [...networks.values()], egress: dials.size === 0 ? ["none"] : [...dials].sort() };
+}
+
+function enclosureOf(services: Services, { id, ipam }: NetworkRecord): Enclosure {
+  const isOnIt = (service: ServiceRecord): boolean => services.addressesOfService(service.id).some(({ network }) => network.id === id);
+  const inside = services.servicesWithDomains().filter(isOnIt);
+  return { subnets: ipam.map(({ subnet }) => subnet), services: inside.map(({ name }) => name) };
 }
 
 /** A VIP only leads to the members on its network, and a service that moves to another network has none there at first. */

@@ -1,6 +1,7 @@
 // What follows from the domains of services.
 import { alreadyExists, type WeftError } from "../base/errors.ts";
-import { type Domain, domainText, isSamePlace } from "../net/domain.ts";
+import { compareText } from "../base/text.ts";
+import { covers, type Domain, domainText, isSamePlace, isWildcard } from "../net/domain.ts";
 import type { ServiceRecord } from "./records.ts";
 
 const HTTP_PORT = 80;
@@ -29,4 +30,40 @@ export function takenDomain(before: ServiceRecord | null, after: ServiceRecord, 
     );
   }
   return undefined;
+}
+
+/** A path that leads to another service than the rest of its name, and so lacks the password or login that the rest has. */
+export interface Gap {
+  readonly domain: Domain;
+  readonly service: ServiceRecord;
+  /** The service that would get these requests otherwise. */
+  readonly guarded: ServiceRecord;
+  readonly warning: string;
+}
+
+const isGuarded = ({ passwords, auth }: ServiceRecord): boolean => passwords !== undefined || auth !== undefined;
+
+/** The first match counts: exact names before wildcards, longer paths before shorter ones. */
+export const byPrecedence = (a: Pick<Domain, "name" | "path">, b: Pick<Domain, "name" | "path">): number =>
+  Number(isWildcard(a.name)) - Number(isWildcard(b.name)) || b.path.length - a.path.length || compareText(a.name + a.path, b.name + b.path);
+
+export function gapsAmong(services: readonly ServiceRecord[]): Gap[] {
+  if (!services.some(isGuarded)) return [];
+  const all = services.flatMap((service) => (service.domains ?? []).map((domain) => ({ domain, service })));
+  const divided = new Set(all.flatMap(({ domain: { name, path } }) => (path === "" ? [] : name)));
+  const sites = all.filter(({ domain: { name } }) => divided.has(name) || isWildcard(name));
+  sites.sort((a, b) => byPrecedence(a.domain, b.domain));
+  return sites.flatMap(({ domain, service }, at): Gap[] => {
+    if (domain.path === "" || domain.redirect !== null || service.passwords !== undefined) return [];
+    const isAround = ({ name, path }: Domain): boolean => covers(name, domain.name) && `${domain.path}/`.startsWith(`${path}/`);
+    const around = sites.find((other, place) => place > at && isAround(other.domain));
+    if (around === undefined || !isGuarded(around.service)) return [];
+    const hasPassword = around.service.passwords !== undefined;
+    if (!hasPassword && service.auth !== undefined) return [];
+    const [what, sent, flag] = hasPassword ? ["password", "that password", "--password-add"] : ["login", "its cookies", "--auth"];
+    const warning =
+      `${domainText(domain)} leads to service ${service.name} without the ${what} of ${domainText(around.domain)}, and browsers send it ${sent}: ` +
+      `unless you want that, protect service ${service.name} with ${flag}, or use another name`;
+    return [{ domain, service, guarded: around.service, warning }];
+  });
 }

@@ -8,6 +8,8 @@ export const DOOR_LABELS = { [DOOR_LABEL]: "managed" };
 /** The name of the service, and the alias that doors have on other networks. */
 export const DOOR = "door";
 export const DOOR_NETWORK = "doors";
+/** In the setting `door.private`: private addresses, the hosts and their LANs. */
+export const LOCAL_VISITORS = "local";
 
 /** Reports whether the sandbox, service or network is the front door's. A container's labels may come from its image, and don't count. */
 export const isDoor = ({ labels, engine }: Pick<SandboxRecord, "labels" | "engine">): boolean =>

@@ -2,6 +2,7 @@
 //
 //   /bytes/N   N bytes, in pieces with pauses if the query has `ms`
 //   /verify    as a service for --auth: 200 with the cookie in=1, otherwise a redirect
+//   /refuse    the same: 401, with the JSON below
 //   /page      HTML with a websocket, for browsers
 //   others     JSON with what the member has seen of the request
 import { createHash } from "node:crypto";
@@ -32,6 +33,7 @@ async function serve(request, response) {
   }
   if (!pathname.startsWith("/bytes/")) {
     const { method, url, headers, httpVersion } = request;
+    if (pathname === "/refuse") response.statusCode = 401;
     return void response.end(JSON.stringify({ member, method, url, headers, httpVersion, bytes }));
   }
   for (let left = Number(pathname.slice("/bytes/".length)); left > 0; left -= PIECE_BYTES) {

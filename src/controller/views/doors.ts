@@ -1,13 +1,16 @@
 // What the front door (src/doors) needs to know about services, and what keeps it from reaching their members.
 import { listWords } from "../../base/text.ts";
+import { isPrivateName } from "../../net/domain.ts";
+import { formatPrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
-import { hasDomains, portOf } from "../../records/domains.ts";
+import { gapsAmong, hasDomains, portOf } from "../../records/domains.ts";
 import { DOOR, DOOR_LABEL, DOOR_LABELS, DOOR_NETWORK, isDoor } from "../../records/doors.ts";
 import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isEncrypted } from "../plan/peers.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import type { ServiceAddress } from "../types.ts";
+import { labelledDomains } from "./domain-labels.ts";
 import { refusedBy } from "./explain.ts";
 
 type Records = Pick<ViewContext, "state" | "pending">;
@@ -37,6 +40,12 @@ export const doorSandboxes = ({ state, pending }: Records): SandboxRecord[] =>
     .filter((one) => isDoor(one) && one.labels[DOOR_LABEL] === DOOR_LABELS[DOOR_LABEL] && !pending.has(one.id))
     .sort((a, b) => (a.createdAt < b.createdAt ? -1 : 1));
 
+/** This host's addresses and subnets, apart from Weft's networks. */
+export const attachedHere = ({ attached }: Pick<ViewContext, "attached">): Record<"subnets" | "addresses", readonly string[]> => ({
+  subnets: attached.subnets.map(formatPrefix),
+  addresses: attached.addresses,
+});
+
 /** One VIP for each of the service's networks, by the network's name. */
 export function addressesOfService({ state, cluster }: Pick<ViewContext, "state" | "cluster">, id: Id): ServiceAddress[] {
   const endpoints = [...state.membersOfService(id).flatMap((one) => state.endpointsOfSandbox(one.id)), ...(cluster?.membersOf(id) ?? [])];
@@ -60,6 +69,8 @@ export function domainWarnings(context: ViewContext, service: ServiceRecord, mem
     ...networks.flatMap((network) => closedNetwork(network, ports[0]!) ?? []),
     ...members.flatMap((member) => ports.flatMap((port) => closedMember(context, member, port) ?? [])),
     ...missingJudge(context, service),
+    ...gapsOf(context, service),
+    ...openToAll(service),
   ];
 }
 
@@ -87,6 +98,25 @@ function closedMember(context: ViewContext, member: SandboxRecord, port: number)
   }
   return null;
 }
+
+/** Without root, all clients of a published port have this host's address. */
+const openToAll = ({ name, domains = [], passwords, auth }: ServiceRecord): string[] =>
+  process.env.WEFT_ROOTLESS === undefined || passwords || auth || !domains.some((domain) => isPrivateName(domain.name))
+    ? []
+    : [
+        `without root, the door doesn't see visitors' addresses, so anyone who reaches this host can open the private names of service ${name}: add a password`,
+      ];
+
+const gapsOf = ({ state }: Records, { id }: ServiceRecord): string[] =>
+  gapsAmong([...state.services.values()]).flatMap(({ service, guarded, warning }) =>
+    [service.id, guarded.id].includes(id) ? warning : [],
+  );
+
+/** For `weft status`: whoever starts a container with the label sees no warnings of commands. */
+export const gapsByLabels = (context: Records): string[] =>
+  gapsAmong(servicesWithDomains(context)).flatMap(({ domain, service, warning }) =>
+    labelledDomains(service).includes(domain) ? warning : [],
+  );
 
 const missingJudge = (context: Records, { name, auth }: ServiceRecord): string[] =>
   auth === undefined || serviceNamed(context, auth.service) !== null

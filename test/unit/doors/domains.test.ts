@@ -137,6 +137,28 @@ describe("services with domains", () => {
     });
   });
 
+  it("say who reaches a private name", async () => {
+    const { stderr } = await weft("service", "update", "--domain-add", "shop.internal", "web");
+    expect(stderr).toContain("only visitors that the setting door.private allows reach shop.internal");
+  });
+
+  it.each([
+    ["password", "shop.example.com/login", [], "shop.example.com/login leads to service api without the password of shop.example.com"],
+    ["password", "a.example.org/login", [], "without the password of *.example.org"],
+    ["password", "shop.example.com/login", ["--auth", "web"], "browsers send it that password"],
+    ["login", "shop.example.com/login", [], "without the login of shop.example.com"],
+    ["login", "shop.example.com/login", ["--auth", "web"], null],
+    ["password", "a.example.org", [], null],
+    ["password", "other.example.com/login", [], null],
+  ])("warn if the %s of another service ends at %s, with %j", async (guard, domain, flags, warning) => {
+    const protect = guard === "login" ? ["--auth", "web"] : ["--password-add", `anna=@${file("sesame")}`];
+    await weft("service", "update", "--domain-add", "*.example.org", ...protect, "web");
+    const { stderr } = await weft("service", "create", "--network", "shop", "--domain", domain, ...flags, "api");
+    for (const said of [stderr, (await inspected("web")).Warnings.join()])
+      expect(said).toEqual(warning === null ? expect.not.stringContaining("without the") : expect.stringContaining(warning));
+    expect(api.controller.doors.gapsByLabels()).toEqual([]);
+  });
+
   it("don't take a user's sandbox for a door that may be removed", async () => {
     await weft("sandbox", "create", "--network", "shop", "--label", "weft.door=true", "mine");
     expect([api.controller.sandboxes.list().length, api.controller.doors.sandboxes()]).toEqual([1, []]);

@@ -1,0 +1,10 @@
+// Pieces of Caddy's JSON, from which the routes of a door are made.
+import type { Json } from "../store/store.ts";
+
+export type Route = { readonly [key: string]: Json };
+
+/** A handler that ends the request with this text. */
+export const answer = (status: number, body: string): Json => ({ handler: "static_response", status_code: status, body: `${body}\n` });
+
+/** An expression for Caddy's matcher `expression`. Its `vars_regexp` would expand placeholders in the visitor's text, up to 2.11.1. */
+export const matches = (placeholder: string, pattern: string): string => `{${placeholder}}.matches(${JSON.stringify(pattern)})`;

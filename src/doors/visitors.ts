@@ -1,0 +1,61 @@
+// Who may visit a site, by address. A visitor can ask any door for any name, whatever DNS says, so a name alone keeps nobody out.
+import { addressBits, addressRange, tryParseAddress } from "../net/address.ts";
+import { containsPrefix, formatPrefix, type Prefix, parsePrefix, prefixOf, tryParsePrefix } from "../net/prefix.ts";
+import { LOCAL_VISITORS } from "../records/doors.ts";
+import { answer, type Route } from "./routes.ts";
+import type { Enclosure } from "./sites.ts";
+
+/** RFC 1918, RFC 6598 (which Tailscale uses) and RFC 4193, with loopback and link-local addresses. */
+const PRIVATE = [
+  ...["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16"],
+  ...["fc00::/7", "::1/128", "fe80::/10"],
+].map((text) => parsePrefix(text));
+/** No LAN is larger, whatever a host reports. */
+const LAN_LENGTH_MIN = { 4: 8, 6: 48 };
+
+export interface Surroundings {
+  /** The subnets that the hosts are attached to. */
+  readonly attached: readonly string[];
+  /** Addresses and subnets that count in any case: those of the hosts, of the door's networks, and of trusted proxies. */
+  readonly own: readonly string[];
+}
+
+function read(text: string): Prefix[] {
+  const address = tryParseAddress(text);
+  const prefix = address === null ? tryParsePrefix(text) : prefixOf(address, addressBits(address.family));
+  return prefix === null ? [] : [prefix];
+}
+
+/** LANs have public IPv6 addresses. A public IPv4 subnet usually belongs to a hoster, and has its other customers. */
+const isLan = (subnet: Prefix): boolean =>
+  subnet.length >= LAN_LENGTH_MIN[subnet.family] && (subnet.family === 6 || addressRange(subnet) !== "unicast");
+
+/**
+ * The subnets that may visit private names. `words`: the setting `door.private`. Subnets within others are left out, so that a new
+ * temporary address or another engine's bridge doesn't reload the door.
+ */
+export function privateVisitors(words: readonly string[], { attached, own }: Surroundings): string[] {
+  const local = words.includes(LOCAL_VISITORS) ? [...PRIVATE, ...attached.flatMap(read).filter(isLan), ...own.flatMap(read)] : [];
+  const kept: Prefix[] = [];
+  for (const one of [...local, ...words.flatMap(read)].sort((a, b) => a.length - b.length))
+    if (!kept.some((outer) => containsPrefix(outer, one))) kept.push(one);
+  return kept.map(formatPrefix).sort();
+}
+
+const NOT_PRIVATE =
+  "This is a private name, and your address {http.vars.client_ip} isn't allowed to visit it. " +
+  "The operator can add the address to Weft's setting door.private.";
+
+/** For sites that have noted that they are `private`. Behind a trusted proxy, the address of its client counts. */
+export const privateRoute = (ranges: readonly string[]): Route => ({
+  match: [{ vars: { private: ["true"] }, ...(ranges.length > 0 && { not: [{ client_ip: { ranges } }] }) }],
+  handle: [answer(403, NOT_PRIVATE)],
+});
+
+const ENCLOSED = "Your network is internal, so it only reaches the domains of its own services.";
+
+/** A door is on the networks of all services with domains, but mustn't be a way out of an internal one. */
+export const enclosureRoute = ({ subnets, services }: Enclosure): Route => ({
+  match: [{ remote_ip: { ranges: subnets }, not: [{ vars: { service: services } }] }],
+  handle: [answer(403, ENCLOSED)],
+});
