@@ -179,6 +179,8 @@ export async function startDaemon(host, underlay, more = []) {
   const log = join(folder, "daemon.log");
   const argv = [programOf(host), "daemon", "--state-dir", join(folder, "state"), "--socket", socketOf(host), "--node-name", host, ...more];
   if (underlay !== null) argv.push("--underlay-address", underlay);
+  // Sandboxes are in the lab's namespaces, which otherwise get no fast path. Earlier builds don't have the setting.
+  if (readFileSync(join(programOf(host), "../../docs/configuration.md"), "utf8").includes(TRUST)) argv.push("--set", `${TRUST}=true`);
   const pid = lab.start(lab.namespacePath(host), argv, { log });
   try {
     await weft(host, ["status", "--wait", "15s"]);
@@ -230,6 +232,8 @@ async function localPair(host) {
     await weft(host, ["sandbox", "create", "--netns", path, "--network", `bench-local,ip=10.214.0.${last}`, name]);
   }
 }
+
+const TRUST = "datapath.trustContainers";
 
 /** The engine forwards all packets. */
 const ENGINE = ["--set", "datapath.kernel=false"];

@@ -56,7 +56,7 @@ function changedList<Name extends "egress" | "ingress">(
 /** `stateDir`: the folder with the sandboxes' files and the output of background programs. */
 export function sandboxHandlers(
   controller: Controller,
-  datapath: Pick<DatapathService, "refusalsHeard">,
+  datapath: Pick<DatapathService, "refusalsHeard" | "info">,
   stateDir: string,
 ): AllHandlers["sandbox"] {
   // Object.assign, because a list may have thousands of records, and a spread would copy each one.
@@ -98,7 +98,11 @@ export function sandboxHandlers(
       return { sandboxes: inNaturalOrder(views, ({ sandbox }) => sandbox.name).map(message) };
     },
     async Inspect(request) {
-      return { sandbox: message(controller.sandboxes.inspect(request.sandbox)) };
+      const view = controller.sandboxes.inspect(request.sandbox);
+      const sandbox = message(view);
+      const mayHaveOne = view.sandbox.stack.kind === "given" && datapath.info().knownFlows.by === "kernel";
+      const obstacle = mayHaveOne ? await controller.sandboxes.fastPathObstacle(view.sandbox) : null;
+      return { sandbox: obstacle === null ? sandbox : { ...sandbox, fastPathObstacle: obstacle } };
     },
     async Update(request) {
       const { sandbox, publishAdd, publishRemove, service, serviceWeight, availability } = request;

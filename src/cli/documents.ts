@@ -228,6 +228,7 @@ export function sandboxDocument(sandbox: Sandbox__Output) {
     Availability: sandbox.availability,
     ...(sandbox.egress.length === 0 ? {} : { Egress: sandbox.egress }),
     ...(sandbox.ingress.length === 0 ? {} : { Ingress: sandbox.ingress }),
+    ...(sandbox.fastPathObstacle ? { NoFastPath: sandbox.fastPathObstacle } : {}),
     // The container engine that the container belongs to.
     ...(sandbox.engine === "" ? {} : { Engine: sandbox.engine }),
     ...(sandbox.containerId === "" ? {} : { ContainerId: sandbox.containerId }),

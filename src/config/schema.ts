@@ -190,6 +190,12 @@ export const schema = z.strictObject({
         .boolean()
         .default(true)
         .describe("whether the kernel forwards TCP and UDP once the packet engine has let a connection pass, which is faster"),
+      trustContainers: z
+        .boolean()
+        .default(false)
+        .describe(
+          "whether all containers and `--netns` sandboxes get the fast path, even if they may have NET_ADMIN. With it, they can reach all networks of the host",
+        ),
       crypto: z
         .enum(["auto", "native", "wasm"])
         .default("auto")

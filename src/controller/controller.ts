@@ -72,6 +72,7 @@ import { programState } from "./plan/programs.ts";
 import { attempt } from "./state/commit.ts";
 import { type Context, type ControllerOptions, createContext, type NetworkHold, sleepWarning } from "./state/context.ts";
 import type { Caller, Destination, Refused } from "./state/refusals.ts";
+import { learnRights } from "./state/rights.ts";
 import { State } from "./state/state.ts";
 import type { DoorHost, Sizes, Sleeper, UpdateSandboxRequest } from "./types.ts";
 import { followBandwidths } from "./upkeep/bandwidth.ts";
@@ -108,6 +109,7 @@ import { sandboxWarnings } from "./views/sandbox-warnings.ts";
 import { addressElsewhere, countObjects, findShownSandbox, inspectSandbox, listSandboxes, stackOwner } from "./views/sandboxes.ts";
 import { inspectService, listServices, summarizeServices } from "./views/services.ts";
 import { clientName, maySleep, mayWake, memberState, sleepyMembers, sleepyServiceAt, wakeTarget } from "./views/sleep.ts";
+import { fastPathObstacle, vethWarnings } from "./views/veths.ts";
 
 export type { ControllerLog, ControllerOptions } from "./state/context.ts";
 export type { RestoreReport } from "./upkeep/restore.ts";
@@ -170,6 +172,8 @@ const SANDBOXES = {
   inspect: inspectSandbox,
   addressElsewhere,
   warnings: sandboxWarnings,
+  fastPathObstacle,
+  vethWarnings,
   stackOwner,
   programStarted,
   programState,
@@ -326,6 +330,7 @@ const ENGINES = {
   holderOf,
   refuseOtherOptions,
   requireGateway,
+  learnRights,
   /** Makes `hold` report which networks an engine still needs. */
   holdNetworks: ({ networkHolds }: Context, hold: (network: NetworkRecord) => NetworkHold | null): void => void networkHolds.push(hold),
   /** Keeps this host from joining the networks for which `isRouteless` returns true, unless a user asks for it. */

@@ -15,6 +15,7 @@ import type { Faults } from "../faults/faults.ts";
 import type { Keys } from "../keys/service.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
 import { isHiddenFromHost, sharesMountsWithHost } from "../netns/host.ts";
+import { containerRights } from "./rights.ts";
 import type { Teardown } from "./teardown.ts";
 import type { HostUnderlay } from "./underlay.ts";
 
@@ -31,7 +32,7 @@ export interface Served {
   readonly inheritedFd: number | null;
   readonly underlay: Pick<HostUnderlay, "warning">;
   /** Undefined: this host isn't a Kubernetes node. */
-  readonly kubernetes: Pick<KubernetesNode, "warnings"> | undefined;
+  readonly kubernetes: Pick<KubernetesNode, "warnings" | "netAdminRisk"> | undefined;
   /** Information for clients that isn't available here. */
   readonly facts: Pick<NodeFacts, "startedAt" | "stopping" | "flushDns" | "refreshWarnings">;
 }
@@ -85,6 +86,9 @@ export async function serve({
   facts,
   kubernetes,
 }: Served): Promise<ApiServer> {
+  // Before any engine or client can ask for an interface.
+  controller.engines.learnRights(containerRights(config, kubernetes));
+  let vethWarnings: readonly string[] = [];
   const handlers = allHandlers(controller, datapath, keys, cluster, faults, doors, {
     version: VERSION,
     // An upgrade replaces the file while this daemon is running.
@@ -97,8 +101,12 @@ export async function serve({
     configFile: config.file,
     metrics: config.metrics,
     ...facts,
+    async refreshWarnings() {
+      [vethWarnings] = await Promise.all([controller.sandboxes.vethWarnings(), facts.refreshWarnings?.()]);
+    },
     reconciled: () => controller.reconciled,
     warnings: () => [
+      ...vethWarnings,
       ...hiddenSandboxes(controller),
       ...(underlay.warning === null ? [] : [underlay.warning]),
       ...(kubernetes?.warnings ?? []),

@@ -99,6 +99,14 @@ export class KubernetesNode {
     return pod && { ...podLabels(pod, watch.objects.namespaces.get(namespace)!), ...given };
   }
 
+  /** Returns why a container of the pod with these labels may have NET_ADMIN. Null: none can. Undefined: the pod isn't known. */
+  netAdminRisk(labels: Readonly<Record<string, string>>): string | null | undefined {
+    const pod = this.#options.watch.objects.pods.get(`${labels[NAMESPACE]}/${labels[NAME]}`);
+    // An earlier pod with this name may have had other containers.
+    if (pod === undefined || pod.uid !== labels[UID]) return undefined;
+    return pod.lacksNetAdmin ? null : "one of the pod's containers may have NET_ADMIN";
+  }
+
   get warnings(): readonly string[] {
     const { watch, view, folders } = this.#options;
     const rival = rivalList(folders);

@@ -4,6 +4,7 @@
 // A field with an unexpected type counts as missing, so that one odd object doesn't keep all others from updating. Only names are required.
 import { invalidArgument } from "../base/errors.ts";
 import { formatAddress, tryParseAddress } from "../net/address.ts";
+import { givesNetAdmin } from "../net/capabilities.ts";
 import { PROTOCOLS, type Protocol } from "../net/port-spec.ts";
 import { tryParsePrefix } from "../net/prefix.ts";
 import { FLANNEL_PREFIX } from "./flannel.ts";
@@ -49,6 +50,8 @@ export interface PodObject {
   readonly isOnHostNetwork: boolean;
   /** Its programs have ended for good, and other pods may get its addresses. */
   readonly hasEnded: boolean;
+  /** Set if none of its containers has NET_ADMIN. Earlier versions didn't store this. */
+  readonly lacksNetAdmin?: true;
   /** Only named ports. */
   readonly ports: readonly NamedPort[];
 }
@@ -183,8 +186,15 @@ function readPod(object: Fields): PodObject {
     addresses: addressesOf(listOf(status.podIPs).map(({ ip }) => ip)),
     isOnHostNetwork: spec.hostNetwork === true,
     hasEnded: ENDED.includes(textOf(status.phase)),
+    ...([spec.containers, spec.initContainers, spec.ephemeralContainers].flatMap(listOf).some(hasNetAdmin) ? {} : { lacksNetAdmin: true }),
     ports: containers.flatMap(({ ports }) => listOf(ports).flatMap(readPort)),
   };
+}
+
+function hasNetAdmin({ securityContext }: Fields): boolean {
+  const { privileged, capabilities } = fieldsOf(securityContext);
+  const { add } = fieldsOf(capabilities);
+  return privileged === true || textsOf(Array.isArray(add) ? add : []).some(givesNetAdmin);
 }
 
 const protocolOf = (given: unknown): Protocol | undefined => PROTOCOLS.find((one) => one === (textOf(given) || "TCP").toLowerCase());

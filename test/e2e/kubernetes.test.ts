@@ -12,6 +12,8 @@ import { CniRuntime } from "../support/cni.ts";
 import { eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { KubernetesApi } from "../support/kubernetes-api.ts";
+import { exposureOf, ONE_TAP, ONE_VETH } from "../support/net-admin.ts";
+import { haveKnownFlows } from "../support/worlds/choice.ts";
 
 const PORT = 16443;
 const SUBNETS = ["10.244.0.0/16", "fd44::/56"];
@@ -125,6 +127,25 @@ it("connects the pods of both nodes, in both families", async () => {
     [two, one],
   ] as const)
     for (const address of to.addresses) await eventually(`a ping of ${address}`, async () => (await from.host.ping(address, [], 1)) === 1);
+});
+
+const withRights = (securityContext: object): object[] => [{ name: "plain" }, { name: "special", securityContext }];
+
+it.each([
+  { name: "ordinary", spec: { containers: withRights({ capabilities: { add: ["NET_RAW"] } }) }, isSafe: true },
+  { name: "vpn", spec: { containers: withRights({ capabilities: { add: ["NET_ADMIN"] } }) }, isSafe: false },
+  { name: "mesh", spec: { initContainers: withRights({ capabilities: { add: ["ALL"] } }) }, isSafe: false },
+  { name: "debugged", spec: { ephemeralContainers: withRights({ privileged: true }) }, isSafe: false },
+  { name: "namesake", spec: {}, uid: "", isSafe: false },
+])("gives pod $name a veth only if its containers are known to lack NET_ADMIN", async ({ name, spec, uid = name, isSafe }) => {
+  api.put("pods", { metadata: { name, namespace: "default", uid: name }, spec: { nodeName: "a", ...spec } });
+  const container = await lab.host(name);
+  const runtime = new CniRuntime(cluster.daemons[0]!.socket);
+  const call = { id: name, container, args: `K8S_POD_NAMESPACE=default;K8S_POD_NAME=${name};K8S_POD_UID=${uid}` };
+  await runtime.add({ ...call, config: { name: "pods", network: "pods" } });
+  expect(await exposureOf((argv) => container.must(argv))).toEqual(isSafe && haveKnownFlows() ? ONE_VETH : ONE_TAP);
+  await runtime.silent("DEL", call);
+  api.delete("pods", `default/${name}`);
 });
 
 it("holds a policy from a pod's first packet on, for pods of all nodes, and follows labels", async () => {

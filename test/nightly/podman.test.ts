@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { run } from "../../scripts/steps.mjs";
 import { ROOT } from "../../src/base/paths.ts";
+import { exposureOf, ONE_TAP } from "../support/net-admin.ts";
 import { EDITION } from "../support/partners.ts";
 import { list, podmanSteps, WEFT } from "../support/podman-steps.ts";
 
@@ -61,3 +62,14 @@ const asked = async (): Promise<void> => {
 
 if (edition === "debian12") it("is followed by other plugins, which change what it has made", followed);
 else it("makes networks as they are asked for, or says what to do", asked);
+
+it("gives a container with NET_ADMIN a TAP, on a network where others could have the fast path", async () => {
+  const { a } = hosts;
+  await a.weft("network", "create", "--subnet", "10.84.0.0/24", "tunnels");
+  if (edition === "debian12") await a.write("/etc/cni/net.d/tunnels.conflist", list("tunnels", WEFT));
+  else await a.podman("network", "create", "-d", "weft", "tunnels");
+  await a.start("vpn", ["--network", "tunnels", "--cap-add", "NET_ADMIN"]);
+  const pid = await a.podman("inspect", "--format", "{{.State.Pid}}", "vpn");
+  expect(await exposureOf((argv) => a.shell(`nsenter --target ${pid} --net ${argv.join(" ")}`))).toEqual(ONE_TAP);
+  expect(await a.weft("inspect", "vpn")).toMatch(/"NoFastPath": "Weft can't tell/);
+});

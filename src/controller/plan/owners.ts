@@ -19,6 +19,7 @@ import { callerRules, endpointDeclaration, isLimited, nameRules } from "./limits
 import { linkDeclaration } from "./link-ports.ts";
 import { hasHostOwners, networkDeclaration, otherHostDeclaration } from "./networks.ts";
 import { groupDeclaration, needsGroups } from "./policies.ts";
+import { withSafeInterfaces } from "./veths.ts";
 
 interface Kind {
   /** The records that have such an owner each, by their prefix in the store. Null: there is one owner, which always exists. */
@@ -47,7 +48,9 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
   endpoint: {
     of: ENDPOINT_PREFIX,
-    declare: ofEndpoint((context, endpoint, sandbox) => endpointDeclaration(context, sandbox, viewEndpoint(context, endpoint))),
+    declare: ofEndpoint((context, endpoint, sandbox) =>
+      withSafeInterfaces(context, sandbox, endpoint, endpointDeclaration(context, sandbox, viewEndpoint(context, endpoint))),
+    ),
   },
   // The addresses of sandboxes that the endpoint's lists of clients name, and of this host.
   callers: {

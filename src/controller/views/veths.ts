@@ -1,0 +1,58 @@
+// Shows which containers have no fast path because they might misuse a veth (plan/veths.ts), and which can misuse one all the same.
+import type { SandboxRecord } from "../../records/records.ts";
+import { viewEndpoints } from "../plan/endpoints.ts";
+import { isDoubted, vethRisk, wantsVeth } from "../plan/veths.ts";
+import type { ViewContext } from "../state/context.ts";
+import { rightsOf } from "../state/rights.ts";
+import { stackInode } from "./sandboxes.ts";
+
+/** Counts the veths in the sandbox's namespace, which may be about to disappear. */
+async function countVeths(context: ViewContext, sandbox: SandboxRecord): Promise<{ readonly own: number; readonly foreign: number }> {
+  const macs = new Set(context.state.endpointsOfSandbox(sandbox.id).map(({ mac }) => mac));
+  const all = await rightsOf(context)
+    .vethMacs(sandbox.namespacePath)
+    .catch(() => []);
+  const own = all.filter((mac) => macs.has(mac)).length;
+  return { own, foreign: all.length - own };
+}
+
+/** Returns why a container has no fast path, although its networks and its host have one. Null: that isn't the case. */
+export async function fastPathObstacle(context: ViewContext, sandbox: SandboxRecord): Promise<string | null> {
+  if (sandbox.stack.kind !== "given" || stackInode(context, sandbox) === null) return null;
+  const wanted = viewEndpoints(context, sandbox).filter(
+    ({ driver, network, endpoint }) =>
+      endpoint.guest?.isMoved !== false && wantsVeth(driver.declareEndpoint(network, endpoint, sandbox.namespacePath)),
+  );
+  if ((await countVeths(context, sandbox)).own >= wanted.length) return null;
+  const risk = vethRisk(context, sandbox);
+  if (risk === null) return "it couldn't have the fast path when it was connected: start it again";
+  return `${risk}. With NET_ADMIN and the fast path, it could reach all networks of this host. If you trust all containers here, set datapath.trustContainers`;
+}
+
+/** Warns of containers that have both NET_ADMIN and a veth: from an earlier version, by a sidecar that came later, or from their engine. */
+export async function vethWarnings(context: ViewContext): Promise<readonly string[]> {
+  const { namespaces, state } = context;
+  const doubted = [...state.sandboxes.values()].filter((sandbox) => isDoubted(context, sandbox));
+  const inodes = doubted.map(({ namespacePath }) => namespaces.inode(namespacePath));
+  const admins = rightsOf(context).netAdmins(inodes.filter((inode) => inode !== null));
+  const warnings = doubted.map(async (sandbox, at): Promise<string[]> => {
+    const pid = admins.get(inodes[at] ?? 0);
+    if (pid === undefined || stackInode(context, sandbox) === null) return [];
+    const { own, foreign } = await countVeths(context, sandbox);
+    const danger = `process ${pid} in sandbox ${sandbox.name} has NET_ADMIN, and can reach all networks of this host through`;
+    return [
+      ...(own === 0 ? [] : [`${danger} the sandbox's veth: ${replacement(sandbox)}`]),
+      ...(foreign === 0 ? [] : [`${danger} a veth that isn't Weft's: ${withoutForeign(sandbox)}`]),
+    ];
+  });
+  return (await Promise.all(warnings)).flat();
+}
+
+/** The namespace has to be replaced, because it keeps the id that the veth gave it. */
+function replacement({ engine, name }: SandboxRecord): string {
+  if (engine === "docker") return `run \`docker restart ${name}\`, then restart the containers that share its network`;
+  return engine === undefined ? "remove the sandbox and its namespace, and create both again" : "create the container or pod again";
+}
+
+const withoutForeign = ({ engine }: SandboxRecord): string =>
+  `create it again, only on Weft's networks${engine === "docker" ? " with the option weft.gateway=true" : ""}, or without NET_ADMIN`;

@@ -1,0 +1,22 @@
+// Connects the controller with what Docker, Kubernetes and the kernel know about the capabilities of containers.
+import type { Config } from "../config/load.ts";
+import type { ContainerRights } from "../controller/state/rights.ts";
+import { DockerCapabilities } from "../docker/capabilities.ts";
+import type { KubernetesNode } from "../kubernetes/node.ts";
+import { findNetAdmins } from "../netns/net-admins.ts";
+import { native } from "../ports/native.ts";
+
+/** `kubernetes` undefined: this host isn't a Kubernetes node. */
+export function containerRights(config: Config, kubernetes: Pick<KubernetesNode, "netAdminRisk"> | undefined): ContainerRights {
+  const docker = new DockerCapabilities();
+  return {
+    areTrusted: config.datapath.trustContainers,
+    // podman and other CNI runtimes ask for interfaces before a container has its capabilities, and don't say which it will get.
+    riskOf({ engine, namespacePath, labels }) {
+      if (engine === "docker") return docker.riskIn(namespacePath);
+      return engine === "cni" ? kubernetes?.netAdminRisk(labels) : undefined;
+    },
+    netAdmins: findNetAdmins,
+    vethMacs: async (path) => (await native().links(path)).flatMap(({ kind, mac }) => (kind === "veth" ? mac : [])),
+  };
+}
