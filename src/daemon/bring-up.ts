@@ -135,6 +135,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   await datapath.start({ ...options, underlayAddresses: underlay.addresses });
   teardown.push("datapath", () => datapath.stop({ keepInterfaces: true }));
   const names = openNames(startup);
+  if (docker !== null) names.askEngine(docker.names);
   const nat = await openNat(startup);
   const mayFail = (): boolean => config.faults.allowed ?? (cluster.self === null && kubernetes === null);
   const faults = new Faults(datapath, mayFail, logTo(log));

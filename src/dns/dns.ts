@@ -14,11 +14,14 @@ import { SERVICE_IPV4, SERVICE_RESOLVER_IPV6 } from "../net/service-addresses.ts
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import type { LoopbackService, Native } from "../ports/native.ts";
 import { isNetfilterError } from "../ports/port.ts";
+import type { EngineNames, EngineView } from "../records/engine-names.ts";
 import { ipv6Of } from "../records/ipv6.ts";
 import { ownFiles } from "../records/own-files.ts";
 import { type EndpointRecord, type ExtraHost, type Id, isServedByEngine, type SandboxRecord } from "../records/records.ts";
 import { AnswerCache } from "./cache.ts";
+import { engineZones, withEngineDns } from "./engine-view.ts";
 import { hostResolvConf, plainResolvConf, resolvedHosts, SandboxFiles, sandboxHosts, sandboxResolvConf } from "./files.ts";
+import { type FrontNative, Fronts } from "./fronts.ts";
 import { addressText } from "./limited.ts";
 import { LookedUpNames } from "./looked-up.ts";
 import { TYPE } from "./message.ts";
@@ -26,7 +29,7 @@ import { HOST_GATEWAY, type LookupLimits, type NameRecords, type NameService, ty
 import { SharedLimit } from "./query-limits.ts";
 import { HostConf, patienceMs } from "./resolv-conf.ts";
 import { Resolver, type ResolverOptions, type View } from "./resolver.ts";
-import { ResolverServer } from "./server.ts";
+import { type Answering, ResolverServer } from "./server.ts";
 import { StandIn } from "./stand-in.ts";
 import { type Connect, type SocketSource, socketExchange } from "./transport.ts";
 import { GUEST_RESOLVER_ADDRESS, RESOLVER_ADDRESS, type Server, upstreamServers } from "./upstream.ts";
@@ -44,6 +47,7 @@ const SANDBOXES_AT_ONCE = 20;
 
 export interface EmbeddedDnsOptions {
   readonly native: SocketSource &
+    FrontNative &
     Pick<Native, "addresses" | "filesContain" | "openLoopbackService" | "openLoopbackServices" | "removeLoopbackService" | "nextHops">;
   readonly stateDir: string;
   /** The host's file, with the servers for names that no sandbox has. */
@@ -73,6 +77,9 @@ const placeIn = ({ namespacePath: namespace }: SandboxRecord, address: string) =
   table: DNS_TABLE,
 });
 
+const LEAK =
+  "the kernel refuses the rules that close Docker's resolver, which can look up any name: start the container with --dns 127.0.0.12";
+
 const SILENT: Service = { answers: false, ipv6: null };
 
 export class EmbeddedDns implements NameService {
@@ -93,9 +100,13 @@ export class EmbeddedDns implements NameService {
   /** Names visible to all sandboxes, looked up before those of their networks. */
   readonly #added: NetworkNames[] = [];
   readonly #standIn: StandIn | null;
+  readonly #fronts: Fronts;
+  #engine: EngineNames | null = null;
   #limits: (id: Id) => LookupLimits | null = () => null;
   /** What doesn't work, by sandbox. */
   readonly #warnings = new Map<Id, string>();
+  /** Containers in which Docker's resolver should be closed, but isn't. */
+  readonly #leaks = new Set<Id>();
   #zonesGeneration = -1;
   #records: NameRecords | undefined;
   /** The host settings that the sandboxes' files were written with. */
@@ -118,6 +129,7 @@ export class EmbeddedDns implements NameService {
       random: (bound) => randomInt(bound),
       ...(options.warn === undefined ? {} : { warn: options.warn }),
     });
+    this.#fronts = new Fronts(options.native, (id) => this.#frontResolver(id));
     const open = (address: string) => this.#openHere(address);
     this.#standIn = outside === null ? null : new StandIn({ resolver: this.#hostResolver(), open, address: outside.standIn });
   }
@@ -156,6 +168,11 @@ export class EmbeddedDns implements NameService {
     this.#limits = limits;
   }
 
+  /** `engine`: what Docker knows about the containers in which Weft answers for it. */
+  askEngine(engine: EngineNames): void {
+    this.#engine = engine;
+  }
+
   /** The addresses that a name leads to in the sandbox, if it is one of Weft's. */
   addressesOf(id: Id, name: string): string[] {
     const found = this.#followed.sandbox(id) === undefined ? null : findHosts(this.#view(id).networks, name);
@@ -168,6 +185,7 @@ export class EmbeddedDns implements NameService {
   }
 
   async whereTo(id: Id, question: WhereTo): ReturnType<typeof whereTo> {
+    await this.#learn(id);
     if (this.#followed.sandbox(id) === undefined) return null;
     // Answers from these open nothing, and keep nothing open.
     if (this.#upstreamServers(id).some(({ isForgeable }) => isForgeable)) return { addresses: [], ttlS: 0 };
@@ -230,7 +248,72 @@ export class EmbeddedDns implements NameService {
     this.#onHostSearch = changed;
   }
 
+  async joining(sandbox: SandboxRecord): Promise<void> {
+    if (this.#needsFront(sandbox)) await this.#withFront(sandbox, () => this.#fronts.expect(sandbox));
+  }
+
+  #needsFront(sandbox: SandboxRecord): boolean {
+    return isServedByEngine(sandbox) && this.#limits(sandbox.id) !== null;
+  }
+
+  async #followFront(sandbox: SandboxRecord): Promise<void> {
+    if (!isServedByEngine(sandbox)) return;
+    if (!this.#needsFront(sandbox)) {
+      this.#leaks.delete(sandbox.id);
+      return await this.#fronts.close(sandbox, true);
+    }
+    await this.#withFront(sandbox, () => this.#fronts.open(sandbox));
+    void this.#learn(sandbox.id);
+  }
+
+  /** If the kernel refuses the rules, the container runs anyway, with a warning. */
+  async #withFront({ id, name }: SandboxRecord, open: () => Promise<void>): Promise<void> {
+    try {
+      await open();
+      this.#leaks.delete(id);
+    } catch (error) {
+      const { message: reason } = error as Error;
+      if (!isNetfilterError(error))
+        throw new WeftError("UNAVAILABLE", `cannot close Docker's resolver in container ${name}: ${reason}`, { cause: error });
+      if (!this.#leaks.has(id)) this.#options.warn?.(LEAK, { sandbox: name, reason });
+      this.#leaks.add(id);
+    }
+  }
+
+  /** Null: there is nothing to wait for. */
+  #learn(id: Id): Promise<void> | null {
+    const sandbox = this.#fronts.has(id) ? this.#followed.sandbox(id) : undefined;
+    return (sandbox && this.#engine?.learn(sandbox)) ?? null;
+  }
+
+  #engineView(id: Id): EngineView | undefined {
+    const sandbox = this.#fronts.has(id) ? this.#followed.sandbox(id) : undefined;
+    return sandbox && this.#engine?.known(sandbox);
+  }
+
+  /** With the DNS settings that its engine has for it. */
+  #sandbox(id: Id): SandboxRecord {
+    return withEngineDns(this.#followed.sandbox(id)!, this.#engineView(id));
+  }
+
+  #frontResolver(id: Id): Answering {
+    // As for a sandbox with a second network that has no list.
+    const limits = (): LookupLimits | null => {
+      const own = this.#limits(id);
+      return own !== null && this.#engineView(id)?.hasOtherWayOut ? { ...own, mayAsk: () => true } : own;
+    };
+    const resolver = this.#resolver(id, limits);
+    return {
+      answer: (bytes, overTcp) => {
+        // The container may have ended in the meantime.
+        const answer = () => (this.#followed.sandbox(id) === undefined ? null : resolver.answer(bytes, overTcp));
+        return this.#learn(id)?.then(answer) ?? answer();
+      },
+    };
+  }
+
   async open(sandbox: SandboxRecord): Promise<void> {
+    await this.#followFront(sandbox);
     await this.#writeFiles(sandbox, this.#answersFor(sandbox) ? await this.#serve(sandbox) : SILENT);
   }
 
@@ -242,6 +325,7 @@ export class EmbeddedDns implements NameService {
   }
 
   async refresh(sandbox: SandboxRecord): Promise<void> {
+    await this.#followFront(sandbox);
     const answers = this.#answersFor(sandbox);
     // A virtual machine's resolver addresses depend on its networks.
     const stays = this.#servers.has(sandbox.id) && sandbox.machine === undefined;
@@ -334,7 +418,7 @@ export class EmbeddedDns implements NameService {
   }
 
   warning(id: Id): string | null {
-    return this.#warnings.get(id) ?? null;
+    return this.#leaks.has(id) ? LEAK : (this.#warnings.get(id) ?? null);
   }
 
   async #endServing(sandbox: SandboxRecord): Promise<void> {
@@ -405,6 +489,8 @@ export class EmbeddedDns implements NameService {
     this.#elsewhere.get(sandbox.id)?.close();
     this.#elsewhere.delete(sandbox.id);
     this.#warnings.delete(sandbox.id);
+    this.#leaks.delete(sandbox.id);
+    if (isServedByEngine(sandbox)) await this.#fronts.close(sandbox, namespaceStays);
     await this.#files.remove(sandbox.id);
     if (namespaceStays && sandbox.stack.kind !== "host") await this.#options.native.removeLoopbackService(sandbox.namespacePath, DNS_TABLE);
   }
@@ -422,6 +508,7 @@ export class EmbeddedDns implements NameService {
     for (const checks of this.#checks) void checks.end();
     for (const id of [...this.#servers.keys()]) this.#stopServing(id);
     for (const server of this.#elsewhere.values()) server.close();
+    this.#fronts.stop();
     this.#standIn?.close();
   }
 
@@ -464,22 +551,26 @@ export class EmbeddedDns implements NameService {
       }
       return withLinks(names, endpoint.links);
     });
-    return { sandbox: records.sandbox(id)!, networks: [...this.#added, ...networks], isClosed: this.#isClosed(id) };
+    return {
+      sandbox: this.#sandbox(id),
+      networks: [...engineZones(this.#engineView(id)), ...this.#added, ...networks],
+      isClosed: this.#isClosed(id),
+    };
   }
 
   #upstreamServers(id: Id): Server[] {
     const endpoints = this.#addresses(this.#followed.sandbox(id)!);
     const addresses = endpoints.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].flatMap((text) => (text === null ? [] : bareAddress(text))));
     const asker = { isClosed: this.#isClosed(id), isLimited: this.#limits(id) !== null, addresses };
-    return upstreamServers(this.#followed.sandbox(id)!, asker, this.#hostConf.current.servers);
+    return upstreamServers(this.#sandbox(id), asker, this.#hostConf.current.servers);
   }
 
   #isClosed(id: Id): boolean {
-    return this.#followed.attachments(id).every(({ network }) => network.internal);
+    return this.#followed.attachments(id).every(({ network }) => network.internal) && !this.#engineView(id)?.hasOtherWayOut;
   }
 
   #patienceMs(id: Id): number {
-    const { options } = this.#followed.sandbox(id)!.dns;
+    const { options } = this.#sandbox(id).dns;
     return patienceMs(options.length > 0 ? options : this.#hostConf.current.options);
   }
 }

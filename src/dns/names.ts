@@ -66,6 +66,8 @@ export interface NameService {
   open(sandbox: SandboxRecord): Promise<void>;
   /** Call this before `open` is called for many sandboxes, which then takes a fraction of the time. */
   prepare?(sandboxes: readonly SandboxRecord[]): Promise<void>;
+  /** Call this before an engine hears that its container has joined a network. The container's namespace may not exist yet. */
+  joining?(sandbox: SandboxRecord): Promise<void>;
   /** Writes the sandbox's files again. Call this after its endpoints have changed. */
   refresh(sandbox: SandboxRecord): Promise<void>;
   /** Undoes `open` and removes the files. `namespaceStays`: the namespace is the user's, so the resolver's rules are removed from it. */

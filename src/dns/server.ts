@@ -6,19 +6,23 @@ import { once } from "node:events";
 import { createServer, type Server as Listener, type Socket } from "node:net";
 import type { LoopbackService } from "../ports/native.ts";
 import { Conversation } from "./conversation.ts";
-import type { Resolver } from "./resolver.ts";
 
 const CONNECTIONS_MAX = 128;
 
+export interface Answering {
+  /** As in Resolver. */
+  answer(bytes: Uint8Array, overTcp: boolean): Uint8Array | null | Promise<Uint8Array | null>;
+}
+
 export class ResolverServer {
-  readonly #resolver: Resolver;
+  readonly #resolver: Answering;
   readonly #datagrams: Datagrams;
   readonly #listener: Listener;
   /** Ordered by when each was last active, the latest at the end. */
   readonly #conversations = new Set<Conversation>();
   #closed = false;
 
-  private constructor(resolver: Resolver, family: 4 | 6) {
+  private constructor(resolver: Answering, family: 4 | 6) {
     this.#resolver = resolver;
     // Clients are identified by address. The default lookup would delay each answer by a turn of the event loop.
     const lookup: SocketOptions["lookup"] = (address, _, done) => done(null, address, family);
@@ -33,7 +37,7 @@ export class ResolverServer {
   }
 
   /** Takes ownership of both descriptors. */
-  static async start(resolver: Resolver, { udp, tcp }: Pick<LoopbackService, "udp" | "tcp">, family: 4 | 6 = 4): Promise<ResolverServer> {
+  static async start(resolver: Answering, { udp, tcp }: Pick<LoopbackService, "udp" | "tcp">, family: 4 | 6 = 4): Promise<ResolverServer> {
     const server = new ResolverServer(resolver, family);
     const listening = Promise.all([once(server.#datagrams, "listening"), once(server.#listener, "listening")]);
     listening.catch(ignore); // the caller gets the first failure from `await` below

@@ -44,7 +44,7 @@ export function isLoopback(server: string): boolean {
 }
 
 /** Also recognises ::ffff:127.0.0.11, which an IPv6 socket reaches over IPv4. */
-function isResolver(server: string): boolean {
+export function isResolver(server: string): boolean {
   const address = tryParseAddress(server);
   return address !== null && [RESOLVER_ADDRESS, GUEST_RESOLVER_ADDRESS].includes(formatAddress(unmapped(address)));
 }

@@ -5,6 +5,7 @@ import { text } from "node:stream/consumers";
 const ANSWER_MS = 5000;
 
 export interface DockerEvent {
+  readonly Type?: string;
   readonly Action: string;
   readonly Actor: { readonly ID: string; readonly Attributes: Readonly<Record<string, string>> };
 }
@@ -47,9 +48,9 @@ export class DockerApi {
     );
   }
 
-  /** Calls `each` for events of containers after `begun`. Ends when Docker does. */
+  /** Calls `each` for events of containers and networks after `begun`. Ends when Docker does. */
   async follow(actions: readonly string[], begun: () => void, each: (event: DockerEvent) => void): Promise<void> {
-    const filters = encodeURIComponent(JSON.stringify({ type: ["container"], event: actions }));
+    const filters = encodeURIComponent(JSON.stringify({ type: ["container", "network"], event: actions }));
     const answer = await this.#open(`/events?filters=${filters}`);
     answer.socket.setTimeout(0);
     begun();

@@ -20,6 +20,7 @@ import type { StateAnswer } from "./engine-sleeper.ts";
 import { extraHosts } from "./extra-hosts.ts";
 import type { DockerHost } from "./host.ts";
 import { type LabelledContainer, sortLabels } from "./labels.ts";
+import { DockerNames } from "./names.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
 import { DockerSleeper } from "./sleeper.ts";
 import { serviceNames } from "./swarm.ts";
@@ -33,6 +34,8 @@ const STOP_SIGNAL = "SIGTERM";
 const STATE_PAUSE_MS = 500;
 /** The events after which a container can or can no longer serve. */
 const STATE_EVENTS = ["health_status", "pause", "unpause"];
+/** The events after which names may lead elsewhere. The last two are those of networks. */
+const NAME_EVENTS = ["rename", "connect", "disconnect"];
 
 interface NetworkAnswer {
   readonly Containers?: Readonly<Record<string, { readonly EndpointID: string }>>;
@@ -58,6 +61,7 @@ export class DockerContainers {
   readonly #options: DockerContainersOptions;
   readonly #api: DockerApi;
   readonly sleeper: DockerSleeper;
+  readonly names: DockerNames;
   /** The endpoints whose containers are still being looked for. */
   readonly #awaited = new Set<string>();
   /** The endpoints of containers that couldn't have their names. */
@@ -87,6 +91,7 @@ export class DockerContainers {
       isDockerRunning: () => this.isDockerRunning,
       learnState: (container) => this.#learnState(container),
     });
+    this.names = new DockerNames({ records, ask: (path) => this.ask(path), isFollowing: () => this.#isFollowing });
     // Unknown ones were just started by Docker.
     this.learn(isDockerRunning() ? records.joined : records.joined.filter((id) => records.endpoint(id)?.stopSignal === null));
   }
@@ -99,6 +104,7 @@ export class DockerContainers {
   /** Looks up the containers of these endpoints as soon as Docker lists them. */
   learn(endpoints: Iterable<string>): void {
     for (const id of endpoints) this.#awaited.add(id);
+    this.names.changed();
     this.#pauseMs = PAUSE_FIRST_MS;
     this.#plan();
     void this.#settle();
@@ -118,6 +124,7 @@ export class DockerContainers {
     if (this.#unnamed.size > 0) this.learn(this.#unnamed);
     const running = new Set(this.#options.host.sandboxes.list().map(({ sandbox }) => sandbox.id));
     for (const [container, id] of this.#sandboxes) if (!running.has(id)) this.#sandboxes.delete(container);
+    this.names.forgetOthers(running);
     await this.#options.host.containers.enlistRefused();
   }
 
@@ -146,7 +153,8 @@ export class DockerContainers {
 
   /** Asks Docker's API. Null: Docker isn't running, or doesn't answer, for example because it is starting. */
   async ask<T>(path: string): Promise<T | null> {
-    return this.isDockerRunning ? await this.#api.get<T>(path).catch(() => null) : null;
+    // A container that has just joined shows that Docker is running.
+    return this.isDockerRunning || this.#awaited.size > 0 ? await this.#api.get<T>(path).catch(() => null) : null;
   }
 
   close(): void {
@@ -273,10 +281,13 @@ export class DockerContainers {
     if (this.#isFollowing || this.#isOver) return;
     this.#isFollowing = true;
     const learnStates = (): void => {
+      this.names.changed();
       for (const container of this.#sandboxes.keys()) void this.#followState(container);
     };
-    await this.#api.follow(["rename", "kill", "destroy", ...STATE_EVENTS], learnStates, (event) => this.#happened(event)).catch(() => {});
+    const actions = ["kill", "destroy", ...NAME_EVENTS, ...STATE_EVENTS];
+    await this.#api.follow(actions, learnStates, (event) => this.#happened(event)).catch(() => {});
     this.#isFollowing = false;
+    this.names.changed();
   }
 
   /** Asks whether the container can serve. One request at a time, so the last answer counts. */
@@ -296,7 +307,9 @@ export class DockerContainers {
       await wait(STATE_PAUSE_MS, undefined, { ref: false });
   }
 
-  #happened({ Action, Actor: { ID, Attributes } }: DockerEvent): void {
+  #happened({ Type, Action, Actor: { ID, Attributes } }: DockerEvent): void {
+    if (NAME_EVENTS.includes(Action)) this.names.changed();
+    if (Type === "network") return;
     const { host, records, log } = this.#options;
     const { name = "", signal } = Attributes;
     if (Action === "destroy")

@@ -11,6 +11,7 @@ import { JsonServer, readMessage } from "../base/json-server.ts";
 import type { Logger } from "../base/log.ts";
 import { type Repeated, repeat } from "../base/repeat.ts";
 import { inWordsOf } from "../controller/views/engine-words.ts";
+import type { EngineNames } from "../records/engine-names.ts";
 import type { Store } from "../store/store.ts";
 import { DockerAddresses } from "./addresses.ts";
 import { DockerContainers } from "./containers.ts";
@@ -18,6 +19,7 @@ import { DockerDriver } from "./driver.ts";
 import type { DockerHost } from "./host.ts";
 import { ADDRESS_SPACES, DockerIpam } from "./ipam.ts";
 import * as messages from "./messages.ts";
+import { LEARN_MS } from "./names.ts";
 import { DockerNetworks } from "./networks.ts";
 import { DockerRecords } from "./records.ts";
 
@@ -101,6 +103,16 @@ export class DockerPlugin {
   readonly #serving = new Promise<Drivers>((resolve) => {
     this.#served = resolve;
   });
+
+  /** Containers have their resolver before `serve` is called. */
+  readonly names: EngineNames = {
+    known: (sandbox) => this.#containers?.names.known(sandbox),
+    learn: (sandbox) => {
+      if (this.#containers !== null) return this.#containers.names.learn(sandbox);
+      const learnt = this.#serving.then(async () => void (await this.names.learn(sandbox)));
+      return Promise.race([learnt, wait(LEARN_MS, undefined, { ref: false })]);
+    },
+  };
 
   static async listen(options: DockerPluginOptions): Promise<DockerPlugin> {
     const { path, inheritedFd = null, log } = options;

@@ -124,6 +124,8 @@ export interface LoopbackOptions {
   table: string;
   /** Binds the port itself, without a table. Programs in the namespace then can't bind it on all addresses. */
   direct?: boolean;
+  /** The table also closes all other UDP and TCP ports of the address. */
+  exclusive?: boolean;
 }
 
 export interface MachineTranslation {
@@ -335,6 +337,8 @@ export interface Native {
   closeRequests(socket: number): Promise<void>;
   /** Opens a service over UDP and TCP at an address of the namespace's loopback interface, and brings the interface up. */
   openLoopbackService(options: LoopbackOptions): Promise<LoopbackService>;
+  /** The same as soon as another program has mounted the namespace. ENOENT or EINVAL: it hasn't within the time. */
+  awaitLoopbackService(options: LoopbackOptions, timeoutMs: number): Promise<LoopbackService>;
   /** As `openTaps`. */
   openLoopbackServices(services: LoopbackOptions[]): Promise<(LoopbackService | null)[]>;
   /** Deletes the service's table. A missing table isn't an error. */

@@ -13,6 +13,7 @@ import { dirname, join, resolve } from "node:path";
 import { forbidden } from "../base/errors.ts";
 import { cablesPath, cniPaths, connectionsPath, DEFAULT_SOCKET, flowsPath, openNamesPath, waitingPath } from "../config/defaults.ts";
 import { DNS_TABLE } from "../dns/dns.ts";
+import { FRONT_TABLE } from "../dns/fronts.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { Forwarding } from "../nat/forwarding.ts";
 import { Nft } from "../nat/nft.ts";
@@ -83,7 +84,8 @@ async function purgeLocked({ stateDir, socket, dockerSocket, native, say }: Purg
   for (const { namespacePath, interfaceNames } of foreign) {
     if (native.namespaceInode(namespacePath) === null) continue;
     for (const name of interfaceNames) await step(`interface ${name} in ${namespacePath}`, () => native.deleteLink(namespacePath, name));
-    await step(`name service in ${namespacePath}`, () => native.removeLoopbackService(namespacePath, DNS_TABLE));
+    for (const table of [DNS_TABLE, FRONT_TABLE])
+      await step(`name service in ${namespacePath}`, () => native.removeLoopbackService(namespacePath, table));
   }
   // The other ends of cables disappear with it.
   const cables = cablesPath(stateDir);

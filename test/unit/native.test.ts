@@ -531,8 +531,8 @@ while part := d.recv(64): e += part
 raise SystemExit(0 if (answer, e) == (b"udp", b"tcp") else 1)
 `;
 
-  async function serve(namespace: string): Promise<() => void> {
-    const fds = await native().openLoopbackService({ namespace, address: "127.0.0.11", port: 53, table: TABLE });
+  async function serve(namespace: string, exclusive = false): Promise<() => void> {
+    const fds = await native().openLoopbackService({ namespace, address: "127.0.0.11", port: 53, table: TABLE, exclusive });
     const udp = createSocket("udp4");
     udp.on("message", (_, { port, address }) => udp.send("udp", port, address));
     udp.bind({ fd: fds.udp });
@@ -564,12 +564,12 @@ raise SystemExit(0 if (answer, e) == (b"udp", b"tcp") else 1)
     return stdout;
   }
 
-  it("leaves the rules of an earlier daemon as they are", async () => {
+  it.each([false, true])("leaves the rules of an earlier daemon as they are, exclusive: %s", async (exclusive) => {
     const namespace = await namespaces.create("a");
-    (await serve(namespace))();
+    (await serve(namespace, exclusive))();
     const rules = (): string => nft(namespace, "-a", "list", "table", "ip", TABLE);
     const before = rules();
-    const stop = await serve(namespace);
+    const stop = await serve(namespace, exclusive);
     expect(rules()).toBe(before);
     stop();
   });

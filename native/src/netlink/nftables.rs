@@ -14,6 +14,14 @@
 // priorities are on both sides of connection tracking (-200). So if it is active, it sees port P in both directions. One transaction
 // replaces the table, so the rules are never missing.
 //
+// An exclusive table also shuts out another service at A, such as Docker's resolver, which listens at ports of its own:
+//
+//     chain answers { (first) ip daddr A notrack; ip saddr A notrack }
+//     chain others { type filter hook input priority 0; ip daddr A udp dport != U drop; (the same of TCP) }
+//
+// Without tracking, the other service's NAT no longer applies, not even to a program that has kept its socket. The input hook is the one that
+// every packet passes, whatever a raw socket has made of it.
+//
 // The next daemon looks at the table first, and binds the ports U that it names. Replacing the table would make it wait for two of the kernel's
 // RCU grace periods in each sandbox.
 
@@ -45,6 +53,7 @@ const LIST_ELEMENT: u16 = 1;
 const ACCEPT: u32 = 1;
 pub const REGISTER: u32 = 1;
 pub const HOOK_OUTPUT: u32 = 3;
+const HOOK_INPUT: u32 = 1;
 const NETWORK_HEADER: u32 = 1;
 const TRANSPORT_HEADER: u32 = 2;
 /// Matches the name of the interface through which a packet arrived.
@@ -75,6 +84,8 @@ pub struct Redirection<'a> {
     pub address: Ipv4Addr,
     pub port: u16,
     pub ports: Ports,
+    /// Whether all other UDP and TCP ports of the address are closed.
+    pub is_exclusive: bool,
 }
 
 /// The ports that a table redirects to.
@@ -96,11 +107,12 @@ pub enum Present {
 pub fn present(wanted: &Redirection<'_>) -> SystemResult<Present> {
     let netlink = &mut Netlink::open_netfilter()?;
     let object = format!("table {}", wanted.table);
-    let about = |kind: u16, flags| Request::new((SUBSYSTEM << 8) | kind, flags, &[IPV4, 0, 0, 0]).text(1, wanted.table);
     // `redirect` reports any other problem.
-    let Ok(table) = netlink.ask(about(GET_TABLE, 0), "nftables", &object) else { return Ok(Present::Nothing) };
+    let Ok(table) = netlink.ask(about(wanted.table, GET_TABLE, 0), "nftables", &object) else {
+        return Ok(Present::Nothing);
+    };
     let mut list = |kind| -> SystemResult<Vec<Entry>> {
-        let entries = netlink.dump(|| about(kind, libc::NLM_F_DUMP), "nftables", &object)?;
+        let entries = netlink.dump(|| about(wanted.table, kind, libc::NLM_F_DUMP), "nftables", &object)?;
         // Older kernels return the rules of all tables.
         Ok(entries.into_iter().filter(|entry| name(entry, 1) == wanted.table).collect())
     };
@@ -109,7 +121,7 @@ pub fn present(wanted: &Redirection<'_>) -> SystemResult<Present> {
         list(GET_RULE)?.iter().map(|rule| (name(rule, 2), unflagged(value(rule, 4).unwrap_or_default()))).collect();
     // A table can be disabled, and a chain can drop packets that no rule accepts.
     let works = value(&table, 2).and_then(|flags| u32_at(flags, 0)).unwrap_or(0) == 0
-        && chains.len() == 2
+        && chains.len() == chains_of(wanted).len()
         && chains.iter().all(|chain| value(chain, 5) == Some(&ACCEPT.to_be_bytes()));
     let port = |index: usize| rules.get(index).and_then(|(_, rule)| port_written_by(rule));
     let (true, Some(udp), Some(tcp)) = (works, port(0), port(1)) else { return Ok(Present::Other) };
@@ -118,6 +130,10 @@ pub fn present(wanted: &Redirection<'_>) -> SystemResult<Present> {
     let is_same = rules.len() == expected.len()
         && rules.iter().zip(&expected).all(|(found, (chain, rule))| found.0 == *chain && found.1 == unflagged(rule));
     Ok(if is_same { Present::Redirection(ports) } else { Present::Other })
+}
+
+fn about(table: &str, kind: u16, flags: i32) -> Request {
+    Request::new((SUBSYSTEM << 8) | kind, flags, &[IPV4, 0, 0, 0]).text(1, table)
 }
 
 fn value(entry: &Entry, wanted: u16) -> Option<&[u8]> {
@@ -145,8 +161,8 @@ pub fn redirect(wanted: &Redirection<'_>, exists: bool) -> SystemResult<()> {
 }
 
 fn fill(mut requests: Vec<Request>, wanted: &Redirection<'_>) -> SystemResult<()> {
-    for (chain, priority) in [("queries", AFTER_TRACKING), ("answers", BEFORE_TRACKING)] {
-        let hook = [number(1, HOOK_OUTPUT), number(2, priority as u32)].concat();
+    for (chain, hook, priority) in chains_of(wanted) {
+        let hook = [number(1, hook), number(2, priority as u32)].concat();
         let request = change(IPV4, NEW_CHAIN, libc::NLM_F_CREATE).text(1, wanted.table).text(3, chain);
         requests.push(request.nested(4, &hook).text(7, "filter"));
     }
@@ -156,6 +172,12 @@ fn fill(mut requests: Vec<Request>, wanted: &Redirection<'_>) -> SystemResult<()
         requests.push(request.nested(4, &rule));
     }
     commit(requests, wanted.table)
+}
+
+/// Names, hooks and priorities.
+fn chains_of(wanted: &Redirection<'_>) -> Vec<(&'static str, u32, i32)> {
+    let always = [("queries", HOOK_OUTPUT, AFTER_TRACKING), ("answers", HOOK_OUTPUT, BEFORE_TRACKING)];
+    always.into_iter().chain(wanted.is_exclusive.then_some(("others", HOOK_INPUT, 0))).collect()
 }
 
 /// The chains and expressions of all rules, in the order in which the kernel lists them.
@@ -196,13 +218,34 @@ fn rules_of(wanted: &Redirection<'_>) -> Vec<(&'static str, Vec<u8>)> {
         is_equal(&[0; 4]),
         drop_packet(),
     ];
-    queries.into_iter().chain(answers).chain([("answers", refusal.concat())]).collect()
+    let untracked = [DESTINATION, SOURCE].map(|place| {
+        ("answers", [load(NETWORK_HEADER, place, 4), is_equal(&address.octets()), no_tracking()].concat())
+    });
+    let others = protocols.map(|(protocol, own, _)| {
+        let rule = [
+            load(NETWORK_HEADER, DESTINATION, 4),
+            is_equal(&address.octets()),
+            expression("meta", &[number(2, META_L4PROTO), number(1, REGISTER)]),
+            is_equal(&[protocol as u8]),
+            load(TRANSPORT_HEADER, DESTINATION_PORT, 2),
+            is_unequal(&own.to_be_bytes()),
+            drop_packet(),
+        ];
+        ("others", rule.concat())
+    });
+    let if_exclusive = |rules: [_; 2]| rules.into_iter().filter(|_| wanted.is_exclusive);
+    let rules = queries.into_iter().chain(if_exclusive(untracked)).chain(answers);
+    rules.chain([("answers", refusal.concat())]).chain(if_exclusive(others)).collect()
 }
 
 /// Deletes the table in the namespace of the calling thread. Succeeds if the table doesn't exist, or if the kernel has no tables: no
 /// netfilter sockets (EPROTONOSUPPORT), or no nf_tables (EOPNOTSUPP).
 pub fn remove(table: &str) -> SystemResult<()> {
-    remove_of(IPV4, table)
+    // Asking is much faster than a transaction.
+    match Netlink::open_netfilter().and_then(|mut netlink| netlink.ask(about(table, GET_TABLE, 0), "nftables", table)) {
+        Err(SystemError { errno: Errno::ENOENT, .. }) => Ok(()),
+        _ => remove_of(IPV4, table),
+    }
 }
 
 /// The same for a table of any family.
@@ -263,6 +306,15 @@ pub fn drop_packet() -> Vec<u8> {
 
 pub fn is_equal(value: &[u8]) -> Vec<u8> {
     expression("cmp", &[number(1, REGISTER), number(2, 0), data(3, value)])
+}
+
+fn is_unequal(value: &[u8]) -> Vec<u8> {
+    expression("cmp", &[number(1, REGISTER), number(2, 1), data(3, value)])
+}
+
+/// The kernel lists this expression without data.
+fn no_tracking() -> Vec<u8> {
+    nested(LIST_ELEMENT, &[attribute(1, b"notrack\0")])
 }
 
 fn store_port(offset: u32, checksum: u32) -> Vec<u8> {

@@ -18,7 +18,7 @@ use crate::netlink;
 use crate::netlink::nftables::{self, Ports, Present, Redirection};
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult, check};
-use crate::node::visit::{Place, in_namespace, in_namespaces};
+use crate::node::visit::{Place, in_coming_namespace, in_namespace, in_namespaces};
 use crate::sockets::{bind, local_port, open_ip, set_option};
 
 const BACKLOG: libc::c_int = 128;
@@ -33,6 +33,8 @@ pub struct LoopbackOptions {
     pub table: String,
     /// Binds the port itself instead of using rules, for kernels without nf_tables. No program can then bind it on all addresses.
     pub direct: Option<bool>,
+    /// Closes all other UDP and TCP ports of the address. It needs the rules.
+    pub exclusive: Option<bool>,
 }
 
 #[napi(object)]
@@ -47,6 +49,13 @@ pub struct LoopbackService {
 #[napi(catch_unwind)]
 pub fn open_loopback_service(env: &Env, options: LoopbackOptions) -> napi::Result<Object<'_>> {
     in_namespace(env, Some(options.namespace.clone()), move |place| open_service(place, &options))
+}
+
+/// The same as soon as another program has mounted the namespace.
+#[napi(catch_unwind)]
+pub fn await_loopback_service(env: &Env, options: LoopbackOptions, timeout_ms: u32) -> napi::Result<Object<'_>> {
+    let timeout = Duration::from_millis(timeout_ms.into());
+    in_coming_namespace(env, options.namespace.clone(), timeout, move |place| open_service(place, &options))
 }
 
 /// The same as `open_loopback_service` for each.
@@ -66,7 +75,8 @@ fn open_service(place: &Place, options: &LoopbackOptions) -> SystemResult<Loopba
         return open(address, Ports { udp: port, tcp: port }, &object).map(|(sockets, _)| service(sockets));
     }
     let IpAddr::V4(ipv4) = address else { return Err(refuse()) };
-    let redirection = |ports| Redirection { table: &options.table, address: ipv4, port, ports };
+    let is_exclusive = options.exclusive.unwrap_or(false);
+    let redirection = |ports| Redirection { table: &options.table, address: ipv4, port, ports, is_exclusive };
     let present = nftables::present(&redirection(ANY))?;
     if let Present::Redirection(ports) = present
         && let Ok((sockets, _)) = open(address, ports, &object)

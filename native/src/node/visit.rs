@@ -4,14 +4,17 @@
 
 use std::fs::File;
 use std::io::Error;
+use std::os::fd::AsFd;
 use std::panic::resume_unwind;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Mutex, MutexGuard};
 use std::thread::{self, ThreadId};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use napi::Env;
 use napi::bindgen_prelude::{Object, ToNapiValue};
+use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sched::{CloneFlags, setns};
 
 use crate::node::error::{SystemError, SystemResult};
@@ -24,6 +27,8 @@ const IDLE: Duration = Duration::from_millis(500);
 const TRAVELLERS: usize = 3;
 /// The main thread's namespace. That thread never leaves it.
 const HOME: &str = "/proc/self/ns/net";
+/// Reports POLLPRI when a mount has changed since it was opened or last polled.
+const MOUNTS: &str = "/proc/self/mountinfo";
 
 /// Idle visitors, with the channel for their next call. The most recent one is used first, which lets the others end.
 static WAITING: Mutex<Vec<(ThreadId, SyncSender<Body>)>> = Mutex::new(Vec::new());
@@ -72,6 +77,32 @@ where
     Work: FnOnce(&Place) -> SystemResult<T> + Send + 'static,
 {
     on_thread(env, visit(namespace, work))
+}
+
+/// The same for a namespace that another program is about to mount at `path`. The thread waits for the mount itself, so the work doesn't
+/// depend on how busy the main thread is.
+pub fn in_coming_namespace<T, Work>(env: &Env, path: String, timeout: Duration, work: Work) -> napi::Result<Object<'_>>
+where
+    T: ToNapiValue + Send + 'static,
+    Work: FnOnce(&Place) -> SystemResult<T> + Send + 'static,
+{
+    on_thread(env, move || {
+        let end = Instant::now() + timeout;
+        let mounts = File::open(MOUNTS).map_err(|error| SystemError::io("open", MOUNTS, &error))?;
+        while let Err(error) = enter(&path) {
+            let left = end.saturating_duration_since(Instant::now());
+            // EINVAL: the file exists, but nothing is mounted on it yet.
+            if left.is_zero() || !matches!(error.errno, Errno::ENOENT | Errno::EINVAL) {
+                return Err(error);
+            }
+            let left = PollTimeout::try_from(left).unwrap_or(PollTimeout::MAX);
+            match poll(&mut [PollFd::new(mounts.as_fd(), PollFlags::POLLPRI)], left) {
+                Ok(_) | Err(Errno::EINTR) => {}
+                Err(errno) => return Err(SystemError::new("poll", MOUNTS, errno)),
+            }
+        }
+        work(&Place(Some(path)))
+    })
 }
 
 /// Runs `work` for many items. A few threads move from one item's namespace to the next, which is much faster than a call per item. An item

@@ -35,6 +35,7 @@ export function withMachines(names: NameService, context: () => ServiceContext):
       await serveNow(sandbox);
     },
     prepare: async (sandboxes) => names.prepare?.(sandboxes),
+    joining: async (sandbox) => names.joining?.(sandbox),
     async refresh(sandbox) {
       await names.refresh(sandbox);
       await serveNow(sandbox);

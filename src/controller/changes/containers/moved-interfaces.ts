@@ -47,13 +47,18 @@ export async function attachContainer(context: Context, request: ContainerReques
   const name = await (leavesByHost
     ? withHost(context, [planEndpoint(context, attach).network], byHost, true)
     : attachHeld(context, request));
+  const sandbox = containerIn(context, request);
+  if (sandbox !== undefined) await context.names.joining?.(sandbox);
   await context.others.meet([findNetwork(context, attach.network)]);
   return name;
 }
 
+const containerIn = ({ state }: Context, { engine, namespacePath }: Pick<ContainerRequest, "engine" | "namespacePath">) =>
+  [...state.sandboxes.values()].find((one) => one.engine === engine && one.namespacePath === namespacePath);
+
 async function attachHeld(context: Context, request: ContainerRequest): Promise<string> {
-  const { engine, namespacePath, attach } = request;
-  const known = [...context.state.sandboxes.values()].find((one) => one.engine === engine && one.namespacePath === namespacePath);
+  const { engine, attach } = request;
+  const known = containerIn(context, request);
   const planned = planEndpoint(context, attach);
   const sandbox = known ?? newContainer(context, request);
   const locks = [exclusive(sandboxLock(sandbox)), exclusive(`sandbox-name/${sandbox.name}`), shared(networkLock(planned.network))];
@@ -181,7 +186,7 @@ export async function detachContainer(
   { engine, namespacePath }: Omit<ContainerRequest, "attach" | "name">,
   place: ContainerPlace,
 ): Promise<void> {
-  const sandbox = [...context.state.sandboxes.values()].find((one) => one.engine === engine && one.namespacePath === namespacePath);
+  const sandbox = containerIn(context, { engine, namespacePath });
   if (sandbox === undefined) return;
   const endpoints = context.state.endpointsOfSandbox(sandbox.id);
   const left = endpoints.find((one) => one.networkId === place.network && hasAddresses(one, place));

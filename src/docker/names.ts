@@ -1,0 +1,172 @@
+// What Docker's resolver knows in a container, from Docker's API: its neighbours on all networks, its links and its `--dns`.
+//
+// Docker is only asked when the container has a query, and an event has come since the last time. So the first query of a program finds a
+// neighbour that has just started, and a host where nothing changes asks nothing.
+import { setTimeout as wait } from "node:timers/promises";
+import type { EngineNames, EngineNetwork, EngineView, Neighbour } from "../records/engine-names.ts";
+import type { Id, SandboxRecord } from "../records/records.ts";
+import type { DockerRecords } from "./records.ts";
+
+/** Libraries repeat a query after 2.5 s at the earliest. */
+export const LEARN_MS = 2000;
+/** How long an answer counts without Docker's events, or if a part of it is missing. */
+const UNSURE_MS = 1000;
+/** Docker's own network without names. */
+const DEFAULT_BRIDGE = "bridge";
+
+interface MemberAnswer {
+  readonly Name?: string;
+  readonly EndpointID: string;
+  readonly IPv4Address?: string;
+  readonly IPv6Address?: string;
+}
+
+interface NetworkAnswer {
+  readonly Name: string;
+  readonly Internal?: boolean;
+  /** The network of a swarm's published ports. */
+  readonly Ingress?: boolean;
+  readonly Containers?: Readonly<Record<string, MemberAnswer>> | null;
+}
+
+interface PlaceAnswer {
+  readonly NetworkID: string;
+  readonly EndpointID: string;
+  readonly Aliases?: readonly string[] | null;
+  readonly Links?: readonly string[] | null;
+}
+
+interface ContainerAnswer {
+  readonly Config: { readonly Hostname: string };
+  readonly HostConfig?: { readonly Dns?: readonly string[] | null; readonly DnsOptions?: readonly string[] | null };
+  readonly NetworkSettings: { readonly Networks: Readonly<Record<string, PlaceAnswer>> };
+}
+
+type OtherNames = Pick<Neighbour, "aliases" | "hostname">;
+
+interface Known {
+  view?: EngineView;
+  /** The value of `#changes` when Docker was last asked. */
+  changes: number;
+  untilMs: number;
+  isFailing: boolean;
+  /** Ends with the answer, or when queries have waited long enough. Null: Docker isn't being asked. */
+  asking: Promise<void> | null;
+  /** By the ids of the neighbours' endpoints, whose aliases never change. */
+  names: ReadonlyMap<string, OtherNames>;
+}
+
+export interface DockerNamesOptions {
+  readonly records: DockerRecords;
+  /** Null: Docker doesn't answer. */
+  ask<T>(path: string): Promise<T | null>;
+  /** Reports whether Docker's events lead to `changed`. */
+  isFollowing(): boolean;
+}
+
+export class DockerNames implements EngineNames {
+  readonly #options: DockerNamesOptions;
+  readonly #known = new Map<Id, Known>();
+  #changes = 0;
+
+  constructor(options: DockerNamesOptions) {
+    this.#options = options;
+  }
+
+  /** Call this when a container may have got or lost a name or a network. */
+  changed(): void {
+    this.#changes++;
+  }
+
+  forgetOthers(sandboxes: ReadonlySet<Id>): void {
+    for (const id of this.#known.keys()) if (!sandboxes.has(id)) this.#known.delete(id);
+  }
+
+  known({ id }: SandboxRecord): EngineView | undefined {
+    return this.#known.get(id)?.view;
+  }
+
+  learn(sandbox: SandboxRecord): Promise<void> | null {
+    const known = this.#known.get(sandbox.id) ?? { changes: -1, untilMs: 0, isFailing: false, asking: null, names: new Map() };
+    this.#known.set(sandbox.id, known);
+    if (known.asking === null && (known.changes !== this.#changes || performance.now() >= known.untilMs)) {
+      const asked = this.#askUntilCurrent(sandbox, known).finally(() => {
+        known.asking = null;
+      });
+      known.asking = Promise.race([asked, wait(LEARN_MS, undefined, { ref: false })]);
+    }
+    // While Docker is in trouble, its last answer will do.
+    return known.isFailing && known.view !== undefined ? null : known.asking;
+  }
+
+  /** A query that joins later mustn't get an answer from before the last event. */
+  async #askUntilCurrent(sandbox: SandboxRecord, known: Known): Promise<void> {
+    const endMs = performance.now() + LEARN_MS;
+    do {
+      known.changes = this.#changes;
+      const isFollowed = this.#options.isFollowing();
+      const isComplete = await this.#ask(sandbox, known).catch(() => false);
+      known.isFailing = !isComplete;
+      known.untilMs = isComplete && isFollowed ? Number.POSITIVE_INFINITY : known.view === undefined ? 0 : performance.now() + UNSURE_MS;
+    } while (known.changes !== this.#changes && performance.now() < endMs);
+  }
+
+  /** Reports whether Docker has answered everything. */
+  async #ask({ namespacePath }: SandboxRecord, known: Known): Promise<boolean> {
+    const { records, ask } = this.#options;
+    const [endpoint, { networkId = "" } = {}] = records.endpointsIn(namespacePath)[0] ?? [];
+    const first = await ask<NetworkAnswer>(`/networks/${networkId}`);
+    const [id] = membersOf(first).find(([, { EndpointID }]) => EndpointID === endpoint) ?? [];
+    const container = id === undefined ? null : await ask<ContainerAnswer>(`/containers/${id}/json`);
+    if (container === null) return false;
+    const places = Object.values(container.NetworkSettings.Networks).filter(({ EndpointID }) => EndpointID);
+    const answers = await Promise.all(
+      places.map(({ NetworkID }) => (NetworkID === networkId ? first : ask<NetworkAnswer>(`/networks/${NetworkID}`))),
+    );
+    const networks = places.flatMap((place, at) => (answers[at] ? { place, network: answers[at] } : []));
+    const named = networks.filter(({ network }) => network.Name !== DEFAULT_BRIDGE && !network.Ingress);
+    const { Dns, DnsOptions } = container.HostConfig ?? {};
+    const publish = (): void => {
+      known.view = {
+        networks: named.map(({ place, network }) => engineNetwork(network, place, known.names)),
+        dns: { servers: Dns ?? [], search: [], options: DnsOptions ?? [] },
+        hasOtherWayOut: networks.some(({ place, network }) => !records.network(place.NetworkID) && !network.Internal && !network.Ingress),
+      };
+    };
+    // Docker doesn't describe a container while it starts or stops it, so the aliases may take a while.
+    publish();
+    const members = named.flatMap(({ network }) => membersOf(network));
+    const found = await Promise.all(
+      members.map(async ([member, { EndpointID }]): Promise<[string, OtherNames][]> => {
+        const names = known.names.get(EndpointID) ?? (await this.#otherNames(member, EndpointID));
+        return names === null ? [] : [[EndpointID, names]];
+      }),
+    );
+    known.names = new Map(found.flat());
+    publish();
+    return networks.length === places.length && known.names.size === members.length;
+  }
+
+  async #otherNames(container: string, endpoint: string): Promise<OtherNames | null> {
+    const answer = await this.#options.ask<ContainerAnswer>(`/containers/${container}/json`);
+    const place = Object.values(answer?.NetworkSettings.Networks ?? {}).find(({ EndpointID }) => EndpointID === endpoint);
+    return answer === null || place === undefined ? null : { aliases: place.Aliases ?? [], hostname: answer.Config.Hostname };
+  }
+}
+
+/** Docker also lists endpoints without a container, such as "ep-ID" and "lb-NETWORK". */
+const membersOf = (network: NetworkAnswer | null): [string, MemberAnswer][] =>
+  Object.entries(network?.Containers ?? {}).filter(([id]) => !id.includes("-"));
+
+function engineNetwork(network: NetworkAnswer, { Links }: PlaceAnswer, names: ReadonlyMap<string, OtherNames>): EngineNetwork {
+  const neighbours = membersOf(network).map(([id, { Name = id, EndpointID, IPv4Address, IPv6Address }]) => ({
+    ...{ id, name: Name, ipv4: IPv4Address || null, ipv6: IPv6Address || null },
+    ...(names.get(EndpointID) ?? { aliases: [], hostname: Name }),
+  }));
+  // "db", "db:store" or "/db:/app/store"
+  const links = (Links ?? []).map((text) => {
+    const [target = "", alias = target] = text.split(":").map((part) => part.slice(part.lastIndexOf("/") + 1));
+    return { target, alias };
+  });
+  return { name: network.Name, neighbours, links };
+}

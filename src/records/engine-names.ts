@@ -1,0 +1,33 @@
+// What a container's engine knows about names, for containers in which Weft answers instead of the engine's own resolver. It isn't stored:
+// the engine has it. src/docker provides it, and src/dns uses it.
+import type { DnsSettings, EndpointRecord, SandboxRecord } from "./records.ts";
+
+export interface Neighbour extends Pick<EndpointRecord, "name" | "aliases" | "ipv4" | "ipv6"> {
+  /** The engine's id of the container. */
+  readonly id: string;
+  readonly hostname: string;
+}
+
+export interface EngineNetwork {
+  /** The engine's name for it. */
+  readonly name: string;
+  /** Its containers on this host. */
+  readonly neighbours: readonly Neighbour[];
+  /** Those of the container that asks. */
+  readonly links: EndpointRecord["links"];
+}
+
+export interface EngineView {
+  /** The container's networks that have names, whatever their driver is. */
+  readonly networks: readonly EngineNetwork[];
+  readonly dns: DnsSettings;
+  /** Whether a network of another driver connects it with the outside, past Weft's lists. */
+  readonly hasOtherWayOut: boolean;
+}
+
+export interface EngineNames {
+  /** The last answer of the engine. Undefined: there is none. */
+  known(sandbox: SandboxRecord): EngineView | undefined;
+  /** Asks the engine if something may have changed. Never rejects, and takes at most two seconds. Null: there is nothing to wait for. */
+  learn(sandbox: SandboxRecord): Promise<void> | null;
+}
