@@ -1,7 +1,7 @@
 // weft run -d and weft exec -d: start a program that survives this process and the daemon.
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import { type Detached, startShim } from "../netns/shim.ts";
-import { sandboxEnvironment } from "./environment.ts";
+import { inheritedEnvironment, sandboxEnvironment } from "./environment.ts";
 import { ELSEWHERE, identity, startExitCode, startFailure } from "./process.ts";
 import type { User } from "./user.ts";
 
@@ -38,7 +38,7 @@ export async function startDetached(
   const { terminal, interactive, logBytes, user, hidden } = options;
   const started = await startShim({
     ...{ namespacePath, argv, ...identity(sandbox), ...(user && { user }), ...(hidden && { hidden }) },
-    env: { ...process.env, ...sandboxEnvironment(sandbox, options.environment) },
+    env: { ...inheritedEnvironment(process.env, user), ...sandboxEnvironment(sandbox, options.environment) },
     input: terminal ? "terminal" : interactive ? "open" : "null",
     output: logBytes === null ? null : { logPath, logBytes, exitPath },
   });

@@ -6,6 +6,9 @@
 //                          the first "=", including quotes and backslashes
 //
 // Files are read before -e, whatever their order on the command line. The last value of a name wins.
+//
+// Programs also inherit the caller's variables. With --user, they only get a few harmless ones, as with sudo: shells hold keys and tokens,
+// and the other user is often one that shouldn't see them.
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
@@ -13,6 +16,7 @@ import { decodeText, textLines } from "../base/text-input.ts";
 import { SANDBOX_ID_VARIABLE } from "../netns/process.ts";
 import { collect } from "./command.ts";
 import { UsageError } from "./errors.ts";
+import type { User } from "./user.ts";
 
 export interface EnvironmentFlags {
   readonly env?: readonly string[];
@@ -88,7 +92,19 @@ export function parseEnvFile(bytes: Uint8Array, caller: Caller): string[] {
 export const environmentValue = (sandbox: Sandbox__Output, added: readonly string[], name: string): string | undefined =>
   [...sandbox.environment, ...added].findLast((text) => text.startsWith(`${name}=`))?.slice(name.length + 1);
 
-/** Returns the variables that a program gets in addition to the caller's. `added` can't replace those that name the sandbox. */
+const HARMLESS = /^(PATH|TERM|COLORTERM|NO_COLOR|TZ|LANG|LANGUAGE|LC_[A-Z]+|no_proxy|NO_PROXY)$/;
+const PROXY = /^((https?|all)_proxy|(HTTPS?|ALL)_PROXY)$/;
+
+/** Returns the variables that a program has before those of its sandbox. `user` undefined: it runs as the caller. */
+export function inheritedEnvironment(caller: Caller, user: User | undefined): Record<string, string> {
+  const all = Object.entries(caller).filter((entry): entry is [string, string] => entry[1] !== undefined);
+  if (user === undefined) return Object.fromEntries(all);
+  // A proxy's URL may contain a password.
+  const kept = all.filter(([name, value]) => HARMLESS.test(name) || (PROXY.test(name) && !value.includes("@")));
+  return { ...Object.fromEntries(kept), HOME: user.home ?? "/", ...(user.name === null ? {} : { USER: user.name, LOGNAME: user.name }) };
+}
+
+/** Returns the variables that a program gets in addition to the inherited ones. `added` can't replace those that name the sandbox. */
 export function sandboxEnvironment(sandbox: Sandbox__Output, added: readonly string[] = []): Record<string, string> {
   const variables = new Map(Object.entries(sandbox.linkEnvironment));
   for (const text of [...sandbox.environment, ...added]) {

@@ -7,7 +7,7 @@ import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import { WeftError } from "../base/errors.ts";
 import { type ChildExit, type ProcessOptions, runProcess } from "../netns/process.ts";
 import { withTerminal } from "../netns/terminal.ts";
-import { sandboxEnvironment } from "./environment.ts";
+import { inheritedEnvironment, sandboxEnvironment } from "./environment.ts";
 import type { User } from "./user.ts";
 
 /**
@@ -100,7 +100,6 @@ export function identity({
 export interface Privileges {
   readonly user?: User;
   readonly hidden?: readonly string[];
-  readonly environment: readonly string[];
 }
 
 /** Reports whether the sandbox, or one of its networks, has a list of what may be reached. */
@@ -111,7 +110,6 @@ export const isLimited = ({ egress, endpoints }: Sandbox__Output): boolean =>
 export const privilegesOf = (sandbox: Sandbox__Output, socketPath: string, user: User | undefined): Privileges => ({
   ...(user === undefined ? {} : { user }),
   ...(isLimited(sandbox) ? { hidden: [resolve(socketPath)] } : {}),
-  environment: user?.home == null ? [] : [`HOME=${user.home}`],
 });
 
 export interface RunOptions {
@@ -134,7 +132,7 @@ export async function runInSandbox(sandbox: Sandbox__Output, argv: readonly stri
     runProcess({
       namespacePath: sandbox.namespacePath,
       argv,
-      env: sandboxEnvironment(sandbox, options.environment),
+      env: { ...inheritedEnvironment(process.env, options.user), ...sandboxEnvironment(sandbox, options.environment) },
       ...identity(sandbox),
       ...(options.user === undefined ? {} : { user: { uid: options.user.uid, gid: options.user.gid } }),
       ...(options.hidden === undefined ? {} : { hidden: options.hidden }),

@@ -109,7 +109,7 @@ async function foreground(session: CliSession, argv: readonly string[], flags: R
     const given = privileges(session, user, sandbox);
     const code = await runInSandbox(sandbox, argv, {
       ...given,
-      environment: [...given.environment, ...(await proxyExceptions(session, sandbox))],
+      environment: await proxyExceptions(session, sandbox),
       terminal: flags.tty ?? false,
       interactive: flags.interactive ?? false,
       onStart: (pid) => {
@@ -132,7 +132,7 @@ async function background(session: CliSession, argv: readonly string[], flags: R
   const given = privileges(session, user, sandbox);
   const started = await startDetached(sandbox, argv, {
     ...{ terminal: flags.tty ?? false, interactive: flags.interactive ?? false, logBytes, ...given },
-    environment: [...given.environment, ...(await proxyExceptions(session, sandbox))],
+    environment: await proxyExceptions(session, sandbox),
   });
   if ("failure" in started) {
     if (flags.rm) await remove(session, sandbox);
@@ -179,7 +179,10 @@ export function register(program: Command, host: CliRun): void {
       .option("--name <name>", "name of the sandbox (default: chosen by Weft)")
       .option("--rm", "remove the sandbox when the program exits")
       .option("-d, --detach", "run the program in the background and print the sandbox's id; `weft logs` shows the output")
-      .option("-u, --user <name|uid[:group|gid]>", "run the program as this user of the host (default: yourself)")
+      .option(
+        "-u, --user <name|uid[:group|gid]>",
+        "run the program as this user of the host, with few of your variables; -e passes more (default: yourself)",
+      )
       .option("-t, --tty", "allocate a pseudo-terminal for the program")
       .option("-i, --interactive", "pass standard input to the program; with -t, from your terminal; with -d, keep its input open")
       .option("--log-opt <key=value>", "with -d: max-size=SIZE limits the stored output (default: 16m)", collect),

@@ -230,7 +230,7 @@ function registerExec(parent: Command, host: CliRun): void {
       const options = {
         ...{ terminal: flags.tty ?? false, interactive: flags.interactive ?? false, ...given },
         ...(hidden === undefined || flags.privileged ? {} : { hidden }),
-        environment: [...given.environment, ...(await proxyExceptions(session, sandbox!, added)), ...added],
+        environment: [...(await proxyExceptions(session, sandbox!, added)), ...added],
       };
       session.close();
       if (!flags.detach) {
@@ -249,6 +249,9 @@ function registerExec(parent: Command, host: CliRun): void {
     .option("-d, --detach", "run the program in the background and discard its output")
     .option("-t, --tty", "allocate a pseudo-terminal for the program")
     .option("-i, --interactive", "pass standard input to the program; with -t, from your terminal; with -d, keep its input open")
-    .option("-u, --user <name|uid[:group|gid]>", "run the program as this user of the host (default: yourself)")
+    .option(
+      "-u, --user <name|uid[:group|gid]>",
+      "run the program as this user of the host, with few of your variables; -e passes more (default: yourself)",
+    )
     .option("--privileged", "in a sandbox with --egress: let the program keep the user's privileges, which allow it to bypass the list");
 }

@@ -6,6 +6,7 @@ export interface User {
   readonly uid: number;
   readonly gid: number;
   /** Null: the user has no entry. */
+  readonly name: string | null;
   readonly home: string | null;
 }
 
@@ -28,7 +29,7 @@ export function userOf(text: string): User {
       `/etc/passwd has no user ${name}: create one with \`useradd -m ${name}\`, or use the number that \`id -u ${name}\` prints if the user is defined elsewhere`,
     );
   const uid = Number(entry?.[2] ?? name);
-  return { uid, gid: group === undefined ? Number(entry?.[3] ?? uid) : groupOf(group), home: entry?.[5] ?? null };
+  return { uid, gid: group === undefined ? Number(entry?.[3] ?? uid) : groupOf(group), name: entry?.[0] ?? null, home: entry?.[5] ?? null };
 }
 
 function groupOf(text: string): number {

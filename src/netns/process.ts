@@ -13,8 +13,8 @@ export const SANDBOX_ID_VARIABLE = "WEFT_SANDBOX_ID";
 export interface ProcessOptions {
   readonly namespacePath: string;
   readonly argv: readonly string[];
-  /** Variables in addition to this process's environment. */
-  readonly env?: Readonly<Record<string, string>>;
+  /** The program's whole environment. */
+  readonly env: Readonly<Record<string, string>>;
   /** A hostname for the program only, in a UTS namespace. */
   readonly hostname?: string;
   /** The domain name of that UTS namespace; empty for the host's. */
@@ -46,9 +46,7 @@ export function processOf(pid: number): ProcessId | null {
  * ENOENT or others.
  */
 export function runProcess(options: ProcessOptions): Promise<ChildExit> {
-  const inherited = Object.entries(process.env).filter((entry): entry is [string, string] => entry[1] !== undefined);
-  const env = { ...Object.fromEntries(inherited), ...options.env };
-  const { hostname, domainname, files, user, hidden, input = false, terminal } = options;
+  const { env, hostname, domainname, files, user, hidden, input = false, terminal } = options;
   const own = {
     input,
     ...(hostname === undefined ? {} : { hostname }),
