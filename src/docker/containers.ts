@@ -73,6 +73,8 @@ export class DockerContainers {
   #networkNames: ReadonlyMap<string, string> = new Map();
   /** Docker's networks at the last check. */
   #networks: ReadonlyMap<string, DockerNetwork> = new Map();
+  /** How often Docker has reported a new name. */
+  #renames = 0;
   #pauseMs = PAUSE_FIRST_MS;
   #timer: NodeJS.Timeout | undefined;
   #isSettling = false;
@@ -221,6 +223,7 @@ export class DockerContainers {
 
   async #askContainer(container: string, id: string): Promise<void> {
     const { host, records } = this.#options;
+    const renames = this.#renames;
     const answer = await this.#api.get<ContainerAnswer>(`/containers/${container}/json`);
     const { Name, Config, HostConfig, NetworkSettings } = answer;
     const sorted = await sortLabels(this.#api, records, container, answer);
@@ -232,7 +235,8 @@ export class DockerContainers {
     if (view?.endpoints.some((one) => one.network.id === network && one.endpoint.guest?.isMoved === false)) {
       throw new Error("Docker hasn't started it yet");
     }
-    this.#awaited.delete(id);
+    // Otherwise the answer may have the old name.
+    if (renames === this.#renames) this.#awaited.delete(id);
     if (endpoint === undefined || view === undefined || network === undefined) return; // it has left again
     const { sandbox } = view;
     const { Aliases } = Object.values(NetworkSettings.Networks).find(({ EndpointID }) => EndpointID === id) ?? { Aliases: null };
@@ -310,6 +314,7 @@ export class DockerContainers {
   #happened({ Type, Action, Actor: { ID, Attributes } }: DockerEvent): void {
     if (NAME_EVENTS.includes(Action)) this.names.changed();
     if (Type === "network") return;
+    if (Action === "rename") this.#renames++;
     const { host, records, log } = this.#options;
     const { name = "", signal } = Attributes;
     if (Action === "destroy")

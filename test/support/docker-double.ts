@@ -17,6 +17,8 @@ let docker: Server;
 export let known: Record<string, unknown>;
 /** Paths whose next answer is lost. */
 export const lost = new Set<string>();
+/** Paths whose next answer waits for this work. */
+export const held = new Map<string, () => Promise<void>>();
 /** The response on which Docker's API sends events. */
 export let events: ServerResponse | null;
 
@@ -26,12 +28,14 @@ export function useDocker(): void {
     folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-docker-`));
     known = {};
     events = null;
-    docker = createServer(({ url = "" }, response) => {
+    docker = createServer(async ({ url = "" }, response) => {
       if (url.startsWith("/events?")) {
         events = response;
         return response.flushHeaders();
       }
       if (lost.delete(url)) return void response.destroy();
+      const work = held.get(url);
+      if (held.delete(url)) await work!();
       response.statusCode = url in known ? 200 : 404;
       response.end(JSON.stringify(known[url] ?? { message: "not found" }));
     });

@@ -5,6 +5,7 @@ import {
   bench,
   ENDPOINT,
   events,
+  held,
   known,
   list,
   lost,
@@ -43,6 +44,19 @@ it("makes containers members of the service that their label names, also of one 
   await expect.poll(state).toEqual(["draining"]);
   await ask("NetworkDriver.Leave", ENDPOINT);
   expect(await state()).toEqual([]);
+});
+
+it("hears of a new name while it is still asking about the container", async () => {
+  const renamed = async (): Promise<void> => {
+    await expect.poll(() => events).not.toBeNull();
+    list("new");
+    tell("rename", { name: "new", oldName: "/old" });
+    await new Promise((done) => events!.write("\n", done));
+  };
+  // Docker is asked about the image after the container.
+  held.set("/images/sha256:1/json", renamed);
+  await run("old", { Labels: { app: "web" } });
+  await expect.poll(() => sandboxes()[0]?.sandbox.name).toBe("new");
 });
 
 describe("labels of a container's image", () => {
