@@ -7,9 +7,11 @@
 //   hail      which UDP ports let another host in
 //   machine   network cards of virtual machines     pings     which of many hosts answer
 //   requests  what virtual machines ask for their addresses
+//   discovery mDNS and SSDP on one interface
 //   workers   what the workers of the data path share
 
 pub mod address;
+mod discovery;
 mod echo;
 pub mod ethtool;
 pub mod filter;

@@ -178,6 +178,14 @@ pub fn filters_vlans(fd: i32) -> bool {
     found && has_feature(fd, name, "rx-vlan-filter")
 }
 
+/// Makes the interface promiscuous while this socket is open, if it would drop tagged frames otherwise.
+pub fn pass_vlans(fd: RawFd, index: u32, object: &str) -> SystemResult<()> {
+    if !filters_vlans(fd) {
+        return Ok(());
+    }
+    membership(fd, libc::PACKET_ADD_MEMBERSHIP, index, libc::PACKET_MR_PROMISC, None, object)
+}
+
 /// Attaches a filter with all MACs and addresses. If that would be too long, attaches a filter that only drops frames to the interface
 /// itself, or none if stations share its MAC.
 fn filter_or_coarse(fd: RawFd, macs: &[[u8; 6]], tails: &[u32], object: &str) -> SystemResult<()> {

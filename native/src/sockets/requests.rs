@@ -1,5 +1,6 @@
 // Requests of a virtual machine for its addresses: DHCPv4, DHCPv6 and router solicitations, as whole frames. src/machines composes the
-// answers, which are whole frames too. src/dhcp uses such a socket the other way round, for the answers of a LAN's DHCP server.
+// answers, which are whole frames too. src/dhcp uses such a socket the other way round, for the answers of a LAN's DHCP server, and
+// src/ipam/probe for those of its other stations.
 //
 // A packet socket needs no address and no route of the interface, and answers can have a router's address that the host doesn't have. A
 // socket filter drops all other frames before they are copied.
@@ -21,7 +22,7 @@ use nix::sys::epoll::{Epoll, EpollEvent, EpollFlags, EpollTimeout};
 use super::filter::{
     ACCEPT, DROP, SKF_AD_VLAN_TAG, SKF_AD_VLAN_TAG_PRESENT, attach, if_any_bit, if_equal, jump, statement, unless_equal,
 };
-use super::packet::{PACKET_IGNORE_OUTGOING, bind_to_interface, interface_index};
+use super::packet::{PACKET_IGNORE_OUTGOING, bind_to_interface, interface_index, pass_vlans};
 use super::{set_buffers, set_option};
 use crate::node::error::{SystemError, SystemResult, check};
 use crate::node::promise::on_thread;
@@ -39,6 +40,7 @@ const DHCPV4_SERVER: u32 = 67;
 const DHCPV4_CLIENT: u32 = 68;
 const DHCPV6_SERVER: u32 = 547;
 const ROUTER_SOLICITATION: u32 = 133;
+const NEIGHBOR_ADVERTISEMENT: u32 = 136;
 
 type Ready = ThreadsafeFunction<(), (), (), Status, false, true>;
 
@@ -62,8 +64,22 @@ pub fn open_requests<'env>(
 ) -> napi::Result<Object<'env>> {
     let ready = on_request.build_threadsafe_function::<()>().weak::<true>().build()?;
     in_namespace(env, namespace, move |place| {
-        let socket = open(place, &name, answers_on)?;
-        running()?.add(socket, ready, &place.object(&name))
+        let code = answers_on.map_or_else(|| filter().to_vec(), answer_filter);
+        running()?.add(open(place, &name, &code, answers_on)?, ready, &place.object(&name))
+    })
+}
+
+/// Opens such a socket on an interface of the host, for ARP and neighbour advertisements on one VLAN; 0: untagged ones.
+#[napi(catch_unwind)]
+pub fn open_neighbors<'env>(
+    env: &'env Env,
+    name: String,
+    on_frame: Function<'_, (), ()>,
+    vid: u32,
+) -> napi::Result<Object<'env>> {
+    let ready = on_frame.build_threadsafe_function::<()>().weak::<true>().build()?;
+    in_namespace(env, None, move |place| {
+        running()?.add(open(place, &name, &neighbor_filter(vid), Some(vid))?, ready, &place.object(&name))
     })
 }
 
@@ -91,7 +107,7 @@ pub fn close_requests(env: &Env, socket: i32) -> napi::Result<Object<'_>> {
     })
 }
 
-fn open(place: &Place, name: &str, answers_on: Option<u32>) -> SystemResult<OwnedFd> {
+fn open(place: &Place, name: &str, code: &[libc::sock_filter], answers_on: Option<u32>) -> SystemResult<OwnedFd> {
     let object = place.object(name);
     let index = interface_index(name, &object)?;
     // With protocol 0, it receives nothing until it is bound.
@@ -100,8 +116,11 @@ fn open(place: &Place, name: &str, answers_on: Option<u32>) -> SystemResult<Owne
     set_option(fd, libc::SOL_PACKET, PACKET_IGNORE_OUTGOING, &1, "PACKET_IGNORE_OUTGOING", &object)?;
     // Each client sees the broadcasts for all others that start with it.
     set_buffers(fd, if answers_on.is_some() { ANSWER_BUFFER_BYTES } else { BUFFER_BYTES }, 0, &object)?;
-    attach(fd, &answers_on.map_or_else(|| filter().to_vec(), answer_filter), &object)?;
+    attach(fd, code, &object)?;
     bind_to_interface(fd, index, &object)?;
+    if answers_on.is_some_and(|vid| vid != 0) {
+        pass_vlans(fd, index, &object)?;
+    }
     Ok(socket)
 }
 
@@ -147,10 +166,13 @@ fn filter() -> [libc::sock_filter; 32] {
     ]
 }
 
-/// Accepts unfragmented UDP to the client's port on one VLAN.
-fn answer_filter(vid: u32) -> Vec<libc::sock_filter> {
-    let load = |size, at| statement(libc::BPF_LD | size | libc::BPF_ABS, at);
-    let vlan = [
+const fn load(size: u32, at: u32) -> libc::sock_filter {
+    statement(libc::BPF_LD | size | libc::BPF_ABS, at)
+}
+
+/// Drops the frames of other VLANs.
+fn only_vlan(vid: u32) -> [libc::sock_filter; 7] {
+    [
         load(libc::BPF_W, SKF_AD_VLAN_TAG_PRESENT),
         if_equal(0),
         jump(2),
@@ -158,7 +180,20 @@ fn answer_filter(vid: u32) -> Vec<libc::sock_filter> {
         statement(libc::BPF_ALU | libc::BPF_AND | libc::BPF_K, 0xfff),
         unless_equal(vid),
         DROP,
-    ];
+    ]
+}
+
+/// Accepts ARP and neighbour advertisements on one VLAN.
+fn neighbor_filter(vid: u32) -> Vec<libc::sock_filter> {
+    let arp = [load(libc::BPF_H, 12), if_equal(libc::ETH_P_ARP as u32), ACCEPT];
+    let ipv6 = [unless_equal(libc::ETH_P_IPV6 as u32), DROP];
+    let icmp = [load(libc::BPF_B, 14 + 6), unless_equal(libc::IPPROTO_ICMPV6 as u32), DROP];
+    let kind = [load(libc::BPF_B, 14 + 40), if_equal(NEIGHBOR_ADVERTISEMENT), ACCEPT, DROP];
+    [&only_vlan(vid)[..], &arp, &ipv6, &icmp, &kind].concat()
+}
+
+/// Accepts unfragmented UDP to the client's port on one VLAN.
+fn answer_filter(vid: u32) -> Vec<libc::sock_filter> {
     let ipv4 = [load(libc::BPF_H, 12), unless_equal(libc::ETH_P_IP as u32), DROP];
     let udp = [load(libc::BPF_B, 14 + 9), unless_equal(libc::IPPROTO_UDP as u32), DROP];
     let whole = [load(libc::BPF_H, 14 + 6), if_any_bit(0x3fff), DROP];
@@ -169,7 +204,7 @@ fn answer_filter(vid: u32) -> Vec<libc::sock_filter> {
         ACCEPT,
         DROP,
     ];
-    [&vlan[..], &ipv4, &udp, &whole, &port].concat()
+    [&only_vlan(vid)[..], &ipv4, &udp, &whole, &port].concat()
 }
 
 fn unknown(socket: RawFd) -> SystemError {
