@@ -81,6 +81,7 @@ import { yieldsToOthers } from "./upkeep/cluster/host-drain.ts";
 import { renewLeases } from "./upkeep/dhcp.ts";
 import { discardNetwork, discardPeer, discardSandbox, discardService, storedSandboxIds } from "./upkeep/discard.ts";
 import { EventLog } from "./upkeep/events.ts";
+import { probeWith } from "./upkeep/lan-conflicts.ts";
 import { followMtu } from "./upkeep/link-mtu.ts";
 import { NOTHING_RECONCILED, openPools, type ReconcileFigures, type ReconcileReport, reconcile } from "./upkeep/pools.ts";
 import { createRangeRoutes } from "./upkeep/ranges.ts";
@@ -282,6 +283,7 @@ const DOORS = {
 /** What sandboxes have from the host's LAN, and their share of it. */
 const LAN = {
   renewLeases,
+  probeWith,
   followBandwidths,
   discoveringNetworks,
   /** Replaces the warnings of discovery in `weft status`. */

@@ -1,4 +1,5 @@
-// Starts what sandboxes have from the host's LAN: the renewal of DHCP leases, discovery by mDNS and SSDP, and their limits of bandwidth.
+// Starts what sandboxes have from the host's LAN: the renewal of DHCP leases, warnings about addresses in use, discovery by mDNS and
+// SSDP, and their limits of bandwidth.
 import { systemTimers } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
 import { paced, repeat } from "../base/repeat.ts";
@@ -6,17 +7,25 @@ import type { CnmController } from "../controller/controller.ts";
 import type { Reflector } from "../discovery/reflector.ts";
 import { readSides } from "../discovery/sides.ts";
 import type { ChangingHost } from "../host/host-watch.ts";
+import { LanProber } from "../ipam/probe/prober.ts";
+import { lanSockets } from "../ports/lan-sockets.ts";
 import { native } from "../ports/native.ts";
 import { ENDPOINT_PREFIX, NETWORK_PREFIX, SANDBOX_PREFIX, SERVICE_PREFIX } from "../store/keys.ts";
 import type { Store } from "../store/store.ts";
 
 const LEASES_MS = 2000;
+/** How often the LAN is asked whether the cause of a warning is gone. */
+const CONFLICTS_MS = 30_000;
 const PAUSE_MS = 100;
 
 /** Returns the function that ends it. */
 export function startLan(log: Logger, store: Store, host: ChangingHost, { lan }: CnmController): () => void {
   const failed = (error: Error): void => log.error({ err: error }, "cannot follow what sandboxes have from the LAN");
   const leases = repeat(() => lan.renewLeases(), LEASES_MS, failed);
+
+  const watch = lan.probeWith(new LanProber(lanSockets()));
+  const conflicts = host.follow(["links", "addresses"], "the addresses of sandboxes on the LAN", () => watch.check(), PAUSE_MS);
+  const doubts = repeat(async () => watch.doubtWarnings() && conflicts.cause(), CONFLICTS_MS, failed);
 
   let rounds = 0;
   const bandwidths = paced(() => lan.followBandwidths(rounds++ === 0), PAUSE_MS, failed, systemTimers);
@@ -34,12 +43,13 @@ export function startLan(log: Logger, store: Store, host: ChangingHost, { lan }:
   const stops = [
     ...[SANDBOX_PREFIX, SERVICE_PREFIX].map((prefix) => store.watch(prefix, () => bandwidths.cause())),
     store.watch(NETWORK_PREFIX, () => discovery.cause()),
+    ...[NETWORK_PREFIX, ENDPOINT_PREFIX].map((prefix) => store.watch(prefix, () => conflicts.cause())),
     // Most hosts never have such a network.
     ...[SANDBOX_PREFIX, ENDPOINT_PREFIX, SERVICE_PREFIX].map((prefix) => store.watch(prefix, () => reflector && discovery.cause())),
   ];
   return () => {
     for (const stop of stops) stop();
-    for (const one of [leases, bandwidths]) void one.end();
+    for (const one of [leases, doubts, conflicts, bandwidths]) void one.end();
     void discovery.end().then(() => reflector?.close());
   };
 }

@@ -3,22 +3,26 @@
 //
 // A parent only has a socket during an exchange.
 import { randomInt } from "node:crypto";
-import { systemTimers, within } from "../base/clock.ts";
+import { systemClock, systemTimers, within } from "../base/clock.ts";
 import { unavailable } from "../base/errors.ts";
-import { addressRange, parseAddress } from "../net/address.ts";
+import { addressRange, parseAddress, sameAddress } from "../net/address.ts";
 import { TYPE } from "../net/dhcp.ts";
+import { firstAddress, lastAddress, prefixOf } from "../net/prefix.ts";
 import { bareAddress } from "../net/text.ts";
 import type { Native } from "../ports/native.ts";
 import { type Answer, type Request, readAnswer, requestFrame } from "./messages.ts";
-import type { DhcpClient, DhcpStation, Leased } from "./types.ts";
+import type { DhcpClient, DhcpStation, HeldLease, IsInUse, Leased } from "./types.ts";
 
-/** How long each attempt waits. Servers ping an address for some seconds before they offer it. */
-const WAITS_MS = [1000, 2000, 4000, 6000];
+/** How long each attempt waits. Servers ping an address for some seconds before they offer it, and Kea's standby answers after ten. */
+const WAITS_MS = [1000, 2000, 4000, 4000, 4000];
 const RENEW_WAITS_MS = [2000, 2000];
 /** A server may offer one address to several clients that start together, and refuses all but the first. */
 const REFUSALS_MAX = 8;
+/** Servers hold a declined address back for a while, so a LAN that claims every address must not empty their pools. */
+const DECLINES_MAX = 4;
 /** A shorter lease would keep the daemon busy. */
 const LEASE_S_MIN = 10;
+const EVERYWHERE = "0.0.0.0/0";
 
 type Sockets = Pick<Native, "openRequests" | "takeRequest" | "sendFrame" | "closeRequests" | "links">;
 type Part = Omit<Request, "id" | "mac" | "from" | "vid" | "hostname">;
@@ -26,7 +30,7 @@ type Part = Omit<Request, "id" | "mac" | "from" | "vid" | "hostname">;
 interface Exchange {
   send(part: Part): void;
   /** Sends the request until an answer has one of these types. Null: none has come. */
-  ask(part: Part, types: readonly number[], waitsMs: readonly number[]): Promise<Answer | null>;
+  ask(part: () => Part, types: readonly number[], waitsMs: readonly number[]): Promise<Answer | null>;
 }
 
 export class LanDhcp implements DhcpClient {
@@ -36,23 +40,46 @@ export class LanDhcp implements DhcpClient {
     this.#native = native;
   }
 
-  acquire(station: DhcpStation, wanted?: string): Promise<Leased> {
+  acquire(station: DhcpStation, isInUse: IsInUse, wanted?: string): Promise<Leased> {
     const where = `${station.interfaceName}${station.vid === 0 ? "" : `.${station.vid}`}`;
-    return this.#exchange(station, async ({ ask }) => {
-      const sentMs = Date.now();
+    return this.#exchange(station, async ({ ask, send }) => {
+      const [sentMs, startedMs] = [Date.now(), systemClock.monotonicMs()];
+      const declined: string[] = [];
       const attempt = async (): Promise<Answer | null> => {
-        const offer = await ask({ type: TYPE.DISCOVER, wanted }, [TYPE.OFFER], WAITS_MS);
-        return offer && ask({ type: TYPE.REQUEST, wanted: offer.address, server: offer.server }, [TYPE.ACK, TYPE.NAK], WAITS_MS);
+        let elapsedS = 0;
+        const discover = (): Part => {
+          elapsedS = (systemClock.monotonicMs() - startedMs) / 1000;
+          return { type: TYPE.DISCOVER, wanted: declined.length === 0 ? wanted : undefined, elapsedS };
+        };
+        const offer = await ask(discover, [TYPE.OFFER], WAITS_MS);
+        // The request repeats the time of the discovery (RFC 2131 section 3.1).
+        return (
+          offer &&
+          ask(() => ({ type: TYPE.REQUEST, wanted: offer.address, server: offer.server, elapsedS }), [TYPE.ACK, TYPE.NAK], WAITS_MS)
+        );
       };
-      let answer = await attempt();
-      for (let refusals = 1; answer?.type === TYPE.NAK && refusals < REFUSALS_MAX; refusals++) answer = await attempt();
+      let answer: Answer | null;
+      let refusals = 0;
+      do {
+        answer = await attempt();
+        if (answer?.type === TYPE.NAK && ++refusals < REFUSALS_MAX) continue;
+        const leased = answer && leaseOf(answer, sentMs);
+        if (answer === null || leased === null) break;
+        const { address, server } = answer;
+        if (address !== server && !(await isInUse(leased.address))) return leased;
+        send({ type: TYPE.DECLINE, wanted: address, server });
+        declined.push(address);
+      } while (declined.length < DECLINES_MAX);
+      if (declined.length > 0) {
+        throw unavailable(
+          `the DHCP server on ${where} has only given ${station.name} addresses that are in use (${[...new Set(declined)].join(", ")}): keep the server's range apart from fixed addresses and from --ip-range, or choose one with --ip`,
+        );
+      }
       if (answer === null) {
         throw unavailable(
           `no DHCP server on ${where} has given ${station.name} an address: check that one on another machine has free addresses, or choose one with --ip`,
         );
       }
-      const leased = leaseOf(answer, sentMs);
-      if (leased !== null) return leased;
       const reason = answer.type === TYPE.NAK ? answer.reason || "it gave no reason" : "its answer has no valid address and subnet mask";
       throw unavailable(
         `DHCP server ${answer.server} on ${where} has refused ${station.name}: ${reason}: try again, or choose one with --ip`,
@@ -60,15 +87,19 @@ export class LanDhcp implements DhcpClient {
     });
   }
 
-  renew(station: DhcpStation, { address, server, serverMac }: Leased, asksAll: boolean): Promise<Leased | "refused" | null> {
+  renew(station: DhcpStation, { address, server, serverMac, renewMs }: HeldLease, asksAll: boolean): Promise<Leased | "refused" | null> {
     return this.#exchange(station, async ({ ask }) => {
       const [sentMs, to] = [Date.now(), asksAll ? undefined : { mac: serverMac, address: server }];
-      const answer = await ask({ type: TYPE.REQUEST, own: bareAddress(address), to }, [TYPE.ACK, TYPE.NAK], RENEW_WAITS_MS);
+      const answer = await ask(
+        () => ({ type: TYPE.REQUEST, own: bareAddress(address), to, elapsedS: (Date.now() - renewMs) / 1000 }),
+        [TYPE.ACK, TYPE.NAK],
+        RENEW_WAITS_MS,
+      );
       return answer?.type === TYPE.NAK ? "refused" : answer && leaseOf(answer, sentMs);
     });
   }
 
-  async release(station: DhcpStation, { address, server, serverMac }: Leased, isInUse = false): Promise<void> {
+  async release(station: DhcpStation, { address, server, serverMac }: HeldLease, isInUse = false): Promise<void> {
     const part: Part = isInUse
       ? { type: TYPE.DECLINE, wanted: bareAddress(address), server }
       : { type: TYPE.RELEASE, own: bareAddress(address), server, to: { mac: serverMac, address: server } };
@@ -92,11 +123,13 @@ export class LanDhcp implements DhcpClient {
     const opened = await native.openRequests(null, interfaceName, take, vid);
     socket = opened;
     const send: Exchange["send"] = (part) => native.sendFrame(opened, requestFrame({ ...common, ...part }));
-    const ask: Exchange["ask"] = async (part, types, waitsMs) => {
+    const ask: Exchange["ask"] = async (next, types, waitsMs) => {
+      let part: Part;
       const answered = new Promise<Answer>((resolve) => {
         heard = (answer) => types.includes(answer.type) && (part.server ?? answer.server) === answer.server && resolve(answer);
       });
       for (const waitMs of waitsMs) {
+        part = next();
         send(part);
         const answer = await within(systemTimers, waitMs, answered);
         if (answer !== null) return answer;
@@ -121,9 +154,18 @@ const hostnameOf = (name: string): string =>
     .replace(/^-|-$/g, "");
 
 /** Null: the answer assigns nothing that can be used. */
-function leaseOf({ type, address, prefixLength, server, serverMac, router, times }: Answer, sentMs: number): Leased | null {
-  const isUsable = !["unspecified", "loopback", "multicast", "broadcast"].includes(addressRange(parseAddress(address)));
-  if (type !== TYPE.ACK || prefixLength === null || !isUsable) return null;
+function leaseOf(answer: Answer, sentMs: number): Leased | null {
+  const { type, address, prefixLength, server, serverMac, times } = answer;
+  if (type !== TYPE.ACK || prefixLength === null) return null;
+  const subnet = prefixOf(parseAddress(address), prefixLength);
+  const isStation = (text: string): boolean =>
+    !["unspecified", "loopback", "multicast", "broadcast"].includes(addressRange(parseAddress(text))) &&
+    (prefixLength > 30 || ![firstAddress(subnet), lastAddress(subnet)].some((one) => sameAddress(one, parseAddress(text))));
+  if (!isStation(address)) return null;
+  const routes = answer.routes.filter(({ gateway }) => gateway === undefined || isStation(gateway));
+  // RFC 3442 ignores the router if there are routes. Many servers only name their additional routes there.
+  const routers = [routes.find(({ destination }) => destination === EVERYWHERE)?.gateway, answer.router];
+  const router = routers.find((one) => one != null && isStation(one)) ?? null;
   // The defaults of RFC 2131 section 4.4.5. An infinite lease has the largest number.
   const leaseS = Math.max(times.lease ?? 0xffffffff, LEASE_S_MIN);
   const rebindS = Math.max(Math.min(times.rebinding ?? leaseS, (leaseS * 7) / 8), LEASE_S_MIN / 2);
@@ -134,6 +176,7 @@ function leaseOf({ type, address, prefixLength, server, serverMac, router, times
     server,
     serverMac,
     router,
+    routes: routes.filter(({ destination }) => destination !== EVERYWHERE),
     renewMs: at(renewS),
     rebindMs: at(rebindS),
     endMs: at(leaseS),

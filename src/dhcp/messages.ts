@@ -2,12 +2,16 @@
 import { addressBytes, parseAddress } from "../net/address.ts";
 import { CHADDR_AT, COOKIE, COOKIE_AT, FLAG_BROADCAST, MESSAGE_BYTES_MIN, OPTION, optionsOf, TYPE } from "../net/dhcp.ts";
 import { complement, sum } from "../net/internet-checksum.ts";
+import { formatPrefix, prefixOf } from "../net/prefix.ts";
+import type { DhcpRoute } from "./types.ts";
 
 const [SERVER_PORT, CLIENT_PORT, UDP] = [67, 68, 17];
 const [BOOTREQUEST, BOOTREPLY, ETHERNET] = [1, 2, 1];
 const EVERYWHERE = { mac: "ff:ff:ff:ff:ff:ff", address: "255.255.255.255" };
 const NOWHERE = "0.0.0.0";
-const ASKED = Buffer.of(OPTION.SUBNET_MASK, OPTION.ROUTER, OPTION.LEASE_TIME, OPTION.RENEWAL_TIME, OPTION.REBINDING_TIME);
+/** RFC 3442 wants the routes before the router. */
+const ASKED = Buffer.of(OPTION.SUBNET_MASK, OPTION.ROUTES, OPTION.ROUTER, OPTION.LEASE_TIME, OPTION.RENEWAL_TIME, OPTION.REBINDING_TIME);
+const ROUTES_MAX = 64;
 
 const macBytes = (mac: string): Buffer => Buffer.from(mac.replaceAll(":", ""), "hex");
 const bytesOf = (address: string): Uint8Array => addressBytes(parseAddress(address));
@@ -22,6 +26,8 @@ export interface Request {
   readonly vid: number;
   /** Empty: none. */
   readonly hostname: string;
+  /** Since the client began to ask. A standby server only answers those that have waited for some time. */
+  readonly elapsedS?: number;
   /** The address that the client has. */
   readonly own?: string;
   readonly wanted?: string | undefined;
@@ -30,7 +36,7 @@ export interface Request {
   readonly to?: { readonly mac: string; readonly address: string } | undefined;
 }
 
-export function requestFrame({ type, id, mac, from, vid, hostname, own, wanted, server, to = EVERYWHERE }: Request): Buffer {
+export function requestFrame({ type, id, mac, from, vid, hostname, elapsedS = 0, own, wanted, server, to = EVERYWHERE }: Request): Buffer {
   const isAsking = type === TYPE.DISCOVER || type === TYPE.REQUEST;
   const options: (readonly [number, Uint8Array | undefined | false | ""])[] = [
     [OPTION.MESSAGE_TYPE, Buffer.of(type)],
@@ -43,6 +49,7 @@ export function requestFrame({ type, id, mac, from, vid, hostname, own, wanted, 
   const fixed = Buffer.alloc(COOKIE_AT + 4);
   fixed.set([BOOTREQUEST, ETHERNET, 6]);
   fixed.writeUInt32BE(id, 4);
+  fixed.writeUInt16BE(Math.min(Math.max(Math.floor(elapsedS), 0), 0xffff), 8);
   // The parent doesn't listen to the station's MAC yet, and with ipvlan it never does.
   if (isAsking && own === undefined) fixed.writeUInt16BE(FLAG_BROADCAST, 10);
   fixed.set(bytesOf(own ?? NOWHERE), 12);
@@ -73,9 +80,28 @@ export interface Answer {
   readonly server: string;
   readonly serverMac: string;
   readonly router: string | null;
+  /** The classless routes, which may include a default route. */
+  readonly routes: readonly DhcpRoute[];
   /** In seconds. Undefined: the server has named none. */
   readonly times: Readonly<Record<"lease" | "renewal" | "rebinding", number | undefined>>;
   readonly reason: string;
+}
+
+const text = (address: number): string => [24, 16, 8, 0].map((shift) => (address >>> shift) & 0xff).join(".");
+
+/** Each is a prefix length, the bytes of the destination that it covers, and a router (RFC 3442). A damaged option counts as none. */
+function readRoutes(option: Buffer): DhcpRoute[] {
+  const routes: DhcpRoute[] = [];
+  for (let at = 0; at < option.length && routes.length < ROUTES_MAX; ) {
+    const length = option[at]!;
+    const routerAt = at + 1 + Math.ceil(length / 8);
+    if (length > 32 || routerAt + 4 > option.length) return [];
+    const value = BigInt(Buffer.concat([option.subarray(at + 1, routerAt)], 4).readUInt32BE());
+    const router = option.readUInt32BE(routerAt);
+    routes.push({ destination: formatPrefix(prefixOf({ family: 4, value }, length)), ...(router === 0 ? {} : { gateway: text(router) }) });
+    at = routerAt + 4;
+  }
+  return routes;
 }
 
 /** `frame`: without a VLAN tag, and with UDP to the client's port. Null: it is no answer of a server. */
@@ -91,13 +117,13 @@ export function readAnswer(frame: Buffer): Answer | null {
     word(OPTION.SUBNET_MASK),
   ];
   if (type === undefined || server === undefined) return null;
-  const text = (address: number): string => [24, 16, 8, 0].map((shift) => (address >>> shift) & 0xff).join(".");
   const macAt = (bytes: Buffer, at: number): string => bytes.toString("hex", at, at + 6).replace(/..(?=.)/g, "$&:");
   const length = Math.clz32(~(mask ?? 0));
   return {
     ...{ type, id: message.readUInt32BE(4), mac: macAt(message, CHADDR_AT), address: text(message.readUInt32BE(16)) },
     prefixLength: length > 0 && mask === (0xffffffff << (32 - length)) >>> 0 ? length : null,
     ...{ server: text(server), serverMac: macAt(frame, 6), router: router ? text(router) : null },
+    routes: readRoutes(options!.get(OPTION.ROUTES) ?? Buffer.alloc(0)),
     times: { lease: word(OPTION.LEASE_TIME), renewal: word(OPTION.RENEWAL_TIME), rebinding: word(OPTION.REBINDING_TIME) },
     reason: (options!.get(OPTION.REASON)?.toString("latin1") ?? "").replace(/[^ -~]/g, ""),
   };

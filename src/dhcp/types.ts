@@ -14,16 +14,32 @@ export interface DhcpStation {
   readonly name: string;
 }
 
+export interface DhcpRoute {
+  readonly destination: string;
+  /** Absent: the destination is on the link. */
+  readonly gateway?: string;
+}
+
+/** Reports whether somebody else has an address, given with its prefix length. */
+export type IsInUse = (address: string) => Promise<boolean>;
+
 export interface Leased extends DhcpLease {
   /** With its prefix length. */
   readonly address: string;
+  /** Apart from the default route. */
+  readonly routes: readonly DhcpRoute[];
 }
 
+/** What is needed to renew a lease or to give it back. */
+export type HeldLease = Omit<Leased, "routes">;
+
 export interface DhcpClient {
-  /** Asks for an address. `wanted`: the one that it prefers. Throws UNAVAILABLE if no server assigns one in time. */
-  acquire(station: DhcpStation, wanted?: string): Promise<Leased>;
+  /**
+   * Asks for an address, and declines those in use. `wanted`: the one that it prefers. Throws UNAVAILABLE if no server assigns one in time.
+   */
+  acquire(station: DhcpStation, isInUse: IsInUse, wanted?: string): Promise<Leased>;
   /** Asks the lease's server, or with `asksAll` any. "refused": the address must not be used any more. Null: nobody has answered. */
-  renew(station: DhcpStation, leased: Leased, asksAll: boolean): Promise<Leased | "refused" | null>;
+  renew(station: DhcpStation, leased: HeldLease, asksAll: boolean): Promise<Leased | "refused" | null>;
   /** Gives the address back. `isInUse`: the server shouldn't assign it for now. Never fails. */
-  release(station: DhcpStation, leased: Leased, isInUse?: boolean): Promise<void>;
+  release(station: DhcpStation, leased: HeldLease, isInUse?: boolean): Promise<void>;
 }

@@ -163,7 +163,7 @@ export class DockerIpam {
   }
 
   async #lease(network: string, family: "ipv4" | "ipv6", wanted: string | null): Promise<string> {
-    const lease = (): Promise<string> => this.#host.engines.leaseAddress(network, family, wanted);
+    const lease = (): Promise<string> => this.#host.engines.leaseAddress(network, family, wanted, wanted !== null);
     return await lease().catch(async (error: Error) => {
       // The address may belong to a container that ended with Docker, and that Docker starts again.
       if ((await this.#removeEnded()) === 0) throw error;

@@ -83,6 +83,8 @@ export interface Announcing {
   readonly intervalMs: number;
 }
 
+export type JoiningEndpoint = Pick<EndpointRecord, "ipv4" | "ipv6" | "dhcp"> & Partial<Pick<EndpointRecord, "driverState">>;
+
 /** The interface that a sandbox gets on a network. */
 export interface Join {
   /** The interface's name without its number; null: the sandbox gets no interface. */
@@ -178,6 +180,8 @@ export interface Driver {
   parentOf?(network: NetworkRecord): (Parent & { readonly sharesMac: boolean }) | null;
   /** Reports whether sandboxes get their addresses from the parent's DHCP server unless they ask for others. */
   usesDhcp?(network: NetworkRecord): boolean;
+  /** Reports whether the parent's LAN is asked if an address is in use. */
+  probes?(network: NetworkRecord): boolean;
   /** Returns where the network's programs find devices by mDNS and SSDP: "lan", or interfaces of the host. Null: nowhere. */
   discoversOn?(network: NetworkRecord): readonly string[] | null;
   /** Returns the network's interfaces in the daemon's own namespace. They are configured after the declaration is applied. */
@@ -198,7 +202,7 @@ export interface Driver {
     draft: EndpointDraft,
     host: DriverHost,
   ): { readonly mac: string | null; readonly driverState: DriverState };
-  join(network: NetworkRecord, endpoint: Pick<EndpointRecord, "ipv4" | "ipv6" | "dhcp">): Join;
+  join(network: NetworkRecord, endpoint: JoiningEndpoint): Join;
   /** The endpoint has joined: its interfaceName is set. */
   declareEndpoint(network: NetworkRecord, endpoint: EndpointRecord, namespacePath: string): Declaration;
   /**

@@ -30,6 +30,10 @@ const IPV4_POOLS: Readonly<Record<AddressSpace, readonly DefaultPool[]>> = {
   global: [pool("10.0.0.0/8", 24)],
 };
 
+/** Reports whether a network of this host could have got the subnet without `--subnet`, from Weft or from Docker. */
+export const isDefaultSubnet = (subnet: Prefix): boolean =>
+  IPV4_POOLS.local.some(({ base, length }) => subnet.length === length && prefixesOverlap(base, subnet));
+
 const ULA_SUBNET_LENGTH = 64;
 
 /** The /48 prefix with this global id of 40 bits, in hexadecimal (RFC 4193 section 3.1). */

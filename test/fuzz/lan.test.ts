@@ -5,6 +5,7 @@ import { generalQuery, readMessage, routerAdvertisement } from "../../src/datapa
 import { ShardGroups } from "../../src/datapath/shard/shard-groups.ts";
 import { readAnswer, requestFrame } from "../../src/dhcp/messages.ts";
 import { MDNS } from "../../src/discovery/mdns.ts";
+import { readClaim } from "../../src/ipam/probe/frames.ts";
 import { TYPE } from "../../src/net/dhcp.ts";
 import { HEARD_MESSAGE } from "../../wasm/shared/abi.ts";
 import { address, arpRequest, concat, ethernet, extension, icmpv6, ipv6, mac, neighborSolicitation } from "../support/packet-builder.ts";
@@ -67,8 +68,19 @@ it(`reads or ignores answers of DHCP servers, seed ${SEED}`, TIMEOUT, () => {
   const r = random(SEED);
   const answer = requestFrame({ type: TYPE.REQUEST, id: 1, mac: OWN, from: OWN, vid: 0, hostname: "nas", server: "10.0.0.1" });
   answer[42] = 2; // BOOTREPLY
+  answer.set([121, 13, 0, 10, 0, 0, 1, 24, 10, 1, 0, 10, 0, 0, 2, 255], answer.lastIndexOf(255)); // classless routes
   const read = Array.from({ length: INPUTS / 10 }, () => readAnswer(damaged(answer, r)) !== null);
   expect(new Set(read)).toEqual(new Set([true, false]));
+});
+
+it(`reads or ignores ARP and neighbour advertisements, seed ${SEED}`, TIMEOUT, () => {
+  const r = random(SEED);
+  const advertisement = toGroup(136, concat(new Uint8Array(4), address("fd00::5"), Uint8Array.of(2, 1), mac(OWN)), []);
+  advertisement[21] = 255; // the hop limit
+  for (const frame of [FRAMES[0]!, advertisement]) {
+    const read = Array.from({ length: INPUTS / 10 }, () => readClaim(damaged(frame, r)) !== null);
+    expect(new Set(read)).toEqual(new Set([true, false]));
+  }
 });
 
 it(`never advertises a sandbox's own address by mDNS, seed ${SEED}`, TIMEOUT, () => {
@@ -81,7 +93,11 @@ it(`never advertises a sandbox's own address by mDNS, seed ${SEED}`, TIMEOUT, ()
       { type: "A", name: "web.local", data: "10.0.0.5" },
     ],
   });
-  const translation = { owns: (text: string) => text === "10.0.0.5", address: () => "192.0.2.1", port: () => 8080 };
+  const translation = {
+    owns: (text: string) => text === "10.0.0.5",
+    address: () => "192.0.2.1",
+    port: () => 8080,
+  };
   let translated = 0;
   for (let done = 0; done < INPUTS; done += 10) {
     const passed = MDNS.advertised(damaged(announcement, r), translation);

@@ -37,6 +37,27 @@ describe("Docker", () => {
     await host.docker("network", "rm", "lan");
   });
 
+  it("keeps them from the addresses of the host and its neighbours", async () => {
+    const [, wire] = (await outsideOf(host).must(["ip", "-oneline", "address", "show", "to", "192.0.2.2"])).split(" ");
+    await outsideOf(host).ip(`address add 192.0.2.3/24 dev ${wire}`);
+    const lan = ["-o", "parent=uplink", "--subnet", "192.0.2.0/24", "--gateway", "192.0.2.2"];
+    await host.docker("network", "create", "-d", "weft", "-o", "weft.driver=ipvlan", ...lan, "lan");
+    expect((await host.try("start", "own", "--network", "lan")).stderr).toMatch(
+      /192\.0\.2\.1 on network \S+ is taken by this host, on uplink; give the container another/,
+    );
+    expect((await host.try("start", "twin", "--network", "lan", "--ip", "192.0.2.3")).stderr).toContain("is taken by another machine");
+    await host.docker("network", "rm", "lan");
+
+    await host.weft("network", "create", "-d", "ipvlan", ...lan, "lan");
+    const shared = ["--ipam-driver", "weft", "--ipam-opt", "weft.network=lan", "-o", "weft.network=lan", "--subnet", "192.0.2.0/24"];
+    await host.docker("network", "create", "-d", "weft", ...shared, "--aux-address", "printer=192.0.2.3", "lan");
+    await host.docker("start", "web", "--network", "lan");
+    expect(await host.docker("exec", "web", "ip", "address")).toContain("192.0.2.4/24");
+    await host.docker("remove", "web");
+    await host.docker("network", "rm", "lan");
+    await host.weft("network", "rm", "lan");
+  });
+
   it("routes their own addresses in mode l3, once Docker's firewall lets them pass", async () => {
     const options = ["-o", "weft.driver=ipvlan", "-o", "parent=uplink", "-o", "ipvlan_mode=l3", "--subnet", "10.71.0.0/24"];
     await host.docker("network", "create", "-d", "weft", ...options, "routed");

@@ -90,6 +90,30 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     await expect.poll(() => Object.keys(server.leases()).filter((name) => name.startsWith("desk")), SOON).toEqual([]);
   });
 
+  test("addresses of the host and of a neighbour are declined", async () => {
+    await router.ip("address add 10.70.0.10/24 dev lan0");
+    await server.start("10.70.0.9,10.70.0.10");
+    expect((await daemon.cli(["sandbox", "create", "--network", "lan", "--ip", "dhcp", "taker"])).stderr).toContain(
+      "addresses that are in use",
+    );
+    expect([server.count("DECLINE", "10.70.0.9"), server.count("DECLINE", "10.70.0.10")]).not.toContain(0);
+  });
+
+  test("a /32 reaches its router, and classless routes follow the server, except into the sandbox's other networks", async () => {
+    const start = (...options: string[]): Promise<void> =>
+      server.start("10.70.0.140,10.70.0.140", 6, "1h", ["1,255.255.255.255", ...options]);
+    await start("3", "121,0.0.0.0/0,10.70.0.1,10.72.0.0/16,10.70.0.10,10.73.0.0/25,10.70.0.10");
+    await daemon.must("network", "create", "--internal", "--subnet", "10.73.0.0/24", "back");
+    await daemon.must("sandbox", "create", "--network", "lan,ip=dhcp", "--network", "back", "hosted");
+    const hosted = await daemon.enter("hosted");
+    const routes = async (): Promise<string[]> => ((await hosted.must(["ip", "route"])).match(/^\S+ via \S+/gm) ?? []).sort();
+    expect(await routes()).toEqual(["10.72.0.0/16 via 10.70.0.10", "default via 10.70.0.1"]);
+    expect(await hosted.ping("10.70.0.1")).toBe(3);
+    await daemon.kill9().then(() => daemon.start());
+    await start("3,10.70.0.10", "121,10.74.0.0/16,10.70.0.1");
+    await expect.poll(routes, SOON).toEqual(["10.74.0.0/16 via 10.70.0.1", "default via 10.70.0.10"]);
+  });
+
   test("other networks refuse it", async () => {
     await daemon.must("network", "create", "shop");
     expect((await daemon.cli(["sandbox", "create", "--network", "shop", "--ip", "dhcp", "x"])).stderr).toMatch(/shop has no DHCP server/);

@@ -110,10 +110,12 @@ export class MemoryNamespaces implements NetworkNamespaces {
     return this.at(null).links.has(name);
   }
 
-  async hostLinks(): Promise<readonly { index: number; name: string; mac: string; mtuBytes: number; kind: string; up: boolean }[]> {
+  async hostLinks(): Promise<
+    readonly { index: number; name: string; mac: string; mtuBytes: number; kind: string; up: boolean; running: boolean }[]
+  > {
     return [...this.at(null).links].map(([name, { up }], i) => ({
       index: i + 1,
-      ...{ name, up, kind: name === "lo" || name === "eth0" ? "" : "tun" },
+      ...{ name, up, running: up, kind: name === "lo" || name === "eth0" ? "" : "tun" },
       mac: `02:00:00:00:ff:0${i}`,
       mtuBytes: name === "lo" ? 65536 : 1500,
     }));

@@ -5,7 +5,9 @@
 // and IPv4 and IPv6 may leave by different networks. Overlays come last, so no default route moves when this host joins one.
 import type { Announcing } from "../../drivers/driver.ts";
 import { parseAddress } from "../../net/address.ts";
+import { containsAddress, containsPrefix, parsePrefix } from "../../net/prefix.ts";
 import type { InterfaceConfig } from "../../netns/namespaces.ts";
+import { wholeSubnets } from "../../records/ranges.ts";
 import { type EndpointRecord, isServedByEngine, type NetworkRecord, type SandboxRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
 import { byName } from "../state/names.ts";
@@ -44,8 +46,19 @@ export function sandboxInterfaces(endpoints: readonly EndpointView[], sandbox: P
       return { endpointId: endpoint.id, name: endpoint.interfaceName!, addresses, ipv6, routes, announcing: SILENT };
     }
     const addresses = [endpoint.ipv4, endpoint.ipv6, ...endpoint.requested.linkLocal.map(withLinkLength)].filter((text) => text !== null);
-    const routes: Route[] = hasRoutes ? [...(join.routes ?? [])] : [];
-    if (view === ipv4Route && hasRoutes) routes.push({ destination: "0.0.0.0/0", gateway: join.gatewayIpv4! });
+    // A LAN's DHCP server must not draw the traffic of the sandbox's other networks to itself.
+    const others = endpoint.dhcp === undefined ? [] : joined.filter((one) => one !== view).flatMap(({ network }) => wholeSubnets(network));
+    const isElsewhere = ({ destination, gateway }: Route): boolean =>
+      others.some(
+        (subnet) =>
+          containsPrefix(subnet, parsePrefix(destination)) || (gateway !== undefined && containsAddress(subnet, parseAddress(gateway))),
+      );
+    const routes: Route[] = hasRoutes ? (join.routes ?? []).filter((route) => !isElsewhere(route)) : [];
+    if (view === ipv4Route && hasRoutes) {
+      // The route to such a router was left out.
+      const onlink = isElsewhere({ destination: `${join.gatewayIpv4}/32` });
+      routes.push({ destination: "0.0.0.0/0", gateway: join.gatewayIpv4!, ...(onlink && { onlink }) });
+    }
     if (view === ipv6Route && hasRoutes) routes.push({ destination: "::/0", gateway: join.gatewayIpv6! });
     return {
       endpointId: endpoint.id,

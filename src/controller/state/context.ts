@@ -9,6 +9,7 @@ import type { DhcpClient } from "../../dhcp/types.ts";
 import type { NameService } from "../../dns/names.ts";
 import type { DriverHost, Drivers, Underlay } from "../../drivers/driver.ts";
 import type { Ipam } from "../../ipam/ipam.ts";
+import type { AddressProbe } from "../../ipam/probe/prober.ts";
 import type { KeyService } from "../../keys/key-service.ts";
 import type { MachineHost } from "../../machines/served.ts";
 import type { HostNat, NearRange } from "../../nat/types.ts";
@@ -306,6 +307,8 @@ export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Co
   readonly waking: Map<Id, { readonly ports: Set<string>; readonly done: Promise<void> }>;
   /** Null: the daemon is starting, or has no front door. */
   readonly door: { host: DoorHost | null };
+  /** Null: the daemon is starting. Addresses on macvlan and ipvlan networks are assigned without regard to the host and its LAN. */
+  readonly lan: { probe: AddressProbe | null };
   /** When a DHCP server that hasn't answered is asked again, by endpoint. */
   readonly leaseAttempts: Map<Id, number>;
   /** `meet` resolves when what was just attached to these networks reaches the other hosts on them, or after some seconds. */
@@ -347,6 +350,7 @@ export function createContext(
     ranges: createRouter(options, () => whole),
     attached: { subnets: [], addresses: [], macs: new Map() },
     bandwidths: new Map(),
+    lan: { probe: null },
     leaseAttempts: new Map(),
     lastAddresses: new LastAddresses(),
     hostUsers: new Map(),

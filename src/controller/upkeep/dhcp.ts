@@ -3,16 +3,18 @@
 //   half of the lease ─> ask its server ─ seven eighths ─> ask all ─ refused, or the lease has ended ─> ask for any address
 //
 // A sandbox keeps its address until it gets another, even after the lease has ended. A server that is down assigns it to nobody else.
+import { isDeepStrictEqual } from "node:util";
 import type { Leased } from "../../dhcp/types.ts";
+import { withDhcpRoutes } from "../../drivers/dhcp-routes.ts";
 import { bareAddress } from "../../net/text.ts";
 import type { EndpointRecord, Id } from "../../records/records.ts";
 import { endpointKey } from "../../store/keys.ts";
-import { announce, configureInterface } from "../apply/sandboxes.ts";
+import { addRoutes, announce, configureInterface } from "../apply/sandboxes.ts";
 import { followMember } from "../apply/services.ts";
 import { settleRest } from "../apply/settle.ts";
-import { leasedBy, reserveLeased, stationOf, storedLease } from "../changes/endpoints/dhcp.ts";
+import { inUseFor, leasedBy, reserveLeased, stationOf, storedLease } from "../changes/endpoints/dhcp.ts";
 import { viewEndpoint, viewEndpoints } from "../plan/endpoints.ts";
-import { sandboxInterfaces } from "../plan/interfaces.ts";
+import { routeChanges, sandboxInterfaces } from "../plan/interfaces.ts";
 import { commit, put } from "../state/commit.ts";
 import type { Context } from "../state/context.ts";
 import { exclusive, networkLock, sandboxLock, shared } from "../state/locks.ts";
@@ -49,7 +51,7 @@ async function renew(context: Context, endpoint: EndpointRecord): Promise<void> 
     isOver ||= answer === "refused";
     const isRenewed = answer !== null && answer !== "refused" && bareAddress(answer.address) === address;
     if (!isRenewed && !isOver) return;
-    await change(context, id, isRenewed ? answer : await context.dhcp!.acquire(station, address));
+    await change(context, id, isRenewed ? answer : await context.dhcp!.acquire(station, inUseFor(context, network, station), address));
     context.leaseAttempts.delete(id);
     context.warnings.delete(WARNING_KEY + id);
   } catch (error) {
@@ -60,7 +62,7 @@ async function renew(context: Context, endpoint: EndpointRecord): Promise<void> 
   }
 }
 
-/** Stores the lease, and applies it if its address or router is new. */
+/** Stores the lease, and applies it if its address or its routes are new. */
 async function change(context: Context, id: Id, leased: Leased): Promise<void> {
   const { state, ipam } = context;
   const { sandboxId, networkId } = state.endpoints.get(id) ?? {};
@@ -71,16 +73,23 @@ async function change(context: Context, id: Id, leased: Leased): Promise<void> {
     const view = viewEndpoint(context, before);
     const hasMoved = bareAddress(leased.address) !== bareAddress(before.ipv4!);
     if (hasMoved) await reserveLeased(context, view.network, stationOf(context, view.network, before.mac!, before.name), leased);
-    await commit(context, [put(endpointKey(id), { ...before, ipv4: leased.address, dhcp: storedLease(leased) })]);
-    if (leased.address === before.ipv4 && leased.router === before.dhcp!.router) return;
+    const former = sandboxInterfaces(viewEndpoints(context, sandbox), sandbox);
+    const driverState = withDhcpRoutes(before.driverState, leased.routes);
+    await commit(context, [put(endpointKey(id), { ...before, ipv4: leased.address, dhcp: storedLease(leased), driverState })]);
+    if (leased.address === before.ipv4 && leased.router === before.dhcp!.router && isDeepStrictEqual(driverState, before.driverState))
+      return;
     if (hasMoved) await ipam.releaseAddresses(networkId, { ipv4: before.ipv4, ipv6: null });
     followMember(context, sandbox);
     await settleRest(context);
-    const changed = sandboxInterfaces(viewEndpoints(context, sandbox), sandbox).find(({ endpointId }) => endpointId === id)!;
+    const interfaces = sandboxInterfaces(viewEndpoints(context, sandbox), sandbox);
+    const changed = interfaces.find(({ endpointId }) => endpointId === id)!;
+    const { add, remove } = routeChanges(former, interfaces);
+    if (remove.length > 0) await context.namespaces.deleteRoutes(sandbox.namespacePath, remove.toReversed());
     await configureInterface(context, sandbox, changed);
+    await addRoutes(context, sandbox, add);
     void announce(context, sandbox, changed);
     await context.names.refresh(sandbox);
-    context.log("warn", "a DHCP server has changed the address or the router of a sandbox", {
+    context.log("warn", "a DHCP server has changed the address or the routes of a sandbox", {
       sandbox: sandbox.name,
       from: before.ipv4,
       to: leased.address,

@@ -5,6 +5,7 @@ import type { AddressSpace } from "../../ipam/default-pools.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { DEFAULT_BRIDGE, DEFAULT_NETWORK } from "../../records/roles.ts";
 import { overlapWarning } from "../plan/host-conflicts.ts";
+import { lanWarnings } from "../plan/lan.ts";
 import { clusterPeers, missingHosts, roamingObstacle } from "../plan/other-hosts.ts";
 import { admissiblePeers, isEncrypted, leftOut, leftOutText } from "../plan/peers.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -91,6 +92,7 @@ export function inspectNetwork(context: ViewContext, reference: string): Network
   const warnings = [
     ...[overlap, obstacle, late, missingHosts(context, network)].filter((text) => text !== null),
     ...(driver.warnings?.(network) ?? []),
+    ...lanWarnings(context, network.id),
     ...firewallWarnings(context, [network]),
     ...leftOut(context, network).map((address) => leftOutText(network, address)),
   ];

@@ -22,19 +22,23 @@ import {
   bridgeTranslation,
 } from "../bridge/declarations.ts";
 import { BRIDGE_OPTIONS } from "../bridge/options.ts";
-import type { Driver, DriverHost, DriverState, EndpointDraft, HostInterface, Join, NetworkDraft, Translation } from "../driver.ts";
-import {
-  macvlanDomain,
-  macvlanEndpoint,
-  macvlanGateways,
-  macvlanNetwork,
-  macvlanSchema,
-  macvlanState,
-  parentText,
-} from "../macvlan/declarations.ts";
+import { dhcpRoutes } from "../dhcp-routes.ts";
+import type {
+  Driver,
+  DriverHost,
+  DriverState,
+  EndpointDraft,
+  HostInterface,
+  Join,
+  JoiningEndpoint,
+  NetworkDraft,
+  Translation,
+} from "../driver.ts";
+import { macvlanDomain, macvlanEndpoint, macvlanGateways, macvlanNetwork, macvlanSchema, macvlanState } from "../macvlan/declarations.ts";
 import { DHCP_KEY } from "../macvlan/options.ts";
 import { type ChosenParent, chooseParent, parentWarnings } from "../macvlan/parent.ts";
 import { announcing, MTU_KEY } from "../options.ts";
+import { parentText } from "../parent.ts";
 import { readIpvlanOptions } from "./options.ts";
 
 const isRouted = ({ options }: Pick<NetworkRecord, "options">): boolean => readIpvlanOptions(options).mode !== "l2";
@@ -83,6 +87,10 @@ export class IpvlanDriver implements Driver {
     return readIpvlanOptions(options).dhcp;
   }
 
+  probes({ options }: NetworkRecord): boolean {
+    return readIpvlanOptions(options).probe;
+  }
+
   parentOf(network: NetworkRecord): ReturnType<NonNullable<Driver["parentOf"]>> {
     const { parent } = macvlanState(network);
     return parent === null || isRouted(network) ? null : { ...parent, sharesMac: true };
@@ -119,13 +127,14 @@ export class IpvlanDriver implements Driver {
     return { mac: draft.mac ?? randomMac(host.randomBytes, draft.takenMacs), driverState: {} };
   }
 
-  join(network: NetworkRecord, endpoint: Pick<EndpointRecord, "ipv4" | "ipv6" | "dhcp">): Join {
+  join(network: NetworkRecord, endpoint: JoiningEndpoint): Join {
     const options = readIpvlanOptions(network.options);
     const gateways = isRouted(network) ? bridgeGateways(asBridge(network)) : macvlanGateways(network, endpoint);
     return {
       interfacePrefix: options.interfacePrefix,
       mtuBytes: macvlanState(network).mtuBytes,
       announcing: announcing(options),
+      ...dhcpRoutes(network, endpoint),
       ...gateways,
     };
   }

@@ -11,6 +11,7 @@ import { subnetPairs } from "../../ipam/pairs.ts";
 import type { EndpointRecord, NetworkRecord } from "../../records/records.ts";
 import { interfaceText, macText, mtuBytes, pairIndex, tapEndpoint } from "../declarations.ts";
 import type { Parent } from "../driver.ts";
+import { parentText } from "../parent.ts";
 import { MODES } from "./options.ts";
 
 export const macvlanSchema = z.object({
@@ -25,9 +26,6 @@ export type MacvlanState = Readonly<z.infer<typeof macvlanSchema>>;
 
 /** The cast is safe: the store validates states against the schema when it reads them. */
 export const macvlanState = (network: Pick<NetworkRecord, "driverState">): MacvlanState => network.driverState as unknown as MacvlanState;
-
-/** "eth0", "eth0.100" */
-export const parentText = ({ interfaceName, vid }: Parent): string => (vid === 0 ? interfaceName : `${interfaceName}.${vid}`);
 
 /** Names the network's bridge domain. Networks with the same domain share a link. */
 export function macvlanDomain(network: NetworkRecord): string {

@@ -12,8 +12,10 @@ import type { Declaration } from "../../datapath/declarations.ts";
 import { randomMac } from "../../net/mac.ts";
 import type { InterfaceConfig } from "../../ports/native.ts";
 import type { EndpointRecord, NetworkRecord } from "../../records/records.ts";
-import type { Driver, DriverHost, DriverState, EndpointDraft, Join, NetworkDraft, Parent } from "../driver.ts";
+import { dhcpRoutes } from "../dhcp-routes.ts";
+import type { Driver, DriverHost, DriverState, EndpointDraft, Join, JoiningEndpoint, NetworkDraft, Parent } from "../driver.ts";
 import { announcing } from "../options.ts";
+import { parentText } from "../parent.ts";
 import {
   type MacvlanState,
   macvlanDomain,
@@ -22,7 +24,6 @@ import {
   macvlanNetwork,
   macvlanSchema,
   macvlanState,
-  parentText,
 } from "./declarations.ts";
 import { MODE_KEY, type Mode, readMacvlanOptions } from "./options.ts";
 import { chooseParent, parentWarnings } from "./parent.ts";
@@ -58,6 +59,10 @@ export class MacvlanDriver implements Driver {
 
   usesDhcp({ options }: NetworkRecord): boolean {
     return readMacvlanOptions(options).dhcp;
+  }
+
+  probes({ options }: NetworkRecord): boolean {
+    return readMacvlanOptions(options).probe;
   }
 
   parentOf(network: NetworkRecord): ReturnType<NonNullable<Driver["parentOf"]>> {
@@ -109,12 +114,13 @@ export class MacvlanDriver implements Driver {
     return { mac: randomMac(host.randomBytes, draft.takenMacs), driverState: {} };
   }
 
-  join(network: NetworkRecord, endpoint: Pick<EndpointRecord, "ipv4" | "ipv6" | "dhcp">): Join {
+  join(network: NetworkRecord, endpoint: JoiningEndpoint): Join {
     const options = readMacvlanOptions(network.options);
     return {
       interfacePrefix: options.interfacePrefix,
       mtuBytes: macvlanState(network).mtuBytes,
       announcing: announcing(options),
+      ...dhcpRoutes(network, endpoint),
       ...macvlanGateways(network, endpoint),
     };
   }

@@ -32,6 +32,12 @@ export const PARENT_OPTIONS = {
     fallback: false,
     read: boolean,
   } as Option<boolean>,
+  probe: {
+    key: "weft.probe",
+    doc: "Whether Weft asks the parent's network if an address is in use before a sandbox gets it.",
+    fallback: true,
+    read: boolean,
+  } as Option<boolean>,
 } as const;
 
 const MACVLAN_OPTIONS = {

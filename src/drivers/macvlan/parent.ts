@@ -3,7 +3,8 @@ import { addressInUse, invalidArgument } from "../../base/errors.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import type { DriverHost, HostLink, NetworkDraft, Parent } from "../driver.ts";
 import { checkMtu, ETHERNET_MTU_BYTES, MTU_KEY } from "../options.ts";
-import { macvlanState, parentText } from "./declarations.ts";
+import { parentText } from "../parent.ts";
+import { macvlanState } from "./declarations.ts";
 import { DHCP_KEY, readParent } from "./options.ts";
 
 export interface ChosenParent {

@@ -6,20 +6,28 @@ import type { Context } from "../../state/context.ts";
 import { type Family, keptKey } from "../../state/leases.ts";
 import { networkLock, shared } from "../../state/locks.ts";
 import { findNetwork, heldNetwork } from "../../views/networks.ts";
-import { requestAddresses } from "../endpoints/addresses.ts";
+import { requestAddresses, requestFromPools } from "../endpoints/addresses.ts";
 
 /**
  * Takes an address for an endpoint that a container engine is about to create. Returns it with its prefix length. It is stored first, so
- * the next daemon doesn't assign it again.
+ * the next daemon doesn't assign it again. `mayBeAuxiliary`: the engine may only reserve it for a station of the LAN, so the LAN isn't
+ * asked until an endpoint gets it.
  */
-export async function leaseAddress(context: Context, reference: string, family: Family, wanted: string | null): Promise<string> {
+export async function leaseAddress(
+  context: Context,
+  reference: string,
+  family: Family,
+  wanted: string | null,
+  mayBeAuxiliary = false,
+): Promise<string> {
   const found = findNetwork(context, reference);
   return await context.locks.run([shared(networkLock(found))], async () => {
     const network = heldNetwork(context, found.id, reference);
     let address = wanted === null ? context.leases.spare(network.id, family) : null;
     let cursors: readonly Put[] = [];
     if (address === null) {
-      const { puts, ...addresses } = await requestAddresses(context, network, { ipv4: null, ipv6: null, [family]: wanted });
+      const request = mayBeAuxiliary ? requestFromPools : requestAddresses;
+      const { puts, ...addresses } = await request(context, network, { ipv4: null, ipv6: null, [family]: wanted });
       context.leases.add(network.id, addresses, family);
       address = addresses[family]!;
       cursors = puts;

@@ -9,10 +9,18 @@ import { divisionsOf } from "../../../records/ranges.ts";
 import type { NetworkRecord } from "../../../records/records.ts";
 import { type Holders, holderOf } from "../../plan/holders.ts";
 import type { Context } from "../../state/context.ts";
+import { type LanContext, refuseUsed, requestUnused } from "./lan-addresses.ts";
 import { RangeNeeded } from "./ranges.ts";
 
-/** Reserves addresses of the network. An address in use is refused, naming its holder. */
-export async function requestAddresses(
+/** Reserves addresses of the network. An address in use, on the network or on its LAN, is refused, naming its holder. */
+export const requestAddresses = (
+  context: Holders & LanContext & Pick<Context, "cluster">,
+  network: NetworkRecord,
+  request: AddressRequest,
+): Promise<AddressLease> => requestUnused(context, network, request, () => requestFromPools(context, network, request));
+
+/** The same without regard to the LAN. */
+export async function requestFromPools(
   context: Holders & Pick<Context, "ipam" | "cluster">,
   network: Pick<NetworkRecord, "id" | "name" | "driverState" | "ipam">,
   request: AddressRequest,
@@ -65,17 +73,18 @@ function refuseElsewhere(
  * each family at a time, so the other one goes back unless another endpoint has asked for it.
  */
 export async function takeLeased(
-  context: Pick<Context, "cluster" | "ipam" | "leases" | "state">,
-  network: Pick<NetworkRecord, "id" | "name" | "driverState" | "ipam">,
+  context: LanContext & Pick<Context, "cluster" | "leases">,
+  network: NetworkRecord,
   request: AddressRequest,
 ): Promise<AddressLease> {
   const { ipv4, ipv6 } = request;
+  await refuseUsed(context, network, request);
   const taken = context.leases.take(network.id, request);
   if (taken !== null) {
     for (const rest of taken.rest) await context.ipam.releaseAddresses(network.id, rest);
     return { ...taken.addresses, puts: [] };
   }
-  const lease = await requestAddresses(context, network, request);
+  const lease = await requestFromPools(context, network, request);
   await context.ipam.releaseAddresses(network.id, { ipv4: ipv4 ? null : lease.ipv4, ipv6: ipv6 ? null : lease.ipv6 });
   return { ...lease, ipv4: ipv4 && lease.ipv4, ipv6: ipv6 && lease.ipv6 };
 }

@@ -3,7 +3,7 @@
 // The server chooses address, prefix length and router, whatever subnet the network has. If the address is in that subnet, it is reserved
 // there too, so that no sandbox without DHCP gets it.
 import { addressInUse, invalidArgument, unavailable, WeftError } from "../../../base/errors.ts";
-import type { DhcpStation, Leased } from "../../../dhcp/types.ts";
+import type { DhcpStation, HeldLease, IsInUse, Leased } from "../../../dhcp/types.ts";
 import { type AddressLease, DEFAULT_IPAM } from "../../../ipam/ipam.ts";
 import { isSameAddress, parseAddress } from "../../../net/address.ts";
 import { containsAddress, parsePrefix } from "../../../net/prefix.ts";
@@ -11,6 +11,7 @@ import { bareAddress } from "../../../net/text.ts";
 import { type DhcpLease, type EndpointRecord, isServedByEngine, type NetworkRecord, type SandboxRecord } from "../../../records/records.ts";
 import type { Context } from "../../state/context.ts";
 import type { AttachRequest } from "../../types.ts";
+import { findUsed, requestUnused } from "./lan-addresses.ts";
 
 /** What users write instead of an address. */
 export const DHCP = "dhcp";
@@ -40,8 +41,15 @@ export const stationOf = ({ drivers }: Pick<Context, "drivers">, network: Networ
   ...{ mac, name },
 });
 
-export const storedLease = ({ address: _, ...lease }: Leased): DhcpLease => lease;
-export const leasedBy = ({ dhcp, ipv4 }: EndpointRecord): Leased => ({ ...dhcp!, address: ipv4! });
+export const storedLease = ({ address: _, routes: _routes, ...lease }: Leased): DhcpLease => lease;
+export const leasedBy = ({ dhcp, ipv4 }: EndpointRecord): HeldLease => ({ ...dhcp!, address: ipv4! });
+
+/** Checks a server's choice against the network's other endpoints, the host and the LAN (RFC 2131 section 4.4.1). */
+export const inUseFor =
+  (context: Context, network: NetworkRecord, { mac }: DhcpStation): IsInUse =>
+  async (address) =>
+    context.state.endpointsOfNetwork(network.id).some((other) => other.mac !== mac && isSameAddress(other.ipv4, address)) ||
+    (await findUsed(context, network, [{ address, isChosen: false }], mac)) !== null;
 
 /** Returns the lease, and the addresses of both families. `wanted`: the IPv4 address that it prefers, and the IPv6 one that it needs. */
 export async function leaseAddresses(
@@ -51,24 +59,32 @@ export async function leaseAddresses(
   wanted: { readonly ipv4?: string | undefined; readonly ipv6: string | null },
 ): Promise<AddressLease & { readonly leased: Leased }> {
   if (context.dhcp === undefined) throw unavailable("this daemon can't ask DHCP servers");
-  const leased = await context.dhcp.acquire(station, wanted.ipv4);
+  const leased = await context.dhcp.acquire(station, inUseFor(context, network, station), wanted.ipv4);
   return { ...(await reserveLeased(context, network, station, leased, wanted.ipv6)), ipv4: leased.address, leased };
 }
 
 /** Reserves the leased address in the network's pools, or gives it back. `ipv6`: as in a request; undefined: none is needed. */
 export async function reserveLeased(
-  { dhcp, ipam, state }: Context,
+  context: Context,
   network: NetworkRecord,
   station: DhcpStation,
   leased: Leased,
   ipv6?: string | null,
 ): Promise<AddressLease> {
+  const { dhcp, ipam, state } = context;
   const address = bareAddress(leased.address);
   const isInside = network.ipam.some(({ subnet }) => containsAddress(parsePrefix(subnet), parseAddress(address)));
   try {
     if (state.endpointsOfNetwork(network.id).some(({ ipv4 }) => isSameAddress(ipv4, address))) throw addressInUse(address);
     // Pools assign one address of each family at a time.
-    const lease = await ipam.requestAddresses(network.id, { ipv4: isInside ? address : null, ipv6: ipv6 ?? null });
+    const request = { ipv4: isInside ? address : null, ipv6: ipv6 ?? null, mac: station.mac };
+    const lease = await requestUnused(
+      context,
+      network,
+      request,
+      () => ipam.requestAddresses(network.id, request),
+      ipv6 === undefined ? [] : ["ipv6"],
+    );
     await ipam.releaseAddresses(network.id, { ipv4: isInside ? null : lease.ipv4, ipv6: ipv6 === undefined ? lease.ipv6 : null });
     return lease;
   } catch (error) {

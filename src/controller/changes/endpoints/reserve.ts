@@ -3,6 +3,7 @@
 import { join } from "node:path";
 import { forbidden } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
+import { withDhcpRoutes } from "../../../drivers/dhcp-routes.ts";
 import { randomMac } from "../../../net/mac.ts";
 import { bareAddress } from "../../../net/text.ts";
 import {
@@ -138,7 +139,7 @@ async function reserveEndpoint(
       interfaceName,
       gwPriority: request.gwPriority ?? 0,
       driverOptions: { ...request.driverOptions },
-      driverState: created.driverState,
+      driverState: byDhcp === null ? created.driverState : withDhcpRoutes(created.driverState, byDhcp.leased.routes),
       service: null,
       ...(byDhcp && { dhcp: storedLease(byDhcp.leased) }),
       ...(request.cniNetwork === undefined ? {} : { cniNetwork: request.cniNetwork }),
@@ -212,9 +213,11 @@ export async function storeEndpoints(
  * slow plugin would look leaked to the reconciliation (upkeep/pools.ts) and be released twice.
  */
 export async function releaseAddresses(
-  context: Pick<Context, "dhcp" | "drivers" | "ipam">,
+  context: Pick<Context, "dhcp" | "drivers" | "ipam" | "lan">,
   endpoints: readonly EndpointView[],
 ): Promise<void> {
+  for (const { network, endpoint, driver } of endpoints)
+    if (endpoint.mac !== null && driver.parentOf?.(network)) context.lan.probe?.left(endpoint.mac);
   await Promise.all(
     endpoints.flatMap(({ network, endpoint }) => [
       context.ipam.releaseAddresses(network.id, endpoint),

@@ -10,6 +10,7 @@ import type { IpamConfig, NetworkRecord } from "../../../records/records.ts";
 import { EGRESS_NETWORK, roleOf } from "../../../records/roles.ts";
 import { networkKey } from "../../../store/keys.ts";
 import type { Put } from "../../../store/store.ts";
+import { warnOfGateways } from "../../apply/lan-gateways.ts";
 import { applyNetwork } from "../../apply/networks.ts";
 import { warnOfOverlaps } from "../../apply/overlaps.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
@@ -43,6 +44,7 @@ export async function createUserNetwork(context: Context, request: CreateNetwork
   checkEgressNetwork(request);
   const network = await createNetwork(context, request);
   await context.nat?.refreshWarnings?.();
+  await attempt(context, `checking the gateway of network ${network.name}`, () => warnOfGateways(context, network));
   return network;
 }
 

@@ -11,6 +11,7 @@ import { ULA_KEY } from "../../../store/keys.ts";
 import type { Put } from "../../../store/store.ts";
 import { configurationSubnets } from "../../checks/network-request.ts";
 import { attachedElsewhere, hostNeeds, subnetsOf, takenSubnets } from "../../plan/host-conflicts.ts";
+import { withLanGateways } from "../../plan/lan.ts";
 import type { Context } from "../../state/context.ts";
 import type { CreateNetworkRequest } from "../../types.ts";
 
@@ -49,9 +50,11 @@ export async function chooseSubnets(
   const needs = await hostNeeds(context);
   const skips = driver.skipsGateway?.({ options: request.options ?? {}, internal: request.internal ?? false });
   const ofCluster = subnetsOf(networksElsewhere(context, driver));
+  const options = request.options ?? {};
+  const isOnLan = driver.parentOf !== undefined && Boolean(options.parent) && !driver.joinsHost({ options }) && ipam.name === DEFAULT_IPAM;
   const plan = {
     space: driver.addressSpace,
-    requests,
+    requests: isOnLan ? withLanGateways(requests, needs, options.parent!, await context.namespaces.addresses(null)) : requests,
     enableIpv4,
     enableIpv6,
     ...(skips === undefined ? {} : { withoutGateway: skips }),
