@@ -34,7 +34,7 @@ export function startLan(log: Logger, store: Store, host: ChangingHost, { lan }:
   let reflector: Reflector | undefined;
   const reflect = async (): Promise<void> => {
     if (reflector === undefined && lan.discoveringNetworks().length === 0) return;
-    reflector ??= new (await import("../discovery/reflector.ts")).Reflector();
+    reflector ??= new (await import("../discovery/reflector.ts")).Reflector(lanSockets());
     const networks = lan.discoveringNetworks();
     lan.warnOfDiscovery(await reflector.follow(networks, networks.length === 0 ? [] : await readSides(native())));
   };

@@ -9,6 +9,10 @@ export interface Translation {
   address(family: Family): string | undefined;
   /** The host's port that leads to one of the sandbox. Undefined: that isn't published. */
   port(protocol: string, port: number): number | undefined;
+  /** The ports of the instances that the sandbox has announced. The protocol keeps and limits them. */
+  readonly instances: Map<string, { readonly protocol: string; readonly port: number }>;
+  /** Sends a question to the sandbox's network, and hands the announcement in again when the answer should have come. */
+  hold(announcement: Buffer, question: Buffer): void;
 }
 
 export interface Protocol {
@@ -24,5 +28,5 @@ export interface Protocol {
   /** Returns a question or search as it is passed on. Null: nothing is left of it. */
   question(datagram: Buffer): Buffer | null;
   /** Returns a sandbox's announcement as the LAN gets it. Null: nothing in it can be reached from there. */
-  advertised(datagram: Buffer, translation: Translation): Buffer | null;
+  advertised(datagram: Buffer, translation: Translation, wasHeld?: boolean): Buffer | null;
 }

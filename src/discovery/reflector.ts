@@ -11,6 +11,7 @@ import type { DiscoveringNetwork, DiscoveringSandbox } from "../controller/views
 import { type Address, addressRange, type Family, formatAddress, sameAddress, tryParseAddress } from "../net/address.ts";
 import { containsAddress } from "../net/prefix.ts";
 import { ANYWHERE } from "../net/text.ts";
+import type { LanSockets } from "../ports/lan-sockets.ts";
 import { MDNS } from "./mdns.ts";
 import type { Protocol, Translation } from "./protocol.ts";
 import { addressesOf, groupOn, openSocket, type Side } from "./sides.ts";
@@ -20,6 +21,10 @@ import { SSDP } from "./ssdp.ts";
 const PER_SENDER = 50;
 /** The same for a whole LAN, whose senders may be forged. */
 const PER_LAN = 500;
+/** A sandbox's answers to searches in a second. One search for everything gets an answer for each of a device's services. */
+const ANSWERS_PER_SANDBOX = 200;
+/** mDNS's responders answer within half a second. */
+const HOLD_MS = 1000;
 /** UPnP's devices may wait five seconds before they answer. */
 const SEARCH_MS = 6000;
 const SEARCHES_PER_SENDER = 16;
@@ -44,6 +49,9 @@ const keyOf = ({ name, index, addresses }: Side, protocol: Protocol, family: Fam
   `${name} ${index} ${addresses.join()} ${protocol.name} ${family}`;
 
 export class Reflector {
+  readonly #native: Pick<LanSockets, "openDiscovery">;
+  /** Of advertised sandboxes, by their MACs. */
+  readonly #instances = new Map<string, Translation["instances"]>();
   readonly #ears = new Map<string, Ear>();
   readonly #searches = new Set<Search>();
   readonly #counts = new Map<string, number>();
@@ -51,9 +59,15 @@ export class Reflector {
   #sides: readonly Side[] = [];
   #networks: readonly DiscoveringNetwork[] = [];
 
+  constructor(native: Pick<LanSockets, "openDiscovery">) {
+    this.#native = native;
+  }
+
   /** Opens and closes sockets. Returns what doesn't work, in sentences. Calls must not overlap. */
   async follow(networks: readonly DiscoveringNetwork[], sides: readonly Side[]): Promise<string[]> {
     [this.#networks, this.#sides] = [networks, sides];
+    const advertised = new Set(networks.flatMap(({ sandboxes }) => sandboxes.filter(isAdvertised).map(({ mac }) => mac)));
+    for (const mac of this.#instances.keys()) if (!advertised.has(mac)) this.#instances.delete(mac);
     const warnings = networks.flatMap((network) => {
       const remedy = "connect the host to one, or name another interface in weft.discover";
       return this.#lansOf(network).length > 0 ? [] : `network ${network.name} finds nothing, because the host is on no LAN: ${remedy}`;
@@ -74,7 +88,7 @@ export class Reflector {
     for (const [key, { side, protocol, family }] of wanted) {
       if (this.#ears.has(key)) continue;
       try {
-        const socket = await openSocket(side, protocol, family, true, (datagram, from) => this.#heard(key, datagram, from));
+        const socket = await openSocket(this.#native, side, protocol, family, true, (datagram, from) => this.#heard(key, datagram, from));
         this.#ears.set(key, { side, protocol, family, socket });
       } catch (error) {
         const { code, message } = error as NodeJS.ErrnoException;
@@ -116,21 +130,46 @@ export class Reflector {
         this.#lansOf(one).some(({ name }) => name === ear.side.name) && (kind === "announcement" || one.sandboxes.some(isAdvertised)),
     );
     const names = network === undefined ? behind.map(({ interfaceName }) => interfaceName) : this.#lansOf(network).map(({ name }) => name);
+    const question = kind === "announcement" || names.length === 0 ? null : safely(() => ear.protocol.question(datagram));
     for (const other of names.flatMap((name) => this.#earOn(name, ear) ?? [])) {
-      const passed = kind === "announcement" ? this.#announced(datagram, from, ear, other) : safely(() => ear.protocol.question(datagram));
-      if (passed === null) continue;
-      if (kind === "search") this.#search(passed, from, ear, other).catch(() => {});
-      else other.socket.send(passed, other.protocol.port, groupOn(other.side, other.protocol, other.family));
+      const send = (passed: Buffer): void => this.#sendToGroup(other, passed);
+      if (kind === "announcement") this.#announce(datagram, from, ear, other, send, "heard");
+      else if (question !== null && kind === "search") this.#search(question, from, ear, other).catch(() => {});
+      else if (question !== null) send(question);
     }
   }
 
-  /** Returns an announcement or answer from one side as the other gets it. */
-  #announced(datagram: Buffer, from: RemoteInfo, { side, protocol }: Ear, to: Ear): Buffer | null {
-    const sender = this.#neighbor(side, from);
-    const network = this.#networks.find(({ interfaceName }) => interfaceName === side.name);
-    if (sender === null || network === undefined) return sender && datagram;
-    const sandbox = network.sandboxes.find((one) => isAdvertised(one) && owns(one, sender));
-    return sandbox === undefined ? null : safely(() => protocol.advertised(datagram, translationOf(sandbox, to.side)));
+  /** The ear may have been closed or replaced in the meantime. */
+  #sendToGroup(ear: Ear, datagram: Buffer): void {
+    const { side, protocol, family } = ear;
+    this.#earOn(side.name, ear)?.socket.send(datagram, protocol.port, groupOn(side, protocol, family));
+  }
+
+  /** Sends an announcement, or an answer to a search, from one side as the other gets it. */
+  #announce(
+    datagram: Buffer,
+    from: RemoteInfo,
+    ear: Ear,
+    to: Ear,
+    send: (passed: Buffer) => void,
+    kind: "heard" | "answer" | "held",
+  ): void {
+    const sender = this.#neighbor(ear.side, from);
+    if (sender === null) return;
+    const network = this.#networks.find(({ interfaceName }) => interfaceName === ear.side.name);
+    // The network of a held announcement may be gone.
+    if (network === undefined && kind !== "held") send(datagram);
+    const sandbox = network?.sandboxes.find((one) => isAdvertised(one) && owns(one, sender));
+    if (sandbox === undefined || (kind === "answer" && !this.#allows(`answers of ${sandbox.mac}`, ANSWERS_PER_SANDBOX))) return;
+    const instances: Translation["instances"] = this.#instances.get(sandbox.mac) ?? new Map();
+    this.#instances.set(sandbox.mac, instances);
+    const hold: Translation["hold"] = (held, question) => {
+      this.#sendToGroup(ear, question);
+      setTimeout(() => this.#announce(held, from, ear, to, send, "held"), HOLD_MS).unref();
+    };
+    const translation = { ...translationOf(sandbox, to.side), instances, hold };
+    const passed = safely(() => ear.protocol.advertised(datagram, translation, kind === "held"));
+    if (passed !== null) send(passed);
   }
 
   async #search(question: Buffer, asker: RemoteInfo, ear: Ear, other: Ear): Promise<void> {
@@ -140,17 +179,17 @@ export class Reflector {
     this.#searches.add(search);
     setTimeout(() => this.#searches.delete(search) && search.socket?.close(), SEARCH_MS).unref();
     let answers = 0;
-    const socket = await openSocket(other.side, other.protocol, other.family, false, (datagram, from) => {
+    const socket = await openSocket(this.#native, other.side, other.protocol, other.family, false, (datagram, from) => {
       const isAnswer = other.protocol.kindOf(datagram, from.port) === "announcement" && answers++ < ANSWERS_MAX;
-      const passed = isAnswer ? this.#announced(datagram, from, other, ear) : null;
-      if (passed !== null) this.#earOn(ear.side.name, ear)?.socket.send(passed, asker.port, asker.address);
+      const send = (passed: Buffer): void => this.#earOn(ear.side.name, ear)?.socket.send(passed, asker.port, asker.address);
+      if (isAnswer) this.#announce(datagram, from, other, ear, send, "answer");
     });
     if (!this.#searches.has(search)) return void socket.close();
     search.socket = socket;
     socket.send(question, other.protocol.port, groupOn(other.side, other.protocol, other.family));
   }
 
-  /** The sender's address if it is on the interface's link, and isn't this host. A socket for IPv4 hears all interfaces. */
+  /** The sender's address if it is on the interface's link, and isn't this host. */
   #neighbor(side: Side, { address: text, port }: RemoteInfo): Address | null {
     const [bare = "", zone] = text.split("%");
     const address = tryParseAddress(bare);
@@ -172,7 +211,7 @@ export class Reflector {
   }
 }
 
-/** A datagram may decode to something that can't be encoded. */
+/** No datagram may end the daemon. */
 function safely(work: () => Buffer | null): Buffer | null {
   try {
     return work();
@@ -190,7 +229,7 @@ function owns({ addresses, mac }: DiscoveringSandbox, address: Address): boolean
   return addresses.includes(formatAddress(address)) || (address.family === 6 && address.value === linkLocal);
 }
 
-function translationOf(sandbox: DiscoveringSandbox, lan: Side): Translation {
+function translationOf(sandbox: DiscoveringSandbox, lan: Side): Omit<Translation, "instances" | "hold"> {
   const ofHost = (family: Family): string[] =>
     addressesOf(lan, family).flatMap(({ address }) => (addressRange(address) === "linkLocal" ? [] : formatAddress(address)));
   const reachable = [null, ...ANYWHERE, ...ofHost(4), ...ofHost(6)];

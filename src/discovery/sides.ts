@@ -4,6 +4,7 @@ import { once } from "node:events";
 import type { Family } from "../net/address.ts";
 import { parseInterfaceAddress } from "../net/prefix.ts";
 import { isIpv6 } from "../net/text.ts";
+import type { LanSockets } from "../ports/lan-sockets.ts";
 import type { Native } from "../ports/native.ts";
 import type { Protocol } from "./protocol.ts";
 
@@ -40,14 +41,25 @@ export type Heard = (datagram: Buffer, from: RemoteInfo) => void;
 
 /**
  * Opens a socket that sends to the protocol's group through the interface. A `member` receives what goes to the group. It is bound to the
- * group's address, so it takes no unicast away from the host's own responder. Any other receives answers at a port of its own.
+ * group's address, so it takes no unicast away from the host's own responder. Any other receives answers at a port of its own. Both only
+ * hear their interface, because a source address doesn't prove on which side a sender is.
  */
-export async function openSocket(side: Side, protocol: Protocol, family: Family, isMember: boolean, heard: Heard): Promise<Socket> {
+export async function openSocket(
+  native: Pick<LanSockets, "openDiscovery">,
+  side: Side,
+  protocol: Protocol,
+  family: Family,
+  isMember: boolean,
+  heard: Heard,
+): Promise<Socket> {
   const own = family === 4 ? side.addresses.find((text) => !isIpv6(text))!.replace(/\/.*/, "") : `::%${side.name}`;
-  const socket = createSocket({ type: `udp${family}`, reuseAddr: isMember, ipv6Only: family === 6 });
+  const fd = native.openDiscovery(side.index, isMember ? protocol.groups[family] : family === 4 ? own : "::", isMember ? protocol.port : 0);
+  const socket = createSocket(`udp${family}`);
   try {
-    socket.bind(isMember ? { address: groupOn(side, protocol, family), port: protocol.port } : { address: family === 4 ? own : "::" });
-    await once(socket, "listening");
+    // With a descriptor, the event comes at once.
+    const listening = once(socket, "listening");
+    socket.bind({ fd });
+    await listening;
     // Errors of single datagrams don't matter, because both protocols repeat theirs.
     socket.on("error", () => {});
     socket.setMulticastInterface(own);

@@ -97,6 +97,8 @@ it(`never advertises a sandbox's own address by mDNS, seed ${SEED}`, TIMEOUT, ()
     owns: (text: string) => text === "10.0.0.5",
     address: () => "192.0.2.1",
     port: () => 8080,
+    instances: new Map(),
+    hold: () => {},
   };
   let translated = 0;
   for (let done = 0; done < INPUTS; done += 10) {
