@@ -64,6 +64,7 @@ import { checkDoorService, closeDoorService, openDoorService } from "./changes/s
 import { doze, fallAsleep, finishSleep, stopForGood, wakeMember, wakeTargeted } from "./changes/sleep/members.ts";
 import { removeStandIn } from "./changes/sleep/stand-ins.ts";
 import { refuseOtherOptions } from "./checks/same-options.ts";
+import { brokenWarnings } from "./plan/broken.ts";
 import { placedStations } from "./plan/faults.ts";
 import { holderOf } from "./plan/holders.ts";
 import { nameRecords } from "./plan/name-records.ts";
@@ -510,6 +511,7 @@ export class CnmController {
     return [
       ...(store.warning ? [store.warning] : []),
       ...state.setAside.warnings,
+      ...brokenWarnings(this.#context),
       ...warnings.values(),
       ...(nat?.warnings ?? []),
       ...routeWarnings(this.#context),

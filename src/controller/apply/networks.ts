@@ -2,6 +2,7 @@
 import type { WeftError } from "../../base/errors.ts";
 import { isIpv6 } from "../../net/text.ts";
 import type { NetworkRecord } from "../../records/records.ts";
+import { brokenText, brokenWarning } from "../plan/broken.ts";
 import { hidesSubnet } from "../plan/host-conflicts.ts";
 import { ownNode } from "../plan/networks.ts";
 import { translationOf } from "../plan/publications.ts";
@@ -20,6 +21,17 @@ export async function applyNetwork(context: ApplyContext, network: NetworkRecord
   const [declared] = await Promise.allSettled([settle(context, [network.id], { opened })]);
   throwFirstFailure([declared, ...(await configured)]);
   if (translationOf(context, network) !== undefined) await requireRules(context);
+}
+
+/** `configureHostInterfaces` where no command waits for the result, so a failure is also shown in `weft status`. */
+export async function configureOrWarn(context: ApplyContext, network: NetworkRecord): Promise<void> {
+  try {
+    await configureHostInterfaces(context, network);
+    context.warnings.delete(brokenWarning(network.id));
+  } catch (error) {
+    context.warnings.set(brokenWarning(network.id), brokenText(`network ${network.name}`, error as Error));
+    throw error;
+  }
 }
 
 /** Configures the interfaces that the host has on the network, and lets the host's programs reach published ports through them. */

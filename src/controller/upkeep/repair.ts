@@ -6,7 +6,7 @@
 import { addressBits } from "../../net/address.ts";
 import { containsPrefix, formatPrefix, type Prefix, parseInterfaceAddress, parsePrefix } from "../../net/prefix.ts";
 import type { NetworkRecord } from "../../records/records.ts";
-import { configureHostInterfaces } from "../apply/networks.ts";
+import { configureHostInterfaces, configureOrWarn } from "../apply/networks.ts";
 import { configureInterface } from "../apply/sandboxes.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { hidesSubnet } from "../plan/host-conflicts.ts";
@@ -26,7 +26,7 @@ export async function auditHost(context: Context): Promise<void> {
       if (network === undefined || (await changedNetworks(context, [network])).length === 0) return;
       if (network.cluster && (await hidesSubnet(context, network))) return;
       context.log("warn", "another program changed the interface of a network: configuring it again", { network: network.name });
-      await attempt(context, `configuring the interface of network ${network.name} again`, () => configureHostInterfaces(context, network));
+      await attempt(context, `configuring the interface of network ${network.name} again`, () => configureOrWarn(context, network));
     });
   }
   await attempt(context, "adding the routes to networks again", () => restoreRoutes(context));

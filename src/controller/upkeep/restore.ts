@@ -7,7 +7,7 @@ import { shortId } from "../../base/text.ts";
 import { hasOwnFiles } from "../../records/own-files.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { requireRules, settleHost } from "../apply/host-rules.ts";
-import { configureHostInterfaces } from "../apply/networks.ts";
+import { configureOrWarn } from "../apply/networks.ts";
 import { remoteDeclarations } from "../apply/other-hosts.ts";
 import { followAddresses } from "../apply/overlaps.ts";
 import { announce, applySysctls, configureInterface, settingsOf } from "../apply/sandboxes.ts";
@@ -61,7 +61,7 @@ export async function restore(context: Context): Promise<RestoreReport> {
   const failed = await declareStored(context, missing, failures);
   for (const network of state.networks.values()) {
     if (failed.has(networkOwner(network.id))) continue;
-    await failures.guard(`network ${network.name}`, () => configureHostInterfaces(context, network));
+    await failures.guard(`network ${network.name}`, () => configureOrWarn(context, network));
   }
   inputs.held.delete(HOST);
   await settleHost(context);

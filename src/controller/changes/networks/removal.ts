@@ -10,6 +10,7 @@ import { withdrawRemote } from "../../apply/other-hosts.ts";
 import { forgetOverlaps } from "../../apply/overlaps.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
 import { refuseUsedConfiguration } from "../../checks/network-request.ts";
+import { brokenWarning } from "../../plan/broken.ts";
 import { attempt, commit, withdrawThenCommit } from "../../state/commit.ts";
 import type { Context, NetworkHold } from "../../state/context.ts";
 import { keptKey } from "../../state/leases.ts";
@@ -98,6 +99,7 @@ export async function removeNetwork(context: Context, id: Id, reference: string 
     context.lastAddresses.forget(id);
     context.leases.forget(id);
     forgetOverlaps(context, id);
+    context.warnings.delete(brokenWarning(id));
     context.unaskedHosts.delete(id);
     if (!network.configOnly) await context.ipam.releaseSubnets(network);
     if (ownPeers.length > 0) await attempt(context, "removing secrets of the network's peers", () => forgetKeys(context));
