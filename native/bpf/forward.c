@@ -32,6 +32,7 @@
 // That keeps alive what the engine has learned. It ends flows one or two minutes after their daemon has died, or sooner.
 #include <linux/bpf.h>
 #include <linux/if_ether.h>
+#include <linux/if_packet.h>
 #include <linux/in.h>
 #include <linux/ip.h>
 #include <linux/ipv6.h>
@@ -59,6 +60,7 @@ static long (*const send_in)(__u32 cable, __u64 flags) = (void *)BPF_FUNC_redire
 static long (*const send_routed)(__u32 interface, void *next, int bytes, __u64 flags) = (void *)BPF_FUNC_redirect_neigh;
 static long (*const make_room)(struct __sk_buff *skb, __s32 bytes, __u32 mode, __u64 flags) = (void *)BPF_FUNC_skb_adjust_room;
 static long (*const change_protocol)(struct __sk_buff *skb, __u16 protocol, __u64 flags) = (void *)BPF_FUNC_skb_change_proto;
+static long (*const change_type)(struct __sk_buff *skb, __u32 type) = (void *)BPF_FUNC_skb_change_type;
 static long (*const write)(struct __sk_buff *skb, __u32 at, const void *from, __u32 bytes, __u64 flags) = (void *)BPF_FUNC_skb_store_bytes;
 static __s64 (*const difference)(const void *from, __u32 from_bytes, const void *to, __u32 to_bytes,
                                  __u32 seed) = (void *)BPF_FUNC_csum_diff;
@@ -97,9 +99,11 @@ struct key {
   __u32 ports;  // source and destination, as in the packet
   __u32 source[4], destination[4];  // an IPv4 address is the first word, and the others are 0
   __u32 protocol;
-};
+  __u32 is_ipv6;  // otherwise a.b.c.d would equal aabb:ccdd::
+} __attribute__((aligned(8)));
 
-struct flow {
+/** What the engine has done with a packet of a flow. */
+struct verdict {
   __u32 cable;  // of the receiver
   __u32 generation;
   __u32 macs[3];  // destination and source, as in the frame
@@ -107,18 +111,23 @@ struct flow {
   __u16 from, to;  // the engine's numbers of both ports
   __u16 source_port, udp_port;  // of datagrams to another host, as in the packet; udp_port also of datagrams from there
   __u32 remote, local;  // the other host's address, and this host's. 0: both sandboxes are here
-  __u32 vni, uplink;  // for flows to another host
+  __u32 vni, uplink;  // for flows to and from another host
+  __u32 address[4];  // for services: what replaces the destination or the source
+  __u8 mac[6];
+  __u16 change;  // TO_MEMBER, FROM_MEMBER, or 0
+  __u32 member;  // the engine's number of the member
+  __u32 ttl;  // of datagrams to another host
+} __attribute__((aligned(8)));
+
+struct flow {
+  struct verdict verdict;
+  __u64 checksum;  // of the key and the verdict
   __u64 renew_ns, until_ns;  // when the engine should judge the flow again, and when it has to
   __u64 asked_ns;  // when the engine last got a packet for that
   __u64 packets, bytes;  // payload only
   __u64 burst_ns, burst_packets;  // datagrams since then
   __u64 burst_answers;  // the receiver's packets until then
   __u64 busy_ns;  // until then, the engine forwards the flow's datagrams
-  __u32 address[4];  // for services: what replaces the destination or the source
-  __u8 mac[6];
-  __u16 change;  // TO_MEMBER, FROM_MEMBER, or 0
-  __u32 member;  // the engine's number of the member
-  __u32 unused;
 };
 
 struct count {
@@ -130,6 +139,8 @@ SECTION("maps") struct map generations = {BPF_MAP_TYPE_ARRAY, 4, 4, 4096, BPF_F_
 SECTION("maps") struct map counts = {BPF_MAP_TYPE_PERCPU_ARRAY, 4, sizeof(struct count), 4096, 0};
 /** What services' members received and sent. */
 SECTION("maps") struct map members = {BPF_MAP_TYPE_ARRAY, 4, sizeof(struct count), 8192, 0};
+/** One number, which isn't 0 if `deliver` has to transmit frames. */
+SECTION("maps") struct map transmits = {BPF_MAP_TYPE_ARRAY, 4, 4, 1, 0};
 
 /** The ports of underlays count what their sockets send and receive. */
 #define VXLAN_LENGTH 8
@@ -166,6 +177,7 @@ INLINE __u32 read_flow(struct __sk_buff *skb, __u32 at, struct key *key) {
     __builtin_memcpy(key->source, &ip->saddr, 16);
     __builtin_memcpy(key->destination, &ip->daddr, 16);
     key->protocol = ip->nexthdr;
+    key->is_ipv6 = 1;
     headers = sizeof(struct ipv6hdr);
   } else {
     return 0;
@@ -184,23 +196,48 @@ INLINE __u32 read_flow(struct __sk_buff *skb, __u32 at, struct key *key) {
   return tcp->doff < 5 || tcp->doff * 4 > left ? 0 : headers + tcp->doff * 4;
 }
 
+/** Continues a checksum over words of 8 bytes. src/kernel/tables.rs computes the same. */
+INLINE __u64 add_words(__u64 sum, const void *from, __u32 bytes) {
+  const __u64 __attribute__((may_alias)) *words = from;
+#pragma unroll
+  for (__u32 i = 0; i < bytes / 8; i++) {
+    sum = (sum ^ words[i]) * 0x9e3779b97f4a7c15;
+    sum ^= sum >> 32;
+  }
+  return sum;
+}
+
+/**
+ * Returns a flow's entry, and copies its verdict. The kernel reuses the memory of a replaced entry at once, for any other flow, even while a
+ * program has it. So only the copy decides where a packet goes, and its checksum shows that all of it belongs to this key.
+ */
+INLINE struct flow *find(const struct key *key, struct verdict *verdict) {
+  struct flow *flow = lookup(&flows, key);
+  if (!flow) return 0;
+  *verdict = flow->verdict;
+  // The compiler must not read the entry again in place of the copy.
+  asm volatile("" : : "r"(verdict) : "memory");
+  return add_words(add_words(0, key, sizeof(*key)), verdict, sizeof(*verdict)) == flow->checksum ? flow : 0;
+}
+
 /** Reports whether the engine would still decide as it did. Now and then, it gets a packet to confirm that, while the others pass. */
-INLINE int is_current(struct flow *flow) {
-  __u32 network = flow->network;
+INLINE int is_current(struct flow *flow, const struct verdict *verdict) {
+  __u32 network = verdict->network;
   const __u32 *generation = lookup(&generations, &network);
   __u64 now = now_ns();
-  if (!generation || *generation != flow->generation || now > flow->until_ns) return 0;
+  if (!generation || *generation != verdict->generation || now > flow->until_ns) return 0;
   if (now < flow->renew_ns || now < flow->asked_ns + ASK_AGAIN_NS) return 1;
   flow->asked_ns = now;
   return 0;
 }
 
 /** How many packets the receiver has sent back. */
-INLINE __u64 count_answers(const struct key *key, const struct flow *flow) {
-  struct key back = {.cable = flow->remote ? FROM_VNI | flow->vni : flow->cable, .protocol = key->protocol};
+INLINE __u64 count_answers(const struct key *key, const struct verdict *verdict) {
+  struct key back = {
+      .cable = verdict->remote ? FROM_VNI | verdict->vni : verdict->cable, .protocol = key->protocol, .is_ipv6 = key->is_ipv6};
   back.ports = key->ports << 16 | key->ports >> 16;
-  __builtin_memcpy(back.source, flow->change == TO_MEMBER ? flow->address : key->destination, 16);
-  __builtin_memcpy(back.destination, flow->change == FROM_MEMBER ? flow->address : key->source, 16);
+  __builtin_memcpy(back.source, verdict->change == TO_MEMBER ? verdict->address : key->destination, 16);
+  __builtin_memcpy(back.destination, verdict->change == FROM_MEMBER ? verdict->address : key->source, 16);
   const struct flow *answers = lookup(&flows, &back);
   return answers ? answers->packets : 0;
 }
@@ -209,11 +246,11 @@ INLINE __u64 count_answers(const struct key *key, const struct flow *flow) {
  * Reports whether so many datagrams come that the engine is faster. Requests whose sender waits for each answer don't count, because they
  * can't come in batches.
  */
-INLINE int is_busy(const struct key *key, struct flow *flow) {
+INLINE int is_busy(const struct key *key, struct flow *flow, const struct verdict *verdict) {
   __u64 now = now_ns();
   if (now < flow->busy_ns) return 1;
   if (++flow->burst_packets <= BURST_MAX && now <= flow->burst_ns + BURST_NS) return 0;
-  __u64 answers = count_answers(key, flow);
+  __u64 answers = count_answers(key, verdict);
   int is_burst = flow->burst_packets > BURST_MAX && now <= flow->burst_ns + BURST_NS;
   if (is_burst && answers - flow->burst_answers < BURST_MAX / 2) {
     flow->busy_ns = now + BUSY_NS;
@@ -225,49 +262,84 @@ INLINE int is_busy(const struct key *key, struct flow *flow) {
   return 0;
 }
 
-INLINE int has_macs(const __u32 *frame, const struct flow *flow) {
-  return frame[0] == flow->macs[0] && frame[1] == flow->macs[1] && frame[2] == flow->macs[2];
+INLINE int has_macs(const __u32 *frame, const struct verdict *verdict) {
+  return frame[0] == verdict->macs[0] && frame[1] == verdict->macs[1] && frame[2] == verdict->macs[2];
 }
 
 /** Reports whether the kernel may forward the frame as the engine forwarded others of its flow. */
-INLINE int is_known(struct __sk_buff *skb, struct flow *flow, __u32 headers) {
+INLINE int is_known(struct __sk_buff *skb, struct flow *flow, const struct verdict *verdict, __u32 headers) {
   void *data = (void *)(long)skb->data, *end = (void *)(long)skb->data_end;
-  if (data + ETH_HLEN > end || !has_macs(data, flow)) return 0;
+  if (data + ETH_HLEN > end || !has_macs(data, verdict)) return 0;
   __u32 length = skb->gso_size ? headers + skb->gso_size : skb->len - ETH_HLEN;
-  return (flow->mtu == 0 || length <= flow->mtu) && is_current(flow);
+  return (verdict->mtu == 0 || length <= verdict->mtu) && is_current(flow, verdict);
 }
 
 /** `bytes`: of the sandbox's frame. `payload`: behind all of its headers. */
-INLINE void count(struct flow *flow, __u32 bytes, __u32 payload) {
+INLINE void count(struct flow *flow, const struct verdict *verdict, __u32 bytes, __u32 payload) {
   __sync_fetch_and_add(&flow->packets, 1);
   __sync_fetch_and_add(&flow->bytes, payload);
-  __u32 from = flow->from, to = flow->to;
+  __u32 from = verdict->from, to = verdict->to;
   struct count *sender = lookup(&counts, &from), *receiver = lookup(&counts, &to);
   if (sender) {
     sender->rx_packets++;
-    sender->rx_bytes += bytes + (flow->remote && flow->cable ? VXLAN_LENGTH : 0);
+    sender->rx_bytes += bytes + (verdict->remote && verdict->cable ? VXLAN_LENGTH : 0);
   }
   if (receiver) {
     receiver->tx_packets++;
-    receiver->tx_bytes += bytes + (flow->remote && !flow->cable ? VXLAN_LENGTH : 0);
+    receiver->tx_bytes += bytes + (verdict->remote && !verdict->cable ? VXLAN_LENGTH : 0);
   }
-  if (!flow->change) return;
-  __u32 number = flow->member;
+  if (!verdict->change) return;
+  __u32 number = verdict->member;
   struct count *member = lookup(&members, &number);
   if (!member) return;
-  int is_answer = flow->change == FROM_MEMBER;
+  int is_answer = verdict->change == FROM_MEMBER;
   __sync_fetch_and_add(is_answer ? &member->tx_packets : &member->rx_packets, 1);
   __sync_fetch_and_add(is_answer ? &member->tx_bytes : &member->rx_bytes, bytes);
 }
 
-/** Returns the frame's flow if the kernel knows it. `key` has the cable by which the frame came, and gets the rest. */
-INLINE struct flow *find_known(struct __sk_buff *skb, struct key *key) {
+/** Reports whether the kernel knows the frame's flow. `key` has the cable by which the frame came, and gets the rest. */
+INLINE int find_known(struct __sk_buff *skb, struct key *key, struct verdict *verdict) {
   __u32 headers = read_flow(skb, 0, key);
-  struct flow *flow = headers ? lookup(&flows, key) : 0;
-  if (!flow || !is_known(skb, flow, headers)) return 0;
-  if (key->protocol == IPPROTO_UDP && !skb->gso_size && is_busy(key, flow)) return 0;
-  count(flow, skb->len, skb->len - ETH_HLEN - headers);
-  return flow;
+  struct flow *flow = headers ? find(key, verdict) : 0;
+  if (!flow || !is_known(skb, flow, verdict, headers)) return 0;
+  if (key->protocol == IPPROTO_UDP && !skb->gso_size && is_busy(key, flow, verdict)) return 0;
+  count(flow, verdict, skb->len, skb->len - ETH_HLEN - headers);
+  return 1;
+}
+
+/**
+ * Hands a frame to the other end of a cable. That is fastest without transmitting it, but before Linux 6.7 the receiving interface doesn't
+ * count such frames. The addon finds out which applies (src/kernel/self_test.rs).
+ */
+INLINE int deliver(struct __sk_buff *skb, __u32 cable) {
+  __u32 first = 0;
+  const __u32 *must_transmit = lookup(&transmits, &first);
+  if (must_transmit && *must_transmit) return send_out(cable, 0);
+  // The frame wasn't for the MAC of the interface that received it. Kernels from before May 2025 keep that mark, and the sandbox drops it.
+  if (skb->pkt_type == PACKET_OTHERHOST) change_type(skb, PACKET_HOST);
+  return send_in(cable, 0);
+}
+
+/**
+ * Replaces an address and a MAC in a frame to a service, or in the answer. The frame begins at byte `at`. The kernel's functions know
+ * whether its checksum is unfinished. Returns 0 unless the kernel has no memory.
+ */
+INLINE long translate(struct __sk_buff *skb, __u32 at, const struct key *key, const struct verdict *verdict) {
+  int is_answer = verdict->change == FROM_MEMBER, is_ipv4 = !key->is_ipv6;
+  __u32 mac = at + (is_answer ? offsetof(struct ethhdr, h_source) : offsetof(struct ethhdr, h_dest));
+  __u32 address = at + ETH_HLEN + (is_ipv4 ? offsetof(struct iphdr, saddr) : offsetof(struct ipv6hdr, saddr));
+  __u32 bytes = is_ipv4 ? 4 : 16;
+  __u32 checksum = at + (is_ipv4 ? IPV4_TRANSPORT : IPV6_TRANSPORT) +
+                   (key->protocol == IPPROTO_TCP ? offsetof(struct tcphdr, check) : offsetof(struct udphdr, check));
+  __u64 change = difference(is_answer ? key->source : key->destination, 16, verdict->address, 16, 0);
+  if (!is_answer) address += bytes;
+  // IPv4 has a checksum of its own, which makes up for the changed address in the sum over the whole packet that some cards provide.
+  __u64 recompute = is_ipv4 ? 0 : BPF_F_RECOMPUTE_CSUM;
+  if (write(skb, mac, verdict->mac, sizeof(verdict->mac), 0)) return 1;
+  if (is_ipv4 && replace_l3(skb, at + ETH_HLEN + offsetof(struct iphdr, check), 0, change, 0)) return 1;
+  if (write(skb, address, verdict->address, bytes, recompute)) return 1;
+  // Datagrams without a checksum stay so.
+  return replace_l4(skb, checksum, 0, change, BPF_F_PSEUDO_HDR | (key->protocol == IPPROTO_UDP ? BPF_F_MARK_MANGLED_0 : 0));
 }
 
 /** The headers in front of a frame for another host. */
@@ -285,7 +357,7 @@ struct outer {
 #define HAS_VNI NETWORK32(0x08000000)
 
 /** Sends a known frame to another host. */
-INLINE int send_remote(struct __sk_buff *skb, const struct flow *flow) {
+INLINE int send_remote(struct __sk_buff *skb, const struct key *key, const struct verdict *verdict) {
   struct {
     struct outer outer;
     struct ethhdr eth;
@@ -295,15 +367,15 @@ INLINE int send_remote(struct __sk_buff *skb, const struct flow *flow) {
   if (copy(skb, 0, &headers.eth, ETH_HLEN)) return TC_ACT_SHOT;
   // The kernel writes the real MACs. Until then, the sender's has the interface by which the frame leaves.
   outer->eth.h_proto = NETWORK16(ETH_P_IP);
-  __builtin_memcpy(outer->eth.h_source, &flow->uplink, sizeof(flow->uplink));
+  __builtin_memcpy(outer->eth.h_source, &verdict->uplink, sizeof(verdict->uplink));
   outer->ip.version = 4;
   outer->ip.ihl = 5;
   outer->ip.tot_len = NETWORK16((__u16)length);
   outer->ip.frag_off = NETWORK16(0x4000);
-  outer->ip.ttl = 64;
+  outer->ip.ttl = verdict->ttl;
   outer->ip.protocol = IPPROTO_UDP;
-  outer->ip.saddr = flow->local;
-  outer->ip.daddr = flow->remote;
+  outer->ip.saddr = verdict->local;
+  outer->ip.daddr = verdict->remote;
   void *data = (void *)(long)skb->data, *end = (void *)(long)skb->data_end;
   if (data + ETH_HLEN + 8 > end) return TC_ACT_SHOT;
   __u8 *ip = data + ETH_HLEN;
@@ -315,67 +387,52 @@ INLINE int send_remote(struct __sk_buff *skb, const struct flow *flow) {
   for (int i = 0; i < 10; i++) sum += words[i];
   sum = (sum & 0xffff) + (sum >> 16);
   outer->ip.check = ~((sum & 0xffff) + (sum >> 16));
-  outer->udp.source = flow->source_port;
-  outer->udp.dest = flow->udp_port;
+  outer->udp.source = verdict->source_port;
+  outer->udp.dest = verdict->udp_port;
   outer->udp.len = NETWORK16((__u16)(length - sizeof(struct iphdr)));
   outer->vxlan[0] = HAS_VNI;
-  outer->vxlan[1] = NETWORK32(flow->vni << 8);
+  outer->vxlan[1] = NETWORK32(verdict->vni << 8);
+  // The kernel refuses frames that are tunnelled already. The engine gets them as they came, so a service's are translated afterwards.
   if (make_room(skb, sizeof(struct outer), BPF_ADJ_ROOM_MAC, ENCAPSULATION)) return send_out(skb->ifindex + TAPS, 0);
   if (write(skb, 0, &headers, sizeof(headers), BPF_F_INVALIDATE_HASH)) return TC_ACT_SHOT;
+  if (verdict->change && translate(skb, sizeof(struct outer), key, verdict)) return TC_ACT_SHOT;
   return send_in(TRUNK, 0);
 }
 
-/**
- * Replaces an address and a MAC in a frame to a service, or in the answer. The kernel's functions know whether the frame's checksum is
- * unfinished. Returns 0 unless the kernel has no memory.
- */
-INLINE long translate(struct __sk_buff *skb, const struct key *key, const struct flow *flow) {
-  int is_answer = flow->change == FROM_MEMBER, is_ipv4 = skb->protocol == NETWORK16(ETH_P_IP);
-  __u32 mac = is_answer ? offsetof(struct ethhdr, h_source) : offsetof(struct ethhdr, h_dest);
-  __u32 address = is_ipv4 ? ETH_HLEN + offsetof(struct iphdr, saddr) : ETH_HLEN + offsetof(struct ipv6hdr, saddr);
-  __u32 bytes = is_ipv4 ? 4 : 16;
-  __u32 checksum = (is_ipv4 ? IPV4_TRANSPORT : IPV6_TRANSPORT) +
-                   (key->protocol == IPPROTO_TCP ? offsetof(struct tcphdr, check) : offsetof(struct udphdr, check));
-  __u64 change = difference(is_answer ? key->source : key->destination, 16, flow->address, 16, 0);
-  if (!is_answer) address += bytes;
-  // IPv4 has a checksum of its own, which makes up for the changed address in the sum over the whole packet that some cards provide.
-  __u64 recompute = is_ipv4 ? 0 : BPF_F_RECOMPUTE_CSUM;
-  if (write(skb, mac, flow->mac, sizeof(flow->mac), 0)) return 1;
-  if (is_ipv4 && replace_l3(skb, ETH_HLEN + offsetof(struct iphdr, check), 0, change, 0)) return 1;
-  if (write(skb, address, flow->address, bytes, recompute)) return 1;
-  // Datagrams without a checksum stay so.
-  return replace_l4(skb, checksum, 0, change, BPF_F_PSEUDO_HDR | (key->protocol == IPPROTO_UDP ? BPF_F_MARK_MANGLED_0 : 0));
+/** Sends a known frame to a sandbox of this host, or to the host. */
+INLINE int send_local(struct __sk_buff *skb, const struct key *key, const struct verdict *verdict) {
+  return verdict->change && translate(skb, 0, key, verdict) ? TC_ACT_SHOT : deliver(skb, verdict->cable);
 }
 
 /** Sends a known frame where the engine would send it. */
-INLINE int forward(struct __sk_buff *skb, const struct key *key, const struct flow *flow) {
-  if (flow->change && translate(skb, key, flow)) return TC_ACT_SHOT;
-  return flow->remote ? send_remote(skb, flow) : send_in(flow->cable, 0);
+INLINE int forward(struct __sk_buff *skb, const struct key *key, const struct verdict *verdict) {
+  return verdict->remote ? send_remote(skb, key, verdict) : send_local(skb, key, verdict);
 }
 
 /** For frames that a sandbox sends. */
 SECTION("tc/cable") int cable(struct __sk_buff *skb) {
   struct key key = {.cable = skb->ifindex};
-  struct flow *flow = find_known(skb, &key);
-  return flow ? forward(skb, &key, flow) : send_out(skb->ifindex + TAPS, 0);
+  struct verdict verdict;
+  return find_known(skb, &key, &verdict) ? forward(skb, &key, &verdict) : send_out(skb->ifindex + TAPS, 0);
 }
 
 /** For frames that the engine sends to a sandbox. */
 SECTION("tc/engine") int engine(struct __sk_buff *skb) {
-  return send_in(skb->ifindex - TAPS, 0);
+  return deliver(skb, skb->ifindex - TAPS);
 }
 
 /** For frames that the host sends to a network. Those that aren't known take their usual way, past other programs' filters. */
 SECTION("tc/gateway") int gateway(struct __sk_buff *skb) {
   struct key key = {.cable = skb->ifindex + GATEWAYS};
-  return find_known(skb, &key) ? send_out(skb->ifindex + TAPS, 0) : TC_ACT_UNSPEC;
+  struct verdict verdict;
+  return find_known(skb, &key, &verdict) ? send_out(skb->ifindex + TAPS, 0) : TC_ACT_UNSPEC;
 }
 
 /** For those of them that are known: the generation may have changed since, but the frame was sent before. */
 SECTION("tc/onward") int onward(struct __sk_buff *skb) {
   struct key key = {.cable = skb->ifindex};
-  struct flow *flow = read_flow(skb, 0, &key) ? lookup(&flows, &key) : 0;
-  return flow ? forward(skb, &key, flow) : TC_ACT_SHOT;
+  struct verdict verdict;
+  return read_flow(skb, 0, &key) && find(&key, &verdict) ? forward(skb, &key, &verdict) : TC_ACT_SHOT;
 }
 
 /** For known frames that a sandbox sends to the host. */
@@ -397,7 +454,7 @@ SECTION("tc/outward") int outward(struct __sk_buff *skb) {
  * Returns the flow of a VXLAN datagram from another host. The kernel may have joined several datagrams, for the engine's socket. They stay
  * together, and the engine gets them.
  */
-INLINE struct flow *find_remote(struct __sk_buff *skb, struct key *key, __u32 *headers) {
+INLINE struct flow *find_remote(struct __sk_buff *skb, struct key *key, struct verdict *verdict, __u32 *headers) {
   *headers = read_flow(skb, sizeof(struct outer), key);
   if (!*headers) return 0;
   void *data = (void *)(long)skb->data, *end = (void *)(long)skb->data_end;
@@ -412,9 +469,9 @@ INLINE struct flow *find_remote(struct __sk_buff *skb, struct key *key, __u32 *h
                                                      : NETWORK16(((struct ipv6hdr *)ip)->payload_len) + sizeof(struct ipv6hdr);
   if (length + ETH_HLEN + sizeof(struct outer) != skb->len) return 0;
   key->cable = FROM_VNI | NETWORK32(outer->vxlan[1]) >> 8;
-  struct flow *flow = lookup(&flows, key);
-  if (!flow || !has_macs((void *)eth, flow)) return 0;
-  if (flow->remote != outer->ip.saddr || flow->local != outer->ip.daddr || flow->udp_port != outer->udp.dest) return 0;
+  struct flow *flow = find(key, verdict);
+  if (!flow || !has_macs((void *)eth, verdict)) return 0;
+  if (verdict->remote != outer->ip.saddr || verdict->local != outer->ip.daddr || verdict->udp_port != outer->udp.dest) return 0;
   return flow;
 }
 
@@ -428,23 +485,25 @@ INLINE int may_be_vxlan(const struct __sk_buff *skb) {
 
 /** For frames that an uplink receives. */
 SECTION("tc/uplink") int uplink(struct __sk_buff *skb) {
-  if (!may_be_vxlan(skb)) return TC_ACT_UNSPEC;
+  if (!may_be_vxlan(skb) || skb->pkt_type != PACKET_HOST) return TC_ACT_UNSPEC;
   struct key key = {};
+  struct verdict verdict;
   __u32 headers;
-  struct flow *flow = find_remote(skb, &key, &headers);
-  if (!flow || !is_current(flow)) return TC_ACT_UNSPEC;
+  struct flow *flow = find_remote(skb, &key, &verdict, &headers);
+  // On other interfaces, the host's firewall and rp_filter may refuse the other host's address.
+  if (!flow || verdict.uplink != skb->ifindex || !is_current(flow, &verdict)) return TC_ACT_UNSPEC;
   __u32 bytes = skb->len - sizeof(struct outer);
-  count(flow, bytes, bytes - ETH_HLEN - headers);
+  count(flow, &verdict, bytes, bytes - ETH_HLEN - headers);
   return send_in(TRUNK_ON_HOST, 0);
 }
 
 /** For known datagrams from other hosts, in the namespace of all cables. */
 SECTION("tc/inward") int inward(struct __sk_buff *skb) {
   struct key key = {};
+  struct verdict verdict;
   __u32 headers;
-  struct flow *flow = find_remote(skb, &key, &headers);
   struct ethhdr eth;
-  if (!flow || copy(skb, sizeof(struct outer), &eth, ETH_HLEN)) return TC_ACT_SHOT;
+  if (!find_remote(skb, &key, &verdict, &headers) || copy(skb, sizeof(struct outer), &eth, ETH_HLEN)) return TC_ACT_SHOT;
   __s32 bytes = sizeof(struct outer);
   if (eth.h_proto == NETWORK16(ETH_P_IPV6)) {
     // Only this tells the kernel that the packet is IPv6. It makes room for the longer header, which isn't needed.
@@ -453,6 +512,5 @@ SECTION("tc/inward") int inward(struct __sk_buff *skb) {
   }
   if (make_room(skb, -bytes, BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO)) return TC_ACT_SHOT;
   if (write(skb, 0, &eth, ETH_HLEN, BPF_F_INVALIDATE_HASH)) return TC_ACT_SHOT;
-  if (flow->change && translate(skb, &key, flow)) return TC_ACT_SHOT;
-  return send_in(flow->cable, 0);
+  return send_local(skb, &key, &verdict);
 }

@@ -116,6 +116,7 @@ export function nodeHandlers(
         workers: info.workers,
         knownFlows: info.knownFlows.by,
         knownFlowsReason: info.knownFlows.reason,
+        knownFlowsExceptions: [...info.knownFlowsExceptions],
         domains: info.domains,
         ports: info.ports,
         vteps: info.vteps,

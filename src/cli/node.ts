@@ -74,6 +74,7 @@ const infoDocument = (info: InfoResponse__Output) => ({
   Workers: info.workers,
   KnownFlows: info.knownFlows,
   KnownFlowsReason: info.knownFlowsReason,
+  KnownFlowsExceptions: info.knownFlowsExceptions.map(({ to, reason }) => ({ To: to, Reason: reason })),
   Domains: info.domains,
   Ports: info.ports,
   Vteps: info.vteps,
@@ -183,10 +184,17 @@ const versionText = ({ version, nodeVersion, kernel, architecture, engineAbi, gi
   `${version} (Node ${nodeVersion}, Linux ${kernel} ${architecture}, engine ABI ${engineAbi}${commitText(gitCommit, buildTime)})`;
 
 /** Empty for a daemon that is too old to report it. */
-function knownFlowsLines({ knownFlows, knownFlowsReason }: InfoResponse__Output): [string, string][] {
+function knownFlowsLines({ knownFlows, knownFlowsReason, knownFlowsExceptions }: InfoResponse__Output): [string, string][] {
   if (knownFlows === "") return [];
   if (knownFlows !== "kernel") return [["known flows", `by the engine: ${knownFlowsReason}`]];
-  return [["known flows", `in the kernel${knownFlowsReason === "" ? "" : `, but not between hosts: ${knownFlowsReason}`}`]];
+  const reasons = [...new Set(knownFlowsExceptions.map(({ reason }) => reason))];
+  return [
+    ["known flows", `in the kernel${knownFlowsReason === "" ? "" : `, but not between hosts: ${knownFlowsReason}`}`],
+    ...reasons.map((reason): [string, string] => {
+      const [first, ...others] = knownFlowsExceptions.filter((one) => one.reason === reason);
+      return ["", `but not to ${first!.to}${others.length === 0 ? "" : ` and ${others.length} more`}: ${reason}`];
+    }),
+  ];
 }
 
 function infoLines(info: InfoResponse__Output): [string, string][] {

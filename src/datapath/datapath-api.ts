@@ -310,6 +310,13 @@ export interface KnownFlowsInfo {
   readonly reason: string;
 }
 
+/** Flows that stay with the engine, although the kernel forwards others. */
+export interface KnownFlowsException {
+  /** "host 192.0.2.2", or "gateway weft0". */
+  readonly to: string;
+  readonly reason: string;
+}
+
 export interface DatapathInfo {
   readonly abiVersion: number;
   readonly underlay: readonly { readonly address: AddressText; readonly port: number; readonly sourcePorts: readonly number[] }[];
@@ -326,6 +333,7 @@ export interface DatapathInfo {
   readonly engineBytes: number;
   readonly cipher: CipherInfo;
   readonly knownFlows: KnownFlowsInfo;
+  readonly knownFlowsExceptions: readonly KnownFlowsException[];
 }
 
 export interface AuditReport {

@@ -56,6 +56,7 @@ import type { Declaration, DeclareOptions } from "./declarations.ts";
 import { dumpAssociations, dumpBackends, dumpFdb, dumpNeighbors, dumpRelays, listVteps } from "./dumps.ts";
 import { Esp } from "./esp.ts";
 import { openKernelPath } from "./kernel-path.ts";
+import { knownFlowsExceptions } from "./known-flows-exceptions.ts";
 import { missingText } from "./macvlan-parents.ts";
 import type { Notice } from "./messages.ts";
 import { compileEngine } from "./module.ts";
@@ -188,10 +189,7 @@ export class WeftDatapath implements DatapathService {
   async #connectUplinks(settings: Settings): Promise<void> {
     const { cables } = settings.kernelPath;
     if (cables === null) return;
-    const trouble = await uplinks.connect(cables.namespacePath, usesUplinks(settings)).then(
-      (isConnected) => (isConnected ? "" : "another daemon of this host does that"),
-      (error: Error) => error.message,
-    );
+    const trouble = await uplinks.connect(cables.namespacePath, usesUplinks(settings)).catch((error: Error) => error.message);
     if (!["", this.#uplinkTrouble].includes(trouble)) this.#state.log("warn", `the kernel forwards no flows between hosts: ${trouble}`);
     this.#uplinkTrouble = trouble;
   }
@@ -354,6 +352,7 @@ export class WeftDatapath implements DatapathService {
       engineBytes: MEMORY_LENGTH,
       cipher: firstShard.client.cipher,
       knownFlows: kernelPath.flows === null ? kernelPath.info : { by: "kernel", reason: this.#uplinkTrouble },
+      knownFlowsExceptions: knownFlowsExceptions(this.#state, this.#uplinkTrouble === ""),
     };
   }
 

@@ -1,6 +1,7 @@
 // Whether the kernel forwards known flows (known-flows.ts), or why it can't.
 //
 // Sandboxes keep their cables when the setting is switched off. The kernel's programs then only connect them with the engine.
+import { existsSync, readFileSync } from "node:fs";
 import { cablesPath } from "../config/defaults.ts";
 import type { Cables } from "../ports/cables.ts";
 import { haveCables, type KernelFlows, loadKernelFlows, removeCables } from "../ports/known-flows.ts";
@@ -22,6 +23,8 @@ export interface KernelAccess {
   readonly haveCables: typeof haveCables;
   readonly removeCables: typeof removeCables;
   readonly isRootless: boolean;
+  /** Reports whether the daemon's root is only that of a user namespace, as in an unprivileged LXC container. */
+  isInUserNamespace(): boolean;
 }
 
 const REMEDIES: Readonly<Record<string, string>> = {
@@ -29,9 +32,21 @@ const REMEDIES: Readonly<Record<string, string>> = {
     "the daemon needs CAP_SYS_ADMIN and the system call bpf (SystemCallFilter= in its systemd unit, or the container's seccomp profile)",
   ENOSYS: "this kernel was built without BPF",
 };
-const REMEDY = "this needs Linux 5.10 or newer, with BPF for tc";
+const REMEDY = "this needs Linux 5.10 or newer, with the modules veth, sch_ingress and cls_bpf";
+const IN_USER_NAMESPACE = "only the host's root can load programs into the kernel, and the daemon runs in an unprivileged container";
 
-const HOST: KernelAccess = { load: loadKernelFlows, haveCables, removeCables, isRootless: process.env.WEFT_ROOTLESS !== undefined };
+function isInUserNamespace(): boolean {
+  const path = "/proc/self/uid_map";
+  return existsSync(path) && !/^\s*0\s+0\s+4294967295\s*$/.test(readFileSync(path, "utf8"));
+}
+
+const HOST: KernelAccess = {
+  load: loadKernelFlows,
+  haveCables,
+  removeCables,
+  isRootless: process.env.WEFT_ROOTLESS !== undefined,
+  isInUserNamespace,
+};
 
 const byEngine = (reason: string): KernelPath => ({ flows: null, cables: null, info: { by: "engine", reason }, discard: async () => {} });
 
@@ -60,7 +75,8 @@ export async function openKernelPath(
   } catch (error) {
     await discard().catch(() => {}); // the reason may be that there are no namespaces
     const { code = "", message } = error as NodeJS.ErrnoException;
-    const reason = `the kernel refused its programs: ${message}; ${REMEDIES[code] ?? REMEDY}`;
+    const isHopeless = code === "EPERM" && access.isInUserNamespace();
+    const reason = isHopeless ? IN_USER_NAMESPACE : `the kernel refused its programs: ${message}; ${REMEDIES[code] ?? REMEDY}`;
     if (isWanted) log("info", `the packet engine forwards all packets: ${reason}`);
     return refused(reason);
   }

@@ -5,12 +5,12 @@
 // A packet socket's interface belongs to the host: it is neither configured nor deleted, and while it is missing, the port waits.
 
 import type { AdoptedTaps } from "../ports/adopted-taps.ts";
-import type { Cables } from "../ports/cables.ts";
+import { type Cables, connectGateway } from "../ports/cables.ts";
 import { areGatewaysConnected } from "../ports/known-flows.ts";
 import { closeMachinePort, openMachinePort } from "../ports/machine.ts";
 import { openPacketPort } from "../ports/packet.ts";
 import { closeFds, settleAll } from "../ports/port.ts";
-import { cableBeside, configureTapPort, deleteTapPort, type OpenTap, openTapPort, openTapPorts } from "../ports/tap.ts";
+import { configureTapPort, deleteTapPort, type OpenTap, openTapPort, openTapPorts } from "../ports/tap.ts";
 import type { DatapathLog } from "./datapath-api.ts";
 import type { OpenPortDeclaration, PortDeclaration, TapPortDeclaration } from "./declarations.ts";
 import type { Delta } from "./desired/delta.ts";
@@ -29,6 +29,8 @@ export interface OpenPort {
   readonly fd: number;
   /** The index of the cable to its sandbox, or 0. */
   readonly cable: number;
+  /** Why a gateway has no cable although it should. */
+  readonly whyNoCable?: string;
   /** Numbers the openings, because the system reuses descriptors. */
   readonly opening: number;
   /** The worker that reads it. */
@@ -258,7 +260,9 @@ export class OpenPorts {
    */
   async connectGateways(log: DatapathLog): Promise<void> {
     const connected = this.#connectedGateways;
-    const results = await settleAll(connected, IN_PARALLEL, ({ port }) => cableBeside(port as TapPortDeclaration, this.cables));
+    const results = await settleAll(connected, IN_PARALLEL, ({ port }) =>
+      connectGateway(this.cables!, (port as TapPortDeclaration).interfaceName),
+    );
     for (const result of results) if (result.status === "rejected") log("warn", (result.reason as Error).message);
   }
 

@@ -31,6 +31,8 @@ export function tapEndpoint(
     readonly isolated: boolean;
     /** See TapPortDeclaration.cable. */
     readonly cable?: boolean;
+    /** See TapPortDeclaration.isLast. */
+    readonly isLast?: boolean;
   },
 ): Declaration {
   const { interfaceName, mac } = endpoint;
@@ -42,6 +44,7 @@ export function tapEndpoint(
     namespacePath: isOnHost ? null : link.namespacePath,
     interfaceName: isOnHost ? guest.hostName : interfaceName,
     ...(guest?.isMoved ? { movedFrom: guest.hostName } : {}),
+    ...(link.isLast ? { isLast: true as const } : {}),
   };
   return {
     ports:

@@ -5,7 +5,7 @@ import { OWN_NAMESPACE } from "../base/paths.ts";
 import { type Cables, findCable } from "./cables.ts";
 import { type AdoptedTap, native } from "./native.ts";
 import { closeFds, settleAll } from "./port.ts";
-import { cableBeside, cableRequestOf, configureTapPort, type OpenTap, type TapSettings } from "./tap.ts";
+import { cableRequestOf, configureTapPort, type OpenTap, type TapSettings, withCableBeside } from "./tap.ts";
 
 const IN_PARALLEL = 24;
 
@@ -39,7 +39,7 @@ export class AdoptedTaps {
     if (fd === undefined) return null;
     this.#fds.delete(key);
     this.#taken.push(port);
-    return { fd, cable: cable?.index ?? (await cableBeside(port, cables)) };
+    return cable === null ? await withCableBeside(fd, port, cables) : { fd, cable: cable.index };
   }
 
   /** Applies this version's settings to the TAPs that are in use, and closes the others. */

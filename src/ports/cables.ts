@@ -22,10 +22,12 @@ export interface OpenCable {
 }
 
 export interface CableRequest {
-  readonly options: Omit<CableOptions, "cables" | "create" | "open">;
+  readonly options: Omit<CableOptions, "cables" | "create" | "replace" | "open">;
   readonly settings: LinkSettings;
   /** Whether the port benefits from one. */
   readonly isUseful: boolean;
+  /** Whether a cable that a daemon with another state directory has left may be replaced, because the caller configures the new one. */
+  readonly mayReplace?: boolean;
 }
 
 /** IPv6 would send packets by itself. */
@@ -40,10 +42,11 @@ export async function prepareCables(namespacePath: string): Promise<void> {
   await native().loadKernelPath(namespacePath);
 }
 
-const optionsOf = ({ namespacePath, areWanted }: Cables, { options, isUseful }: CableRequest, open: boolean): CableOptions => ({
+const optionsOf = ({ namespacePath, areWanted }: Cables, { options, isUseful, mayReplace }: CableRequest, open: boolean): CableOptions => ({
   ...options,
   cables: namespacePath,
   create: areWanted && isUseful,
+  replace: open && mayReplace === true,
   open,
 });
 

@@ -3,7 +3,7 @@ import { prepareCables } from "./cables.ts";
 import { type Native, native } from "./native.ts";
 
 /** Ports and bridge domains have the engine's numbers. */
-export type KernelFlows = Pick<Native, "raiseGenerations" | "kernelCounts" | "forgetKernelCounts" | "knownFlowFigures">;
+export type KernelFlows = Pick<Native, "raiseGenerations" | "kernelCounts" | "forgetKernelCounts" | "knownFlowFigures" | "refusedPaths">;
 
 /** Loads the kernel's programs, and creates the namespace of all cables unless it exists. Rejects with the kernel's reason. */
 export async function loadKernelFlows(cables: string): Promise<KernelFlows> {
@@ -15,9 +15,9 @@ export async function loadKernelFlows(cables: string): Promise<KernelFlows> {
 export interface Uplinks {
   /**
    * `isWanted`: whether the kernel forwards flows to and from other hosts. Otherwise only removes what a daemon that crashed has left.
-   * Resolves to false if another daemon of this host has connected its own.
+   * Resolves with the reason why it doesn't although that is wanted, or with "".
    */
-  connect(cables: string, isWanted: boolean): Promise<boolean>;
+  connect(cables: string, isWanted: boolean): Promise<string>;
   /** Reports whether the cable for these flows exists and is up. */
   areConnected(): Promise<boolean>;
   release(): Promise<void>;
@@ -30,7 +30,7 @@ export const uplinks: Uplinks = {
   async connect(cables, isWanted) {
     if (isWanted) return await native().connectUplinks(cables);
     await native().releaseUplinks();
-    return true;
+    return "";
   },
   areConnected: async () => (await native().links(null)).some(({ name, up }) => name === TRUNK && up),
   release: () => native().releaseUplinks(),

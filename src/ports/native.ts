@@ -42,6 +42,8 @@ export interface CableOptions {
   cables: string;
   /** Creates a missing interface. */
   create: boolean;
+  /** Replaces a cable with the same MAC that leads to another namespace. */
+  replace: boolean;
   /** Opens the TAP. False if another process still has it open. */
   open: boolean;
 }
@@ -255,8 +257,8 @@ export interface Native {
   /** Does the same for many TAPs, in a fraction of the time. Null where it failed: `openTap` returns the reason. */
   openTaps(taps: { options: TapOptions; settings: LinkSettings }[]): Promise<(number | null)[]>;
   /**
-   * Loads the programs that forward known flows in the kernel, and tries them. Their interfaces are in the namespace `cables`, which must
-   * exist. Rejects with the kernel's reason.
+   * Loads the programs that forward known flows in the kernel, and sends frames through them. Their interfaces are in the namespace
+   * `cables`, which must exist. Rejects with the kernel's reason.
    */
   loadKernelPath(cables: string): Promise<void>;
   /**
@@ -266,9 +268,13 @@ export interface Native {
   connectGateway(name: string, cables: string, create: boolean): Promise<number | null>;
   /**
    * Lets the kernel forward known flows to and from other hosts, and removes what an earlier daemon has left on the host's interfaces for
-   * that. False: another daemon of this host does so already.
+   * that. Resolves with the reason why it doesn't, or with "".
    */
-  connectUplinks(cables: string): Promise<boolean>;
+  connectUplinks(cables: string): Promise<string>;
+  /** Hosts whose flows stay with the engine, because the kernel's programs wouldn't send to them as the engine does. */
+  refusedPaths(): { address: string; reason: string }[];
+  /** Lets the poller ask how datagrams of this IPv4 socket leave the host. The socket receives nothing from then on. */
+  reportDepartures(fd: number): void;
   /** Ends that, and leaves the host's interfaces as they were. */
   releaseUplinks(): Promise<void>;
   /** Connects a sandbox's interface by a cable. Null: it is a TAP, or missing and `create` is false. */

@@ -29,12 +29,18 @@ export interface TapSettings {
   readonly cable?: true;
   /** Whether it is the gateway of a network. */
   readonly isHost?: true;
+  /** Set if a container engine has moved it into its sandbox, and configured it. */
+  readonly movedFrom?: string;
+  /** Whether it is created after the sandbox's other interfaces. */
+  readonly isLast?: true;
 }
 
 export interface OpenTap {
   readonly fd: number;
   /** The index of the cable that connects it with its sandbox, or 0 if it is in the sandbox. */
   readonly cable: number;
+  /** Why a gateway has no cable although it should. */
+  readonly whyNoCable?: string;
 }
 
 function where(tap: { readonly namespacePath: string | null; readonly interfaceName: string }): string {
@@ -60,16 +66,51 @@ const requestOf = ({ namespacePath: namespace, interfaceName: name, mac, mtuByte
 
 export function cableRequestOf(tap: TapSettings): CableRequest {
   const { options, settings } = requestOf(tap);
-  return { options: { namespace: options.namespace, name: options.name }, settings, isUseful: tap.cable === true };
+  return {
+    options: { namespace: options.namespace, name: options.name },
+    settings,
+    isUseful: tap.cable === true,
+    mayReplace: tap.movedFrom === undefined,
+  };
 }
 
-/** The cable of an open TAP that isn't in a sandbox, or 0. Gateways have one beside them. */
-export async function cableBeside(tap: TapSettings, cables: Cables | null): Promise<number> {
-  return cables !== null && tap.isHost === true && tap.cable === true ? await connectGateway(cables, tap.interfaceName) : 0;
+/** Reports whether the TAP is a gateway that should have a cable beside it. */
+const wantsCableBeside = (tap: TapSettings): boolean => tap.isHost === true && tap.cable === true;
+
+/** Completes an open TAP that has no cable to a sandbox. A gateway's cable is only for speed, so the gateway works without. */
+export async function withCableBeside(fd: number, tap: TapSettings, cables: Cables | null): Promise<OpenTap> {
+  if (cables === null || !wantsCableBeside(tap)) return { fd, cable: 0 };
+  return await connectGateway(cables, tap.interfaceName).then(
+    (cable) => ({ fd, cable }),
+    (error: Error) => ({ fd, cable: 0, whyNoCable: error.message }),
+  );
 }
 
-/** Does `openTapPort` for many TAPs in one step. Null where it failed: `openTapPort` returns the reason. */
+/** eth2 comes before eth10. */
+const inOrder = (a: TapSettings, b: TapSettings): number =>
+  Number(a.isLast ?? false) - Number(b.isLast ?? false) ||
+  a.interfaceName.length - b.interfaceName.length ||
+  (a.interfaceName < b.interfaceName ? -1 : 1);
+
+/**
+ * Does `openTapPort` for many TAPs in few steps. Null where it failed: `openTapPort` returns the reason. The interfaces of one sandbox are
+ * created in the order of their names, because programs take the one with the lowest index for the first.
+ */
 export async function openTapPorts(taps: readonly TapSettings[], cables: Cables | null): Promise<(OpenTap | null)[]> {
+  const rounds: TapSettings[][] = [];
+  const counts = new Map<string | null, number>();
+  for (const tap of [...taps].sort(inOrder)) {
+    const round = tap.namespacePath === null ? 0 : (counts.get(tap.namespacePath) ?? 0);
+    counts.set(tap.namespacePath, round + 1);
+    if (round === rounds.length) rounds.push([]);
+    rounds[round]!.push(tap);
+  }
+  const opened = new Map<TapSettings, OpenTap | null>();
+  for (const round of rounds) for (const [i, tap] of (await openTogether(round, cables)).entries()) opened.set(round[i]!, tap);
+  return taps.map((tap) => opened.get(tap) ?? null);
+}
+
+async function openTogether(taps: readonly TapSettings[], cables: Cables | null): Promise<(OpenTap | null)[]> {
   const sandboxes = cables === null ? [] : taps.filter(({ isHost }) => isHost !== true);
   const plugged = cables === null ? [] : await openCables(cables, sandboxes.map(cableRequestOf));
   const opened = new Map(sandboxes.map((tap, i) => [tap, plugged[i] ?? null]));
@@ -81,7 +122,7 @@ export async function openTapPorts(taps: readonly TapSettings[], cables: Cables 
       const cable = opened.get(tap) ?? null;
       if (cable !== null) return { fd: cable.fd!, cable: cable.index };
       const fd = rest.get(tap) ?? null;
-      return fd === null ? null : { fd, cable: await cableBeside(tap, cables) };
+      return fd === null ? null : await withCableBeside(fd, tap, cables);
     }),
   );
 }
@@ -92,7 +133,7 @@ export async function openTapPort(tap: TapSettings, cables: Cables | null): Prom
     const cable = cables === null || tap.isHost === true ? null : await openCable(cables, cableRequestOf(tap));
     if (cable !== null) return { fd: cable.fd!, cable: cable.index };
     const { options, settings } = requestOf(tap);
-    return { fd: await native().openTap(options, settings), cable: await cableBeside(tap, cables) };
+    return await withCableBeside(await native().openTap(options, settings), tap, cables);
   } catch (error) {
     if (errnoOf(error) === "ENOENT" && !existsSync(TUN)) {
       const make = "mkdir -p /dev/net && mknod /dev/net/tun c 10 200";

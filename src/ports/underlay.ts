@@ -13,6 +13,7 @@
 import { ENTROPY_SOCKETS } from "../../wasm/shared/limits.ts";
 import { ENTROPY_PORT_MIN } from "../../wasm/shared/protocol.ts";
 import { addressInUse, WeftError } from "../base/errors.ts";
+import { isIpv6 } from "../net/text.ts";
 import { native } from "./native.ts";
 import { closeFds, errnoOf, portError } from "./port.ts";
 
@@ -64,6 +65,15 @@ function open(namespace: string | null, address: string, port: number, receives:
   });
 }
 
+/** The kernel only forwards to hosts to which the engine's datagrams leave unchanged (native/src/kernel/paths.rs). */
+function tryDepartures(address: string, senders: readonly number[], warn: (message: string) => void): void {
+  try {
+    for (const fd of senders) native().reportDepartures(fd);
+  } catch (error) {
+    warn(`the packet engine forwards all traffic from ${address} to other hosts: ${(error as Error).message}`);
+  }
+}
+
 /** Source ports to try, spread over the range. The start differs between daemons on one host. */
 function* sourcePortCandidates(start: number): Generator<number> {
   const size = ENTROPY_PORT_END - ENTROPY_PORT_MIN;
@@ -106,6 +116,7 @@ export async function openUnderlay(
     }
     errorsFd = await tryPathErrors(namespace, address, warn);
     if (errorsFd !== null) for (const fd of fds) native().ignorePathMtu(fd);
+    if (!isIpv6(address)) tryDepartures(address, fds.slice(1), warn);
     if (workers > 1) native().sharePort(fds[0]!);
     while (others.length < workers - 1) {
       const other = { fd: await open(namespace, address, port, true, true), errorsFd: null as number | null };

@@ -8,9 +8,10 @@ import { native } from "../../src/ports/native.ts";
 import { PORT_MAX } from "../../wasm/shared/limits.ts";
 import { KernelPrograms } from "../support/kernel-programs.ts";
 import { type Forwarded, Hosts, type Kernel } from "../support/known-hosts.ts";
-import { PORTS, serviceStories, stories } from "../support/known-stories.ts";
+import { type Flow, type Frame, inputOf, PORTS, prepare, serviceStories, stories } from "../support/known-stories.ts";
 import { testNamespaces } from "../support/namespaces.ts";
-import { BUILDS, type Engine, type TapInput } from "../support/wasm.ts";
+import { ethernet, ipv6, pattern, udp } from "../support/packet-builder.ts";
+import { BUILDS, Engine, type TapInput } from "../support/wasm.ts";
 
 /** The nightly run has more than 100,000 frames. */
 const RUNS = Math.min(Number(process.env.WEFT_PROPERTY_RUNS ?? 40), 1300);
@@ -49,6 +50,61 @@ describe.each(BUILDS)("known flows (%s)", (build) => {
     },
     TIMEOUT_MS,
   );
+});
+
+const DATAGRAM: Frame = { flow: 0, backwards: false, flags: 0, odd: null, size: 20, number: 0, changed: [], isFinished: true };
+const datagram = (ends: Flow["ends"]): TapInput => inputOf([{ ends, family: 4, protocol: 17, isAnswer: false }], DATAGRAM);
+
+/** Lets an engine judge the frames, and the kernel learn their flows. */
+function teach(kernel: Kernel, ...inputs: readonly TapInput[]): void {
+  const engine = new Engine("release");
+  prepare(engine, [2]);
+  for (const domain of [0, 1]) engine.exports.domainGenerationSet(domain, kernel.raise(domain));
+  engine.exports.knownFlowsSet(1);
+  for (const input of inputs) {
+    engine.run([input]);
+    kernel.learn(engine);
+  }
+}
+
+function expectFamiliesApart(kernel: Kernel): void {
+  teach(kernel, datagram([1, 2]));
+  expect(kernel.forward(datagram([1, 2]))?.port).toBe(2);
+  // These begin with the bytes of 10.0.0.1 and 10.0.0.2.
+  const packet = ipv6({ source: "a00:1::", destination: "a00:2::" }, udp({ source: 40000, destination: 80 }, pattern(20, 0)));
+  expect(
+    kernel.forward({ port: 1, frame: ethernet({ source: "02:00:00:00:00:01", destination: "02:00:00:00:00:02" }, packet) }),
+  ).toBeNull();
+}
+
+describe("an entry of the table of flows", () => {
+  it("for IPv4 lets no IPv6 pass", () => expectFamiliesApart(new KernelPrograms()));
+
+  it("that becomes another flow's while a program has it sends no frame to that flow's receiver", () => {
+    const kernel = new KernelPrograms();
+    teach(kernel, datagram([1, 2]), datagram([1, 3]));
+    expect(kernel.forward(datagram([1, 3]))?.port).toBe(3);
+    kernel.interrupt = () => kernel.reuseEntry();
+    expect(kernel.forward(datagram([1, 2]))?.port).toBe(2);
+  });
+
+  it("that is half another flow's leaves the frame to the engine", () => {
+    const kernel = new KernelPrograms();
+    teach(kernel, datagram([1, 2]), datagram([1, 3]));
+    kernel.reuseEntry(4); // the receiver
+    expect(kernel.forward(datagram([1, 2]))).toBeNull();
+  });
+});
+
+it("a frame to a service that the kernel can't encapsulate reaches the engine as it came", () => {
+  const [kernel, toService] = [new KernelPrograms(), datagram([1, 9])];
+  teach(kernel, toService);
+  expect(kernel.forward(toService)?.frame).not.toEqual(toService.frame);
+  kernel.isRemote = true;
+  teach(kernel, toService);
+  expect(kernel.forward(toService)).toBeNull();
+  expect(kernel.memberCounts([42])[0]).toBe(2n);
+  expect(kernel.forEngine).toEqual(toService.frame);
 });
 
 /**
@@ -107,6 +163,11 @@ class RealKernel implements Kernel {
 describe("known flows in the kernel", () => {
   const namespaces = testNamespaces();
   afterAll(() => namespaces.removeAll());
+
+  it("of IPv4 let no IPv6 pass", async () => {
+    await prepareCables(namespaces.path("cables"));
+    expectFamiliesApart(new RealKernel());
+  });
 
   it(
     "leave as if the engine had seen each frame",

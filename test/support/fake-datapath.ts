@@ -93,6 +93,7 @@ export class FakeDatapath extends MemoryDatapath implements DatapathService {
       engineBytes: 100663296,
       cipher: { by: "native", reason: "self-test passed" },
       knownFlows: { by: "engine", reason: "switched off by datapath.kernel" },
+      knownFlowsExceptions: [],
     };
   }
 

@@ -5,7 +5,7 @@
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { KNOWN_AS_IT_IS, KNOWN_TAKEN_BACK, VNET_FLAG_NEEDS_CHECKSUM } from "../../wasm/shared/abi.ts";
-import { takeKnown } from "./known.ts";
+import { type KnownFlow, takeKnown } from "./known.ts";
 import type { Forwarded, Kernel } from "./known-hosts.ts";
 import type { Engine, TapInput } from "./wasm.ts";
 
@@ -20,7 +20,11 @@ const COUNT = 0x2c000; // one for all ports
 const MEMBERS = 0x2d000;
 const COUNT_LENGTH = 32;
 const FLOWS = 0x30000;
-const FLOW_LENGTH = 152;
+const KEY_LENGTH = 48;
+const VERDICT_LENGTH = 80;
+const RENEW_NS = 88;
+const UNTIL_NS = 96;
+const FLOW_LENGTH = 160;
 const FLOWS_MAX = 1800;
 
 const MAP_LRU_HASH = 9;
@@ -45,7 +49,34 @@ function compiled(): WebAssembly.Module {
   return module;
 }
 
+function verdictOf(flow: KnownFlow): Buffer {
+  const verdict = Buffer.alloc(VERDICT_LENGTH);
+  verdict.writeUInt32LE(flow.toPort, 0);
+  verdict.writeUInt32LE(flow.generation, 4);
+  verdict.write(flow.macs, 8, "hex");
+  for (const [i, value] of [flow.domain, flow.mtuBytes, flow.port, flow.toPort].entries()) verdict.writeUInt16LE(value, 20 + 2 * i);
+  verdict.write(flow.newAddress + flow.newMac, 48, "hex");
+  verdict.writeUInt16LE(flow.change, 70);
+  verdict.writeUInt32LE(flow.member, 72);
+  return verdict;
+}
+
+function checksumOf(words: Buffer): bigint {
+  let sum = 0n;
+  for (let at = 0; at < words.length; at += 8) {
+    sum = BigInt.asUintN(64, (sum ^ words.readBigUInt64LE(at)) * 0x9e3779b97f4a7c15n);
+    sum ^= sum >> 32n;
+  }
+  return sum;
+}
+
 export class KernelPrograms implements Kernel {
+  /** Runs while a program is between its lookup of a flow and its decision. */
+  interrupt: () => void = () => {};
+  /** Whether flows are learned as if their receivers were on another host. */
+  isRemote = false;
+  /** The last frame that the program has left to the engine. */
+  forEngine: Uint8Array | null = null;
   #nowNs = 1n;
   readonly #memory = new WebAssembly.Memory({ initial: PAGES });
   readonly #bytes = new Uint8Array(this.#memory.buffer);
@@ -65,8 +96,15 @@ export class KernelPrograms implements Kernel {
         this.#bytes.fill(value, at, at + length);
         return at;
       },
+      memcpy: (to: number, from: number, length: number): number => {
+        this.#bytes.copyWithin(to, from, from + length);
+        return to;
+      },
       map_lookup: (map: number, key: number): number => this.#lookup(map, key),
-      time_ns: (): bigint => this.#nowNs,
+      time_ns: (): bigint => {
+        this.interrupt();
+        return this.#nowNs;
+      },
       redirect: (index: number): number => this.#send(index - TAPS, false),
       redirect_peer: (cable: number): number => this.#send(cable, true),
     };
@@ -83,33 +121,34 @@ export class KernelPrograms implements Kernel {
   /** Each port has a cable of the same number. */
   learn(engine: Engine): void {
     for (const flow of takeKnown(engine)) {
-      const key = Buffer.alloc(44);
+      const key = Buffer.alloc(KEY_LENGTH);
       key.writeUInt32LE(flow.port, 0);
       key.write(flow.ports + flow.source + flow.destination, 4, "hex");
       key.writeUInt32LE(flow.protocol, 40);
+      key.writeUInt32LE(flow.isIpv6 ? 1 : 0, 44);
       const text = key.toString("latin1");
       if (flow.change === KNOWN_TAKEN_BACK) {
         const known = this.#flows.get(text);
-        if (known !== undefined) this.#view.setBigUint64(known + 56, 0n, true);
+        if (known !== undefined) this.#view.setBigUint64(known + UNTIL_NS, 0n, true);
         continue;
       }
       if (this.#flows.size === FLOWS_MAX) this.#flows.clear(); // the kernel forgets old ones, too
       const at = this.#flows.get(text) ?? FLOWS + this.#flows.size * FLOW_LENGTH;
       this.#flows.set(text, at);
-      this.#view.setUint32(at, flow.toPort, true);
-      this.#view.setUint32(at + 4, flow.generation, true);
-      this.#bytes.set(Buffer.from(flow.macs, "hex"), at + 8);
-      [flow.domain, flow.mtuBytes, flow.port, flow.toPort].forEach((value, i) => {
-        this.#view.setUint16(at + 20 + 2 * i, value, true);
-      });
+      const verdict = verdictOf(flow);
+      if (this.isRemote) verdict.writeUInt32BE(0xc0000202, 32);
+      this.#bytes.set(verdict, at);
+      this.#view.setBigUint64(at + VERDICT_LENGTH, checksumOf(Buffer.concat([key, verdict])), true);
       const leaseNs = flow.change === KNOWN_AS_IT_IS ? LEASE_NS : SERVICE_LEASE_NS;
-      [leaseNs, 2n * leaseNs].forEach((lease, i) => {
-        this.#view.setBigUint64(at + 48 + 8 * i, this.#nowNs + lease, true);
-      });
-      this.#bytes.set(Buffer.from(flow.newAddress + flow.newMac, "hex"), at + 120);
-      this.#view.setUint16(at + 142, flow.change, true);
-      this.#view.setUint32(at + 144, flow.member, true);
+      this.#view.setBigUint64(at + RENEW_NS, this.#nowNs + leaseNs, true);
+      this.#view.setBigUint64(at + UNTIL_NS, this.#nowNs + 2n * leaseNs, true);
     }
+  }
+
+  /** Gives the memory of the flow that was learned first to the last one, as the kernel does. `bytes`: how far it has written. */
+  reuseEntry(bytes = FLOW_LENGTH): void {
+    const last = FLOWS + (this.#flows.size - 1) * FLOW_LENGTH;
+    this.#bytes.copyWithin(FLOWS, last, last + bytes);
   }
 
   wait(seconds: number): boolean {
@@ -127,7 +166,9 @@ export class KernelPrograms implements Kernel {
     this.#sentTo = null;
     const isUnfinished = ((vnet?.flags ?? 0) & VNET_FLAG_NEEDS_CHECKSUM) !== 0;
     this.#run(FRAME, length, Math.min(length, ETHERNET_LENGTH), port, hasTag ? 1 : 0, vnet?.gsoSize ?? 0, isUnfinished ? 1 : 0);
-    return this.#sentTo === null ? null : { port: this.#sentTo, frame: this.#bytes.slice(FRAME, FRAME + length) };
+    const result = this.#bytes.slice(FRAME, FRAME + length);
+    if (this.#sentTo === null) this.forEngine = result;
+    return this.#sentTo === null ? null : { port: this.#sentTo, frame: result };
   }
 
   memberCounts(members: readonly number[]): bigint[] {
@@ -145,8 +186,10 @@ export class KernelPrograms implements Kernel {
 
   #lookup(map: number, key: number): number {
     const type = this.#view.getUint32(map, true);
-    if (type === MAP_LRU_HASH) return this.#flows.get(Buffer.from(this.#bytes.subarray(key, key + 44)).toString("latin1")) ?? 0;
+    if (type === MAP_LRU_HASH) return this.#flows.get(Buffer.from(this.#bytes.subarray(key, key + KEY_LENGTH)).toString("latin1")) ?? 0;
     if (type !== MAP_ARRAY) return COUNT;
+    // The map with one entry: frames are handed to a cable's other end, which is how `forward` tells known ones.
+    if (this.#view.getUint32(map + 12, true) === 1) return 0;
     const index = this.#view.getUint32(key, true);
     return this.#view.getUint32(map + 8, true) === COUNT_LENGTH ? MEMBERS + COUNT_LENGTH * index : GENERATIONS + 4 * index;
   }

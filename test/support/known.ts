@@ -10,6 +10,7 @@ export interface KnownFlow {
   readonly mtuBytes: number;
   readonly generation: number;
   readonly protocol: number;
+  readonly isIpv6: boolean;
   /** Hexadecimal, as in the packet: 4, 12, 16 and 16 bytes. */
   readonly ports: string;
   readonly macs: string;
@@ -39,6 +40,7 @@ export function takeKnown({ view, bytes }: Engine): KnownFlow[] {
       mtuBytes: u16(abi.KNOWN_MTU),
       generation: u32(abi.KNOWN_GENERATION),
       protocol: u32(abi.KNOWN_PROTOCOL),
+      isIpv6: u16(abi.KNOWN_IS_IPV6) === 1,
       ports: hex(abi.KNOWN_TRANSPORT_PORTS, 4),
       macs: hex(abi.KNOWN_MACS, 12),
       source: hex(abi.KNOWN_SOURCE, 16),

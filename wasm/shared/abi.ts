@@ -539,6 +539,7 @@ export const KNOWN_DESTINATION = 48;
 export const KNOWN_REMOTE = 64; // 16 B: the other host's VTEP; 0: both sandboxes are here
 export const KNOWN_VNI = 80; // u32
 export const KNOWN_UDP_PORT = 84; // u16: where the receiving host listens
+export const KNOWN_IS_IPV6 = 86; // u16: 1 or 0
 export const KNOWN_CHANGE = 88; // u32 each
 export const KNOWN_BACKEND = 92; // of the VIP's members, 0: none
 export const KNOWN_NEW_ADDRESS = 96; // 16 B

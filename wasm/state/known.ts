@@ -36,10 +36,10 @@
 //
 import {
   DOMAIN_FLAG_HAS_VNI, DOMAIN_FLAG_OWN_SOURCES, FDB_FLAG_STATIC, KNOWN_AS_IT_IS, KNOWN_BACKEND, KNOWN_CHANGE, KNOWN_DESTINATION,
-  KNOWN_DOMAIN, KNOWN_FROM_MEMBER, KNOWN_GENERATION, KNOWN_HEADER_LENGTH, KNOWN_LENGTH, KNOWN_MACS, KNOWN_MTU, KNOWN_NEW_ADDRESS,
-  KNOWN_NEW_MAC, KNOWN_PORT, KNOWN_PROTOCOL, KNOWN_REMOTE, KNOWN_SOURCE, KNOWN_TAKEN_BACK, KNOWN_TO_PORT, KNOWN_TRANSPORT_PORTS,
-  KNOWN_UDP_PORT, KNOWN_VNI, PORT_FLAG_CAPTURE, PORT_FLAG_HOST, PORT_FLAG_ISOLATED, PORT_FLAG_NO_FLOOD, PORT_FLAG_NO_UDP_GSO, PORT_TAP,
-  PORT_UNDERLAY,
+  KNOWN_DOMAIN, KNOWN_FROM_MEMBER, KNOWN_GENERATION, KNOWN_HEADER_LENGTH, KNOWN_IS_IPV6, KNOWN_LENGTH, KNOWN_MACS, KNOWN_MTU,
+  KNOWN_NEW_ADDRESS, KNOWN_NEW_MAC, KNOWN_PORT, KNOWN_PROTOCOL, KNOWN_REMOTE, KNOWN_SOURCE, KNOWN_TAKEN_BACK, KNOWN_TO_PORT,
+  KNOWN_TRANSPORT_PORTS, KNOWN_UDP_PORT, KNOWN_VNI, PORT_FLAG_CAPTURE, PORT_FLAG_HOST, PORT_FLAG_ISOLATED, PORT_FLAG_NO_FLOOD,
+  PORT_FLAG_NO_UDP_GSO, PORT_TAP, PORT_UNDERLAY,
 } from "../shared/abi";
 import { KNOWN_FLOWS, KNOWN_FLOWS_LENGTH, KNOWN_LOG, KNOWN_LOG_LENGTH } from "../shared/layout";
 import { KNOWN_LOG_MAX, KNOWN_MAX } from "../shared/limits";
@@ -207,7 +207,9 @@ export function note(packet: Packet, vtep: u32, toPort: u32, udpPort: u32): void
   store<u64>(record, load<u64>(frame), KNOWN_MACS);
   store<u32>(record, load<u32>(frame, 8), KNOWN_MACS + 8);
   const ip = frame + packet.l3;
-  if (<u32>packet.ethertype == <u32>ETHERTYPE_IPV4) {
+  const isIpv4 = <u32>packet.ethertype == <u32>ETHERTYPE_IPV4;
+  store<u16>(record, isIpv4 ? 0 : 1, KNOWN_IS_IPV6);
+  if (isIpv4) {
     v128.store(record, i64x2.splat(0), KNOWN_SOURCE);
     v128.store(record, i64x2.splat(0), KNOWN_DESTINATION);
     store<u32>(record, ipv4.source(ip), KNOWN_SOURCE);
@@ -256,6 +258,7 @@ export function takeBack(domain: u32, low: u64, high: u64, toLow: u64, toHigh: u
   store<u16>(record, place.vtep == 0 ? place.port : vteps.at(place.vtep).port, KNOWN_PORT);
   store<u32>(record, domains.at(domain).vni, KNOWN_VNI);
   store<u32>(record, protocol, KNOWN_PROTOCOL);
+  store<u16>(record, mapped.isIpv4(low, high) ? 0 : 1, KNOWN_IS_IPV6);
   store<u32>(record, bothPorts, KNOWN_TRANSPORT_PORTS);
   writeAddress(record + KNOWN_SOURCE, low, high);
   writeAddress(record + KNOWN_DESTINATION, toLow, toHigh);

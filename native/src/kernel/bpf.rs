@@ -24,6 +24,8 @@ const LICENSE: &CStr = c"Apache-2.0";
 /// Room for the kernel's reasons to refuse a program. Only the end is shown.
 const LOG_BYTES: usize = 1 << 20;
 const SHOWN_BYTES: usize = 300;
+/// Room for the headers that a program adds to a frame.
+const GROWTH_BYTES: usize = 64;
 
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -157,17 +159,18 @@ pub fn load_program(name: &str, instructions: &[u64]) -> SystemResult<OwnedFd> {
 
 /// Runs a program with a frame, as if interface 1 had received it. Returns its verdict, and what it has made of the frame.
 pub fn run(program: &OwnedFd, frame: &[u8]) -> SystemResult<(u32, Vec<u8>)> {
-    let mut result = vec![0; frame.len()];
+    let mut result = vec![0; frame.len() + GROWTH_BYTES];
     let mut request = TestRequest {
         program: program.as_raw_fd() as u32,
         frame_bytes: frame.len() as u32,
-        result_bytes: frame.len() as u32,
+        result_bytes: result.len() as u32,
         frame: frame.as_ptr() as u64,
         result: result.as_mut_ptr() as u64,
         repeat: 1,
         ..TestRequest::default()
     };
     bpf(TEST_RUN, &mut request).map_err(|errno| SystemError::new("BPF_PROG_TEST_RUN", "", errno))?;
+    result.truncate(request.result_bytes as usize);
     Ok((request.verdict, result))
 }
 

@@ -34,6 +34,8 @@ pub struct Wanted<'a> {
     pub name: &'a str,
     /// Whether to create a missing cable.
     pub create: bool,
+    /// Whether to delete a veth that has the wanted MAC but leads elsewhere: a daemon with another state directory has left it.
+    pub replace: bool,
     /// Whether to open the TAP.
     pub open: bool,
 }
@@ -55,7 +57,13 @@ pub fn plug(
     let object = place.object(wanted.name);
     let cables = File::open(namespace).map_err(|error| SystemError::io("open", namespace, &error))?;
     let netlink = &mut Netlink::open()?;
-    let cable = match cables::find(netlink, wanted.name, &cables, &object)? {
+    let mut end = cables::find(netlink, wanted.name, &cables, &object)?;
+    if let (End::Other, true, Some(mac)) = (&end, wanted.replace, &settings.mac)
+        && cables::delete_with_mac(netlink, wanted.name, mac, &object)?
+    {
+        end = End::Missing;
+    }
+    let cable = match end {
         End::Cable(index) => index,
         End::Missing if wanted.create => {
             cables::create(netlink, wanted.name, (0, 0), &cables, &object)?;
@@ -94,7 +102,9 @@ pub fn plug_gateway(kernel: &Kernel, namespace: &str, name: &str, create: bool) 
     let netlink = &mut Netlink::open()?;
     let Some(gateway) = cables::tap_index(netlink, name, name)? else { return Ok(None) };
     let (here, there) = (gateway + TAPS, gateway + GATEWAYS);
-    if cables::name_of(netlink, here, name)?.is_none() {
+    if !matches!(cables::find_numbered(netlink, here, &cables, name)?, End::Cable(_)) {
+        // A cable that leads elsewhere is from a daemon with another state directory, whose gateway is ours now.
+        cables::delete(netlink, here, name)?;
         if !create {
             return Ok(None);
         }
@@ -104,6 +114,7 @@ pub fn plug_gateway(kernel: &Kernel, namespace: &str, name: &str, create: bool) 
         cables::hide(netlink, here, name)?;
     }
     attach(netlink, here, Frames::Received, &kernel.host, "weft-host", name)?;
+    cables::describe(netlink, here, &format!("fast path of {name}"), name)?;
     cables::set_up(netlink, here, name)?;
     attach(netlink, gateway, Frames::Sent, &kernel.gateway, "weft-gateway", name)?;
     enter(namespace)?;
@@ -113,20 +124,8 @@ pub fn plug_gateway(kernel: &Kernel, namespace: &str, name: &str, create: bool) 
     Ok(Some(there))
 }
 
-/// Makes sure that the kernel has this kind of interface. Has to run in the namespace of all cables, like `watch`.
-pub fn try_out(namespace: &str) -> SystemResult<()> {
-    const NAME: &str = "trial";
-    let cables = File::open(namespace).map_err(|error| SystemError::io("open", namespace, &error))?;
-    let netlink = &mut Netlink::open()?;
-    match cables::create(netlink, NAME, (0, 0), &cables, "a cable") {
-        // Left by a daemon that was killed.
-        Err(error) if error.errno == Errno::EEXIST => {}
-        created => created?,
-    }
-    cables::delete_named(netlink, NAME, "a cable")
-}
-
-/// Deletes TAPs whose cables are gone: those left from earlier, and from then on each one with its cable.
+/// Deletes TAPs whose cables are gone: those left from earlier, and from then on each one with its cable. Has to run in the namespace of
+/// all cables.
 pub fn watch() -> SystemResult<()> {
     watch_for("the cables of sandboxes", |_, _| Ok(true))
 }

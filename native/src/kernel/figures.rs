@@ -58,13 +58,9 @@ fn bpf<T>(command: libc::c_long, request: &mut T) -> Result<(), Errno> {
 }
 
 impl Key {
-    fn is_ipv4(&self) -> bool {
-        self.source[4..] == [0; 12] && self.destination[4..] == [0; 12]
-    }
-
     /// An address as the engine has it.
     fn address(&self, bytes: [u8; 16]) -> [u8; 16] {
-        if !self.is_ipv4() {
+        if self.is_ipv6 != 0 {
             return bytes;
         }
         let mut mapped = [0; 16];
@@ -203,8 +199,8 @@ fn compare(mut seen: HashMap<Key, Seen>, replaced: &Entries, present: &Entries) 
         let sums = Sums { packets: flow.packets.max(known.packets), bytes: flow.bytes.max(known.bytes) };
         seen.insert(*key, Seen { until_ns: flow.until_ns, sums });
         if sums.packets > known.packets || sums.bytes > known.bytes {
-            let called = if flow.change == TO_MEMBER { flow.address } else { key.destination };
-            let (_, total) = added.entry((*key, called)).or_insert((flow.network, Sums::default()));
+            let called = if flow.verdict.change == TO_MEMBER { flow.verdict.address } else { key.destination };
+            let (_, total) = added.entry((*key, called)).or_insert((flow.verdict.network, Sums::default()));
             total.packets += sums.packets - known.packets;
             total.bytes += sums.bytes - known.bytes;
         }
@@ -224,12 +220,22 @@ pub fn known_flow_figures(env: &Env) -> napi::Result<Object<'_>> {
 #[cfg(test)]
 mod tests {
     use super::{Entries, Flow, HashMap, Key, RECORD_BYTES, compare};
+    use crate::kernel::tables::Verdict;
 
     fn entry(until_ns: u64, packets: u64) -> (Key, Flow) {
         let mut key = Key { ports: 0x5000_409c, protocol: 17, ..Key::default() };
         key.source[..4].copy_from_slice(&[10, 0, 0, 2]);
         key.destination[..4].copy_from_slice(&[10, 0, 0, 1]);
-        (key, Flow { until_ns, packets, bytes: packets * 100, network: 7, ..Flow::default() })
+        (
+            key,
+            Flow {
+                until_ns,
+                packets,
+                bytes: packets * 100,
+                verdict: Verdict { network: 7, ..Verdict::default() },
+                ..Flow::default()
+            },
+        )
     }
 
     fn packets(records: &[u8]) -> u64 {

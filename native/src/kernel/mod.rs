@@ -1,11 +1,13 @@
 // Known flows: the kernel forwards what the engine has judged (native/bpf/forward.c).
 //
-//   object   the compiled programs, and how they find their maps
-//   bpf      bpf(2)
-//   tables   flows, generations and counts
-//   figures  what each flow has forwarded
-//   cables   connects sandboxes
-//   uplinks  connects other hosts
+//   object     the compiled programs, and how they find their maps
+//   bpf        bpf(2)
+//   self_test  whether the programs work on this kernel
+//   tables     flows, generations and counts
+//   figures    what each flow has forwarded
+//   cables     connects sandboxes
+//   uplinks    connects other hosts
+//   paths      to which of them the programs send as the engine does
 //   this file  the functions as JavaScript sees them
 //
 // A daemon loads programs and maps of its own, and replaces those of an earlier daemon on each interface that it opens. So versions never
@@ -15,6 +17,8 @@ mod bpf;
 mod cables;
 mod figures;
 mod object;
+pub mod paths;
+mod self_test;
 mod tables;
 mod uplinks;
 
@@ -30,12 +34,13 @@ use nix::errno::Errno;
 
 use self::cables::Wanted;
 use self::figures::Figures;
+use self::paths::Check;
 use self::tables::{Flow, Key, Tables};
 use crate::netlink::LinkSettings;
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::memory::Region;
-use crate::node::visit::{Place, alone_in_namespace, in_namespace, in_namespaces};
+use crate::node::visit::{Place, alone_in_namespace, enter, in_namespace, in_namespaces};
 
 /// What a daemon has loaded: programs by their names in forward.c, and their tables.
 pub struct Kernel {
@@ -49,24 +54,20 @@ pub struct Kernel {
     inward: OwnedFd,
     tables: Tables,
     figures: Figures,
+    /// Whether the programs can add the headers for other hosts.
+    can_encapsulate: bool,
 }
 
 static KERNEL: OnceLock<Kernel> = OnceLock::new();
 
-/// The frame with which each program is tried: broadcast, of a protocol for experiments.
-const PROBE: [u8; 64] = {
-    let mut frame = [0xff; 64];
-    (frame[12], frame[13]) = (0x88, 0xb5);
-    frame
-};
-
+/// Leaves the calling thread in another network namespace.
 fn load() -> SystemResult<Kernel> {
     let object::Loaded { maps, mut programs } = object::load()?;
     let mut take = |name: &str| {
         programs.remove(name).ok_or_else(|| SystemError::new("load", format!("program {name}"), Errno::ENOENT))
     };
     let tables = Tables::new(maps)?;
-    let kernel = Kernel {
+    let mut kernel = Kernel {
         cable: take("cable")?,
         engine: take("engine")?,
         gateway: take("gateway")?,
@@ -77,10 +78,10 @@ fn load() -> SystemResult<Kernel> {
         inward: take("inward")?,
         figures: Figures::of(&tables.flows)?,
         tables,
+        can_encapsulate: false,
     };
-    let Kernel { cable, engine, gateway, onward, host, outward, uplink, inward, .. } = &kernel;
-    let programs = [cable, engine, gateway, onward, host, outward, uplink, inward];
-    programs.into_iter().try_for_each(|program| bpf::run(program, &PROBE).map(drop))?;
+    self_test::pass_frames(&kernel)?;
+    kernel.can_encapsulate = self_test::can_encapsulate(&kernel)?;
     Ok(kernel)
 }
 
@@ -91,11 +92,11 @@ fn loaded() -> SystemResult<&'static Kernel> {
 /// Loads and tries the programs. `cables`: the path of the namespace for cables, which has to exist.
 #[napi(catch_unwind)]
 pub fn load_kernel_path(env: &Env, cables: String) -> napi::Result<Object<'_>> {
-    alone_in_namespace(env, Some(cables.clone()), move |_| {
-        cables::try_out(&cables)?;
+    alone_in_namespace(env, None, move |_| {
         if KERNEL.get().is_none() {
             let _ = KERNEL.set(load()?);
         }
+        enter(&cables)?;
         cables::watch()
     })
 }
@@ -113,10 +114,10 @@ pub fn connect_gateway(env: &Env, name: String, cables: String, create: bool) ->
     })
 }
 
-/// Lets the kernel forward known flows to and from other hosts. `cables`: as above. False: another daemon of this host does so already.
+/// Lets the kernel forward known flows to and from other hosts. `cables`: as above. Returns why it doesn't, or "".
 #[napi(catch_unwind)]
 pub fn connect_uplinks(env: &Env, cables: String) -> napi::Result<Object<'_>> {
-    in_namespace(env, None, move |_| uplinks::connect(&cables))
+    in_namespace(env, None, move |_| uplinks::connect(&cables).map(str::to_owned))
 }
 
 /// Removes what `connect_uplinks` has left on the host's interfaces.
@@ -134,6 +135,8 @@ pub struct CableOptions {
     pub cables: String,
     /// Creates a missing interface.
     pub create: bool,
+    /// Replaces a cable with the same MAC that leads to another namespace.
+    pub replace: Option<bool>,
     /// Opens the TAP. The daemon that is being replaced may still have it open.
     pub open: bool,
 }
@@ -169,7 +172,12 @@ pub fn open_cables(env: &Env, cables: Vec<CableRequest>) -> napi::Result<Object<
 }
 
 fn open(place: &Place, options: &CableOptions, settings: &LinkSettings) -> SystemResult<Option<Cable>> {
-    let wanted = Wanted { name: &options.name, create: options.create, open: options.open };
+    let wanted = Wanted {
+        name: &options.name,
+        create: options.create,
+        replace: options.replace == Some(true),
+        open: options.open,
+    };
     let plugged = cables::plug(loaded()?, &options.cables, &wanted, settings, place)?;
     Ok(plugged.map(|one| Cable { index: one.cable, fd: one.tap.map(hand_out) }))
 }
@@ -229,10 +237,16 @@ pub fn take_back(memory: &Region, log: u32, way_of: impl Fn(u16) -> Option<Way>)
     KERNEL.get().map_or_else(Taken::new, |kernel| kernel.tables.take_back(memory, log, way_of, keep(kernel)))
 }
 
+/// Returns the check of a path that the flows there need, if one is due.
+pub fn due_check(memory: &Region, log: u32, way_of: impl Fn(u16) -> Option<Way>) -> Option<Check> {
+    tables::outgoing_paths(memory, log, way_of).find_map(|(path, port)| Check::begin(path, port))
+}
+
 /// Adds the flows that the engine has recorded there.
 pub fn remember(memory: &Region, log: u32, taken: &Taken, way_of: impl Fn(u16) -> Option<Way>) {
     if let Some(kernel) = KERNEL.get() {
-        let uplink_to = |remote, local| uplinks::uplink_to(kernel, remote, local);
-        kernel.tables.remember(memory, log, taken, way_of, uplink_to, |key, flow| kernel.figures.keep(key, flow));
+        kernel
+            .tables
+            .remember(memory, log, taken, way_of, paths::uplink_of, |key, flow| kernel.figures.keep(key, flow));
     }
 }

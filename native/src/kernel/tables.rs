@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::fs::read_to_string;
+use std::mem::transmute;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::ptr::{NonNull, null_mut};
@@ -14,11 +15,12 @@ use nix::time::{ClockId, clock_gettime};
 
 use super::Way;
 use super::bpf::{delete, lookup, update};
+use super::paths::{Path, Uplink};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::layout::{
-    KNOWN_BACKEND, KNOWN_CHANGE, KNOWN_DESTINATION, KNOWN_DOMAIN, KNOWN_GENERATION, KNOWN_HEADER_LENGTH, KNOWN_LENGTH,
-    KNOWN_MACS, KNOWN_MTU, KNOWN_NEW_ADDRESS, KNOWN_NEW_MAC, KNOWN_PORT, KNOWN_PROTOCOL, KNOWN_REMOTE, KNOWN_SOURCE,
-    KNOWN_TAKEN_BACK, KNOWN_TO_PORT, KNOWN_TRANSPORT_PORTS, KNOWN_UDP_PORT, KNOWN_VNI,
+    KNOWN_BACKEND, KNOWN_CHANGE, KNOWN_DESTINATION, KNOWN_DOMAIN, KNOWN_GENERATION, KNOWN_HEADER_LENGTH, KNOWN_IS_IPV6,
+    KNOWN_LENGTH, KNOWN_MACS, KNOWN_MTU, KNOWN_NEW_ADDRESS, KNOWN_NEW_MAC, KNOWN_PORT, KNOWN_PROTOCOL, KNOWN_REMOTE,
+    KNOWN_SOURCE, KNOWN_TAKEN_BACK, KNOWN_TO_PORT, KNOWN_TRANSPORT_PORTS, KNOWN_UDP_PORT, KNOWN_VNI,
 };
 use crate::node::memory::{Integer, Region};
 
@@ -51,11 +53,12 @@ pub struct Key {
     pub source: [u8; 16],
     pub destination: [u8; 16],
     pub protocol: u32,
+    pub is_ipv6: u32,
 }
 
 #[repr(C)]
-#[derive(Clone, Copy, Default)]
-pub struct Flow {
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct Verdict {
     pub cable: u32,
     pub generation: u32,
     pub macs: [u32; 3],
@@ -70,6 +73,18 @@ pub struct Flow {
     pub local: [u8; 4],
     pub vni: u32,
     pub uplink: u32,
+    pub address: [u8; 16],
+    pub mac: [u8; 6],
+    pub change: u16,
+    pub member: u32,
+    pub ttl: u32,
+}
+
+#[repr(C)]
+#[derive(Clone, Copy, Default)]
+pub struct Flow {
+    pub verdict: Verdict,
+    pub checksum: u64,
     pub renew_ns: u64,
     pub until_ns: u64,
     pub asked_ns: u64,
@@ -79,21 +94,24 @@ pub struct Flow {
     pub burst_packets: u64,
     pub burst_answers: u64,
     pub busy_ns: u64,
-    pub address: [u8; 16],
-    pub mac: [u8; 6],
-    pub change: u16,
-    pub member: u32,
-    pub unused: u32,
 }
 
 impl Flow {
+    /// An entry that is good for `lease` from `now` on.
+    fn new(key: Key, verdict: Verdict, now: Duration, lease: Duration) -> Self {
+        // SAFETY: both are integers without padding, and the compiler compares the sizes.
+        let (key_words, words) = unsafe { (transmute::<Key, [u64; 6]>(key), transmute::<Verdict, [u64; 10]>(verdict)) };
+        let checksum = key_words.into_iter().chain(words).fold(0_u64, |sum, word| {
+            let mixed = (sum ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+            mixed ^ mixed >> 32
+        });
+        let (renew_ns, until_ns) = ((now + lease).as_nanos() as u64, (now + 2 * lease).as_nanos() as u64);
+        Self { verdict, checksum, renew_ns, until_ns, ..Self::default() }
+    }
+
     /// Reports whether the entry is fresh, and says the same as this one. Packets that were under way to the engine lead to further records.
     fn is_like(&self, other: &Self, now: Duration) -> bool {
-        let verdict = |flow: &Self| (flow.cable, flow.generation, flow.macs, flow.remote, flow.uplink);
-        let translation = |flow: &Self| (flow.change, flow.member, flow.address, flow.mac);
-        u128::from(self.renew_ns) > now.as_nanos()
-            && verdict(self) == verdict(other)
-            && translation(self) == translation(other)
+        u128::from(self.renew_ns) > now.as_nanos() && self.verdict == other.verdict
     }
 }
 
@@ -111,6 +129,7 @@ pub struct Tables {
     pub flows: OwnedFd,
     counts: OwnedFd,
     members: OwnedFd,
+    transmits: OwnedFd,
     generations: NonNull<AtomicU32>,
     processors: usize,
 }
@@ -126,7 +145,22 @@ impl Tables {
         };
         let generations = map_memory(&take("generations")?)?;
         let [flows, counts, members] = [take("flows")?, take("counts")?, take("members")?];
-        Ok(Self { flows, counts, members, generations, processors: processors() })
+        Ok(Self { flows, counts, members, transmits: take("transmits")?, generations, processors: processors() })
+    }
+
+    /// Makes the programs transmit frames on cables from now on, instead of handing them to the other end.
+    pub fn transmit_on_cables(&self) -> SystemResult<()> {
+        update(self.transmits.as_raw_fd(), &0_u32, &1_u32)
+            .map_err(|errno| SystemError::new("BPF_MAP_UPDATE_ELEM", "transmits", errno))
+    }
+
+    /// Runs `work` while the table has this flow.
+    pub fn with_flow<T>(&self, key: Key, verdict: Verdict, work: impl FnOnce() -> SystemResult<T>) -> SystemResult<T> {
+        let refused = |errno| SystemError::new("BPF_MAP_UPDATE_ELEM", "flows", errno);
+        update(self.flows.as_raw_fd(), &key, &Flow::new(key, verdict, monotonic(), LEASE)).map_err(refused)?;
+        let outcome = work();
+        delete(self.flows.as_raw_fd(), &key).map_err(refused)?;
+        outcome
     }
 
     /// The next generation of a network: from now on, none of its flows is known.
@@ -159,7 +193,7 @@ impl Tables {
     }
 
     /// Adds the flows that the engine has recorded in its memory at `log`, and empties the log. `taken`: what `take_back` has returned.
-    /// `uplink_to`: by which interface the host reaches another one from one of its addresses. `replace` is called before an entry is
+    /// `uplink_of`: how the kernel may send on a path to another host. `replace` is called before an entry is
     /// replaced.
     pub fn remember(
         &self,
@@ -167,13 +201,13 @@ impl Tables {
         log: u32,
         taken: &HashMap<Key, u32>,
         way_of: impl Fn(u16) -> Option<Way>,
-        uplink_to: impl Fn(Ipv4Addr, Ipv4Addr) -> Option<u32>,
+        uplink_of: impl Fn(&Path) -> Option<Uplink>,
         replace: impl Fn(&Key, &Flow),
     ) {
         let now = monotonic();
         for (index, record) in records(memory, log).filter(|(_, record)| !record.is_taken_back()) {
             // A flow that the kernel can't take stays with the engine. So does one for which it has no memory.
-            if let Some((key, mut flow)) = record.read(now, &way_of, &uplink_to)
+            if let Some((key, mut flow)) = record.read(now, &way_of, &uplink_of)
                 && taken.get(&key).is_none_or(|last| *last < index)
             {
                 if let Some(former) = self.flow(&key) {
@@ -224,6 +258,19 @@ impl Tables {
     }
 }
 
+/// The paths on which the engine is about to send flows that it has recorded at `log`, each with the other host's UDP port.
+pub fn outgoing_paths(
+    memory: &Region,
+    log: u32,
+    way_of: impl Fn(u16) -> Option<Way>,
+) -> impl Iterator<Item = (Path, u16)> {
+    records(memory, log).filter(|(_, record)| !record.is_taken_back()).filter_map(move |(_, record)| {
+        let Way::Cable(_) = way_of(record.field(KNOWN_PORT)?)? else { return None };
+        let Way::Underlay(local) = way_of(record.field(KNOWN_TO_PORT)?)? else { return None };
+        Some((record.path(local)?, record.field(KNOWN_UDP_PORT)?))
+    })
+}
+
 /// The records in the engine's log.
 fn records(memory: &Region, log: u32) -> impl Iterator<Item = (u32, Record<'_>)> {
     let count = memory.read::<u32>(log).unwrap_or(0);
@@ -258,36 +305,44 @@ impl Record<'_> {
             source: self.field(KNOWN_SOURCE)?,
             destination: self.field(KNOWN_DESTINATION)?,
             protocol: self.field(KNOWN_PROTOCOL)?,
+            is_ipv6: self.field::<u16>(KNOWN_IS_IPV6)?.into(),
         })
+    }
+
+    fn remote(&self) -> Option<[u8; 4]> {
+        // ::ffff:a.b.c.d
+        let [.., a, b, c, d] = self.field::<[u8; 16]>(KNOWN_REMOTE)?;
+        Some([a, b, c, d])
+    }
+
+    fn path(&self, local: Ipv4Addr) -> Option<Path> {
+        Some(Path { local, remote: self.remote()?.into() })
     }
 
     fn read(
         &self,
         now: Duration,
         way_of: &impl Fn(u16) -> Option<Way>,
-        uplink_to: &impl Fn(Ipv4Addr, Ipv4Addr) -> Option<u32>,
+        uplink_of: &impl Fn(&Path) -> Option<Uplink>,
     ) -> Option<(Key, Flow)> {
         let (from, to) = (self.field(KNOWN_PORT)?, self.field(KNOWN_TO_PORT)?);
-        let remote: [u8; 16] = self.field(KNOWN_REMOTE)?;
-        // ::ffff:a.b.c.d
-        let remote: [u8; 4] = remote[12..].try_into().ok()?;
-        let uplink = |local| uplink_to(Ipv4Addr::from(remote), local);
+        let uplink = |local| uplink_of(&self.path(local)?);
         let (receiver, local, uplink) = match (way_of(from)?, way_of(to)?) {
-            (Way::Cable(_), Way::Cable(receiver)) => (receiver, Ipv4Addr::UNSPECIFIED, 0),
+            (Way::Cable(_), Way::Cable(receiver)) => (receiver, Ipv4Addr::UNSPECIFIED, Uplink::default()),
             (Way::Cable(_), Way::Underlay(local)) => (0, local, uplink(local)?),
             (Way::Underlay(local), Way::Cable(receiver)) => (receiver, local, uplink(local)?),
             (Way::Underlay(_), Way::Underlay(_)) => return None,
         };
         let key = self.key(way_of)?;
         let change = self.field::<u32>(KNOWN_CHANGE)? as u16;
-        let lease = match (uplink, change) {
+        let lease = match (uplink.index, change) {
             (0, 0) => LEASE,
             (0, _) => SERVICE_LEASE,
             _ => REMOTE_LEASE,
         };
         let mac = |word: i32| self.field(KNOWN_MACS + word * 4);
         let new_mac: [u8; 16] = self.field(KNOWN_NEW_MAC)?;
-        let flow = Flow {
+        let verdict = Verdict {
             cable: receiver,
             generation: self.field(KNOWN_GENERATION)?,
             macs: [mac(0)?, mac(1)?, mac(2)?],
@@ -297,19 +352,17 @@ impl Record<'_> {
             to,
             source_port: source_port(&key).to_be_bytes(),
             udp_port: self.field::<u16>(KNOWN_UDP_PORT)?.to_be_bytes(),
-            remote,
+            remote: self.remote()?,
             local: local.octets(),
             vni: self.field(KNOWN_VNI)?,
-            uplink,
-            renew_ns: (now + lease).as_nanos() as u64,
-            until_ns: (now + 2 * lease).as_nanos() as u64,
+            uplink: uplink.index,
             address: self.field(KNOWN_NEW_ADDRESS)?,
             mac: new_mac[..6].try_into().ok()?,
             change,
             member: self.field(KNOWN_BACKEND)?,
-            ..Flow::default()
+            ttl: uplink.ttl.into(),
         };
-        Some((key, flow))
+        Some((key, Flow::new(key, verdict, now, lease)))
     }
 }
 

@@ -8,16 +8,16 @@
 
 use std::collections::HashMap;
 use std::fs::File;
-use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::{Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+
+use nix::errno::Errno;
 
 use super::{Kernel, bpf, loaded};
 use crate::netlink::cables::{self, End};
 use crate::netlink::filters::{Frames, attach, detach, has_others, is_attached};
-use crate::netlink::ipsec::has_ipsec_policies;
-use crate::netlink::lookup::interface_to;
 use crate::netlink::socket::Netlink;
 use crate::network::sysctl::disable_ipv6;
 use crate::node::error::{SystemError, SystemResult};
@@ -28,15 +28,12 @@ const TRUNK: u32 = 0x3fff_ffff;
 const TRUNK_ON_HOST: u32 = 0x3fff_fffe;
 const NAME: &str = "wftrunk";
 const OBJECT: &str = "the trunk to other hosts";
-/// How long a route and the program on its uplink are used without looking again.
-const ROUTE: Duration = Duration::from_secs(1);
 
-#[derive(Default)]
 struct Uplinks {
-    /// The uplink to each host from an address of this one, with the time when it was looked up. None: flows to the host stay with the engine.
-    routes: HashMap<(Ipv4Addr, Ipv4Addr), (Option<u32>, Instant)>,
-    /// How the program is connected with each interface, and since when that is known to suit others' filters.
-    hooks: HashMap<u32, (Hook, Instant)>,
+    /// How the program is connected with each interface.
+    hooks: HashMap<u32, Hook>,
+    /// An abstract socket with the trunk's name, which tells other daemons of the host that the trunk is in use.
+    _claim: Option<UnixDatagram>,
 }
 
 enum Hook {
@@ -52,21 +49,33 @@ fn uplinks() -> MutexGuard<'static, Option<Uplinks>> {
     UPLINKS.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
-/// Creates the trunk, and removes the programs of earlier daemons from all uplinks. Reports false if the trunk of another daemon is in the
-/// way. Has to run in the host's namespace, and leaves the thread in that of all cables.
-pub fn connect(namespace: &str) -> SystemResult<bool> {
+/// Reports whether there is a trunk.
+pub fn are_connected() -> bool {
+    uplinks().is_some()
+}
+
+/// Creates the trunk, and removes the programs of earlier daemons from all uplinks. Returns why the kernel can't forward between hosts, or
+/// "". Has to run in the host's namespace, and leaves the thread in that of all cables.
+pub fn connect(namespace: &str) -> SystemResult<&'static str> {
     let kernel = loaded()?;
-    release()?;
+    *uplinks() = None;
+    let claim = SocketAddr::from_abstract_name(NAME).and_then(|name| UnixDatagram::bind_addr(&name)).ok();
     let cables = File::open(namespace).map_err(|error| SystemError::io("open", namespace, &error))?;
     let netlink = &mut Netlink::open()?;
-    match cables::find(netlink, NAME, &cables, OBJECT)? {
-        End::Cable(_) => {}
-        End::Other => return Ok(false),
-        End::Missing => {
-            cables::create(netlink, NAME, (TRUNK_ON_HOST, TRUNK), &cables, OBJECT)?;
-            disable_ipv6(NAME)?;
-            cables::hide(netlink, TRUNK_ON_HOST, OBJECT)?;
-        }
+    let end = cables::find_numbered(netlink, TRUNK_ON_HOST, &cables, OBJECT)?;
+    if matches!(end, End::Other) && claim.is_none() {
+        return Ok("another daemon of this host does that");
+    }
+    release()?;
+    if !kernel.can_encapsulate {
+        return Ok("that needs Linux 5.13 or newer");
+    }
+    if !matches!(end, End::Cable(_)) || cables::name_of(netlink, TRUNK_ON_HOST, OBJECT)?.as_deref() != Some(NAME) {
+        // A trunk that leads elsewhere was left by a daemon with another state directory.
+        cables::delete(netlink, TRUNK_ON_HOST, OBJECT)?;
+        cables::create(netlink, NAME, (TRUNK_ON_HOST, TRUNK), &cables, OBJECT)?;
+        disable_ipv6(NAME)?;
+        cables::hide(netlink, TRUNK_ON_HOST, OBJECT)?;
     }
     attach(netlink, TRUNK_ON_HOST, Frames::Received, &kernel.outward, "weft-outward", OBJECT)?;
     cables::set_up(netlink, TRUNK_ON_HOST, OBJECT)?;
@@ -74,8 +83,8 @@ pub fn connect(namespace: &str) -> SystemResult<bool> {
     let netlink = &mut Netlink::open()?;
     attach(netlink, TRUNK, Frames::Received, &kernel.inward, "weft-inward", OBJECT)?;
     cables::set_up(netlink, TRUNK, OBJECT)?;
-    *uplinks() = Some(Uplinks::default());
-    Ok(true)
+    *uplinks() = Some(Uplinks { hooks: HashMap::new(), _claim: claim });
+    Ok("")
 }
 
 /// Removes the programs from all uplinks, also those of earlier daemons. Has to run in the host's namespace.
@@ -89,37 +98,14 @@ pub fn release() -> SystemResult<()> {
     Ok(())
 }
 
-/// The uplink by which the route to a host leads from one of this host's addresses. None: the engine has to send. Has to run in the host's
+/// Makes sure that the program runs for what an interface receives, in the place that suits others' filters. Has to run in the host's
 /// namespace.
-pub fn uplink_to(kernel: &Kernel, remote: Ipv4Addr, local: Ipv4Addr) -> Option<u32> {
+pub fn hook(netlink: &mut Netlink, index: u32) -> SystemResult<()> {
     let mut all = uplinks();
-    let Uplinks { routes, hooks } = all.as_mut()?;
-    if let Some((uplink, since)) = routes.get(&(remote, local))
-        && since.elapsed() < ROUTE
-    {
-        return *uplink;
-    }
-    let uplink = find(kernel, (remote, local), hooks).ok().flatten();
-    routes.insert((remote, local), (uplink, Instant::now()));
-    uplink
-}
-
-fn find(
-    kernel: &Kernel,
-    (remote, local): (Ipv4Addr, Ipv4Addr),
-    hooks: &mut HashMap<u32, (Hook, Instant)>,
-) -> SystemResult<Option<u32>> {
-    let netlink = &mut Netlink::open()?;
-    let Some(index) = interface_to(netlink, remote, local)? else { return Ok(None) };
-    // The program for outgoing datagrams would send past IPsec.
-    if !cables::is_ethernet(netlink, index, OBJECT)? || has_ipsec_policies()? {
-        return Ok(None);
-    }
-    if hooks.get(&index).is_none_or(|(_, since)| since.elapsed() >= ROUTE) {
-        let hook = connect_uplink(kernel, netlink, index, hooks.remove(&index).map(|(hook, _)| hook))?;
-        hooks.insert(index, (hook, Instant::now()));
-    }
-    Ok(Some(index))
+    let Uplinks { hooks, .. } = all.as_mut().ok_or_else(|| SystemError::new("open", OBJECT, Errno::ENODEV))?;
+    let hook = connect_uplink(loaded()?, netlink, index, hooks.remove(&index))?;
+    hooks.insert(index, hook);
+    Ok(())
 }
 
 fn connect_uplink(kernel: &Kernel, netlink: &mut Netlink, index: u32, former: Option<Hook>) -> SystemResult<Hook> {

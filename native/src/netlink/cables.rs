@@ -43,6 +43,15 @@ pub enum End {
 /// Looks for an interface in the namespace of the calling thread. `cables`: the namespace of all cables.
 pub fn find(netlink: &mut Netlink, name: &str, cables: &File, object: &str) -> SystemResult<End> {
     let request = Request::new(libc::RTM_GETLINK, 0, &links::body(0, 0, 0)).text(libc::IFLA_IFNAME, name);
+    end_of(netlink, request, cables, object)
+}
+
+/// The same by the interface's index.
+pub fn find_numbered(netlink: &mut Netlink, index: u32, cables: &File, object: &str) -> SystemResult<End> {
+    end_of(netlink, Request::new(libc::RTM_GETLINK, 0, &links::body(index, 0, 0)), cables, object)
+}
+
+fn end_of(netlink: &mut Netlink, request: Request, cables: &File, object: &str) -> SystemResult<End> {
     let entry = match netlink.ask(request, "RTM_GETLINK", object) {
         Err(error) if error.errno == Errno::ENODEV => return Ok(End::Missing),
         answer => answer?,
@@ -107,6 +116,21 @@ pub fn hide(netlink: &mut Netlink, index: u32, object: &str) -> SystemResult<()>
     netlink.change(request, "RTM_NEWLINK", object)
 }
 
+/// Sets the alias that `ip link` and node_exporter show.
+pub fn describe(netlink: &mut Netlink, index: u32, alias: &str, object: &str) -> SystemResult<()> {
+    let request = Request::new(libc::RTM_NEWLINK, libc::NLM_F_ACK, &links::body(index, 0, 0))
+        .attribute(libc::IFLA_IFALIAS, alias.as_bytes());
+    netlink.change(request, "RTM_NEWLINK", object)
+}
+
+/// Reports whether the interface with this name has counted a received packet.
+pub fn has_received(netlink: &mut Netlink, name: &str, object: &str) -> SystemResult<bool> {
+    let request = Request::new(libc::RTM_GETLINK, 0, &links::body(0, 0, 0)).text(libc::IFLA_IFNAME, name);
+    let entry = netlink.ask(request, "RTM_GETLINK", object)?;
+    let counters = attributes(&entry.body, links::BODY_BYTES).find(|(kind, _)| *kind == libc::IFLA_STATS);
+    Ok(counters.and_then(|(_, counters)| u32_at(counters, 0)).is_some_and(|packets| packets > 0))
+}
+
 /// The name of the interface with this index. None if it doesn't exist.
 pub fn name_of(netlink: &mut Netlink, index: u32, object: &str) -> SystemResult<Option<String>> {
     match netlink.ask(Request::new(libc::RTM_GETLINK, 0, &links::body(index, 0, 0)), "RTM_GETLINK", object) {
@@ -135,9 +159,13 @@ pub fn delete(netlink: &mut Netlink, index: u32, object: &str) -> SystemResult<(
     }
 }
 
-pub fn delete_named(netlink: &mut Netlink, name: &str, object: &str) -> SystemResult<()> {
-    let request = Request::new(libc::RTM_DELLINK, libc::NLM_F_ACK, &links::body(0, 0, 0)).text(libc::IFLA_IFNAME, name);
-    netlink.change(request, "RTM_DELLINK", object)
+/// Deletes the interface if it is a veth with this MAC, and reports whether it was.
+pub fn delete_with_mac(netlink: &mut Netlink, name: &str, mac: &str, object: &str) -> SystemResult<bool> {
+    let link = links::find(netlink, name, object)?;
+    if link.kind != VETH || link.mac != mac {
+        return Ok(false);
+    }
+    delete(netlink, link.index, object).map(|()| true)
 }
 
 /// Reports whether the interface has an Ethernet link to other hosts.

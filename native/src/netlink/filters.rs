@@ -114,6 +114,15 @@ pub fn has_others(netlink: &mut Netlink, index: u32, frames: Frames, object: &st
     Ok(list(netlink, index, frames, object)?.iter().any(|one| !PRIORITIES.contains(&one.priority)))
 }
 
+/// Reports whether an interface has a qdisc that may choose a packet's class by its priority or its firewall mark.
+pub fn has_classes(netlink: &mut Netlink, index: u32, object: &str) -> SystemResult<bool> {
+    const CLASSFUL: [&str; 8] = ["cbq", "drr", "ets", "hfsc", "htb", "mqprio", "prio", "qfq"];
+    let request = || Request::new(libc::RTM_GETQDISC, libc::NLM_F_DUMP, &body(index, 0, 0, 0));
+    let is_classful = |(kind, name): (u16, &[u8])| kind == TCA_KIND && CLASSFUL.contains(&text_of(name).as_str());
+    let all = netlink.dump(request, "RTM_GETQDISC", object)?;
+    Ok(all.iter().any(|one| u32_at(&one.body, 4) == Some(index) && attributes(&one.body, BODY_BYTES).any(is_classful)))
+}
+
 /// Reports whether the program that `attach` has set is still there, and in its place.
 pub fn is_attached(netlink: &mut Netlink, index: u32, frames: Frames, object: &str) -> SystemResult<bool> {
     let present = list(netlink, index, frames, object)?;

@@ -14,6 +14,9 @@ use super::wire::{Request, attributes, u32_at};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::visit::in_namespace;
 
+/// linux/rtnetlink.h
+const RTA_IP_PROTO: u16 = 27;
+
 #[napi(object, use_nullable = true)]
 pub struct NextHop {
     pub interface_index: u32,
@@ -35,21 +38,36 @@ pub fn next_hops(env: &Env, namespace: Option<String>, addresses: Vec<String>) -
     })
 }
 
-/// The index of the interface by which packets from a socket bound to `source` leave the namespace of the calling thread. None: there is no
-/// route.
-pub fn interface_to(netlink: &mut Netlink, address: Ipv4Addr, source: Ipv4Addr) -> SystemResult<Option<u32>> {
-    let address = address.to_string();
-    Ok(next_hop_from(netlink, Some(source), &address, &address)?.map(|hop| hop.interface_index))
+/// The MAC to which bpf_redirect_neigh sends UDP from `source` by this interface of the calling thread's namespace. None: there is no route,
+/// or the next hop's MAC isn't known.
+pub fn next_mac(
+    netlink: &mut Netlink,
+    address: Ipv4Addr,
+    source: Ipv4Addr,
+    interface: u32,
+) -> SystemResult<Option<[u8; 6]>> {
+    let object = address.to_string();
+    let Some(hop) = next_hop_from(netlink, Some((source, interface)), &object, &object)? else { return Ok(None) };
+    let neighbor = hop.gateway.and_then(|gateway| gateway.parse().ok()).unwrap_or(address);
+    // struct ndmsg: family u8 · pad 3 · index i32 · state u16 · flags u8 · type u8
+    let body = [[libc::AF_INET as u8, 0, 0, 0], interface.to_ne_bytes(), [0; 4]].concat();
+    let request = Request::new(libc::RTM_GETNEIGH, 0, &body).attribute(libc::NDA_DST, &neighbor.octets());
+    let entry = match netlink.ask(request, "RTM_GETNEIGH", &object) {
+        Err(error) if error.errno == Errno::ENOENT => return Ok(None),
+        answer => answer?,
+    };
+    let mac = attributes(&entry.body, body.len()).find(|(kind, _)| *kind == libc::NDA_LLADDR);
+    Ok(mac.and_then(|(_, mac)| mac.try_into().ok()))
 }
 
 fn next_hop(netlink: &mut Netlink, address: &str, object: &str) -> SystemResult<Option<NextHop>> {
     next_hop_from(netlink, None, address, object)
 }
 
-/// `source`: rules may choose another routing table for it.
+/// `source`: the address and the interface of UDP datagrams, for which rules may choose another routing table.
 fn next_hop_from(
     netlink: &mut Netlink,
-    source: Option<Ipv4Addr>,
+    source: Option<(Ipv4Addr, u32)>,
     address: &str,
     object: &str,
 ) -> SystemResult<Option<NextHop>> {
@@ -63,7 +81,10 @@ fn next_hop_from(
     };
     let request = Request::new(libc::RTM_GETROUTE, 0, &header.bytes()).attribute(libc::RTA_DST, &octets);
     let request = match source {
-        Some(source) => request.attribute(libc::RTA_SRC, &source.octets()),
+        Some((source, interface)) => request
+            .attribute(libc::RTA_SRC, &source.octets())
+            .number(libc::RTA_OIF, interface)
+            .attribute(RTA_IP_PROTO, &[libc::IPPROTO_UDP as u8]),
         None => request,
     };
     let answer = match netlink.ask(request, "RTM_GETROUTE", object) {

@@ -47,6 +47,14 @@ pub fn set_link(name: &str, settings: &LinkSettings, object: &str) -> SystemResu
     links::apply(&mut netlink, &link, settings, object)
 }
 
+/// Gives an interface of the calling thread's namespace this address, such as 192.0.2.1/24, and brings it up.
+pub fn bring_up(name: &str, prefix: &str, object: &str) -> SystemResult<()> {
+    let mut netlink = socket::Netlink::open()?;
+    let link = links::find(&mut netlink, name, object)?;
+    addresses::set(&mut netlink, &link, &[addresses::parse_prefix(prefix, "RTM_NEWADDR", object)?], object)?;
+    links::set_up(&mut netlink, &link, true, object)
+}
+
 /// What an interface's neighbours may learn about it.
 pub struct Station {
     pub index: u32,

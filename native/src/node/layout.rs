@@ -60,6 +60,7 @@ constants! {
     KNOWN_REMOTE = 64;
     KNOWN_VNI = 80;
     KNOWN_UDP_PORT = 84;
+    KNOWN_IS_IPV6 = 86;
     KNOWN_CHANGE = 88;
     KNOWN_BACKEND = 92;
     KNOWN_NEW_ADDRESS = 96;

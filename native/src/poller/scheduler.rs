@@ -197,7 +197,13 @@ impl Scheduler {
         let way_of = |port| self.ports.get(port)?.way();
         let taken = kernel::take_back(memory, layout.known, way_of);
         let forbidden = self.stats.send_errors.of(Errno::EPERM);
+        let check = kernel::due_check(memory, layout.known, way_of);
+        self.transmitter.observed = check.as_ref().map(|check| check.remote());
         let refused = self.transmitter.flush(count, &self.ports, memory, layout, &mut self.stats);
+        self.transmitter.observed = None;
+        if let (Some(check), Some(sent)) = (check, self.transmitter.sent.take()) {
+            check.finish(&sent);
+        }
         // The kernel's way to other hosts passes the firewall's rules for outgoing packets only here.
         let may_leave = self.stats.send_errors.of(Errno::EPERM) == forbidden;
         kernel::remember(memory, layout.known, &taken, |port| {

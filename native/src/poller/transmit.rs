@@ -8,6 +8,7 @@
 // socket's buffer is full, so all its other datagrams fail too. refused_trains.rs sends trains that the kernel refuses or would break.
 
 use std::mem::{size_of, zeroed};
+use std::net::SocketAddrV4;
 use std::os::fd::RawFd;
 use std::time::{Duration, Instant};
 
@@ -26,14 +27,15 @@ use crate::node::layout::{
 };
 use crate::node::memory::Memory;
 use crate::sockets::address::Peer;
+use crate::sockets::departures::{self, Sent};
 
 const MESSAGES: usize = 64;
 const IOVECS: usize = 4096;
 
-/// Room for two control messages: UDP_SEGMENT, and the TOS or traffic class.
+/// Room for three control messages: UDP_SEGMENT, the TOS or traffic class, and SO_TIMESTAMPING.
 #[repr(C, align(8))]
 #[derive(Clone, Copy)]
-struct Control([u8; 48]);
+struct Control([u8; 72]);
 
 pub struct Transmitter {
     headers: Box<[libc::mmsghdr]>,
@@ -54,6 +56,9 @@ pub struct Transmitter {
     /// Machines that haven't accepted all of their last frame.
     pub stalled: Vec<u16>,
     pub delayed: Delayed,
+    /// The next datagram to this address asks the kernel how it leaves the host, and is noted in `sent`.
+    pub observed: Option<SocketAddrV4>,
+    pub sent: Option<Sent>,
 }
 
 /// Datagrams collected but not sent yet.
@@ -96,7 +101,7 @@ impl Transmitter {
             headers: vec![header; MESSAGES].into_boxed_slice(),
             iovecs: vec![iovec; IOVECS].into_boxed_slice(),
             peers: vec![Peer::empty(); MESSAGES].into_boxed_slice(),
-            controls: vec![Control([0; 48]); MESSAGES].into_boxed_slice(),
+            controls: vec![Control([0; 72]); MESSAGES].into_boxed_slice(),
             segments: vec![0; MESSAGES].into_boxed_slice(),
             cut: vec![false; MESSAGES].into_boxed_slice(),
             cuts_equal: false,
@@ -105,6 +110,8 @@ impl Transmitter {
             refused: RefusedTrains::new(),
             stalled: Vec::new(),
             delayed: Delayed::default(),
+            observed: None,
+            sent: None,
         }
     }
 
@@ -317,7 +324,17 @@ impl Transmitter {
         }
         let tos: u8 = batch.field(descriptor, TX_TOS)?;
         if let (Some(ipv6), 1..) = (ipv6, tos) {
-            write_tos(header, &mut self.controls[at], tos, ipv6);
+            let (level, kind) =
+                if ipv6 { (libc::IPPROTO_IPV6, libc::IPV6_TCLASS) } else { (libc::IPPROTO_IP, libc::IP_TOS) };
+            add_control(header, &mut self.controls[at], (level, kind), tos.into());
+        }
+        if let Some(to) = self.observed
+            && ipv6 == Some(false)
+            && self.peers[at].from() == (to.ip().to_ipv6_mapped().octets(), to.port())
+        {
+            departures::forget(fd);
+            add_control(header, &mut self.controls[at], departures::CONTROL, departures::REPORT);
+            (self.observed, self.sent) = (None, Some(Sent { fd, tos }));
         }
         self.run = Run { fd, messages: at + 1, iovecs: self.run.iovecs + count as usize };
         Ok(())
@@ -383,19 +400,23 @@ fn write_segment(header: &mut libc::msghdr, control: &mut Control, segment: u16)
     }
 }
 
-/// Adds the outer header's TOS or traffic class, after any other control message.
+/// Adds a control message with an int, after any others.
 #[inline]
-fn write_tos(header: &mut libc::msghdr, control: &mut Control, tos: u8, ipv6: bool) {
-    let (level, kind) = if ipv6 { (libc::IPPROTO_IPV6, libc::IPV6_TCLASS) } else { (libc::IPPROTO_IP, libc::IP_TOS) };
+fn add_control(
+    header: &mut libc::msghdr,
+    control: &mut Control,
+    (level, kind): (libc::c_int, libc::c_int),
+    value: libc::c_int,
+) {
     let used = header.msg_controllen;
     header.msg_control = (&raw mut *control).cast();
-    // SAFETY: an int's control message takes CMSG_SPACE(4) = 24 bytes; `used` is 0 or 24 of the aligned buffer's 48.
+    // SAFETY: an int's control message takes CMSG_SPACE(4) = 24 bytes; `used` is at most 48 of the aligned buffer's 72.
     unsafe {
         header.msg_controllen = used + libc::CMSG_SPACE(size_of::<libc::c_int>() as u32) as usize;
         let message = (&raw mut *control).cast::<u8>().add(used).cast::<libc::cmsghdr>();
         (*message).cmsg_level = level;
         (*message).cmsg_type = kind;
         (*message).cmsg_len = libc::CMSG_LEN(size_of::<libc::c_int>() as u32) as usize;
-        libc::CMSG_DATA(message).cast::<libc::c_int>().write_unaligned(libc::c_int::from(tos));
+        libc::CMSG_DATA(message).cast::<libc::c_int>().write_unaligned(value);
     }
 }

@@ -9,8 +9,10 @@
 //   requests  what virtual machines ask for their addresses
 //   discovery mDNS and SSDP on one interface
 //   workers   what the workers of the data path share
+//   departures  how a datagram has left the host
 
 pub mod address;
+pub mod departures;
 mod discovery;
 mod echo;
 pub mod ethtool;

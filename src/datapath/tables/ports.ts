@@ -69,6 +69,8 @@ export interface TapPortDeclaration {
   readonly movedFrom?: string;
   /** Whether the kernel may forward its flows, if the sandbox is connected by a cable (ports/cables.ts). */
   readonly cable?: true;
+  /** Whether the interface is created after the sandbox's others, because it only leads out of the host. */
+  readonly isLast?: true;
   /** Set for a station of a macvlan network: the mode determines which neighbours it reaches, and through which switch. */
   readonly macvlan?: MacvlanMode;
   /** Set for a station of an ipvlan network: the addresses for which the parent's socket accepts frames. */

@@ -7,6 +7,7 @@ import type { GatewayMode, NatFamily, NatNetwork } from "../../nat/types.ts";
 import { parseInterfaceAddress } from "../../net/prefix.ts";
 import { linkRule } from "../../policy/rules.ts";
 import type { EndpointRecord, IpamConfig, NetworkRecord } from "../../records/records.ts";
+import { EGRESS_NETWORK } from "../../records/roles.ts";
 import { gatewayWithLength, interfaceText, macText, neighbors, tapEndpoint } from "../declarations.ts";
 import type { HostInterface, LinkPair } from "../driver.ts";
 import { readBridgeOptions } from "./options.ts";
@@ -90,6 +91,7 @@ export function bridgeEndpoint(network: NetworkRecord, endpoint: EndpointRecord,
     mtuBytes: bridgeMtu(network.options),
     isolated: !readBridgeOptions(network.options).enableIcc,
     cable: true,
+    isLast: network.name === EGRESS_NETWORK,
   });
 }
 

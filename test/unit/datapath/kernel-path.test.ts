@@ -19,7 +19,14 @@ interface Opened extends Omit<KernelPath, "discard"> {
 async function opened(kernel: boolean, access: Partial<KernelAccess>): Promise<Opened> {
   const [logged, removed]: [string[], string[]] = [[], []];
   const removeCables = async (path: string): Promise<void> => void removed.push(path);
-  const all = { load: async () => FLOWS, haveCables: () => false, removeCables, isRootless: false, ...access };
+  const all = {
+    load: async () => FLOWS,
+    haveCables: () => false,
+    removeCables,
+    isRootless: false,
+    isInUserNamespace: () => false,
+    ...access,
+  };
   const { discard, ...rest } = await openKernelPath({ kernel, stateDir: "/s" }, (_, line) => logged.push(line), all);
   await discard();
   return { ...rest, logged, removed };
@@ -44,6 +51,11 @@ it.each([
   expect(rest).toEqual({ flows: null, cables: null, removed: [namespacePath] });
   expect(info).toEqual({ by: "engine", reason: expect.stringContaining(`${message}; ${remedy}`) });
   expect(logged).toEqual([expect.stringContaining(info.reason)]);
+});
+
+it("is the engine in an unprivileged container, where no capability would help", async () => {
+  const { info } = await opened(true, { load: refusal("EPERM", "BPF_MAP_CREATE"), isInUserNamespace: () => true });
+  expect(info).toEqual({ by: "engine", reason: expect.stringMatching(/^only the host's root .* unprivileged container$/) });
 });
 
 it("is the engine without root", async () => {

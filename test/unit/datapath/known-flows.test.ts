@@ -89,6 +89,7 @@ function rig(workers = 2, isOn = true) {
       forgetKernelCounts: (ports) => {
         for (const port of ports) counts.delete(port);
       },
+      refusedPaths: () => [],
       knownFlowFigures: async () => new Uint8Array(),
     };
   }

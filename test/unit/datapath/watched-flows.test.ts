@@ -125,6 +125,7 @@ it("engines judge all flows when a domain is watched for the first time, and not
     raiseGenerations: () => [],
     kernelCounts: () => new BigUint64Array(),
     forgetKernelCounts: () => {},
+    refusedPaths: () => [],
     knownFlowFigures: async () => {
       log.push("kernel");
       return NONE;
