@@ -5,7 +5,7 @@
 import { execFileSync } from "node:child_process";
 import { chmodSync, cpSync, existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { GUEST_BUSYBOX, GUEST_FOLDER } from "./guest-kernel.mjs";
+import { GUEST_BUSYBOX, GUEST_FOLDER, OLDEST_FOLDER } from "./guest-kernel.mjs";
 import { ROOT } from "./steps.mjs";
 
 const INIT = `#!/bin/busybox sh
@@ -29,6 +29,9 @@ exec $B chroot /host /bin/sh -c 'ip link set lo up; echo @@ready; exec sh 2>/dev
 
 /** @type {Platform} */
 export const AMD64 = { folder: GUEST_FOLDER, qemu: ["qemu-system-x86_64", "-cpu", "max"], tty: "ttyS0" };
+
+/** With Linux 5.10. @type {Platform} */
+export const OLDEST = { ...AMD64, folder: OLDEST_FOLDER };
 
 /** With the processor of a Raspberry Pi 4. @type {Platform} */
 export const ARM64 = {

@@ -8,6 +8,18 @@ import { ROOT, run, StepError } from "./steps.mjs";
 export const GUEST_FOLDER = join(ROOT, "build/guest");
 export const GUEST_BUSYBOX = join(GUEST_FOLDER, "busybox");
 
+export const OLDEST_FOLDER = join(ROOT, "build/guest-5.10");
+/**
+ * The oldest kernel that Weft supports, from Debian 11. It is pinned, because later updates have fixes that many hosts lack, such as the one
+ * of May 2025 for bpf_redirect_peer. Debian moves old releases to its archive.
+ */
+const OLDEST = {
+  mirror: "http://deb.debian.org/debian",
+  archive: "http://archive.debian.org/debian",
+  path: "pool/main/l/linux-signed-amd64/linux-image-5.10.0-32-amd64_5.10.223-1_amd64.deb",
+  sha256: "86a6792f3a03ab15a643f385830cdaa921f15e3e9c8bf63aa55a9243c62fc797",
+};
+
 /**
  * For a network card, the host's files, ESP with AES-GCM and ChaCha20-Poly1305, VXLAN and ipvlan. Without drbg, security associations have no IV
  * generator.
@@ -81,7 +93,35 @@ find lib/modules/ -name '*.ko.xz' -exec xz --decompress {} +`;
  * `apt`: apt options for a Debian other than this machine's.
  * @returns {Promise<string | null>} null: it already exists
  */
-export async function guestKernel(folder = GUEST_FOLDER, architecture = "amd64", /** @type {readonly string[]} */ apt = []) {
+export function guestKernel(folder = GUEST_FOLDER, architecture = "amd64", /** @type {readonly string[]} */ apt = []) {
+  return unpackKernel(folder, async (work) => {
+    const text = await run(["apt-cache", ...apt, "depends", `linux-image-${architecture}`]);
+    const name = /Depends: (linux-image-\S+)/.exec(text)?.[1];
+    if (name === undefined) throw new Error(`apt-cache knows no linux-image-${architecture}`);
+    await run(["apt-get", ...apt, "-q", "download", name, "busybox-static"], { cwd: work });
+    return name;
+  });
+}
+
+/** The same for the oldest kernel. @returns {Promise<string | null>} */
+export function oldestKernel() {
+  return unpackKernel(OLDEST_FOLDER, async (work) => {
+    const { mirror, archive, path, sha256 } = OLDEST;
+    // apt's helper knows this machine's proxy, and compares the hash.
+    const fetch = (/** @type {string} */ from) =>
+      run(["/usr/lib/apt/apt-helper", "download-file", `${from}/${path}`, join(work, basename(path)), `SHA256:${sha256}`]);
+    await fetch(mirror).catch(() => fetch(archive));
+    await run(["apt-get", "-q", "download", "busybox-static"], { cwd: work });
+    return basename(path, ".deb");
+  });
+}
+
+/**
+ * @param {string} folder
+ * @param {(work: string) => Promise<string>} download puts both packages into a folder, and returns the kernel's name
+ * @returns {Promise<string | null>}
+ */
+async function unpackKernel(folder, download) {
   /** Records which sets exist. */
   const list = join(folder, "modules.json");
   if (existsSync(list) && readFileSync(list, "utf8") === JSON.stringify(SETS)) return null;
@@ -89,10 +129,7 @@ export async function guestKernel(folder = GUEST_FOLDER, architecture = "amd64",
   rmSync(work, { recursive: true, force: true });
   mkdirSync(work, { recursive: true });
   try {
-    const text = await run(["apt-cache", ...apt, "depends", `linux-image-${architecture}`]);
-    const name = /Depends: (linux-image-\S+)/.exec(text)?.[1];
-    if (name === undefined) throw new Error(`apt-cache knows no linux-image-${architecture}`);
-    await run(["apt-get", ...apt, "-q", "download", name, "busybox-static"], { cwd: work });
+    const name = await download(work);
     await run(["sh", "-ec", UNPACK], { cwd: work });
     const made = join(work, "guest");
     for (const [set, wanted] of Object.entries(SETS)) {
@@ -109,10 +146,7 @@ export async function guestKernel(folder = GUEST_FOLDER, architecture = "amd64",
     return `unpacked ${name} and busybox-static`;
   } catch (error) {
     const output = error instanceof StepError ? error.output : String(error);
-    throw new StepError(
-      "Debian's kernel could not be downloaded. Tests of ESP run it in a virtual machine. Is the network reachable?",
-      output,
-    );
+    throw new StepError("Debian's kernel could not be downloaded. Tests run it in a virtual machine. Is the network reachable?", output);
   } finally {
     rmSync(work, { recursive: true, force: true });
   }

@@ -95,4 +95,6 @@ test("the kernel forwards known flows, between its sandboxes and to another host
     expect(after - before, way).toBeGreaterThan(200);
     before = after;
   }
+  // Before Linux 6.7, an interface doesn't count what bpf_redirect_peer hands to it.
+  expect(Number(/eth0: *(\d+)/.exec(await weft("exec two cat /proc/net/dev"))![1])).toBeGreaterThan(40_000_000);
 });
