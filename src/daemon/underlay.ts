@@ -109,7 +109,7 @@ export class HostUnderlay implements Underlay {
       await adapted(this.mtuBytes !== mtuBytes);
       mtuBytes = this.mtuBytes;
       // Other hosts may start answering later, without any change here.
-      if (this.#place.isLost) this.#timers.after(LOST_MS, () => looks.cause());
+      if (this.#place.isUnsettled) this.#timers.after(LOST_MS, () => looks.cause());
     });
     return looks;
   }

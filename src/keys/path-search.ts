@@ -71,11 +71,9 @@ export class PathSearch {
 
   #whyNone({ chosen, refusals, isDeaf }: Paths): Omit<PeerPath & { readonly kind: "none" }, "kind"> {
     if (isDeaf) return { reason: "no relay answers this host", shut: "here" };
-    if (chosen !== null) return { reason: "it doesn't answer", shut: "there" };
-    if (this.#host.directory.relays().length === 0) {
-      // Hosts that can call each other need no relay.
-      return this.#isApart ? { reason: "this host can't reach any relay" } : { reason: "it doesn't answer", shut: "there" };
-    }
+    // Hosts that can call each other need no relay.
+    if (chosen !== null || !this.#isApart) return { reason: "it doesn't answer", shut: "there" };
+    if (this.#host.directory.relays().length === 0) return { reason: "this host can't reach any relay" };
     if (refusals.length === 0) return { reason: "no relay has answered yet" };
     return {
       reason: refusals.includes("unknown-host") ? "no relay reaches both hosts" : "the relays have no room for more pairs of hosts",

@@ -114,3 +114,18 @@ it.each([13_000, 14_000, 15_000, 16_000, 17_000, 18_000])("doesn't leave an addr
   await world.time.pass(30_000);
   expect(moves(host)).toHaveLength(hasLeft ? 2 : 0);
 });
+
+it("leaves the address of another card although its link only carries packets a while after it has returned", async () => {
+  await begin(false);
+  const host = hosts[1]!;
+  host.move("192.0.2.21");
+  await world.time.pass(30_000);
+  host.move(null);
+  await world.time.pass(30_000);
+  for (const other of hosts) world.network.cut("192.0.2.21", other.address, 8000);
+  host.move("192.0.2.21");
+  await world.time.pass(20_000);
+  expect(moves(host)).toHaveLength(3);
+  await world.time.pass(30_000);
+  expect(known().map((all) => all[1])).toEqual(Array(3).fill("192.0.2.21"));
+});

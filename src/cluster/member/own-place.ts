@@ -60,6 +60,8 @@ const ALONE_MS = 10_000;
 /** Container interfaces come and go all the time, and each change is a reason to look. Other hosts aren't asked each time. */
 const ANSWER_KEPT_MS = 50_000;
 const SILENCE_KEPT_MS = 3000;
+/** An interface that has just returned may not carry packets yet. For this long, unanswered questions are repeated soon. */
+const DOUBT_MS = 60_000;
 const MANAGERS_ASKED = 2;
 const OTHERS_ASKED = 2;
 
@@ -67,6 +69,9 @@ export class OwnPlace {
   readonly #options: OwnPlaceOptions;
   /** Since when this host has had none of its addresses; null: it has one. */
   #lostMs: number | null = null;
+  /** Since when each search has had a question that nobody answered; null: the last one had none. */
+  #doubtMs: number | null = null;
+  #unanswered = 0;
   /** Which of several addresses other hosts last answered, and until when that counts. */
   readonly #answers = new Map<string, { readonly address: string | null; readonly untilMs: number }>();
   /** Whether others answer this host at its current addresses, if its state doesn't include home. */
@@ -76,9 +81,9 @@ export class OwnPlace {
     this.#options = options;
   }
 
-  /** Whether this host has none of its addresses, and should look again soon. */
-  get isLost(): boolean {
-    return this.#lostMs !== null;
+  /** Whether this host has none of its addresses, or nobody has answered at one that may be better. It should look again soon. */
+  get isUnsettled(): boolean {
+    return this.#lostMs !== null || (this.#doubtMs !== null && this.#options.clock.monotonicMs() - this.#doubtMs < DOUBT_MS);
   }
 
   /** The addresses that this host had in the cluster, if it still has one of them. Null: it has none. For a start that can't wait. */
@@ -92,9 +97,17 @@ export class OwnPlace {
 
   /** Finds the addresses where others can reach this host from now on. Null: still the old ones, although the host doesn't have them. */
   async find(store: Store, self: StoredSelf): Promise<FoundPlace | null> {
+    const before = this.#unanswered;
+    const found = await this.#search(store, self);
+    const isDoubtful = found !== null && this.#unanswered > before;
+    this.#doubtMs = isDoubtful ? (this.#doubtMs ?? this.#options.clock.monotonicMs()) : null;
+    return found;
+  }
+
+  async #search(store: Store, self: StoredSelf): Promise<FoundPlace | null> {
     const { interfaces, clock, managers } = this.#options;
     const { addresses, home = addresses } = self;
-    const here = await this.#awaited(addresses, this.isLost ? 0 : RETURN_MS);
+    const here = await this.#awaited(addresses, this.#lostMs === null ? RETURN_MS : 0);
     const atHome = await interfaces.present(home);
     const nodes = await nodesOf(store);
     const isAtHome = atHome.some((address) => addresses.includes(address));
@@ -107,7 +120,7 @@ export class OwnPlace {
     const isOnly = own.length === 1 && all.length === 1;
     const answered = all.length === 0 || isOnly ? null : await this.#firstAnswered(all, nodes, self);
     // An address may have returned while this host was waiting for answers.
-    if (own.length === 0 && (await interfaces.present([...addresses, ...home])).length > 0) return await this.find(store, self);
+    if (own.length === 0 && (await interfaces.present([...addresses, ...home])).length > 0) return await this.#search(store, self);
     this.#isConfirmed ||= isOnly || answered !== null;
     const chosen = answered ?? own[0] ?? null;
     if (chosen !== null) return await this.#settle(nodes, self, chosen);
@@ -124,8 +137,10 @@ export class OwnPlace {
     for (const known of [home, addresses]) {
       const kept = await interfaces.present(known);
       if (!kept.includes(chosen)) continue;
-      if (kept.length === known.length) return { addresses: known, home };
-      const all = await this.#withSuccessors(known, kept);
+      // A family that was lost away from home counts again, too.
+      const wanted = [...known, ...home.filter((one) => !known.some((other) => isIpv6(other) === isIpv6(one)))];
+      if (kept.length === wanted.length) return { addresses: known, home };
+      const all = await this.#withSuccessors(wanted, kept);
       const successor = all.find((one) => !kept.includes(one));
       const isTaken = successor === undefined || !self.isAdvertised || (await this.#firstAnswered([successor], nodes, self)) !== null;
       return { addresses: isTaken ? all : kept, home };
@@ -156,6 +171,12 @@ export class OwnPlace {
 
   /** Returns the first of the addresses that another host answers. Null: none is answered. */
   async #firstAnswered(all: readonly string[], nodes: readonly NodeRow[], self: StoredSelf): Promise<string | null> {
+    const address = await this.#ask(all, nodes, self);
+    if (address === null) this.#unanswered++;
+    return address;
+  }
+
+  async #ask(all: readonly string[], nodes: readonly NodeRow[], self: StoredSelf): Promise<string | null> {
     const { interfaces, clock } = this.#options;
     const last = this.#answers.get(all.join());
     if (last !== undefined && clock.monotonicMs() < last.untilMs) return last.address;

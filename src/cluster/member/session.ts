@@ -62,8 +62,8 @@ export class Session {
   readonly #reasons = new Map<string, string>();
   /** What is missing from the rows of the manager that was asked last. */
   #lost: readonly LostRow[] = [];
-  /** Requests that aren't answered yet. */
-  readonly #calls = new Set<Promise<unknown>>();
+  /** Requests that aren't answered yet, each with the function that gives it up. */
+  readonly #calls = new Map<Promise<unknown>, (reason: WeftError) => void>();
   state: SessionState = "joining";
   /** The manager that this host follows or is about to follow; empty: none. */
   #tried = "";
@@ -100,6 +100,13 @@ export class Session {
     this.#connection?.close();
     for (const go of [...this.#waiting]) go();
     await this.#running;
+    // After a change of this host's address no answer will come, and the next session has to wait for this one.
+    await this.#lastAnswers();
+    for (const giveUp of this.#calls.values()) giveUp(unavailable("this host's connection to the manager has ended: try again"));
+  }
+
+  async #lastAnswers(): Promise<void> {
+    if (this.#calls.size > 0) await Promise.race([Promise.allSettled(this.#calls.keys()), pause(this.#options.timers, LAST_ANSWERS_MS)]);
   }
 
   /** Makes a request to the manager. Rejects with UNAVAILABLE if none can be reached. */
@@ -107,8 +114,14 @@ export class Session {
     if (this.#connection === null && !this.#isRemoved && !this.#ended.signal.aborted) await this.#nextConnection();
     if (this.#connection === null) throw this.#isRemoved ? this.trouble! : this.#unreachable();
     const call = request(this.#connection);
-    this.#calls.add(call);
-    return await call.finally(() => this.#calls.delete(call));
+    try {
+      return await new Promise<T>((resolve, reject) => {
+        this.#calls.set(call, reject);
+        call.then(resolve, reject);
+      });
+    } finally {
+      this.#calls.delete(call);
+    }
   }
 
   get #isRemoved(): boolean {
@@ -239,7 +252,7 @@ export class Session {
       }
     } catch (error) {
       // A host that leaves may see its stream end before it receives the confirmation.
-      if (isRemoval(error)) await Promise.race([Promise.allSettled(this.#calls), pause(timers, LAST_ANSWERS_MS)]);
+      if (isRemoval(error)) await this.#lastAnswers();
       const isOlder = this.#lost.length > 0 && error instanceof WeftError && error.code === "DATA_LOSS";
       throw isOlder ? olderList(manager, this.#lost) : error;
     } finally {
