@@ -3,6 +3,7 @@
 //
 //   a port is no longer published                      flows through it to its sandbox end
 //   a port is published for the first time             older UDP flows end that lead to the host or to another sandbox
+//   the rules were missing for a moment                the same for all ports
 //   a sandbox gives up an address                      all flows from and to the address end
 //   on start, when the previous plan is unknown        all flows end that were translated into our subnets and belong to no published port
 //
@@ -169,9 +170,20 @@ export class FlowCutter {
     return this.#obstacle === null ? null : `${UNTRACKED}: ${this.#obstacle}`;
   }
 
+  async #local(): Promise<string[]> {
+    return (await this.#native.addresses(null)).map(({ address }) => address);
+  }
+
+  /** Call this when the rules are back after another program has removed them. UDP flows that began meanwhile lead to the host. */
+  async restored({ publications }: NatPlan): Promise<void> {
+    const concerned = without(publications.filter(takesOver), []);
+    const local = concerned.length > 0 ? await this.#local() : [];
+    await this.end(concerned.map((publication) => misled(publication, local)));
+  }
+
   async follow(plan: NatPlan): Promise<void> {
     const needsLocal = difference(this.#plan?.publications ?? [], plan.publications).come.some(takesOver);
-    const local = needsLocal ? (await this.#native.addresses(null)).map(({ address }) => address) : [];
+    const local = needsLocal ? await this.#local() : [];
     const filters = staleFlows(this.#plan, plan, local);
     this.#plan = plan;
     await this.end(filters);

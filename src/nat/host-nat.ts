@@ -3,7 +3,8 @@
 //
 // The kernel gets only what differs from the last change (change-set.ts). It gets the whole table if the last state is unknown, or if it
 // refused the difference. An audit reads the table only if the kernel has counted other programs' transactions. If the table was changed
-// since it was last listed, the audit replaces it, and then knows how the kernel lists it.
+// since it was last listed, the audit replaces it, and then knows how the kernel lists it. Until then, the anchor keeps
+// connections going and networks closed (anchor.ts).
 //
 // Rules are set before interfaces are opened (forwarding.ts), and removed after these are closed, so the host never forwards without them.
 // A daemon that stops closes the interfaces: otherwise, if anyone flushed the rules, the host would remain an open router. Tracked
@@ -17,6 +18,7 @@ import type { Clock } from "../base/clock.ts";
 import { unavailable } from "../base/errors.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import type { Native } from "../ports/native.ts";
+import { Anchor, type AnchorOptions, withLabels } from "./anchor.ts";
 import { changeSet, difference, reduced } from "./change-set.ts";
 import type { HostClaim } from "./claim.ts";
 import { FlowCutter, flowsOf } from "./flows.ts";
@@ -33,12 +35,16 @@ type Log = (level: "warn" | "info", message: string, fields?: Readonly<Record<st
 
 const NO_RULES_ACCEPTED = "cannot set nftables rules: networks can't reach anything outside of this host, and no ports are published";
 const TABLE_RESTORED = "another program changed the nftables table inet weft: restoring it";
+const NO_ANCHOR =
+  "`nft flush ruleset` will interrupt connections and open networks until the rules are restored, unless Linux is 5.12 or newer";
 /** How often a plan is retried that never reached the kernel because of an error, such as a read-only disk. */
 const RETRY_MS = 1000;
 const FORWARDING_REVERTED =
   "net.ipv4.ip_forward and its IPv6 counterpart were reset to their values from before an earlier version of weft: restart other programs that forward packets (Docker, libvirt), because they started while forwarding was on";
 
-type HostKernel = PortHolder & Pick<Native, "runNftables" | "links" | "addresses" | "forgetFlows" | "routeLoopbackIpv6">;
+type HostKernel = PortHolder &
+  Pick<Native, "runNftables" | "links" | "addresses" | "forgetFlows" | "routeLoopbackIpv6"> &
+  AnchorOptions["native"];
 
 export interface KernelNatOptions {
   readonly stateDir: string;
@@ -61,8 +67,12 @@ interface TableInput {
   readonly opened: Opened;
 }
 
+interface AnchoredInput extends TableInput {
+  readonly isAnchored: boolean;
+}
+
 /** The last table sent to the kernel. */
-interface AppliedTable extends TableInput {
+interface AppliedTable extends AnchoredInput {
   /** How the kernel lists it; null if it hasn't been listed since. */
   readonly listing: string | null;
   /** The generation of the kernel's rules, if only this daemon has changed them since the table was known to be complete; else null. */
@@ -83,6 +93,7 @@ export class KernelNat implements HostNat {
   readonly #native: HostKernel;
   readonly #claim: KernelNatOptions["claim"];
   readonly #nft: Nft;
+  readonly #anchor: Anchor;
   readonly #forwarding: Forwarding;
   /** Interfaces created before a plan named their networks. The two happen in parallel. */
   readonly #early = new Set<string>();
@@ -113,6 +124,11 @@ export class KernelNat implements HostNat {
     this.#native = options.native;
     this.#claim = options.claim;
     this.#nft = new Nft(options.native);
+    this.#anchor = new Anchor({
+      native: options.native,
+      changed: (generation) => this.#anchorChanged(generation),
+      failed: (reason) => options.log("info", NO_ANCHOR, { reason }),
+    });
     this.#flows = new FlowCutter(options.native, options.log);
     this.#foreign = new ForeignRules(this.#nft, options.clock, (text) => options.log("warn", text), options.awaitedGateway);
     this.#forwarding = new Forwarding(options.stateDir);
@@ -201,6 +217,7 @@ export class KernelNat implements HostNat {
     await this.#queue
       .run(async () => {
         if (this.#otherOwner() === null) await this.#closeInterfaces(); // otherwise they are open for the other daemon
+        await this.#anchor.release();
       })
       .finally(() => this.#claim?.release());
   }
@@ -300,6 +317,7 @@ export class KernelNat implements HostNat {
     const restored = await this.#nft.listTable();
     this.#table = { ...this.#table!, listing: restored };
     if (ordered(found) === ordered(restored)) return false;
+    await this.#flows.restored(plan);
     this.#log("warn", TABLE_RESTORED);
     return true;
   }
@@ -337,8 +355,15 @@ export class KernelNat implements HostNat {
   }
 
   /** Ports in another namespace are relayed, and the same ports here are free. */
-  #rulesOf(plan: NatPlan, opened: Opened): ReturnType<typeof rulesOf> {
-    return rulesOf(this.#portsAreOutside ? { ...plan, publications: [] } : plan, opened);
+  #rulesOf({ plan, opened, isAnchored }: AnchoredInput): ReturnType<typeof rulesOf> {
+    const rules = rulesOf(this.#portsAreOutside ? { ...plan, publications: [] } : plan, opened);
+    return isAnchored ? withLabels(rules) : rules;
+  }
+
+  /** The anchor's transactions are no reason to read any table. */
+  #anchorChanged(generation: number | null): void {
+    this.#foreign.skip(generation);
+    if (this.#table?.generation === generation) this.#table = { ...this.#table, generation: after(generation) };
   }
 
   /** Changes our table, and returns the previous generation. */
@@ -364,13 +389,20 @@ export class KernelNat implements HostNat {
 
   /** Returns false if the host accepts no rules at all. Throws if it accepts some, but not these. */
   async #setTable({ plan, opened }: TableInput): Promise<boolean> {
-    const input = { plan: this.#withShut(plan), opened };
+    const isAnchored = needsRules(plan) && (await this.#anchor.ensure());
+    const isSet = await this.#sendTable({ plan: this.#withShut(plan), opened, isAnchored });
+    if (isSet && isAnchored) await this.#anchor.cover(plan.networks.map(({ interfaceName }) => interfaceName));
+    else await this.#anchor.release();
+    return isSet;
+  }
+
+  async #sendTable(input: AnchoredInput): Promise<boolean> {
     if (this.#table !== null && (await this.#changeTable(this.#table, input))) return true;
     this.#table = null;
     const before = this.#obstacle;
     let generation: number | null;
     try {
-      generation = after(await this.#change(replacement(this.#rulesOf(input.plan, input.opened))));
+      generation = after(await this.#change(replacement(this.#rulesOf(input))));
       this.#obstacle = null;
     } catch (error) {
       this.#obstacle = await this.#nft.obstacle();
@@ -385,9 +417,9 @@ export class KernelNat implements HostNat {
   }
 
   /** Sends only the difference. Returns false if that isn't possible. If the kernel refuses it, another program has changed the table. */
-  async #changeTable(applied: AppliedTable, input: TableInput): Promise<boolean> {
+  async #changeTable(applied: AppliedTable, input: AnchoredInput): Promise<boolean> {
     const [before, now] = reduced(applied.plan, input.plan);
-    const commands = changeSet(this.#rulesOf(before, applied.opened), this.#rulesOf(now, input.opened));
+    const commands = changeSet(this.#rulesOf({ ...applied, plan: before }), this.#rulesOf({ ...input, plan: now }));
     if (commands === null) return false;
     if (commands === "") {
       this.#table = { ...applied, ...input };

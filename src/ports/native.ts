@@ -367,6 +367,11 @@ export interface Native {
    */
   watchNftables(table: string, onChange: (isTable: boolean) => void): void;
   /**
+   * Creates the table of src/nat/anchor.ts, or replaces its gateways; null removes it. Returns the generation of the kernel's rules before
+   * the transaction. After a failure there is no such table.
+   */
+  setAnchor(rules: { guardLabel: number; forwardLabel: number; gateways: string[] } | null): Promise<number | null>;
+  /**
    * Calls `onChange` after changes in the daemon's own namespace, with the sum of what has changed: 1 for interfaces and their forwarding,
    * 2 for addresses, 4 for routes and rules; all of them if notifications were lost. Lasts as long as the process, but doesn't keep it
    * alive.

@@ -41,7 +41,7 @@ it("puts back what was flushed, deleted, changed or added, and is itself no caus
   const { lab, host, outside, daemon, rules } = routed;
   await echo(lab, await daemon.enter("a"), 80);
   const made = await rules();
-  const ours = made.slice(made.indexOf("table inet weft"));
+  const ours = made.slice(made.indexOf("table inet weft {"));
   const handle = async (): Promise<string> => /iifname @internal drop # handle (\d+)/.exec(await nft("list chain inet weft forward"))![1]!;
   const attacks: (() => Promise<unknown>)[] = [
     () => nft("delete table inet weft"),
@@ -56,7 +56,7 @@ it("puts back what was flushed, deleted, changed or added, and is itself no caus
     await eventually(`attack ${index} is undone`, () => putBack() === index + 1);
     // It is logged when it is done, but a second check may still read the table.
     const now = await rules();
-    expect([index, now.slice(now.indexOf("table inet weft"))]).toEqual([index, ours]);
+    expect([index, now.slice(now.indexOf("table inet weft {"))]).toEqual([index, ours]);
   }
   expect(await ask(outside, HOST4, 8080)).toBe(OUTSIDE4);
   expect(await ask(outside, HOST6, 8080)).toBe(OUTSIDE6);
@@ -107,4 +107,33 @@ for what in ("flush set inet weft bridges", "delete table inet weft", "flush rul
   await daemon.start();
   expect(await ours()).toBe(settled);
   await daemon.law();
+});
+
+it("loads a ruleset that was saved while the daemon runs, and leaves nothing that blocks after a kill", async () => {
+  const { lab, host, outside, daemon } = routed;
+  await echo(lab, await daemon.enter("a"), 80);
+  const saved = await host.must(["nft", "list", "ruleset"]);
+  expect(saved).toMatch(/^table inet weft_anchor .*\n\s+flags owner\n[^}]*elements = \{ "br-/m);
+  await host.must(["nft", "-f", "-"], { input: `flush ruleset\n${saved}` });
+  expect(await ask(outside, HOST4, 8080)).toBe(OUTSIDE4);
+  expect(await host.must(["nft", "list", "tables"])).not.toMatch(/weft_anchor$/m);
+  await daemon.kill9();
+  expect((await host.must(["nft", "list", "tables"])).match(/weft.*/g)).toEqual(["weft"]);
+});
+
+it("leads UDP flows to their sandbox that began while the rules were missing", async () => {
+  const { lab, host, outside, daemon } = routed;
+  await echo(lab, await daemon.enter("a"), 9000, "udp");
+  const client = `
+import socket, sys
+s = socket.socket(socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET, socket.SOCK_DGRAM); s.settimeout(0.05)
+while True:
+    s.sendto(b"x", (sys.argv[1], 9000)); print("sent", flush=True)
+    try: s.recv(99); print("answered", flush=True); break
+    except TimeoutError: pass`;
+  process.kill(daemon.pid, "SIGSTOP");
+  await host.must(["nft", "flush", "ruleset"]);
+  const clients = [HOST4, HOST6].map((address) => lab.background(outside, [...PYTHON, client, address]));
+  await Promise.all(clients.map((one) => one.until(/(sent\n){3}/))).finally(() => process.kill(daemon.pid, "SIGCONT"));
+  await Promise.all(clients.map((one) => one.until(/answered/)));
 });

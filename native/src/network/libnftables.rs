@@ -73,7 +73,7 @@ pub fn run_nftables(env: &Env, commands: String, dry_run: Option<bool>) -> napi:
 }
 
 /// The kernel reports the thread's name with each change, which lets the daemon recognise its own changes.
-fn rename_thread() {
+pub(super) fn rename_thread() {
     let name = CString::new(rule_watch::OUR_THREAD).unwrap_or_default();
     // SAFETY: PR_SET_NAME reads a terminated text; it names the calling thread, which only serves this call.
     unsafe { libc::prctl(libc::PR_SET_NAME, name.as_ptr()) };

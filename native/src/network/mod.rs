@@ -4,12 +4,14 @@
 //   sysctl        /proc/sys in a namespace              announce     tells neighbours the MAC of addresses
 //   libnftables   rules in nft's own language           loopback     services at a loopback address
 //   adopt         TAPs of the daemon that this one replaces
+//   anchor        a table of rules that survives `nft flush ruleset`
 //   translation   gives a virtual machine the address of an interface
 //   rate_limit    limits what a namespace receives and sends
 //   machine_tap   a TAP of the host for a virtual machine
 //   tcp_table     lists TCP connections
 
 mod adopt;
+mod anchor;
 mod announce;
 mod libnftables;
 mod loopback;

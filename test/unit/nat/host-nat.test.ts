@@ -199,3 +199,22 @@ it("goes on to end connections after it could not once", async () => {
   await nat.forget(["10.0.0.4"]);
   expect([forgotten, nat.warnings]).toEqual([["10.0.0.4"], []]);
 });
+
+it.each([
+  ["EOPNOTSUPP", false],
+  ["EPERM", true],
+])("sets its rules although the anchor is refused with %s; it tries again: %s", async (code, isPassing) => {
+  const covered: string[][] = [];
+  let refusals = 1;
+  native.setAnchor = async (rules) => {
+    if (refusals-- > 0) throw Object.assign(new Error("refused"), { code });
+    if (rules !== null) covered.push(rules.gateways);
+    return null;
+  };
+  await apply("br-a");
+  expect(run("list table inet weft").stdout).not.toContain("ct label");
+  await nat.audit();
+  expect(run("list table inet weft").stdout.includes("ct label")).toBe(isPassing);
+  expect(covered).toEqual(isPassing ? [[], ["br-a"]] : []);
+  expect(warnings).toEqual([]);
+});
