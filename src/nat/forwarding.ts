@@ -161,6 +161,14 @@ export class Forwarding {
     if (own === "1" || (own === "0" && all === "1")) writeSwitch(name, "2");
   }
 
+  /**
+   * Makes the kernel ask a next hop on the interface again a second after it has failed to answer. Unless the whole host forwards IPv6, the
+   * kernel ignores routes through such a neighbour, and only asks once a minute.
+   */
+  retryNextHops(interfaceName: string): void {
+    writeSwitch(`ipv6/conf/${interfaceName}/router_probe_interval`, "1");
+  }
+
   /** Closes all interfaces. Reports whether any was open. Recognises IPv4 interfaces by their value, even if the record is lost. */
   restore(links: readonly LinkInfo[]): boolean {
     let isChanged = this.isOutdated || this.#before[IPV6_ALL] !== undefined;

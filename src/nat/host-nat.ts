@@ -452,6 +452,7 @@ export class KernelNat implements HostNat {
       // Another host's packets may be encapsulated even if this host's packets to it aren't.
       if (transitName !== undefined) this.#forwarding.allowOtherSources(transitName);
     }
+    if (ipv6 !== null && transitName !== undefined) this.#forwarding.retryNextHops(transitName);
     if (ipv6 === null || internal) return;
     await this.#native.routeLoopbackIpv6(null, interfaceName).catch((error: Error & { code?: string }) => {
       if (!exists && error.code === "ENODEV") return;

@@ -23,6 +23,8 @@ export interface Pair {
   /** The other host's range, and the interface whose link it is on. */
   readonly subnet: string;
   readonly interfaceName: string;
+  /** The other host's address on that link. */
+  readonly nextHop?: string;
 }
 
 interface Side {
@@ -92,7 +94,7 @@ function targetsOf(network: RoutedNetwork, self: string, neighbors: Neighbors): 
       return {
         ...target,
         pair: {
-          ...{ id, subnet: theirs.range.subnet, interfaceName: neighbor.interfaceName },
+          ...{ id, subnet: theirs.range.subnet, interfaceName: neighbor.interfaceName, nextHop: neighbor.address },
           ...{ from: own.first, to: theirs.gateway },
         },
       };

@@ -58,6 +58,9 @@ export class Trials {
     // A new pair isn't due in its first round, because the route for its ping is created after `follow`.
     const due = [...this.#running.values()].filter((one) => --one.rounds === 0);
     const answered = await this.#answered(due.map(({ pair }) => pair));
+    // The kernel ignores an IPv6 route whose next hop hasn't answered. It only asks again after a minute, or for a packet to that hop.
+    const silent = due.map(({ pair }) => pair).filter(({ to }) => to.includes(":") && !answered.has(to));
+    void this.#answered(silent.flatMap((pair) => (pair.nextHop === undefined ? [] : { ...pair, to: pair.nextHop })));
     let isChanged = false;
     for (const one of due) {
       const { pair, trial } = one;

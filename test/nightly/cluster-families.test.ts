@@ -1,7 +1,7 @@
 // Hosts with IPv4, with IPv6, and with both share a cluster. On encrypted networks all of them reach each other, and on others those with a family in common.
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { clusterHosts } from "../support/cluster-hosts.ts";
-import { Daemon } from "../support/daemon.ts";
+import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 
 const lab = new Lab();
@@ -94,4 +94,16 @@ it("keep IPv6 with a host whose link is too narrow for an overlay's packets", as
     const fetch = ["curl", "-6", "-sf", "-m", "10", "--retry", "20", "--retry-connrefused", "-w", "%{size_download}", "-o", "/dev/null"];
     expect(Number(await from.must("sandbox", "exec", name, "--", ...fetch, `http://${to}/GPL-3`))).toBeGreaterThan(30_000);
   }
+});
+
+it("encapsulate a routed network's IPv6 if one of them is only known by IPv4, although its link has both", async () => {
+  const [four, both] = await Promise.all([start(11, BOTH(11), ["--underlay-address", "10.79.0.11"]), start(12, BOTH(12))]);
+  await joined(both, "--token", await four.must("cluster", "init", "-q"), "10.79.0.11");
+  await four.must("network", "create", "-d", "routed", "--ipv6", "--subnet", "10.244.0.0/16", "--subnet", "fd44::/56", "pods");
+  await four.must("sandbox", "create", "--network", "pods", "near");
+  await both.must("sandbox", "create", "--network", "pods", "far");
+  await eventually("IPv4 goes directly", async () => /^10\.244\S+ .* direct/m.test(await four.must("route", "ls")));
+  expect(await four.must("route", "ls")).toMatch(/^fd44\S+ .* overlay/m);
+  const [{ NetworkSettings }] = await both.json("sandbox", "inspect", "far");
+  expect(await (await four.enter("near")).ping(NetworkSettings.Networks.pods.GlobalIPv6Address)).toBe(3);
 });

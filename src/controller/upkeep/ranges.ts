@@ -7,6 +7,7 @@ import { DIRECT } from "../../cluster/features.ts";
 import type { RangeRow } from "../../cluster/rows.ts";
 import type { NearRange } from "../../nat/types.ts";
 import { formatPrefix } from "../../net/prefix.ts";
+import { isIpv6 } from "../../net/text.ts";
 import type { NetworkNamespaces } from "../../netns/namespaces.ts";
 import { wholeSubnets } from "../../records/ranges.ts";
 import type { Id } from "../../records/records.ts";
@@ -68,9 +69,11 @@ export async function rangesOfCluster(context: RangeContext): Promise<Ranges> {
   // Earlier versions refuse packets that aren't encapsulated.
   const near = others.filter(({ isRoaming, features }) => !isRoaming && features?.includes(DIRECT));
   const narrow = near.filter(({ mtuBytes }) => mtuBytes !== undefined && mtuBytes < underlay.mtuBytes);
+  // Another host only accepts plain packets in the families in which it knows this one.
+  const isShared = (address: string): boolean => underlay.addresses.some((own) => isIpv6(own) === isIpv6(address));
   return {
     ...{ self: cluster?.self?.id ?? "", networks },
-    addresses: new Map(near.map(({ id, addresses }) => [id, addresses])),
+    addresses: new Map(near.map(({ id, addresses }) => [id, addresses.filter(isShared)])),
     narrow: new Set(narrow.map(({ id }) => id)),
   };
 }
