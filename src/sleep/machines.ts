@@ -9,6 +9,8 @@ import { monitorPath, monitorWords } from "../net/machine-sockets.ts";
 import type { Machine, SandboxRecord } from "../records/records.ts";
 
 const ANSWER_MS = 3000;
+/** The socket belongs to the machine's owner, who could send without end. QEMU sends some hundred bytes. */
+const RECEIVED_KIB_MAX = 64;
 /** Node has no name for this flag of open(2). */
 const O_PATH = 0o10000000;
 
@@ -78,6 +80,10 @@ async function talk<T>(machine: Machine, work: (ask: Ask) => Promise<T>): Promis
   const fd = openMonitor(machine);
   const socket = connect(`/proc/self/fd/${fd}`);
   const late = setTimeout(() => socket.destroy(unavailable("QEMU doesn't answer: does another program use its QMP socket?")), ANSWER_MS);
+  socket.on("data", () => {
+    if (socket.bytesRead <= 1024 * RECEIVED_KIB_MAX) return;
+    socket.destroy(unavailable(`the QMP socket has sent more than ${RECEIVED_KIB_MAX} KiB: does another program than QEMU listen there?`));
+  });
   const lines = createInterface({ input: socket })[Symbol.asyncIterator]();
   const ask: Ask = async (command) => {
     socket.write(`${JSON.stringify({ execute: command })}\n`);
