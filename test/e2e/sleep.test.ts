@@ -113,6 +113,16 @@ it("is woken at its published port by the host, and by outside clients only with
   expect(daemon.log).toContain(`"by":"${OUTSIDE4}"`);
 });
 
+it.each(["macvlan", "ipvlan"])("isn't woken by other machines in the subnet of a %s network", async (driver) => {
+  const { daemon, outside } = world;
+  await wiki();
+  await daemon.must("network", "create", "--config-only", "--subnet", "192.0.2.0/24", "settings");
+  await daemon.must("network", "create", "-d", driver, "-o", "parent=eth0", "--subnet", "192.0.2.0/24", "--subnet", "2001:db8::/64", "lan");
+  await asleep("pause");
+  for (const address of [HOST4, HOST6]) expect(await call(outside, address, "tcp", 1, 8080)).toEqual(["ConnectionRefusedError"]);
+  expect(await states()).toEqual(["asleep"]);
+});
+
 it("is woken by relayed IPv6 clients only if they are the host's own, or in --wake-by", async () => {
   const { daemon, host, outside } = world;
   await daemon.must("network", "create", "--subnet", "10.80.1.0/24", "shop");

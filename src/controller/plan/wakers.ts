@@ -1,21 +1,32 @@
 // Who may wake a service whose members sleep, besides the host itself.
-import { isIpv6 } from "../../net/text.ts";
-import type { ServiceRecord, SleepSettings } from "../../records/records.ts";
+import { bareAddress, isIpv6 } from "../../net/text.ts";
+import type { NetworkRecord, ServiceRecord, SleepSettings } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 
+type WakerContext = Pick<ViewContext, "state" | "cluster" | "drivers">;
+
 export function wakersOf(
-  { state, cluster }: Pick<ViewContext, "state" | "cluster">,
+  context: WakerContext,
   { wakeBy }: SleepSettings,
 ): { readonly subnets: readonly string[]; readonly hosts: readonly string[] } {
-  const inside = [...state.networks.values()].flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet));
-  return { subnets: [...inside, ...wakeBy], hosts: (cluster?.otherNodes() ?? []).flatMap(({ addresses }) => addresses) };
+  const inside = [...context.state.networks.values()].flatMap((network) => sandboxesOn(context, network));
+  return { subnets: [...inside, ...wakeBy], hosts: (context.cluster?.otherNodes() ?? []).flatMap(({ addresses }) => addresses) };
+}
+
+/** The prefixes of a network's sandboxes. Those of macvlan and ipvlan share their subnet with other machines. */
+function sandboxesOn({ state, cluster, drivers }: WakerContext, network: NetworkRecord): string[] {
+  if (network.configOnly) return [];
+  if (drivers.get(network.driver).parentOf === undefined) return network.ipam.map(({ subnet }) => subnet);
+  const endpoints = [...state.endpointsOfNetwork(network.id), ...(cluster?.endpointsOf(network.id) ?? [])];
+  const addresses = endpoints.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].flatMap((text) => (text === null ? [] : bareAddress(text))));
+  return addresses.map((address) => `${address}/${isIpv6(address) ? 128 : 32}`);
 }
 
 /**
  * The subnets of the only IPv6 clients that may be relayed to the service; undefined: all. The engine can't tell relayed clients from the
  * host's own, so the relay has to refuse strangers while no member serves.
  */
-export function relayedWakers(context: Pick<ViewContext, "state" | "cluster" | "members">, service: ServiceRecord): string[] | undefined {
+export function relayedWakers(context: WakerContext & Pick<ViewContext, "members">, service: ServiceRecord): string[] | undefined {
   const { state, cluster, members } = context;
   if (service.sleep === undefined) return undefined;
   if (state.membersOfService(service.id).some((sandbox) => members.state(sandbox, service.health) === "serving")) return undefined;
