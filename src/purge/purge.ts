@@ -11,7 +11,16 @@ import { existsSync, lstatSync, readdirSync, readFileSync, rmdirSync, rmSync, un
 import { connect } from "node:net";
 import { dirname, join, resolve } from "node:path";
 import { forbidden } from "../base/errors.ts";
-import { cablesPath, cniPaths, connectionsPath, DEFAULT_SOCKET, flowsPath, openNamesPath, waitingPath } from "../config/defaults.ts";
+import {
+  cablesPath,
+  cniPaths,
+  connectionsPath,
+  DEFAULT_SOCKET,
+  flowsPath,
+  groupsPath,
+  openNamesPath,
+  waitingPath,
+} from "../config/defaults.ts";
 import { DNS_TABLE } from "../dns/dns.ts";
 import { FRONT_TABLE } from "../dns/fronts.ts";
 import { HostClaim } from "../nat/claim.ts";
@@ -150,7 +159,8 @@ function removeSocket(path: string): boolean {
   const there = lstatSync(path, { throwIfNoEntry: false })?.isSocket() === true;
   if (there) rmSync(path);
   const flows = flowsPath(path);
-  for (const file of [flows, connectionsPath(flows), waitingPath(flows), openNamesPath(path)]) rmSync(file, { force: true });
+  for (const file of [flows, connectionsPath(flows), waitingPath(flows), groupsPath(flows), openNamesPath(path)])
+    rmSync(file, { force: true });
   for (const beside of Object.values(cniPaths(path))) rmSync(beside, { recursive: true, force: true });
   // This folder is also ours, whatever the socket: the lock for the host's rules is there (nat/claim.ts).
   const folder = dirname(DEFAULT_SOCKET);
