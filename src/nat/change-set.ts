@@ -63,9 +63,9 @@ export function reduced(before: NatPlan, now: NatPlan): readonly [NatPlan, NatPl
   const calls = difference(before.calls ?? [], now.calls ?? []);
   const own = difference(before.own ?? [], now.own ?? []);
   const near = isNone(difference(before.near ?? [], now.near ?? [])) ? [[], []] : [before.near, now.near];
-  const rest = ({ callPort = null, sources = [], judging, stations, departures }: NatPlan) => ({
+  const rest = ({ callPort = null, sources = [], judging, hostAddresses = [], stations, departures }: NatPlan) => ({
     ...{ callPort, sources, relays: [] },
-    ...{ ...(judging && { judging }), ...(stations && { stations }), ...(departures && { departures }) },
+    ...{ ...(judging && { judging, hostAddresses }), ...(stations && { stations }), ...(departures && { departures }) },
   });
   // If only one plan has any, the chains differ, and the table is replaced. The same holds for `judging`.
   const only = (plan: NatPlan, changed: NonNullable<NatPlan["own"]>) => (plan.own === undefined ? {} : { own: changed });

@@ -13,6 +13,7 @@
 //   callers   the same. Drops new connections to sandboxes that identify clients by address, if they come through this host and were given
 //             its address: from the sandbox's own network, or from where another program translates them, as Docker does. The sandbox would
 //             mistake them for this host's programs, whose packets have a socket.
+//   open      forward. Resets such connections that were opened before the sandbox got its rules, at the next packet of either end
 //
 // Most packets leave each chain at its first rule. The others cost one lookup in a set.
 import { isIpv6 } from "../net/text.ts";
@@ -31,7 +32,7 @@ const UNROUTED = { ipv4: ["0.0.0.0"], ipv6: ["::", "fe80::/10"] } as const;
 /** `calls`: see NatPlan. */
 export function guardSets(
   networks: readonly NatNetwork[],
-  { tunnels = [], calls = [], sources = [], judging = [] }: NatPlan,
+  { tunnels = [], calls = [], sources = [], judging = [], hostAddresses = [] }: NatPlan,
 ): Collection[] {
   return (["ipv4", "ipv6"] as const).flatMap((family) => {
     const digit = family === "ipv4" ? 4 : 6;
@@ -43,6 +44,13 @@ export function guardSets(
     const others = sources.filter((address) => isIpv6(address) === (digit === 6));
     const places = (all: readonly Place[]): string[] =>
       all.filter(({ address }) => isIpv6(address) === (digit === 6)).map(({ address, port }) => `${address} . ${port}`);
+    const addressSet = (name: string, all: readonly string[]): Collection =>
+      collection(
+        "set",
+        `${name}${digit}`,
+        `${family}_addr`,
+        all.filter((address) => isIpv6(address) === (digit === 6)),
+      );
     return [
       prefixSet(
         `sources${digit}`,
@@ -51,16 +59,7 @@ export function guardSets(
       ),
       collection("set", `tunnels${digit}`, `${family}_addr . inet_service`, places(tunnels)),
       collection("set", `calls${digit}`, `${family}_addr . inet_service`, places(calls)),
-      ...(judging.length === 0
-        ? []
-        : [
-            collection(
-              "set",
-              `judging${digit}`,
-              `${family}_addr`,
-              judging.filter((address) => isIpv6(address) === (digit === 6)),
-            ),
-          ]),
+      ...(judging.length === 0 ? [] : [addressSet("judging", judging), addressSet("host", hostAddresses)]),
     ];
   });
 }
@@ -135,6 +134,13 @@ export function guardChains({
             ],
             "type filter hook postrouting priority 150",
           ),
+          ...chain("ended", ["meta l4proto tcp reject with tcp reset", "drop"]),
+          ...chain("disguised", [
+            ...itselfRules({ networks }),
+            "ct reply ip saddr @judging4 ct reply ip daddr @host4 goto ended",
+            "ct reply ip6 saddr @judging6 ct reply ip6 daddr @host6 goto ended",
+          ]),
+          ...chain("open", ["ct status snat goto disguised"], "type filter hook forward priority -10"),
         ]),
   ];
 }

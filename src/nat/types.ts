@@ -150,6 +150,8 @@ export interface NatPlan {
   readonly calls?: readonly Place[];
   /** Addresses whose sandboxes identify clients by address. Absent: there are none. */
   readonly judging?: readonly string[];
+  /** The addresses by which these sandboxes recognise this host's programs. Absent without `judging`. */
+  readonly hostAddresses?: readonly string[];
   /** More addresses from which sandboxes can send through the host. Absent: there are none. */
   readonly sources?: readonly string[];
   /** The TCP port at which other hosts reach this one. Absent or null: it isn't in a cluster. */

@@ -148,6 +148,60 @@ test("clients of published ports hear of the end too", async () => {
   await daemon.must("rm", "-f", "published");
 });
 
+test("a first list or policy ends connections that came through a published port with this host's address", async () => {
+  // Docker gives its containers the address of the interface by which they leave.
+  const container = await lab.host("container");
+  await lab.wire([host, "docker1", "172.30.0.1/24", "fd30::1/64"], [container, "eth0", "172.30.0.2/24", "fd30::2/64"]);
+  await container.ip("route add default via 172.30.0.1\nroute add default via fd30::1");
+  const rule = 'iifname "docker1" masquerade';
+  await host.must(["nft", `table inet engine { chain post { type nat hook postrouting priority 100; ${rule}; }; }`]);
+  await daemon.must("sandbox", "create", "--network", "lab", "neighbour");
+  const clients = [container, await daemon.enter("neighbour")];
+  const update = ["sandbox", "update", "--ingress", "10.99.0.2", "shop"];
+  const policy = ["policy", "allow", "-y", "--network", "lab", "--from", "10.99.0.2/32", "--to", "shop"];
+  for (const isService of [false, true]) {
+    if (isService) await daemon.must("service", "create", "--network", "lab", "-p", "5432:5432", "front");
+    for (const close of [update, policy]) {
+      await serve("shop", ...(isService ? ["--service", "front"] : ["-p", "5432:5432"]));
+      const kept = [await connectFrom(outside, "10.99.0.1"), await connectFrom(host, "127.0.0.1"), await connectFrom(host, "10.99.0.1")];
+      const ended = await Promise.all(clients.flatMap((one) => ["10.99.0.1", "2001:db8:99::1"].map((to) => connectFrom(one, to))));
+      await daemon.must(...close);
+      for (const { talk } of ended) {
+        talk.child.stdin!.write("again\n");
+        await talk.until(/^(reset|again)$/m);
+        expect(talk.stdout).not.toContain("again");
+      }
+      for (const one of kept) await one.says("still");
+      const impatient = CLIENT.replace("int(port)), 5)", "int(port)), 1)");
+      expect(await container.must(["python3", "-c", impatient, "10.99.0.1:5432"])).toContain("timed out");
+      await Promise.all([...kept, ...ended].map(({ talk }) => talk.end()));
+      await daemon.must("rm", "-f", "shop");
+    }
+    await daemon.must("policy", "rm", "--network", "lab", (await daemon.must("policy", "ls", "-q", "--network", "lab")).trim());
+  }
+  await daemon.must("service", "rm", "front");
+  await host.must(["nft", "delete table inet engine"]);
+});
+
+test.each([
+  ["sandbox", ["-p", "5432:5432"]],
+  ["service", ["--service", "relayed"]],
+])("a first list ends the relayed IPv6 connections of a %s, and no new ones come", async (kind, options) => {
+  await daemon.must("network", "create", "old");
+  if (kind === "service") await daemon.must("service", "create", "--network", "old", "-p", "5432:5432", "relayed");
+  await serveOn(daemon, "shop", "--network", "old", ...options);
+  const { talk } = await connectFrom(outside, "2001:db8:99::1");
+  await daemon.must("sandbox", "update", "--ingress", "10.99.0.2", "shop");
+  await talk.until(/^reset$/m);
+  const answers = await outside.must(["python3", "-c", CLIENT, "2001:db8:99::1:5432", "10.99.0.1:5432"]);
+  expect(answers.trim().split("\n")).toEqual([expect.stringContaining("refused"), "yes"]);
+  expect(await daemon.must(kind, "inspect", kind === "service" ? "relayed" : "shop")).toContain("over IPv4 only");
+  await talk.end();
+  await daemon.must("rm", "-f", "shop");
+  if (kind === "service") await daemon.must("service", "rm", "relayed");
+  await daemon.must("network", "rm", "old");
+});
+
 test("a list that was stored when the daemon died counts for the connections that it left", async () => {
   await daemon.must("sandbox", "create", "--network", "lab", "--egress", "db,cache", "box");
   expect(await ask("box", "db:5432", "cache:5432")).toEqual(["yes", "yes"]);

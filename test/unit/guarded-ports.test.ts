@@ -73,3 +73,26 @@ it.each(WAYS)("judges callers of a published port after %s, and no more when it 
   await controller.sandboxes.update("db", { ingress: null });
   expect(nat.plan.judging ?? []).toEqual([]);
 });
+
+it.each(WAYS)("judges callers of a service's port, and relays none, after %s has closed its member", async (_, close) => {
+  const nat = new MemoryNat();
+  const { controller } = await startController({ options: { nat } });
+  await controller.restore();
+  await controller.networks.create({ name: "web", ipam: [{ subnet: "10.1.0.0/24" }] });
+  for (const name of ["front", "cache"]) await controller.sandboxes.create({ name, networks: [{ network: "web" }] });
+  await controller.services.create({
+    name: "shop",
+    networks: [{ network: "web" }],
+    publish: [parsePortSpec("8080:80")],
+  });
+  await controller.sandboxes.create({ name: "db", service: "shop", networks: [{ network: "web" }] });
+  expect([nat.plan.judging, nat.plan.relays.length]).toEqual([undefined, 1]);
+  const vip = nat.plan.publications[0]!.target;
+
+  await close(controller);
+  expect(nat.plan).toMatchObject({ judging: expect.arrayContaining([vip]), relays: [] });
+  expect(nat.plan.hostAddresses).toContain("10.1.0.1");
+
+  await controller.sandboxes.remove("db", true);
+  expect([nat.plan.judging?.includes(vip) ?? false, nat.plan.relays.length]).toEqual([false, 1]);
+});

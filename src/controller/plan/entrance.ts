@@ -5,11 +5,13 @@
 // is on the egress network, where its members have their default routes.
 
 import { bareAddress } from "../../net/text.ts";
+import { DOOR } from "../../records/doors.ts";
 import type { EndpointRecord, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
+import { isGuarded } from "./limits.ts";
 import { isEncrypted } from "./peers.ts";
-import { type PublishTarget, publishTargets, translationOf } from "./publications.ts";
+import { type PublishTarget, placesOf, publicationsOf, publishTargets, relaysOf, translationOf } from "./publications.ts";
 
 type Records = Pick<ViewContext, "state" | "drivers">;
 
@@ -45,6 +47,29 @@ export function entranceTargets(context: Records, service: ServiceRecord): reado
   return targets;
 }
 
+/**
+ * Reports whether a member on this host identifies clients by address. No client of the service's ports may then get this host's address.
+ * Doors are attached to networks with such rules, but their visitors don't come through these.
+ */
+export const judgesClients = (context: Records, { id, name }: ServiceRecord): boolean =>
+  name !== DOOR && context.state.membersOfService(id).some((sandbox) => isGuarded(context, sandbox));
+
+/** For each port of the service, in order, the addresses and ports where clients reach it. */
+export function entrancePlaces(context: Records, service: ServiceRecord): ReturnType<typeof placesOf> {
+  const targets = entranceTargets(context, service);
+  const places = placesOf(service.ports, targets);
+  if (places.length === 0 || !judgesClients(context, service)) return places;
+  // Relays come last.
+  return service.ports.map((port, at) => places[at]!.slice(0, publicationsOf([port], targets).length));
+}
+
+function unrelayedEntrance(context: Records, service: ServiceRecord): string[] {
+  if (relaysOf(service.ports, entranceTargets(context, service)).length === 0 || !judgesClients(context, service)) return [];
+  return [
+    `the ports of service ${service.name} are published over IPv4 only: it has no IPv6, and its members' --ingress or policies can't distinguish relayed clients. Add IPv6 to its network`,
+  ];
+}
+
 /** Warnings about published ports that lead to no members, or not to all. */
 export function entranceWarnings(context: Records, service: ServiceRecord, members: readonly SandboxRecord[]): string[] {
   if (service.ports.length > 0 && entranceTargets(context, service).length === 0) {
@@ -52,7 +77,11 @@ export function entranceWarnings(context: Records, service: ServiceRecord, membe
       `the published ports of service ${service.name} lead nowhere, because the host has no route to its networks: add a bridge network that isn't internal`,
     ];
   }
-  return [...plainEntrance(context, service), ...members.flatMap((sandbox) => missedEntrance(context, service, sandbox) ?? [])];
+  return [
+    ...plainEntrance(context, service),
+    ...unrelayedEntrance(context, service),
+    ...members.flatMap((sandbox) => missedEntrance(context, service, sandbox) ?? []),
+  ];
 }
 
 /** Warns if a service on encrypted networks gets unencrypted traffic from clients on other hosts. */

@@ -4,11 +4,11 @@
 // which makes that comparison cheap.
 import type { NodeRow } from "../../cluster/rows.ts";
 import type { Departure, NatPlan, OwnAddress, Place, Publication, RelayedPorts, Station } from "../../nat/types.ts";
-import { isIpv6 } from "../../net/text.ts";
+import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import { viewEndpoint } from "./endpoints.ts";
-import { entranceTargets } from "./entrance.ts";
+import { entranceTargets, judgesClients } from "./entrance.ts";
 import { mayLeaveByHost } from "./host-endpoints.ts";
 import { isGuarded } from "./limits.ts";
 import { hostModePorts, openPortsOf } from "./open-ports.ts";
@@ -18,7 +18,7 @@ import { departuresOf } from "./settings.ts";
 import { relayedWakers } from "./wakers.ts";
 
 type PartContext = Pick<ViewContext, "state" | "drivers" | "members" | "openPorts" | "cluster">;
-type PlanContext = Pick<ViewContext, "cluster" | "state" | "drivers" | "ranges" | "underlay">;
+type PlanContext = Pick<ViewContext, "attached" | "cluster" | "state" | "drivers" | "ranges" | "underlay">;
 
 /** What the plan contains because of one sandbox or service. */
 export interface HostPart {
@@ -41,7 +41,9 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
   const published = publishers.map((one, at) => publishedPorts(one, before?.published[at]));
   const part = {
     published,
-    ...(sandbox === undefined ? { own: [], judging: [], sources: [], stations: [], departures: [] } : rulesOfSandbox(context, sandbox)),
+    ...(sandbox === undefined
+      ? { own: [], judging: judgingEntrances(context, service), sources: [], stations: [], departures: [] }
+      : rulesOfSandbox(context, sandbox)),
   };
   return Object.values(part).every(({ length }) => length === 0) ? null : part;
 }
@@ -68,7 +70,7 @@ export function natPlan(context: PlanContext, parts: readonly HostPart[]): NatPl
     ...source,
     ...otherHosts(context),
     ...(isServing ? { own } : {}),
-    ...(judging.size === 0 ? {} : { judging: [...judging] }),
+    ...(judging.size === 0 ? {} : { judging: [...judging], hostAddresses: hostAddresses(context, all) }),
     ...(stations.length === 0 ? {} : { stations }),
     ...(departures.length === 0 ? {} : { departures }),
     near: context.ranges.near,
@@ -77,6 +79,12 @@ export function natPlan(context: PlanContext, parts: readonly HostPart[]): NatPl
     publications: concat(published.map(({ publications }) => publications)),
     relays: concat(published.map(({ relays }) => relays)),
   };
+}
+
+/** The addresses that callerRules (limits.ts) allows. */
+function hostAddresses({ attached, drivers }: PlanContext, networks: readonly NetworkRecord[]): string[] {
+  const interfaces = networks.flatMap((network) => (network.configOnly ? [] : drivers.get(network.driver).hostInterfaces(network)));
+  return [...new Set([...attached.addresses, ...interfaces.flatMap(({ addresses = [] }) => addresses.map(bareAddress))])];
 }
 
 /** Reports whether the network's sandboxes are stations on a network that the host doesn't route, as with macvlan. */
@@ -175,12 +183,17 @@ type Publisher = Pick<Published, "ports" | "targets" | "isRelayed" | "admitted">
 const portsOfSandbox = (context: PartContext, sandbox: SandboxRecord, ports = sandbox.ports): Publisher[] =>
   ports.length === 0 ? [] : [{ ports, targets: publishTargets(context, sandbox), isRelayed: mayBeRelayed(context, sandbox) }];
 
+const judgingEntrances = (context: PartContext, service: ServiceRecord | undefined): string[] =>
+  service !== undefined && service.ports.length > 0 && judgesClients(context, service)
+    ? entranceTargets(context, service).map(({ address }) => address)
+    : [];
+
 function portsOfService(context: PartContext, service: ServiceRecord): Publisher[] {
   const own = hostModePorts(context, service);
   const [ports, targets] = [openPortsOf(context, service), entranceTargets(context, service)];
   const admitted = service.sleep && relaysOf(ports, targets).length > 0 ? relayedWakers(context, service) : undefined;
   const publishers = [
-    { ports, targets, isRelayed: true, admitted },
+    { ports, targets, isRelayed: ports.length === 0 || !judgesClients(context, service), admitted },
     ...(own === null ? [] : portsOfSandbox(context, own.sandbox, own.ports)),
   ];
   return publishers.some(({ ports }) => ports.length > 0) ? publishers : [];

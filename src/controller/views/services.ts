@@ -4,9 +4,8 @@ import { bareAddress } from "../../net/text.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { textOf } from "../../records/published-ports.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
-import { entranceTargets, entranceWarnings } from "../plan/entrance.ts";
+import { entrancePlaces, entranceWarnings } from "../plan/entrance.ts";
 import { type MemberElsewhere, membersElsewhere, statusHere } from "../plan/member-states.ts";
-import { placesOf } from "../plan/publications.ts";
 import { localWarnings } from "../plan/shared-services.ts";
 import type { ViewContext } from "../state/context.ts";
 import { exclusive, type LockRequest } from "../state/locks.ts";
@@ -98,7 +97,7 @@ export const summarizeServices = (context: ViewContext): ServiceSummary[] =>
     return {
       service,
       networks: viewNetworks(context, vipsOf(context, service)),
-      portPlaces: placesOf(service.ports, entranceTargets(context, service)),
+      portPlaces: entrancePlaces(context, service),
       states: members.map(({ state }) => state),
       asleepSince: members.map(({ asleepSince }) => asleepSince),
     };
@@ -127,7 +126,7 @@ export function viewService(context: ViewContext, service: ServiceRecord, figure
   return {
     service,
     networks: viewNetworks(context, vips),
-    portPlaces: placesOf(service.ports, entranceTargets(context, service)),
+    portPlaces: entrancePlaces(context, service),
     members: [
       ...members.map((sandbox) => viewMember(context, service, sandbox, vips, figures)),
       ...membersElsewhere(context, service.id).map((member) => viewRemoteMember(context, member, vips, figures)),
