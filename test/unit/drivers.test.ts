@@ -181,11 +181,14 @@ describe("bridge", () => {
       "weft.fdb.age": "60",
       "weft.fdb.limit": "100",
       "weft.multicast.snooping": "false",
+      "weft.discover": "lan",
     };
     const network = await controller.networks.create({ name: "web", options });
     expect(network.options).toEqual(options);
     const { sandbox } = await controller.sandboxes.create({ networks: [{ network: "web" }] });
-    expect(datapath.all("domains")).toEqual([expect.objectContaining({ mtuBytes: 9000, fdbAgeS: 60, fdbLimit: 100, floodGroups: true })]);
+    expect(datapath.all("domains")).toEqual([
+      expect.objectContaining({ mtuBytes: 9000, fdbAgeS: 60, fdbLimit: 100, floodGroups: true, hostListens: true }),
+    ]);
     expect(datapath.taps.map(({ interfaceName, mtuBytes }) => [interfaceName, mtuBytes])).toEqual([
       ["br-web", 9000],
       ["web0", 9000],

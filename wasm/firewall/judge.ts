@@ -6,17 +6,18 @@
 //   others ─> sandbox    the same, if the sandbox has rules about callers. Otherwise it passes, and begins a connection, except for TCP
 //                        segments other than a SYN: they may belong to one that was refused
 //
-// The port says which sandbox has sent a frame, whatever addresses the frame has. Callers are known by their addresses, which are checked
-// against what the control plane knows (`isTrue`). So packets carry nothing extra, and hosts with earlier versions can be peers.
+// The port says which sandbox has sent a frame, whatever addresses the frame has. Callers are known by their addresses. For a sandbox with
+// rules about callers, these are checked in each packet against what the control plane knows (sender), because a neighbour can guess the
+// ports of a connection. So packets carry nothing extra, and hosts with earlier versions can be peers.
 //
 // Connections that are open when the rules change are judged again (revise). A sandbox that gets its first rules may exchange datagrams
 // that were never judged. The first one that is seen may then be an answer, which mustn't count as opening a connection: its ports tell
 // (`isAnswer`).
 //
 // ARP and neighbour discovery pass. Other floods of these sandboxes are dropped: nobody says who receives them. Sandboxes with rules about
-// callers get none (l2-flood).
+// callers get none (l2-flood), nor ARP or neighbour discovery that claims another station's address.
 //
-import { DOMAIN_FLAG_OWN_SOURCES, FDB_FLAG_STATIC, PORT_FLAG_HOST, PORT_UPLINK } from "../shared/abi";
+import { DOMAIN_FLAG_HOST_LISTENS, DOMAIN_FLAG_OWN_SOURCES, PORT_FLAG_HOST, PORT_UPLINK } from "../shared/abi";
 import {
   DROP_EGRESS_DENIED, DROP_EGRESS_FRAGMENT, DROP_INGRESS_DENIED, DROP_MEMBER_UNREACHABLE, DROP_SOURCE_FORGED,
 } from "../shared/counters";
@@ -30,7 +31,7 @@ import * as tcp from "../wire/tcp";
 import { isNeighborDiscovery } from "../core/classify";
 import { drop } from "../core/counters";
 import { deservesError, sendProhibited } from "../core/icmp-error";
-import { BALANCED, FRAGMENT, FROM_UNDERLAY, Packet } from "../core/packet";
+import { BALANCED, FRAGMENT, FROM_UNDERLAY, ORIGINATED, Packet } from "../core/packet";
 import { DESTINATION, highOf, lowOf, SOURCE, swapped } from "../core/rewrite";
 import { sendReset } from "../core/tcp-reset";
 import * as transport from "../core/transport";
@@ -39,11 +40,13 @@ import * as domains from "../tables/bridge-domain";
 import * as fdb from "../tables/fdb";
 import * as neighbors from "../tables/neighbor";
 import * as ports from "../tables/port";
+import * as vips from "../tables/vip";
 import * as connections from "../state/connection";
 import * as fragments from "../state/fragment";
 import * as groups from "../state/group";
 import * as refusals from "../state/refusal";
 import { allow, end, isOver, mayGoOn, OF_SENDER } from "./revise";
+import { hasBorrowedSource, isFrom, isFromOutside, isTrue, mayAnswer, misleads } from "./sender";
 
 /** Distinguish fragments that pass here from fragments that lb has translated. */
 const FRAGMENTS_HERE: u32 = 0x10000;
@@ -56,14 +59,17 @@ const CHOSEN_PORT: u32 = 32768;
  * the next node is lb, which calls `arrives` after giving members' answers the address that their client knows.
  */
 export function passes(packet: Packet, errors: u32, onward: u32, isForLb: bool): bool {
-  if ((domains.at(packet.domain).flags & DOMAIN_FLAG_OWN_SOURCES) != 0 && isForged(packet)) {
+  const isDiscovery = isNeighborDiscovery(packet);
+  // Only lb gives packets the MAC of VIPs, after this.
+  const mayMislead = isDiscovery || ethernet.source(packet.offset) == vips.MAC;
+  if (misleadsHost(packet) || (mayMislead && isForClosed(packet) && (!isDiscovery || misleads(packet)))) {
     drop(packet, DROP_SOURCE_FORGED);
     return false;
   }
   const lists: u32 = packet.flags & FROM_UNDERLAY ? 0 : ports.at(packet.port).lists;
   const isFlood = ethernet.isMulticast(packet.offset);
   const receiver = isFlood || isForLb ? 0 : limitedReceiver(packet);
-  if ((lists == 0 && receiver == 0) || isNeighborDiscovery(packet)) return true;
+  if ((lists == 0 && receiver == 0) || isDiscovery) return true;
   if ((lists & OF_SENDER) != 0 && isFlood && !isRouterSolicitation(packet)) {
     groups.noteDropped(packet);
     drop(packet, DROP_EGRESS_DENIED);
@@ -80,6 +86,18 @@ export function arrives(packet: Packet, errors: u32, onward: u32): bool {
   // The sender knows the sandbox by another address, so it can't get an error.
   if (packet.flags & BALANCED) return mayArrive(packet, receiver, 0, 0);
   return isNeighborDiscovery(packet) || mayArrive(packet, receiver, errors, onward);
+}
+
+/** Call this before lb translates a member's answer, which hides who has sent it. Reports false if it has dropped the packet. */
+export function mayTranslateAnswer(packet: Packet): bool {
+  if (domains.at(packet.domain).limited == 0 || !hasBorrowedSource(packet) || !isForClosed(packet)) return true;
+  drop(packet, DROP_SOURCE_FORGED);
+  return false;
+}
+
+/** Reports whether the receiver is a local sandbox with rules about callers. */
+function isForClosed(packet: Packet): bool {
+  return (<u32>ports.at(limitedReceiver(packet)).lists & ~OF_SENDER) != 0;
 }
 
 /** The receiver's local port if that has limits; otherwise 0. */
@@ -173,9 +191,14 @@ function mayLeave(packet: Packet, lists: u32, errors: u32, onward: u32): bool {
   if ((known === null && !answers) || isCall) {
     if (!allow(port, lists & OF_SENDER, low, high, protocol, destination)) return refuse(packet, protocol, destination, errors);
   }
-  if (known === null) connections.begin(answers ? connections.BY_CALLER : connections.BY_SANDBOX);
-  else connections.touch(known, true, flags);
-  if (known !== null && isCall) known.begun = connections.BY_SANDBOX;
+  const asked = ethernet.destination(packet.offset);
+  if (known === null) {
+    connections.begin(answers ? connections.BY_CALLER : connections.BY_SANDBOX, asked);
+  } else {
+    connections.touch(known, true, flags);
+    if (isCall) known.begun = connections.BY_SANDBOX;
+    if (known.begun == connections.BY_SANDBOX) connections.setAsked(known, asked);
+  }
   if (packet.flags & FRAGMENT) fragments.remember(domain, ip, protocol, fragments.AS_IT_IS, 0, 0, 0, 0);
   return true;
 }
@@ -193,31 +216,49 @@ function isOwn(packet: Packet, low: u64, high: u64): bool {
   return domains.at(packet.domain).uplink != 0 && !mapped.isIpv4(low, high);
 }
 
-/** Reports whether the packet goes from a sandbox to the host with another sandbox's address as its source. */
-function isForged(packet: Packet): bool {
+/** Reports whether the packet goes from a sandbox to a host that relies on its source, and that is another sandbox's address. */
+// @ts-ignore: decorator
+@inline function misleadsHost(packet: Packet): bool {
+  return (domains.at(packet.domain).flags & (DOMAIN_FLAG_OWN_SOURCES | DOMAIN_FLAG_HOST_LISTENS)) != 0 && isForgedForHost(packet);
+}
+
+function isForgedForHost(packet: Packet): bool {
   if (packet.l3 == 0 || (packet.flags & FROM_UNDERLAY) != 0 || (ports.at(packet.port).flags & PORT_FLAG_HOST) != 0) return false;
   const place = fdb.find(fdb.keyOf(packet.domain, ethernet.destination(packet.offset)));
-  if (place === null || place.vtep != 0 || (ports.at(place.port).flags & PORT_FLAG_HOST) == 0) return false;
-  const ip = <usize>packet.offset + packet.l3;
-  const owner = neighbors.find(packet.domain, lowOf(ip, SOURCE), highOf(ip, SOURCE));
-  return owner != 0 && owner != ethernet.source(packet.offset);
+  // Floods reach the host too.
+  if (place !== null && (place.vtep != 0 || (ports.at(place.port).flags & PORT_FLAG_HOST) == 0)) return false;
+  return hasBorrowedSource(packet);
 }
 
 /** Reports whether the ICMP error quotes a packet that the sandbox received on a known connection. */
 function answersConnection(packet: Packet, ip: usize, length: u32): bool {
-  return quotesConnection(packet.port, false, ip, length);
+  return quotedConnection(packet.port, false, ip, length) !== null;
 }
 
-/** The same for an error to or from the sandbox behind `port`. `hasSent`: the sandbox sent the quoted packet. */
-function quotesConnection(port: u32, hasSent: bool, ip: usize, length: u32): bool {
+/** Reports whether the ICMP error quotes a packet that the receiver has sent, and comes from the other end or from a router on the way. */
+function concernsConnection(packet: Packet, receiver: u32, ip: usize, length: u32): bool {
+  const known = quotedConnection(receiver, true, ip, length);
+  return known !== null && (isFromOutside(packet) || isFromOtherEnd(packet, known));
+}
+
+/** Reports whether the sender may send on a connection of a sandbox with rules about callers. */
+// @ts-ignore: decorator
+@inline function isFromOtherEnd(packet: Packet, known: connections.Connection): bool {
+  if ((packet.flags & ORIGINATED) != 0 || packet.port == known.port) return true;
+  if (known.begun != connections.BY_SANDBOX) return isTrue(packet, known.remoteLow, known.remoteHigh);
+  return mayAnswer(packet, known.remoteLow, known.remoteHigh, connections.askedOf(known));
+}
+
+/** The allowed connection that an error to or from the sandbox behind `port` quotes. `hasSent`: the sandbox sent the quoted packet. */
+function quotedConnection(port: u32, hasSent: bool, ip: usize, length: u32): connections.Connection | null {
   const behind = transport.offset() + icmp.LENGTH;
   const quoted = ip + behind;
-  if (!transport.read(quoted, length - behind)) return false;
+  if (!transport.read(quoted, length - behind)) return null;
   const own = hasSent ? SOURCE : DESTINATION;
   connections.setEnds(port, lowOf(quoted, own), highOf(quoted, own), lowOf(quoted, !own), highOf(quoted, !own));
   const both = portsOf(quoted, length - behind);
   const known = connections.find(hasSent ? both : swapped(both), transport.protocol());
-  return known !== null && !isOver(known, false);
+  return known !== null && !isOver(known, false) ? known : null;
 }
 
 /** Judges a packet to a sandbox with limits, and records it to let the answer pass. Reports false if it has dropped the packet. */
@@ -229,9 +270,13 @@ function mayArrive(packet: Packet, receiver: u32, errors: u32, onward: u32): boo
   if (!transport.read(ip, length)) return lists == 0 || refuseCaller(packet, errors);
   const protocol = transport.protocol();
   const domain = <u32>packet.domain | FRAGMENTS_OF_CALLERS;
-  if (transport.isLaterFragment()) return lists == 0 || fragments.find(domain, ip, protocol) !== null || refuseCaller(packet, errors);
+  if (transport.isLaterFragment()) {
+    if (lists == 0) return true;
+    const first = fragments.find(domain, ip, protocol);
+    return (first !== null && isFrom(packet, first.mac)) || refuseCaller(packet, errors);
+  }
   if (isIcmp(protocol) && (transport.offset() + icmp.LENGTH > length || isError(protocol, ip + transport.offset()))) {
-    return lists == 0 || quotesConnection(receiver, true, ip, length) || refuseCaller(packet, errors);
+    return lists == 0 || concernsConnection(packet, receiver, ip, length) || refuseCaller(packet, errors);
   }
   const flags = tcpFlagsOf(packet);
   const low = lowOf(ip, SOURCE);
@@ -240,6 +285,7 @@ function mayArrive(packet: Packet, receiver: u32, errors: u32, onward: u32): boo
   connections.setEnds(receiver, lowOf(ip, DESTINATION), highOf(ip, DESTINATION), low, high);
   const known = connections.find(swapped(portsOf(ip, length)), protocol);
   const isCall = (flags & (tcp.SYN | tcp.ACK)) == tcp.SYN;
+  if (lists != 0 && known !== null && !isFromOtherEnd(packet, known)) return refuseCaller(packet, errors);
   if (known !== null && isOver(known, isCall)) {
     // The member learns of the end from what the sandbox sends: a reset to the VIP has yet to pass lb.
     if (mayGoOn(known)) return refuseCaller(packet, 0, DROP_MEMBER_UNREACHABLE);
@@ -265,31 +311,10 @@ function mayArrive(packet: Packet, receiver: u32, errors: u32, onward: u32): boo
   } else if (lists != 0 || protocol != <u32>IP_PROTOCOL_TCP || isCall) {
     connections.begin(by);
   }
-  if (lists != 0 && (packet.flags & FRAGMENT) != 0) fragments.remember(domain, ip, protocol, fragments.AS_IT_IS, 0, 0, 0, 0);
+  if (lists != 0 && (packet.flags & FRAGMENT) != 0) {
+    fragments.remember(domain, ip, protocol, fragments.AS_IT_IS, 0, 0, ethernet.source(packet.offset), 0);
+  }
   return true;
-}
-
-/**
- * Reports whether the sender has the address, as far as the control plane knows. An address that belongs to no sandbox must come from the
- * host, an uplink, or a host whose sandboxes aren't known here.
- */
-function isTrue(packet: Packet, low: u64, high: u64): bool {
-  const isFromHost = (packet.flags & FROM_UNDERLAY) != 0;
-  const sender = ports.at(packet.port);
-  // lb may have moved the packet to the domain of a service's member.
-  const domain: u32 = isFromHost ? packet.domain : sender.domain;
-  const mac = ethernet.source(packet.offset);
-  const owner = neighbors.find(domain, low, high);
-  if (owner != 0) return owner == mac || (!isFromHost && isByHost(packet, sender));
-  if (!isFromHost) return sender.kind == PORT_UPLINK || (sender.flags & PORT_FLAG_HOST) != 0;
-  const place = fdb.find(fdb.keyOf(domain, mac));
-  return place === null || (<u32>place.flags & FDB_FLAG_STATIC) == 0;
-}
-
-/** Reports whether the host forwards packets between sandboxes, and accepts none with a forged source from here. */
-// @ts-ignore: decorator
-@inline function isByHost(packet: Packet, sender: ports.Port): bool {
-  return (sender.flags & PORT_FLAG_HOST) != 0 && (domains.at(packet.domain).flags & DOMAIN_FLAG_OWN_SOURCES) != 0;
 }
 
 /** Drops the packet and notifies its sender where that is useful. `destination`: a port. Always reports false. */

@@ -35,6 +35,7 @@ import { packetAt, room, send, shift, waiting } from "../core/vector";
 import * as seal from "../esp/seal";
 import { copiesSegments } from "../offload/segment";
 import { areLinked } from "../firewall/links";
+import { misleads } from "../firewall/sender";
 import * as groups from "../state/group";
 import * as domains from "../tables/bridge-domain";
 import * as fdb from "../tables/fdb";
@@ -68,6 +69,7 @@ let stage = STAGE_NEW;
 let upcoming: u32 = 0; // next port + 1, or next member; 0 at the end of the list
 let reach: u32 = 0; // kinds of targets that may receive the frame
 let except: u32 = 0; // another port that must not receive it, besides its sender
+let closes = false; // sandboxes with rules about callers must not receive it
 let holding = false;
 let heldPort: u32 = 0;
 let heldVtep: u32 = 0;
@@ -127,6 +129,7 @@ function start(packet: Packet): void {
   holding = false;
   except = packet.port;
   const from = ports.at(packet.port);
+  closes = domain.limited != 0 && (!isNeighborDiscovery(packet) || misleads(packet));
   groups.start(packet);
   if (packet.flags & REFLECTED) reach = returnsTo(packet);
   // The daemon's queries are for the stations here. The network outside has a querier of its own, or wants none.
@@ -162,7 +165,6 @@ function find(packet: Packet): bool {
     const isolated = (from.flags & PORT_FLAG_ISOLATED) != 0;
     const unknown = !ethernet.isMulticast(packet.offset);
     const asks = isolated && from.rules != 0 && isNeighborDiscovery(packet);
-    const closes = domains.at(packet.domain).limited != 0 && !isNeighborDiscovery(packet);
     while (upcoming != 0) {
       const port = upcoming - 1;
       const candidate = ports.at(port);

@@ -13,7 +13,8 @@
 // returned. It is marked, and the modes of macvlan decide who gets it (l2-forward, l2-flood).
 //
 import {
-  DOMAIN_FLAG_LEARNING, DOMAIN_FLAG_OWN_SOURCES, DOMAIN_FLAG_PROXY_NEIGHBORS, EVENT_LEARNED, PORT_FLAG_NO_FLOOD, PORT_UPLINK,
+  DOMAIN_FLAG_HOST_LISTENS, DOMAIN_FLAG_LEARNING, DOMAIN_FLAG_OWN_SOURCES, DOMAIN_FLAG_PROXY_NEIGHBORS, EVENT_LEARNED, PORT_FLAG_NO_FLOOD,
+  PORT_UPLINK,
 } from "../shared/abi";
 import { DROP_STATIC_MOVED } from "../shared/counters";
 import { NODE_FIREWALL, NODE_L2_FORWARD, NODE_L2_LEARN, NODE_LB, NODE_NEIGHBOR_PROXY } from "../shared/nodes";
@@ -52,7 +53,7 @@ export function l2Learn(): void {
       lastPlace = place;
     }
     const domain = domains.at(packet.domain);
-    const judged = domain.limited | (domain.flags & DOMAIN_FLAG_OWN_SOURCES);
+    const judged = domain.limited | (domain.flags & (DOMAIN_FLAG_OWN_SOURCES | DOMAIN_FLAG_HOST_LISTENS));
     const next = (domain.hadVips | judged) == 0 ? NODE_L2_FORWARD : judged != 0 ? NODE_FIREWALL : NODE_LB;
     forward(asks(packet, domain) ? NODE_NEIGHBOR_PROXY : next, packet);
   }

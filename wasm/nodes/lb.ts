@@ -48,7 +48,7 @@ import { DESTINATION, highOf, l4, lowOf, ports, readTransport, SOURCE, swapped, 
 import { sendReset } from "../core/tcp-reset";
 import * as trace from "../core/trace";
 import { clear, forward, packetAt, room, waiting } from "../core/vector";
-import { arrives } from "../firewall/judge";
+import { arrives, isError, mayTranslateAnswer } from "../firewall/judge";
 import * as backends from "../tables/backend";
 import * as domains from "../tables/bridge-domain";
 import * as fdb from "../tables/fdb";
@@ -79,10 +79,15 @@ export function lb(): void {
       const isMesh = (packet.flags & FROM_UNDERLAY) != 0 && vips.isGateway(destination);
       if (!(isMesh ? fromHost(packet, destination) : fromStation(packet))) continue;
     }
-    if (domains.at(packet.domain).limited != 0 && !arrives(packet, NODE_PORT_OUTPUT, NODE_L2_FORWARD)) continue;
-    forward(NODE_L2_FORWARD, packet);
+    handOn(packet);
   }
   clear(NODE_LB);
+}
+
+/** Sends the packet to l2-forward, unless its receiver's rules forbid it. */
+// @ts-ignore: decorator
+@inline function handOn(packet: Packet): void {
+  if (domains.at(packet.domain).limited == 0 || arrives(packet, NODE_PORT_OUTPUT, NODE_L2_FORWARD)) forward(NODE_L2_FORWARD, packet);
 }
 
 // All functions below report false if they have dropped the packet.
@@ -205,7 +210,7 @@ function redirect(refusal: Packet, flow: flows.Flow): bool {
   const ip = <usize>packet.offset + packet.l3;
   readTransport(packet, ip);
   // It replaces the refusal among the packets for l2-forward.
-  if (toBackend(packet, ip, flow, BALANCED_AFTER_REFUSAL)) forward(NODE_L2_FORWARD, packet);
+  if (toBackend(packet, ip, flow, BALANCED_AFTER_REFUSAL)) handOn(packet);
   return true;
 }
 
@@ -267,16 +272,20 @@ export function refuseHeld(packet: Packet, reason: u32): void {
 function fromStation(packet: Packet): bool {
   const ip = <usize>packet.offset + packet.l3;
   const hasPorts = readTransport(packet, ip);
-  if (isIcmp(packet.protocol)) return errorToClient(packet, ip);
+  if (isIcmp(packet.protocol)) {
+    const mayBeAnswer = packet.l4 != 0 && isError(packet.protocol, l4);
+    return (!mayBeAnswer || mayTranslateAnswer(packet)) && errorToClient(packet, ip);
+  }
   if (!hasPorts) {
     const first = fragments.find(packet.domain, ip, packet.protocol);
     if (first === null || first.kind != fragments.FROM_MEMBER) return true;
-    return translate(packet, ip, first.kind, first.addressLow, first.addressHigh, first.mac, first.domain);
+    return mayTranslateAnswer(packet) && translate(packet, ip, first.kind, first.addressLow, first.addressHigh, first.mac, first.domain);
   }
   if (!mayPassVip(packet, ip)) return false;
   flows.seek(lowOf(ip, DESTINATION), highOf(ip, DESTINATION), swapped(ports), packet.protocol);
   const flow = flows.ofMember(packet.domain, lowOf(ip, SOURCE), highOf(ip, SOURCE));
   if (flow === null || flows.isDirect(flow)) return true;
+  if (!mayTranslateAnswer(packet)) return false;
   if (flows.isRefusal(flow, tcpFlags) && redirect(packet, flow)) return false;
   flows.touch(flow, true, tcpFlags);
   const member = backends.at(flow.backend);

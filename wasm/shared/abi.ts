@@ -165,6 +165,8 @@ export const DOMAIN_FLAG_FIRST_WORKER = 64;
 export const DOMAIN_FLAG_OWN_SOURCES = 128;
 /** No multicast snooping: groups, IGMP and MLD go to all, like broadcast. */
 export const DOMAIN_FLAG_FLOOD_GROUPS = 256;
+/** Sandboxes may not send to the host with another sandbox's address, because the daemon listens there and goes by the source. */
+export const DOMAIN_FLAG_HOST_LISTENS = 512;
 
 export const VNI_NONE = 0xffffffff;
 
@@ -433,10 +435,10 @@ export const FAULT_REMOTE_BY_IP = 0x20000;
 export const FAULT_REMOTE_OUTSIDE = 0x40000;
 
 // ── Connections of sandboxes with limits, as the host saves and restores them ────────────────────────────────────────
-//   0       16       32      40      44         45      46    64
-//   ┌───────┬────────┬───────┬───────┬──────────┬───────┬─────┐   owner: as in the port's entry. ports: the local one first, as sent
-//   │ local │ remote │ owner │ ports │ protocol │ begun │     │   begun: by the sandbox 0, by a client 1, by the sandbox to itself 2
-//   └───────┴────────┴───────┴───────┴──────────┴───────┴─────┘
+//   0       16       32      40      44         45      46  48      56  64
+//   ┌───────┬────────┬───────┬───────┬──────────┬───────┬───┬───────┬───┐   owner: as in the port's entry
+//   │ local │ remote │ owner │ ports │ protocol │ begun │   │ asked │   │   ports: the local one first, as sent
+//   └───────┴────────┴───────┴───────┴──────────┴───────┴───┴───────┴───┘   begun: by the sandbox 0, by a client 1, to itself 2
 export const CONNECTION_RECORD_LENGTH = 64;
 export const CONNECTION_LOCAL = 0;
 export const CONNECTION_REMOTE = 16;
@@ -444,6 +446,7 @@ export const CONNECTION_OWNER = 32;
 export const CONNECTION_PORTS = 40;
 export const CONNECTION_PROTOCOL = 44;
 export const CONNECTION_BEGUN = 45;
+export const CONNECTION_ASKED = 48; // u64: the MAC to which the sandbox sends, or 0
 
 // ── Clients that wait for a sleeping service, in CALLS ───────────────────────────────────────────────────────────────
 export const CALL_LENGTH = 48;

@@ -204,3 +204,7 @@ export const GROUP_DOMAINS = 0x9f00000; // a byte for each bridge domain: whethe
 export const GROUP_DOMAINS_LENGTH = 0x1000;
 export const GROUP_LOG = 0x9f10000; // IGMP and MLD of this batch; engine writes, host reads
 export const GROUP_LOG_LENGTH = 0x40000;
+export const ASKED_MACS = 0x9f50000; // 8 B for each slot of CONNECTIONS: who may answer (state/connection)
+export const ASKED_MACS_LENGTH = 0x80000;
+export const REMOTE_PINS = 0x9fd0000; // u32 for each bridge domain, then for each VTEP: MACs that are pinned to VTEPs (tables/fdb)
+export const REMOTE_PINS_LENGTH = 0x8000;

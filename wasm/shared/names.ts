@@ -276,10 +276,10 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   },
   {
     name: "source-forged",
-    nodes: ["l2-forward", "firewall"],
+    nodes: ["l2-forward", "firewall", "lb"],
     text:
-      "from another host with a sandbox's address (to this host, as a broadcast, in ARP or neighbour discovery), " +
-      "or from a pod to its host with another pod's address",
+      "with another sandbox's address, where that misleads: to the host, as a broadcast, " +
+      "in ARP or neighbour discovery, or as a service's answer",
   },
   {
     name: "egress-denied",

@@ -9,17 +9,21 @@
 // `begun` says which end opened it, and so which rules judge it again when they change (firewall/revise). A connection that they forbid
 // stays here, so its next packet doesn't count as a new connection.
 //
+// ASKED_MACS has a MAC for each slot: where the sandbox last sent a packet of a connection that it opened (firewall/sender).
+//
 // The port is a part of the key: a sandbox that writes a neighbour's address doesn't get that one's connections.
 //
 // The table is a cache of buckets with eight slots. If a bucket is full, a connection that has expired or ended makes room, else one of the
 // port that has most there, the one that was silent longest. So a sandbox that opens many connections evicts its own.
 //
-// CONNECTION_LOG gets a record of each connection that begins. The host saves these, and gives them back to the next engine.
+// CONNECTION_LOG gets a record of each connection that begins, or whose MAC changes. The host saves these, and gives them back to the
+// next engine.
 //
 import {
-  CONNECTION_BEGUN, CONNECTION_LOCAL, CONNECTION_OWNER, CONNECTION_PORTS, CONNECTION_PROTOCOL, CONNECTION_RECORD_LENGTH, CONNECTION_REMOTE,
+  CONNECTION_ASKED, CONNECTION_BEGUN, CONNECTION_LOCAL, CONNECTION_OWNER, CONNECTION_PORTS, CONNECTION_PROTOCOL, CONNECTION_RECORD_LENGTH,
+  CONNECTION_REMOTE,
 } from "../shared/abi";
-import { CONNECTION_LOG, CONNECTION_LOG_LENGTH, CONNECTIONS, CONNECTIONS_LENGTH } from "../shared/layout";
+import { ASKED_MACS, ASKED_MACS_LENGTH, CONNECTION_LOG, CONNECTION_LOG_LENGTH, CONNECTIONS, CONNECTIONS_LENGTH } from "../shared/layout";
 import { CONNECTION_DATAGRAM_S, CONNECTION_ENDED_S, CONNECTION_MAX, CONNECTION_TCP_S, PORT_MAX } from "../shared/limits";
 import { IP_PROTOCOL_TCP } from "../shared/protocol";
 import * as tcp from "../wire/tcp";
@@ -43,6 +47,7 @@ import * as portTable from "../tables/port";
 const SIZE: u32 = 48;
 if (offsetof<Connection>() != 48) ERROR("Connection must be 48 bytes");
 if (CONNECTION_MAX * 48 > CONNECTIONS_LENGTH) ERROR("CONNECTIONS outgrows its region");
+if (CONNECTION_MAX * 8 > ASKED_MACS_LENGTH) ERROR("ASKED_MACS outgrows its region");
 
 const WAYS: u32 = 8;
 const BUCKETS: u32 = CONNECTION_MAX / 8;
@@ -114,8 +119,8 @@ function isExpired(one: Connection): bool {
   return silent > (<u32>one.protocol == <u32>IP_PROTOCOL_TCP ? <u32>CONNECTION_TCP_S : <u32>CONNECTION_DATAGRAM_S);
 }
 
-/** Adds the connection that the last `find` didn't find. `by`: BY_*. */
-export function begin(by: u32): Connection {
+/** Adds the connection that the last `find` didn't find. `by`: BY_*. `asked`: as for `setAsked`. */
+export function begin(by: u32, asked: u64 = 0): Connection {
   const one = place();
   one.localLow = localLow;
   one.localHigh = localHigh;
@@ -127,10 +132,33 @@ export function begin(by: u32): Connection {
   one.state = 0;
   one.seen = clock.seconds();
   one.begun = by;
-  if (logged == CONNECTION_LOG_LENGTH / CONNECTION_RECORD_LENGTH) return one;
+  store<u64>(askedAt(one), asked);
+  log(one);
+  return one;
+}
+
+function log(one: Connection): void {
+  if (logged == CONNECTION_LOG_LENGTH / CONNECTION_RECORD_LENGTH) return;
   write(<usize>CONNECTION_LOG + <usize>(logged * CONNECTION_RECORD_LENGTH), one);
   logged++;
-  return one;
+}
+
+// @ts-ignore: decorator
+@inline function askedAt(one: Connection): usize {
+  return <usize>ASKED_MACS + <usize>(slotOf(one) << 3);
+}
+
+// @ts-ignore: decorator
+@inline export function askedOf(one: Connection): u64 {
+  return load<u64>(askedAt(one));
+}
+
+/** Records the MAC to which the sandbox sends a packet. It changes if the other end's address moves to another station. */
+// @ts-ignore: decorator
+@inline export function setAsked(one: Connection, mac: u64): void {
+  if (askedOf(one) == mac) return;
+  store<u64>(askedAt(one), mac);
+  log(one);
 }
 
 /** Makes room in the bucket of the last search. */
@@ -225,6 +253,7 @@ function write(record: usize, one: Connection): void {
   store<u32>(record, one.ports, CONNECTION_PORTS);
   store<u8>(record, one.protocol, CONNECTION_PROTOCOL);
   store<u8>(record, <u8>one.begun, CONNECTION_BEGUN);
+  store<u64>(record, askedOf(one), CONNECTION_ASKED);
 }
 
 /** How many records CONNECTION_LOG has. */
@@ -250,10 +279,11 @@ export function restore(record: usize): void {
   const known = find(load<u32>(record, CONNECTION_PORTS), load<u8>(record, CONNECTION_PROTOCOL));
   if (known !== null) {
     known.begun = load<u8>(record, CONNECTION_BEGUN);
+    store<u64>(askedAt(known), load<u64>(record, CONNECTION_ASKED));
     return;
   }
   const before = logged;
-  begin(load<u8>(record, CONNECTION_BEGUN));
+  begin(load<u8>(record, CONNECTION_BEGUN), load<u64>(record, CONNECTION_ASKED));
   logged = before; // the host already has it
 }
 

@@ -23,7 +23,7 @@ export const FROM_MEMBER: u32 = 2;
 export const LOOP: u32 = 3;
 /** To another host with members: `mac` is the new destination, and the addresses stay. */
 export const TO_HOST: u32 = 4;
-/** Nothing changes, and the packet may pass (firewall). */
+/** Nothing changes, and the packet may pass (firewall). `mac`: who may send the later fragments to a sandbox with rules about callers. */
 export const AS_IT_IS: u32 = 5;
 
 @unmanaged export class Translation {

@@ -21,8 +21,8 @@
 //
 import { FDB_AGE_S, FDB_ENTRY_LENGTH, FDB_FLAG_HEARD, FDB_FLAG_STATIC, FDB_PORT, FDB_VTEP, PORT_NONE } from "../shared/abi";
 import { COUNTER_FDB_AGED, COUNTER_FDB_LEARNED, COUNTER_FDB_MOVED, COUNTER_FDB_REFUSED } from "../shared/counters";
-import { FDB, FDB_LENGTH } from "../shared/layout";
-import { FDB_SLOTS_DEFAULT, FDB_SLOTS_MAX, SLOTS_PER_CALL } from "../shared/limits";
+import { FDB, FDB_LENGTH, REMOTE_PINS, REMOTE_PINS_LENGTH } from "../shared/layout";
+import { DOMAIN_MAX, FDB_SLOTS_DEFAULT, FDB_SLOTS_MAX, SLOTS_PER_CALL, VTEP_MAX } from "../shared/limits";
 import * as clock from "../core/clock";
 import { add } from "../core/counters";
 import * as table from "../core/hash-table";
@@ -239,11 +239,30 @@ function account(entry: FdbEntry, n: i32): void {
   const domain = domainOf(entry);
   if (entry.flags & FDB_FLAG_STATIC) {
     domain.pinned += n;
+    if (entry.vtep == 0) return;
+    const ofDomain = pinsOfDomain(<u32>(entry.key >> 48));
+    store<i32>(ofDomain, load<i32>(ofDomain) + n);
+    store<i32>(pinsOfVtep(entry.vtep), load<i32>(pinsOfVtep(entry.vtep)) + n);
     return;
   }
   domain.learned += n;
   if (entry.vtep != 0) vteps.at(entry.vtep).learned += n;
   else ports.at(entry.port).learned += n;
+}
+
+if ((DOMAIN_MAX + VTEP_MAX) * 4 > REMOTE_PINS_LENGTH) ERROR("REMOTE_PINS outgrows its region");
+
+function pinsOfDomain(domain: u32): usize {
+  return <usize>REMOTE_PINS + <usize>(domain << 2);
+}
+
+function pinsOfVtep(vtep: u32): usize {
+  return pinsOfDomain(<u32>DOMAIN_MAX + vtep);
+}
+
+/** Reports whether the control plane knows the domain's stations behind the VTEP: both belong to a cluster. */
+export function knowsStations(domain: u32, vtep: u32): bool {
+  return load<i32>(pinsOfDomain(domain)) != 0 && load<i32>(pinsOfVtep(vtep)) != 0;
 }
 
 /** Pins `key` to `port`, or to `vtep` if that isn't 0. Reports false if the table is full. */
@@ -349,5 +368,6 @@ export function reset(wanted: u32): void {
   orphansFrom = slots;
   learnedMax = slots / 16 * 13;
   usedMax = slots / 8 * 7;
+  clear(REMOTE_PINS, REMOTE_PINS_LENGTH);
   clear(FDB, <usize>slots * FDB_ENTRY_LENGTH);
 }

@@ -8,6 +8,7 @@ import {
   DOMAIN_FLAG_FIRST_WORKER,
   DOMAIN_FLAG_FLOOD_GROUPS,
   DOMAIN_FLAG_HAS_VNI,
+  DOMAIN_FLAG_HOST_LISTENS,
   DOMAIN_FLAG_LEARNING,
   DOMAIN_FLAG_OWN_SOURCES,
   DOMAIN_FLAG_PROXY_NEIGHBORS,
@@ -49,6 +50,8 @@ export interface DomainDeclaration {
   readonly encrypted?: boolean;
   /** Sandboxes can't send to the host with another sandbox's address. Absent: only the rules of sandboxes with limits check that. */
   readonly ownSources?: boolean;
+  /** The same, where the host only listens. Unlike with `ownSources`, sandboxes don't believe all addresses that come from it. */
+  readonly hostListens?: boolean;
   /** Multicast goes to all stations. Absent: a group only goes to its members. */
   readonly floodGroups?: boolean;
   readonly fdbLimit: number;
@@ -137,6 +140,7 @@ export const domains: Table<"domains", DomainDeclaration, DomainCalls> = {
       (domain.clampMss ? DOMAIN_FLAG_CLAMP_MSS : 0) |
       (domain.encrypted === true ? DOMAIN_FLAG_ENCRYPTED : 0) |
       (domain.ownSources === true ? DOMAIN_FLAG_OWN_SOURCES : 0) |
+      (domain.hostListens === true ? DOMAIN_FLAG_HOST_LISTENS : 0) |
       (domain.floodGroups === true ? DOMAIN_FLAG_FLOOD_GROUPS : 0) |
       (firstWorkerOnly.has(id) ? DOMAIN_FLAG_FIRST_WORKER : 0) |
       (captured.domains.has(id) ? DOMAIN_FLAG_CAPTURE : 0);

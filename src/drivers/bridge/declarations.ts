@@ -64,6 +64,8 @@ export function bridgeNetwork(network: NetworkRecord): Declaration {
         fdbLimit: options.fdbLimit,
         fdbAgeS: options.fdbAgeS,
         ...(options.snooping ? {} : { floodGroups: true }),
+        // Only advertised sandboxes may be heard on the LAN, and they are known by their addresses.
+        ...(options.discover === null ? {} : { hostListens: true }),
       },
     ],
     ports: [{ kind: "tap", id: port, domain, ...place, isolated: false, isHost: true, cable: true }],
