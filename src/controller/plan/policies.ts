@@ -10,6 +10,7 @@ import type { PolicyRecord } from "../../records/policies.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
+import { withoutFalseDoor } from "./door-name.ts";
 import { type EndpointView, viewEndpoint, viewEndpoints } from "./endpoints.ts";
 
 type Records = Pick<ViewContext, "state" | "drivers"> & Partial<Pick<ViewContext, "cluster">>;
@@ -56,7 +57,8 @@ function kept<K extends object>(
   return station;
 }
 
-function allStations({ state, cluster }: Records, network: NetworkRecord): Station[] {
+function allStations(context: Records, network: NetworkRecord): Station[] {
+  const { state, cluster } = context;
   const endpoints = state.endpointsOfNetwork(network.id);
   const here = endpoints.flatMap((endpoint) => {
     const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
@@ -64,6 +66,7 @@ function allStations({ state, cluster }: Records, network: NetworkRecord): Stati
   });
   const elsewhere = (cluster?.endpointsOf(network.id) ?? [])
     .filter((row) => !isOfHost(row))
+    .map((row) => withoutFalseDoor(context, row))
     .map((row) => ({ station: remoteStation(row, state.services.get(row.member?.service ?? "")), service: row.member?.service }));
   const all = [...here, ...elsewhere];
   const services = endpoints.flatMap((endpoint) => {

@@ -63,3 +63,13 @@ it("leaves the name to users on networks without domains", async () => {
   await start(a, { name: "hub", networks: on("home"), ingress: ["door"] });
   expect(isAllowed(await start(b, { name: "door", networks: on("home") }))).toBe(true);
 });
+
+it("doesn't let it pass a policy for the client door", async () => {
+  const ingress = [{ peers: [{ kind: "sandboxes", selector: { name: "door" } } as const], ports: [] }];
+  await cluster.finish(a.controller.policies.apply("shop", [{ name: "p", subject: { name: "web" }, ingress }], false));
+  await start(a, { name: "web-1", service: "web" });
+  const address = await start(b, { name: "door", networks: on("shop") });
+  expect(isAllowed(address)).toBe(false);
+  await turnDoor("on");
+  expect(isAllowed(address)).toBe(true);
+});
