@@ -73,7 +73,6 @@ import { programState } from "./plan/programs.ts";
 import { attempt } from "./state/commit.ts";
 import { type Context, type ControllerOptions, createContext, type NetworkHold, sleepWarning } from "./state/context.ts";
 import type { Caller, Destination, Refused } from "./state/refusals.ts";
-import { learnRights } from "./state/rights.ts";
 import { State } from "./state/state.ts";
 import type { DoorHost, Sizes, Sleeper, UpdateSandboxRequest } from "./types.ts";
 import { followBandwidths } from "./upkeep/bandwidth.ts";
@@ -333,7 +332,6 @@ const ENGINES = {
   holderOf,
   refuseOtherOptions,
   requireGateway,
-  learnRights,
   /** Makes `hold` report which networks an engine still needs. */
   holdNetworks: ({ networkHolds }: Context, hold: (network: NetworkRecord) => NetworkHold | null): void => void networkHolds.push(hold),
   /** Keeps this host from joining the networks for which `isRouteless` returns true, unless a user asks for it. */

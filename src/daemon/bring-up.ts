@@ -19,6 +19,7 @@ import type { PodLabels } from "../cni/cni.ts";
 import { DOCKER_PLUGIN, flowsPath, openNamesPath, RELAY_MBIT_MANAGER } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import { type CnmController, openController } from "../controller/controller.ts";
+import type { ContainerRights } from "../controller/state/rights.ts";
 import { parseEntryAhead } from "../controller/state/state.ts";
 import { RECONCILE_INTERVAL_MS } from "../controller/upkeep/pools.ts";
 import { WeftDatapath } from "../datapath/datapath.ts";
@@ -62,6 +63,7 @@ import { sandboxesOf } from "./fault-hosts.ts";
 import type { OpenNode } from "./kubernetes.ts";
 import { startLan } from "./lan.ts";
 import { outside, ROOTLESS } from "./outside.ts";
+import { containerRights } from "./rights.ts";
 import { hasPasta, hostAddresses } from "./rootless.ts";
 import { startSleep } from "./sleep.ts";
 import { lockStateDir, makeStateDir, takeStateDir } from "./state-dir.ts";
@@ -91,6 +93,7 @@ export interface Startup {
 }
 
 interface Subsystems {
+  readonly rights: ContainerRights;
   readonly host: HostWatch;
   readonly store: Store;
   readonly datapath: WeftDatapath;
@@ -153,7 +156,8 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   const keys = await startKeys(startup, store, datapath, underlay, cluster);
   const kubernetes: OpenNode | null = await openNode(startup, store, datapath, cluster, underlay);
   const view = kubernetes?.view ?? cluster;
-  const controller = await startController(startup, { host, store, datapath, faults, names, nat, keys, cluster: view, underlay });
+  const rights = containerRights(config, kubernetes?.node);
+  const controller = await startController(startup, { host, store, datapath, faults, names, nat, keys, cluster: view, underlay, rights });
   faults.follow(sandboxesOf(controller, cluster, () => config.nodeName));
   await startUpkeep(startup, controller, nat, host);
   teardown.push("sleeping services", startSleep(config.stateDir, log, store, controller, datapath));

@@ -15,7 +15,6 @@ import type { Faults } from "../faults/faults.ts";
 import type { Keys } from "../keys/service.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
 import { isHiddenFromHost, sharesMountsWithHost } from "../netns/host.ts";
-import { containerRights } from "./rights.ts";
 import type { Teardown } from "./teardown.ts";
 import type { HostUnderlay } from "./underlay.ts";
 
@@ -32,7 +31,7 @@ export interface Served {
   readonly inheritedFd: number | null;
   readonly underlay: Pick<HostUnderlay, "warning">;
   /** Undefined: this host isn't a Kubernetes node. */
-  readonly kubernetes: Pick<KubernetesNode, "warnings" | "netAdminRisk"> | undefined;
+  readonly kubernetes: Pick<KubernetesNode, "warnings"> | undefined;
   /** Information for clients that isn't available here. */
   readonly facts: Pick<NodeFacts, "startedAt" | "stopping" | "flushDns" | "refreshWarnings">;
 }
@@ -86,8 +85,6 @@ export async function serve({
   facts,
   kubernetes,
 }: Served): Promise<ApiServer> {
-  // Before any engine or client can ask for an interface.
-  controller.engines.learnRights(containerRights(config, kubernetes));
   let vethWarnings: readonly string[] = [];
   const handlers = allHandlers(controller, datapath, keys, cluster, faults, doors, {
     version: VERSION,

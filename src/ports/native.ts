@@ -277,6 +277,8 @@ export interface Native {
   reportDepartures(fd: number): void;
   /** Ends that, and leaves the host's interfaces as they were. */
   releaseUplinks(): Promise<void>;
+  /** Reports whether netlink requests in a namespace can name one of the others. Those that don't exist are skipped. */
+  hasNamespaceId(namespace: string, others: string[]): Promise<boolean>;
   /** Connects a sandbox's interface by a cable. Null: it is a TAP, or missing and `create` is false. */
   openCable(options: CableOptions, settings: LinkSettings): Promise<{ index: number; fd: number | null } | null>;
   /** Does the same for many. Null also where it failed. */

@@ -118,3 +118,12 @@ test("`weft status` warns while a program with NET_ADMIN has a veth, and the rem
   await lab.wire([renewed, "other"], [await lab.host("engine"), "other"]);
   expect(await warnings()).toEqual([expect.stringMatching(/in sandbox old has NET_ADMIN, .* a veth that isn't Weft's: create it again/)]);
 });
+
+test("it also warns after an interface was moved from there to the host, as Docker does when it disconnects a container", async () => {
+  await lab.endPrograms();
+  const left = await given("left");
+  await resident(left, ...limitedTo("net_admin"));
+  expect(await warnings()).toEqual([]);
+  await left.ip(`tuntap add back mode tap\nlink set back netns ${daemon.pid}`);
+  expect(await warnings()).toEqual([expect.stringMatching(/in sandbox left has NET_ADMIN, .* an interface that it had earlier: remove/)]);
+});

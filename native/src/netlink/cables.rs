@@ -6,12 +6,16 @@
 use std::fs::File;
 use std::os::fd::AsRawFd;
 
+use napi::Env;
+use napi::bindgen_prelude::Object;
+use napi_derive::napi;
 use nix::errno::Errno;
 
 use super::links::{self, IFLA_INFO_DATA, IFLA_INFO_KIND};
 use super::socket::Netlink;
 use super::wire::{Request, attribute, attributes, messages, nested, text_of, u16_at, u32_at};
 use crate::node::error::SystemResult;
+use crate::node::visit::in_namespace;
 
 const VETH: &str = "veth";
 /// linux/veth.h
@@ -23,6 +27,7 @@ const IFLA_LINK_NETNSID: u16 = 37;
 const RTM_GETNSID: u16 = 90;
 const NETNSA_NSID: u16 = 1;
 const NETNSA_FD: u16 = 3;
+const NOT_ASSIGNED: u32 = u32::MAX;
 /// struct rtgenmsg, padded.
 const NAMESPACE_BODY_BYTES: usize = 4;
 /// linux/rtnetlink.h: RTNLGRP_LINK
@@ -66,6 +71,18 @@ fn end_of(netlink: &mut Netlink, request: Request, cables: &File, object: &str) 
         return Ok(End::Other);
     };
     Ok(if number_of(netlink, cables, object)? == Some(place) { End::Cable(index) } else { End::Other })
+}
+
+/// Reports whether a namespace has a number for one of the others, by which netlink requests there can name it.
+#[napi(catch_unwind)]
+pub fn has_namespace_id(env: &Env, namespace: String, others: Vec<String>) -> napi::Result<Object<'_>> {
+    in_namespace(env, Some(namespace), move |place| {
+        let netlink = &mut Netlink::open()?;
+        let files = others.iter().filter_map(|path| File::open(path).ok());
+        // The file of a namespace that is gone is an ordinary one, which the kernel refuses.
+        let mut numbers = files.filter_map(|file| number_of(netlink, &file, &place.object("")).ok().flatten());
+        Ok(numbers.any(|number| number != NOT_ASSIGNED))
+    })
 }
 
 /// The number by which the calling thread's namespace knows another one.

@@ -5,8 +5,7 @@
 // them, and go on to every namespace that they lead to. A TAP leads nowhere. So a namespace only gets a veth if Weft knows that nothing in
 // it can have NET_ADMIN.
 //
-// Nothing is stored. The answer only matters when an interface is created, and an existing one keeps its kind. A daemon that hasn't asked
-// the container's engine yet creates TAPs.
+// Nothing is stored. The answer only matters when an interface is created, and an existing one keeps its kind.
 import type { Declaration, PortDeclaration } from "../../datapath/declarations.ts";
 import type { EndpointRecord, SandboxRecord } from "../../records/records.ts";
 import { type HasRights, rightsOf } from "../state/rights.ts";

@@ -39,6 +39,7 @@ import { MemberEvents } from "./member-events.ts";
 import { MemberWatch, type MemberWatchOptions } from "./members.ts";
 import { OVER_SHARE, OverShare } from "./over-share.ts";
 import { type Caller, type Destination, Refusals } from "./refusals.ts";
+import type { HasRights } from "./rights.ts";
 import type { State, StoredRecords } from "./state.ts";
 
 export type ControllerLog = (
@@ -67,7 +68,7 @@ export interface FaultPlan {
   declaration(placed: () => readonly PlacedStation[]): Declaration | null;
 }
 
-export interface ControllerOptions {
+export interface ControllerOptions extends HasRights {
   readonly store: Store;
   readonly datapath: Datapath & Pick<DatapathService, "dumpBackends" | "dumpRemotes" | "adoptConnections" | "freeRules" | "isLimited">;
   readonly namespaces: NetworkNamespaces;
@@ -180,7 +181,7 @@ class RunningPrograms extends Map<Id, ProgramRecord> {
 }
 
 /** What views can use: it answers, and changes nothing. */
-export interface ViewContext {
+export interface ViewContext extends HasRights {
   readonly state: StoredRecords;
   readonly drivers: Drivers;
   /** Ids of objects that are stored but not applied yet. Their names and addresses are in use, but calls don't show them. */

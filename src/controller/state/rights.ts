@@ -1,6 +1,5 @@
 // What a controller knows about the capabilities of programs in namespaces that Weft hasn't created (plan/veths.ts).
 import type { SandboxRecord } from "../../records/records.ts";
-import type { ViewContext } from "./context.ts";
 
 export interface ContainerRights {
   /** Whether the administrator trusts all of them. */
@@ -11,16 +10,21 @@ export interface ContainerRights {
   netAdmins(inodes: readonly number[]): ReadonlyMap<number, number>;
   /** The MACs of the veths in a namespace. */
   vethMacs(namespacePath: string): Promise<readonly string[]>;
+  /** Reports whether a namespace has an id for the host's, or for that of the veths' other ends. It keeps them after its veths are gone. */
+  leadsToHost(namespacePath: string): Promise<boolean>;
 }
 
-export type HasRights = Pick<ViewContext, "namespaces">;
+export interface HasRights {
+  /** Absent: no container gets a veth. */
+  readonly rights?: ContainerRights;
+}
 
-const UNKNOWN: ContainerRights = { areTrusted: false, riskOf: () => undefined, netAdmins: () => new Map(), vethMacs: async () => [] };
+const UNKNOWN: ContainerRights = {
+  areTrusted: false,
+  riskOf: () => undefined,
+  netAdmins: () => new Map(),
+  vethMacs: async () => [],
+  leadsToHost: async () => false,
+};
 
-/** By the namespaces that they are about, which all contexts of a controller have in common. */
-const learned = new WeakMap<object, ContainerRights>();
-
-export const rightsOf = ({ namespaces }: HasRights): ContainerRights => learned.get(namespaces) ?? UNKNOWN;
-
-/** Until this is called, no container gets a veth. */
-export const learnRights = ({ namespaces }: HasRights, rights: ContainerRights): void => void learned.set(namespaces, rights);
+export const rightsOf = ({ rights }: HasRights): ContainerRights => rights ?? UNKNOWN;

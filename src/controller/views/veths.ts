@@ -40,6 +40,13 @@ export async function vethWarnings(context: ViewContext): Promise<readonly strin
     if (pid === undefined || stackInode(context, sandbox) === null) return [];
     const { own, foreign } = await countVeths(context, sandbox);
     const danger = `process ${pid} in sandbox ${sandbox.name} has NET_ADMIN, and can reach all networks of this host through`;
+    if (own + foreign === 0) {
+      // It has deleted its veth, or Docker has moved an interface back to the host.
+      const isOpen = await rightsOf(context)
+        .leadsToHost(sandbox.namespacePath)
+        .catch(() => false);
+      return isOpen ? [`${danger} an interface that it had earlier: ${replacement(sandbox)}`] : [];
+    }
     return [
       ...(own === 0 ? [] : [`${danger} the sandbox's veth: ${replacement(sandbox)}`]),
       ...(foreign === 0 ? [] : [`${danger} a veth that isn't Weft's: ${withoutForeign(sandbox)}`]),
