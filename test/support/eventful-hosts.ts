@@ -60,6 +60,8 @@ export class Machine {
 
   async plugUnderlay(): Promise<void> {
     await this.#lab.wire([this.host, "up0", ...this.#underlay], [this.#link, this.name], MTU_BYTES);
+    // With another MAC each time, the other host could send to the former one until its ARP entry expires.
+    await this.host.ip(`link set up0 address 02:00:00:00:00:${this.#lan}`);
     await this.#link.ip(`link set dev ${this.name} master br0`);
   }
 
