@@ -1,4 +1,4 @@
-// Turns a list of allowed words into the engine's rules. Names lead to rules when they are looked up (open-names.ts).
+// Turns a list of allowed words into the engine's rules. Names outside lead to rules when they are looked up (open-names.ts).
 import { RULE_LIST_CALLERS, RULE_LISTS } from "../../wasm/shared/abi.ts";
 import type { RuleDeclaration } from "../datapath/declarations.ts";
 import { type Address, addressBits, parseAddress } from "../net/address.ts";

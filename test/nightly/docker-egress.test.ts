@@ -88,6 +88,16 @@ it("reach what the option names once they have asked for it", async () => {
   await host.weft("network", "rm", "cell");
 });
 
+it("reach a container that the option names by its other alias, without asking for the listed name", async () => {
+  await host.docker("network", "create", "-d", "weft", "--subnet", "10.85.0.0/24", "-o", "weft.egress=db", "agents");
+  await host.docker("start", "store", "--network", "agents", "--network-alias", "db", "--network-alias", "database");
+  for (const name of ["other", "agent"]) await host.docker("start", name, "--network", "agents");
+  await eventually("the aliases are known", async () => (await ping("agent", "database")) === 0);
+  expect(await ping("agent", "other")).toBe(1);
+  for (const name of ["agent", "other", "store"]) await host.docker("remove", name);
+  await host.docker("network", "rm", "agents");
+});
+
 it("don't leave by Docker's bridge", async () => {
   const refused = await host.try("network", "create", "-d", "weft", "-o", "weft.egress=none", "-o", "weft.gateway=false", "agents");
   expect(refused.stderr).toMatch(/conflicting options: weft.egress and weft.gateway=false/);

@@ -24,11 +24,10 @@ afterAll(() => lab.dispose());
 
 const LOST = "100% packet loss";
 
-it("gets its address, and reaches what it may, once it has asked for the name", async () => {
+it("gets its address, and reaches what it may, without asking for the name", async () => {
   expect(await askForAddresses(lab, machine)).toContain("ip=10.62.0.9/24");
-  expect(await machine.run("ping -c 1 -W 1 10.62.0.3 || true")).toContain(LOST);
-  expect((await machine.run("dig +short @169.254.53.53 web")).trim()).toBe("10.62.0.3");
   expect(await machine.run("ping -c 3 -i 0.2 10.62.0.3")).toContain(" 0% packet loss");
+  expect((await machine.run("dig +short @169.254.53.53 web")).trim()).toBe("10.62.0.3");
   for (const address of ["10.62.0.4", "10.62.0.1"]) expect(await machine.run(`ping -c 1 -W 1 ${address} || true`)).toContain(LOST);
 });
 

@@ -9,7 +9,7 @@ import type { Id, SandboxRecord } from "../../records/records.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { belongsTo, nameRules, opensName } from "../plan/limits.ts";
 import type { ApplyContext } from "../state/context.ts";
-import { endpointOwner, nameOwner } from "../state/declared.ts";
+import { endpointOwner, nameOwner, neighboursOwner } from "../state/declared.ts";
 import { allInUse, excess, OverShare, oldest } from "./name-shares.ts";
 import { settleOwners } from "./settle.ts";
 
@@ -71,7 +71,7 @@ export async function openListed(
   const words = egress.filter((word) => before.egress?.includes(word) !== true);
   const listed = words.length === 0 ? [] : readEgress(words).flatMap((one) => (one.kind === "name" && !one.below ? one.name : []));
   if (listed.length === 0 || names.lookUp === undefined) return;
-  const held = state.endpointsOfSandbox(id).map((endpoint) => endpointOwner(endpoint.id));
+  const held = state.endpointsOfSandbox(id).flatMap((endpoint) => [endpointOwner(endpoint.id), neighboursOwner(endpoint.id)]);
   for (const owner of held) inputs.held.add(owner);
   const looked = names
     .lookUp(id, listed)

@@ -71,7 +71,7 @@ function ofSandbox(direction: Direction, sandbox: Limited): readonly Allowed[] |
 }
 
 /** The lists that count for an endpoint's sandbox there. None: it may send to all addresses, or accept connections from all. */
-function listsOf(context: Records, sandbox: Limited, { network }: Pick<EndpointView, "network">, direction = EGRESS): List[] {
+export function listsOf(context: Records, sandbox: Limited, { network }: Pick<EndpointView, "network">, direction = EGRESS): List[] {
   const networks = isEgress(network) ? viewEndpoints(context, sandbox).map((one) => one.network) : [network];
   const ofNetworks = networks.map((one) => ofNetwork(direction, one)).filter((allowed) => allowed !== null);
   const own = ofSandbox(direction, sandbox);
@@ -265,7 +265,7 @@ export const belongsTo = (context: Records & Pick<ViewContext, "cluster">, sandb
   // A name can end with that of its network: db.shop.
   [name, name.replace(/\.[^.]*$/, "")].some((one) => addressesOfCaller(context, sandbox, one).includes(address));
 
-const withoutDuplicates = (rules: readonly RuleDeclaration[]): RuleDeclaration[] => [
+export const withoutDuplicates = (rules: readonly RuleDeclaration[]): RuleDeclaration[] => [
   ...new Map(rules.map((rule) => [JSON.stringify(rule), rule])).values(),
 ];
 

@@ -17,6 +17,7 @@ import { viewEndpoint } from "./endpoints.ts";
 import { placedStations } from "./faults.ts";
 import { callerRules, endpointDeclaration, isLimited, nameRules } from "./limits.ts";
 import { linkDeclaration } from "./link-ports.ts";
+import { neighbourDeclaration } from "./neighbours.ts";
 import { hasHostOwners, networkDeclaration, otherHostDeclaration } from "./networks.ts";
 import { groupDeclaration, needsGroups } from "./policies.ts";
 import { withSafeInterfaces } from "./veths.ts";
@@ -60,6 +61,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
       return rules.length === 0 ? null : { rules };
     }),
   },
+  neighbours: { of: ENDPOINT_PREFIX, declare: ofEndpoint(neighbourDeclaration) },
   links: { of: ENDPOINT_PREFIX, declare: ofEndpoint(linkDeclaration) },
   resets: { of: ENDPOINT_PREFIX, declare: ofEndpoint(doorResetDeclaration) },
   // The addresses of sandboxes that the network's policies name.
@@ -132,7 +134,7 @@ export function isGone({ cluster, openNames, state }: Pick<PlanContext, "cluster
 }
 
 /** Reports whether the owner's rules say who may talk to whom. */
-export const hasRules = (owner: string): boolean => /^(endpoint|callers|policies|names)\//.test(owner);
+export const hasRules = (owner: string): boolean => /^(endpoint|callers|neighbours|policies|names)\//.test(owner);
 
 /** Each address of a name has an owner, so one more costs the same however many there are. */
 const nameDeclaration = (context: PlanContext, id: Id, name: string, address: string): Declaration | null =>

@@ -53,6 +53,7 @@ export const networkOwner = (id: Id): string => `network/${id}`;
 export const endpointOwner = (id: Id): string => `endpoint/${id}`;
 export const serviceOwner = (id: Id): string => `service/${id}`;
 export const groupOwner = (network: Id): string => `policies/${network}`;
+export const neighboursOwner = (endpoint: Id): string => `neighbours/${endpoint}`;
 export const FAULTS = "faults";
 const NAMES = "names/";
 /** For an address that an endpoint can reach because of a name. */
