@@ -204,6 +204,8 @@ export class Cluster implements ClusterView, ClusterAdmin {
 
   async #openMember(membership: Membership): Promise<Member> {
     const member = await Member.open(this.#options, membership, this.#events);
+    // A member that restarts, for example at a new address, still knows when it last heard from a manager.
+    if (member.session !== null) member.session.currentAt = this.#member?.session?.currentAt ?? "";
     this.#formerGeneration = this.generation + 1;
     this.#member = member;
     return member;
@@ -283,7 +285,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     if (this.#member === null) return this.#damage === null ? [] : null;
     // The copy on disk may be older than what this host has stored since. Only a manager knows what was removed.
     const { replica, session } = this.#member;
-    return session?.currentAt === "" ? null : [...replica.networks.values()];
+    return session?.isConfirmed === false ? null : [...replica.networks.values()];
   }
 
   isGone(id: Id): boolean {

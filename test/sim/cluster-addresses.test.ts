@@ -90,6 +90,47 @@ describe.each([
   });
 });
 
+describe("a worker that is cut off at a new address", () => {
+  let host: SimHost;
+  let heardAt: string;
+
+  beforeEach(async () => {
+    await begin(false);
+    host = hosts[1]!;
+    heardAt = host.cluster!.status().currentAt;
+    hosts[0]!.crash();
+    host.move(null);
+    await world.time.pass(60_000);
+    expect(moves(host)).toHaveLength(1);
+  });
+
+  it("still knows when it last heard from a manager", () => {
+    expect(heardAt).not.toBe("");
+    expect(host.cluster!.status()).toMatchObject({ state: "cut-off", currentAt: heardAt });
+    // Only a manager can tell which networks were removed in the meantime.
+    expect(host.cluster!.networks()).toBeNull();
+  });
+
+  it("doesn't call its old address a manager in warnings", async () => {
+    const warnings = new Set<string>();
+    for (let second = 0; second < 60; second++) {
+      await world.time.pass(1000);
+      for (const warning of host.cluster!.status().warnings) warnings.add(warning);
+    }
+    expect([...warnings].join()).toContain(hosts[0]!.address);
+    expect([...warnings].join()).not.toContain(host.address);
+  });
+
+  it("doesn't call its old address a manager in errors", async () => {
+    const request = host.cluster!.claimRanges("a network", []);
+    const { message } = await world.finish(
+      "the request",
+      request.then(() => new Error("answered")).catch((error: Error) => error),
+    );
+    expect(message).toContain(`check that one of ${hosts[0]!.address}:7946 is running`);
+  });
+});
+
 it("leaves the address of another card that an earlier version has kept", async () => {
   await begin(false);
   const host = hosts[1]!;

@@ -190,6 +190,11 @@ export class Member {
     return placesOf({ addresses: this.membership.self.addresses, clusterPort: this.#options.clusterPort });
   }
 
+  /** The places in this host's row that it has left. */
+  get #formerPlaces(): readonly string[] {
+    return this.node === undefined ? [] : placesOf(this.node).filter((place) => !this.#ownPlaces.includes(place));
+  }
+
   /** Which rows this host has, for others that look for the serving manager. */
   get standing(): Standing {
     const { store, revision } = this.replica;
@@ -204,11 +209,14 @@ export class Member {
       managers: () => {
         const own = this.#ownPlaces;
         // A manager may have got this host's old address while both were off.
-        const former = this.node === undefined ? [] : placesOf(this.node);
-        const known = new Set([...this.#search.found, ...this.managerAddresses, ...managers, ...former]);
+        const known = new Set([...this.#search.found, ...this.managerAddresses, ...managers, ...this.#formerPlaces]);
         const others = [...known].filter((place) => !own.includes(place));
         return this.shared?.manager ? [...this.#moved, ...own, ...others] : others;
       },
+      isGuess: (place) =>
+        this.#formerPlaces.includes(place) &&
+        !managers.includes(place) &&
+        ![...this.replica.managers.values()].some((node) => node.id !== self.id && placesOf(node).includes(place)),
       connect: async (place) => {
         const session = Buffer.from(randomBytes(SESSION_BYTES)).toString("hex");
         const own = this.#ownPlaces.includes(place) ? this.shared?.manager : null;

@@ -13,6 +13,8 @@ export interface SessionOptions {
   readonly replica: Replica;
   /** Where managers can be reached, the preferred place first: "192.0.2.1:7946". */
   readonly managers: () => readonly string[];
+  /** Reports whether a place in `managers` is only this host's old one. That nothing answers there says nothing about the managers. */
+  readonly isGuess?: (place: string) => boolean;
   readonly connect: (manager: string) => Promise<Connection>;
   /** This host's current description. */
   readonly describe: () => Omit<FollowRequest, "store" | "revision" | "isWhole" | "wantsPart" | "part">;
@@ -69,8 +71,10 @@ export class Session {
   #tried = "";
   /** The manager that this host follows, as written in `managers`; empty: none. */
   follows = "";
-  /** When a manager last confirmed the copy; empty: never. */
+  /** When a manager last confirmed the copy, in this session or the one before it; empty: not since the daemon started. */
   currentAt = "";
+  /** Whether a manager has confirmed the copy in this session. */
+  isConfirmed = false;
   /** Why this host left the last manager; null: it didn't. */
   trouble: WeftError | null = null;
 
@@ -141,7 +145,9 @@ export class Session {
   }
 
   #unreachable(): WeftError {
-    const names = this.#options.managers().join(", ");
+    const all = this.#options.managers();
+    const known = all.filter((place) => !this.#options.isGuess?.(place));
+    const names = (known.length > 0 ? known : all).join(", ");
     const since = this.currentAt === "" ? "" : ` since ${this.currentAt}`;
     const reason = this.trouble === null ? "" : ` (${this.trouble.message})`;
     return unavailable(
@@ -199,6 +205,10 @@ export class Session {
     if (this.state === "removed" && !isRemoved) return;
     const isNew = this.#reasons.get(manager) !== error.message;
     this.#reasons.set(manager, error.message);
+    if (isUnavailable(error) && this.#options.isGuess?.(manager)) {
+      if (isNew) log("info", "no manager accepts this host at its old address", { place: manager, error: error.message });
+      return;
+    }
     this.trouble = error instanceof WeftError ? error : unavailable(error.message);
     if (isRemoved && this.state !== "removed") {
       this.state = "removed";
@@ -239,6 +249,7 @@ export class Session {
         if (this.#connection === null && part !== null && next.value.part === undefined && !next.value.complete) return;
         const changes = replica.apply(next.value);
         this.currentAt = nowIso();
+        this.isConfirmed = true;
         applied(next.value, changes);
         if (this.#connection !== null) continue;
         this.#connection = connection;
@@ -262,6 +273,7 @@ export class Session {
   }
 }
 
+const isUnavailable = (error: unknown): boolean => !(error instanceof WeftError) || error.code === "UNAVAILABLE";
 const isRemoval = (error: unknown): boolean => error instanceof WeftError && error.code === "PERMISSION_DENIED";
 
 async function beforeSilence<T>(next: Promise<T>, manager: string, timers: Timers): Promise<T> {
