@@ -83,3 +83,16 @@ test("`weft status` warns of a network that can't be restored, until it works", 
   expect(await daemon.must("status")).not.toContain("doesn't work");
   expect(await host.ping("10.84.0.11")).toBe(3);
 });
+
+test("and of a sandbox's interface that can't be restored, until the sandbox is removed", async () => {
+  const box = await daemon.enter("box");
+  await daemon.sigterm();
+  await box.ip("link delete eth0\nlink add eth0 type bridge");
+  await daemon.start();
+  // Anything that makes the daemon try again.
+  await daemon.must("sandbox", "create", "--network", "lab", "other");
+  await daemon.must("audit");
+  expect(await daemon.must("status")).toMatch(/the interface of box on network lab doesn't work on this host: cannot open interface eth0/);
+  await daemon.must("rm", "-f", "box");
+  expect(await daemon.must("status")).not.toContain("doesn't work");
+});

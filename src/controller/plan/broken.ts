@@ -1,7 +1,7 @@
 // Warnings about networks and interfaces that are stored, but that the host has refused, for example when the daemon started.
 import type { Id } from "../../records/records.ts";
 import type { Context } from "../state/context.ts";
-import { endpointOwner, networkOwner } from "../state/declared.ts";
+import { networkOwner } from "../state/declared.ts";
 
 /** The key of the warning about a network whose interface couldn't be configured. */
 export const brokenWarning = (network: Id): string => `broken/${network}`;
@@ -10,17 +10,20 @@ export const brokenText = (what: string, { message }: Error, remedy = "Fix that,
   `${what} doesn't work on this host: ${message}. ${remedy}`;
 
 /** Those that the data path has refused. A network's warning also stands for its sandboxes. */
-export function brokenWarnings({ declared, state }: Pick<Context, "declared" | "state">): string[] {
-  return [...declared.errors].flatMap(([owner, error]) => {
-    if (declared.has(owner)) return []; // it keeps what it had
-    const id = owner.slice(owner.indexOf("/") + 1);
-    const endpoint = owner === endpointOwner(id) ? state.endpoints.get(id) : undefined;
-    const network = state.networks.get(endpoint?.networkId ?? id);
-    if (network === undefined) return [];
-    if (owner === networkOwner(id)) return [brokenText(`network ${network.name}`, error)];
-    const sandbox = state.sandboxes.get(endpoint?.sandboxId ?? "");
-    if (sandbox === undefined || declared.errors.has(networkOwner(network.id))) return [];
-    const remedy = endpoint?.guest === undefined ? undefined : "Restart the container";
-    return [brokenText(`the interface of ${sandbox.name} on network ${network.name}`, error, remedy)];
+export function brokenWarnings({ absent, declared, state }: Pick<Context, "absent" | "declared" | "state">): string[] {
+  // A network that is declared keeps what it had.
+  const errorOf = (network: Id): Error | undefined =>
+    declared.has(networkOwner(network)) ? undefined : declared.errors.get(networkOwner(network));
+  const networks = [...state.networks.values()].flatMap(({ id, name }) => {
+    const error = errorOf(id);
+    return error === undefined ? [] : [brokenText(`network ${name}`, error)];
   });
+  const interfaces = [...declared.unrestored].flatMap(([id, error]) => {
+    const endpoint = state.endpoints.get(id);
+    const sandbox = state.sandboxes.get(endpoint?.sandboxId ?? "");
+    if (endpoint === undefined || sandbox === undefined || !absent.has(id) || errorOf(endpoint.networkId) !== undefined) return [];
+    const what = `the interface of ${sandbox.name} on network ${state.networks.get(endpoint.networkId)?.name}`;
+    return [brokenText(what, error, endpoint.guest === undefined ? undefined : "Restart the container")];
+  });
+  return [...networks, ...interfaces];
 }

@@ -12,6 +12,8 @@ export interface Declared {
 export class DeclaredOwners extends Map<string, Declared> {
   /** Why owners don't have what they need. They keep what they had. */
   readonly errors = new Map<string, Error>();
+  /** Why endpoints got no interface when the daemon started. They count as absent from then on, so they have no error. */
+  readonly unrestored = new Map<Id, Error>();
   /** The owners of names' addresses (`nameOwner`) at each endpoint, with the number of their rules. */
   readonly #names = new Map<Id, { rules: number; readonly owners: Set<string> }>();
 

@@ -164,7 +164,12 @@ async function declareStored(context: Context, missing: readonly SandboxRecord[]
   const refused = (owner: string, error: Error): void => void failures.all.push({ what: `${owner}, an endpoint of another host`, error });
   const failed = await settleAll(context, { remote, refused });
   for (const [owner, error] of failed) failures.all.push({ what: describe(context, owner), error });
-  for (const id of state.endpoints.keys()) if (failed.has(endpointOwner(id))) absent.set(id, true);
+  for (const id of state.endpoints.keys()) {
+    const error = failed.get(endpointOwner(id));
+    if (error === undefined) continue;
+    absent.set(id, true);
+    context.declared.unrestored.set(id, error);
+  }
   return failed;
 }
 
