@@ -49,7 +49,7 @@ export async function vethWarnings(context: ViewContext): Promise<readonly strin
     }
     return [
       ...(own === 0 ? [] : [`${danger} the sandbox's veth: ${replacement(sandbox)}`]),
-      ...(foreign === 0 ? [] : [`${danger} a veth that isn't Weft's: ${withoutForeign(sandbox)}`]),
+      ...(foreign === 0 ? [] : [`${danger} a veth that isn't Weft's: ${withoutForeign(context, sandbox)}`]),
     ];
   });
   return (await Promise.all(warnings)).flat();
@@ -61,5 +61,9 @@ function replacement({ engine, name }: SandboxRecord): string {
   return engine === undefined ? "remove the sandbox and its namespace, and create both again" : "create the container or pod again";
 }
 
-const withoutForeign = ({ engine }: SandboxRecord): string =>
-  `create it again, only on Weft's networks${engine === "docker" ? " with the option weft.gateway=true" : ""}, or without NET_ADMIN`;
+function withoutForeign({ state }: ViewContext, { engine, id }: SandboxRecord): string {
+  if (engine !== "docker") return "create it again, only on Weft's networks, or without NET_ADMIN";
+  // Docker's containers on macvlan always get its bridge, too.
+  const isOnMacvlan = state.endpointsOfSandbox(id).some(({ networkId }) => state.networks.get(networkId)?.driver === "macvlan");
+  return `create it again, ${isOnMacvlan ? "on ipvlan instead of macvlan" : "only on Weft's networks with the option weft.gateway=true"}, or without NET_ADMIN`;
+}
