@@ -8,7 +8,6 @@ import type { Reflector } from "../discovery/reflector.ts";
 import { readSides } from "../discovery/sides.ts";
 import type { ChangingHost } from "../host/host-watch.ts";
 import { LanProber } from "../ipam/probe/prober.ts";
-import { lanSockets } from "../ports/lan-sockets.ts";
 import { native } from "../ports/native.ts";
 import { ENDPOINT_PREFIX, NETWORK_PREFIX, SANDBOX_PREFIX, SERVICE_PREFIX } from "../store/keys.ts";
 import type { Store } from "../store/store.ts";
@@ -23,7 +22,7 @@ export function startLan(log: Logger, store: Store, host: ChangingHost, { lan }:
   const failed = (error: Error): void => log.error({ err: error }, "cannot follow what sandboxes have from the LAN");
   const leases = repeat(() => lan.renewLeases(), LEASES_MS, failed);
 
-  const watch = lan.probeWith(new LanProber(lanSockets()));
+  const watch = lan.probeWith(new LanProber(native()));
   const conflicts = host.follow(["links", "addresses"], "the addresses of sandboxes on the LAN", () => watch.check(), PAUSE_MS);
   const doubts = repeat(async () => watch.doubtWarnings() && conflicts.cause(), CONFLICTS_MS, failed);
 
@@ -34,7 +33,7 @@ export function startLan(log: Logger, store: Store, host: ChangingHost, { lan }:
   let reflector: Reflector | undefined;
   const reflect = async (): Promise<void> => {
     if (reflector === undefined && lan.discoveringNetworks().length === 0) return;
-    reflector ??= new (await import("../discovery/reflector.ts")).Reflector(lanSockets());
+    reflector ??= new (await import("../discovery/reflector.ts")).Reflector(native());
     const networks = lan.discoveringNetworks();
     lan.warnOfDiscovery(await reflector.follow(networks, networks.length === 0 ? [] : await readSides(native())));
   };

@@ -11,7 +11,7 @@ import type { DiscoveringNetwork, DiscoveringSandbox } from "../controller/views
 import { type Address, addressRange, type Family, formatAddress, sameAddress, tryParseAddress } from "../net/address.ts";
 import { containsAddress } from "../net/prefix.ts";
 import { ANYWHERE } from "../net/text.ts";
-import type { LanSockets } from "../ports/lan-sockets.ts";
+import type { Native } from "../ports/native.ts";
 import { MDNS } from "./mdns.ts";
 import type { Protocol, Translation } from "./protocol.ts";
 import { addressesOf, groupOn, openSocket, type Side } from "./sides.ts";
@@ -49,7 +49,7 @@ const keyOf = ({ name, index, addresses }: Side, protocol: Protocol, family: Fam
   `${name} ${index} ${addresses.join()} ${protocol.name} ${family}`;
 
 export class Reflector {
-  readonly #native: Pick<LanSockets, "openDiscovery">;
+  readonly #native: Pick<Native, "openDiscovery">;
   /** Of advertised sandboxes, by their MACs. */
   readonly #instances = new Map<string, Translation["instances"]>();
   readonly #ears = new Map<string, Ear>();
@@ -59,7 +59,7 @@ export class Reflector {
   #sides: readonly Side[] = [];
   #networks: readonly DiscoveringNetwork[] = [];
 
-  constructor(native: Pick<LanSockets, "openDiscovery">) {
+  constructor(native: Pick<Native, "openDiscovery">) {
     this.#native = native;
   }
 

@@ -4,7 +4,6 @@ import { once } from "node:events";
 import type { Family } from "../net/address.ts";
 import { parseInterfaceAddress } from "../net/prefix.ts";
 import { isIpv6 } from "../net/text.ts";
-import type { LanSockets } from "../ports/lan-sockets.ts";
 import type { Native } from "../ports/native.ts";
 import type { Protocol } from "./protocol.ts";
 
@@ -45,7 +44,7 @@ export type Heard = (datagram: Buffer, from: RemoteInfo) => void;
  * hear their interface, because a source address doesn't prove on which side a sender is.
  */
 export async function openSocket(
-  native: Pick<LanSockets, "openDiscovery">,
+  native: Pick<Native, "openDiscovery">,
   side: Side,
   protocol: Protocol,
   family: Family,

@@ -337,6 +337,10 @@ export interface Native {
    * only receives the answers of DHCPv4 servers on this VLAN instead, without their tags; 0: untagged ones.
    */
   openRequests(namespace: string | null, interfaceName: string, onRequest: () => void, answersOn?: number): Promise<number>;
+  /** Opens a socket like `openRequests` on an interface of the host, for ARP and neighbour advertisements on this VLAN. */
+  openNeighbors(interfaceName: string, onFrame: () => void, vid: number): Promise<number>;
+  /** Opens a UDP socket that only receives from one interface of the host. Other programs may use its port too, unless that is 0. */
+  openDiscovery(interfaceIndex: number, address: string, port: number): number;
   /** Returns the next frame; null: none is waiting. */
   takeRequest(socket: number): Buffer | null;
   /** Sends a whole frame through the socket's interface. Throws ENETDOWN, EMSGSIZE and others. */

@@ -202,7 +202,7 @@ const CONTROLLER_FLOORS = [
 ];
 
 // An interface that rooms speak to each other in: its types may be known where its code may not.
-const CONTRACTS = ["src/ports/native.ts", "src/ports/lan-sockets.ts"];
+const CONTRACTS = ["src/ports/native.ts"];
 
 describe("src", () => {
   const all = sources("src")

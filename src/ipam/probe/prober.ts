@@ -10,7 +10,6 @@ import { randomBytes } from "node:crypto";
 import { pause, systemClock, systemTimers, within } from "../../base/clock.ts";
 import { type Address, addressBits, formatAddress } from "../../net/address.ts";
 import { firstAddress, type InterfaceAddress, parseInterfaceAddress, prefixOf, prefixSize } from "../../net/prefix.ts";
-import type { LanSockets } from "../../ports/lan-sockets.ts";
 import type { Native } from "../../ports/native.ts";
 import { probeFrame, readClaim } from "./frames.ts";
 
@@ -45,7 +44,7 @@ export interface AddressProbe {
   left(mac: string): void;
 }
 
-type Sockets = Pick<Native & LanSockets, "openNeighbors" | "takeRequest" | "sendFrame" | "closeRequests" | "links">;
+type Sockets = Pick<Native, "openNeighbors" | "takeRequest" | "sendFrame" | "closeRequests" | "links">;
 
 export class LanProber implements AddressProbe {
   readonly #native: Sockets;
