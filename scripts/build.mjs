@@ -11,6 +11,9 @@ import { ROOT, report, run, StepError, step } from "./steps.mjs";
 
 /** @typedef {{ key: string, name: string, inputs: string[], outputs: string[], command: string[] }} Stage */
 
+/** An input of each stage that runs a tool from npm: it has their versions. */
+const NPM_TOOLS = "package-lock.json";
+
 /** The slowest stages. They run at the same time. @type {Stage[]} */
 const COMPILED = [
   {
@@ -31,7 +34,7 @@ const COMPILED = [
   {
     key: "wasm",
     name: "engine (AssemblyScript)",
-    inputs: ["wasm", "asconfig.json", "scripts/build-wasm.mjs"],
+    inputs: ["wasm", "asconfig.json", "scripts/build-wasm.mjs", NPM_TOOLS],
     outputs: ["build/wasm/engine.debug.wasm", "build/wasm/engine.release.wasm"],
     command: ["node", "scripts/build-wasm.mjs"],
   },
@@ -42,14 +45,14 @@ const STAGES = [
   {
     key: "proto",
     name: "API types (protobuf)",
-    inputs: ["proto", "src/store/etcd/rpc.proto", "scripts/build-proto.mjs"],
+    inputs: ["proto", "src/store/etcd/rpc.proto", "scripts/build-proto.mjs", NPM_TOOLS],
     outputs: ["src/api/generated/network.ts", "src/api/generated/schema.ts", "src/store/etcd/generated/schema.ts"],
     command: ["node", "scripts/build-proto.mjs"],
   },
   {
     key: "dist",
     name: "daemon and CLI (tsc)",
-    inputs: ["src", "wasm/shared", "tsconfig.json"],
+    inputs: ["src", "wasm/shared", "tsconfig.json", NPM_TOOLS],
     outputs: ["build/dist/src/main.js"],
     command: ["node", "node_modules/typescript/bin/tsc", "-p", "tsconfig.json", "--noCheck"],
   },
@@ -65,6 +68,7 @@ const STAGES = [
       "scripts/build-bundle.mjs",
       "scripts/bill-of-materials.mjs",
       "bin/code-cache.cjs",
+      NPM_TOOLS,
     ],
     outputs: [
       "weft.cjs",
@@ -83,14 +87,14 @@ const STAGES = [
   {
     key: "map",
     name: "page of the map (rolldown)",
-    inputs: ["src/map/page", "scripts/build-map.mjs"],
+    inputs: ["src/map/page", "scripts/build-map.mjs", NPM_TOOLS],
     outputs: ["build/map.html"],
     command: ["node", "scripts/build-map.mjs"],
   },
   {
     key: "man",
     name: "man pages",
-    inputs: ["src/cli", "src/config", "wasm/shared", "package.json", "CHANGELOG.md", "scripts/build-docs.mjs"],
+    inputs: ["src/cli", "src/config", "wasm/shared", "package.json", "CHANGELOG.md", "scripts/build-docs.mjs", NPM_TOOLS],
     outputs: ["build/man/weft.1"],
     command: ["node", "scripts/build-docs.mjs"],
   },
@@ -138,9 +142,11 @@ function addToHash(hash, path) {
 async function runStage(stage) {
   const stamp = join(ROOT, "build/stamps", stage.key);
   const hash = createHash("sha256");
-  // package-lock.json covers the versions of the tools.
-  for (const path of [...stage.inputs, "package-lock.json"]) addToHash(hash, path);
-  const digest = hash.digest("hex");
+  for (const path of stage.inputs) addToHash(hash, path);
+  const digest = hash.copy().digest("hex");
+  // Stamps of cargo's stages that also cover the tools from npm are still valid.
+  addToHash(hash, NPM_TOOLS);
+  if (existsSync(stamp) && readFileSync(stamp, "utf8") === hash.digest("hex")) writeFileSync(stamp, digest);
   const complete = stage.outputs.every((path) => existsSync(join(ROOT, path)));
   if (complete && existsSync(stamp) && readFileSync(stamp, "utf8") === digest) return null;
   rmSync(stamp, { force: true });
