@@ -101,7 +101,7 @@ test("a thousand streams at a time, and calls that nobody waits for", async () =
     for (const { id } of late) await daemon.api.call("sandbox", "Remove", { sandbox: id });
     return namespaceMounts(join(daemon.stateDir, "netns")).length === 1;
   });
-  expect(await (await daemon.enter("one")).ping("10.85.0.1", [], 1)).toBe(1);
+  expect(await (await daemon.enter("one")).reaches("10.85.0.1", [], 1)).toBe(true);
   expect(daemon.log).not.toMatch(/"level":"(error|fatal)"|internal error/);
   await daemon.law();
 });

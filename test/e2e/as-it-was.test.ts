@@ -75,8 +75,8 @@ async function picture(): Promise<string> {
 /** Lists which hosts reach each other. Each wait ends with the first answer. */
 async function expectTraffic(step: string, more: readonly (readonly [string, string])[] = []): Promise<void> {
   const ways = [["g1", "172.17.5.2"], ["g1", "fd17::2"], ["east", "203.0.113.2"], ["c1", "192.0.2.2"], ...more] as const;
-  const counts = await Promise.all(ways.map(([from, to]) => others.get(from)!.ping(to, ["-w", "10"], 1)));
-  expect([step, counts]).toEqual([step, ways.map(() => 1)]);
+  const reached = await Promise.all(ways.map(([from, to]) => others.get(from)!.reaches(to, ["-w", "10"], 1)));
+  expect([step, reached]).toEqual([step, ways.map(() => true)]);
 }
 
 const purge = (): Promise<string> =>
@@ -118,7 +118,7 @@ test("Weft comes and goes, and nothing else changes", async () => {
   for (const argv of networks) await daemon.must("network", "create", ...argv);
   await daemon.must("sandbox", "create", "--network", "bridged", "-p", "1194:1194", "a");
   await daemon.must("sandbox", "create", "--network", "tunnelled", "b");
-  expect(await (await daemon.enter("a")).ping("192.0.2.2", [], 1)).toBe(1);
+  expect(await (await daemon.enter("a")).reaches("192.0.2.2", [], 1)).toBe(true);
   await expectTraffic("at work");
   await daemon.must("sandbox", "rm", "-f", "b");
   await daemon.must("network", "rm", "tunnelled", "outward");

@@ -290,6 +290,6 @@ test("a corrupt store is named and left as it is", async () => {
 
 test("after all this the daemon's networks work", async () => {
   const box = await daemon.enter("box");
-  expect(await box.ping("10.90.0.1")).toBe(3);
+  expect(await box.reaches("10.90.0.1")).toBe(true);
   await daemon.law();
 });

@@ -32,22 +32,22 @@ async function addressesOf(name: string): Promise<{ ipv4: string; ipv6: string }
 
 test("sandboxes reach each other, IPv4 and IPv6, byte for byte", async () => {
   const { ipv4, ipv6 } = await addressesOf("two");
-  expect(await one.ping(ipv4)).toBe(3);
-  expect(await one.ping(ipv6)).toBe(3);
+  expect(await one.reaches(ipv4)).toBe(true);
+  expect(await one.reaches(ipv6)).toBe(true);
   await transfer(one, ipv4, 300);
   await transfer(one, ipv6, 300);
   await datagramSizes(one, ipv4, 1, 1472);
-  expect(await one.ping(ipv6, ["-s", "20000"])).toBe(3);
+  expect(await one.reaches(ipv6, ["-s", "20000"])).toBe(true);
 });
 
 test("the host reaches sandboxes by its gateway, and they reach it", async () => {
   const { ipv4, ipv6 } = await addressesOf("two");
-  expect(await host.ping(ipv4)).toBe(3);
-  expect(await host.ping(ipv6)).toBe(3);
+  expect(await host.reaches(ipv4)).toBe(true);
+  expect(await host.reaches(ipv6)).toBe(true);
   await transfer(host, ipv4, 200);
   await transfer(host, ipv6, 200);
   for (const gateway of ["10.61.0.1", "fd61::1"]) {
-    expect(await one.ping(gateway)).toBe(3);
+    expect(await one.reaches(gateway)).toBe(true);
     await transfer(one, gateway, 200);
   }
   expect(await one.must(["ip", "route"])).toContain("default via 10.61.0.1 dev eth0");
@@ -70,7 +70,7 @@ test("two networks in one sandbox, and none between them", async () => {
   await daemon.must("network", "connect", "back", "two");
   const hidden = await addressesOf("hidden");
   expect((await two.links()).map(({ ifname }) => ifname).sort()).toEqual(["eth0", "eth1", "lo"]);
-  expect(await two.ping(hidden.ipv4)).toBe(3);
+  expect(await two.reaches(hidden.ipv4)).toBe(true);
   await daemon.must("network", "disconnect", "back", "two");
   expect((await two.links()).map(({ ifname }) => ifname).sort()).toEqual(["eth0", "lo"]);
   await daemon.must("sandbox", "rm", "hidden");
@@ -83,8 +83,8 @@ test("--link-local-ip: further addresses, by which neighbours reach it, shown as
   await daemon.must("network", "connect", "--link-local-ip", "169.254.8.1,fe80::b1", "back", "near");
   await daemon.must("run", "-d", "--name", "asks", "--network", "web,ip=10.61.0.99,link-local-ip=169.254.7.2", "--", "sleep", "60");
   const near = await daemon.enter("near");
-  expect(await near.ping("169.254.7.2", ["-I", "eth0"])).toBe(3);
-  expect(await one.ping("fe80::a1%eth0")).toBe(3);
+  expect(await near.reaches("169.254.7.2", ["-I", "eth0"])).toBe(true);
+  expect(await one.reaches("fe80::a1%eth0")).toBe(true);
   expect(await near.must(["ip", "addr", "show", "eth1"])).toMatch(/169\.254\.8\.1\/16[\s\S]*fe80::b1\/64/);
   const settings = async (name: string) => (await daemon.json("sandbox", "inspect", name))[0].NetworkSettings.Networks;
   expect((await settings("near")).back.IPAMConfig).toEqual({ LinkLocalIPs: ["169.254.8.1", "fe80::b1"] });
@@ -99,7 +99,7 @@ test("an internal network has no default route", async () => {
   for (const name of ["i1", "i2"]) await daemon.must("sandbox", "create", "--network", "inner", name);
   const [i1] = (await daemon.enterAll("i1")) as [Host];
   expect(await i1.must(["ip", "route"])).not.toContain("default");
-  expect(await i1.ping((await addressesOf("i2")).ipv4)).toBe(3);
+  expect(await i1.reaches((await addressesOf("i2")).ipv4)).toBe(true);
   await daemon.must("sandbox", "rm", "i1", "i2");
   await daemon.must("network", "rm", "inner");
 });
@@ -108,13 +108,13 @@ test("enable_icc=false: sandboxes see the gateway and not each other", async () 
   await daemon.must("network", "create", "--subnet", "10.64.0.0/24", "-o", "com.docker.network.bridge.enable_icc=false", "quiet");
   for (const name of ["q1", "q2"]) await daemon.must("sandbox", "create", "--network", "quiet", name);
   const [q1] = (await daemon.enterAll("q1")) as [Host];
-  expect(await q1.ping("10.64.0.1")).toBe(3);
+  expect(await q1.reaches("10.64.0.1")).toBe(true);
   const before = (await daemon.drops()).isolated!;
-  expect(await q1.ping((await addressesOf("q2")).ipv4, ["-W", "0.3"], 1)).toBe(0);
+  expect(await q1.reaches((await addressesOf("q2")).ipv4, ["-W", "0.3"], 1)).toBe(false);
   // Only the ARP request was flooded, and the gateway's copy of it isn't a drop. The frame for the neighbour's MAC address is refused.
   const { mac } = (await daemon.sandbox("q2")).endpoints[0]!.endpoint!;
   await q1.ip(`neigh replace ${(await addressesOf("q2")).ipv4} lladdr ${mac} dev eth0`);
-  expect(await q1.ping((await addressesOf("q2")).ipv4, ["-W", "0.3"], 1)).toBe(0);
+  expect(await q1.reaches((await addressesOf("q2")).ipv4, ["-W", "0.3"], 1)).toBe(false);
   expect((await daemon.drops()).isolated!).toBeGreaterThan(before);
   await daemon.must("sandbox", "rm", "q1", "q2");
   await daemon.must("network", "rm", "quiet");
@@ -125,7 +125,7 @@ describe("namespaces of the user's own", () => {
     const mine = await lab.host("mine");
     await mine.ip("link add keep type bridge\nlink set keep up");
     await daemon.must("sandbox", "create", "--netns", mine.path, "--network", "web", "guest");
-    expect(await mine.ping("10.61.0.1")).toBe(3);
+    expect(await mine.reaches("10.61.0.1")).toBe(true);
     expect((await mine.links()).map(({ ifname }) => ifname).sort()).toEqual(["eth0", "keep", "lo"]);
     await daemon.must("sandbox", "rm", "guest");
     expect(existsSync(mine.path)).toBe(true);
@@ -137,7 +137,7 @@ describe("namespaces of the user's own", () => {
     const { namespacePath } = await daemon.sandbox("gone");
     await lab.umount(namespacePath);
     expect((await daemon.cli(["sandbox", "rm", "-f", "gone"])).code).toBe(0);
-    expect(await one.ping("10.61.0.1")).toBe(3);
+    expect(await one.reaches("10.61.0.1")).toBe(true);
   });
 });
 

@@ -68,8 +68,8 @@ test("makes the network that the list describes, and gives a pod an interface, a
   const older = await runtime.add({ id: "b2", container: client, config: { ...SHOP, cniVersion: "0.4.0" } });
   expect(older.ips.map(({ version }) => version)).toEqual(["4", "6"]);
   expect(await asked(client, "web.default")).toEqual(["10.31.0.2"]);
-  expect(await client.ping("fd31::2")).toBe(3);
-  expect(await client.ping("192.0.2.2")).toBe(3);
+  expect(await client.reaches("fd31::2")).toBe(true);
+  expect(await client.reaches("192.0.2.2")).toBe(true);
   lab.background(web, ["python3", "-m", "http.server", "--bind", "::", "--directory", "/usr/share/doc", "80"]);
   await expect.poll(async () => (await client.execute(["curl", "-sfo", "/dev/null", "http://10.31.0.2/"])).code).toBe(0);
   // From the host, and from the pod itself.
@@ -205,12 +205,12 @@ test("gives a pod on an overlay a way out, by which the host reaches it too", as
   const call = { id: "o1", container: await lab.host("overlay") };
   const config = { name: "wide", driver: "overlay", subnets: ["10.33.0.0/24"] };
   expect(await runtime.add({ ...call, config })).toMatchObject({ ips: [{ address: "10.33.0.2/24", interface: 0 }], routes: [] });
-  expect(await call.container.ping("192.0.2.2")).toBe(3);
+  expect(await call.container.reaches("192.0.2.2")).toBe(true);
   // Both stay as they are when the pod joins another network.
   const second = { name: "back", subnets: ["10.32.0.0/24"] };
   expect(await runtime.add({ ...call, ifname: "net1", config: second })).toMatchObject({ interfaces: [{ name: "net1" }], routes: [] });
   expect(await call.container.must(["ip", "route", "show", "default"])).toMatch(/ dev weft-egress /);
-  expect(await host.ping("10.33.0.2")).toBe(3);
+  expect(await host.reaches("10.33.0.2")).toBe(true);
   // As systemd-networkd does it when it starts again.
   await host.must(["ip", "route", "del", "10.33.0.2"]);
   await eventually("the host's route is back", async () => (await host.must(["ip", "route", "show", "10.33.0.2"])) !== "");

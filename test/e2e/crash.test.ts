@@ -59,7 +59,7 @@ async function snapshot(): Promise<unknown> {
 }
 
 test("kill -9 under traffic: everything is there again and flows go on", async () => {
-  await sandboxes.a1!.ping(ADDRESSES.b1![0]);
+  await sandboxes.a1!.reaches(ADDRESSES.b1![0]);
   const before = await snapshot();
   const numbers = sequence(lab, sandboxes.a1!, ADDRESSES.b1![0], 2);
   const highest = () => Number(numbers.stdout.trimEnd().split("\n").at(-1));
@@ -88,8 +88,8 @@ test("kill -9 under traffic: everything is there again and flows go on", async (
   await local;
   await numbers.end("SIGKILL");
   expect(await snapshot()).toEqual(before);
-  for (const address of [...ADDRESSES.b1!, ...ADDRESSES.a2!]) expect(await sandboxes.a1!.ping(address)).toBe(3);
-  expect(await sandboxes.b2!.ping(ADDRESSES.a1![1])).toBe(3);
+  for (const address of [...ADDRESSES.b1!, ...ADDRESSES.a2!]) expect(await sandboxes.a1!.reaches(address)).toBe(true);
+  expect(await sandboxes.b2!.reaches(ADDRESSES.a1![1])).toBe(true);
   expect((await a.api.call("diagnostics", "Audit", {})).mended).toBe(0);
   await a.law();
   await b.law();
@@ -113,7 +113,7 @@ test("kill -9 again and again, in the middle of changes: each is done or not, no
       // A listed sandbox works: its namespace exists, and its network's gateway answers.
       for (const { gatewayIpv4, endpoint } of sandbox.endpoints) {
         expect(endpoint?.ipv4).not.toBe("");
-        if (gatewayIpv4 !== "") expect(await (await a.enter(name)).ping(gatewayIpv4)).toBe(3);
+        if (gatewayIpv4 !== "") expect(await (await a.enter(name)).reaches(gatewayIpv4)).toBe(true);
       }
       await a.api.call("sandbox", "Remove", { sandbox: sandbox.id });
     }
@@ -121,7 +121,7 @@ test("kill -9 again and again, in the middle of changes: each is done or not, no
     for (const network of networks.filter(({ name: one }) => one === name)) await a.api.call("network", "Remove", { network: network.id });
   }
   expect(await snapshot()).toEqual(before);
-  expect(await sandboxes.a1!.ping(ADDRESSES.b1![0])).toBe(3);
+  expect(await sandboxes.a1!.reaches(ADDRESSES.b1![0])).toBe(true);
   await a.law();
 });
 
@@ -131,7 +131,7 @@ test("a sandbox that vanished while the daemon was away does not keep it from st
   await a.kill9();
   await lab.umount(namespacePath);
   await a.start();
-  expect(await sandboxes.a1!.ping(ADDRESSES.b1![0])).toBe(3);
+  expect(await sandboxes.a1!.reaches(ADDRESSES.b1![0])).toBe(true);
   await a.must("sandbox", "rm", "-f", "doomed");
   expect((await a.api.call("sandbox", "List", {})).sandboxes.map(({ name }) => name)).toEqual(["a1", "a2"]);
 });
@@ -156,7 +156,7 @@ describe("SIGTERM", () => {
     await a.start();
     await eventually("it is gone with its program", () => !namespaceMounts(a.stateDir).includes(namespacePath));
     expect(await snapshot()).toEqual(before);
-    expect(await sandboxes.a1!.ping(ADDRESSES.b1![0])).toBe(3);
+    expect(await sandboxes.a1!.reaches(ADDRESSES.b1![0])).toBe(true);
   });
 
   test("a client that streams is told, and the daemon does not wait for it", async () => {
@@ -186,7 +186,7 @@ test("a second daemon on one state directory is refused and the first is undistu
   expect(stderr).toContain(a.stateDir);
   expect(stderr).toMatch(/in use|another|already|locked/i);
   expect(await a.state()).toBe(state);
-  expect(await sandboxes.a1!.ping(ADDRESSES.b1![0])).toBe(3);
+  expect(await sandboxes.a1!.reaches(ADDRESSES.b1![0])).toBe(true);
 });
 
 test("an engine that trapped is rebuilt from the declarations, and traffic goes on", async () => {
@@ -204,7 +204,7 @@ test("an engine that trapped is rebuilt from the declarations, and traffic goes 
   await eventually("datagrams come through again", () => highest() > atTrap + 50);
   await eventually("pinned stations are there", async () => `${await pinned()}` === `${before}`);
   // Learned MAC addresses are lost with the daemon's memory, and are learned again.
-  await sandboxes.a1!.ping(ADDRESSES.b1![0]);
+  await sandboxes.a1!.reaches(ADDRESSES.b1![0]);
   await eventually("the other host's is learned", async () => (await entries()).some(({ Mac }) => Mac === answering));
   await numbers.end("SIGKILL");
   await a.law(1);

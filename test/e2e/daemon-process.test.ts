@@ -22,7 +22,7 @@ beforeAll(async () => {
 });
 afterAll(() => lab.dispose());
 
-const forwards = async (): Promise<boolean> => (await one.ping("10.94.0.3", [], 1)) === 1;
+const forwards = (): Promise<boolean> => one.reaches("10.94.0.3", [], 1);
 /** Returns the TCP ports that programs on the host listen on. */
 const listening = async (): Promise<string> => await host.must(["ss", "-Hltn"]);
 

@@ -32,14 +32,14 @@ test("one damaged record keeps nothing else from being served", async () => {
   db.putSync(`network/${id}`, encode(1, JSON.stringify({ ...record, driverState: {} })));
   await db.close();
   await daemon.start();
-  expect(await box.ping("10.88.0.1")).toBe(3);
+  expect(await box.reaches("10.88.0.1")).toBe(true);
   expect(await daemon.must("status")).toMatch(/network torn was left out, because its stored record is damaged \(interfaceName: /);
   expect((await daemon.cli(["network", "create", "--subnet", "10.89.0.0/24", "new"])).stderr).toContain("torn");
   await daemon.must("network", "rm", "torn");
   expect(await daemon.must("status")).not.toContain("torn");
   await daemon.must("network", "create", "--subnet", "10.89.0.0/24", "torn");
   await daemon.must("network", "connect", "torn", "on-torn");
-  expect(await (await daemon.enter("on-torn")).ping("10.89.0.1")).toBe(3);
+  expect(await (await daemon.enter("on-torn")).reaches("10.89.0.1")).toBe(true);
 });
 
 test("an emptied store is damage, and takes nothing along", async () => {
@@ -56,7 +56,7 @@ test("an emptied store is damage, and takes nothing along", async () => {
   expect(namespaceMounts(daemon.stateDir)).toEqual(mounts);
   renameSync(`${store}.whole`, store);
   await daemon.start();
-  expect(await box.ping("10.88.0.1")).toBe(3);
+  expect(await box.reaches("10.88.0.1")).toBe(true);
 });
 
 test("a store that was moved away is a beginning: subnets and interfaces of before are free", async () => {

@@ -55,9 +55,9 @@ test("is where a sandbox goes that names no network, with a way out and to its n
   await daemon.must("sandbox", "create", "--network", "default", "b");
   const [a, b] = (await daemon.enterAll("a", "b")) as [Host, Host];
   expect(await a.must(["ip", "-o", "address", "show", "eth0"])).toContain("172.18.0.2/16");
-  expect(await a.ping("172.18.0.3")).toBe(3);
-  expect(await b.ping(OUTSIDE)).toBe(3);
-  expect(await host.ping("172.18.0.2")).toBe(3);
+  expect(await a.reaches("172.18.0.3")).toBe(true);
+  expect(await b.reaches(OUTSIDE)).toBe(true);
+  expect(await host.reaches("172.18.0.2")).toBe(true);
 });
 
 test("answers no names: whoever resolves is the host's server, without the one on its loopback", async () => {
@@ -141,7 +141,7 @@ test("is what it was after kill -9", async () => {
   await daemon.kill9();
   await daemon.start();
   expect(await daemon.state()).toBe(before);
-  expect(await a.ping(OUTSIDE)).toBe(3);
+  expect(await a.reaches(OUTSIDE)).toBe(true);
   expect(await inside("a", "cat", "/etc/resolv.conf")).toContain("nameserver 192.0.2.53\n");
 });
 

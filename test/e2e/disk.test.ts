@@ -22,7 +22,7 @@ beforeAll(async () => {
 });
 afterAll(() => lab.dispose());
 afterEach(async () => {
-  expect(await one.ping("10.85.0.3", [], 1)).toBe(1);
+  expect(await one.reaches("10.85.0.3", [], 1)).toBe(true);
   expect((await daemon.api.call("diagnostics", "Audit", {})).mended).toBe(0);
   await daemon.law();
 });
@@ -73,7 +73,7 @@ async function refusesAll(pattern: RegExp): Promise<void> {
 
 async function worksAgain(): Promise<void> {
   for (const change of CHANGES) await daemon.must(...change);
-  expect(await (await daemon.enter("three")).ping("10.85.0.2", [], 1)).toBe(1);
+  expect(await (await daemon.enter("three")).reaches("10.85.0.2", [], 1)).toBe(true);
   await daemon.must("sandbox", "rm", "-f", "three", "four");
   await daemon.must("network", "disconnect", "other", "one");
   await daemon.must("network", "rm", "more", "six");

@@ -69,8 +69,8 @@ test("a sandbox on an overlay reaches the outside by its last interface, as the 
   expect(await routes(a, "-4")).toMatch(/^default via 172\.\d+\.0\.1 dev eth1/);
   expect(await routes(a, "-6")).toMatch(/^default via fd[0-9a-f:]+::1 dev eth1/);
   expect([await ask(a, OUTSIDE4, 7000), await ask(a, OUTSIDE6, 7000)]).toEqual([HOST4, HOST6]);
-  expect(await a.ping("10.51.0.9")).toBe(3);
-  expect(await a.ping("fd51::9")).toBe(3);
+  expect(await a.reaches("10.51.0.9")).toBe(true);
+  expect(await a.reaches("fd51::9")).toBe(true);
 });
 
 test("its published ports are reached from outside, which sees who asks", async () => {
@@ -97,9 +97,9 @@ test("sandboxes don't reach each other by it", async () => {
   const [network] = await daemon.json("network", "inspect", "weft_gwbridge");
   const { id } = await daemon.sandbox("c");
   const [c4, c6] = [network.Containers[id].IPv4Address, network.Containers[id].IPv6Address].map((text: string) => text.split("/")[0]!);
-  expect(await a.ping(c4!, ["-W", "1"], 1)).toBe(0);
-  expect(await a.ping(c6!, ["-W", "1"], 1)).toBe(0);
-  expect(await a.ping("10.51.0.3")).toBe(3);
+  expect(await a.reaches(c4!, ["-W", "1"], 1)).toBe(false);
+  expect(await a.reaches(c6!, ["-W", "1"], 1)).toBe(false);
+  expect(await a.reaches("10.51.0.3")).toBe(true);
   await daemon.must("sandbox", "rm", "c");
 });
 
@@ -125,7 +125,7 @@ test("it outlives kill -9 with all its traffic", async () => {
   expect(await daemon.state()).toBe(before);
   expect([await ask(a, OUTSIDE4, 7000), await ask(a, OUTSIDE6, 7000)]).toEqual([HOST4, HOST6]);
   expect(await ask(outside, HOST4, 8080)).toBe(OUTSIDE4);
-  await eventually("the overlay carries on", async () => (await a.ping("10.51.0.9", ["-W", "1"], 1)) === 1);
+  await eventually("the overlay carries on", () => a.reaches("10.51.0.9", ["-W", "1"], 1));
 });
 
 test("it is as its user makes it before it is used", async () => {

@@ -22,9 +22,9 @@ afterAll(() => lab.dispose());
 test("ping, TCP and UDP both ways, in ESP only and in whole datagrams", async () => {
   const { sa, sb, pa } = all.sandboxes;
   const capture = await LinkCapture.start(lab, all.hostA, "up0");
-  for (const address of ADDRESSES.sb) expect(await sa.ping(address, ["-i", "0.05"])).toBe(3);
-  for (const address of ADDRESSES.sa) expect(await sb.ping(address, ["-i", "0.05"])).toBe(3);
-  expect(await pa.ping(ADDRESSES.pb[1], ["-i", "0.05"])).toBe(3);
+  for (const address of ADDRESSES.sb) expect(await sa.reaches(address, ["-i", "0.05"])).toBe(true);
+  for (const address of ADDRESSES.sa) expect(await sb.reaches(address, ["-i", "0.05"])).toBe(true);
+  expect(await pa.reaches(ADDRESSES.pb[1], ["-i", "0.05"])).toBe(true);
   await transfer(sa, ADDRESSES.sb[0], 10);
   await transfer(sb, ADDRESSES.sa[1], 10);
   await datagramSizes(sa, ADDRESSES.sb[0], 1330, 1360);

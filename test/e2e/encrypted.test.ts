@@ -43,9 +43,9 @@ async function troubles(): Promise<string[]> {
 test("the underlay sees ESP of the encrypted network and VXLAN of the plain one", async () => {
   const capture = await LinkCapture.start(lab, all.hostA, "up0");
   const { sa, sb, pa } = all.sandboxes;
-  for (const address of ADDRESSES.sb) expect(await sa.ping(address, ["-p", PATTERN, "-i", "0.05"])).toBe(3);
-  for (const address of ADDRESSES.sa) expect(await sb.ping(address, ["-p", PATTERN, "-i", "0.05"])).toBe(3);
-  expect(await pa.ping(ADDRESSES.pb[0], ["-i", "0.05"])).toBe(3);
+  for (const address of ADDRESSES.sb) expect(await sa.reaches(address, ["-p", PATTERN, "-i", "0.05"])).toBe(true);
+  for (const address of ADDRESSES.sa) expect(await sb.reaches(address, ["-p", PATTERN, "-i", "0.05"])).toBe(true);
+  expect(await pa.reaches(ADDRESSES.pb[0], ["-i", "0.05"])).toBe(true);
   for (const address of ADDRESSES.sb) await transfer(sa, address, 10);
   for (const address of ADDRESSES.sa) await transfer(sb, address, 10);
   await datagramSizes(sa, ADDRESSES.sb[0], safeMtu - 78, safeMtu - 28); // the last ones are whole packets
@@ -61,7 +61,7 @@ test("the underlay sees ESP of the encrypted network and VXLAN of the plain one"
 
 test("sandboxes' kernels get checksums as the sender's kernel left them, and find none wrong", async () => {
   const { sa, sb } = all.sandboxes;
-  for (const address of ADDRESSES.sb) expect(await sa.ping(address, ["-i", "0.05"])).toBe(3); // the hosts have heard each other
+  for (const address of ADDRESSES.sb) expect(await sa.reaches(address, ["-i", "0.05"])).toBe(true); // the hosts have heard each other
   const capture = await LinkCapture.start(lab, sb, "eth0", "tcp");
   for (const address of ADDRESSES.sb) await transfer(sa, address, 5);
   await datagramSizes(sa, ADDRESSES.sb[0], 1, 40);
@@ -87,7 +87,7 @@ describe("what the commands show", () => {
   });
 
   test("sa, peer ls, cluster keys ls, info", async () => {
-    await all.sandboxes.sa.ping(ADDRESSES.sb[0], [], 1);
+    await all.sandboxes.sa.reaches(ADDRESSES.sb[0], [], 1);
     const associations = (await a.json("sa", "safe")) as Record<string, unknown>[];
     const used = associations.filter(({ Packets }) => (Packets as number) > 0);
     expect(used.map(({ Peer, Direction, Transport, Algorithm }) => [Peer, Direction, Transport, Algorithm])).toEqual(
@@ -136,7 +136,7 @@ test("the seed, and the keys made of it, are in nothing that anybody else sees, 
   const { api } = a;
   const seed = Buffer.from(all.seed, "base64");
   const capture = await LinkCapture.start(lab, all.hostA, "up0");
-  expect(await all.sandboxes.sa.ping(ADDRESSES.sb[0], ["-i", "0.02"])).toBe(3);
+  expect(await all.sandboxes.sa.reaches(ADDRESSES.sb[0], ["-i", "0.02"])).toBe(true);
   const { Index: index } = (await a.json("cluster", "keys", "ls"))[0];
   const shownKeys = (await a.json("sa")) as ShownAssociation[];
   const keys = keysOf(seed, UNDERLAYS.ipv4, index, shownKeys);

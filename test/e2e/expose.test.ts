@@ -61,7 +61,7 @@ describe("an exposed overlay", () => {
           expect(await ask(client, SHOP[to]![family], 80), `sandbox ${to} by host ${at}`).toBe(seen);
           reached++;
         }
-        expect(await client.ping(SHOP[at]![family])).toBe(3);
+        expect(await client.reaches(SHOP[at]![family])).toBe(true);
       }
     }
     expect(reached).toBe(18);
@@ -70,7 +70,7 @@ describe("an exposed overlay", () => {
   it("is closed to others", async () => {
     for (const family of [0, 1] as const) {
       expect(await askBriefly(stranger, SHOP[0]![family], 80)).toBe("");
-      expect(await stranger.ping(SHOP[0]![family], [], 1)).toBe(0);
+      expect(await stranger.reaches(SHOP[0]![family], [], 1)).toBe(false);
     }
   });
 

@@ -57,9 +57,9 @@ async function reached(): Promise<string[]> {
   const found = await Promise.all(
     PAIRS.map(async (pair) => {
       const [from, to] = pair.split("-") as [string, string];
-      const answered = await Promise.all(addresses[to]!.map((address) => inside[from]!.ping(address, ["-w", "1"], 1)));
-      if ((answered[0] === 0) !== (answered[1] === 0)) throw new Error(`${pair}: ${answered} pings by IPv4 and IPv6 were answered`);
-      return answered[0] === 0 ? [] : [pair];
+      const answered = await Promise.all(addresses[to]!.map((address) => inside[from]!.reaches(address, ["-w", "1"], 1)));
+      if (answered[0] !== answered[1]) throw new Error(`${pair}: answered by IPv4: ${answered[0]}, by IPv6: ${answered[1]}`);
+      return answered[0] ? [pair] : [];
     }),
   );
   return found.flat();
@@ -116,7 +116,7 @@ test("labels select sandboxes of all hosts", async () => {
 test("delays are those of one direction, and losses the same at any host", async () => {
   const late = await fault("add", "--from", "web", "--to", "db", "--delay", "200ms");
   const [sent] = [performance.now()];
-  expect(await inside.web!.ping(addresses.db![0]!, ["-w", "2"], 1)).toBe(1);
+  expect(await inside.web!.reaches(addresses.db![0]!, ["-w", "2"], 1)).toBe(true);
   expect(performance.now() - sent).toBeGreaterThan(200);
   await late.end("SIGINT");
   const lossy = await fault("add", "--from", "db", "--to", "web", "--loss", "100%", "--seed", "7");

@@ -40,10 +40,9 @@ async function pairs(): Promise<string[]> {
   const all = NAMES.flatMap((from) => NAMES.filter((to) => to !== from).map((to) => [from, to] as const));
   const found = await Promise.all(
     all.map(async ([from, to]) => {
-      const answered = await Promise.all(addresses[to].map((address) => inside[from].ping(address, ["-w", "1"], 1)));
-      if ((answered[0] === 0) !== (answered[1] === 0))
-        throw new Error(`${from} to ${to}: ${answered} pings by IPv4 and IPv6 were answered`);
-      return answered[0] === 0 ? [] : [`${from}-${to}`];
+      const answered = await Promise.all(addresses[to].map((address) => inside[from].reaches(address, ["-w", "1"], 1)));
+      if (answered[0] !== answered[1]) throw new Error(`${from} to ${to}: answered by IPv4: ${answered[0]}, by IPv6: ${answered[1]}`);
+      return answered[0] ? [`${from}-${to}`] : [];
     }),
   );
   return found.flat();
@@ -119,8 +118,8 @@ async function roundTrips(count: number, intervalS: number): Promise<number[]> {
 test("the host can be cut off from a sandbox, with all that is behind it", async () => {
   const command = await fault("add", "--from", "a", "--to", "host", "--both", "--cut", "--reject");
   expect(command.stderr).toBe("weft: no traffic passes between a and host, and senders get an error\n");
-  const answered = await Promise.all([inside.a, inside.b].map((from) => from.ping("10.86.0.1", [], 1)));
-  expect([answered, await host.ping(addresses.a[0]!, [], 1)]).toEqual([[0, 1], 0]);
+  const answered = await Promise.all([inside.a, inside.b].map((from) => from.reaches("10.86.0.1", [], 1)));
+  expect([answered, await host.reaches(addresses.a[0]!, [], 1)]).toEqual([[false, true], false]);
   expect((await inside.a.execute(["ping", "-c", "1", "-W", "2", "10.86.0.1"])).stdout).toContain("Packet filtered");
   expect(await command.end("SIGINT")).toBe(0);
 });
@@ -132,16 +131,16 @@ test("single addresses outside can be cut off", async () => {
     [host, "up0", "198.51.100.1/24", "fd98::1/64"],
     [outside, "eth0", ...ends.map((one) => `${one}/${one.includes(":") ? 64 : 24}`)],
   );
-  const reached = (): Promise<number[]> => Promise.all(ends.map((address) => inside.a.ping(address, ["-w", "1"], 1)));
-  await eventually("a reaches all", async () => (await reached()).every((answered) => answered === 1));
+  const reached = (): Promise<boolean[]> => Promise.all(ends.map((address) => inside.a.reaches(address, ["-w", "1"], 1)));
+  await eventually("a reaches all", async () => (await reached()).every(Boolean));
   const to = await fault("add", "--from", "a", "--to", "198.51.100.7", "--to", "fd98::7", "--cut");
   expect(to.stderr).toBe("weft: no traffic from a reaches 198.51.100.7 and fd98::7\n");
-  expect(await reached()).toEqual([0, 1, 0, 1]);
-  expect(await inside.b.ping("198.51.100.7", [], 1)).toBe(1);
+  expect(await reached()).toEqual([false, true, false, true]);
+  expect(await inside.b.reaches("198.51.100.7", [], 1)).toBe(true);
   await to.end("SIGINT");
   const from = await fault("add", "--from", "198.51.100.7", "--from", "fd98::7", "--to", "a", "--delay", "60ms");
   const sentAt = performance.now();
-  expect(await reached()).toEqual([1, 1, 1, 1]);
+  expect(await reached()).toEqual([true, true, true, true]);
   expect(performance.now() - sentAt).toBeGreaterThan(60);
   await from.end("SIGINT");
 });
@@ -304,9 +303,9 @@ test("names count: a sandbox that is created again is hit again", async () => {
   await look();
   expect(await pairs()).toEqual(["a-c", "b-c", "c-a", "c-b"]);
   await daemon.must("sandbox", "rename", "b", "d");
-  await eventually("a reaches it", async () => (await inside.a.ping("10.86.0.77", [], 1)) > 0);
+  await eventually("a reaches it", () => inside.a.reaches("10.86.0.77", [], 1));
   await daemon.must("sandbox", "rename", "d", "b");
-  await eventually("a reaches b no longer", async () => (await inside.a.ping("10.86.0.77", [], 1)) === 0);
+  await eventually("a reaches b no longer", async () => !(await inside.a.reaches("10.86.0.77", [], 1)));
   // All of them can be removed under the fault, and the network too.
   for (const name of NAMES) await daemon.must("rm", name);
   await daemon.must("network", "rm", "lab");

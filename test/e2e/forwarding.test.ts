@@ -51,10 +51,10 @@ const get = async (host: Host, ...names: readonly string[]): Promise<string[]> =
 const GLOBAL = ["net.ipv4.ip_forward", "net.ipv6.conf.all.forwarding"];
 
 /** Reports for each family whether an echo request is answered. */
-const reaches = (from: Host, addresses: readonly string[]): Promise<number[]> =>
-  Promise.all(addresses.map((address) => from.ping(address, ["-W", "1"], 1)));
+const reaches = (from: Host, addresses: readonly string[]): Promise<boolean[]> =>
+  Promise.all(addresses.map((address) => from.reaches(address, ["-W", "1"], 1)));
 const soonReaches = (from: Host, addresses: readonly string[]): Promise<boolean> =>
-  eventually(`${addresses} answer`, async () => (await reaches(from, addresses)).every((count) => count === 1), 15_000);
+  eventually(`${addresses} answer`, async () => (await reaches(from, addresses)).every(Boolean), 15_000);
 
 it("serves sandboxes by uplinks of before and of later, and opens the host for nobody else", async () => {
   const world = await worldOf();
@@ -62,17 +62,17 @@ it("serves sandboxes by uplinks of before and of later, and opens the host for n
   await set(host, "net.ipv6.conf.eth0.accept_ra=1");
   const { daemon, sandbox } = await start(world);
   await soonReaches(sandbox, FAR);
-  expect(await reaches(out, FAR)).toEqual([0, 0]);
+  expect(await reaches(out, FAR)).toEqual([false, false]);
   const late = await lab.host("late");
   await lab.wire([host, "wan0", "203.0.113.1/24", "2001:db8:2::1/64"], [late, "eth0", "203.0.113.2/24", "2001:db8:2::2/64"]);
   await soonReaches(sandbox, ["203.0.113.2", "2001:db8:2::2"]);
   await late.ip("route add default via 203.0.113.1\nroute add ::/0 via 2001:db8:2::1");
-  expect(await reaches(late, FAR)).toEqual([0, 0]);
+  expect(await reaches(late, FAR)).toEqual([false, false]);
   expect(await get(host, ...GLOBAL, "net.ipv6.conf.eth0.accept_ra")).toEqual(["0", "0", "1"]);
   // A stopped daemon needs nothing open, and removing its rules opens nothing.
   await daemon.sigterm();
   await host.must(["nft", "flush", "ruleset"]);
-  expect(await reaches(out, FAR)).toEqual([0, 0]);
+  expect(await reaches(out, FAR)).toEqual([false, false]);
   await daemon.start();
   await soonReaches(sandbox, FAR);
 });
@@ -85,7 +85,7 @@ it("leaves the host to whoever has it forward, as a whole or by single interface
   await soonReaches(out, FAR);
   await set(host, ...GLOBAL.map((name) => `${name}=0`));
   await soonReaches(sandbox, FAR);
-  expect(await reaches(out, FAR)).toEqual([0, 0]);
+  expect(await reaches(out, FAR)).toEqual([false, false]);
   // systemd-networkd does this, and a purge doesn't change it.
   await set(host, "net.ipv4.conf.eth0.forwarding=1", "net.ipv4.conf.eth1.forwarding=1");
   await soonReaches(out, [FAR[0]]);
@@ -93,7 +93,7 @@ it("leaves the host to whoever has it forward, as a whole or by single interface
   await daemon.kill9();
   await host.must([WEFT, "daemon", "--purge", "-y", "--state-dir", daemon.stateDir, "--socket", daemon.socket], { timeoutMs: 100_000 });
   await soonReaches(out, [FAR[0]]);
-  expect(await reaches(out, [FAR[1]])).toEqual([0]);
+  expect(await reaches(out, [FAR[1]])).toEqual([false]);
 });
 
 it("takes back the switches for all interfaces that an earlier version set", async () => {
@@ -113,7 +113,7 @@ it("takes back the switches for all interfaces that an earlier version set", asy
   expect(await get(host, ...names)).toEqual(["0", "0", "0", "1"]);
   expect(daemon.log).toContain("reset to their values from before an earlier version of weft");
   await soonReaches(sandbox, FAR);
-  expect(await reaches(out, FAR)).toEqual([0, 0]);
+  expect(await reaches(out, FAR)).toEqual([false, false]);
   // After a boot, the file still exists, and the switches are as the administrator has set them.
   await daemon.kill9();
   writeFileSync(file, JSON.stringify({ life: "another boot", before }));
@@ -134,7 +134,7 @@ it("gives back what the one IPv6 switch of older kernels overwrites", async () =
   const { daemon, sandbox } = await start(world, { env: OLD_KERNEL });
   expect(await get(host, ...names)).toEqual(["2", "2", "2", "2", "2"]);
   await soonReaches(sandbox, FAR);
-  expect(await reaches(out, FAR)).toEqual([0, 0]);
+  expect(await reaches(out, FAR)).toEqual([false, false]);
   const late = await lab.host("late");
   await lab.wire([host, "wan0", "2001:db8:2::1/64"], [late, "eth0", "2001:db8:2::2/64"]);
   await soonReaches(sandbox, ["2001:db8:2::2"]);

@@ -38,7 +38,7 @@ async function mended(said: RegExp, from: number): Promise<void> {
   await eventually("the host is as it was", async () => (await picture()) === before).catch(async (error: Error) => {
     expect(await picture(), error.message).toBe(before);
   });
-  for (const gateway of ["10.85.0.1", "fd85::1"]) expect(await one.ping(gateway, [], 1)).toBe(1);
+  for (const gateway of ["10.85.0.1", "fd85::1"]) expect(await one.reaches(gateway, [], 1)).toBe(true);
   expect(daemon.log.slice(from)).toMatch(said);
   await daemon.law();
 }

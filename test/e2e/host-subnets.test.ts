@@ -56,7 +56,7 @@ afterAll(() => lab.dispose());
 test("the host keeps its name server, and the network bridge is where routes lead nowhere else", async () => {
   const [{ IPAM }] = await daemon.json("network", "inspect", "bridge");
   expect(IPAM.Config.map(({ Subnet }: { Subnet: string }) => Subnet)).toEqual(["172.20.0.0/16", expect.stringMatching(/^fd/)]);
-  expect(await host.ping(SERVER)).toBe(3);
+  expect(await host.reaches(SERVER)).toBe(true);
   expect(JSON.parse(await daemon.must("status", "--format", "json")).Warnings).toEqual([]);
 });
 
@@ -77,9 +77,9 @@ test("a network that table 52 leads past is created with a warning, whose comman
     const [, command] = /^weft: warning: this host can't reach network vpn: routing table 52, .*`ip (.*)`$/m.exec(stderr) ?? [];
     expect(command).toBe(`${six}rule add to ${subnet} lookup main priority 5269`);
     await daemon.must("sandbox", "create", "--network", "vpn", "a");
-    expect(await host.ping(gateway, ["-W", "0.3"], 1)).toBe(0);
+    expect(await host.reaches(gateway, ["-W", "0.3"], 1)).toBe(false);
     await ip(command!);
-    expect(await host.ping(gateway)).toBe(3);
+    expect(await host.reaches(gateway)).toBe(true);
     await daemon.must("sandbox", "rm", "a");
     await daemon.must("network", "rm", "vpn");
   }

@@ -35,24 +35,24 @@ async function addresses(host: Host): Promise<unknown> {
 const routes = async (host: Host): Promise<string> => (await host.must(["ip", "route"])).replaceAll(/ linkdown/g, "").trim();
 
 test("a sandbox's interface comes back with its addresses and default route", async () => {
-  expect(await one.ping("10.81.0.3")).toBe(3);
+  expect(await one.reaches("10.81.0.3")).toBe(true);
   const before = { addresses: await addresses(one), routes: await routes(one) };
   await one.must(["ip", "link", "delete", "eth0"]);
   await eventually("the sandbox has its interface and route again", async () => (await routes(one)) === before.routes);
   expect({ addresses: await addresses(one), routes: await routes(one) }).toEqual(before);
-  expect(await one.ping("10.81.0.3")).toBe(3);
-  expect(await other.ping("fd81::2")).toBe(3);
+  expect(await one.reaches("10.81.0.3")).toBe(true);
+  expect(await other.reaches("fd81::2")).toBe(true);
   expect(daemon.log).toContain("created a deleted interface again");
   expect((await daemon.api.call("diagnostics", "Audit", {})).mended).toBe(0);
 });
 
 test("the host's gateway comes back with its addresses", async () => {
-  expect(await one.ping("10.81.0.1")).toBe(3);
+  expect(await one.reaches("10.81.0.1")).toBe(true);
   const before = await addresses(daemon.host);
   const [{ ifname }] = JSON.parse(await daemon.host.must(["ip", "-json", "address", "show", "to", "10.81.0.1"])) as [{ ifname: string }];
   await daemon.host.must(["ip", "link", "delete", ifname]);
-  await eventually("the gateway answers again", async () => (await one.ping("10.81.0.1", ["-W", "0.3"], 1)) === 1);
+  await eventually("the gateway answers again", () => one.reaches("10.81.0.1", ["-W", "0.3"], 1));
   expect(await addresses(daemon.host)).toEqual(before);
-  expect(await other.ping("fd81::1")).toBe(3);
+  expect(await other.reaches("fd81::1")).toBe(true);
   await daemon.law();
 });

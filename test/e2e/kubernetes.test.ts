@@ -84,7 +84,7 @@ const DB = { role: "db" };
 const policy = (name: string, spec: object): void =>
   api.put("networkpolicies", { metadata: { name, namespace: "default", creationTimestamp: "2026-01-01T00:00:00Z" }, spec });
 const accepts = async (from: Pod, { addresses }: Pod): Promise<boolean[]> =>
-  await Promise.all(addresses.map(async (address) => (await from.host.ping(address, ["-W", "1"], 1)) === 1));
+  await Promise.all(addresses.map((address) => from.host.reaches(address, ["-W", "1"], 1)));
 
 function schedule(node: Node, name: string, labels: Readonly<Record<string, string>> = {}, namespace = "default") {
   const metadata = { name, namespace, uid: `${namespace}-${name}`, labels };
@@ -126,7 +126,7 @@ it("connects the pods of both nodes, in both families", async () => {
     [one, two],
     [two, one],
   ] as const)
-    for (const address of to.addresses) await eventually(`a ping of ${address}`, async () => (await from.host.ping(address, [], 1)) === 1);
+    for (const address of to.addresses) await eventually(`a ping of ${address}`, () => from.host.reaches(address, [], 1));
 });
 
 const withRights = (securityContext: object): object[] => [{ name: "plain" }, { name: "special", securityContext }];
@@ -250,7 +250,7 @@ it("shows pods who calls them by a service, as kube-proxy leads it to them", asy
   // Another pod can't speak in the client's name by the host, which would lead its packets on.
   const foreign = await startPod("a", "forger");
   await foreign.host.ip(`addr add ${client.addresses[0]}/32 dev lo`);
-  expect(await foreign.host.ping(server.addresses[0]!, ["-I", client.addresses[0]!], 1)).toBe(0);
+  expect(await foreign.host.reaches(server.addresses[0]!, ["-I", client.addresses[0]!], 1)).toBe(false);
   expect((await cluster.daemons[0]!.drops())["source-forged"]).toBeGreaterThan(0);
 });
 
@@ -278,7 +278,7 @@ it("keeps pods and rules while no API server answers, also over a crash, and sta
   await a!.kill9();
   await a!.start();
   const late = await startPod("a", "late");
-  await eventually("late reaches two", async () => (await late.host.ping("10.244.1.2", [], 1)) === 1);
+  await eventually("late reaches two", () => late.host.reaches("10.244.1.2", [], 1));
   expect(await accepts(late, db)).toEqual([false, false]);
   await eventually("the daemon says why", async () => /API server/.test(await a!.must("status")));
   api.forbid("pods", false);

@@ -26,7 +26,7 @@ afterAll(() => lab.dispose());
 
 test("the LAN reaches a sandbox at the address that its DHCP server has chosen, with the host's MAC", async () => {
   for (const address of [server.leases().printer!, "fd70::5"]) {
-    expect(await router.ping(address, [], 1)).toBe(1);
+    expect(await router.reaches(address, [], 1)).toBe(true);
     expect(await router.must(["ip", "neighbour", "show", address])).toContain((await host.link("eth0")).address);
   }
 });

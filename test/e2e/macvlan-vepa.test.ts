@@ -44,8 +44,8 @@ test("reaches the world, and neighbours by way of a switch that reflects", async
     ["10.76.0.1", "10.76.0.6"],
     ["fd76::1", "fd76::6"],
   ] as const) {
-    expect(await a.ping(peer)).toBe(3);
-    expect(await wire.ping(neighbour)).toBe(3);
+    expect(await a.reaches(peer)).toBe(true);
+    expect(await wire.reaches(neighbour)).toBe(true);
     expect(await a.pings(neighbour, 3, 0)).toEqual({ sent: 3, received: 3 });
     await transfer(a, neighbour, 5);
   }
@@ -57,8 +57,8 @@ test("reaches the world, and neighbours by way of a switch that reflects", async
 test("does not reach neighbours where the switch doesn't reflect, whatever they know of each other", async () => {
   await hairpin(false);
   await a.ip(`neigh replace 10.76.0.6 lladdr ${(await b.link("eth0")).address} dev eth0`);
-  expect(await a.ping("10.76.0.6", ["-w", "1"], 1)).toBe(0);
-  expect(await a.ping("10.76.0.1")).toBe(3);
+  expect(await a.reaches("10.76.0.6", ["-w", "1"], 1)).toBe(false);
+  expect(await a.reaches("10.76.0.1")).toBe(true);
 });
 
 test("takes -p and publishes nothing: no port of the host is kept, and none is shown", async () => {

@@ -96,8 +96,8 @@ test.each(PEERS)("$net ($parent) reaches its peer, and the peer it", async ({ ne
     [`10.${octet}.0.5`, `10.${octet}.0.1`],
     [`fd${octet}::5`, `fd${octet}::1`],
   ] as const) {
-    expect(await sandbox.ping(peer)).toBe(3);
-    expect(await wire.ping(own)).toBe(3);
+    expect(await sandbox.reaches(peer)).toBe(true);
+    expect(await wire.reaches(own)).toBe(true);
     await transfer(sandbox, peer, 30);
     // 1500 bytes of payload fit after a tag, because the parent's MTU doesn't count it.
     await datagramSizes(sandbox, peer, 1440, peer.includes(":") ? 1452 : 1472);
@@ -107,10 +107,10 @@ test.each(PEERS)("$net ($parent) reaches its peer, and the peer it", async ({ ne
 test("tags are on the wire, each network's own, and every frame is sound", async () => {
   await transfer(wire, "10.71.0.5", 20);
   const capture = await LinkCapture.start(lab, host, "eth0");
-  await inside.get("plain")!.ping("10.70.0.1");
-  await inside.get("red")!.ping("10.71.0.1");
-  await inside.get("red")!.ping("fd71::1", ["-s", "4000"]);
-  await inside.get("blue")!.ping("10.72.0.1", ["-s", "1472", "-M", "do"]);
+  await inside.get("plain")!.reaches("10.70.0.1");
+  await inside.get("red")!.reaches("10.71.0.1");
+  await inside.get("red")!.reaches("fd71::1", ["-s", "4000"]);
+  await inside.get("blue")!.reaches("10.72.0.1", ["-s", "1472", "-M", "do"]);
   await transfer(inside.get("blue")!, "10.72.0.1", 1);
   const file = await capture.stop();
   const rows = await fieldsOf(file, "ip.addr==10.70.0.0/15 or ip.addr==10.72.0.0/24 or ipv6.addr==fd71::5", [
@@ -139,18 +139,18 @@ test("tags are on the wire, each network's own, and every frame is sound", async
 
 test("networks on other VLANs of the parent hear nothing of each other", async () => {
   await inside.get("red")!.ip("address add 10.72.0.66/24 dev eth0");
-  expect(await inside.get("red")!.ping("10.72.0.5", ["-I", "10.72.0.66", "-w", "1"], 1)).toBe(0);
+  expect(await inside.get("red")!.reaches("10.72.0.5", ["-I", "10.72.0.66", "-w", "1"], 1)).toBe(false);
   await inside.get("red")!.ip("address del 10.72.0.66/24 dev eth0");
 });
 
-/** Returns how many echo requests to the addresses are answered. All are sent at the same time, because none should be. */
+/** Returns how many of the addresses answer. All are asked at the same time, because none should. */
 const answered = async (from: Host, ...addresses: readonly string[]): Promise<number> =>
-  (await Promise.all(addresses.map((address) => from.ping(address, ["-w", "1"], 1)))).reduce((sum, count) => sum + count, 0);
+  (await Promise.all(addresses.map((address) => from.reaches(address, ["-w", "1"], 1)))).filter(Boolean).length;
 
 test("the host and its sandboxes are strangers, both ways", async () => {
   const plain = inside.get("plain")!;
   expect(await Promise.all([answered(host, "10.70.0.5", "fd70::5"), answered(plain, "10.70.0.9", "fd70::9")])).toEqual([0, 0]);
-  for (const own of ["10.70.0.9", "fd70::9"]) expect(await wire.ping(own)).toBe(3);
+  for (const own of ["10.70.0.9", "fd70::9"]) expect(await wire.reaches(own)).toBe(true);
   // They don't reach each other even if they know each other's MAC address.
   await host.ip(`neigh replace 10.70.0.5 lladdr ${(await plain.link("eth0")).address} dev eth0`);
   await plain.ip(`neigh replace 10.70.0.9 lladdr ${(await host.link("eth0")).address} dev eth0`);
@@ -163,8 +163,8 @@ test("bridge: sandboxes on one VLAN reach each other, also of another network; p
   const red = await createSandbox("red", "red2", 71, 6);
   await more.ip("route add 10.71.0.0/24 dev eth0");
   await red.ip("route add 10.73.0.0/24 dev eth0");
-  expect(await red.ping("10.71.0.5")).toBe(3);
-  expect(await more.ping("10.71.0.6")).toBe(3);
+  expect(await red.reaches("10.71.0.5")).toBe(true);
+  expect(await more.reaches("10.71.0.6")).toBe(true);
   await transfer(red, "10.71.0.5", 30);
   expect(await daemon.must("fdb", "red")).toContain((await more.link("eth0")).address);
   await daemon.api.call("sandbox", "Remove", { sandbox: "red2" });
@@ -174,7 +174,7 @@ test("bridge: sandboxes on one VLAN reach each other, also of another network; p
   const one = await createSandbox("quiet", "quiet1", 74, 6);
   const two = await createSandbox("quiet", "quiet2", 74, 7);
   await wire.ip("address add 10.74.0.1/24 dev v200");
-  expect(await one.ping("10.74.0.1")).toBe(3);
+  expect(await one.reaches("10.74.0.1")).toBe(true);
   expect(await answered(one, "10.74.0.7", "fd74::7")).toBe(0);
   await two.ip(`neigh replace 10.74.0.6 lladdr ${(await one.link("eth0")).address} dev eth0`);
   expect(await answered(two, "10.74.0.6")).toBe(0);
@@ -186,7 +186,7 @@ test("without a parent: an isolated network", async () => {
   await createNetwork("alone", 75, { parent: "" });
   const one = await createSandbox("alone", "alone1", 75, 6);
   await createSandbox("alone", "alone2", 75, 7);
-  expect(await one.ping("10.75.0.7")).toBe(3);
+  expect(await one.reaches("10.75.0.7")).toBe(true);
   expect(await one.must(["ip", "route"])).not.toContain("default");
   expect(await hostLinks()).toEqual(linksBefore);
   await remove("alone", "alone1", "alone2");
@@ -199,7 +199,7 @@ test("after a kill -9 the next daemon goes on, and the kernel takes back what th
   expect(await promiscuity("eth0")).toBe(0);
   await daemon.start();
   expect(await promiscuity("eth0")).toBeGreaterThan(0);
-  for (const { net, octet } of PEERS) expect(await inside.get(net)!.ping(`fd${octet}::1`)).toBe(3);
+  for (const { net, octet } of PEERS) expect(await inside.get(net)!.reaches(`fd${octet}::1`)).toBe(true);
   await transfer(inside.get("red")!, "10.71.0.1", 30);
 });
 
@@ -215,8 +215,8 @@ test("a parent that vanishes and comes back is told of, and its figures go on", 
   await plugIn();
   await eventually("the return is logged", () => logged(/a parent interface exists again/) === 1);
   for (const { net, octet } of PEERS) {
-    expect(await inside.get(net)!.ping(`10.${octet}.0.1`)).toBe(3);
-    expect(await wire.ping(`fd${octet}::5`)).toBe(3);
+    expect(await inside.get(net)!.reaches(`10.${octet}.0.1`)).toBe(true);
+    expect(await wire.reaches(`fd${octet}::5`)).toBe(true);
   }
   expect((await uplink()).rx).toBeGreaterThan(before.rx);
 });
@@ -228,7 +228,7 @@ test("a daemon whose parent is not there yet starts, and waits for it", async ()
   await daemon.start();
   await plugIn();
   await eventually("the return is logged", () => logged(/a parent interface exists again/) === 1);
-  for (const { net, octet } of PEERS) expect(await inside.get(net)!.ping(`10.${octet}.0.1`)).toBe(3);
+  for (const { net, octet } of PEERS) expect(await inside.get(net)!.reaches(`10.${octet}.0.1`)).toBe(true);
 });
 
 test("passthru: one sandbox has the parent's MAC and all of its frames; then the parent is as it was", async () => {
@@ -240,7 +240,7 @@ test("passthru: one sandbox has the parent's MAC and all of its frames; then the
   await createNetwork("all", 70, { parent: "eth0", macvlan_mode: "passthru" });
   const all = await createSandbox("all", "all1", 70, 5);
   expect((await all.link("eth0")).address).toBe((await host.link("eth0")).address);
-  expect(await all.ping("10.70.0.1")).toBe(3);
+  expect(await all.reaches("10.70.0.1")).toBe(true);
   await transfer(all, "10.70.0.1", 30);
   expect(await promiscuity("eth0")).toBeGreaterThan(0);
   await expect(createSandbox("all", "all2", 70, 6)).rejects.toThrow("in mode passthru");

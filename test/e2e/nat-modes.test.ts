@@ -40,7 +40,7 @@ it("routed: addresses are kept, published ports are open at the sandbox, and the
   ] as const) {
     expect(await ask(outside, address, 80)).toBe(client);
     expect(await ask(outside, address, 91)).toBe(client);
-    expect(await outside.ping(address)).toBe(3);
+    expect(await outside.reaches(address)).toBe(true);
   }
   expect(await ask(outside, HOST4, 8080)).toBe("host");
   expect(await ask(outside, HOST4, 8081)).toBe(OUTSIDE4);

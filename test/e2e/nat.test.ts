@@ -31,8 +31,8 @@ describe("egress", () => {
     await echo(lab, outside, 7000);
     expect(await ask(a, OUTSIDE4, 7000)).toBe(HOST4);
     expect(await ask(a, OUTSIDE6, 7000)).toBe(HOST6);
-    expect(await a.ping(OUTSIDE4)).toBe(3);
-    expect(await a.ping(OUTSIDE6)).toBe(3);
+    expect(await a.reaches(OUTSIDE4)).toBe(true);
+    expect(await a.reaches(OUTSIDE6)).toBe(true);
   });
 
   it("keeps the sandbox's address without masquerade, and takes the one it is told", async () => {
@@ -66,9 +66,9 @@ describe("egress", () => {
     await c!.ip("route add default via 10.80.3.1");
     // Through the gateway, which is a neighbour on the link.
     await d!.ip("route replace 10.80.4.9/32 via 10.80.4.1");
-    expect(await host.ping("10.80.1.9", one, 1)).toBe(1);
-    expect(await b!.ping(OUTSIDE4, one, 1)).toBe(1);
-    expect(await c!.ping("10.80.3.1", one, 1)).toBe(1);
+    expect(await host.reaches("10.80.1.9", one, 1)).toBe(true);
+    expect(await b!.reaches(OUTSIDE4, one, 1)).toBe(true);
+    expect(await c!.reaches("10.80.3.1", one, 1)).toBe(true);
     // No answer comes to any of these, which takes two seconds to notice, so all run at the same time.
     const unheard: [Host, string][] = [
       [a!, "10.80.2.9"],
@@ -78,7 +78,7 @@ describe("egress", () => {
       [c!, OUTSIDE4],
       [d!, "10.80.4.9"],
     ];
-    expect(await Promise.all(unheard.map(([from, address]) => from.ping(address, one, 1)))).toEqual(unheard.map(() => 0));
+    expect(await Promise.all(unheard.map(([from, address]) => from.reaches(address, one, 1)))).toEqual(unheard.map(() => false));
     // Sandboxes don't reach the host's loopback.
     await echo(lab, host, 9000);
     await a!.ip("route replace 127.0.0.1/32 via 10.80.1.1 table local\nlink set lo down");

@@ -51,7 +51,7 @@ test("a given namespace gets a TAP, which leads to no other namespace, and `weft
   agent = await given("agent");
   expect(await exposure(agent)).toEqual(ONE_TAP);
   expect(await reached(agent)).toEqual([]);
-  expect(await agent.ping("10.86.0.1", [], 1)).toBe(1);
+  expect(await agent.reaches("10.86.0.1", [], 1)).toBe(true);
   const [shown, own] = await daemon.json("inspect", "agent", "db");
   expect(shown.NoFastPath).toMatch(/^Weft can't tell whether its programs have NET_ADMIN\. .* set datapath\.trustContainers$/);
   expect(own).not.toHaveProperty("NoFastPath");

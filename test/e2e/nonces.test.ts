@@ -149,5 +149,5 @@ test("a data path whose old and new addresses are both gone keeps its workers", 
   await host.ip(`address add ${OWN}/24 dev u0`);
   await datapath.setUnderlay([OWN]);
   await hosts.key({ family: "ipv4", transport: "udp" });
-  expect(await new Host(hosts.namespaces.path("s0")).ping(INNER[1])).toBe(3);
+  expect(await new Host(hosts.namespaces.path("s0")).reaches(INNER[1])).toBe(true);
 });

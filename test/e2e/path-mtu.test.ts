@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { declared, drops, type TestAssociation, testAssociation } from "../support/esp-hosts.ts";
 import { Lab } from "../support/hosts.ts";
-import { expectInnerMtu, forgetPaths, INNER, NARROW, type NarrowPath, narrowPath, OUTER, pingWhole } from "../support/narrow-path.ts";
+import { expectInnerMtu, forgetPaths, INNER, NARROW, type NarrowPath, narrowPath, OUTER, passesWhole } from "../support/narrow-path.ts";
 import { transfer } from "../support/traffic.ts";
 
 const MTU = 1388; // fits 1500 with IPv6 and UDP
@@ -46,7 +46,7 @@ async function key({ family, transport }: (typeof WAYS)[number]): Promise<TestAs
 const outbound = async () => (await path.ends[0].datapath.dumpAssociations()).find(({ direction }) => direction === "out")!;
 const known = async (): Promise<number | null> => (await outbound()).pathMtuBytes;
 
-const ping = (bytes: number): Promise<number> => pingWhole(path, bytes);
+const fits = (bytes: number): Promise<boolean> => passesWhole(path, bytes);
 const forget = (): Promise<void> => forgetPaths(path);
 
 describe.each(WAYS)("by $family, $transport", (way) => {
@@ -79,18 +79,18 @@ describe.each(WAYS)("by $family, $transport", (way) => {
 
   it("does not believe who quotes no datagram of ours, whatever the kernel believes; and believes who does", async () => {
     const { spi: sent } = await key(way);
-    await eventually("an answer to pings", async () => (await ping(MTU)) === 3);
+    await eventually("an answer to pings", () => fits(MTU));
     const { sequence } = await outbound();
     await counted("path-mtu-spi", () => forge(0xdeadbeef, 1, 1280));
     await counted("path-mtu-sequence", () => forge(sent, Number(sequence) + 1000, 1280));
     expect(await known()).toBeNull();
-    expect(await ping(MTU)).toBe(3);
+    expect(await fits(MTU)).toBe(true);
     await transfer(path.ends[0].sandbox, INNER[1], 2);
     await counted("path-mtu-learned", () => forge(sent, Number(sequence), 1280));
     expect(await known()).toBe(1280);
-    expect(await ping(inner(1280))).toBe(3);
+    expect(await fits(inner(1280))).toBe(true);
     // The sandbox's kernel learns the MTU from the first error, and doesn't send the other packets.
-    expect(await ping(inner(1280) + 1)).toBe(0);
+    expect(await fits(inner(1280) + 1)).toBe(false);
     expect(await path.ends[0].sandbox.must(["ip", "route", "get", INNER[1]])).toContain(`mtu ${inner(1280)}`);
     await transfer(path.ends[0].sandbox, INNER[1], 2);
     const stats = await path.ends[0].datapath.stats();
@@ -100,7 +100,7 @@ describe.each(WAYS)("by $family, $transport", (way) => {
 
   it("finds out how much a narrow link of a router carries, and TCP goes on through it", async () => {
     await key(way);
-    await eventually("an answer to pings", async () => (await ping(MTU)) === 3);
+    await eventually("an answer to pings", () => fits(MTU));
     await path.router.ip(`link set rb mtu ${NARROW}`);
     try {
       await transfer(path.ends[0].sandbox, INNER[1], 5);

@@ -11,7 +11,7 @@ import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
 import { drops, ESP_VNI } from "../support/esp-hosts.ts";
 import { Lab } from "../support/hosts.ts";
-import { expectInnerMtu, forgetPaths, INNER, NARROW, type NarrowPath, narrowPath, OUTER, pingWhole } from "../support/narrow-path.ts";
+import { expectInnerMtu, forgetPaths, INNER, NARROW, type NarrowPath, narrowPath, OUTER, passesWhole } from "../support/narrow-path.ts";
 import { transfer } from "../support/traffic.ts";
 
 const MTU = 1430; // fits 1500 with IPv6
@@ -27,7 +27,7 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => lab.dispose());
 
-const ping = (bytes: number): Promise<number> => pingWhole(path, bytes);
+const fits = (bytes: number): Promise<boolean> => passesWhole(path, bytes);
 const forget = (): Promise<void> => forgetPaths(path);
 const dropped = async (name: string): Promise<bigint> => (await drops(path.ends[0].datapath))[name] ?? 0n;
 
@@ -40,7 +40,7 @@ describe.each(FAMILIES)("by %s", (family) => {
       await path.ends[i]!.datapath.declare("peers", {}); // removing the peer also removes what was learned about its path
       await path.ends[i]!.datapath.declare("peers", { vteps: [{ domain: "n1", address: OUTER[family][1 - i]!, port: 4789 }] });
     }
-    await eventually("an answer to pings", async () => (await ping(MTU)) === 3);
+    await eventually("an answer to pings", () => fits(MTU));
   });
   afterEach(async () => {
     const stats = await path.ends[0].datapath.stats();
@@ -70,7 +70,7 @@ describe.each(FAMILIES)("by %s", (family) => {
     await expect.poll(() => dropped("path-mtu-unproven")).toBe(before + 3n);
     // The kernel has accepted it: its route now has the small MTU.
     expect(await path.hosts[0].must(["ip", "route", "get", theirs])).toContain(`mtu ${LEAST[family]}`);
-    expect(await ping(MTU)).toBe(3);
+    expect(await fits(MTU)).toBe(true);
     await transfer(path.ends[0].sandbox, INNER[1], 2);
     expect(await dropped("path-mtu-learned")).toBe(learned);
   });

@@ -63,7 +63,7 @@ async function routes(): Promise<string[]> {
 }
 const by = (name: string): string[] => firsts(1).map((source) => `${name} ${source}`);
 
-const pings = async (): Promise<number[]> => await Promise.all(boxAddresses(2).map((address) => boxes[0]!.ping(address, [], 1)));
+const reached = (): Promise<boolean[]> => Promise.all(boxAddresses(2).map((address) => boxes[0]!.reaches(address, [], 1)));
 
 beforeAll(async () => {
   for (const at of [1, 2]) {
@@ -88,9 +88,9 @@ afterAll(async () => {
 
 test("packets are encapsulated until plain ones have been answered, and then go directly", async () => {
   await eventually("both are encapsulated", async () => (await routes()).join() === by("rt0").join());
-  expect(await pings()).toEqual([1, 1]);
+  expect(await reached()).toEqual([true, true]);
   await eventually("both go directly", async () => (await routes()).join() === by("eth0").join());
-  expect(await pings()).toEqual([1, 1]);
+  expect(await reached()).toEqual([true, true]);
 });
 
 test("packets to a range that nobody has are refused, and don't leave by the default route", async () => {
@@ -120,5 +120,5 @@ test("where the link begins to drop foreign addresses, packets are encapsulated 
   }`;
   await hosts[1]!.must(["nft", "-f", "-"], { input: rules });
   await eventually("both are encapsulated", async () => (await routes()).join() === by("rt0").join());
-  await eventually("sandboxes reach each other", async () => (await pings()).join() === "1,1");
+  await eventually("sandboxes reach each other", async () => (await reached()).every(Boolean));
 });

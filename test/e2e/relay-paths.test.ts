@@ -46,7 +46,7 @@ it("reach each other by the manager as soon as both have joined, and say why", a
 
 it("show the manager neither bytes nor addresses of what they say", async () => {
   const captures = [await LinkCapture.start(lab, cluster.hosts[0]!, "up0", "udp"), await LinkCapture.start(lab, two.sandbox, "eth0")];
-  expect(await one.sandbox.ping(two.address, ["-p", PATTERN, "-s", "1000", "-i", "0.05"])).toBe(3);
+  expect(await one.sandbox.reaches(two.address, ["-p", PATTERN, "-s", "1000", "-i", "0.05"])).toBe(true);
   const [passed, received] = await Promise.all(captures.map(async (capture) => readFileSync(await capture.stop())));
   // Requests and answers come in and leave again.
   expect(passed!.length).toBeGreaterThan(3 * 2 * 2 * 1000);

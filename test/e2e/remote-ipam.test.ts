@@ -29,7 +29,7 @@ test("gives what the plugin gives, and gives back what it was away for", async (
     Options: { color: "red" },
     Config: [expect.objectContaining({ Subnet: "10.77.0.0/24", Gateway: "10.77.0.1" })],
   });
-  expect(await (await daemon.enter("a")).ping("10.77.0.3", [], 1)).toBe(1);
+  expect(await (await daemon.enter("a")).reaches("10.77.0.3", [], 1)).toBe(true);
 
   await daemon.kill9();
   await daemon.start();

@@ -24,7 +24,6 @@ afterEach(() => daemon?.law());
 afterAll(() => lab.dispose());
 
 /** Within 2 s, long before a kernel checks an entry of its neighbour cache again. */
-const reach = (from: Host, address: string): Promise<number> => from.ping(address, [], 1);
 
 describe.each([
   ["net", 83, () => host],
@@ -38,7 +37,7 @@ describe.each([
     const near = await daemon.enter("near");
     const expectReached = async (): Promise<void> => {
       for (const from of [beyond(), near])
-        for (const address of addresses) expect([address, await reach(from, address)]).toEqual([address, 1]);
+        for (const address of addresses) expect([address, await from.reaches(address, [], 1)]).toEqual([address, true]);
     };
     const macs = new Set<string>();
     for (let turn = 0; turn < 3; turn++) {

@@ -49,8 +49,8 @@ describe.each([
       const sandbox = await daemon.enter(`${network}${n}`);
       for (const { IPAddress, GlobalIPv6Address } of all) {
         for (const address of [IPAddress, GlobalIPv6Address]) {
-          await eventually(`${n} reaches ${address}`, async () => (await sandbox.ping(address, [], 1)) === 1);
-          expect([n, address, await cluster.hosts[n]!.ping(address, [], 1)]).toEqual([n, address, 1]);
+          await eventually(`${n} reaches ${address}`, () => sandbox.reaches(address, [], 1));
+          expect([n, address, await cluster.hosts[n]!.reaches(address, [], 1)]).toEqual([n, address, true]);
         }
       }
     }
@@ -64,7 +64,7 @@ describe.each([
     const [host] = cluster.hosts;
     const { IPAddress } = await addressesOf(b!, `${network}1`, network);
     await host!.ip(`route flush root ${network === "pods" ? "10.244" : "10.245"}.0.0/16 proto 87`);
-    await eventually("the host reaches the range again", async () => (await host!.ping(IPAddress, [], 1)) === 1);
+    await eventually("the host reaches the range again", () => host!.reaches(IPAddress, [], 1));
   });
 
   it("gives way to routes of other programs", async () => {
@@ -109,8 +109,7 @@ describe("ranges", () => {
     const [first, last] = [await b!.enter("small0"), await c!.enter("small14")];
     const addresses = await Promise.all(made.slice(0, 10).map((name) => addressesOf(b!, name, "small")));
     for (const { IPAddress } of addresses) {
-      for (const from of [first, last])
-        await eventually(`small reaches ${IPAddress}`, async () => (await from.ping(IPAddress, [], 1)) === 1);
+      for (const from of [first, last]) await eventually(`small reaches ${IPAddress}`, () => from.reaches(IPAddress, [], 1));
     }
     await b!.must("sandbox", "create", "--network", "small", "--name", "last0");
     expect(await rangesOn(a!, "b")).toHaveLength(3);
@@ -151,9 +150,9 @@ describe("sandboxes without a default route by the network", () => {
     const both = await a!.enter("both");
     for (const [n, daemon] of cluster.daemons.entries()) {
       for (const address of await shown(daemon, `pods${n}`, "pods"))
-        expect([n, address, await both.ping(address)]).toEqual([n, address, 3]);
+        expect([n, address, await both.reaches(address)]).toEqual([n, address, true]);
     }
-    expect(await both.ping(addressOf(1), [], 1)).toBe(1);
+    expect(await both.reaches(addressOf(1), [], 1)).toBe(true);
   });
 
   it("reach other hosts' ranges of an internal one, and nothing else", async () => {
@@ -176,7 +175,7 @@ describe("sandboxes without a default route by the network", () => {
     }
     const box = await a!.enter("closed0");
     for (const address of [...(await shown(b!, "closed1", "closed")), ...(await shown(c!, "closed2", "closed"))])
-      await eventually(`it reaches ${address}`, async () => (await box.ping(address, [], 1)) === 1);
+      await eventually(`it reaches ${address}`, () => box.reaches(address, [], 1));
     const others = [addressOf(1), ...(await shown(a!, "pods0", "pods")), ...(await shown(b!, "pods1", "pods"))];
     for (const address of others)
       expect([address, (await box.execute(["ping", "-n", "-c", "1", "-W", "1", address])).code]).toEqual([address, 2]);
@@ -210,7 +209,7 @@ while 1:
     const programs = [web, cluster.hosts[1]!].map((host) => cluster.lab.background(host, ["/usr/bin/python3", "-c", server]));
     for (const program of programs) await program.until(/up/);
     const [there, own] = [await addressesOf(b!, "web", "pods"), await addressesOf(a!, "pods0", "pods")];
-    await eventually("the range is reached", async () => (await client.ping(there.IPAddress, [], 1)) === 1);
+    await eventually("the range is reached", () => client.reaches(there.IPAddress, [], 1));
     expect((await client.must(ask(there.IPAddress))).trim()).toBe(own.IPAddress);
     expect((await client.must(ask(there.GlobalIPv6Address))).trim()).toBe(own.GlobalIPv6Address);
     expect((await client.must(ask(addressOf(1)))).trim()).toBe(addressOf(0));
@@ -290,11 +289,11 @@ describe("without a manager", () => {
     await b!.must("sandbox", "create", "--network", "own", "own2");
     const addresses = await Promise.all(["own0", "own1", "own2"].map((name) => addressesOf(b!, name, "own")));
     expect(new Set(addresses.map(({ IPAddress }) => IPAddress)).size).toBe(3);
-    expect(await (await b!.enter("own2")).ping(addresses[0]!.IPAddress, [], 1)).toBe(1);
+    expect(await (await b!.enter("own2")).reaches(addresses[0]!.IPAddress, [], 1)).toBe(true);
     expect((await c!.cli(["sandbox", "create", "--network", "own", "own3"])).stderr).toMatch(/no manager of the cluster can be reached/);
     await a!.start();
     await eventually("host c has a range", async () => (await c!.cli(["sandbox", "create", "--network", "own", "own3"])).code === 0);
-    await eventually("host c reaches host b", async () => (await (await c!.enter("own3")).ping(addresses[2]!.IPAddress, [], 1)) === 1);
+    await eventually("host c reaches host b", async () => await (await c!.enter("own3")).reaches(addresses[2]!.IPAddress, [], 1));
   });
 
   it("a host that leaves frees its ranges, and the others' routes go", async () => {

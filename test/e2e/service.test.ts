@@ -85,8 +85,8 @@ describe("a service", () => {
     expect((await trace).stdout).toMatch(
       /lb\s+balanced\s+to member 10\.80\.1\.\d+ behind .* of bridge domain shop, chosen by the flow's hash/,
     );
-    expect(await caller.ping(vip4!)).toBe(3);
-    expect(await caller.ping(vip6!)).toBe(3);
+    expect(await caller.reaches(vip4!)).toBe(true);
+    expect(await caller.reaches(vip6!)).toBe(true);
     await daemon.law();
   });
 

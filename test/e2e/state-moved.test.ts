@@ -58,7 +58,7 @@ test("the manual's commands back the directory up, and restore it in place", asy
   await daemon.sigterm();
   await must(["sh", "-ec", `${backUp}; ${restore}`]);
   await daemon.start();
-  expect(await host.ping("10.84.0.11")).toBe(3);
+  expect(await host.reaches("10.84.0.11")).toBe(true);
 });
 
 test("a gateway whose veth can't be created works without, and `weft info` says so", async () => {
@@ -66,7 +66,7 @@ test("a gateway whose veth can't be created works without, and `weft info` says 
   await daemon.sigterm();
   await host.ip(`link delete ${name}\nlink add ${name} type bridge`);
   await daemon.start();
-  expect(await host.ping("10.84.0.11")).toBe(3);
+  expect(await host.reaches("10.84.0.11")).toBe(true);
   expect(await daemon.must("info")).toMatch(/^ +but not to gateway lab0: .*EEXIST/m);
   await host.ip(`link delete ${name}`);
 });
@@ -81,7 +81,7 @@ test("`weft status` warns of a network that can't be restored, until it works", 
   await daemon.sigterm();
   await daemon.start();
   expect(await daemon.must("status")).not.toContain("doesn't work");
-  expect(await host.ping("10.84.0.11")).toBe(3);
+  expect(await host.reaches("10.84.0.11")).toBe(true);
 });
 
 test("and of a sandbox's interface that can't be restored, until the sandbox is removed", async () => {

@@ -37,8 +37,8 @@ const PAIRS = Object.keys(ADDRESSES).flatMap((from) =>
 
 test.each(PAIRS)("%s reaches %s by IPv4 and IPv6", async (from, to) => {
   const [ipv4, ipv6] = ADDRESSES[to]!;
-  expect(await sandboxes[from]!.ping(ipv4)).toBe(3);
-  expect(await sandboxes[from]!.ping(ipv6)).toBe(3);
+  expect(await sandboxes[from]!.reaches(ipv4)).toBe(true);
+  expect(await sandboxes[from]!.reaches(ipv6)).toBe(true);
 });
 
 test("TCP and UDP arrive byte for byte, on the host and across", async () => {
@@ -100,7 +100,7 @@ describe("what the commands show", () => {
   });
 
   test("fdb: sandboxes by name, remote ones by VTEP", async () => {
-    await sandboxes.a1!.ping(ADDRESSES.b2![0]);
+    await sandboxes.a1!.reaches(ADDRESSES.b2![0]);
     const text = await a.must("fdb", NETWORK);
     const line = (mac: string) => text.split("\n").find((one) => one.includes(mac)) ?? `no line for ${mac} in\n${text}`;
     expect(line((await sandboxes.a1!.link("eth0")).address)).toContain("a1");
@@ -165,8 +165,8 @@ describe("capture", () => {
 
   test.each(["a1", NETWORK])("of %s: inner frames, as tshark reads them", async (target) => {
     const file = await captured(target, async () => {
-      await sandboxes.a1!.ping(ADDRESSES.b1![0], ["-s", "777"], 5);
-      await sandboxes.a1!.ping(ADDRESSES.b1![1], ["-s", "777"], 5);
+      await sandboxes.a1!.reaches(ADDRESSES.b1![0], ["-s", "777"], 5);
+      await sandboxes.a1!.reaches(ADDRESSES.b1![1], ["-s", "777"], 5);
     });
     expect(await expertWarnings(file)).toEqual([]);
     const requests = await fieldsOf(file, "icmp.type == 8 and frame.len == 819", ["ip.src", "ip.dst"]);
@@ -176,7 +176,7 @@ describe("capture", () => {
   });
 
   test("of the underlay: VXLAN as it is on the wire", async () => {
-    const file = await captured("underlay", () => sandboxes.a1!.ping(ADDRESSES.b1![0], ["-s", "777"], 5));
+    const file = await captured("underlay", () => sandboxes.a1!.reaches(ADDRESSES.b1![0], ["-s", "777"], 5));
     expect(await expertWarnings(file)).toEqual([]);
     const rows = await fieldsOf(file, "vxlan and icmp and ip.len == 855", ["vxlan.vni", "ip.src", "ip.dst"]);
     const there = [String(OVERLAY_VNI), `${UNDERLAY.a},${ADDRESSES.a1![0]}`, `${UNDERLAY.b},${ADDRESSES.b1![0]}`];
@@ -200,7 +200,7 @@ describe("where there is no way", () => {
     await a.must("sandbox", "create", "--network", "lonely,ip=10.60.0.5", "alone");
     const alone = await a.enter("alone");
     const before = (await b.drops())["vni-unknown"]!;
-    expect(await alone.ping("10.60.0.9", ["-W", "0.3"], 1)).toBe(0);
+    expect(await alone.reaches("10.60.0.9", ["-W", "0.3"], 1)).toBe(false);
     await eventually("the other host counted an unknown VNI", async () => (await b.drops())["vni-unknown"]! > before);
     expect(await b.must("drops")).toMatch(/vni-unknown.*\d/);
     await a.must("sandbox", "rm", "alone");
@@ -213,36 +213,36 @@ describe("where there is no way", () => {
     await a.must("sandbox", "create", "--network", "lonely,ip=10.60.0.5", "alone");
     const alone = await a.enter("alone");
     const before = (await a.drops())["no-members"]!;
-    expect(await alone.ping("10.60.0.9", ["-W", "0.3"], 1)).toBe(0);
+    expect(await alone.reaches("10.60.0.9", ["-W", "0.3"], 1)).toBe(false);
     await eventually("the flood was dropped", async () => (await a.drops())["no-members"]! > before);
     await a.must("sandbox", "rm", "alone");
     await a.must("network", "rm", "lonely");
     await a.must("peer", "add", UNDERLAY.b);
-    expect(await sandboxes.a1!.ping(ADDRESSES.b1![0])).toBe(3);
+    expect(await sandboxes.a1!.reaches(ADDRESSES.b1![0])).toBe(true);
   });
 
   test("peer rm stops the traffic both ways and counts it; peer add mends it", async () => {
-    await sandboxes.a1!.ping(ADDRESSES.b1![0]);
+    await sandboxes.a1!.reaches(ADDRESSES.b1![0]);
     await a.must("peer", "rm", UNDERLAY.b);
     expect(await a.must("vtep", NETWORK)).not.toContain(UNDERLAY.b);
     expect(await a.must("fdb", NETWORK)).not.toContain(UNDERLAY.b); // what was learned from the peer has been removed with it
     const before = (await a.drops())["vtep-unknown"]!;
-    expect(await sandboxes.a1!.ping(ADDRESSES.b1![0], ["-W", "0.3"], 2)).toBe(0);
-    expect(await sandboxes.b1!.ping(ADDRESSES.a1![0], ["-W", "0.3"], 2)).toBe(0);
+    expect(await sandboxes.a1!.reaches(ADDRESSES.b1![0], ["-W", "0.3"], 2)).toBe(false);
+    expect(await sandboxes.b1!.reaches(ADDRESSES.a1![0], ["-W", "0.3"], 2)).toBe(false);
     await eventually("frames of a stranger were dropped", async () => (await a.drops())["vtep-unknown"]! > before);
-    expect(await sandboxes.a1!.ping(ADDRESSES.a2![0])).toBe(3);
+    expect(await sandboxes.a1!.reaches(ADDRESSES.a2![0])).toBe(true);
     await a.must("peer", "add", UNDERLAY.b);
-    expect(await sandboxes.a1!.ping(ADDRESSES.b1![0])).toBe(3);
-    expect(await sandboxes.b1!.ping(ADDRESSES.a1![1])).toBe(3);
+    expect(await sandboxes.a1!.reaches(ADDRESSES.b1![0])).toBe(true);
+    expect(await sandboxes.b1!.reaches(ADDRESSES.a1![1])).toBe(true);
   });
 
   test("disconnect takes the interface, connect brings another", async () => {
     await a.must("network", "disconnect", NETWORK, "a2");
     expect((await sandboxes.a2!.links()).map(({ ifname }) => ifname)).toEqual(["lo"]);
-    expect(await sandboxes.b1!.ping(ADDRESSES.a2![0], ["-W", "0.3"], 1)).toBe(0);
+    expect(await sandboxes.b1!.reaches(ADDRESSES.a2![0], ["-W", "0.3"], 1)).toBe(false);
     await a.must("network", "connect", "--ip", ADDRESSES.a2![0], "--ip6", ADDRESSES.a2![1], NETWORK, "a2");
-    expect(await sandboxes.b1!.ping(ADDRESSES.a2![0])).toBe(3);
-    expect(await sandboxes.b1!.ping(ADDRESSES.a2![1])).toBe(3);
+    expect(await sandboxes.b1!.reaches(ADDRESSES.a2![0])).toBe(true);
+    expect(await sandboxes.b1!.reaches(ADDRESSES.a2![1])).toBe(true);
   });
 });
 
@@ -252,7 +252,7 @@ test("networks do not see each other", async () => {
   await a.must("sandbox", "create", "--network", "other,ip=10.70.0.5", "oa");
   await b.must("sandbox", "create", "--network", "other,ip=10.70.0.6", "ob");
   const oa = await a.enter("oa");
-  expect(await oa.ping("10.70.0.6")).toBe(3);
+  expect(await oa.reaches("10.70.0.6")).toBe(true);
   // A sandbox of the other network that knows the address and MAC address still can't send anything to it.
   const listener = await Scapy.start(lab, sandboxes.b1!);
   const sender = await Scapy.start(lab, oa);

@@ -105,5 +105,5 @@ it("encapsulate a routed network's IPv6 if one of them is only known by IPv4, al
   await eventually("IPv4 goes directly", async () => /^10\.244\S+ .* direct/m.test(await four.must("route", "ls")));
   expect(await four.must("route", "ls")).toMatch(/^fd44\S+ .* overlay/m);
   const [{ NetworkSettings }] = await both.json("sandbox", "inspect", "far");
-  expect(await (await four.enter("near")).ping(NetworkSettings.Networks.pods.GlobalIPv6Address)).toBe(3);
+  expect(await (await four.enter("near")).reaches(NetworkSettings.Networks.pods.GlobalIPv6Address)).toBe(true);
 });

@@ -62,7 +62,7 @@ describe("a cluster with faults", () => {
     const s2 = await addressIn(c!, "s2");
     await Promise.all(cluster.daemons.map((daemon) => daemon.kill9()));
     await Promise.all([b!.start(), c!.start()]);
-    expect(await (await b!.enter("s1")).ping(s2)).toBe(3);
+    expect(await (await b!.enter("s1")).reaches(s2)).toBe(true);
     await reaches(b!, "s1", "s2");
     await a!.start();
     await Promise.all([follows(b!), follows(c!)]);

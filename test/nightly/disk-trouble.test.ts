@@ -46,7 +46,7 @@ test("a disk that fails refuses changes with the reason, harms nothing else, and
     expect([code, stderr]).toEqual([1, expect.stringMatching(/cannot write the store .*EIO/)]);
   }
   expect(await warnings()).toMatch(/can't be changed: cannot write the store/);
-  expect(await box.ping("10.98.0.3")).toBe(3);
+  expect(await box.reaches("10.98.0.3")).toBe(true);
   disk.good();
   await daemon.must("network", "create", "more");
   expect(await warnings()).toBe("");
@@ -79,7 +79,7 @@ test("a daemon starts on a directory that is read-only, serves what is stored, a
     try {
       await must([daemon.argv()[0]!, "--socket", socket, "status", "--wait", "20s"]);
       const weft = (...args: string[]) => daemon.cli(["--socket", socket, ...args]);
-      expect(await box.ping("10.98.0.3")).toBe(3);
+      expect(await box.reaches("10.98.0.3")).toBe(true);
       expect((await weft("status")).stdout).toMatch(/can't be changed: cannot write the store .*read-only/);
       expect(await weft("network", "create", "late")).toMatchObject({ code: 1, stderr: expect.stringMatching(/read-only/) });
       await must(["mount", "-o", "remount,bind,rw", stateDir]);

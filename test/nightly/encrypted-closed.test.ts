@@ -29,18 +29,18 @@ const inClear = (file: string): Promise<string[][]> =>
 
 /** When one of them has lost its keys, the time depends on which one sends first. */
 const understand = (): Promise<boolean> =>
-  eventually("the hosts understand each other", async () => (await all.sandboxes.sa.ping(ADDRESSES.sb[0], ["-W", "1"], 1)) === 1, 15_000);
+  eventually("the hosts understand each other", () => all.sandboxes.sa.reaches(ADDRESSES.sb[0], ["-W", "1"], 1), 15_000);
 
 test("a daemon that was killed has its peer's secret, and goes on with new keys, by the engine's own cipher too", async () => {
   await understand();
   const capture = await LinkCapture.start(lab, all.hostA, "up0");
-  const pinging = all.sandboxes.sb.ping(ADDRESSES.sa[0], ["-p", PATTERN, "-i", "0.05", "-w", "3"], 60);
+  const pinging = all.sandboxes.sb.execute(["ping", "-n", "-p", PATTERN, "-i", "0.05", "-w", "6", ADDRESSES.sa[0]]);
   await a.kill9();
   await a.start(["--set", "datapath.crypto=wasm"]);
   expect(await a.must("info")).toMatch(/crypto +wasm: self-test passed/);
   await pinging;
   await understand();
-  expect(await all.sandboxes.sb.ping(ADDRESSES.sa[1], ["-i", "0.02"], 3)).toBe(3);
+  expect(await all.sandboxes.sb.reaches(ADDRESSES.sa[1], ["-i", "0.02"], 3)).toBe(true);
   expect(await a.must("peer", "ls")).toContain("key, udp");
   expect(await inClear(await capture.stop())).toEqual([]);
   for (const daemon of [all.a, all.b])
@@ -58,9 +58,9 @@ test("without keys there is no traffic, and nobody comes in by mistake", async (
   expect((await a.json("network", "inspect", "safe"))[0].Warnings).toEqual([expect.stringContaining("has no keys")]);
   expect(await a.must("status")).toContain("has no keys");
   expect(await a.json("sa")).toEqual([]);
-  expect(await all.sandboxes.sa.ping(ADDRESSES.sb[0], ["-W", "0.3", "-p", PATTERN], 1)).toBe(0);
-  expect(await all.sandboxes.sb.ping(ADDRESSES.sa[0], ["-W", "0.3", "-p", PATTERN], 1)).toBe(0);
-  expect(await all.sandboxes.pa.ping(ADDRESSES.pb[0], ["-i", "0.05"], 2)).toBe(2);
+  expect(await all.sandboxes.sa.reaches(ADDRESSES.sb[0], ["-W", "0.3", "-p", PATTERN], 1)).toBe(false);
+  expect(await all.sandboxes.sb.reaches(ADDRESSES.sa[0], ["-W", "0.3", "-p", PATTERN], 1)).toBe(false);
+  expect(await all.sandboxes.pa.reaches(ADDRESSES.pb[0], ["-i", "0.05"], 2)).toBe(true);
   const file = await capture.stop();
   expect(await inClear(file)).toEqual([]);
   await a.must("peer", "rm", UNDERLAYS.ipv4[1]);

@@ -90,7 +90,7 @@ describe.each(WAYS)("$called by $transport over $family, ESN $esn, ICV of $icvBy
   afterAll(() => weft.must("peer", "rm", there));
 
   test("ping, UDP of each size and TCP both ways", async () => {
-    expect(await sandbox.ping(INNER[1])).toBe(3);
+    expect(await sandbox.reaches(INNER[1])).toBe(true);
     expect(await guest.run(`ping -n -c 3 -i 0.1 -w 3 ${INNER[0]}`)).toContain(" 3 received");
     await datagramSizes(sandbox, INNER[1], mtuBytes - 40, mtuBytes - 28);
     await transfer(sandbox, INNER[1], 1);
@@ -117,7 +117,7 @@ describe.each(WAYS)("$called by $transport over $family, ESN $esn, ICV of $icvBy
     const before = (await weft.json("sa"))[1].Sequence as number;
     await weft.kill9();
     await weft.start();
-    expect(await sandbox.ping(INNER[1])).toBe(3);
+    expect(await sandbox.reaches(INNER[1])).toBe(true);
     expect((await weft.json("sa"))[1].Sequence).toBeGreaterThan(before);
     expect(await guest.run(`ping -n -c 3 -i 0.1 -w 3 ${INNER[0]}`)).toContain(" 3 received");
     await expectNoTrouble();

@@ -33,10 +33,9 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
   const at = (address: string, port: number): string => `${family === "ipv4" ? address : `[${address}]`}:${port}`;
   /** Returns where b sends to. */
   const remote = async (): Promise<string> => (await hosts.b.json("peer", "ls"))[0].Remote;
-  const pings = (from: "sa" | "sb", count = 3): Promise<number> =>
-    hosts[from].ping(INNER[from === "sa" ? "sb" : "sa"], ["-i", "0.02"], count);
-  const works = async (from: "sa" | "sb"): Promise<void> =>
-    void (await eventually(`${from} is answered`, async () => (await pings(from, 1)) === 1, 8000));
+  const isAnswered = (from: "sa" | "sb", count = 3): Promise<boolean> =>
+    hosts[from].reaches(INNER[from === "sa" ? "sb" : "sa"], ["-i", "0.02"], count);
+  const works = async (from: "sa" | "sb"): Promise<void> => void (await eventually(`${from} is answered`, () => isAnswered(from, 1), 8000));
 
   /** Returns the datagrams that b received from a, each without its UDP header. */
   async function caught(whileDoing: () => Promise<unknown>): Promise<{ file: string; datagrams: Buffer[] }> {
@@ -49,7 +48,7 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
 
   test("the one inside speaks first, and traffic goes both ways", async () => {
     await works("sa");
-    expect(await pings("sb")).toBe(3);
+    expect(await isAnswered("sb")).toBe(true);
     await transfer(hosts.sa, INNER.sb, 2);
     await transfer(hosts.sb, INNER.sa, 2);
     expect(await remote()).toBe(at(router[1], PORT));
@@ -81,7 +80,7 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
 
   test("nobody else moves the peer: not by a repeated datagram, a forged one, a keepalive, IKE or an unknown key", async () => {
     const before = await hosts.b.drops();
-    const { datagrams } = await caught(() => pings("sa"));
+    const { datagrams } = await caught(() => isAnswered("sa"));
     const last = datagrams.at(-1)!;
     const forged = Buffer.from(last);
     forged.writeUInt32BE(last.readUInt32BE(4) + 50, 4); // newer than all others, and so not authentic
@@ -96,14 +95,14 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
     await eventually("all of it is counted", async () => (await grown())["esp-unknown-spi"]! >= 1);
     expect(await grown()).toMatchObject({ "esp-replayed": datagrams.length, "esp-forged": 1, "esp-not-esp": 1, "esp-unknown-spi": 1 });
     expect(await remote()).toBe(at(router[1], PORT));
-    expect(await pings("sb")).toBe(3);
+    expect(await isAnswered("sb")).toBe(true);
   });
 
   test("another port: traffic goes on with the next packet from inside", async () => {
     await hosts.bind(PORT + 1);
     await works("sa"); // the first answers may be sent to the old place
     expect(await remote()).toBe(at(router[1], PORT + 1));
-    expect(await pings("sb")).toBe(3);
+    expect(await isAnswered("sb")).toBe(true);
   });
 
   test("another address and port while nobody inside speaks: the pair's own datagrams tell", async () => {
@@ -133,7 +132,7 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
     await hosts.b.start();
     await works("sa");
     expect(await remote()).toBe(at(second, PORT + 3));
-    expect(await pings("sb")).toBe(3);
+    expect(await isAnswered("sb")).toBe(true);
   });
 
   test("the one inside starts anew, and the NAT has given it another address meanwhile", async () => {
@@ -141,7 +140,7 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
     await hosts.bind(PORT + 4);
     await hosts.a.start();
     await works("sa");
-    expect(await pings("sb")).toBe(3);
+    expect(await isAnswered("sb")).toBe(true);
     expect(await remote()).toBe(at(router[1], PORT + 4));
   });
 });

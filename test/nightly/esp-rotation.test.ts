@@ -65,7 +65,7 @@ async function account(receiver: Background): Promise<{ received: number; lost: 
 
 test(`for ${SECONDS} s, every ${TURN_MS} ms`, { timeout: 60_000 + SECONDS * 3000 }, async () => {
   await turnTo(0);
-  expect(await ends[0].sandbox.ping(INNER[1])).toBe(3);
+  expect(await ends[0].sandbox.reaches(INNER[1])).toBe(true);
   const receivers = ends.map(({ sandbox }) => lab.background(sandbox, [...PROGRAM, "receive", "7000"]));
   await Promise.all(receivers.map((receiver) => receiver.until(/listening/)));
   const senders = ends.map(({ sandbox }, i) => lab.background(sandbox, [...PROGRAM, "send", INNER[1 - i]!, "7000", String(SECONDS)]));

@@ -39,10 +39,10 @@ async function box(at: number, network: string, name: string): Promise<Box> {
   return { inside: await daemons[at]!.enter(name), addresses: [IPAddress, GlobalIPv6Address].filter(Boolean) };
 }
 
-const pings = ({ inside }: Box, { addresses }: Box): Promise<number[]> =>
-  Promise.all(addresses.map((address) => inside.ping(address, ["-w", "1"], 1)));
+const reaches = ({ inside }: Box, { addresses }: Box): Promise<boolean[]> =>
+  Promise.all(addresses.map((address) => inside.reaches(address, ["-w", "1"], 1)));
 const meets = (one: Box, other: Box): Promise<unknown> =>
-  eventually("they reach each other", async () => (await pings(one, other)).every((answered) => answered === 1));
+  eventually("they reach each other", async () => (await reaches(one, other)).every(Boolean));
 
 test.each([
   ["overlay", ["-d", "overlay", "--subnet", "10.89.0.0/24", "--ipv6", "--subnet", "fd89::/64"]],
@@ -58,23 +58,23 @@ test.each([
   expect(await daemons[0]!.must("trace", "api", "db")).toContain("and host b drops it (fault ");
   expect(await daemons[1]!.must("trace", "db", "api")).toContain("and host a drops it (fault a/");
   expect(await daemons[0]!.must("trace", "web", "db")).not.toContain("fault");
-  expect([await pings(api, db), await pings(db, api), await pings(web, db)]).toEqual([
-    [0, 0],
-    [0, 0],
-    [1, 1],
+  expect([await reaches(api, db), await reaches(db, api), await reaches(web, db)]).toEqual([
+    [false, false],
+    [false, false],
+    [true, true],
   ]);
   // Its name counts, whatever addresses it has.
   await daemons[1]!.must("rm", "db");
   const again = await box(1, network, "db");
   await meets(web, again);
-  expect([await pings(api, again), await pings(again, api)]).toEqual([
-    [0, 0],
-    [0, 0],
+  expect([await reaches(api, again), await reaches(again, api)]).toEqual([
+    [false, false],
+    [false, false],
   ]);
   await command.end("SIGINT");
-  expect([await pings(api, again), await pings(again, api)]).toEqual([
-    [1, 1],
-    [1, 1],
+  expect([await reaches(api, again), await reaches(again, api)]).toEqual([
+    [true, true],
+    [true, true],
   ]);
   // Each packet is judged once, also where the sender's host leads it out.
   const late = await fault("add", "--from", "api", "--to", "db", "--delay", "300ms");
@@ -101,7 +101,7 @@ test("no fault outlives its command, however early that is killed", { timeout: 3
     const killedAt = performance.now();
     await eventually("no fault is left", async () => (await listed(0)) + (await listed(1)) === 0);
     expect(performance.now() - killedAt).toBeLessThan(2000);
-    expect(await pings(a, b)).toEqual([1]);
+    expect(await reaches(a, b)).toEqual([true]);
   }
 });
 

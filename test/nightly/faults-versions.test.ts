@@ -21,7 +21,7 @@ it("are refused there with the reason, and hit the first one once it is upgraded
   const partition = async (other: string): Promise<string> => (await a.cli(["fault", "partition", "web", other, "--for", "1m"])).stderr;
   const address = (await b.json("inspect", "db"))[0].NetworkSettings.Networks.shop.IPAddress;
   const web = await a.enter("web");
-  await eventually("web reaches db", async () => (await web.ping(address, ["-w", "1"], 1)) === 1);
+  await eventually("web reaches db", () => web.reaches(address, ["-w", "1"], 1));
 
   expect(await partition("db")).toContain(
     "host b refuses it or can't be reached: its version of Weft doesn't support faults between hosts",
@@ -29,10 +29,10 @@ it("are refused there with the reason, and hit the first one once it is upgraded
   expect(await partition("far")).toContain(
     "host c refuses it or can't be reached: this host can't connect to it, for example because of a NAT",
   );
-  expect(await web.ping(address, ["-w", "1"], 1)).toBe(1);
+  expect(await web.reaches(address, ["-w", "1"], 1)).toBe(true);
   await upgrade();
   await eventually("the fault begins", async () => (await partition("db")) === "weft: no traffic passes between web and db (host b)\n");
-  expect(await web.ping(address, ["-w", "1"], 1)).toBe(0);
+  expect(await web.reaches(address, ["-w", "1"], 1)).toBe(false);
   await a.must("fault", "rm", "--all");
-  await eventually("web reaches db", async () => (await web.ping(address, ["-w", "1"], 1)) === 1);
+  await eventually("web reaches db", () => web.reaches(address, ["-w", "1"], 1));
 });

@@ -34,7 +34,7 @@ const listed = async (): Promise<number> => (await daemon.api.call("fault", "Lis
 async function isWhole(): Promise<void> {
   const killedAt = Date.now();
   await eventually("no fault is left", async () => (await listed()) === 0);
-  expect(await inside[0]!.ping(address, [], 1)).toBe(1);
+  expect(await inside[0]!.reaches(address, [], 1)).toBe(true);
   expect(Date.now() - killedAt).toBeLessThan(5000);
 }
 

@@ -19,7 +19,7 @@ beforeAll(async () => {
   await a.must("sandbox", "create", "--network", "shop,ip=10.80.0.10", "one");
   await worker.must("sandbox", "create", "--network", "shop,ip=10.80.0.20", "two");
   one = await a.enter("one");
-  expect(await one.ping("10.80.0.20")).toBe(3);
+  expect(await one.reaches("10.80.0.20")).toBe(true);
 });
 afterAll(() => lab.dispose());
 
@@ -28,7 +28,7 @@ const nodes = (): Promise<string> => a.must("node", "ls", "--format", "{{.Hostna
 test("DHCP gives a host another address", async () => {
   await readdress(cluster.hosts[1]!, "up0", onLink(1), onLink(8));
   await eventually("the cluster knows it", async () => (await nodes()).includes(addressOf(8)), 60_000);
-  await eventually("its sandboxes are reached there", async () => (await one.ping("10.80.0.20")) === 3);
+  await eventually("its sandboxes are reached there", () => one.reaches("10.80.0.20"));
 });
 
 test("a host gets its name after its daemon has started", async () => {

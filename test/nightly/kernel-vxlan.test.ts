@@ -88,12 +88,12 @@ describe.each(UNDERLAYS)("over an $family underlay", ({ family, ours, theirs, pr
   });
 
   test("ping, IPv4 and IPv6, both ways", async () => {
-    expect(await first.ping(GUEST)).toBe(3);
-    expect(await first.ping(GUEST6)).toBe(3);
-    expect(await guest.ping(FIRST)).toBe(3);
-    expect(await guest.ping(FIRST6)).toBe(3);
-    expect(await guest.ping(SECOND)).toBe(3);
-    expect(await second.ping(GUEST)).toBe(3);
+    expect(await first.reaches(GUEST)).toBe(true);
+    expect(await first.reaches(GUEST6)).toBe(true);
+    expect(await guest.reaches(FIRST)).toBe(true);
+    expect(await guest.reaches(FIRST6)).toBe(true);
+    expect(await guest.reaches(SECOND)).toBe(true);
+    expect(await second.reaches(GUEST)).toBe(true);
   });
 
   test("congestion marks that the underlay sets reach the packets inside, both ways", async () => {
@@ -121,10 +121,10 @@ describe.each(UNDERLAYS)("over an $family underlay", ({ family, ours, theirs, pr
   test("ARP and neighbour discovery resolve across the tunnel, both ways", async () => {
     await first.ip("neigh flush all");
     await guest.ip("neigh flush all");
-    await guest.ping(FIRST);
-    await guest.ping(FIRST6);
-    await first.ping(GUEST);
-    await first.ping(GUEST6);
+    await guest.reaches(FIRST);
+    await guest.reaches(FIRST6);
+    await first.reaches(GUEST);
+    await first.reaches(GUEST6);
     const neighbors = async (host: Host) => await host.must(["ip", "neigh"]);
     expect(await neighbors(guest)).toContain(`${FIRST} dev eth0 lladdr ${FIRST_MAC}`);
     expect(await neighbors(guest)).toContain(`${FIRST6} dev eth0 lladdr ${FIRST_MAC}`);
@@ -167,21 +167,21 @@ describe.each(UNDERLAYS)("over an $family underlay", ({ family, ours, theirs, pr
   test("UDP larger than the MTU: fragments, IPv4 and IPv6, both ways", async () => {
     await datagramSizes(first, GUEST, 4000, 4040);
     await datagramSizes(guest, FIRST6, 4000, 4040);
-    expect(await first.ping(GUEST, ["-s", "4000"])).toBe(3);
-    expect(await first.ping(GUEST6, ["-s", "4000"])).toBe(3);
-    expect(await guest.ping(FIRST, ["-s", "9000"])).toBe(3);
-    expect(await guest.ping(FIRST6, ["-s", "9000"])).toBe(3);
+    expect(await first.reaches(GUEST, ["-s", "4000"])).toBe(true);
+    expect(await first.reaches(GUEST6, ["-s", "4000"])).toBe(true);
+    expect(await guest.reaches(FIRST, ["-s", "9000"])).toBe(true);
+    expect(await guest.reaches(FIRST6, ["-s", "9000"])).toBe(true);
   });
 
   test("frames of exactly the MTU that must not be fragmented", async () => {
-    expect(await first.ping(GUEST, ["-M", "do", "-s", String(mtu - 28)])).toBe(3);
-    expect(await guest.ping(FIRST6, ["-M", "do", "-s", String(mtu - 48)])).toBe(3);
+    expect(await first.reaches(GUEST, ["-M", "do", "-s", String(mtu - 28)])).toBe(true);
+    expect(await guest.reaches(FIRST6, ["-M", "do", "-s", String(mtu - 48)])).toBe(true);
   });
 
   test("the underlay's checksum, there or 0", async () => {
     for (const setting of checksums) {
       await replaceVxlanDevice(kernelHost, { ...far, checksums: setting.split(" ") });
-      expect(await first.ping(GUEST), setting).toBe(3);
+      expect(await first.reaches(GUEST), setting).toBe(true);
       await transfer(guest, FIRST, 20);
       await transfer(first, GUEST6, 20);
     }
@@ -302,7 +302,7 @@ describe.each(UNDERLAYS)("over an $family underlay", ({ family, ours, theirs, pr
       for (const destination of [GUEST, GUEST6]) {
         await first.execute(["ping", "-n", "-c", "1", "-W", "1", "-M", "do", "-s", "3000", destination]);
         expect(await first.must(["ip", "route", "get", destination])).toMatch(new RegExp(`mtu ${mtu}\\b`));
-        expect(await first.ping(destination, ["-s", "3000"])).toBe(3);
+        expect(await first.reaches(destination, ["-s", "3000"])).toBe(true);
       }
     });
 
@@ -332,7 +332,7 @@ describe.each(UNDERLAYS)("over an $family underlay", ({ family, ours, theirs, pr
     const capture = await LinkCapture.start(lab, kernelHost, "up0", "udp");
     await Promise.all([transfer(first, GUEST, 10), transfer(second, GUEST6, 10), transfer(guest, FIRST6, 10)]);
     await datagramSizes(first, GUEST, 1, 200);
-    for (const destination of [GUEST, GUEST6]) await first.ping(destination, ["-s", "4000"]);
+    for (const destination of [GUEST, GUEST6]) await first.reaches(destination, ["-s", "4000"]);
     for (let port = 1; port <= 32; port++) {
       await inFirst.send(
         "eth0",
@@ -340,7 +340,7 @@ describe.each(UNDERLAYS)("over an $family underlay", ({ family, ours, theirs, pr
       );
     }
     await first.ip("neigh flush all");
-    await first.ping(GUEST);
+    await first.reaches(GUEST);
     const file = await capture.stop();
 
     const ofOurs = ours.includes(":") ? `ipv6.src == ${ours}` : `ip.src == ${ours}`;

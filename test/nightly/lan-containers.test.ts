@@ -66,7 +66,7 @@ describe("Docker", () => {
     const remedy = await eventually("a remedy", async () => /another firewall blocks [^`]*`([^`]*)`/.exec(await host.weft("status")));
     await host.machine.do(["sh", "-c", remedy[1]!]);
     expect(await host.docker("exec", "web", "ip", "route")).toContain("default via 10.71.0.1");
-    expect(await outsideOf(host).ping("10.71.0.5")).toBe(3);
+    expect(await outsideOf(host).reaches("10.71.0.5")).toBe(true);
     await host.docker("remove", "web");
     await host.docker("network", "rm", "routed");
   });

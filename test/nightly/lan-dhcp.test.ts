@@ -34,7 +34,7 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     const address = server.leases()["my-web"]!;
     expect(await addressesIn("my_web")).toEqual([`${address}/24`]);
     expect(await router.must(["dig", "+short", "@127.0.0.1", "my-web"])).toBe(`${address}\n`);
-    expect(await router.ping(address)).toBe(3);
+    expect(await router.reaches(address)).toBe(true);
     expect(await (await daemon.enter("my_web")).must(["ip", "route"])).toContain("default via 10.70.0.1");
     expect((await daemon.cli(["sandbox", "create", "--network", "lan", "--ip", address, "twin"])).stderr).toContain("already in use");
   });
@@ -53,7 +53,7 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     const before = server.leases()["my-web"]!;
     await server.start("10.70.0.130,10.70.0.130", 6);
     await expect.poll(() => addressesIn("my_web"), SOON).toEqual(["10.70.0.130/24"]);
-    expect(await router.ping("10.70.0.130")).toBe(3);
+    expect(await router.reaches("10.70.0.130")).toBe(true);
     expect(await daemon.must("exec", "peer", "getent", "hosts", "my_web")).toContain("10.70.0.130");
     expect(await (await daemon.enter("my_web")).must(["ip", "route"])).toContain("default via 10.70.0.1");
     await daemon.must("sandbox", "create", "--network", "lan", "--ip", before, "heir");
@@ -70,7 +70,7 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     await daemon.must("network", "disconnect", "lan", "my_web");
     await expect.poll(() => server.leases(), SOON).toEqual({});
     await daemon.must("network", "connect", "--ip", "dhcp", "lan", "my_web");
-    expect(await router.ping("10.70.0.130")).toBe(3);
+    expect(await router.reaches("10.70.0.130")).toBe(true);
   });
 
   test("weft.dhcp needs no subnet, and serves many sandboxes of a VLAN at once", async () => {
@@ -84,7 +84,7 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     for (const name of names) expect(await addressesIn(name)).toEqual([`${server.leases()[name]}/24`]);
     await daemon.kill9().then(() => daemon.start());
     expect(await daemon.must("exec", "desk0", "ping", "-c", "1", "desk1")).toContain(server.leases().desk1);
-    expect(await router.ping(server.leases().desk0!)).toBe(3);
+    expect(await router.reaches(server.leases().desk0!)).toBe(true);
     expect((await daemon.json("status")).Warnings ?? []).not.toContainEqual(expect.stringMatching(/desk|office/));
     await daemon.must("rm", ...names);
     await expect.poll(() => Object.keys(server.leases()).filter((name) => name.startsWith("desk")), SOON).toEqual([]);
@@ -108,7 +108,7 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     const hosted = await daemon.enter("hosted");
     const routes = async (): Promise<string[]> => ((await hosted.must(["ip", "route"])).match(/^\S+ via \S+/gm) ?? []).sort();
     expect(await routes()).toEqual(["10.72.0.0/16 via 10.70.0.10", "default via 10.70.0.1"]);
-    expect(await hosted.ping("10.70.0.1")).toBe(3);
+    expect(await hosted.reaches("10.70.0.1")).toBe(true);
     await daemon.kill9().then(() => daemon.start());
     await start("3,10.70.0.10", "121,10.74.0.0/16,10.70.0.1");
     await expect.poll(routes, SOON).toEqual(["10.74.0.0/16 via 10.70.0.1", "default via 10.70.0.10"]);
@@ -133,7 +133,7 @@ test("a sandbox keeps its address while the server is down, with a warning once 
     await server.stop();
     const warning = "nas still uses 10.70.0.100 on network lan, although its lease has ended";
     await expect.poll(() => daemon.must("status"), { timeout: 180_000, interval: 1000 }).toContain(warning);
-    expect(await router.ping("10.70.0.100")).toBe(3);
+    expect(await router.reaches("10.70.0.100")).toBe(true);
     await server.start("10.70.0.100,10.70.0.100");
     await expect.poll(() => daemon.must("status"), SOON).not.toContain(warning);
   } finally {

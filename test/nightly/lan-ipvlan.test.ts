@@ -17,7 +17,7 @@ let router: Host;
 let daemon: Daemon;
 
 const ipvlan = (...args: string[]): Promise<string> => daemon.must("network", "create", "-d", "ipvlan", ...args);
-const reaches = async (from: Host, address: string): Promise<boolean> => (await from.ping(address, ["-w", "2"], 1)) === 1;
+const reaches = (from: Host, address: string): Promise<boolean> => from.reaches(address, ["-w", "2"], 1);
 const refusal = async (...args: string[]): Promise<string> => (await daemon.cli(args)).stderr;
 
 async function sandbox(name: string, network: string): Promise<Host> {
@@ -72,7 +72,7 @@ describe("mode l2", () => {
   test("the host keeps its own traffic, and doesn't forward that of sandboxes", async () => {
     await host.must(["sysctl", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1"]);
     const capture = await LinkCapture.start(lab, router, "lan0");
-    for (const address of ["10.70.0.9", "fd70::9", "10.70.0.5", "fd70::5"]) expect(await router.ping(address)).toBe(3);
+    for (const address of ["10.70.0.9", "fd70::9", "10.70.0.5", "fd70::5"]) expect(await router.reaches(address)).toBe(true);
     const asked = "arp.src.proto_ipv4==10.70.0.9 and arp.dst.proto_ipv4==10.70.0.5";
     const errors = `${asked} or icmp.type in {3,5} or icmpv6.type in {1,137}`;
     expect(await fieldsOf(await capture.stop(), errors, ["_ws.col.Info"])).toEqual([]);

@@ -30,7 +30,7 @@ const rateOf = async (name: string): Promise<string | undefined> =>
 /** The addresses that the router sees. */
 async function sourcesOf(name: string): Promise<string[]> {
   const [sandbox, capture] = [await daemon.enter(name), await LinkCapture.start(lab, router, "lan0")];
-  for (const address of ["10.70.0.1", "fd70::1"]) expect(await sandbox.ping(address, [], 1)).toBe(1);
+  for (const address of ["10.70.0.1", "fd70::1"]) expect(await sandbox.reaches(address, [], 1)).toBe(true);
   return (await fieldsOf(await capture.stop(), "icmp.type==8 or icmpv6.type==128", ["ip.src", "ipv6.src"])).map((row) => row.join(""));
 }
 

@@ -95,12 +95,12 @@ test("opens no others, to nobody else, and not the other way", async () => {
       attempt(app, server, 5001, "udp", BRIEF_S),
       attempt(db, client, 5001, "tcp", BRIEF_S),
       attempt(other, server, 5001, "tcp", BRIEF_S).catch(String),
-      app.ping(server, [], 1),
+      app.reaches(server, [], 1),
     ]);
     expect(results.slice(0, 3)).toEqual(["nothing", "nothing", "nothing"]);
     // Its question for the neighbour isn't answered, so nothing is sent. The result is "no route to host", or nothing.
     expect(results[3]).not.toMatch(/^(open|refused)$/);
-    expect(results[4]).toBe(0);
+    expect(results[4]).toBe(false);
   }
   expect(await drops()).toBeGreaterThan(before);
 });

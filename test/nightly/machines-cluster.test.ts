@@ -29,7 +29,7 @@ test("its host's address is its router", async () => {
 });
 
 test("programs of both hosts reach it, and the host's port leads to it", async () => {
-  for (const host of cluster.hosts) expect(await host.ping("10.51.0.5")).toBe(3);
+  for (const host of cluster.hosts) expect(await host.reaches("10.51.0.5")).toBe(true);
   await machine.run(`mkdir -p /run/www; hostname > /run/www/name; ${GUEST_BUSYBOX} httpd -p 80 -h /run/www`);
   expect(await cluster.hosts[1]!.must(["curl", "-sS", "--max-time", "10", "http://10.79.0.1:8080/name"])).toBe("(none)\n");
 });

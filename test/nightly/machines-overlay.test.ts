@@ -30,7 +30,7 @@ test("the service interface is its router", async () => {
 test("it reaches sandboxes of both hosts, and they reach it", async () => {
   const { sa, sb } = all.sandboxes;
   for (const address of ["10.51.0.2", "10.51.0.12"]) expect(await machine.run(`ping -c 3 -i 0.2 ${address}`)).toContain(" 0% packet loss");
-  for (const sandbox of [sa, sb]) expect(await sandbox.ping("10.51.0.5")).toBe(3);
+  for (const sandbox of [sa, sb]) expect(await sandbox.reaches("10.51.0.5")).toBe(true);
 });
 
 test("names lead both ways", async () => {

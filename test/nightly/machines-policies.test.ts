@@ -32,6 +32,6 @@ it("gets its address, and reaches what it may, without asking for the name", asy
 });
 
 it("is called by whom it names", async () => {
-  expect(await other!.ping("10.62.0.9")).toBe(3);
+  expect(await other!.reaches("10.62.0.9")).toBe(true);
   expect((await web!.execute(["ping", "-c", "1", "-W", "1", "10.62.0.9"])).stdout).toContain(LOST);
 });

@@ -46,8 +46,8 @@ test("machines, sandboxes and the host reach each other", async () => {
     expect(await db.run(`ping -c 3 -i 0.2 ${address}`)).toContain(" 0% packet loss");
   }
   for (const address of ["10.62.0.9", "10.62.0.10"]) {
-    expect(await web.ping(address)).toBe(3);
-    expect(await host.ping(address)).toBe(3);
+    expect(await web.reaches(address)).toBe(true);
+    expect(await host.reaches(address)).toBe(true);
   }
   expect(await db.run("ip -6 route show default")).toMatch(/via fe80::.* dev eth0 proto ra/);
   expect((await db.run("dig +short @169.254.53.53 cache web")).trim()).toBe("10.62.0.10\n10.62.0.3");

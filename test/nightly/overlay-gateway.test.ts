@@ -89,7 +89,7 @@ describe("programs of a host", () => {
     for (const [at, host] of cluster.hosts.entries()) {
       for (const index of NETWORKS.keys()) {
         for (const address of [0, 1, 2].flatMap((to) => placeOf(index, to))) {
-          await eventually(`host ${NAMES[at]} reaches ${address}`, async () => (await host.ping(address, [], 1)) === 1);
+          await eventually(`host ${NAMES[at]} reaches ${address}`, () => host.reaches(address, [], 1));
           reached.add(`${at} ${address}`);
         }
       }
@@ -161,7 +161,7 @@ describe("a host", () => {
     const [own, other] = [await a!.enter("plain-a"), await b!.enter("plain-b")];
     for (const address of await ownAddresses(a!, "plain")) {
       expect(await ask(own, address, 7001)).not.toBe("");
-      expect(await other.ping(address)).toBe(3);
+      expect(await other.reaches(address)).toBe(true);
       expect(await askBriefly(other, address, 7001)).toBe("");
       expect(await askBriefly(b!.host, address, 7001)).toBe("");
     }
@@ -183,7 +183,7 @@ s = socket.socket(socket.AF_INET6 if ":" in to else socket.AF_INET, socket.SOCK_
     const [own, other] = [await a!.enter("plain-a"), await b!.enter("plain-b")];
     for (const [family, address] of (await ownAddresses(a!, "plain")).entries()) {
       const taken = placeOf(0, 0)[family]!;
-      expect(await other.ping(address)).toBe(3);
+      expect(await other.reaches(address)).toBe(true);
       await other.ip(`addr add ${taken}/${family === 0 ? 32 : "128 nodad"} dev eth0`);
       const before = await forged();
       await other.must([...PYTHON, send, "forged", taken, address]);
@@ -212,7 +212,7 @@ s = socket.socket(socket.AF_INET6 if ":" in to else socket.AF_INET, socket.SOCK_
     await other.ip(`route add ${OUTSIDE[0]} via ${ipv4}\nroute add ${OUTSIDE[1]} via ${ipv6}`);
     for (const address of OUTSIDE) {
       expect(await askBriefly(other, address, 7000)).toBe("");
-      expect(await other.ping(address, [], 1)).toBe(0);
+      expect(await other.reaches(address, [], 1)).toBe(false);
     }
     await other.ip(`route del ${OUTSIDE[0]}\nroute del ${OUTSIDE[1]}`);
     // What the capture has seen by then is in order.
@@ -229,7 +229,7 @@ s = socket.socket(socket.AF_INET6 if ":" in to else socket.AF_INET, socket.SOCK_
     expect((await a!.cli(["sandbox", "exec", "plain-a", "--", "getent", "hosts", ipv4!])).stdout).toBe("");
     const [{ ID }] = (await a!.json("node", "ls")).filter(({ Hostname }: { Hostname: string }) => Hostname === "b");
     expect((await a!.cli(["sandbox", "exec", "plain-a", "--", "getent", "hosts", ID])).code).not.toBe(0);
-    expect(await inside.ping(ipv4!)).toBe(3);
+    expect(await inside.reaches(ipv4!)).toBe(true);
   });
 
   it("keeps its address through kill -9", async () => {

@@ -11,7 +11,7 @@ const FAMILIES = ["IPAddress", "GlobalIPv6Address"] as const;
 /** Reports for each family whether the sandbox of a host reaches that of another one. */
 async function reached(from: Member, to: Member): Promise<boolean[]> {
   const [{ NetworkSettings }] = await to.daemon.json("sandbox", "inspect", `in-${to.name}`);
-  return await Promise.all(FAMILIES.map(async (family) => (await from.sandbox.ping(NetworkSettings.Networks[NETWORK][family], [], 1)) > 0));
+  return await Promise.all(FAMILIES.map((family) => from.sandbox.reaches(NetworkSettings.Networks[NETWORK][family], [], 1)));
 }
 
 describe("two clouds", () => {
@@ -77,7 +77,7 @@ describe("a host with IPv4 alone and one with IPv6 alone", () => {
     const [, from, to] = members as [Member, Member, Member];
     expect(await pathTo(from, to)).toBe("by both");
     const [{ mtu }] = JSON.parse(await from.sandbox.must(["ip", "-j", "link", "show", "eth0"]));
-    expect(await from.sandbox.ping(to.address, ["-M", "do", "-s", String(mtu - 28)], 1), "the largest packet arrives").toBe(1);
+    expect(await from.sandbox.reaches(to.address, ["-M", "do", "-s", String(mtu - 28)], 1), "the largest packet arrives").toBe(true);
     for (const { daemon } of members) await daemon.law();
   });
 });

@@ -73,7 +73,7 @@ it("passes nothing on that comes from another place than the sender's", async ()
     "up0",
     `src ${one.outside} and udp dst port ${ESP_PORT} and length > 900`,
   );
-  expect(await one.sandbox.ping(two.address, ["-s", "1000"])).toBeGreaterThan(0);
+  expect(await one.sandbox.reaches(two.address, ["-s", "1000"])).toBe(true);
   const [[datagram] = []] = await fieldsOf(await capture.stop(), "udp", ["udp.payload"]);
   const forged = datagram!.replaceAll(":", "").slice(0, 2 * PAYLOAD_BYTES);
   const passed = await counter(two.laptop.router, String(8 + PAYLOAD_BYTES));
@@ -91,9 +91,9 @@ it("passes nothing on as a worker, unless its settings say so", async () => {
   const { one, two } = members;
   const sent = await counter(cluster.hosts[1]!, "900-1500");
   await manager.kill9();
-  expect(await one.sandbox.ping(two.address, ["-s", "1000"])).toBe(0);
+  expect(await one.sandbox.reaches(two.address, ["-s", "1000"])).toBe(false);
   await eventually("there is no path", async () => (await pathTo(one, two)) === "none");
-  expect(await one.sandbox.ping(two.address, ["-s", "1000"])).toBe(0);
+  expect(await one.sandbox.reaches(two.address, ["-s", "1000"])).toBe(false);
   expect(await sent()).toBe(0);
   await manager.start();
   await answeredAfter(one, two);
@@ -102,9 +102,9 @@ it("passes nothing on as a worker, unless its settings say so", async () => {
 it("passes nothing on for a host that was removed", async () => {
   const { one, two } = members;
   await manager.must("node", "rm", "--force", "one");
-  await eventually("it is incomplete", async () => (await one.sandbox.ping(two.address)) === 0);
+  await eventually("it is incomplete", async () => !(await one.sandbox.reaches(two.address, [], 1)));
   const sent = await counter(cluster.hosts[0]!, "900-1500");
-  await one.sandbox.ping(two.address, ["-s", "1000"]);
+  await one.sandbox.reaches(two.address, ["-s", "1000"]);
   await pause(1000);
   expect(await sent()).toBe(0);
 });

@@ -102,7 +102,11 @@ describe("laptops behind two routers of each kind", () => {
     const said = await paths();
     await manager.kill9();
     const answered = await Promise.all(
-      PAIRS.map(async ([one, other]) => [one, other, (await members[one]!.sandbox.ping(members[other]!.address)) > 0 ? "direct" : "by a"]),
+      PAIRS.map(async ([one, other]) => [
+        one,
+        other,
+        (await members[one]!.sandbox.reaches(members[other]!.address, [], 1)) ? "direct" : "by a",
+      ]),
     );
     await manager.start();
     expect(answered).toEqual(said);

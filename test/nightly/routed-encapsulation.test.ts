@@ -58,8 +58,8 @@ it("shows each sandbox's own address, and other networks reach nothing by it", a
   const bystander = await a!.enter("bystander");
   const capture = await LinkCapture.start(lab, cluster.link, "br0", "icmp or icmp6");
   const refused = async (address: string): Promise<void> => {
-    expect(await pods.boxes[0]!.ping(address)).toBe(3);
-    expect(await cluster.hosts[0]!.ping(address)).toBe(3);
+    expect(await pods.boxes[0]!.reaches(address)).toBe(true);
+    expect(await cluster.hosts[0]!.reaches(address)).toBe(true);
     // Under its own address, and under that of a neighbour which may pass.
     for (const source of ["", pods.addresses[0]!.find((one) => one.includes(":") === address.includes(":"))!]) {
       if (source !== "") await bystander.ip(`address add ${source}/${source.includes(":") ? 128 : 32} dev lo`);
@@ -91,7 +91,7 @@ it("carries programs of a host that are bound to the uplink's address, directly 
   for (const to of [1, 2]) {
     for (const address of pods.addresses[to]!) {
       const uplink = address.includes(":") ? "fd79::1" : "10.79.0.1";
-      expect([to, address, await host!.ping(address, ["-I", uplink])]).toEqual([to, address, 3]);
+      expect([to, address, await host!.reaches(address, ["-I", uplink])]).toEqual([to, address, true]);
     }
   }
 });
@@ -103,7 +103,7 @@ it("carries an internal network directly too", async () => {
   for (const daemon of [a!, c!]) await daemon.must("sandbox", "create", "--network", "closed", "closed");
   const { IPAddress } = (await c!.json("sandbox", "inspect", "closed"))[0].NetworkSettings.Networks.closed;
   await eventually("the route is direct", async () => (await a!.host.must(["ip", "route", "get", IPAddress])).includes(" dev up0 "));
-  expect(await (await a!.enter("closed")).ping(IPAddress)).toBe(3);
+  expect(await (await a!.enter("closed")).reaches(IPAddress)).toBe(true);
 });
 
 it("is in VXLAN while the other host's link is narrower, so that senders are told which packets fit", async () => {
@@ -147,5 +147,5 @@ it("is back in VXLAN within three seconds when the link begins to drop foreign a
   expect(lost).toBeGreaterThan(0);
   expect(lost).toBeLessThan(3);
   await eventually("IPv6 is back too", async () => (await pods.routes(0, 2)) === "rt rt");
-  expect(await pods.boxes[0]!.ping(pods.addresses[2]![1]!)).toBe(3);
+  expect(await pods.boxes[0]!.reaches(pods.addresses[2]![1]!)).toBe(true);
 });

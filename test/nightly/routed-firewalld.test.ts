@@ -78,7 +78,7 @@ afterAll(async () => {
   for (const folder of folders) rmSync(folder, { recursive: true });
 });
 
-const reach = async (from: number, to: number): Promise<boolean> => (await boxes[from]!.ping(addresses[to]!, [], 1)) === 1;
+const reach = (from: number, to: number): Promise<boolean> => boxes[from]!.reaches(addresses[to]!, [], 1);
 
 /** Runs what `weft status` names. */
 async function open(daemon: Daemon, firewalld: Firewalld): Promise<void> {

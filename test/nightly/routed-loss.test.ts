@@ -44,8 +44,7 @@ const PAIRS = [
 
 it("none where a direct route never works, and three seconds where it ends", async () => {
   const address = (to: number): string => pods.addresses[to]![0]!;
-  for (const [, from, to] of PAIRS)
-    await eventually(`${from} reaches ${to}`, async () => (await pods.boxes[from]!.ping(address(to), [], 1)) === 1);
+  for (const [, from, to] of PAIRS) await eventually(`${from} reaches ${to}`, () => pods.boxes[from]!.reaches(address(to), [], 1));
   const all = PAIRS.map(async ([what, from, to]) => {
     const { sent, received } = await pods.boxes[from]!.pings(address(to), SECONDS * PINGS_PER_S, 1 / PINGS_PER_S);
     return [what, (sent - received) / PINGS_PER_S] as const;

@@ -48,10 +48,10 @@ it("start a hundred sandboxes while no manager answers", async () => {
   const all: { NetworkSettings: { Networks: { pods: { IPAddress: string } } } }[] = await worker!.json("sandbox", "inspect", ...names);
   const addresses = new Set(all.map(({ NetworkSettings }) => NetworkSettings.Networks.pods.IPAddress));
   expect(addresses.size).toBe(100);
-  for (const address of addresses) expect([address, await pods.boxes[1]!.ping(address, [], 1)]).toEqual([address, 1]);
+  for (const address of addresses) expect([address, await pods.boxes[1]!.reaches(address, [], 1)]).toEqual([address, true]);
   await manager!.start();
   const [last] = [...addresses].slice(-1);
-  await eventually("the other host reaches them", async () => (await pods.boxes[0]!.ping(last!, [], 1)) === 1);
+  await eventually("the other host reaches them", () => pods.boxes[0]!.reaches(last!, [], 1));
 });
 
 it("use VXLAN to hosts of a version that refuses plain packets", async () => {
@@ -92,14 +92,14 @@ it("go by the hosts' routers with --encapsulate never", async () => {
   const pods = await RoutedBoxes.create(daemons, "--encapsulate", "never");
   await pods.reaches(0, 1);
   expect(await pods.routes(0, 1)).toBe("up0 up0");
-  expect(await pods.boxes[0]!.ping(pods.addresses[2]![0]!, [], 1)).toBe(0);
+  expect(await pods.boxes[0]!.reaches(pods.addresses[2]![0]!, [], 1)).toBe(false);
   // As the routers learn it by BGP.
   const ranges = pods.addresses.map(([address]) => address!.replace(/\d+$/, "0/24"));
   for (const [n, gateway] of ["10.79.0.1", "10.79.0.2", "10.80.0.1"].entries()) await router.ip(`route add ${ranges[n]} via ${gateway}`);
   for (const daemon of daemons) await daemon.must("network", "expose", "--from", SUBNETS[0], "pods");
   for (const from of [0, 1]) {
-    expect(await pods.boxes[from]!.ping(pods.addresses[2]![0]!)).toBe(3);
-    expect(await pods.boxes[2]!.ping(pods.addresses[from]![0]!)).toBe(3);
+    expect(await pods.boxes[from]!.reaches(pods.addresses[2]![0]!)).toBe(true);
+    expect(await pods.boxes[2]!.reaches(pods.addresses[from]![0]!)).toBe(true);
   }
   const rows: Record<string, string>[] = await daemons[0]!.json("route", "ls");
   expect(

@@ -81,8 +81,8 @@ async function addresses(): Promise<Map<number, Map<number, string>>> {
   return found;
 }
 
-/** Every third sandbox pings the next ones that share a network with it. At least `atLeast` of 3 requests must be answered. */
-async function pingPairs(atLeast: number): Promise<void> {
+/** Every third sandbox pings the next ones that share a network with it. */
+async function pingPairs(): Promise<void> {
   const known = await addresses();
   const all = [...known.values()].flatMap((byNetwork) => [...byNetwork.values()]);
   expect(new Set(all).size).toBe(SANDBOXES * 2); // every address is unique
@@ -94,21 +94,18 @@ async function pingPairs(atLeast: number): Promise<void> {
       const shared = networksOf(from).find((network) => networksOf(to).includes(network));
       if (shared === undefined) return;
       const target = known.get(to)!.get(shared)!;
-      expect(
-        await (await daemon.enter(sandboxName(from))).ping(target),
-        `${sandboxName(from)} to ${sandboxName(to)}`,
-      ).toBeGreaterThanOrEqual(atLeast);
+      expect(await (await daemon.enter(sandboxName(from))).reaches(target), `${sandboxName(from)} to ${sandboxName(to)}`).toBe(true);
     },
     8,
   );
 }
 
 test("sandboxes reach each other within their networks, and not beyond", async () => {
-  await pingPairs(3);
+  await pingPairs();
   const known = await addresses();
   const stranger = known.get(50)!.get(25)!;
   const first = await daemon.enter(sandboxName(0));
-  expect(await first.ping(stranger, ["-W", "0.2", "-I", "eth0"], 1)).toBe(0);
+  expect(await first.reaches(stranger, ["-W", "0.2", "-I", "eth0"], 1)).toBe(false);
   await daemon.law();
 });
 
@@ -123,7 +120,7 @@ test("kill -9 and start: everything is there and forwards again", async () => {
   await daemon.kill9();
   await daemon.start();
   expect(await daemon.state()).toBe(state);
-  await pingPairs(3);
+  await pingPairs();
   await daemon.law();
 });
 

@@ -72,10 +72,10 @@ describe.each(UNDERLAYS)("%s", (_, underlay) => {
     const { daemons, hosts, sandboxes } = await pair(String(UNDERLAYS.findIndex(([, one]) => one === underlay)), underlay);
     const [a, b] = sandboxes as [Host, Host];
     expect((await a.link("eth0")).mtu).toBe(underlay.mtu);
-    for (const address of ["10.84.0.11", "fd84::11"]) expect(await a.ping(address)).toBe(3);
+    for (const address of ["10.84.0.11", "fd84::11"]) expect(await a.reaches(address)).toBe(true);
     await servers(lab, b);
     const capture = await LinkCapture.start(lab, hosts[1]!, "up0", "udp");
-    expect(await a.ping("10.84.0.11", ["-M", "do", "-s", String(underlay.mtu - 28)])).toBe(3);
+    expect(await a.reaches("10.84.0.11", ["-M", "do", "-s", String(underlay.mtu - 28)])).toBe(true);
     const file = await capture.stop();
     const port = underlay.vxlanPort ?? 4789;
     const lengths = (await fieldsOf(file, `vxlan and icmp and udp.dstport == ${port}`, ["frame.len"], port)).map(([length]) =>

@@ -71,7 +71,7 @@ async function sandboxesReachEachOther(): Promise<void> {
     for (const [to, other] of [a, b, c].entries()) {
       const [{ NetworkSettings }] = await other.daemon.json("sandbox", "inspect", `shop${to}`);
       const { IPAddress } = NetworkSettings.Networks.shop;
-      await eventually(`shop${from} reaches shop${to}`, async () => (await sandbox.ping(IPAddress, [], 1)) === 1);
+      await eventually(`shop${from} reaches shop${to}`, () => sandbox.reaches(IPAddress, [], 1));
     }
   }
 }
@@ -130,7 +130,7 @@ it("hosts with direct ways between ranges go back and forward, and leave no rout
   await b.install(WEFT);
   const [{ NetworkSettings }] = await a.daemon.json("sandbox", "inspect", "pod0");
   const pod = await b.daemon.enter("pod1");
-  await eventually("pod1 reaches pod0", async () => (await pod.ping(NetworkSettings.Networks.pods.IPAddress, [], 1)) === 1);
+  await eventually("pod1 reaches pod0", () => pod.reaches(NetworkSettings.Networks.pods.IPAddress, [], 1));
   await eventually("the route is direct", async () => /\/24 via \S+ dev up0 /.test(await routes(b)));
   for (const [index, { daemon }] of [a, b].entries()) await daemon.must("sandbox", "rm", `pod${index}`);
   await eventually("the network is unused", async () => (await a.daemon.cli(["network", "rm", "pods"])).code === 0);
@@ -173,7 +173,7 @@ it("a host that has lost its address on an overlay to another one meanwhile gets
     for (const [to, other] of [a, b, c].entries()) {
       const [{ NetworkSettings }] = await other.daemon.json("sandbox", "inspect", `shop${to}`);
       const address = NetworkSettings.Networks.shop.IPAddress;
-      await eventually(`the host reaches shop${to}`, async () => (await daemon.host.ping(address, [], 1)) === 1);
+      await eventually(`the host reaches shop${to}`, () => daemon.host.reaches(address, [], 1));
     }
     expect((await daemon.json("status")).Warnings).toEqual([]);
   }

@@ -26,16 +26,16 @@ export function closedScenario(family: keyof typeof UNDERLAYS, { isBrief = false
 
   const hosts = () => [all.a, all.b] as const;
   const peerOf = (daemon: Daemon): string => UNDERLAYS[family][daemon === all.a ? 1 : 0];
-  const ping = async (): Promise<number> => await all.sandboxes.sa.ping(ADDRESSES.sb[0], ["-W", "1"], 1);
-  const understand = (): Promise<boolean> => eventually("the hosts understand each other", async () => (await ping()) === 1, 30_000);
+  const reaches = (): Promise<boolean> => all.sandboxes.sa.reaches(ADDRESSES.sb[0], ["-W", "1"], 1);
+  const understand = (): Promise<boolean> => eventually("the hosts understand each other", reaches, 30_000);
   const indexOf = async (daemon: Daemon): Promise<number> => Number((await daemon.api.call("key", "List", {})).peers[0]!.index);
 
   /** Sends packets in both directions. None may arrive, while the plain network must keep working. */
   async function expectSilence(): Promise<void> {
     const { sa, sb, pa } = all.sandboxes;
-    const tries = [sa.ping(ADDRESSES.sb[0], ["-w", "1"]), sb.ping(ADDRESSES.sa[1], ["-w", "1"])];
-    expect(await Promise.all(tries)).toEqual([0, 0]);
-    expect(await pa.ping(ADDRESSES.pb[0], ["-w", "5"])).toBe(3);
+    const tries = [sa.reaches(ADDRESSES.sb[0], ["-w", "1"]), sb.reaches(ADDRESSES.sa[1], ["-w", "1"])];
+    expect(await Promise.all(tries)).toEqual([false, false]);
+    expect(await pa.reaches(ADDRESSES.pb[0], ["-w", "5"])).toBe(true);
   }
 
   async function addAgain(daemon: Daemon, keyFile = all.keyFile): Promise<void> {
@@ -57,7 +57,7 @@ export function closedScenario(family: keyof typeof UNDERLAYS, { isBrief = false
       const before = await indexOf(daemon);
       await daemon.must("cluster", "keys", "rotate");
       await eventually("both have new keys", async () => (await indexOf(all.a)) > before && (await indexOf(all.b)) > before);
-      expect(await ping()).toBe(1);
+      expect(await reaches()).toBe(true);
     }
   });
 

@@ -287,11 +287,13 @@ export class Host {
   }
 
   /**
-   * Sends echo requests every 50 ms until `count` are answered or 2 s have passed, and returns how many were answered. Sends more if some
-   * are lost or late, so it shows whether a path works, not whether it loses packets. If some were answered, a busy machine gets more time
-   * for the rest.
+   * Reports whether a path works: true if `count` echo requests are answered, false if none is within 2 s. Sends one every 50 ms, and more
+   * than `count` if some are lost or late, so it says nothing about loss: `pings` does.
+   *
+   * If only some are answered, a busy machine gets more time. If that doesn't help, the path neither works nor is closed, and this throws.
+   * To wait for a path to close, pass a `count` of 1, which has no such case.
    */
-  async ping(destination: string, options: readonly string[] = [], count = 3): Promise<number> {
+  async reaches(destination: string, options: readonly string[] = [], count = 3): Promise<boolean> {
     const answeredWithin = async (seconds: number): Promise<number> => {
       // -w is needed, because -W only waits two round trips for the last reply. That is too short on a busy machine.
       const argv = ["ping", "-n", "-i", "0.05", "-c", String(count), "-w", String(seconds), ...options, destination];
@@ -300,7 +302,11 @@ export class Host {
       return Math.min(count, Number(/(\d+) received/.exec(stdout)?.[1] ?? 0));
     };
     const answered = await answeredWithin(2);
-    return answered === 0 || answered === count ? answered : await answeredWithin(10);
+    if (answered === 0) return false;
+    if (answered === count) return true;
+    const again = await answeredWithin(10);
+    if (again === count) return true;
+    throw new Error(`${destination} is neither reached nor cut off: it answered ${answered} of ${count} echo requests, and then ${again}`);
   }
 }
 

@@ -43,15 +43,15 @@ export async function narrowPath(lab: Lab, options: { readonly mtuBytes: number;
   return { hosts: [a, b], router, ends, forger: await Scapy.start(lab, router) };
 }
 
-/** Sends three pings of this size that may not be fragmented, and returns how many were answered. */
-export function pingWhole({ ends: [{ sandbox }] }: NarrowPath, bytes: number): Promise<number> {
-  return sandbox.ping(INNER[1], ["-M", "do", "-s", String(bytes - 28)]);
+/** Reports whether pings of this size are answered, if they may not be fragmented. */
+export function passesWhole({ ends: [{ sandbox }] }: NarrowPath, bytes: number): Promise<boolean> {
+  return sandbox.reaches(INNER[1], ["-M", "do", "-s", String(bytes - 28)]);
 }
 
 /** Checks that packets up to exactly this size arrive from a's sandbox, and that it has learned the MTU. */
 export async function expectInnerMtu(path: NarrowPath, bytes: number): Promise<void> {
-  expect(await pingWhole(path, bytes)).toBe(3);
-  expect(await pingWhole(path, bytes + 1)).toBe(0);
+  expect(await passesWhole(path, bytes)).toBe(true);
+  expect(await passesWhole(path, bytes + 1)).toBe(false);
   expect(await path.ends[0].sandbox.must(["ip", "route", "get", INNER[1]])).toContain(`mtu ${bytes}`);
 }
 

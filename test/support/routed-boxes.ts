@@ -51,7 +51,7 @@ export class RoutedBoxes {
   /** Waits until one sandbox reaches another in both families. */
   async reaches(from: number, to: number): Promise<void> {
     for (const address of this.addresses[to]!)
-      await eventually(`box${from} reaches ${address}`, async () => (await this.boxes[from]!.ping(address, [], 1)) === 1);
+      await eventually(`box${from} reaches ${address}`, () => this.boxes[from]!.reaches(address, [], 1));
   }
 }
 
