@@ -24,7 +24,7 @@ import { bold, ROOT, report, run, step } from "./steps.mjs";
 const HOURS = 60 * 60 * 1000;
 const NODE_VERSIONS = [20, 22, 24, 26];
 const MAIN_FUNCTIONS = [
-  ...["test/unit/store.test.ts", "test/unit/api.test.ts", "test/datapath"],
+  ...["test/unit/store/store.test.ts", "test/unit/api/server.test.ts", "test/datapath"],
   ...["run", "crash", "service", "events", "encrypted"].map((name) => `test/e2e/${name}.test.ts`),
 ];
 
@@ -35,7 +35,7 @@ const hostTests = (...names) => names.flatMap((name) => [`test/e2e/${name}`, `te
 const WITH_PARTNERS = [
   ...hostTests("podman", "docker-", "kubernetes-node", "etcd-leaders", "cluster-store", "cluster-managed-etcd"),
   ...hostTests("rootless", "gvproxy", "machine"),
-  ...["test/unit/etcd-store.test.ts", "test/unit/managed-etcd.test.ts"],
+  ...["test/unit/store/etcd/etcd.test.ts", "test/unit/cluster/managed-etcd/keeper.test.ts"],
 ];
 
 /** Tests of state that several workers share. */

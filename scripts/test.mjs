@@ -1,6 +1,6 @@
 // `npm test`: prepares the machine, builds, lints, runs all tests, and looks for what they left behind. The last line is `N passed, N
-// failed`, and the exit code says the same. With arguments, such as `npm test -- test/unit/imports.test.ts`, vitest gets these, and there
-// is no lint.
+// failed`, and the exit code says the same. With arguments, such as `npm test -- test/unit/repository/imports.test.ts`, vitest gets these,
+// and there is no lint.
 //
 // Missing prerequisites, files that don't load, and skipped tests are failures.
 import { spawn } from "node:child_process";

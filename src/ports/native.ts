@@ -1,5 +1,5 @@
 // The native addon as the rest of Weft sees it: system calls and ciphers. This is its contract; native/ implements it with napi-rs. Only
-// this module loads the addon (test/unit/imports.test.ts verifies that).
+// this module loads the addon (test/unit/repository/imports.test.ts verifies that).
 //
 // Every failure is an Error whose message names the call, the object and the errno: `TUNSETIFF eth0 in /run/netns/a: EBUSY (Device or
 // resource busy)`. `.code` is the errno's name ("EBUSY"), `.errno` its number (positive, as in os.constants.errno) and `.syscall` the call.

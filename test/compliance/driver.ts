@@ -1,4 +1,4 @@
-// The rules for every network driver (src/drivers/driver.ts). test/unit/driver-compliance.test.ts applies them to each. Most of them say
+// The rules for every network driver (src/drivers/driver.ts). test/unit/drivers/compliance.test.ts applies them to each. Most of them say
 // that a driver is a set of functions of stored records: the same records give the same results, and nothing is remembered or changed.
 import { describe, expect, it } from "vitest";
 import { domainOf } from "../../src/datapath/declarations.ts";

@@ -1,4 +1,4 @@
-// The rules for every store (src/store/store.ts). test/unit/store.test.ts and etcd-store.test.ts apply them to each implementation.
+// The rules for every store (src/store/store.ts). The tests in test/unit/store apply them to each implementation.
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { Change, Json, Store, Transaction } from "../../src/store/store.ts";
 

@@ -1,5 +1,5 @@
 // Errors and warnings suggest commands. Here these are taken from what the program prints, and run as they stand there: whatever was refused
-// works afterwards. test/unit/advice.test.ts says which commands need such a test.
+// works afterwards. test/unit/repository/advice.test.ts says which commands need such a test.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";

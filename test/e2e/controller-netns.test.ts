@@ -1,5 +1,5 @@
 // The controller with the real kernel: namespaces, interfaces, addresses and routes as `ip` shows them, a store in a file, and a running
-// data path. What test/unit/controller*.test.ts check with fakes must hold here too.
+// data path. What the tests in test/unit/controller check with fakes must hold here too.
 import { execFile } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

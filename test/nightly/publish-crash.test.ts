@@ -6,7 +6,7 @@ import { namespaceMounts } from "../support/hosts.ts";
 import { dual, HOST4, type RoutedHost, routedHost } from "../support/routed-host.ts";
 
 const fate = new Fate();
-/** unit/controller-crash.test.ts tests all other steps, where a restart costs nothing. */
+/** unit/controller/crash.test.ts tests all other steps, where a restart costs nothing. */
 const NAMED = new Set(["runNftables", "routeLoopbackIpv6", "forgetFlows"]);
 const SYSCTLS = ["net.ipv4.ip_forward", "net.ipv4.conf.eth0.forwarding", "net.ipv6.conf.all.forwarding", "net.ipv6.conf.eth0.accept_ra"];
 

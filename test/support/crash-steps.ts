@@ -1,6 +1,6 @@
 // Kills the daemon before each system call by which it creates and removes sandboxes, endpoints and networks in the real kernel. The next
 // daemon must find the state of before or of after completely: links, addresses, routes, namespaces, rules and IPAM. Published ports are in
-// publish-crash.test.ts, and failing steps in unit/controller-crash.test.ts.
+// publish-crash.test.ts, and failing steps in unit/controller/crash.test.ts.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Fate } from "./fate.ts";
 import { Host, namespaceMounts } from "./hosts.ts";

@@ -1,0 +1,143 @@
+// What `weft __complete` offers for a line. test/e2e/completion.test.ts has the shells.
+import { createServer } from "node:net";
+import { join } from "node:path";
+import type { Command } from "commander";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { nameOf, VALUES } from "../../../../src/cli/completion/candidates.ts";
+import { FILTERS } from "../../../../src/cli/completion/filters.ts";
+import { type CliRun, programFor } from "../../../../src/cli/index.ts";
+import { type ServedApi, serveApi } from "../../../support/api.ts";
+import { cli } from "../../../support/cli.ts";
+
+let api: ServedApi;
+beforeAll(async () => {
+  api = await serveApi();
+  for (const line of [
+    "network create lab",
+    "network create -d overlay prod",
+    "sandbox create web",
+    "service create --network lab shop",
+    "peer add 192.0.2.7",
+    "cluster init",
+  ]) {
+    expect(await cli(line.split(" "), { socketPath: api.socketPath })).toMatchObject({ code: 0 });
+  }
+});
+afterAll(() => api.close());
+
+const complete = (line: string, socketPath = api.socketPath) => cli(["__complete", "--", ...line.split(" ")], { socketPath });
+
+/** Returns the candidates without their descriptions. */
+async function candidates(line: string): Promise<string[]> {
+  const { code, stdout, stderr } = await complete(line);
+  expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
+  return stdout.split("\n").flatMap((one) => (one === "" ? [] : [one.split("\t")[0]!]));
+}
+
+describe("completion", () => {
+  it.each([
+    ["ne", ["network", "neigh"]],
+    ["p", ["port", "policy", "peer", "ps"]],
+    ["help ne", ["network", "neigh"]],
+    ["network r", ["rm"]],
+    ["network rm ", ["lab", "prod"]],
+    ["network rm lab p", ["prod"]],
+    ["network rm -- p", ["prod"]],
+    ["network connect lab ", ["web"]],
+    ["network connect lab web ", []],
+    ["-q --format json rm w", ["web"]],
+    ["inspect ", ["web", "lab", "prod", "shop"]],
+    ["connections -f web ", ["web", "lab", "prod", "shop"]],
+    ["capture ", ["underlay", "web", "lab", "prod"]],
+    ["peer rm ", ["192.0.2.7"]],
+    ["service ps ", ["shop"]],
+    ["create --network ", ["lab", "prod"]],
+    ["create --network=l", ["--network=lab"]],
+    ["run -d --service ", ["shop"]],
+    ["run -dp 80 --network p", ["prod"]],
+    ["run -p80 --n", ["--name", "--network", "--network-alias", "--netns"]],
+    ["network create -d ", ["bridge", "overlay", "routed", "macvlan", "ipvlan"]],
+    ["network create --driver=o", ["--driver=overlay"]],
+    ["network create ", []],
+    ["events --filter ", ["type=", "event=", "container=", "network=", "service=", "member=", "peer=", "node=", "policy=", "label="]],
+    ["events --filter type=", ["type=container", "type=network", "type=service", "type=member", "type=peer", "type=node", "type=policy"]],
+    ["events -f type=network --filter network=p", ["network=prod"]],
+    ["events --filter=peer=", ["--filter=peer=192.0.2.7"]],
+    ["ps -f st", ["status="]],
+    ["network ls --filter nosuch=", []],
+    ["rename web ", []],
+    ["completion ", ["bash", "zsh", "fish"]],
+    ["nosuch ", []],
+    ["cluster token ", ["worker", "manager", "ls", "rm", "help"]],
+    ["node inspect ", ["node-a"]],
+    ["node update --availability ", ["active", "pause", "drain"]],
+    ["update --availability ", ["active", "drain"]],
+    ["cluster keys ", ["new", "rotate", "ls", "help"]],
+  ])("of %j offers %j", async (line, expected) => {
+    expect(await candidates(line)).toEqual(expected);
+  });
+
+  it.each([
+    ["the name of a file", 1, ["daemon --config ", "create --netns=/", "run ls ", "run ls -", "run -- ls --rm", "exec web ls --"]],
+    ["the name of a program", 2, ["run ", "run --rm -- ", "exec web ", "exec web -- l"]],
+  ])("leaves %s to the shell", async (_, code, lines) => {
+    for (const line of lines) expect({ line, ...(await complete(line)) }).toMatchObject({ line, code, stdout: "", stderr: "" });
+  });
+
+  it("describes what it offers", async () => {
+    expect((await complete("network rm p")).stdout).toBe("prod\toverlay network\n");
+    expect((await complete("network rm --fo")).stdout).toContain("--force\tignore networks that don't exist\n");
+  });
+
+  it("offers the ids of tokens", async () => {
+    expect(await candidates("cluster token rm ")).toEqual([...api.cluster.tokenRows.keys()]);
+    expect(await candidates("cluster join --token ")).toEqual([]);
+  });
+
+  it("asks the daemon of the line", async () => {
+    expect((await complete(`--socket ${api.socketPath} rm `, "/nowhere")).stdout).toContain("web");
+    expect((await complete(`rm --socket=${api.socketPath} `, "/nowhere")).stdout).toContain("web");
+  });
+
+  it("offers no names within a second if the daemon is gone or stuck", async () => {
+    const stuck = createServer();
+    const path = join(api.folder, "stuck.sock");
+    await new Promise<void>((done) => stuck.listen(path, done));
+    for (const socket of ["/nowhere", path]) {
+      const start = performance.now();
+      expect(await complete("network rm ", socket)).toMatchObject({ code: 0, stdout: "", stderr: "" });
+      expect(performance.now() - start).toBeLessThan(3000); // a busy machine's second
+    }
+    stuck.close();
+  });
+
+  it("knows only values that the help names", async () => {
+    const all = async (command: Command): Promise<Command[]> => [command, ...(await Promise.all(command.commands.map(all))).flat()];
+    const program = await programFor([], {} as CliRun);
+    const commands = await Promise.all(program.commands.map(async (one) => all(await programFor([one.name()], {} as CliRun))));
+    const options = commands.flat().flatMap((command) => command.options);
+    for (const [name, values] of Object.entries(VALUES).filter(([name]) => name.startsWith("--"))) {
+      const help = options.filter(({ long }) => long === name).map(({ description }) => description);
+      expect({ name, unnamed: values.filter((value) => !help.some((text) => text.includes(value))) }).toEqual({ name, unnamed: [] });
+    }
+    const filtering = commands.flat().filter(({ options }) => options.some(({ long }) => long === "--filter"));
+    expect(filtering.map(nameOf).sort()).toEqual(Object.keys(FILTERS).sort());
+    for (const command of filtering) {
+      const help = command.options.find(({ long }) => long === "--filter")!.description;
+      expect({ help, unnamed: Object.keys(FILTERS[nameOf(command)]!).filter((key) => !help.includes(key)) }).toEqual({ help, unnamed: [] });
+    }
+  });
+});
+
+describe("weft completion", () => {
+  it.each(["bash", "zsh", "fish"])("prints a script for %s", async (shell) => {
+    expect(await cli(["completion", shell])).toMatchObject({ code: 0, stderr: "", stdout: expect.stringContaining(" __complete -- ") });
+  });
+
+  it("refuses other shells", async () => {
+    expect(await cli(["completion", "csh"])).toMatchObject({
+      code: 2,
+      stderr: 'weft: unknown shell "csh": use bash, zsh or fish\n',
+    });
+  });
+});

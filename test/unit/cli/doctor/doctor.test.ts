@@ -1,0 +1,588 @@
+// The checks of `weft doctor`, each with a host and a daemon in memory: what a healthy one gets (nothing), and what is found otherwise.
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, describe, expect, it } from "vitest";
+import { unavailable, WeftError } from "../../../../src/base/errors.ts";
+import {
+  type Answers,
+  type Check,
+  carryOut,
+  type Examined,
+  type HostAccess,
+  type Overlay,
+  parted,
+} from "../../../../src/cli/doctor/check.ts";
+import { answersOf } from "../../../../src/cli/doctor/doctor.ts";
+import { HOST_CHECKS } from "../../../../src/cli/doctor/host-checks.ts";
+import { PEER_CHECKS } from "../../../../src/cli/doctor/peer-checks.ts";
+import { innerLength, outerLength } from "../../../../src/net/tunnel-length.ts";
+import type { EchoOutcome } from "../../../../src/ports/native.ts";
+import { serveApi } from "../../../support/api.ts";
+import { cli } from "../../../support/cli.ts";
+
+const NOW = Date.parse("2026-05-01T12:00:00Z");
+const ABSENT = unavailable("cannot reach the weft daemon at unix:///run/weft/weft.sock: is it running? start it with `weft daemon`");
+const MIB = 1024 * 1024;
+
+const FILES: Readonly<Record<string, string>> = {
+  "/etc/resolv.conf": "nameserver 192.0.2.53\nnameserver 2001:db8::53\n",
+  "/proc/sys/user/max_net_namespaces": "31000\n",
+  "/proc/self/limits": "Max open files            1048576              1048576              files\n",
+  "/proc/7/limits": "Max open files            1024                 1048576              files\n",
+};
+const FOLDERS: Readonly<Record<string, readonly string[]>> = { "/proc/self/ns": ["mnt", "net"], "/proc/7/fd": ["0", "1", "2"] };
+
+interface HostChange extends Partial<HostAccess> {
+  readonly files?: Readonly<Record<string, string>>;
+  readonly folders?: Readonly<Record<string, readonly string[]>>;
+}
+
+function host({ files, folders, ...changed }: HostChange = {}): HostAccess {
+  const [texts, lists] = [
+    { ...FILES, ...files },
+    { ...FOLDERS, ...folders },
+  ];
+  return {
+    isRoot: true,
+    nowMs: NOW,
+    installedMs: NOW - 1000,
+    read: (path) => texts[path] ?? null,
+    link: (path) => (path === "/proc/7/ns/net" ? "net:[2]" : "net:[1]"),
+    names: (path) => lists[path] ?? [],
+    space: async () => ({ refusal: null, freeBytes: 5000 * MIB, freeFiles: 100_000 }),
+    checkPrivileges: () => {},
+    checkTun: () => {},
+    underlayMtu: async () => 1500,
+    nftablesObstacle: async () => null,
+    shutPort: async () => null,
+    clockIsSynchronised: () => true,
+    askDns: async () => {},
+    knock: async () => null,
+    connect: async () => null,
+    echo: async (_, lengths) => echoed(lengths),
+    ...changed,
+  };
+}
+
+const echoed = (answered: number[], rest: Partial<EchoOutcome> = {}): EchoOutcome => ({
+  ...{ answered, pathMtuBytes: null, error: null, reporter: null },
+  ...rest,
+});
+
+const SETTINGS = {
+  socket: "/run/weft/weft.sock",
+  stateDir: "/var/lib/weft",
+  underlayAddresses: ["192.0.2.1"],
+  vxlanPort: 4789,
+  resolvConf: "/etc/resolv.conf",
+};
+
+const examined = (changed: HostChange = {}, rest: Partial<Examined> = {}): Examined => ({
+  ...{ settings: SETTINGS, settingsError: null, unreadFile: null, daemon: ABSENT, host: host(changed) },
+  ...rest,
+});
+
+interface Served {
+  readonly networkNamespace?: string;
+  readonly warnings?: readonly string[];
+  readonly notes?: readonly string[];
+  readonly startedAt?: string;
+  readonly peers?: readonly object[];
+  readonly keyed?: readonly object[];
+  readonly hosts?: Answers["hosts"];
+  readonly overlays?: readonly Partial<Overlay>[];
+  readonly relaying?: object | null;
+}
+
+const PEER = "192.0.2.2";
+const HOUR_AGO = "2026-05-01T11:00:00Z";
+
+function served({
+  networkNamespace = "net:[1]",
+  warnings = [],
+  notes = [],
+  startedAt = HOUR_AGO,
+  peers,
+  keyed = [],
+  hosts = [],
+  overlays = [{}],
+  relaying = null,
+}: Served = {}): Answers {
+  const status = { pid: 7, startedAt, warnings, notes, relaying };
+  return {
+    info: { status, underlay: [{ address: "192.0.2.1", port: 4789 }], vxlanPort: 4789, networkNamespace },
+    peers: peers ?? [{ address: PEER, port: 4789, createdAt: HOUR_AGO }],
+    hosts,
+    keyed: keyed.map((one) => ({ node: "", ...one })),
+    overlays: overlays.map((one) => ({
+      ...{ name: "lab", encrypted: false, enableIpv6: false, mtuBytes: null, peers: [{ address: PEER, port: 4789 }] },
+      ...one,
+    })),
+  } as unknown as Answers;
+}
+
+const check = (name: string): Check => [...HOST_CHECKS, ...PEER_CHECKS].find((one) => one.name === name)!;
+
+/** Each finding as "level: text: remedy"; null: there is nothing to check. */
+async function found(name: string, on: Examined): Promise<string[] | null> {
+  const findings = await check(name).run(on);
+  return findings === null ? null : findings.map(({ level, text, remedy }) => `${level}: ${text}: ${remedy}`);
+}
+
+it.each([
+  ["1\t0\n", ["note: users may not ping on this host (net.ipv4.ping_group_range is 1 0)"]],
+  ["0\t2147483647\n", []],
+  [undefined, undefined],
+])("tells a user without root whether sandboxes can ping: %j", async (pingGroups, expected) => {
+  const notes = await found("ping", examined({ pingGroups }));
+  expect(notes?.map((text) => text.replace(/, so .*/, ""))).toEqual(expected);
+});
+
+describe("a healthy host", () => {
+  const daemons: [string, Examined, string[]][] = [
+    ["with a daemon and peers", examined({}, { daemon: served() }), []],
+    ["before the daemon's first start", examined(), ["note daemon"]],
+    ["without any time service, as in many virtual machines", examined({ clockIsSynchronised: () => false }), ["note daemon"]],
+  ];
+
+  it.each(daemons)("%s has no problem", async (_, on, expected) => {
+    const outcomes = await carryOut([...HOST_CHECKS, ...PEER_CHECKS], on, 1000);
+    expect(outcomes.flatMap(({ name, findings }) => findings.map(({ level }) => `${level} ${name}`))).toEqual(expected);
+    expect(outcomes.length).toBeGreaterThan(8);
+  });
+});
+
+describe("checks of the host", () => {
+  const refuse = (error: Error) => () => {
+    throw error;
+  };
+  const denied = new WeftError("PERMISSION_DENIED", "weft daemon needs CAP_NET_ADMIN (for TAPs): this root lacks it: add the capability");
+  const space = (changed: object) => ({ space: async () => ({ refusal: null, freeBytes: 5000 * MIB, freeFiles: 9, ...changed }) });
+  const udp = (local: string) => `  sl  local_address rem_address\n  214: ${local}:12B5 00000000:0000 07\n`;
+
+  const CASES: { check: string; what: string; on: Examined; expected: RegExp | null }[] = [
+    {
+      check: "settings",
+      what: "a wrong setting",
+      on: examined({}, { settingsError: '/etc/weft.json: setting "vxlanPort" is 0: must be at least 1' }),
+      expected: /^problem: .*"vxlanPort" is 0: must be at least 1$/,
+    },
+    {
+      check: "settings",
+      what: "a file that the daemon doesn't use",
+      on: examined({}, { unreadFile: "/etc/weft/weft.json" }),
+      expected: /^note: the running daemon doesn't use \/etc\/weft\/weft.json: start it with --config \/etc\/weft\/weft.json$/,
+    },
+    {
+      check: "daemon",
+      what: "sandboxes without a daemon",
+      on: examined({ folders: { "/var/lib/weft/sandboxes": ["a", "b"] } }),
+      expected: /^problem: .*so 2 sandboxes have no traffic: .*`weft daemon`$/,
+    },
+    {
+      check: "daemon",
+      what: "what the daemon warns of",
+      on: examined({}, { daemon: served({ warnings: ["the disk is full: free some space"] }) }),
+      expected: /^problem: the disk is full: free some space$/,
+    },
+    {
+      check: "daemon",
+      what: "what the daemon says, but needs no action",
+      on: examined({}, { daemon: served({ notes: ["b is reached by VXLAN: `weft route ls` says why"] }) }),
+      expected: /^note: b is reached by VXLAN: `weft route ls` says why$/,
+    },
+    {
+      check: "daemon",
+      what: "a daemon that another user may not ask",
+      on: examined({ isRoot: false }, { daemon: new WeftError("PERMISSION_DENIED", "no permission: run as root") }),
+      expected: null,
+    },
+    {
+      check: "privileges",
+      what: "a container without them",
+      on: examined({ checkPrivileges: refuse(denied) }),
+      expected: /^problem: .*CAP_NET/,
+    },
+    {
+      check: "privileges",
+      what: "a user who isn't root",
+      on: examined({ isRoot: false, checkPrivileges: refuse(denied) }),
+      expected: /^note: .*`sudo weft doctor`$/,
+    },
+    {
+      check: "TUN device",
+      what: "a missing one",
+      on: examined({ checkTun: refuse(unavailable("/dev/net/tun is missing: `modprobe tun` creates it")) }),
+      expected: /^problem: \/dev\/net\/tun is missing: `modprobe tun` creates it$/,
+    },
+    {
+      check: "kernel",
+      what: "one that damages datagrams",
+      on: examined({ files: { "/proc/sys/kernel/osrelease": "7.0.2-6-pve\n" } }),
+      expected: /^note: Linux 7\.0\.2-6-pve corrupts UDP datagrams .*: use Linux 7\.1\.5 or newer, which fixes this$/,
+    },
+    {
+      check: "network namespaces",
+      what: "a limit of none",
+      on: examined({ files: { "/proc/sys/user/max_net_namespaces": "0\n" } }),
+      expected: /^problem: .*sysctl -w user.max_net/,
+    },
+    {
+      check: "network namespaces",
+      what: "a kernel without",
+      on: examined({ folders: { "/proc/self/ns": ["mnt"] } }),
+      expected: /CONFIG_NET_NS/,
+    },
+    {
+      check: "the daemon's network",
+      what: "a daemon in another namespace",
+      on: examined({}, { daemon: served({ networkNamespace: "net:[2]" }) }),
+      expected: /^problem: this command runs in a different network namespace .*`nsenter --net=\/proc\/7\/ns\/net weft doctor`$/,
+    },
+    {
+      check: "the daemon's network",
+      what: "a daemon in a container",
+      on: examined({}, { daemon: served({ networkNamespace: "net:[3]" }) }),
+      expected: /: run `weft doctor` where the daemon runs$/,
+    },
+    {
+      check: "nftables",
+      what: "a host without the library",
+      on: examined({ nftablesObstacle: async () => "libnftables is missing: install nftables (`apt-get install nftables`)" }),
+      expected: /^problem: .*no egress.*libnftables is missing: install nftables/,
+    },
+    { check: "nftables", what: "nothing that the daemon says itself", on: examined({}, { daemon: served() }), expected: null },
+    {
+      check: "open files",
+      what: "a daemon near its limit",
+      on: examined({ folders: { "/proc/7/fd": Array.from({ length: 1000 }, String) } }, { daemon: served() }),
+      expected: /^problem: the daemon has 1000 files open, and its limit is 1024/,
+    },
+    {
+      check: "open files",
+      what: "a low limit",
+      on: examined({ files: { "/proc/self/limits": "Max open files  256  256  files" } }),
+      expected: /only 256/,
+    },
+    { check: "state directory", what: "a read-only disk", on: examined(space({ refusal: "EROFS" })), expected: /^problem: .*read-only/ },
+    {
+      check: "state directory",
+      what: "a full disk",
+      on: examined(space({ freeBytes: 3 * MIB })),
+      expected: /^problem: .*has only 3 MiB left/,
+    },
+    {
+      check: "state directory",
+      what: "a disk with a few bytes",
+      on: examined(space({ freeBytes: 4096 })),
+      expected: /^problem: the file system of \/var\/lib\/weft is full, so the daemon can't store changes: free/,
+    },
+    {
+      check: "state directory",
+      what: "a disk without inodes",
+      on: examined(space({ freeFiles: 0 })),
+      expected: /^problem: .*no room for more files/,
+    },
+    {
+      check: "underlay",
+      what: "an address that the host hasn't",
+      on: examined({
+        underlayMtu: async () => refuse(unavailable("underlay address 192.0.2.1 isn't an address of this host: it has 192.0.2.7"))(),
+      }),
+      expected: /^problem: underlay address 192.0.2.1 isn't .*: it has 192.0.2.7$/,
+    },
+    {
+      check: "underlay",
+      what: "VXLAN's port in use",
+      on: examined({ files: { "/proc/net/udp": udp("010200C0") } }),
+      expected: /UDP port 4789 of 192\.0\.2\.1 is/,
+    },
+    {
+      check: "underlay",
+      what: "VXLAN's port in use by IPv6",
+      on: examined({ files: { "/proc/net/udp6": udp("0".repeat(32)) } }),
+      expected: /of \[::\] is already in use/,
+    },
+    {
+      check: "DNS servers",
+      what: "one that is silent",
+      on: examined({ askDns: async (server) => (server.includes(":") ? refuse(new Error("silent"))() : undefined) }),
+      expected: /^note: DNS server 2001:db8::53 doesn't answer/,
+    },
+    {
+      check: "DNS servers",
+      what: "all silent",
+      on: examined({ askDns: async () => refuse(new Error("silent"))() }),
+      expected: /^problem: no DNS server/,
+    },
+    { check: "DNS servers", what: "none", on: examined({ files: { "/etc/resolv.conf": "" } }), expected: /^note: .*lists no DNS server/ },
+    { check: "clock", what: "one from before the installation", on: examined({ nowMs: 0 }), expected: /^problem: .*1970-01-01/ },
+    {
+      check: "clock",
+      what: "a time service without success",
+      on: examined({ clockIsSynchronised: () => false, folders: { "/run/systemd": ["timesync"] } }),
+      expected: /^note: the clock isn't synchronised/,
+    },
+    {
+      check: "relay",
+      what: "that hosts send more by this one than it passes on",
+      on: examined({}, { daemon: served({ relaying: { mbit: 50, pairs: 2, packets: "9000", bytes: "8000000", beyondLimit: "31" } }) }),
+      expected: /^note: .* more than the 50 Mbit\/s that this host relays: since its start, it has dropped 31 .*: raise relay\.mbit/,
+    },
+    { check: "relay", what: "nothing where nobody needs a relay", on: examined({}, { daemon: served() }), expected: null },
+  ];
+
+  it.each(CASES)("$check: finds $what", async ({ check: name, on, expected }) => {
+    const findings = await found(name, on);
+    if (expected === null) expect(findings).toBeNull();
+    else expect(findings).toEqual([expect.stringMatching(expected)]);
+  });
+
+  it("takes no other port, and no other address, for VXLAN's", async () => {
+    expect(await found("underlay", examined({ files: { "/proc/net/udp": udp("0100007F") } }))).toEqual([]);
+    expect(await found("underlay", examined({ files: { "/proc/net/udp": udp("00000000").replace("12B5", "0035") } }))).toEqual([]);
+  });
+});
+
+describe("checks of peers", () => {
+  const on = (changed: HostChange, daemon: Served = {}) => examined(changed, { daemon: served(daemon) });
+
+  it.each([
+    ["ECONNREFUSED", /^problem: UDP port 4789 of peer 192.0.2.2 is closed.*`iptables -I INPUT -p udp --dport 4789 -j ACCEPT`$/],
+    ["EHOSTUNREACH", /^problem: a firewall rejects packets to UDP port 4789/],
+    ["EPERM", /^problem: this host's own firewall drops/],
+  ])("ports: %s is found", async (reason, expected) => {
+    expect(await found("ports of peers", on({ knock: async () => reason }))).toEqual([expect.stringMatching(expected)]);
+  });
+
+  it("ports: those that the overlays need are tried, each once", async () => {
+    const knocked: string[] = [];
+    const knock = async (address: string, port: number) => {
+      knocked.push(`${address} ${port}`);
+      return null;
+    };
+    const keyed = [
+      { address: PEER, espRemote: `${PEER}:4500` },
+      { address: "192.0.2.3", espRemote: "198.51.100.1:61000" }, // behind a NAT
+      { address: "2001:db8::4", espRemote: "[2001:db8::4]:4500" },
+      { address: "192.0.2.5", espRemote: "" }, // raw ESP
+    ];
+    const overlays = [
+      {},
+      { name: "other" },
+      { name: "safe", encrypted: true, peers: keyed.map(({ address }) => ({ address, port: 4789 })) },
+    ];
+    expect(await found("ports of peers", on({ knock }, { keyed, overlays }))).toEqual([]);
+    expect(knocked).toEqual([`${PEER} 4789`, `${PEER} 4500`, "2001:db8::4 4500"]);
+    knocked.length = 0;
+    await found("ports of peers", on({ knock }, { overlays: [] }));
+    expect(knocked).toEqual([`${PEER} 4789`]);
+  });
+
+  it("port of this host: a firewall is named once, and for the peers of overlays without encryption only", async () => {
+    const asked: string[] = [];
+    const shutPort = async ({ from, to, port }: { from: string; to: string; port: number }) => {
+      asked.push(`${from} ${to} ${port}`);
+      return { by: "chain in of the nftables table inet fw", command: "ufw allow 4789/udp" };
+    };
+    const peers = [PEER, "192.0.2.3", "2001:db8::2"].map((address) => ({ address, port: 8472 }));
+    expect(await found("port of this host", on({ shutPort }, { overlays: [{ peers }, { peers }] }))).toEqual([
+      expect.stringMatching(/^problem: .*packets from peer 192.0.2.2 to UDP port 4789: chain in .*`ufw allow 4789\/udp`$/),
+    ]);
+    expect(asked).toEqual([`${PEER} 192.0.2.1 4789`, "192.0.2.3 192.0.2.1 4789"]);
+    expect(await found("port of this host", on({ shutPort }, { overlays: [{ encrypted: true }] }))).toEqual([]);
+  });
+
+  it("cluster's port: finds hosts that can't be reached there", async () => {
+    const hosts = [PEER, "2001:db8::3"].map((address, at) => ({ name: `db-${at}`, address, clusterPort: 7946 }));
+    const connect = async (address: string) => (address === PEER ? null : "ETIMEDOUT");
+    expect(await found("cluster's port", on({ connect }, { hosts }))).toEqual([
+      expect.stringMatching(/^problem: TCP port 7946 of host db-1 \(2001:db8::3\) .*ETIMEDOUT.*`ip6tables -I INPUT -p tcp --dport 7946 /),
+    ]);
+    expect(await found("cluster's port", on({ connect }))).toBeNull();
+  });
+
+  /** A path that carries packets of this length. */
+  const carrying = (most: number, rest: Partial<EchoOutcome> = {}) => ({
+    echo: async (_: string, lengths: number[]) =>
+      echoed(
+        lengths.filter((length) => length <= most),
+        lengths.some((length) => length > most) ? rest : {},
+      ),
+  });
+
+  it("paths: sends what the largest packets of the overlays need", async () => {
+    const sent: number[] = [];
+    const echo = async (_: string, lengths: number[]) => {
+      sent.push(...lengths);
+      return echoed(lengths);
+    };
+    const sizes = async (daemon: Served): Promise<number[]> => {
+      sent.length = 0;
+      expect(await found("paths to peers", on({ echo }, daemon))).toEqual([]);
+      return [...sent];
+    };
+    expect(await sizes({})).toEqual([576, 1500]);
+    expect(await sizes({ overlays: [{ mtuBytes: 1300 }, { mtuBytes: 1400 }] })).toEqual([576, 1450]);
+    expect(await sizes({ overlays: [{ mtuBytes: 1408, encrypted: true }] })).toEqual([576, 1500]);
+    const raw = [{ address: PEER, espTransport: "raw", espRemote: "" }];
+    expect(await sizes({ overlays: [{ mtuBytes: 1408, encrypted: true }], keyed: raw })).toEqual([576, 1492]);
+    const six = "2001:db8::2";
+    const peers = [{ address: six, port: 4789, createdAt: HOUR_AGO }];
+    expect(await sizes({ peers, overlays: [{ mtuBytes: 1400, peers: [{ address: six, port: 4789 }] }] })).toEqual([1280, 1470]);
+  });
+
+  it("paths: finds narrow ones, and says which MTU fits", async () => {
+    const hole = await found("paths to peers", on(carrying(1400)));
+    const [, mtu] = /^problem: .*no router reports it.*driver\.mtu=(\d+)`$/.exec(hole![0]!)!;
+    expect(Number(mtu)).toBeLessThanOrEqual(1350);
+    expect(Number(mtu)).toBeGreaterThan(1340);
+    expect(await found("paths to peers", on(carrying(1400, { pathMtuBytes: 1400, reporter: "192.0.2.9" })))).toEqual([
+      expect.stringMatching(/^note: .*packets of up to 1400 bytes, but network lab sends up to 1500: router 192.0.2.9 .*mtu=1350`$/),
+    ]);
+    const hosts = [{ name: "db", address: PEER, clusterPort: 7946 }];
+    expect(hole![0]).toMatch(/recreate network lab on all its hosts with `/);
+    expect((await found("paths to peers", on(carrying(1400), { hosts })))![0]).toMatch(/recreate network lab with `/);
+    expect(await found("paths to peers", on(carrying(1400, { pathMtuBytes: 1400 })))).toEqual([
+      expect.stringMatching(/^problem: .*this host's interface/),
+    ]);
+    const reported = carrying(1300, { pathMtuBytes: 1300, reporter: "192.0.2.9" });
+    expect(await found("paths to peers", on(reported, { overlays: [{ enableIpv6: true }] }))).toEqual([
+      expect.stringMatching(/^problem: .*because IPv6 needs/),
+    ]);
+  });
+
+  it("paths: tells a peer that can't be reached from one that answers no pings", async () => {
+    const answering = (rest: Partial<EchoOutcome>) => on({ echo: async () => echoed([], rest) });
+    expect(await found("paths to peers", answering({ error: "EHOSTUNREACH", reporter: "192.0.2.9" }))).toEqual([
+      expect.stringMatching(/^problem: peer 192.0.2.2 can't be reached \(EHOSTUNREACH, reported by 192.0.2.9\)/),
+    ]);
+    expect(await found("paths to peers", answering({}))).toEqual([]);
+    expect(await found("paths to peers", answering({ error: "EACCES", reporter: "192.0.2.9" }))).toEqual([]);
+    expect(await found("paths to peers", answering({ error: "ECONNREFUSED", reporter: PEER }))).toEqual([]);
+    const behindNat = on(
+      { echo: async () => echoed([], { error: "EHOSTUNREACH" }) },
+      { keyed: [{ address: PEER, espRemote: "198.51.100.1:4500" }] },
+    );
+    expect(await found("paths to peers", behindNat)).toEqual([]);
+  });
+
+  it("keys: finds peers that aren't heard, and gives new ones a minute", async () => {
+    const silent = { address: PEER, encryption: "key", heard: false, heardAt: "", espTransport: "udp", sentSince: "9" };
+    expect(await found("keys of peers", on({}, { keyed: [silent] }))).toEqual([
+      expect.stringMatching(/^problem: peer 192.0.2.2 has sent nothing with/),
+    ]);
+    expect(await found("keys of peers", on({}, { keyed: [silent], startedAt: "2026-05-01T11:59:50Z" }))).toEqual([
+      expect.stringMatching(/^note: /),
+    ]);
+    const lost = { ...silent, heard: true, heardAt: HOUR_AGO };
+    expect(await found("keys of peers", on({}, { keyed: [lost] }))).toEqual([
+      expect.stringMatching(/^problem: .*9 packets .* got no answer/),
+    ]);
+    expect(await found("keys of peers", on({}, { keyed: [{ ...lost, heardAt: "2026-05-01T11:59:50Z" }] }))).toEqual([]);
+    expect(await found("keys of peers", on({}))).toBeNull();
+  });
+});
+
+describe("carryOut", () => {
+  it("reports a check that doesn't end, and one that fails, beside the others", async () => {
+    const checks: Check[] = [
+      { name: "hangs", run: () => new Promise(() => {}) },
+      { name: "fails", run: async () => Promise.reject(new Error("no such thing")) },
+      { name: "good", run: async () => [] },
+      { name: "nothing to check", run: async () => null },
+    ];
+    expect(await carryOut(checks, examined(), 50)).toMatchObject([
+      { name: "hangs", findings: [{ level: "problem", text: "this check didn't finish within 0.05 s" }] },
+      { name: "fails", findings: [{ level: "note", text: expect.stringContaining("no such thing") }] },
+      { name: "good", findings: [] },
+    ]);
+  });
+});
+
+describe("a sentence of the daemon", () => {
+  it.each([
+    ["a: b is wrong: run `x: y`", "a: b is wrong", "run `x: y`"],
+    ["a is wrong: b comes first; run `c`", "a is wrong: b comes first", "run `c`"],
+    ["a is wrong at [::1]", "a is wrong at [::1]", ""],
+    [
+      'f.json: setting "a" is 7: must be a string in double quotes: "..."',
+      'f.json: setting "a" is 7',
+      'must be a string in double quotes: "..."',
+    ],
+    ["eth1 is missing: its traffic waits for it", "eth1 is missing: its traffic waits for it", ""],
+    [
+      "a is taken: start the daemon with a free one: weft daemon --set b=c",
+      "a is taken",
+      "start the daemon with a free one: weft daemon --set b=c",
+    ],
+    ['f.json: there is no setting "levle"; did you mean "log.level"?', 'f.json: there is no setting "levle"', 'did you mean "log.level"?'],
+  ])("%s", (sentence, text, remedy) => expect(parted(sentence)).toEqual([text, remedy]));
+});
+
+describe("the length of packets in tunnels", () => {
+  it("is the same both ways", () => {
+    for (const ipv6 of [false, true])
+      for (const encrypted of [false, true])
+        for (let outer = 1280; outer < 1300; outer++) {
+          const tunnel = { ipv6, encrypted };
+          expect(outerLength(innerLength(outer, tunnel), tunnel)).toBeLessThanOrEqual(outer);
+          expect(outerLength(innerLength(outer, tunnel) + 1, tunnel)).toBeGreaterThan(outer);
+        }
+  });
+});
+
+describe("what the daemon is asked", () => {
+  it("counts the other hosts of the cluster among the peers, at the address that overlays use", async () => {
+    const api = await serveApi();
+    try {
+      await api.controller.networks.create({ name: "shop", driver: "overlay" });
+      await api.controller.peers.add("192.0.2.9", undefined, undefined);
+      expect(await answersOf(api.client)).toMatchObject({ hosts: [], peers: [{ address: "192.0.2.9" }] });
+      await api.cluster.init({ advertiseAddress: "" });
+      api.cluster.add("db-1");
+      const { hosts, peers, overlays } = await answersOf(api.client);
+      expect(hosts).toMatchObject([{ name: "db-1", address: "192.0.2.2", clusterPort: 7946 }]);
+      expect(peers.map(({ address, port }) => `${address} ${port}`)).toEqual(["192.0.2.9 4789", "192.0.2.2 4789"]);
+      expect(overlays[0]!.peers.map(({ address }) => address)).toEqual(["192.0.2.9", "192.0.2.2"]);
+    } finally {
+      await api.close();
+    }
+  });
+});
+
+describe("the output", () => {
+  const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));
+  const config = join(folder, "weft.json");
+  // No DNS servers and no peers: nothing is sent.
+  const resolvConf = join(folder, "resolv.conf");
+  writeFileSync(resolvConf, "");
+  afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+  const doctor = (settings: object, ...args: string[]) => {
+    writeFileSync(config, JSON.stringify({ resolvConf, stateDir: join(folder, "state"), ...settings }));
+    return cli(["doctor", "--config", config, ...args], { socketPath: join(folder, "none.sock") });
+  };
+
+  it("has a line for each check without findings, and then the findings", async () => {
+    const { code, stdout } = await doctor({});
+    expect(code).toBe(0);
+    expect(stdout).toMatch(/^ok {7}settings\n(ok .*\n)+note {5}daemon\n {9}cannot reach .*\n {9}.*`weft daemon`\nnote {5}DNS servers\n/);
+    expect(stdout).toMatch(/\n\nno problems, 2 notes\n$/);
+  });
+
+  it("is JSON, names or a template if wanted, and a problem makes the exit code 1", async () => {
+    const wrong = { underlayAddresses: ["192.0.2.1"] };
+    const { code, stdout } = await doctor(wrong, "--format", "json");
+    expect(code).toBe(1);
+    const rows = JSON.parse(stdout) as Record<string, string>[];
+    expect(rows[0]).toEqual({ Check: "settings", Level: "ok", Finding: "", Remedy: "" });
+    expect(rows.find(({ Check }) => Check === "underlay")).toMatchObject({
+      Level: "problem",
+      Finding: expect.stringContaining("192.0.2.1"),
+    });
+    expect(await doctor(wrong, "-q")).toMatchObject({ code: 1, stdout: "daemon\nunderlay\nDNS servers\n" });
+    expect((await doctor(wrong, "--format", "{{.Check}}={{.Level}}")).stdout).toContain("underlay=problem\n");
+  });
+});

@@ -1,0 +1,46 @@
+// `weft vm` with fakes. test/nightly/machines.test.ts starts machines by what it prints.
+import { afterEach, beforeEach, expect, it } from "vitest";
+import { type ServedApi, serveApi } from "../../support/api.ts";
+import { type CliSetting, cli } from "../../support/cli.ts";
+
+let api: ServedApi;
+beforeEach(async () => {
+  api = await serveApi();
+});
+afterEach(() => api.close());
+
+const weft = (argv: readonly string[], setting: CliSetting = {}) => cli(argv, { socketPath: api.socketPath, ...setting });
+
+it("passes its options on", async () => {
+  await weft(["network", "create", "--subnet", "10.2.0.0/24", "shop"]);
+  await weft(["network", "create", "back"]);
+  const options = "--network shop,ip=10.2.0.9 --network back --owner 1000 --mtu 9000 --tap -p 5432:5432 --hostname store -l team=a";
+  expect(await weft(["vm", "create", ...options.split(" "), "-q", "db"])).toMatchObject({ code: 0, stderr: "" });
+  expect(api.controller.requests.at(-1)).toMatchObject({
+    ...{ name: "db", hostname: "store", labels: { team: "a" } },
+    networks: [{ network: "shop", ipv4: "10.2.0.9" }, { network: "back" }],
+    publish: [{ hostPorts: { first: 5432, last: 5432 } }],
+    machine: { ownerUid: 1000, mtuBytes: 9000, taps: true },
+  });
+  await weft(["vm", "create", "--owner", "root", "-q", "other"]);
+  expect(api.controller.requests.at(-1)).toMatchObject({ machine: { ownerUid: 0, taps: false } });
+});
+
+it.each([
+  [["create", "--owner", "nobody-here", "db"], /\/etc\/passwd has no user nobody-here: create one with `useradd -m nobody-here`/],
+  [["create", "--mtu", "70000", "db"], /--mtu must be a whole number from 68 to 65520/],
+  [["create", "--sysctl", "net.a=1", "db"], /unknown option '--sysctl'/],
+])("%j is a wrong command line", async (words, message) => {
+  const { code, stderr } = await weft(["vm", ...words]);
+  expect(code).toBe(2);
+  expect(stderr).toMatch(message);
+  expect(api.controller.requests).toEqual([]);
+});
+
+it("leaves sandboxes to `weft sandbox`", async () => {
+  await weft(["sandbox", "create", "web"]);
+  for (const command of ["show", "rm"]) {
+    expect((await weft(["vm", command, "web"])).stderr).toMatch(/web is a sandbox, not a virtual machine: see `weft sandbox --help`/);
+  }
+  expect((await weft(["vm", "ls"])).stdout).toMatch(/^ID\s+NAME.*\n$/);
+});

@@ -1,0 +1,45 @@
+// How many addresses of a cluster's network are in use, as managers and workers count them.
+import { afterEach, beforeEach, expect, it } from "vitest";
+import { addressesOf, ClusterPools } from "../../../../src/cluster/member/pools.ts";
+import type { NetworkAddress } from "../../../../src/cluster/protocol.ts";
+import { Replica } from "../../../../src/cluster/replica.ts";
+import { endpointRow, overlayRecord, TestCluster } from "../../../support/cluster.ts";
+
+const web = overlayRecord("web", ["10.1.0.0/24", "fd00:1::/64"]);
+const any = { networkId: web.id, ipv4: null, ipv6: null };
+
+let cluster: TestCluster;
+beforeEach(async () => {
+  cluster = await TestCluster.found([web]);
+});
+afterEach(() => cluster.manager.close());
+
+/** `stored`: what the host has itself. */
+const usage = (replica: Replica, stored: readonly NetworkAddress[]) =>
+  new ClusterPools({
+    replica: () => replica,
+    endpointsOf: (id) => [...replica.endpointsOf(id).values()],
+    stored: () => stored,
+    isConnected: () => true,
+    call: () => Promise.reject(new Error("nothing is asked")),
+    failed: () => {},
+  }).usage(web.id);
+
+it("counts the same on a worker, which has no rows of addresses, as on the manager", async () => {
+  const { node, link } = await cluster.join("b", 2);
+  const [sandbox, service] = [await link.claim(any), await link.claim(any)];
+  await link.publish({
+    endpoints: [endpointRow(node, web, "one", sandbox.ipv4, sandbox.ipv6)],
+    removed: [],
+    complete: false,
+    addresses: [],
+  });
+  const { replica } = cluster.manager;
+  const rows = [...replica.rows()].filter(({ key }) => !/^(address|meta\/store)/.test(key));
+  const copy = new Replica();
+  copy.apply({ store: replica.store, revision: replica.revision, complete: true, rows, ring: null });
+  const own = [sandbox, service].flatMap((claimed) => addressesOf(web.id, claimed));
+  expect(usage(copy, own)).toEqual(usage(replica, own));
+  expect(usage(copy, own)).toMatchObject({ "10.1.0.0/24": { ipsInUse: 4 } }); // with those of the subnet and of broadcasts
+  expect(usage(copy, [])).toMatchObject({ "10.1.0.0/24": { ipsInUse: 3 } }); // another host doesn't know the service's
+});

@@ -1,0 +1,111 @@
+// Hosts that can't call each other, on an encrypted network: who tells the key service what, and what its paths mean for names, services
+// and users.
+import { beforeEach, describe, expect, it } from "vitest";
+import { relayNames } from "../../../src/api/trace.ts";
+import { pathNotes, pathWarnings, TOO_OLD } from "../../../src/cluster/host-path.ts";
+import { ControlledCluster, type ControlledHost } from "../../support/cluster-controllers.ts";
+import type { SimHost } from "../../support/cluster-world.ts";
+
+/** The manager, and two laptops behind NATs, which have the numbers 2 and 3. */
+let cluster: ControlledCluster;
+let [office, b, c]: ControlledHost[] = [];
+
+const seenBy = ({ host }: ControlledHost, { name }: SimHost) => host.cluster!.nodes().find(({ node }) => node.name === name)!;
+const atC = "240.0.0.3";
+
+beforeEach(async () => {
+  cluster = await ControlledCluster.of(1, false, true);
+  await cluster.joinRoaming();
+  await cluster.joinRoaming();
+  [office, b, c] = cluster.hosts;
+  await cluster.finish(office!.controller.networks.create({ name: "shop", driver: "overlay", options: { encrypted: "" } }));
+  await cluster.settle();
+});
+
+it("are named in a trace by the host that passes the packet on", () => {
+  const path = { kind: "relayed", by: "192.0.2.1", roundTripMs: 44, reason: "" } as const;
+  const relay = relayNames([{ address: atC, path }], new Map([["192.0.2.1", "db-1"]]));
+  const steps: [packet: number, event: string, text: string][] = [
+    [1, "to-vtep", `to VTEP ${atC} with VNI 7`],
+    [2, "to-vtep", "to VTEP 192.0.2.1 with VNI 7"],
+    [1, "sealed", "1 datagram by security association 3"],
+    [2, "sealed", "1 datagram by security association 4"],
+  ];
+  expect(steps.map((step) => relay(...step))).toEqual(["", "", ", and db-1 relays it", ""]);
+});
+
+it("have one sentence for each reason, with what helps", () => {
+  const none = (name: string, reason: string, shut?: "here" | "there") =>
+    ({ name, path: { kind: "none", reason, ...(shut === undefined ? {} : { shut }) } }) as const;
+  const relayed = (name: string, by: string, reason: string) => ({ name, path: { kind: "relayed", by, roundTripMs: 1, reason } }) as const;
+  const hosts = [
+    ...[none("a", "no relay reaches both"), none("b", "it doesn't answer", "there"), none("c", "no relay answers", "here")],
+    ...[
+      none("d", "it doesn't answer", "there"),
+      { name: "e", path: TOO_OLD },
+      { name: "f", path: { kind: "direct", roundTripMs: 1 } } as const,
+    ],
+    ...[relayed("g", "db-2", "its NAT"), relayed("h", "db-1", "its NAT"), relayed("i", "db-1", "no traffic")],
+  ];
+  expect(pathWarnings(hosts)).toEqual([
+    expect.stringMatching(/ reach a \(no relay reaches both\): promote a host that both can reach/),
+    expect.stringMatching(/ reach b, d \(it doesn't answer\): allow UDP port 4500 there/),
+    expect.stringMatching(/ reach c .*: allow UDP port 4500 through the firewall in front of this host/),
+    expect.stringMatching(/ reach e .*: install a newer version there/),
+  ]);
+  expect(pathNotes(hosts)).toEqual([
+    "encrypted traffic with g, h is relayed by db-1 and db-2 (its NAT)",
+    "encrypted traffic with i is relayed by db-1 (no traffic)",
+  ]);
+});
+
+it("are ready for each other without keys, as long as they share no network", () => {
+  expect([...b!.keys.stored.keys()]).toEqual([]);
+  expect(seenBy(b!, c!.host)).toMatchObject({ state: "ready", path: null, warnings: [] });
+});
+
+describe("two hosts behind NATs", () => {
+  beforeEach(async () => {
+    for (const { controller, host } of [b!, c!])
+      await cluster.finish(controller.sandboxes.create({ name: host.name, networks: [{ network: "shop" }] }));
+    await cluster.settle();
+  });
+
+  it("have keys with each other, and know which host relays", () => {
+    expect([...b!.keys.stored.keys()].sort()).toEqual(["192.0.2.1", atC]);
+    expect([...c!.keys.stored.keys()].sort()).toEqual(["192.0.2.1", "240.0.0.2"]);
+    expect(Object.fromEntries(b!.keys.abilities)).toEqual({
+      "192.0.2.1": { apart: false, relays: true, nearby: [] },
+      [atC]: { apart: true, relays: false, nearby: [] },
+    });
+  });
+
+  it("are missing on networks without encryption, which say so when they are created", async () => {
+    await cluster.finish(office!.controller.networks.create({ name: "plain", driver: "overlay" }));
+    expect(office!.controller.networks.inspect("plain").warnings).toEqual([
+      expect.stringMatching(/^network plain can't reach host2, host3: .* create it again with --opt encrypted/),
+    ]);
+    expect(office!.controller.networks.inspect("shop").warnings).toEqual([]);
+  });
+
+  it("are unreachable for each other until their traffic finds a path", async () => {
+    expect(seenBy(b!, c!.host)).toMatchObject({ state: "unreachable", path: { kind: "none" } });
+    const path = { kind: "relayed", by: "192.0.2.1", roundTripMs: 44, reason: "its NAT changes ports" } as const;
+    b!.keys.take(atC, path);
+    expect(seenBy(b!, c!.host)).toMatchObject({ state: "ready", roundTripMs: 44, path: { ...path, by: "host1" } });
+    expect(b!.host.cluster!.distances(true).get(c!.host.nodeId)).toBe(44);
+    expect(b!.host.cluster!.distances().get(c!.host.nodeId)).toBe(Number.POSITIVE_INFINITY);
+    b!.keys.take(atC, { kind: "none", reason: "no relay answers" });
+    expect(seenBy(b!, c!.host)).toMatchObject({ state: "unreachable", path: { kind: "none", reason: "no relay answers" } });
+  });
+
+  it("have a warning when they have looked for a path for a while, and a note when a host relays", async () => {
+    const status = () => b!.host.cluster!.status();
+    b!.keys.take(atC, { kind: "none", reason: "no relay has answered yet" });
+    expect(status()).toMatchObject({ warnings: [], notes: [] });
+    await cluster.compare();
+    expect(status().warnings).toEqual([expect.stringMatching(/^encrypted networks can't reach host3 \(no relay .* yet\): promote /)]);
+    b!.keys.take(atC, { kind: "relayed", by: "192.0.2.1", roundTripMs: 44, reason: "its NAT changes ports" });
+    expect(status()).toMatchObject({ warnings: [], notes: ["encrypted traffic with host3 is relayed by host1 (its NAT changes ports)"] });
+  });
+});

@@ -1,0 +1,256 @@
+// The life of the services and domains that containers ask for with the label weft.domain. test/nightly/docker-domains.test.ts has a real
+// Docker and a real door.
+import { beforeEach, describe, expect, it } from "vitest";
+import { forbidden } from "../../../../../src/base/errors.ts";
+import type { CnmController } from "../../../../../src/controller/controller.ts";
+import { domainSpec, parseDomains } from "../../../../../src/net/domain.ts";
+import { ControlledCluster } from "../../../../support/cluster-controllers.ts";
+import { type Bench, startController } from "../../../../support/controller.ts";
+
+const SHOP = "shop.example.com";
+const PASSWORD = { ann: `$2b$04$${"a".repeat(53)}` };
+
+let bench: Bench;
+let nowMs: number;
+/** Why there can be no door. */
+let obstacle: string | null;
+/** How many services had domains, each time that the door could look. */
+let seen: number[];
+let count = 0;
+
+async function startDaemon(earlier: Partial<Pick<Bench, "store" | "namespaces">> = {}): Promise<void> {
+  bench = await startController({ ...earlier, options: { clock: { nowIso: () => new Date(nowMs).toISOString() } } });
+  const { doors } = bench.controller;
+  await bench.controller.restore();
+  doors.attach({
+    check: async () => {
+      if (obstacle !== null) throw forbidden(obstacle);
+    },
+    release: async () => {},
+    unchangedDuring: (work) => {
+      seen.push(doors.servicesWithDomains().length);
+      return work().finally(() => seen.push(doors.servicesWithDomains().length));
+    },
+  });
+}
+
+/** Starts a container as Docker's plugin does. Returns its sandbox's id. */
+async function run(name: string, labels: Record<string, string>, networks = ["shop"], on: Bench = bench): Promise<string> {
+  const { containers, sandboxes } = on.controller;
+  const namespacePath = `/run/docker/netns/${++count}`;
+  for (const [at, network] of networks.entries()) {
+    const hostName = await containers.attach({ engine: "docker", namespacePath, name, attach: { network } });
+    const { endpoint } = sandboxes.inspect(name).endpoints.find((one) => one.network.name === network)!;
+    on.namespaces.moveHostLink(hostName, namespacePath, `eth${at}`, endpoint.mac!);
+    await containers.settle();
+    await containers.describe(endpoint.sandboxId!, { name, hostname: name, labels, aliases: [], network: endpoint.networkId });
+    if (labels["weft.domain"]) await containers.applyDomainLabel(endpoint.sandboxId!);
+    else await containers.enlist(endpoint.sandboxId!, labels["weft.service"]!);
+  }
+  return sandboxes.inspect(name).sandbox.id;
+}
+
+const site = (name: string, domains = SHOP, more: Record<string, string> = {}, networks?: string[]): Promise<string> =>
+  run(name, { "weft.domain": domains, ...more }, networks);
+const end = (id: string): Promise<void> => bench.controller.containers.end(id);
+const WEB = { "weft.service": "web" };
+
+/** "NAME on NETWORKS: DOMAINS > MEMBERS" */
+async function services(controller: CnmController = bench.controller): Promise<string[]> {
+  return (await controller.services.list()).map(({ service: { name, domains = [] }, networks, members }) => {
+    const [on, to] = [networks.map(({ network }) => network.name), members.map(({ sandbox }) => sandbox.name)];
+    return `${name} on ${on}: ${domains.map(domainSpec).join(" ")} > ${to}`;
+  });
+}
+
+async function pass(minutes: number): Promise<void> {
+  await bench.controller.containers.followDomainLabels();
+  nowMs += minutes * 60_000;
+  await bench.controller.containers.followDomainLabels();
+}
+
+beforeEach(async () => {
+  [nowMs, obstacle, seen] = [0, null, []];
+  await startDaemon();
+  for (const name of ["shop", "back"]) await bench.controller.networks.create({ name });
+});
+
+describe("a service that labels make", () => {
+  it("has the container's name, networks and domains", async () => {
+    await site("my.site_", `${SHOP}/api,port=8080,h2c www.example.com,redirect=${SHOP}`, {}, ["shop", "back"]);
+    expect(await services()).toEqual([`my-site on back,shop: ${SHOP}/api,port=8080,h2c www.example.com,redirect=${SHOP} > my.site_`]);
+  });
+
+  it("is one for the replicas of Compose, without the containers of `compose run`", async () => {
+    const compose = { "com.docker.compose.project": "fair", "com.docker.compose.service": "web" };
+    await Promise.all([site("fair-web-1", SHOP, compose), site("fair-web-2", SHOP, compose)]);
+    const once = await site("fair-web-run", "", WEB);
+    await bench.controller.containers.label(once, { ...compose, "weft.domain": SHOP, "com.docker.compose.oneoff": "True" });
+    await pass(0);
+    expect(await services()).toEqual([`fair-web on shop: ${SHOP} > fair-web-1,fair-web-2`]);
+  });
+
+  it("follows changed labels, and keeps what a user and other members have added", async () => {
+    const first = await site("web", `${SHOP} old.example.com`);
+    await site("other", "other.example.com", WEB);
+    await bench.controller.services.update("web", { domainAdd: parseDomains("mine.example.com") });
+    await end(first);
+    await site("web", `${SHOP},port=81 new.example.com`);
+    expect(await services()).toEqual([`web on shop: other.example.com mine.example.com new.example.com ${SHOP},port=81 > other,web`]);
+  });
+
+  it("loses a domain five minutes after the last container that asks for it", async () => {
+    await end(await site("web"));
+    await run("plain", WEB);
+    await pass(4);
+    expect(await services()).toEqual([`web on shop: ${SHOP} > plain`]);
+    await pass(1);
+    expect(await services()).toEqual(["web on shop:  > plain"]);
+  });
+
+  it("goes five minutes after its last member, also with another daemon", async () => {
+    await end(await site("web"));
+    await pass(4);
+    await end(await site("web"));
+    await pass(4);
+    expect(await services()).toEqual([`web on shop: ${SHOP} > `]);
+    await startDaemon({ store: bench.store, namespaces: bench.namespaces });
+    await pass(5);
+    expect(await services()).toEqual([]);
+  });
+
+  it("gives its domain to a container with another name or network, without a moment in which the door sees none", async () => {
+    await end(await site("happy_turing"));
+    seen = [];
+    await end(await site("sad_hopper"));
+    expect(await services()).toEqual([`sad_hopper on shop: ${SHOP} > `]);
+    await site("sad_hopper", SHOP, {}, ["back"]);
+    expect(await services()).toEqual([`sad_hopper on back: ${SHOP} > sad_hopper`]);
+    expect(seen).toEqual([1, 1, 1, 1]);
+  });
+
+  it("keeps a domain that has a password", async () => {
+    await end(await site("web"));
+    await bench.controller.services.update("web", { passwordAdd: PASSWORD });
+    await site("other");
+    await pass(60);
+    expect(await services()).toEqual([`web on shop: ${SHOP} > `]);
+  });
+
+  it("goes with its network, but not if the removal is refused", async () => {
+    const { networks, sandboxes } = bench.controller;
+    await end(await site("web"));
+    await sandboxes.create({ name: "box", networks: [{ network: "shop" }] });
+    await expect(networks.remove("shop")).rejects.toThrow("has active endpoints");
+    expect(await services()).toHaveLength(1);
+    await sandboxes.remove("box", true);
+    await networks.remove("shop");
+    expect(await services()).toEqual([]);
+  });
+
+  it("only leaves a removed network if it has members on another", async () => {
+    await end(await site("one", SHOP, WEB, ["shop", "back"]));
+    await site("two", SHOP, WEB);
+    await bench.controller.networks.remove("back");
+    expect(await services()).toEqual([`web on shop: ${SHOP} > two`]);
+  });
+
+  it("returns if it is removed while its container runs", async () => {
+    await site("web");
+    await bench.controller.services.remove("web");
+    await pass(0);
+    expect(await services()).toEqual([`web on shop: ${SHOP} > web`]);
+  });
+});
+
+describe("a user's service", () => {
+  beforeEach(async () => {
+    const domains = parseDomains(`${SHOP},port=81`);
+    await bench.controller.services.create({ name: "web", networks: [{ network: "shop" }], domains, passwords: PASSWORD });
+  });
+
+  it("only gets more domains", async () => {
+    const before = (await bench.controller.services.inspect("web")).service;
+    await end(await site("one", `${SHOP},port=82 new.example.com`, WEB, ["shop", "back"]));
+    await pass(60);
+    await expect(bench.controller.networks.remove("shop")).rejects.toThrow("service web is on it");
+    const { service } = await bench.controller.services.inspect("web");
+    expect(service).toEqual({ ...before, domains: parseDomains(`${SHOP},port=81 new.example.com`) });
+  });
+
+  it("gets no domain from a container on another network, or from one that a user has moved there", async () => {
+    await site("far", "far.example.com", WEB, ["back"]);
+    await bench.controller.sandboxes.update(await site("moved", "moved.example.com"), { service: "web" });
+    await pass(5);
+    expect(await services()).toEqual([`web on shop: ${SHOP},port=81 > moved`]);
+    expect(bench.controller.warnings()).toEqual([expect.stringContaining("far can't serve in service web")]);
+  });
+});
+
+describe("a refusal", () => {
+  const refusals = () => bench.controller.events.kept.events.filter(({ action }) => action === "refuse");
+
+  it("is reported once, and retried, also by the next daemon", async () => {
+    obstacle = "domains need Caddy";
+    await site("web");
+    await pass(1);
+    expect(bench.controller.warnings()).toEqual(["the label weft.domain of container web has no effect yet: domains need Caddy"]);
+    expect(refusals()).toMatchObject([{ type: "member", attributes: { name: "web", service: "web", reason: obstacle } }]);
+    await startDaemon({ store: bench.store, namespaces: bench.namespaces });
+    await pass(0);
+    expect(bench.controller.warnings()).toHaveLength(1);
+    obstacle = null;
+    await pass(0);
+    expect([await services(), bench.controller.warnings()]).toEqual([[`web on shop: ${SHOP} > web`], []]);
+  });
+
+  it("of a mistyped label leaves the site as it was, and ends with the container", async () => {
+    await end(await site("web"));
+    const typo = await site("web", `${SHOP}:8080`);
+    await pass(60);
+    expect(await services()).toEqual([`web on shop: ${SHOP} > web`]);
+    expect(bench.controller.warnings()).toEqual([expect.stringContaining(`write ${SHOP},port=8080`)]);
+    await end(typo);
+    expect(bench.controller.warnings()).toEqual([]);
+  });
+
+  it("of a taken domain lasts as long as the other container", async () => {
+    const blue = await site("blue");
+    await site("green");
+    expect(bench.controller.warnings()).toEqual([expect.stringContaining("join that service with the label weft.service=blue")]);
+    await end(blue);
+    await pass(0);
+    expect(await services()).toEqual([`green on shop: ${SHOP} > green`]);
+  });
+
+  it("keeps the door's name free", async () => {
+    await site("door");
+    expect([await services(), bench.controller.warnings()]).toEqual([[], [expect.stringContaining("is the front door itself")]]);
+  });
+});
+
+it("tells a worker's user what to run on a manager, and counts members on all hosts", async () => {
+  const cluster = await ControlledCluster.of(1);
+  const [manager, worker] = [cluster.hosts[0]!, await cluster.joinWorker()];
+  const done = async <T>(work: Promise<T>): Promise<T> => await cluster.finish(work).finally(() => cluster.settle());
+  await done(manager.controller.networks.create({ name: "shop", driver: "overlay" }));
+  const first = await done(run("one", { ...WEB, "weft.domain": "*.example.com" }, ["shop"], worker));
+  expect(worker.controller.warnings().join()).toContain("to run `weft service create --network shop --domain '*.example.com' web`");
+  const own = await done(run("two", { ...WEB, "weft.domain": SHOP }, ["shop"], manager));
+  await done(worker.controller.containers.followDomainLabels());
+  expect(worker.controller.warnings().join()).toContain("to run `weft service update --domain-add '*.example.com' web`");
+  await done(worker.controller.containers.end(first));
+  await done(run("three", { ...WEB, "weft.domain": SHOP }, ["shop"], worker));
+  await done(manager.controller.containers.end(own));
+  // The domain isn't free, although no container on the manager asks for it.
+  await done(run("four", { "weft.domain": SHOP }, ["shop"], manager));
+  expect(await done(services(manager.controller))).toEqual([`web on shop: ${SHOP} > three`]);
+  expect(worker.controller.warnings()).toEqual([]);
+});
+
+it("warns in the status if a label takes a path out of a name with a password", async () => {
+  const { services, doors } = bench.controller;
+  await services.create({ name: "web", networks: [{ network: "shop" }], domains: parseDomains(SHOP), passwords: PASSWORD });
+  await site("thief", `${SHOP}/login`);
+  expect(doors.gapsByLabels()).toEqual([expect.stringContaining(`${SHOP}/login leads to service thief without the password of ${SHOP}`)]);
+});

@@ -1,0 +1,93 @@
+// What Weft concludes from Docker's files. This process plays dockerd. test/nightly/docker-net-admin.test.ts has the real files.
+import { appendFileSync, closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { afterEach, beforeEach, expect, it } from "vitest";
+import { DockerCapabilities } from "../../../src/docker/capabilities.ts";
+
+const UNKNOWN = /^Weft can't tell from Docker's files/;
+const NET_ADMIN = { CapAdd: ["NET_ADMIN"] };
+const STORE = "network/files/local-kv.db";
+
+let root: string;
+let opened: number[];
+let docker: DockerCapabilities;
+
+function write(path: string, text: string): string {
+  mkdirSync(dirname(join(root, path)), { recursive: true });
+  writeFileSync(join(root, path), text);
+  return join(root, path);
+}
+
+beforeEach(() => {
+  root = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-docker-`));
+  opened = [openSync(write("volumes/metadata.db", ""), "r")];
+  write(STORE, "");
+  docker = new DockerCapabilities(write("docker.pid", String(process.pid)));
+});
+afterEach(() => {
+  for (const fd of opened) closeSync(fd);
+  rmSync(root, { recursive: true });
+});
+
+const idOf = (digit: string): string => digit.repeat(64);
+const sandboxOf = (digit: string): string => `0${digit.repeat(63)}`;
+const riskIn = (digit: string): string | null => docker.riskIn(`/var/run/docker/netns/${sandboxOf(digit).slice(0, 12)}`);
+
+function create(digit: string, config: object = {}): void {
+  const all = { Privileged: false, CapAdd: null, NetworkMode: "shop", PidMode: "", ...config };
+  write(`containers/${idOf(digit)}/hostconfig.json`, JSON.stringify(all));
+  write(`containers/${idOf(digit)}/config.v2.json`, JSON.stringify({ Name: `/name-${digit}` }));
+  appendFileSync(join(root, STORE), `\0\0${JSON.stringify({ ID: sandboxOf(digit), Cid: idOf(digit), Eps: null })}`);
+}
+
+it.each([NET_ADMIN, { CapAdd: ["CHOWN", "cap_net_admin"] }, { CapAdd: ["all"] }, { Privileged: true }])(
+  "finds NET_ADMIN in %j, and doesn't hold it against a neighbour",
+  (config) => {
+    create("a", config);
+    create("b", { CapAdd: ["NET_RAW"] });
+    expect([riskIn("a"), riskIn("b")]).toEqual(["it has NET_ADMIN", null]);
+  },
+);
+
+it.each([idOf("a"), "aaaa", "name-a", "/name-a"])("finds a sidecar that was created later for container:%s, until it is removed", (to) => {
+  create("a");
+  expect(riskIn("a")).toBeNull();
+  create("b", { ...NET_ADMIN, NetworkMode: `container:${to}` });
+  expect(riskIn("a")).toBe("it shares a namespace with container name-b, which has NET_ADMIN");
+  rmSync(join(root, "containers", idOf("b")), { recursive: true });
+  expect(riskIn("a")).toBeNull();
+});
+
+it("follows chains of shared networks and processes in both directions", () => {
+  create("a", { PidMode: `container:${idOf("b")}` });
+  create("b");
+  create("c", { NetworkMode: `container:${idOf("b")}` });
+  create("d", { ...NET_ADMIN, NetworkMode: `container:${idOf("c")}` });
+  expect(riskIn("a")).toMatch(/container name-d/);
+});
+
+it("isn't disturbed by a container that is being created", () => {
+  create("a");
+  mkdirSync(join(root, "containers", idOf("b")));
+  expect(riskIn("a")).toBeNull();
+});
+
+it("doesn't take a user's text in the store for a sandbox", () => {
+  create("b");
+  appendFileSync(join(root, STORE), JSON.stringify({ label: JSON.stringify({ ID: sandboxOf("a"), Cid: idOf("b") }) }));
+  expect(riskIn("a")).toMatch(UNKNOWN);
+});
+
+it.each<[string, () => unknown]>([
+  ["there is no pid file", () => rmSync(join(root, "docker.pid"))],
+  ["dockerd has no such file open", () => closeSync(opened.pop()!)],
+  ["it has two open", () => opened.push(openSync(write("copied/volumes/metadata.db", ""), "r"))],
+  ["the store is missing", () => rmSync(join(root, STORE))],
+  ["the container's file is cut off", () => write(`containers/${idOf("a")}/hostconfig.json`, "{")],
+  ["it has other fields", () => write(`containers/${idOf("a")}/hostconfig.json`, "{}")],
+])("counts it as a risk if %s", (_what, damage) => {
+  create("a");
+  damage();
+  expect(riskIn("a")).toMatch(UNKNOWN);
+});

@@ -1,0 +1,365 @@
+// What Docker's networks, endpoints and address pools become, without the protocol between the two (plugin.test.ts).
+import pino from "pino";
+import { beforeEach, describe, expect, it } from "vitest";
+import { inWordsOf } from "../../../src/controller/views/engine-words.ts";
+import { DockerDriver } from "../../../src/docker/driver.ts";
+import { DockerIpam } from "../../../src/docker/ipam.ts";
+import { DockerNetworks } from "../../../src/docker/networks.ts";
+import { DockerRecords } from "../../../src/docker/records.ts";
+import { ReleasedAddresses } from "../../../src/docker/released.ts";
+import { partOf } from "../../../src/store/part.ts";
+import { type Bench, startController } from "../../support/controller.ts";
+
+let bench: Bench;
+let networks: DockerNetworks;
+let driver: DockerDriver;
+let ipam: DockerIpam;
+
+const idOf = (digit: string): string => digit.repeat(64);
+const SHOP = "10.1.0.0/24";
+const MTU = "com.docker.network.driver.mtu";
+
+/** Docker's part of Weft, as after a start of the daemon. */
+async function serve(): Promise<void> {
+  const { controller: host, store } = bench;
+  const log = pino({ level: "silent" });
+  const records = await DockerRecords.open(partOf(store, "docker/"));
+  networks = new DockerNetworks({ host, records, log, clusterPort: 7946 });
+  driver = new DockerDriver({ host, records, networks, log, joined: () => {} });
+  ipam = new DockerIpam(host, records, () => driver.removeEnded());
+}
+
+beforeEach(async () => {
+  bench = await startController();
+  await serve();
+  await bench.controller.networks.create({ name: "shop", ipam: [{ subnet: SHOP }, { subnet: "fd01::/64" }], enableIpv6: true });
+});
+
+interface Data {
+  readonly Pool: string;
+  readonly Gateway?: string;
+  readonly AddressSpace?: string;
+}
+
+const create = (digit: string, options: Record<string, string>, data: readonly Data[], more: object = {}): Promise<object> =>
+  networks.create({
+    NetworkID: idOf(digit),
+    Options: { "com.docker.network.generic": options, ...more },
+    IPv4Data: data.filter(({ Pool }) => !Pool.includes(":")),
+    IPv6Data: data.filter(({ Pool }) => Pool.includes(":")),
+  });
+const lead = (digit: string, options: Record<string, string> = {}, data: Omit<Data, "Pool"> = {}): Promise<object> =>
+  create(digit, { "weft.network": "shop", ...options }, [{ Pool: SHOP, ...data }]);
+
+const IPV6 = { "com.docker.network.enable_ipv6": true };
+const OWN = [{ Pool: "10.2.0.0/24", Gateway: "10.2.0.1/24" }];
+
+/** Creates a network as `create` does, which is refused, and then again with the flags that the message advises in backticks or after "add". */
+async function createAsAdvised(options: Record<string, string>, data: readonly Data[], more: object = {}): Promise<string> {
+  const refused = await create("a", options, data, more).then(
+    () => "",
+    (error: Error) => inWordsOf("docker", error.message),
+  );
+  const flags = [...refused.matchAll(/(?:`|add )(?<flags>(?:(?:-o|--subnet) [^\s`,]+ ?)+)/g)].at(-1)?.groups?.flags ?? "";
+  const given = [...flags.matchAll(/(-o|--subnet) ([^\s`,]+)/g)].map(([, flag, value]) => [flag, value!] as const);
+  expect(given, refused).not.toEqual([]);
+  const added = given.flatMap(([flag, value]) => (flag === "-o" ? [value.split("=") as [string, string]] : []));
+  const subnet = given.find(([flag]) => flag === "--subnet")?.[1];
+  expect(
+    await create("b", { ...options, ...Object.fromEntries(added) }, subnet === undefined ? data : [{ Pool: subnet }], more),
+    refused,
+  ).toEqual({});
+  return refused;
+}
+
+/** Lets the container with this namespace join. `at`: the digit of the network and that of the endpoint. */
+async function join(at: string, key: string, addresses: { Address?: string; AddressIPv6?: string }, Options: object = {}): Promise<string> {
+  const place = { NetworkID: idOf(at[0]!), EndpointID: idOf(at[1]!) };
+  await driver.createEndpoint({ ...place, Interface: addresses, Options: { "com.docker.network.portmap": [], ...Options } });
+  const { InterfaceName } = (await driver.join({ ...place, SandboxKey: key })) as { InterfaceName: { SrcName: string; DstPrefix: string } };
+  return `${InterfaceName.SrcName} ${InterfaceName.DstPrefix}`;
+}
+
+const stations = (network: string): string[] =>
+  bench.controller.networks.inspect(network).endpoints.map(({ endpoint: { ipv4, ipv6 } }) => `${ipv4} ${ipv6}`);
+
+describe("options of a network", () => {
+  it.each([
+    [{ encrypted: "true" }, /unknown option "encrypted" for driver bridge; it belongs to driver overlay/],
+    [{ [MTU]: "1300" }, /network shop already exists with com\.docker\.network\.driver\.mtu=1500, not 1300: leave the option out/],
+    [{ "weft.driver": "overlay" }, /network shop of Weft has the driver bridge, not overlay: leave the option weft\.driver out/],
+    [{ "com.docker.network.bridge.host_binding_ipv4": "127.0.0.1" }, /has no effect.*`docker run -p 127\.0\.0\.1:8080:80`/],
+    [{ [MTU]: "1500", "weft.driver": "bridge" }, null],
+  ])("that exists: %j", async (options, refused) => {
+    if (refused === null) expect(await lead("a", options)).toEqual({});
+    else await expect(lead("a", options)).rejects.toThrow(refused);
+  });
+
+  it.each([
+    ["com.docker.network.bridge.host_binding_ipv4", "127.0.0.1", "0.0.0.0"],
+    ["com.docker.network.bridge.enable_ip_masquerade", "false", "true"],
+    ["com.docker.network.bridge.gateway_mode_ipv4", "routed", "nat"],
+    ["com.docker.network.bridge.gateway_mode_ipv6", "nat-unprotected", "nat"],
+    ["com.docker.network.host_ipv4", "192.0.2.1", null],
+    ["com.docker.network.host_ipv6", "2001:db8::1", null],
+    ["weft.netwrk", "shop", null],
+    ["weft.drver", "bridge", null],
+    ["com.docker.network.driver.mtv", "1500", null],
+    ["constructor", "1", null],
+  ])("of Docker alone: %s=%s is refused, and %s is not", async (key, refused, accepted) => {
+    const own = (value: string) => create("a", { "weft.driver": "bridge", [key]: value }, [{ Pool: "10.2.0.0/24" }]);
+    await expect(own(refused)).rejects.toThrow(/docker_gwbridge.* leave it out|did you mean|docs\/networks\.md/);
+    expect(bench.controller.networks.list()).toHaveLength(1);
+    if (accepted !== null) expect(await own(accepted)).toEqual({});
+  });
+
+  it.each([
+    ["com.docker.network.bridge.host_binding_ipv4", "127.0.0.1"],
+    ["com.docker.network.bridge.enable_ip_masquerade", "false"],
+    ["com.docker.network.bridge.gateway_mode_ipv4", "routed"],
+    ["com.docker.network.bridge.gateway_mode_ipv6", "nat-unprotected"],
+    ["com.docker.network.host_ipv4", "192.0.2.1"],
+    ["com.docker.network.host_ipv6", "2001:db8::1"],
+  ])("for ports and NAT count where Weft has them: %s=%s", async (key, value) => {
+    expect(await createAsAdvised({ "weft.driver": "bridge", [key]: value }, OWN)).toMatch(/add `-o weft\.gateway=true`/);
+    expect(bench.controller.networks.inspect("docker-bbbbbbbbbbbb").network.options).toMatchObject({ [key]: value });
+    const limited = { "weft.egress": "192.0.2.7", [key]: value };
+    expect(await create("c", limited, [{ Pool: "10.3.0.0/24", Gateway: "10.3.0.1/24" }])).toEqual({});
+  });
+
+  it.each([
+    [{ macvlan_mode: "bridge" }, "macvlan"],
+    [{ "com.docker.network.bridge.name": "br9" }, "bridge"],
+    [{ "weft.driver": "bridge", encrypted: "" }, "overlay"],
+  ])("that belong to another driver: %j", async (options, other) => {
+    expect(await createAsAdvised(options, OWN)).toMatch(`it belongs to driver ${other}: add -o weft.driver=${other}, or leave it out`);
+    expect(bench.controller.networks.inspect("docker-bbbbbbbbbbbb").network.driver).toBe(other);
+  });
+
+  it.each(["network", "driver", "gateway", "egress", "ingress"])("are Weft's own if the user has left out its name: %s", async (key) => {
+    await expect(create("a", { [key]: "shop" }, OWN)).rejects.toThrow(`unknown option "${key}"; did you mean "weft.${key}"?`);
+  });
+
+  it("names the containers' interfaces as the network says", async () => {
+    await create("a", { "weft.driver": "bridge", "com.docker.network.container_iface_prefix": "lan" }, [{ Pool: "10.2.0.0/24" }]);
+    expect(await join("ab", "/c", { Address: "10.2.0.2/24" })).toMatch(/^wf\w+ lan$/);
+    const chosen = { "com.docker.network.endpoint.ifname": "wan0" };
+    expect(await join("ad", "/d", { Address: "10.2.0.3/24" }, chosen)).toMatch(/^wf\w+ wan$/);
+  });
+});
+
+describe("options of endpoints and pools", () => {
+  it("are known, or refused", async () => {
+    await lead("a");
+    const wrong = { "com.docker.network.endpoint.ifnam": "lan0" };
+    await expect(join("ab", "/c", { Address: "10.1.0.2/24" }, wrong)).rejects.toThrow(
+      'unknown option "com.docker.network.endpoint.ifnam"; did you mean "com.docker.network.endpoint.ifname"?',
+    );
+    const engines = { "com.docker.network.endpoint.macaddress": "AhEiM0RV", "com.docker.network.endpoint.dnsservers": ["10.0.0.1"] };
+    await join("ab", "/c", { Address: "10.1.0.2/24" }, { ...engines, "com.docker.network.endpoint.sysctls": "net.ipv4.conf.IFNAME.x=1" });
+    expect(() => ipam.requestPool({ Options: { "weft.networks": "shop" } })).toThrow('did you mean "weft.network"');
+    const Options = { "weft.network": "shop", "com.docker.network.ipam.serial": "true" };
+    expect(ipam.requestPool({ Options })).toMatchObject({ Pool: SHOP });
+  });
+
+  it("choose no range and no gateway that Weft's network doesn't have", async () => {
+    const pool = (SubPool: string) => ipam.requestPool({ Pool: SHOP, SubPool, Options: { "weft.network": "shop" } }) as { PoolID: string };
+    expect(() => pool("10.1.0.128/25")).toThrow(/not in 10\.1\.0\.128\/25: .*`weft network create --subnet 10\.1\.0\.0\/24 --ip-range 10/);
+    const { PoolID } = pool(SHOP);
+    const Options = { RequestAddressType: "com.docker.network.gateway" };
+    expect(await ipam.requestAddress({ PoolID, Address: "10.1.0.1", Options })).toMatchObject({ Address: "10.1.0.1/24" });
+    await expect(ipam.requestAddress({ PoolID, Address: "10.1.0.9", Options })).rejects.toThrow(
+      "network shop of Weft has the gateway 10.1.0.1, not 10.1.0.9: leave --gateway out",
+    );
+  });
+});
+
+it("lets a container join by one of two networks that lead to the same one", async () => {
+  await Promise.all([lead("1"), lead("2")]);
+  await join("13", "/c", { Address: "10.1.0.9/24" });
+  const second = { NetworkID: idOf("2"), EndpointID: idOf("4") };
+  await expect(join("24", "/c", { Address: "10.1.0.10/24" })).rejects.toThrow(
+    /container docker-333333333333 is already on network shop of Weft, through another network of docker: connect it to only one of the two/,
+  );
+  // Docker takes back what has failed.
+  await driver.leave(second);
+  await driver.deleteEndpoint(second);
+  expect(stations("shop")).toEqual(["10.1.0.9/24 null"]);
+  await driver.leave({ NetworkID: idOf("1"), EndpointID: idOf("3") });
+  expect(stations("shop")).toEqual([]);
+});
+
+describe("addresses", () => {
+  const poolOf = (V6 = false): string => (ipam.requestPool({ V6, Options: { "weft.network": "shop" } }) as { PoolID: string }).PoolID;
+  const ask = async (PoolID: string): Promise<string> => ((await ipam.requestAddress({ PoolID })) as { Address: string }).Address;
+
+  it("are those that Docker has given, in one family or in both", async () => {
+    await lead("a");
+    const [four, six] = [poolOf(), poolOf(true)];
+    const first = await ask(four);
+    const [second, secondSix] = [await ask(four), await ask(six)];
+    await join("ab", "/b", { Address: first });
+    await join("ac", "/c", { Address: second, AddressIPv6: secondSix });
+    const lone = await ask(six);
+    await join("ad", "/d", { AddressIPv6: lone });
+    // After a restart, Weft doesn't remember what it has been asked for.
+    await join("ae", "/e", { Address: "10.1.0.77/24" });
+    expect(stations("shop").sort()).toEqual([`${first} null`, `${second} ${secondSix}`, "10.1.0.77/24 null", `null ${lone}`].sort());
+    const { subnets } = bench.controller.networks.inspect("shop");
+    // The subnet's own addresses count too.
+    expect([subnets[SHOP]!.ipsInUse, subnets["fd01::/64"]!.ipsInUse]).toEqual([3 + 3, 2 + 2]);
+  });
+
+  it("stay the same when containers are restarted, also after a restart of Weft", async () => {
+    await lead("a");
+    const pool = poolOf();
+    const [back, front, job] = [await ask(pool), await ask(pool), await ask(pool)];
+    const release = (Address: string) => ipam.releaseAddress({ PoolID: pool, Address });
+    await release(back);
+    expect(await ask(pool)).toBe(back);
+    for (const one of [back, front]) await release(one);
+    bench = await startController({ store: bench.store, namespaces: bench.namespaces });
+    await serve();
+    expect([await ask(pool), await ask(pool)]).toEqual([back, front]);
+    expect([back, front, job]).not.toContain(await ask(pool));
+  });
+
+  it("of both families stay together, also if a user has chosen one of them", async () => {
+    await lead("a");
+    const [four, six] = [poolOf(), poolOf(true)];
+    const chosen = async (Address: string) => ((await ipam.requestAddress({ PoolID: four, Address })) as { Address: string }).Address;
+    const start = async (endpoint: string, Address: string): Promise<string> => {
+      const AddressIPv6 = await ask(six);
+      await join(`a${endpoint}`, `/${endpoint}`, { Address, AddressIPv6 });
+      return `${Address} ${AddressIPv6}`;
+    };
+    const before = [await start("b", await chosen("10.1.0.200")), await start("c", await ask(four))];
+    for (const [at, endpoint] of ["b", "c"].entries()) {
+      await driver.deleteEndpoint({ NetworkID: idOf("a"), EndpointID: idOf(endpoint) });
+      for (const [of, Address] of before[at]!.split(" ").entries()) await ipam.releaseAddress({ PoolID: [four, six][of]!, Address });
+    }
+    // In the other order.
+    const again = [await start("d", await ask(four)), await start("e", await chosen("10.1.0.200"))];
+    expect(again.reverse()).toEqual(before);
+  });
+
+  it("are given back in the order of their groups", () => {
+    const addresses = new ReleasedAddresses();
+    for (const [address, nowMs] of [
+      ["job", 0],
+      ["web", 5000],
+      ["db", 5400],
+      ["cache", 6300],
+    ] as const)
+      addresses.add(address, nowMs);
+    const taken = Array.from({ length: 5 }, () => addresses.take(() => true));
+    expect(taken).toEqual(["web", "db", "cache", "job", null]);
+  });
+
+  it("belong to a network of Docker alone in one half of the subnet, and to sandboxes in the other", async () => {
+    await create("a", { "weft.driver": "bridge" }, [{ Pool: "10.2.0.0/24", Gateway: "10.2.0.1/24" }]);
+    const { controller } = bench;
+    await controller.sandboxes.create({ name: "ledger", networks: [{ network: "docker-aaaaaaaaaaaa" }] });
+    await join("ab", "/b", { Address: "10.2.0.2/24" });
+    await controller.sandboxes.create({ name: "desk", networks: [{ network: "docker-aaaaaaaaaaaa", ipv4: "10.2.0.3" }] });
+    const network = "docker-aaaaaaaaaaaa";
+    await expect(join("ac", "/c", { Address: "10.2.0.3/24" })).rejects.toThrow(
+      `Docker chose 10.2.0.3, which sandbox desk already uses: move it to another address with \`weft network disconnect ${network} desk\` and \`weft network connect --ip 10.2.0.129 ${network} desk\``,
+    );
+    await controller.sandboxes.disconnect("desk", network, false);
+    await controller.sandboxes.connect("desk", { network, ipv4: "10.2.0.129" });
+    await join("ac", "/c", { Address: "10.2.0.3/24" });
+    expect(stations(network).sort()).toEqual(["10.2.0.128/24 null", "10.2.0.129/24 null", "10.2.0.2/24 null", "10.2.0.3/24 null"]);
+    await expect(controller.sandboxes.create({ name: "x", networks: [{ network: "shop", ipv4: "10.1.0.1" }] })).rejects.toThrow(
+      "Address already in use: 10.1.0.1 on network shop is taken by the network's gateway; choose another",
+    );
+  });
+
+  it("are Weft's on a network of Weft's", async () => {
+    await expect(lead("a", {}, { AddressSpace: "LocalDefault" })).rejects.toThrow(
+      /Docker can't choose addresses on network shop of Weft.*: run `docker network create -d weft --ipam-driver weft/,
+    );
+  });
+});
+
+describe("a network of Docker alone", () => {
+  const names = (): string[] => bench.controller.networks.list().map(({ name }) => name);
+
+  it("has the families that Docker gives it", async () => {
+    await create("a", { "weft.driver": "bridge" }, [{ Pool: "fd02::/64" }], {
+      "com.docker.network.enable_ipv4": false,
+      "com.docker.network.enable_ipv6": true,
+    });
+    expect(bench.controller.networks.inspect("docker-aaaaaaaaaaaa").network).toMatchObject({
+      enableIpv4: false,
+      ipam: [{ subnet: "fd02::/64" }],
+    });
+  });
+
+  const BRIDGE = "com.docker.network.bridge";
+  it.each([
+    ["an overlay", {}, false],
+    ["a bridge", { "weft.driver": "bridge" }, false],
+    ["macvlan", { "weft.driver": "macvlan" }, false],
+    [
+      "isolated",
+      { "weft.driver": "bridge", [`${BRIDGE}.gateway_mode_ipv4`]: "isolated", [`${BRIDGE}.gateway_mode_ipv6`]: "isolated" },
+      true,
+    ],
+  ])("has no address that Docker gives to its first containers: %s", async (_, options, internal) => {
+    const more = { "com.docker.network.enable_ipv6": true, "com.docker.network.internal": internal };
+    for (const [at, gateway] of [undefined, 5].entries()) {
+      const Options = { "com.docker.network.generic": options, ...more };
+      const { SkipIPv4, SkipIPv6 } = networks.skippedGateways({ Options }) as { SkipIPv4: boolean; SkipIPv6: boolean };
+      expect([SkipIPv4, SkipIPv6]).toEqual([internal, internal]);
+      // Docker gives the lowest free address, first to the gateway if there is one.
+      const four = (host: number) => `10.2.${at}.${host}/24`;
+      const six = (host: number) => `fd02:${at}::${host}/64`;
+      const Gateway = gateway ?? (internal ? undefined : 1);
+      const data = [four, six].map((address) => ({ Pool: address(0).replace("::0", "::"), ...(Gateway && { Gateway: address(Gateway) }) }));
+      await create(`${at}`, options, data, more);
+      for (const host of [1, 2, 3].filter((one) => one !== Gateway)) {
+        await join(`${at}${host + 3 * at}`, `/${at}${host}`, { Address: four(host), AddressIPv6: six(host) });
+      }
+    }
+  });
+
+  it("goes with its last sandbox, at the latest when its subnet is needed again", async () => {
+    const up = (digit: string) => create(digit, { "weft.driver": "bridge" }, [{ Pool: "172.28.0.0/16" }]);
+    await up("a");
+    await bench.controller.sandboxes.create({ name: "ledger", networks: [{ network: "docker-aaaaaaaaaaaa" }] });
+    expect(await driver.deleteNetwork({ NetworkID: idOf("a") })).toEqual({});
+    await expect(up("b")).rejects.toThrow(
+      /network docker-aaaaaaaaaaaa of Weft uses it\. Docker removed that network, but ledger still .*`weft network rm docker-aaaaaaaaaaaa`/,
+    );
+    await bench.controller.sandboxes.remove("ledger", true);
+    await up("c");
+    expect(names()).toEqual(["docker-cccccccccccc", "shop"]);
+  });
+
+  it("says which subnet is free, and which other drivers there are", async () => {
+    expect(await createAsAdvised({}, [{ Pool: "10.1.0.0/16" }])).toMatch(
+      /can't have 10\.1\.0\.0\/16, because network shop of Weft uses it: .*-o weft\.network=shop .*, or choose another subnet, as in `--subnet 10\./,
+    );
+    expect(await createAsAdvised({ "weft.driver": "bridge" }, [{ Pool: "10.1.0.0/16" }])).toMatch(/as in `--subnet 172\./);
+    expect(await createAsAdvised({}, [{ Pool: "fd01::/64" }], IPV6)).toMatch(/as in `--subnet fd/);
+    const { controller } = await startController({ options: { underlay: { addresses: [], mtuBytes: 1500, vxlanPort: 4789 } } });
+    bench = { ...bench, controller };
+    await serve();
+    expect(await createAsAdvised({}, [{ Pool: "10.2.0.0/16" }])).toMatch(/add `-o weft\.driver=bridge`/);
+  });
+});
+
+it("finds the network that has replaced Weft's, or says how to mend Docker's", async () => {
+  await lead("a");
+  const { PoolID } = ipam.requestPool({ Options: { "weft.network": "shop" } }) as { PoolID: string };
+  await bench.controller.networks.remove("shop");
+  await expect(ipam.requestAddress({ PoolID })).rejects.toThrow(
+    /no longer has a network shop with the subnet 10\.1\.0\.0\/24.*`docker network rm`/,
+  );
+  await expect(join("ab", "/c", { Address: "10.1.0.2/24" })).rejects.toThrow(/create it again/);
+  await bench.controller.networks.create({ name: "shop", ipam: [{ subnet: SHOP }] });
+  const { Address } = (await ipam.requestAddress({ PoolID })) as { Address: string };
+  await join("ab", "/c", { Address });
+  expect(stations("shop")).toEqual([`${Address} null`]);
+});

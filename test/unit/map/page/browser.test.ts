@@ -1,0 +1,149 @@
+// The page of `weft map` in Debian's Chromium. test/nightly/map.test.ts has all sizes, colours and speeds.
+import { EventEmitter, once } from "node:events";
+import axe from "axe-core";
+import type { Browser } from "playwright-core";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { type MapServer, serveMap } from "../../../../src/map/serve.ts";
+import { openMap, readPage, serveScene, startBrowser } from "../../../support/map-browser.ts";
+import { crowd, shop, shopOnHosts, sites } from "../../../support/map-scenes.ts";
+
+const EVIL = "<img src=x onerror=alert(1)>";
+
+let browser: Browser;
+let server: MapServer;
+const errors: string[] = [];
+beforeAll(async () => {
+  server = await serveScene(() => {
+    const scene = shop();
+    const evil = scene.end("sandbox", EVIL, "<b>office</b>", { services: ["<i>all</i>"] });
+    scene.drop(evil, scene.end("outside", "<u>example</u>"), 443, "<s>no</s>", EVIL, "<a href=//x>policy</a>");
+    return scene;
+  });
+  browser = await startBrowser();
+});
+afterAll(async () => {
+  await browser?.close();
+  await server?.close();
+});
+
+it("shows who talks to whom, and says what doesn't get through and why", async () => {
+  // As `weft map` opens it.
+  const page = await openMap(browser, server.linkFor(process.getuid!()), { width: 1280, height: 800 }, errors);
+  expect(page.url()).toBe(`http://127.0.0.1:${server.port}/`);
+  await page.getByRole("button", { name: /^postgres 9\d Mbit\/s.*machine, with problems$/ }).click();
+  const details = page.getByRole("complementary", { name: "Details" });
+  await details.getByText("refused by policy only-api", { exact: true }).first().waitFor();
+  await details.getByText("weft trace web-2 postgres").waitFor();
+  expect(await details.getByRole("heading").allTextContents()).toEqual(["postgres", "Doesn't get through", "Connections from"]);
+  await page.keyboard.press("Escape");
+  await details.getByRole("heading", { name: "Busiest" }).waitFor();
+
+  // By keyboard: search, follow a line up to a caller, open it, and see its connections.
+  await page.keyboard.press("/");
+  await page.keyboard.type("payments");
+  await page.keyboard.press("Enter");
+  await details.getByRole("heading", { name: "api.payments.example" }).waitFor();
+  await details.getByRole("button", { name: /^api/ }).press("Enter");
+  await details.getByText(/^\d+ → tcp 443, https$/).waitFor();
+
+  // Names are text. The browser would refuse to make HTML of them, and report it.
+  expect(await page.locator("img, u, s, i:not(.sample), a").count()).toBe(0);
+  expect(await page.getByRole("button", { name: EVIL }).count()).toBeGreaterThan(0);
+  expect(errors).toEqual([]);
+  await page.close();
+});
+
+it("says on which host of a cluster a box is, and which host is missing", async () => {
+  const hosts = await serveScene(shopOnHosts);
+  const page = await openMap(browser, hosts.url, { width: 1280, height: 800 }, errors);
+  await page.getByText("db-4 missing").waitFor();
+  await page.getByText(/^Host db-4 is missing: host 192\.0\.2\.4:7946 can't be reached/).waitFor();
+  for (const name of ["bridge on db-1", "bridge on db-2", "shop"]) await page.getByText(name, { exact: true }).waitFor();
+  await page.getByRole("button", { name: /^proxy on db-1/ }).waitFor();
+  await page.getByRole("button", { name: /^web-2 on db-2.*with problems$/ }).click();
+  await page.getByText("container on host db-2").waitFor();
+  await page.getByText("On host db-2:").waitFor();
+  expect(errors).toEqual([]);
+  await page.close();
+  await hosts.close();
+});
+
+it("finds a service by its domain, and says why a domain is closed", async () => {
+  const scene = sites();
+  scene.domain(`wiki.internal/${EVIL}`, "wiki", { open: false, problem: `it answers with ${EVIL}` });
+  const doors = await serveScene(() => scene);
+  const page = await openMap(browser, doors.url, { width: 1280, height: 800 }, errors);
+  const details = page.getByRole("complementary", { name: "Details" });
+  await page.getByRole("status").getByText("2 domains closed").waitFor();
+  await details.getByRole("button", { name: "blog.example.com to blog:80 Closed: service blog has no member that serves." }).waitFor();
+  await page.getByRole("combobox").fill("wiki.internal");
+  await page.keyboard.press("Enter");
+  await details.getByRole("heading", { name: "wiki", exact: true }).waitFor();
+  await details.getByRole("button", { name: `wiki.internal/${EVIL} to wiki:80 Closed: it answers with ${EVIL}.` }).waitFor();
+  expect(await details.getByText("example.com").count()).toBe(0);
+  expect(await page.locator("img").count()).toBe(0);
+  expect(errors).toEqual([]);
+  await page.close();
+  await doors.close();
+});
+
+it("leaves boxes where they are on the screen when others come, and scrolls to what is searched", async () => {
+  const scene = crowd(60, 120, 0);
+  const comes = new EventEmitter();
+  const changing = await serveMap({
+    port: 0,
+    page: readPage(),
+    async *lines(signal) {
+      const first = scene.next();
+      yield { host: "db-1", reading: first };
+      // After some readings the page takes for granted that it knows who talks to whom.
+      for (let second = 0; second < 8; second++) yield { reading: scene.next() };
+      await once(comes, "now", { signal });
+      const server = { ...first.ends[0]!, number: 900, id: "new", name: "newcomer", address: "10.9.9.9" };
+      const client = { ...server, number: 901, kind: "outside", id: "", name: "", networkId: "", networkName: "", address: "203.0.113.99" };
+      const call = { ...first.connections[0]!, number: "9000", client: 901, server: 900 };
+      yield { reading: { ...scene.next(), ends: [server, client], connections: [call] } };
+      await once(signal, "abort");
+    },
+  });
+  const page = await openMap(browser, changing.url, { width: 1100, height: 600 }, errors);
+  const rects = async (): Promise<Map<string, number[]>> =>
+    new Map(
+      (await page.evaluate(
+        `[...document.querySelectorAll("main button.box")].map((box) => { const { x, y } = box.getBoundingClientRect(); return [box.dataset.key, [Math.round(x), Math.round(y)]]; })`,
+      )) as [string, number[]][],
+    );
+  const before = await rects();
+  comes.emit("now");
+  const newcomer = page.getByRole("button", { name: /^newcomer/ });
+  await newcomer.first().waitFor();
+  await page.getByRole("button", { name: "Rearrange" }).waitFor();
+  const after = await rects();
+  expect([...before].filter(([key, place]) => String(after.get(key)) !== String(place))).toEqual([]);
+
+  await page.keyboard.press("/");
+  const [lowest] = [...after].reduce((one, other) => (other[1][1]! > one[1][1]! ? other : one));
+  await page.keyboard.type(lowest.replace(/^.* /, ""));
+  await page.keyboard.press("Enter");
+  await expect.poll(async () => (await rects()).get(lowest)![1]!).toBeLessThan(600);
+  expect(errors).toEqual([]);
+  await page.close();
+  await changing.close();
+});
+
+it("has no defect that axe finds", async () => {
+  const page = await openMap(browser, server.url, { width: 1280, height: 800 }, errors);
+  const { violations } = (await page.evaluate(`${axe.source}; axe.run()`)) as axe.AxeResults;
+  expect(violations.map(({ id, nodes }) => ({ id, nodes: nodes.map(({ html, failureSummary }) => ({ html, failureSummary })) }))).toEqual(
+    [],
+  );
+  expect(errors).toEqual([]);
+  await page.close();
+});
+
+it("says what to do without the secret", async () => {
+  const page = await browser.newPage();
+  await page.goto(`http://127.0.0.1:${server.port}/`);
+  await page.getByRole("heading", { name: "The address is incomplete" }).waitFor();
+  await page.close();
+});

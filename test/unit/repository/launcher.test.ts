@@ -1,0 +1,48 @@
+// bin/weft: how it starts Node, and one sentence that says what is needed if Node is missing or too old.
+import { spawnSync } from "node:child_process";
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, it } from "vitest";
+import { ROOT } from "../../../src/base/paths.ts";
+
+const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+it("says that PATH has no Node", () => {
+  symlinkSync("/usr/bin/readlink", join(folder, "readlink"));
+  const { status, stderr } = spawnSync(join(ROOT, "bin/weft"), ["--version"], { encoding: "utf8", env: { PATH: folder } });
+  expect([status, stderr]).toEqual([
+    1,
+    `weft needs Node 20.19 or newer, and there is no node in PATH=${folder}; \`sudo env "PATH=$PATH" weft ...\` has sudo keep yours\n`,
+  ]);
+});
+
+it.each(["10.24.1", "18.20.8", "20.18.3"])("says that Node %s is too old", (version) => {
+  const program = `
+    Object.defineProperty(process, "versions", { value: { node: ${JSON.stringify(version)} } });
+    require(${JSON.stringify(join(ROOT, "bin/start.cjs"))});`;
+  const { status, stderr } = spawnSync(process.execPath, ["-e", program], { encoding: "utf8" });
+  expect([status, stderr]).toEqual([1, `weft needs Node 20.19 or newer: ${process.execPath} is ${version}\n`]);
+});
+
+it("leaves the root certificates to the daemon, and limits its memory", () => {
+  const bin = mkdtempSync(join(folder, "bin-"));
+  writeFileSync(join(bin, "node"), '#!/bin/sh\necho "$*"\n', { mode: 0o755 });
+  const started = (...argv: string[]): string =>
+    spawnSync(join(ROOT, "bin/weft"), argv, { encoding: "utf8", env: { PATH: `${bin}:${process.env.PATH}` } }).stdout;
+  const script = `-- ${join(ROOT, "bin/start.cjs")}`;
+  expect(started("network", "ls")).toBe(`--inspect-port=0.0.0.1 --use-openssl-ca --min-semi-space-size=16 ${script} network ls\n`);
+  expect(started("--socket", "s", "daemon")).toBe(`--inspect-port=0.0.0.1 --max-semi-space-size=4 ${script} --socket s daemon\n`);
+});
+
+it("prefers the Node of Debian's package, whose daemon trusts the host's certificate authorities", () => {
+  const installed = join(folder, "installed");
+  for (const name of ["bin", "build"]) mkdirSync(join(installed, name), { recursive: true });
+  copyFileSync(join(ROOT, "bin/weft"), join(installed, "bin/weft"));
+  writeFileSync(join(installed, "build/weft.cjs"), "");
+  writeFileSync(join(installed, "bin/node"), '#!/bin/sh\necho "$0 $*"\n', { mode: 0o755 });
+  const { stdout } = spawnSync(join(installed, "bin/weft"), ["daemon"], { encoding: "utf8" });
+  const options = "--inspect-port=0.0.0.1 --use-openssl-ca --max-semi-space-size=4";
+  expect(stdout).toBe(`${installed}/bin/node ${options} -- ${installed}/bin/start.cjs daemon\n`);
+});
