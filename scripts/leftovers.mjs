@@ -25,20 +25,23 @@ function standing() {
   return [...mounts, ...namespaces, ...links];
 }
 
-/** @param {string} runId */
-function processesOf(runId) {
-  const found = [];
-  for (const pid of names("/proc")) {
-    if (!/^\d+$/.test(pid) || pid === String(process.pid)) continue;
-    try {
-      if (!readFileSync(`/proc/${pid}/environ`, "utf8").includes(`WEFT_TEST_RUN=${runId}`)) continue;
-      found.push(`process ${pid}: ${readFileSync(`/proc/${pid}/cmdline`, "utf8").replaceAll("\0", " ").trim()}`);
-    } catch {
-      // the process has ended
-    }
+/** @param {string} pid @param {string} file */
+function ofProcess(pid, file) {
+  try {
+    return readFileSync(`/proc/${pid}/${file}`, "utf8");
+  } catch {
+    return ""; // the process has ended
   }
-  return found;
 }
+
+/** Returns the processes of a run. @param {string} runId */
+export const pidsOf = (runId) =>
+  names("/proc").filter(
+    (pid) => /^\d+$/.test(pid) && pid !== String(process.pid) && ofProcess(pid, "environ").includes(`WEFT_TEST_RUN=${runId}`),
+  );
+
+/** @param {string} runId */
+const processesOf = (runId) => pidsOf(runId).map((pid) => `process ${pid}: ${ofProcess(pid, "cmdline").replaceAll("\0", " ").trim()}`);
 
 /** The state before the run. @returns {ReadonlySet<string>} */
 export function hostState() {
@@ -51,12 +54,13 @@ export function hostState() {
  * @param {ReadonlySet<string>} before
  * @param {string} runId
  * @param {number} [graceMs] for processes that were asked to end
+ * @param {(line: string) => boolean} [counts] limits the search, except for processes
  */
-export async function leftovers(before, runId, graceMs = GRACE_MS) {
+export async function leftovers(before, runId, graceMs = GRACE_MS, counts = () => true) {
   const alive = new Set(names("/proc"));
   const foreign = (/** @type {string} */ line) => alive.has(/weft-t(\d+)/.exec(line)?.[1] ?? "none");
   for (const deadline = Date.now() + graceMs; ; await wait(100)) {
-    const left = [...standing().filter((line) => !before.has(line) && !foreign(line)), ...processesOf(runId)];
+    const left = [...standing().filter((line) => !before.has(line) && !foreign(line) && counts(line)), ...processesOf(runId)];
     if (left.length === 0 || Date.now() > deadline) return left;
   }
 }

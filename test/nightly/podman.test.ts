@@ -1,8 +1,5 @@
-// podman on two hosts: Debian 12's by CNI, or the newest by netavark (partners.ts); and plugins of others behind Weft's, started by cnitool.
-import { join } from "node:path";
 import { expect, it } from "vitest";
-import { run } from "../../scripts/steps.mjs";
-import { ROOT } from "../../src/base/paths.ts";
+import { cniTool } from "../../scripts/tests/go-programs.mjs";
 import { exposureOf, ONE_TAP } from "../support/net-admin.ts";
 import { EDITION } from "../support/partners.ts";
 import { list, podmanSteps, WEFT } from "../support/podman-steps.ts";
@@ -10,17 +7,14 @@ import { list, podmanSteps, WEFT } from "../support/podman-steps.ts";
 const edition = EDITION ?? "debian12";
 const hosts = podmanSteps(edition);
 
-const CNITOOL = "github.com/containernetworking/cni/cnitool@v1.2.3";
+const CNITOOL = await cniTool();
 
 const followed = async (): Promise<void> => {
   const { a } = hosts;
-  const bin = join(ROOT, "build/partners/bin");
-  await run(["env", `GOBIN=${bin}`, "go", "install", CNITOOL]);
   const tuning = { type: "tuning", sysctl: { "net.ipv4.conf.eth0.arp_notify": "1" }, mtu: 1300 };
   await a.write("/etc/cni/net.d/tuned.conflist", list("tuned", { ...WEFT, subnets: ["10.82.0.0/24"] }, tuning, { type: "firewall" }));
   await a.shell("ip netns add tuned");
-  const tool = (command: string): string =>
-    `CNI_PATH=/opt/cni/bin NETCONFPATH=/etc/cni/net.d ${bin}/cnitool ${command} tuned /run/netns/tuned`;
+  const tool = (command: string): string => `CNI_PATH=/opt/cni/bin NETCONFPATH=/etc/cni/net.d ${CNITOOL} ${command} tuned /run/netns/tuned`;
   expect(JSON.parse(await a.shell(tool("add")))).toMatchObject({ ips: [{ address: "10.82.0.2/24", gateway: "10.82.0.1" }] });
   expect(await a.shell("ip -n tuned link show eth0")).toContain("mtu 1300");
   await a.shell(tool("check"));

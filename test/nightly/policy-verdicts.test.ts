@@ -1,21 +1,16 @@
 // Policies against an evaluator that others wrote (test/support/policy-oracle), which Go builds. `-u` records some of its answers for
 // test/property/policies.test.ts.
 import { execFileSync } from "node:child_process";
-import { join } from "node:path";
 import fc from "fast-check";
-import { beforeAll, describe, expect, it } from "vitest";
-import { ROOT } from "../../src/base/paths.ts";
+import { describe, expect, it } from "vitest";
+import { policyOracle } from "../../scripts/tests/go-programs.mjs";
 import { clusterPolicyCase, clusterWorldOf } from "../support/cluster-policy-cases.ts";
 import { decided, forwarded, type PolicyCase, policyCase, worldOf } from "../support/policy-cases.ts";
 
-const PROGRAM = join(ROOT, "build/policy-oracle");
+const PROGRAM = await policyOracle();
 const RECORDED = 25;
 const CASES = 2000;
 const SEED = 34;
-
-beforeAll(() => {
-  execFileSync("nice", ["-n", "10", "go", "build", "-o", PROGRAM, "."], { cwd: join(ROOT, "test/support/policy-oracle"), stdio: "pipe" });
-}, 900_000);
 
 const answersTo = (cases: readonly PolicyCase[]): string[] =>
   execFileSync(PROGRAM, { input: JSON.stringify(cases), encoding: "utf8", maxBuffer: 2 ** 28 })

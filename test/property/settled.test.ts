@@ -9,7 +9,7 @@ import { compared, declaredAnew, declaredBy, startAnew, sweep } from "../support
 
 const RUNS = Math.min(Number(process.env.WEFT_PROPERTY_RUNS ?? 20), 2000);
 const TIMEOUT_MS = 30_000 + 1000 * RUNS;
-/** The same stories in each quick run (scripts/nightly.mjs). */
+/** The same stories in each quick run (scripts/tests/jobs.mjs). */
 const SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);
 
 it("a running daemon has declared what a restarted one would", { timeout: TIMEOUT_MS }, async () => {

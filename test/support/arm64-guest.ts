@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { ARM64 } from "../../scripts/guest-boot.mjs";
 import { guestKernel } from "../../scripts/guest-kernel.mjs";
 import { ROOT } from "../../src/base/paths.ts";
-import type { Host, Lab } from "./hosts.ts";
+import { type Host, Lab } from "./hosts.ts";
 import { unpackPackages } from "./partners.ts";
 import { BOOT_MS, type System, SystemGuest } from "./system-guest.ts";
 
@@ -55,9 +55,20 @@ async function installDebian(lab: Lab, host: Host): Promise<void> {
   }
 }
 
+/** Makes the disk, unless it exists. */
+export async function arm64Disk(): Promise<void> {
+  if (existsSync(DISK)) return;
+  const lab = new Lab();
+  try {
+    await installDebian(lab, await lab.host("installer"));
+  } finally {
+    await lab.dispose();
+  }
+}
+
 /** `host`: where QEMU runs. */
 export async function startArm64(lab: Lab, host: Host): Promise<SystemGuest> {
-  if (!existsSync(DISK)) await installDebian(lab, host);
+  await arm64Disk();
   return await SystemGuest.start(lab, host, "debian", DEBIAN);
 }
 

@@ -26,7 +26,7 @@ function answerIn(output: string): { readonly status: number; readonly body: str
 }
 
 /** `caddy` returns the program's path. */
-export function testGuards(caddy: () => Promise<string>, startMs?: number): void {
+export function testGuards(caddy: () => Promise<string>): void {
   const lab = new Lab();
   let daemon: Daemon;
   let outside: Host;
@@ -71,7 +71,7 @@ export function testGuards(caddy: () => Promise<string>, startMs?: number): void
     }
     for (const name of ["open", "locked", "judged", "inside"])
       await eventually(`${name} opens`, async () => (await status(FROM.lan, `https://${name}.internal/`, ...ANNA, "-b", "in=1")) === 200);
-  }, startMs);
+  });
   afterAll(() => lab.dispose());
 
   it.each([FROM.lan, FROM.proxy])("passes on nothing that a request from %s says about itself", async (from) => {

@@ -1,6 +1,6 @@
 // Earlier versions of Weft, built from this repository's history.
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync } from "node:fs";
+import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../../src/base/paths.ts";
 
@@ -10,16 +10,34 @@ import { ROOT } from "../../src/base/paths.ts";
  */
 const FOR_NEW_KERNELS = "s/meta l4proto \\./ct protocol ./";
 
-/** Returns the program built from a commit. The build takes a few minutes, and stays in build/earlier-COMMIT. */
+const run = (program: string, ...argv: readonly string[]): unknown => execFileSync(program, argv, { cwd: ROOT, stdio: "pipe" });
+
+function checkOut(commit: string, folder: string): void {
+  try {
+    run("git", "cat-file", "-e", `${commit}^{commit}`);
+  } catch {
+    throw new Error(`commit ${commit} isn't in this clone, and tests build it: get the whole history with \`git fetch --unshallow\``);
+  }
+  const unfinished = `${folder}.${process.pid}`;
+  mkdirSync(join(unfinished, "native"), { recursive: true });
+  try {
+    // Cargo reuses the other crates that are compiled there. The sources get a later time, or it would reuse today's addon as well.
+    if (existsSync(join(ROOT, "native/target"))) run("cp", "--archive", "native/target", join(unfinished, "native"));
+    run("sh", "-c", 'git archive "$0" | tar --extract --touch --directory "$1"', commit, unfinished);
+    run("sed", "-i", FOR_NEW_KERNELS, join(unfinished, "src/nat/rules.ts"));
+    // Bundles can't find their addons if the packages are behind a symbolic link.
+    run("cp", "--archive", "--link", "node_modules", unfinished);
+    // Another test file may have done the same in the meantime.
+    if (!existsSync(folder)) renameSync(unfinished, folder);
+  } finally {
+    rmSync(unfinished, { recursive: true, force: true });
+  }
+}
+
+/** Returns the program built from a commit. The build takes a minute or two, and stays in build/earlier-COMMIT. */
 export function earlierWeft(commit: string): string {
   const folder = join(ROOT, "build", `earlier-${commit}`);
-  if (!existsSync(folder)) {
-    mkdirSync(folder);
-    execFileSync("sh", ["-c", `git archive ${commit} | tar --extract --directory ${folder}`], { cwd: ROOT });
-    execFileSync("sed", ["-i", FOR_NEW_KERNELS, join(folder, "src/nat/rules.ts")]);
-    // Bundles can't find their addons if the packages are behind a symbolic link.
-    execFileSync("cp", ["--archive", "--link", join(ROOT, "node_modules"), folder]);
-  }
+  if (!existsSync(folder)) checkOut(commit, folder);
   execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: folder });
   return join(folder, "bin", "weft");
 }

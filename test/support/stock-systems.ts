@@ -20,6 +20,11 @@ const PACKAGES = ["systemd-sysv", "dbus", "iproute2", "python3", "curl"];
 /** What apt may have to download for Weft. The machines have no network, so it is there already. */
 const WANTED = ["libnftables1", "libstdc++6", "libgcc-s1"];
 
+/** Makes all of them. */
+export async function stockSystems(): Promise<void> {
+  for (const suite of Object.keys(STOCK)) await stockSystem(suite as keyof typeof STOCK);
+}
+
 /** Returns the root folder. */
 export async function stockSystem(suite: keyof typeof STOCK): Promise<string> {
   const folder = join(ROOT, "build/stock", suite);

@@ -1,7 +1,11 @@
 // Runs in each file of host tests before its tests. If one fails, it prints the file's world.
+import { appendFileSync } from "node:fs";
 import { afterAll, type RunnerTask } from "vitest";
 import { haveKnownFlows, worldName } from "./choice.ts";
 import { WORLDS } from "./worlds.ts";
+
+// The slow suite finds what a test left behind by this pid (scripts/tests/sweep.mjs).
+if (process.env.WEFT_TEST_PIDS !== undefined) appendFileSync(process.env.WEFT_TEST_PIDS, `${process.pid}\n`);
 
 const failed = (task: RunnerTask): boolean => task.result?.state === "fail" || ("tasks" in task && task.tasks.some(failed));
 

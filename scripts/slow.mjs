@@ -1,0 +1,159 @@
+// `npm run slow`: runs the tests that take too long for `npm test`, all of them or a part. `npm run nightly` is the same with --deep.
+import { randomInt } from "node:crypto";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { build, SENDER_STAGE, VECTORS_STAGE } from "./build.mjs";
+import { setup, TEST_PACKAGES } from "./setup.mjs";
+import { bold, ROOT, report, StepError } from "./steps.mjs";
+import { AREAS, areasOf } from "./tests/areas.mjs";
+import { allJobs, DEEP_SIZES, runsAlone, selected } from "./tests/jobs.mjs";
+import { prepare, prerequisitesOf } from "./tests/prerequisites.mjs";
+import { runQueue } from "./tests/queue.mjs";
+import { checkoutHash, codeOf, DURATIONS, Results, SLOW_FOLDER } from "./tests/results.mjs";
+import { nodeVersion, runJob } from "./tests/run-job.mjs";
+import { parseShard, shards } from "./tests/shards.mjs";
+import { clock, progressLine, table } from "./tests/table.mjs";
+
+const HELP = `Usage: npm run slow -- [AREA | FILE]... [OPTION]...
+
+Runs the files of test/nightly, as root. Logs and results are in build/slow.
+
+Areas:
+  ${Object.keys(AREAS)
+    .join(", ")
+    .replaceAll(/(.{80,}?) /g, "$1\n  ")}
+
+Options:
+  --resume          leave out what has passed on this code
+  --shard N/COUNT   run one of COUNT parts that take about the same time
+  --jobs COUNT      files at a time (default: the number of CPUs, at most 4)
+  --list            show what would run, and what it must download or build
+  --prepare         download and build that, and run nothing
+  --deep            random seeds and larger numbers; also repeat tests with the newest Docker and
+                    podman, several workers, and each supported Node (\`npm run nightly\`)
+  --format json     end with the results as one line of JSON
+  --save-durations  write the durations into ${DURATIONS}, which balances shards
+
+Examples:
+  npm run slow -- docker podman
+  npm run slow -- cluster-families
+  npm run slow -- --resume
+  npm run nightly -- workers-4 --shard 1/2`;
+
+/** For a job that has no recorded duration. */
+const USUAL_S = 60;
+/** With the sizes of the deep run, some tests take hours. */
+const DEEP_TEST_MS = 4 * 60 * 60 * 1000;
+
+function parseOptions() {
+  const [flag, text] = /** @type {const} */ ([{ type: "boolean" }, { type: "string" }]);
+  const flags = { resume: flag, list: flag, prepare: flag, deep: flag, help: flag, "save-durations": flag };
+  try {
+    return parseArgs({ allowPositionals: true, options: { ...flags, shard: text, jobs: text, format: text } });
+  } catch (error) {
+    throw new StepError(`${/** @type {Error} */ (error).message.split(". ")[0]}: see \`npm run slow -- --help\``);
+  }
+}
+
+/** Returns the deep run's settings, and prints them so that a failure can be repeated. A resumed run keeps its seeds. @param {boolean} resume */
+function deepSettings(resume) {
+  const path = join(SLOW_FOLDER, "seeds.json");
+  const drawn = { WEFT_FUZZ_SEED: String(randomInt(2 ** 31)), WEFT_WORLD_SEED: String(randomInt(2 ** 31)) };
+  /** @type {Record<string, string>} */
+  const usual = { ...DEEP_SIZES, ...(resume && existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : drawn) };
+  const settings = Object.entries(usual).map(([name, value]) => [name, process.env[name] ?? value]);
+  mkdirSync(SLOW_FOLDER, { recursive: true });
+  writeFileSync(path, JSON.stringify(Object.fromEntries(settings.filter(([name = ""]) => name in drawn))));
+  console.log(bold(settings.map((pair) => pair.join("=")).join(" ")));
+  return Object.fromEntries(settings);
+}
+
+/** @returns {Promise<boolean>} whether all went well */
+async function main() {
+  const { values: options, positionals: words } = parseOptions();
+  if (options.help) {
+    console.log(HELP);
+    return true;
+  }
+  if (!/^[1-9]\d*$/.test(options.jobs ?? "1")) throw new StepError(`--jobs is "${options.jobs}": give a whole number, at least 1`);
+  if ((options.format ?? "json") !== "json") throw new StepError(`--format is "${options.format}": give json, or leave it out for a table`);
+  const { number, count } = parseShard(options.shard ?? "1/1");
+  const wanted = selected(allJobs(options.deep === true), words);
+
+  /** @type {Record<string, number>} */
+  const durations = JSON.parse(readFileSync(join(ROOT, DURATIONS), "utf8"));
+  const settings = options.deep && !options.list && !options.prepare ? deepSettings(options.resume === true) : {};
+  const checkout = checkoutHash();
+  const weighed = wanted.map((job) => {
+    const env = { ...process.env, ...settings, ...job.env };
+    const prerequisites = [...prerequisitesOf(job.file, env), ...(job.node === undefined ? [] : [nodeVersion(job.node)])];
+    const known = { seconds: durations[job.name] ?? USUAL_S, alone: runsAlone(job), code: codeOf(checkout, job.file, env) };
+    return { ...job, env: { ...settings, ...job.env }, prerequisites, ...known };
+  });
+  const jobs = (shards(weighed, count)[number - 1] ?? []).sort((a, b) => Number(a.alone) - Number(b.alone) || b.seconds - a.seconds);
+  const results = new Results();
+  const due = jobs.filter(({ name, code }) => !(options.resume && results.last(name, code)?.passed));
+  const prerequisites = due.flatMap((job) => job.prerequisites);
+  const summary = `${due.length} of ${jobs.length} files to run, which took ${clock(due.reduce((sum, { seconds }) => sum + seconds, 0))} in sum`;
+
+  if (options.list) {
+    for (const { name, file, seconds } of due) console.log(`${name.padEnd(44)} ${clock(seconds).padStart(7)}  ${areasOf(file).join(", ")}`);
+    console.log(`\n${summary}. They need:\n  ${[...new Set(prerequisites.map(({ name }) => name))].sort().join("\n  ")}`);
+    return true;
+  }
+
+  /** @type {ReadonlySet<string>} */
+  let missing = new Set();
+  if (due.length > 0) {
+    await setup({ packages: TEST_PACKAGES, privileged: true });
+    await build(options.deep ? [SENDER_STAGE, VECTORS_STAGE] : [SENDER_STAGE]);
+    console.log(bold("\nWhat the tests need. The first time takes long; build/ keeps it."));
+    missing = await prepare(prerequisites);
+  }
+  if (options.prepare) return missing.size === 0;
+
+  console.log(bold(`\n${summary}.`));
+  const started = performance.now();
+  /** @type {Set<string>} */
+  const ran = new Set();
+  await runQueue(due, Number(options.jobs ?? Math.min(availableParallelism(), 4)), async (job, signal) => {
+    const lacks = job.prerequisites.filter(({ name }) => missing.has(name)).map(({ name }) => name);
+    const outcome = await runJob(job, { options: options.deep ? [`--testTimeout=${DEEP_TEST_MS}`] : [], lacks, signal });
+    if (signal.aborted) return;
+    const result = { name: job.name, code: job.code, passed: outcome.failures.length === 0, ...outcome };
+    results.add(result);
+    console.log(progressLine(result, `${ran.add(job.name).size}/${due.length}`));
+  });
+
+  const rows = jobs.map((job) => {
+    const result = ran.has(job.name) || !due.includes(job) ? results.last(job.name, job.code) : undefined;
+    return { name: job.name, ...(result && { result }), earlier: !ran.has(job.name), history: results.of(job.name) };
+  });
+  const passed = rows.flatMap(({ result }) => (result?.passed ? [result] : []));
+  if (options["save-durations"]) saveDurations(durations, passed);
+  const notRun = rows.filter(({ result }) => result === undefined).length;
+  if (options.format === "json") console.log(JSON.stringify(rows.map(({ name, result }) => result ?? { name })));
+  else {
+    console.log(`\n${table(rows)}\n`);
+    if (passed.length < rows.length) console.log("The same command with --resume runs only what hasn't passed.");
+    const counts = `${passed.length} passed, ${rows.length - passed.length - notRun} failed${notRun > 0 ? `, ${notRun} not run` : ""}`;
+    console.log(`Files: ${counts}, in ${clock((performance.now() - started) / 1000)}`);
+  }
+  return passed.length === rows.length;
+}
+
+/** Drops the jobs that no longer exist. @param {Record<string, number>} known @param {readonly { name: string, seconds: number }[]} passed */
+function saveDurations(known, passed) {
+  const all = { ...known, ...Object.fromEntries(passed.map(({ name, seconds }) => [name, seconds])) };
+  const existing = allJobs(true).flatMap(({ name }) => (name in all ? [[name, all[name]]] : []));
+  writeFileSync(join(ROOT, DURATIONS), `${JSON.stringify(Object.fromEntries(existing), null, 2)}\n`);
+}
+
+try {
+  process.exitCode = (await main()) ? 0 : 1;
+} catch (error) {
+  report(error);
+  process.exitCode = 1;
+}

@@ -1,0 +1,33 @@
+// The areas of the slow suite. A file belongs to each area whose pattern matches its name, so a new file with a usual name needs no entry.
+import { basename } from "node:path";
+
+/** @type {Readonly<Record<string, RegExp>>} */
+export const AREAS = {
+  cluster: /cluster|etcd|^(address-returns|closed-ports|host-moves|keys|underlays)$/,
+  datapath: /^(known|flow|path|link)-|^(connections|kernel-vxlan|narrow-host|old-kernel|overlay-gateway)/,
+  dns: /dns|-names$/,
+  docker: /docker|^lan-containers$/,
+  domains: /domains|^door-/,
+  encryption: /^(encrypted|esp)-|^keys$/,
+  faults: /^fault/,
+  host: /^(callers|crowd|disk-trouble|host-|networkd|program-streams|scale|vpn-routes)|-crash\b/,
+  kubernetes: /^kubernetes-|^upstream-policies$/,
+  lan: /^lan-/,
+  machines: /^(machine|gvproxy|laptop)/,
+  map: /^map|^grafana$/,
+  packages: /^(arm64|demo|installed|laptop|pages|release|stock-systems)$/,
+  podman: /^podman|^lan-containers$/,
+  policies: /polic|^(changed-lists|forbidden)$|egress/,
+  relay: /relay/,
+  rootless: /rootless/,
+  routed: /^routed/,
+  services: /^(mesh|publish|service)-/,
+  sleep: /sleep/,
+  versions: /-versions$|^way-back$/,
+};
+
+/** Returns a test file's name without folder and ending. @param {string} file */
+export const shortName = (file) => basename(file, ".test.ts");
+
+/** @param {string} file @returns {string[]} */
+export const areasOf = (file) => Object.keys(AREAS).filter((area) => AREAS[area]?.test(shortName(file)));

@@ -1,0 +1,40 @@
+// Builds programs of others that tests need and Debian doesn't have. Go builds them under build/partners. Nothing is installed.
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { hasGo } from "../oracle/engines.mjs";
+import { ROOT, run, StepError } from "../steps.mjs";
+
+const FOLDER = join(ROOT, "build/partners");
+
+/** @param {string} name of the result @param {string[]} argv @param {Parameters<typeof run>[1]} options */
+async function go(name, argv, options) {
+  if (!hasGo()) throw new StepError(`go is missing: it builds ${name}, which Debian doesn't have. Install it from https://go.dev`);
+  await run(["nice", "-n", "10", "go", ...argv], options);
+}
+
+/** Returns the path of the oldest Caddy that Weft accepts. */
+export async function oldestCaddy() {
+  const [module, version] = ["github.com/caddyserver/caddy/v2", "v2.8.0"];
+  const folder = join(FOLDER, `caddy-${version}`);
+  const install = ["install", "-ldflags", `-X ${module}.CustomVersion=${version}`, `${module}/cmd/caddy@${version}`];
+  if (!existsSync(join(folder, "caddy"))) await go("Caddy", install, { env: { GOBIN: folder, CGO_ENABLED: "0" } });
+  return join(folder, "caddy");
+}
+
+/** Returns the path of CNI's own client. */
+export async function cniTool() {
+  const version = "v1.2.3";
+  const folder = join(FOLDER, `cnitool-${version}`);
+  const install = ["install", `github.com/containernetworking/cni/cnitool@${version}`];
+  if (!existsSync(join(folder, "cnitool"))) await go("cnitool", install, { env: { GOBIN: folder } });
+  return join(folder, "cnitool");
+}
+
+/** Returns the path of an evaluator of policies that others wrote. Its source is in the checkout, so Go decides whether to build again. */
+export async function policyOracle() {
+  const program = join(FOLDER, "policy-oracle");
+  await go("the evaluator of policies", ["build", "-buildvcs=false", "-o", program, "."], {
+    cwd: join(ROOT, "test/support/policy-oracle"),
+  });
+  return program;
+}

@@ -1,0 +1,98 @@
+// The jobs of the slow suite. A job is one run of vitest: usually a file of test/nightly. The deep run adds variants, which repeat tests
+// with larger numbers, with the newest versions of other programs, with several workers, and with each supported version of Node.
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { ROOT, StepError } from "../steps.mjs";
+import { AREAS, areasOf, shortName } from "./areas.mjs";
+
+/**
+ * @typedef {object} Job
+ * @property {string} name "docker-life", or for a variant "newest/nightly/docker-life"
+ * @property {string} variant "" for the files of test/nightly as they are
+ * @property {string} file below ROOT
+ * @property {Readonly<Record<string, string>>} env
+ * @property {number} [node] the major version that runs the test and Weft; absent: the one that runs this script
+ */
+
+/** The sizes of the deep run. The environment overrides them. In brackets: the size in other runs. */
+export const DEEP_SIZES = {
+  WEFT_FUZZ: "10000000", // inputs of each fuzz test (100,000; 30,000 in the gate)
+  WEFT_PROPERTY_RUNS: "10000", // runs of each property (the test's own number)
+  WEFT_SIMULATIONS: "500", // clusters with random steps (5)
+  WEFT_ROTATION_S: "60", // seconds of changing keys under load (5)
+  WEFT_KILLS: "20", // daemons killed under load (1 to 4)
+  WEFT_DATAGRAMS: "10000000", // datagrams whose order is checked (200,000)
+};
+
+/** @type {readonly { name: string, files: RegExp, env?: Record<string, string>, node?: number }[]} */
+const VARIANTS = [
+  { name: "large", files: /^test\/(datapath|fuzz|property|sim|unit\/wasm|vectors)\/|^test\/e2e\/acknowledged/ },
+  {
+    name: "newest",
+    files:
+      /^test\/(e2e|nightly)\/(podman|docker-|kubernetes-node|etcd-|cluster-(store|managed-etcd)|rootless|gvproxy|machine)|^test\/unit\/store\/etcd/,
+    env: { WEFT_PARTNERS: "newest" },
+  },
+  { name: "moby", files: /^test\/nightly\/docker-(plugin|life)\./, env: { WEFT_TEST_DOCKER: "moby" } },
+  // Tests of state that workers share. By default, there is one worker for two CPUs.
+  ...["2", "4"].map((count) => ({
+    name: `workers-${count}`,
+    files: /^test\/(e2e|nightly)\/(datapath|flow-order|two-hosts|encrypted|esp-|service|mesh|macvlan|machines|path-mtu|replaced|crash)/,
+    env: { WEFT_TEST_WORKERS: count },
+  })),
+  ...[20, 22, 24, 26].map((node) => ({
+    name: `node-${node}`,
+    files: /^test\/(datapath\/|unit\/(store\/store|api\/api)\.|e2e\/(run|crash|service|events|encrypted)\.)/,
+    node,
+  })),
+];
+
+/** @returns {string[]} below ROOT */
+const testFiles = () =>
+  readdirSync(join(ROOT, "test"), { recursive: true, encoding: "utf8" })
+    .filter((path) => path.endsWith(".test.ts"))
+    .map((path) => `test/${path}`)
+    .sort();
+
+/** @param {boolean} deep @returns {Job[]} */
+export function allJobs(deep) {
+  const files = testFiles();
+  const plain = files
+    .filter((file) => file.startsWith("test/nightly/"))
+    .map((file) => ({ name: shortName(file), variant: "", file, env: {} }));
+  const variants = (deep ? VARIANTS : []).flatMap(({ name, files: pattern, env = {}, node }) =>
+    files
+      .filter((file) => pattern.test(file))
+      .map((file) => ({
+        name: `${name}/${file.slice("test/".length, -".test.ts".length)}`,
+        variant: name,
+        file,
+        env,
+        ...(node && { node }),
+      })),
+  );
+  return [...plain, ...variants];
+}
+
+/**
+ * Returns the jobs that any of the words selects; all of them if there is no word.
+ * @param {readonly Job[]} jobs
+ * @param {readonly string[]} words areas, variants, names of jobs, or paths of files
+ */
+export function selected(jobs, words) {
+  const selects = (/** @type {string} */ word, /** @type {Job} */ job) =>
+    [job.name, job.variant, job.file, ...areasOf(job.file)].includes(word);
+  for (const word of words) {
+    if (word !== "" && jobs.some((job) => selects(word, job))) continue;
+    const variants = [...new Set(jobs.map(({ variant }) => variant))].filter((variant) => variant !== "");
+    const choices = [...Object.keys(AREAS), ...variants].join(", ");
+    throw new StepError(`"${word}" selects no test: give a file of test/nightly, with or without its path, or one of ${choices}`);
+  }
+  return jobs.filter((job) => words.length === 0 || words.some((word) => selects(word, job)));
+}
+
+/** These start dozens of daemons, or keep up a rate of packets. Beside other tests, they and the others would miss their deadlines. */
+const ALONE = ["cluster-fifty", "acknowledged"];
+
+/** Reports whether a job needs the machine for itself. @param {Job} job */
+export const runsAlone = ({ file }) => ALONE.includes(shortName(file));

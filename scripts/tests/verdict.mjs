@@ -1,0 +1,31 @@
+// Reads vitest's JSON report. Files that don't load, errors outside of tests, and skipped tests are failures.
+import { readFileSync } from "node:fs";
+import { relative } from "node:path";
+import { ROOT } from "../steps.mjs";
+
+/** @typedef {{ name: string, status: string, message: string, assertionResults: { status: string, fullName: string }[] }} FileReport */
+
+/**
+ * @param {string} path of the report
+ * @param {number} exitCode vitest's
+ * @param {{ allowSkipped?: boolean }} [options] `-t` excludes tests on purpose
+ * @returns {{ passed: number, failures: string[] }} one line for each failure
+ */
+export function verdict(path, exitCode, { allowSkipped = false } = {}) {
+  /** @type {{ numPassedTests: number, testResults: FileReport[] }} */
+  let report;
+  try {
+    report = JSON.parse(readFileSync(path, "utf8"));
+  } catch {
+    return { passed: 0, failures: ["vitest left no report"] };
+  }
+  const failures = report.testResults.flatMap(({ name, status, message, assertionResults: tests }) => {
+    const failed = tests.filter((test) => test.status === "failed").map((test) => test.fullName);
+    if (status === "failed" && failed.length === 0) return [`${relative(ROOT, name)}: ${message.split("\n")[0] || "a hook failed"}`];
+    const skipped = allowSkipped ? [] : tests.filter((test) => test.status !== "failed" && test.status !== "passed");
+    return [...failed, ...skipped.map((test) => `skipped: ${test.fullName}`)];
+  });
+  if (failures.length === 0 && exitCode !== 0) failures.push(`vitest ended with exit code ${exitCode}, by an error outside of tests`);
+  if (failures.length === 0 && report.numPassedTests === 0) failures.push("no test ran");
+  return { passed: report.numPassedTests, failures };
+}
