@@ -19,6 +19,8 @@ const BUILT = {
   ocicnitool: "github.com/cri-o/ocicni/tools/ocicnitool@v0.5.1",
 };
 
+/** Without inlining and debug information, Go compiles much sooner. Nothing measures the speed of these programs. */
+const QUICK = "-gcflags=all=-l -dwarf=false";
 const MODULE = join(ROOT, "test/support/kubernetes");
 const CLUSTER_PROGRAMS = ["kubectl", "kube-apiserver", "kube-controller-manager", "kube-proxy", "kube-scheduler", "kubelet"];
 
@@ -62,7 +64,7 @@ async function built(name, command, source) {
   if (version === null) throw new StepError("test/support/kubernetes/go.mod names no version of k8s.io/kubernetes");
   const named = { gitVersion: version[1], gitMajor: "1", gitMinor: version[2] };
   const versions = Object.entries(named).map(([field, value]) => `-X k8s.io/component-base/version.${field}=${value}`);
-  const flags = ["-ldflags", ["-s -w", ...versions].join(" "), "-o", join(NODE_PROGRAMS, name)];
+  const flags = [QUICK, "-ldflags", ["-s -w", ...versions].join(" "), "-o", join(NODE_PROGRAMS, name)];
   mkdirSync(NODE_PROGRAMS, { recursive: true });
   await run(["nice", "-n", "10", "go", ...command, ...flags, source], { cwd: MODULE, env: { CGO_ENABLED: "0" } });
 }
@@ -82,7 +84,7 @@ export async function flannel() {
   if (existsSync(join(NODE_PROGRAMS, "flanneld"))) return;
   needGo("flanneld");
   mkdirSync(NODE_PROGRAMS, { recursive: true });
-  const build = ["nice", "-n", "10", "go", "build", "-ldflags", "-s -w", "-o", join(NODE_PROGRAMS, "flanneld"), "."];
+  const build = ["nice", "-n", "10", "go", "build", QUICK, "-ldflags", "-s -w", "-o", join(NODE_PROGRAMS, "flanneld"), "."];
   await run(build, { cwd: join(ROOT, "test/support/flannel"), env: { CGO_ENABLED: "0" } });
 }
 
