@@ -27,12 +27,8 @@ export function engine(name) {
   if (name === "debian") return { dockerd: programPath("dockerd"), docker: programPath("docker"), arguments: [], environment };
   return {
     dockerd: join(FOLDER, "dockerd"),
-    // Docker's client, if the machine has a recent one. Debian's omits fields that it doesn't know.
-    docker:
-      (process.env.PATH ?? "")
-        .split(delimiter)
-        .map((folder) => join(folder, "docker"))
-        .find((path) => existsSync(path)) ?? programPath("docker"),
+    // Debian's client omits fields that it doesn't know, so WEFT_DOCKER_CLIENT can name a recent one.
+    docker: process.env.WEFT_DOCKER_CLIENT ?? programPath("docker"),
     // runc is built without libseccomp.
     arguments: ["--seccomp-profile", "unconfined"],
     environment: { ...environment, PATH: `${FOLDER}${delimiter}${environment.PATH}` },

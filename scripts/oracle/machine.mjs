@@ -87,7 +87,7 @@ export class Machine {
    */
   use(folder) {
     this.programs = folder;
-    const { LD_LIBRARY_PATH: _, PYTHONPATH: __, XTABLES_LIBDIR: ___, ...environment } = this.environment;
+    const { LD_LIBRARY_PATH: _, XTABLES_LIBDIR: __, ...environment } = this.environment;
     this.environment = { ...environment, PATH: process.env.PATH ?? "" };
   }
 

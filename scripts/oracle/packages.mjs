@@ -1,93 +1,94 @@
-// Provides Docker's programs without installing them: downloads the Debian packages that docker.io needs, and unpacks them under
-// build/oracle. An installation would start a dockerd on the machine itself, with a bridge and firewall rules, and again at each boot.
-// Programs that the machine has are used as they are.
-import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+// Provides Docker's programs without installing them: downloads Debian's packages, and unpacks them under build/. An installation would
+// start a dockerd on the machine itself, with a bridge and firewall rules, and again at each boot.
+//
+// The programs always come from these packages. The machine's own may be other versions, or differ in other ways: the busybox of the
+// package busybox needs libraries that an image doesn't have. Only libraries and other dependencies are taken from the machine.
+import { existsSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
+import { makeOnce } from "../make-once.mjs";
 import { ROOT, run, StepError } from "../steps.mjs";
 
-const PACKAGES = ["docker.io", "busybox-static"];
-const FOLDER = join(ROOT, "build/oracle");
-const UNPACKED = join(FOLDER, "root");
-const LINKS = join(FOLDER, "bin");
-const PYTHON = join(UNPACKED, "usr/lib/python3/dist-packages");
+const DOCKER = join(ROOT, "build/docker-programs");
+const COMPOSE = join(ROOT, "build/compose-programs");
+const PACKAGES = ["docker.io", "containerd", "runc", "tini", "iptables", "busybox-static"];
+/** From Debian 13 on, the client has a package of its own. */
+const CLIENT_PACKAGE = "docker-cli";
+const PROGRAMS = ["dockerd", "docker", "containerd", "runc", "tini", "busybox", "iptables"];
 
-/** The folders with unpacked programs come first. */
-export function searchPath() {
-  const folders = ["usr/sbin", "usr/bin", "sbin", "bin"].map((name) => join(UNPACKED, name));
-  return [LINKS, ...folders, process.env.PATH ?? ""].join(delimiter);
+/** Debian 12's docker-compose is written in Python. It gets its own, which sees none of the machine's modules. */
+const COMPOSE_START = `#!/bin/sh
+usr=\${0%/*}/usr
+[ -e "$usr/bin/python3" ] || exec "$usr/bin/docker-compose" "$@"
+exec "$usr/bin/python3" -I "$usr/bin/docker-compose" "$@"
+`;
+
+/** @param {string} root */
+const programFolders = (root) => ["usr/sbin", "usr/bin", "sbin", "bin"].map((name) => join(root, name));
+
+/** Returns the path of an unpacked program. @param {string} program */
+export function programPath(program, root = DOCKER) {
+  const path = programFolders(root)
+    .map((folder) => join(folder, program))
+    .find((one) => existsSync(one));
+  if (path === undefined) throw new StepError(`${program} is missing in ${root}: remove that folder and run again`);
+  return path;
 }
 
-/** @param {string} program @returns {string} its path */
-export function programPath(program) {
-  for (const folder of searchPath().split(delimiter)) if (folder && existsSync(join(folder, program))) return join(folder, program);
-  throw new StepError(`${program} is missing: remove build/oracle and run again, or install it by apt-get`);
-}
-
-/** The environment for unpacked programs. */
+/** Returns the environment for unpacked programs. @returns {Record<string, string>} */
 export function programEnvironment() {
-  const libraries = existsSync(join(UNPACKED, "usr/lib"))
-    ? readdirSync(join(UNPACKED, "usr/lib")).filter((name) => name.endsWith("-linux-gnu"))
-    : [];
-  const folders = libraries.map((name) => join(UNPACKED, "usr/lib", name));
-  return {
-    PATH: searchPath(),
-    ...(existsSync(PYTHON) ? { PYTHONPATH: PYTHON } : {}),
-    ...(folders.length > 0 ? { LD_LIBRARY_PATH: folders.join(delimiter) } : {}),
-    ...(folders.some((folder) => existsSync(join(folder, "xtables"))) ? { XTABLES_LIBDIR: join(folders[0] ?? "", "xtables") } : {}),
-  };
+  const libraries = join(DOCKER, "usr/lib");
+  const architecture = existsSync(libraries) ? readdirSync(libraries).find((name) => name.endsWith("-linux-gnu")) : undefined;
+  const PATH = [...programFolders(DOCKER), process.env.PATH ?? ""].join(delimiter);
+  if (architecture === undefined) return { PATH };
+  const folders = [join(libraries, architecture), join(DOCKER, "lib", architecture)];
+  return { PATH, LD_LIBRARY_PATH: folders.join(delimiter), XTABLES_LIBDIR: join(libraries, architecture, "xtables") };
 }
 
-function complete() {
-  try {
-    for (const program of ["dockerd", "docker", "containerd", "runc", "tini", "busybox", "iptables"]) programPath(program);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-/** Unpacks packages with all dependencies that the machine lacks. Returns the names. @param {string[]} packages */
-async function unpack(packages) {
-  const plan = () => run(["apt-get", "-s", "-q", "install", "--no-install-recommends", ...packages]);
+/** Returns the packages with all their dependencies, whatever is installed or conflicts with them. @param {string[]} packages */
+async function withDependencies(packages) {
+  const empty = ["-o", "Dir::State::status=/dev/null", "-o", "Dir::Cache::pkgcache="];
+  const plan = () => run(["apt-get", "-s", "-q", ...empty, "install", "--no-install-recommends", ...packages]);
   const text = await plan().catch(async () => {
     await run(["apt-get", "-q", "update"]);
     return plan();
   });
-  const missing = [...text.matchAll(/^Inst (\S+)/gm)].map((match) => match[1] ?? "");
-  if (missing.length > 0) await run(["apt-get", "-q", "download", ...missing], { cwd: FOLDER });
-  for (const file of readdirSync(FOLDER).filter((name) => name.endsWith(".deb"))) {
-    await run(["dpkg-deb", "-x", join(FOLDER, file), UNPACKED]);
-    rmSync(join(FOLDER, file));
-  }
-  return missing;
+  return [...text.matchAll(/^Inst (\S+)/gm)].map((match) => match[1] ?? "");
 }
 
-/** Returns null if nothing is missing. */
-export async function dockerPackages() {
-  if (complete()) return null;
-  rmSync(FOLDER, { recursive: true, force: true });
-  mkdirSync(UNPACKED, { recursive: true });
-  mkdirSync(LINKS);
-  const missing = await unpack(PACKAGES);
-  // The packages' install scripts would normally create these links.
-  const multi = join(UNPACKED, "usr/sbin/xtables-nft-multi");
-  if (existsSync(multi)) {
-    for (const family of ["iptables", "ip6tables"]) {
-      for (const suffix of ["", "-save", "-restore"]) symlinkSync(multi, join(LINKS, `${family}${suffix}`));
-    }
+/**
+ * Unpacks the packages that are `own`, and the others if the machine lacks them.
+ * @param {string} root @param {string[]} names @param {(name: string) => boolean} own
+ */
+async function unpack(root, names, own) {
+  const installed = (await run(["dpkg-query", "--show", "--showformat", `\${db:Status-Status} \${Package}\n`])).split("\n");
+  await run(["apt-get", "-q", "download", ...names.filter((name) => own(name) || !installed.includes(`installed ${name}`))], { cwd: root });
+  for (const file of readdirSync(root).filter((name) => name.endsWith(".deb"))) {
+    await run(["dpkg-deb", "-x", join(root, file), root]);
+    rmSync(join(root, file));
   }
-  if (!complete())
-    throw new StepError(`the packages ${missing.join(", ")} were unpacked under build/oracle, but programs of Docker are still missing`);
-  return `unpacked ${missing.length} packages under build/oracle`;
+}
+
+/** Provides dockerd, its client and what they run, and a busybox for images. Returns null if they were there. */
+export async function dockerPackages() {
+  if (existsSync(DOCKER)) return null;
+  await makeOnce(DOCKER, async (root) => {
+    await unpack(root, await withDependencies(PACKAGES), (name) => PACKAGES.includes(name));
+    if (!existsSync(join(root, "usr/bin/docker"))) await unpack(root, [CLIENT_PACKAGE], () => true);
+    // The packages' install scripts would normally create these links.
+    for (const family of ["iptables", "ip6tables"]) {
+      for (const suffix of ["", "-save", "-restore"]) symlinkSync("xtables-nft-multi", join(root, "usr/sbin", `${family}${suffix}`));
+    }
+    for (const program of PROGRAMS) programPath(program, root);
+  });
+  return "unpacked under build/docker-programs";
 }
 
 /** Also provides docker-compose, and returns its path. */
 export async function composePackages() {
   await dockerPackages();
-  try {
-    return programPath("docker-compose");
-  } catch {
-    await unpack(["docker-compose"]);
-    return programPath("docker-compose");
-  }
+  await makeOnce(COMPOSE, async (root) => {
+    await unpack(root, await withDependencies(["docker-compose"]), (name) => /python|^docker-compose$/.test(name));
+    writeFileSync(join(root, "docker-compose"), COMPOSE_START, { mode: 0o755 });
+  });
+  return join(COMPOSE, "docker-compose");
 }

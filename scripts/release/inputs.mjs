@@ -16,6 +16,7 @@ import {
 } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
+import { makeOnce } from "../make-once.mjs";
 import { ROOT, run, StepError } from "../steps.mjs";
 
 const LOCK = join(import.meta.dirname, "lock.json");
@@ -46,24 +47,6 @@ const readLock = () => JSON.parse(readFileSync(LOCK, "utf8"));
 
 /** @param {string} algorithm @param {string | Buffer} content @param {"hex" | "base64"} [encoding] */
 const hashOf = (algorithm, content, encoding = "hex") => createHash(algorithm).update(content).digest(encoding);
-
-/**
- * Makes a folder under another name first, so that an interrupted run leaves no half of it. @param {string} folder @param {(made: string)
- * => Promise<unknown>} fill
- */
-async function makeOnce(folder, fill) {
-  if (existsSync(folder)) return folder;
-  mkdirSync(CACHE, { recursive: true });
-  const made = mkdtempSync(join(CACHE, "new-"));
-  try {
-    await fill(made);
-    // Another run may have been faster.
-    if (!existsSync(folder)) renameSync(made, folder);
-  } finally {
-    rmSync(made, { recursive: true, force: true });
-  }
-  return folder;
-}
 
 /**
  * Runs `work` with apt's options for lists of its own, which has both architectures and no package installed. @param {(apt: string[]) =>
