@@ -52,14 +52,15 @@ const PLUGINS = ["opt/cni/bin/weft", "usr/lib/cni/weft", "usr/lib/netavark/weft"
 /** @type {{ version: string, description: string }} */
 const { version, description } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
 
-export async function makeTarball() {
+/** Returns the name of the tarball in `output`. */
+export async function makeTarball(output = OUTPUT) {
   // Scripts would build again. Their output is in `files`.
-  const pack = (/** @type {string[]} */ ...from) => run(["npm", "pack", "--ignore-scripts", "--pack-destination", OUTPUT, ...from]);
+  const pack = (/** @type {string[]} */ ...from) => run(["npm", "pack", "--ignore-scripts", "--pack-destination", output, ...from]);
   const tarball = `weft-${version}.tgz`;
   await pack();
   // npm warns at each installation about scripts that aren't in the package.
-  const folder = join(OUTPUT, "package");
-  await run(["tar", "-xzf", join(OUTPUT, tarball), "-C", OUTPUT]);
+  const folder = join(output, "package");
+  await run(["tar", "-xzf", join(output, tarball), "-C", output]);
   const { scripts: _, ...description } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
   write(join(folder, "package.json"), `${JSON.stringify(description, null, 2)}\n`);
   await pack(folder);
@@ -106,11 +107,11 @@ const copyright = (node) =>
     readFileSync(join(node, "LICENSE"), "utf8"),
   ].join(`\n\n${"-".repeat(80)}\n\n`);
 
-/** Unpacks what is for this architecture. @param {string} tarball @param {string} root @param {Architecture} architecture */
+/** Unpacks what is for this architecture. @param {string} tarball its path @param {string} root @param {Architecture} architecture */
 async function unpack(tarball, root, architecture) {
   const folder = join(root, "usr/lib/weft");
   mkdirSync(folder, { recursive: true });
-  await run(["tar", "-xzf", join(OUTPUT, tarball), "--strip-components=1", "-C", folder]);
+  await run(["tar", "-xzf", tarball, "--strip-components=1", "-C", folder]);
   const other = join(folder, "build/arm64");
   if (architecture === "arm64" && existsSync(other)) cpSync(other, join(folder, "build"), { recursive: true });
   rmSync(other, { recursive: true, force: true });
@@ -123,7 +124,8 @@ function sizeOf(folder) {
   return files.reduce((sum, one) => sum + statSync(join(one.parentPath ?? one.path, one.name)).size, 0);
 }
 
-function debianArchitecture() {
+/** Returns Debian's name for this machine's architecture. */
+export function debianArchitecture() {
   const architecture = ARCHITECTURES[process.arch];
   if (architecture === undefined) throw new StepError(`only x64 and arm64 have packages, not ${process.arch}`);
   return architecture;
@@ -134,7 +136,7 @@ export async function packImage(tarball, architecture, system) {
   const root = join(OUTPUT, "root");
   const output = join(OUTPUT, `weft-image-${version}-${architecture}.tar.gz`);
   try {
-    const weft = await unpack(tarball, root, architecture);
+    const weft = await unpack(join(OUTPUT, tarball), root, architecture);
     return await makeImage({ root, weft, version, architecture, output, system });
   } finally {
     rmSync(root, { recursive: true, force: true });
@@ -142,9 +144,9 @@ export async function packImage(tarball, architecture, system) {
 }
 
 /** @param {string} tarball @param {Architecture} architecture @param {string} node the folder with Node for this architecture */
-export async function makeDeb(tarball, architecture, node) {
-  const root = join(OUTPUT, "root");
-  const installed = await unpack(tarball, root, architecture);
+export async function makeDeb(tarball, architecture, node, output = OUTPUT) {
+  const root = join(output, "root");
+  const installed = await unpack(join(output, tarball), root, architecture);
   rmSync(join(installed, "packaging"), { recursive: true });
   copyFileSync(join(node, "bin/node"), join(installed, "bin/node"));
   const list = join(installed, "build/weft.cdx.json");
@@ -189,7 +191,7 @@ export async function makeDeb(tarball, architecture, node) {
     chmodSync(join(root, "DEBIAN", name), 0o755);
   }
   const name = `weft_${version}_${architecture}.deb`;
-  await run(["dpkg-deb", "--root-owner-group", "-Zxz", "-z1", "--build", root, join(OUTPUT, name)]);
+  await run(["dpkg-deb", "--root-owner-group", "-Zxz", "-z1", "--build", root, join(output, name)]);
   rmSync(root, { recursive: true });
   return name;
 }

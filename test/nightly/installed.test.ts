@@ -1,16 +1,9 @@
 // The packages on a machine with systemd and without a network.
-import { execFileSync } from "node:child_process";
-import { readdirSync } from "node:fs";
-import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
+import { debianPackage, npmPackage } from "../support/debian-package.ts";
 import { SystemdHost } from "../support/systemd-host.ts";
-
-const PACKAGES = join(ROOT, "build/packages");
-
-const made = (ending: string): string => join(PACKAGES, readdirSync(PACKAGES).find((name) => name.endsWith(ending))!);
 
 // A test installs packages several times, each of which takes ten seconds on a busy machine.
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
@@ -19,9 +12,8 @@ let host: SystemdHost;
 let deb: string;
 
 beforeAll(async () => {
-  execFileSync(process.execPath, [join(ROOT, "scripts/package.mjs"), "deb"], { stdio: "pipe" });
   host = await SystemdHost.boot();
-  deb = host.give(made(".deb"));
+  deb = host.give(await debianPackage());
   // Images for containers have this, so that no installation starts a service.
   await host.must("rm", "-f", "/usr/sbin/policy-rc.d");
 });
@@ -162,7 +154,7 @@ describe("the Debian package", () => {
 
 describe("the tarball for npm", () => {
   it("installs without a network, and brings a daemon, networks and programs", async () => {
-    const tarball = host.give(made(".tgz"));
+    const tarball = host.give(await npmPackage());
     await host.must("npm", "install", "--global", "--prefix", "/usr/local", tarball);
     await host.must("systemd-run", "--unit=by-hand", "/usr/local/bin/weft", "daemon");
     await host.must("weft", "status", "--wait", "10s");

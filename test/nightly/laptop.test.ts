@@ -1,16 +1,14 @@
 // A developer's laptop in a cluster of two servers: the Debian package in a virtual machine, behind the NAT of that and the NAT of a café.
-import { execFileSync } from "node:child_process";
-import { readdirSync, statSync } from "node:fs";
-import { basename, dirname, join } from "node:path";
+import { statSync } from "node:fs";
+import { basename, dirname } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { ROOT } from "../../src/base/paths.ts";
 import { addressOf, type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
+import { debianPackage } from "../support/debian-package.ts";
 import { Lab } from "../support/hosts.ts";
 import { Laptop } from "../support/laptops.ts";
 import { SLOW_MS, SystemGuest } from "../support/system-guest.ts";
 
-const PACKAGES = join(ROOT, "build/packages");
 /** Some dozens of the largest packets. */
 const FILE = "/usr/share/common-licenses/GPL-3";
 const PING = ["ping", "-c", "1", "-W", "3"];
@@ -20,11 +18,12 @@ vi.setConfig({ testTimeout: SLOW_MS, hookTimeout: SLOW_MS });
 const lab = new Lab();
 let cluster: ClusterHosts;
 let servers: readonly Daemon[];
+let deb: string;
 let cafe: Laptop;
 let guest: SystemGuest;
 
 beforeAll(async () => {
-  execFileSync(process.execPath, [join(ROOT, "scripts/package.mjs"), "deb"], { stdio: "pipe" });
+  deb = await debianPackage();
   cluster = await joined(lab, 2);
   servers = cluster.daemons;
   cafe = await Laptop.on(lab, cluster, "laptop", addressOf(20));
@@ -42,7 +41,6 @@ const hears = (index: number, name: string): Promise<unknown> =>
   eventually(`${name} reaches the laptop`, async () => (await servers[index]!.cli(["exec", name, ...PING, "inside"])).code === 0, 90_000);
 
 it("has a daemon as soon as the package is installed", async () => {
-  const deb = join(PACKAGES, readdirSync(PACKAGES).find((name) => name.endsWith(".deb"))!);
   await guest.run(`dpkg --install ${deb}`);
   expect(await guest.run("weft status")).toContain("serving");
 });

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
-import { debianPackage } from "../support/installed-hosts.ts";
+import { debianPackage } from "../support/debian-package.ts";
 import { blocksOf, expectShown, run } from "../support/pages.ts";
 import { STOCK, stockSystem } from "../support/stock-systems.ts";
 import { SystemdHost } from "../support/systemd-host.ts";
@@ -18,8 +18,8 @@ const NODE = Object.keys(npm)
   .split("@")[1];
 
 let deb: string;
-beforeAll(() => {
-  deb = debianPackage();
+beforeAll(async () => {
+  deb = await debianPackage();
 });
 
 describe.each(Object.keys(STOCK) as (keyof typeof STOCK)[])("%s", (suite) => {

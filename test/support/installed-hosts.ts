@@ -1,16 +1,14 @@
 // Hosts with Weft's package for Debian, as users have them, and etcd, at 192.0.2.1, 192.0.2.2 and so on of one link. They share the folder /share, so that files
 // needn't be copied.
-import { execFileSync } from "node:child_process";
-import { copyFileSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { PROGRAM as ETCD, etcdServer } from "../../scripts/etcd-server.mjs";
-import { ROOT } from "../../src/base/paths.ts";
+import { debianPackage } from "./debian-package.ts";
 import type { Lab } from "./hosts.ts";
 import { SystemdHost } from "./systemd-host.ts";
 
-const PACKAGES = join(ROOT, "build/packages");
 const MTU_BYTES = 1500;
 const ROUTER = "192.0.2.254";
 const DNS_SERVER = fileURLToPath(new URL("dns-double.py", import.meta.url));
@@ -28,15 +26,9 @@ echo nameserver ${ROUTER} > /etc/resolv.conf
 systemctl list-units --quiet --plain --type=service --state=running | awk '!/^(systemd-|dbus)/ { print $1 }' |
   xargs --no-run-if-empty systemctl stop`;
 
-/** Builds the package and returns its path. */
-export function debianPackage(): string {
-  execFileSync(process.execPath, [join(ROOT, "scripts/package.mjs"), "deb"], { stdio: "pipe" });
-  return join(PACKAGES, readdirSync(PACKAGES).find((name) => name.endsWith(".deb"))!);
-}
-
 /** The lab contains the network between the hosts, and shuts them down. */
 export async function installedHosts(lab: Lab, names: readonly string[]): Promise<readonly SystemdHost[]> {
-  const file = debianPackage();
+  const file = await debianPackage();
   await etcdServer();
   const files = mkdtempSync(join(tmpdir(), `${lab.prefix}-files-`));
   lab.defer(() => rmSync(files, { recursive: true }));
