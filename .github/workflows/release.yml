@@ -1,4 +1,4 @@
-# Makes and tests what the project publishes. All that it does is in the two commands, which run in the same way on any Debian 12.
+# Makes what the project publishes, once the gate and the slow suite have passed on the same commit.
 name: release
 
 on:
@@ -10,17 +10,25 @@ permissions:
   contents: read
 
 jobs:
+  gate:
+    uses: ./.github/workflows/gate.yml
+
+  slow:
+    uses: ./.github/workflows/slow.yml
+
   release:
+    needs: [gate, slow]
     runs-on: ubuntu-24.04
-    container:
-      image: node:24-bookworm
-      options: --privileged # for network namespaces, TAPs and mounts
-    env:
-      # The checkout belongs to another user than the container's.
-      GIT_CONFIG_COUNT: 1
-      GIT_CONFIG_KEY_0: safe.directory
-      GIT_CONFIG_VALUE_0: "*"
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
-      - run: npm run release
-      - run: .ci/run
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/in-debian
+        with:
+          run: npm run release
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: build/release
+          if-no-files-found: error

@@ -1,0 +1,23 @@
+# A job's own `container` isn't used, because the kernel's modules and limits must be set from outside of it.
+name: in Debian
+description: Runs a command in the checkout, as root in a privileged container of .ci/Dockerfile.
+
+inputs:
+  run:
+    description: The command.
+    required: true
+
+runs:
+  using: composite
+  steps:
+    - shell: bash
+      env:
+        COMMAND: ${{ inputs.run }}
+      run: |
+        sudo modprobe --all tun veth bridge vxlan macvlan nf_tables sch_ingress cls_bpf overlay
+        # All network namespaces share these limits, and the largest test has 50 hosts.
+        sudo sysctl --quiet net.ipv{4,6}.neigh.default.gc_thresh{2,3}=65536 net.core.netdev_max_backlog=65536 \
+          fs.inotify.max_user_instances=4096
+        docker image inspect weft-ci >/dev/null 2>&1 || docker build --quiet --tag weft-ci .ci
+        docker run --rm --init --privileged --cgroupns host --env CI=true --volume "$PWD:/weft" --workdir /weft \
+          --volume weft-home:/root weft-ci bash -ec "$COMMAND"

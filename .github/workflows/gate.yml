@@ -1,0 +1,34 @@
+# The gate: lint, build, and all tests except the slow suite.
+name: gate
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+  workflow_call:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: gate-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  gate:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # tests build earlier releases
+          persist-credentials: false
+      - uses: ./.github/actions/in-debian
+        with:
+          run: .ci/run
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: gate-report
+          path: build/test-report.json
+          retention-days: 30
