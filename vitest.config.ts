@@ -1,15 +1,15 @@
-// There are two kinds of tests. "unit" tests run in memory. "host" tests run after them, and create namespaces, TAPs and daemons with real
-// traffic. Two files of unit tests run at a time, because two cores are the size of machine that Weft is tuned for, and three of host tests, which
-// often wait. Each file of host tests has its own lab (test/support/hosts.ts), which other files don't see, and no test needs the machine for
-// itself.
-// `--no-file-parallelism` runs one file at a time.
+// There are two projects. The tests of "unit" run Weft's code in vitest's own process; those in test/kernel need root for that. The tests of
+// "host" run after them, and create namespaces, TAPs and daemons with real traffic. Two files of "unit" run at a time, because two cores are
+// the size of machine that Weft is tuned for, and three of "host", which often wait. Each file of host tests has its own lab
+// (test/support/hosts.ts), which other files don't see. `--no-file-parallelism` runs one file at a time.
 //
+// `npm test` without arguments leaves out test/nightly, so that it ends within 30 minutes. `npm run slow` runs those files.
 // `npm test` without arguments leaves out test/nightly, so that it ends within 20 minutes. `npm run nightly` runs them.
 import { defineConfig } from "vitest/config";
 
 const LONG_TESTS = ["test/nightly/**/*.test.ts"];
 const HOST_TESTS = ["test/e2e/**/*.test.ts", "test/interop/**/*.test.ts", "test/compliance/**/*.test.ts", ...LONG_TESTS];
-/** "short" or "long"; absent: all. */
+/** "short" in the gate. */
 const length = process.env.WEFT_TEST_LENGTH;
 
 export default defineConfig({
@@ -39,7 +39,7 @@ export default defineConfig({
         test: {
           name: "host",
           setupFiles: ["test/support/equal-bytes.ts", "test/support/worlds/setup.ts"],
-          include: length === "long" ? LONG_TESTS : HOST_TESTS,
+          include: HOST_TESTS,
           exclude: length === "short" ? LONG_TESTS : [],
           maxWorkers: 3,
           testTimeout: 120_000,

@@ -240,6 +240,18 @@ export async function build(more = [], known = undefined) {
   });
 }
 
+/** Builds only these stages, if their inputs have changed. @param {ReadonlySet<string>} keys */
+export async function buildOnly(keys) {
+  const wanted = (/** @type {Stage[]} */ stages) => stages.filter(({ key }) => keys.has(key));
+  if (keys.size === 0) return;
+  await withLock(async () => {
+    const compiled = wanted(COMPILED);
+    if (compiled.length > 0) await step(compiled.map(({ name }) => name).join(", "), () => runTogether(compiled));
+    for (const stage of wanted([...STAGES, SENDER_STAGE, VECTORS_STAGE])) await step(stage.name, () => runStage(stage));
+    if (keys.has("bundle")) await step("commit", () => noteCommit());
+  });
+}
+
 if (process.argv[1] === import.meta.filename) {
   try {
     await setup();

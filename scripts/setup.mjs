@@ -4,8 +4,6 @@
 // Node's version, root, /dev/net/tun and cargo are only checked. The messages say what to do.
 import { accessSync, closeSync, constants, existsSync, openSync, readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { etcdServer } from "./etcd-server.mjs";
-import { guestKernel } from "./guest-kernel.mjs";
 import { ROOT, run, StepError, step } from "./steps.mjs";
 
 const NODE_MIN = [20, 19];
@@ -69,6 +67,9 @@ export const TEST_PACKAGES = {
   "qemu-system-arm": "qemu-system-aarch64", // runs the package for arm64
   e2fsprogs: "mkfs.ext4", // creates the disk of such a machine
   chromium: "chromium", // shows the map
+  "groff-base": "groff", // checks the man pages
+  binutils: "readelf", // shows what the addon needs of the system
+  clang: "clang", // compiles the kernel's programs to WebAssembly
   "clang-format": "clang-format", // checks the format of C
 };
 
@@ -216,18 +217,24 @@ async function nodeModules() {
 }
 
 /**
- * @param {{ packages?: Record<string, string | null>, privileged?: boolean, guest?: boolean, etcd?: boolean }} [needs] Debian packages besides
- *   the compiler, whether namespaces and TAPs will be created, and whether a virtual machine will be started.
+ * Debian packages besides the compilers, whether namespaces and TAPs will be created, and whether Rust and C will be compiled.
+ * @typedef {{ packages?: Record<string, string | null>, privileged?: boolean, compilers?: boolean }} Needs
  */
-export async function setup(needs = {}) {
-  await step("Node", checkNode);
-  await step("Rust", checkCargo);
-  if (needs.privileged) {
+
+/** Checks and installs what isn't part of the checkout. @param {Needs} needs */
+export async function provide({ packages = {}, privileged = false, compilers = true }) {
+  if (compilers) await step("Rust", checkCargo);
+  if (privileged) {
     await step("privileges", checkRoot);
     await step("TUN/TAP", checkTun);
   }
-  await step("Debian packages", () => debianPackages({ ...BUILD_PACKAGES, ...needs.packages }));
+  const wanted = { ...(compilers ? BUILD_PACKAGES : {}), ...packages };
+  if (Object.keys(wanted).length > 0) await step("Debian packages", () => debianPackages(wanted));
+}
+
+/** @param {Needs} [needs] */
+export async function setup(needs = {}) {
+  await step("Node", checkNode);
+  await provide(needs);
   await step("npm packages", nodeModules);
-  if (needs.guest) await step("a kernel for the tests' virtual machine", guestKernel);
-  if (needs.etcd) await step("an etcd for the tests", etcdServer);
 }

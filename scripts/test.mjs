@@ -5,18 +5,24 @@
 // Missing prerequisites, files that don't load, and skipped tests are failures.
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { mkdirSync, readFileSync, rmSync } from "node:fs";
-import { join } from "node:path";
-import { build, SENDER_STAGE, VECTORS_STAGE } from "./build.mjs";
+import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
+import { join, normalize, relative } from "node:path";
+import { buildOnly } from "./build.mjs";
 import { hostState, leftovers } from "./leftovers.mjs";
-import { onPath, setup, TEST_PACKAGES } from "./setup.mjs";
+import { onPath, provide, setup, TEST_PACKAGES } from "./setup.mjs";
 import { bold, green, ROOT, red, report, run, StepError, step } from "./steps.mjs";
+import { needsOf } from "./tests/needs.mjs";
+import { prepare, prerequisitesOf } from "./tests/prerequisites.mjs";
+import { verdict } from "./tests/verdict.mjs";
 
+const VITEST = "node_modules/vitest/vitest.mjs";
 const REPORT = join(ROOT, "build/test-report.json");
 const vitestArguments = process.argv.slice(2);
 const whole = vitestArguments.length === 0;
 /** Frames for each fuzzed part of the engine. `npm run nightly` uses millions. */
 const SHORT_FUZZ = "30000";
+/** @type {Record<string, string>} */
+const SETTINGS = whole ? { WEFT_FUZZ: process.env.WEFT_FUZZ ?? SHORT_FUZZ, WEFT_TEST_LENGTH: "short" } : {};
 
 let passed = 0;
 let failed = 0;
@@ -36,8 +42,7 @@ async function check(name, work) {
 
 /** @returns {never} */
 function finish() {
-  const verdict = `${passed} passed, ${failed} failed`;
-  console.log(verdict);
+  console.log(`${passed} passed, ${failed} failed`);
   process.exit(failed === 0 && passed > 0 ? 0 : 1);
 }
 
@@ -88,53 +93,43 @@ async function lintGo() {
 
 /** Runs vitest, passes its output through, and returns its exit code. @param {string} runId */
 function vitest(runId) {
-  const argv = [
-    "node_modules/vitest/vitest.mjs",
-    "run",
-    "--reporter=default",
-    "--reporter=json",
-    `--outputFile.json=${REPORT}`,
-    ...vitestArguments,
-  ];
-  const short = { WEFT_FUZZ: SHORT_FUZZ, ...process.env, WEFT_TEST_LENGTH: "short" };
-  const env = { ...(whole ? short : process.env), WEFT_BUILT: "1", WEFT_TEST_RUN: runId };
+  const argv = [VITEST, "run", "--reporter=default", "--reporter=json", `--outputFile.json=${REPORT}`, ...vitestArguments];
+  const env = { ...process.env, ...SETTINGS, WEFT_BUILT: "1", WEFT_TEST_RUN: runId };
   const child = spawn(process.execPath, argv, { cwd: ROOT, env, stdio: ["ignore", "inherit", "inherit"] });
   return new Promise((resolve) => child.on("close", (code) => resolve(code ?? 1)));
 }
 
-/** Adds up vitest's numbers. @param {number} exitCode */
-function count(exitCode) {
-  let result;
+/** Returns the test files that vitest will run. @returns {Promise<string[]>} below ROOT */
+async function chosenFiles() {
+  if (!whole && vitestArguments.every((word) => word.endsWith(".test.ts") && existsSync(join(ROOT, word))))
+    return vitestArguments.map(normalize);
+  const list = join(ROOT, `build/test-files-${process.pid}.json`);
   try {
-    result = JSON.parse(readFileSync(REPORT, "utf8"));
-  } catch {
-    console.error(red("vitest left no report: it did not run"));
-    failed += 1;
-    return;
+    await run([process.execPath, VITEST, "list", ...vitestArguments, "--filesOnly", `--json=${list}`], { env: SETTINGS });
+    /** @type {{ file: string }[]} */
+    const found = existsSync(list) ? JSON.parse(readFileSync(list, "utf8")) : [];
+    if (found.length === 0) throw new StepError(`"${vitestArguments.join(" ")}" selects no test: give a file or a folder below test/`);
+    return found.map(({ file }) => relative(ROOT, file));
+  } finally {
+    rmSync(list, { force: true });
   }
-  passed += result.numPassedTests;
-  let bad = result.numFailedTests;
-  for (const file of result.testResults) {
-    // A file that failed to load has no tests to count.
-    if (file.status === "failed" && !file.assertionResults.some((/** @type {{ status: string }} */ test) => test.status === "failed"))
-      bad += 1;
-  }
-  const skipped = result.numPendingTests + result.numTodoTests;
-  // With arguments, -t may exclude tests on purpose.
-  if (whole && skipped > 0) {
-    console.error(red(`${skipped} tests were skipped: each counts as failed`));
-    bad += skipped;
-  }
-  if (bad === 0 && exitCode !== 0) {
-    console.error(red(`vitest ended with exit code ${exitCode} though no test failed: an error outside of tests, see above`));
-    bad = 1;
-  }
-  failed += bad;
+}
+
+/** Installs, builds and downloads what the chosen tests need. */
+async function prepareMachine() {
+  mkdirSync(join(ROOT, "build"), { recursive: true });
+  await setup(whole ? { packages: TEST_PACKAGES, privileged: true } : { compilers: false });
+  const files = await chosenFiles();
+  const { privileged, packages, stages } = needsOf(files);
+  const compilers = ["native", "sender", "vectors"].some((key) => stages.has(key));
+  if (!whole) await provide({ privileged, packages, compilers });
+  await buildOnly(stages);
+  const missing = await prepare(files.flatMap((file) => prerequisitesOf(file, process.env)));
+  if (missing.size > 0) throw new StepError(`the tests need what could not be made: ${[...missing].join(", ")}`);
 }
 
 try {
-  await setup({ packages: TEST_PACKAGES, privileged: true, guest: true, etcd: true });
-  await build(whole ? [SENDER_STAGE, VECTORS_STAGE] : [SENDER_STAGE]);
+  await prepareMachine();
 } catch (error) {
   report(error);
   failed += 1;
@@ -147,11 +142,13 @@ if (whole) {
   await testAddon();
 } else console.log("lint: not run, because only some tests were asked for");
 
-mkdirSync(join(ROOT, "build"), { recursive: true });
 rmSync(REPORT, { force: true });
 const runId = randomUUID();
 const before = hostState();
-count(await vitest(runId));
+const result = verdict(REPORT, await vitest(runId), { allowSkipped: !whole });
+for (const line of result.failures) console.error(red(`failed: ${line}`));
+passed += result.passed;
+failed += result.failures.length;
 
 const left = await leftovers(before, runId);
 if (left.length > 0) {

@@ -30,7 +30,7 @@ const VARIANTS = [
   {
     name: "newest",
     files:
-      /^test\/(e2e|nightly)\/(podman|docker-|kubernetes-node|etcd-|cluster-(store|managed-etcd)|rootless|gvproxy|machine)|^test\/unit\/store\/etcd/,
+      /^test\/(e2e|nightly)\/(podman|docker-|kubernetes-node|etcd-|cluster-(store|managed-etcd)|rootless|gvproxy|machine)|^test\/unit\/(store\/etcd\/etcd|cluster\/managed-etcd\/keeper)\./,
     env: { WEFT_PARTNERS: "newest" },
   },
   { name: "moby", files: /^test\/nightly\/docker-(plugin|life)\./, env: { WEFT_TEST_DOCKER: "moby" } },
@@ -42,7 +42,7 @@ const VARIANTS = [
   })),
   ...[20, 22, 24, 26].map((node) => ({
     name: `node-${node}`,
-    files: /^test\/(datapath\/|unit\/(store\/store|api\/api)\.|e2e\/(run|crash|service|events|encrypted)\.)/,
+    files: /^test\/(datapath\/|unit\/(store\/store|api\/server)\.|e2e\/(run|crash|service|events|encrypted)\.)/,
     node,
   })),
 ];

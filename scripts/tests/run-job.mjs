@@ -31,7 +31,7 @@ export const logOf = (name, kind) => join(SLOW_FOLDER, kind, `${name.replaceAll(
  *   be made, and a signal that ends the job at once
  * @returns {Promise<{ tests: number, seconds: number, failures: string[] }>}
  */
-export async function runJob({ name, file, env, node }, { options, lacks, signal }) {
+export async function runJob({ name, variant, file, env, node }, { options, lacks, signal }) {
   for (const kind of KINDS) mkdirSync(dirname(logOf(name, kind)), { recursive: true });
   if (lacks.length > 0) {
     const failure = `it needs ${lacks.join(" and ")}, which could not be made: see the output of that step`;
@@ -60,7 +60,8 @@ export async function runJob({ name, file, env, node }, { options, lacks, signal
   signal.addEventListener("abort", stop);
   const [exitCode] = await once(child, "exit");
   signal.removeEventListener("abort", stop);
-  const { passed, failures } = verdict(report, exitCode ?? 1);
+  // Some files of the gate skip cases in other worlds than their usual one.
+  const { passed, failures } = verdict(report, exitCode ?? 1, { allowSkipped: variant !== "" });
   const pids = readFileSync(pidFile, "utf8")
     .split("\n")
     .filter((pid) => pid !== "");

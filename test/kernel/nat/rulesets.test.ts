@@ -1,5 +1,5 @@
-// The whole ruleset of the host for typical networks, in files that people review: test/unit/nat/rulesets/*.nft. After a change of the rules,
-// `npm test -- test/unit/nat/rulesets.test.ts -u` writes them, and their difference belongs to the commit.
+// The whole ruleset of the host for typical networks, in files that people review: test/kernel/nat/rulesets/*.nft. After a change of the rules,
+// `npm test -- test/kernel/nat/rulesets.test.ts -u` writes them, and their difference belongs to the commit.
 //
 // The controller makes each plan from what a user would type.
 import { spawnSync } from "node:child_process";
@@ -156,7 +156,7 @@ it("routed", async () => {
 
 async function expectFile(name: string, plan: NatPlan, opened: Opened): Promise<void> {
   const remedy =
-    "the host's rules have changed: if that is intended, run `npm test -- test/unit/nat/rulesets.test.ts -u`, and review the difference";
+    "the host's rules have changed: if that is intended, run `npm test -- test/kernel/nat/rulesets.test.ts -u`, and review the difference";
   await expect(replacement(rulesOf(plan, opened, LINUX_6_12)), remedy).toMatchFileSnapshot(`rulesets/${name}.nft`);
 
   // This kernel may be older.
