@@ -4,7 +4,6 @@
 // (test/support/hosts.ts), which other files don't see. `--no-file-parallelism` runs one file at a time.
 //
 // `npm test` without arguments leaves out test/nightly, so that it ends within 30 minutes. `npm run slow` runs those files.
-// `npm test` without arguments leaves out test/nightly, so that it ends within 20 minutes. `npm run nightly` runs them.
 import { defineConfig } from "vitest/config";
 
 const LONG_TESTS = ["test/nightly/**/*.test.ts"];
@@ -26,7 +25,7 @@ export default defineConfig({
           name: "unit",
           // Files of one process share the modules that they import. Whatever a file changes for all of the process, it changes back.
           isolate: false,
-          setupFiles: ["test/support/equal-bytes.ts", "test/support/setup-unit.ts"],
+          setupFiles: ["test/support/environment.ts", "test/support/equal-bytes.ts", "test/support/setup-unit.ts"],
           include: ["test/**/*.test.ts"],
           exclude: HOST_TESTS,
           testTimeout: 30_000,
@@ -38,7 +37,7 @@ export default defineConfig({
         extends: true,
         test: {
           name: "host",
-          setupFiles: ["test/support/equal-bytes.ts", "test/support/worlds/setup.ts"],
+          setupFiles: ["test/support/environment.ts", "test/support/equal-bytes.ts", "test/support/worlds/setup.ts"],
           include: HOST_TESTS,
           exclude: length === "short" ? LONG_TESTS : [],
           maxWorkers: 3,

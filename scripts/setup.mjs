@@ -10,7 +10,7 @@ const NODE_MIN = [20, 19];
 /** What napi needs. @type {[number, number]} */
 const CARGO_MIN = [1, 88];
 
-// For each package, a program that proves it is installed; null: ask dpkg. The program may also come from elsewhere.
+// For each package, a program that proves it is installed; null: ask dpkg.
 /** @type {Record<string, string | null>} */
 const BUILD_PACKAGES = {
   gcc: "cc", // cargo uses it to link
@@ -66,6 +66,10 @@ export const TEST_PACKAGES = {
   "qemu-system-x86": "qemu-system-x86_64", // runs a kernel with ESP, without /dev/kvm
   "qemu-system-arm": "qemu-system-aarch64", // runs the package for arm64
   e2fsprogs: "mkfs.ext4", // creates the disk of such a machine
+  zsh: "zsh", // completes commands
+  fish: "fish",
+  netbase: null, // has /etc/services and /etc/protocols
+  git: "git", // has the earlier releases
   chromium: "chromium", // shows the map
   "groff-base": "groff", // checks the man pages
   binutils: "readelf", // shows what the addon needs of the system
@@ -86,30 +90,37 @@ const PROVIDERS = {
   iperf3: ["--version", /^iperf 3/],
 };
 
-/** Reports whether the program is installed, from the right package. @param {string} program */
-async function provided(program) {
-  if (!onPath(program)) return false;
+/** Where Debian's packages have their programs. */
+export const SYSTEM_FOLDERS = ["/usr/sbin", "/usr/bin", "/sbin", "/bin"];
+
+/** Reports whether the program is installed, from the right package. @param {string} program @param {readonly string[]} [folders] */
+async function provided(program, folders) {
+  const path = programOnPath(program, folders);
+  if (path === undefined) return false;
   const [option, answer] = PROVIDERS[program] ?? [];
   if (option === undefined || answer === undefined) return true;
-  return await run([program, option]).then(
+  return await run([path, option]).then(
     (text) => answer.test(text),
     () => false,
   );
 }
 
-/** @param {string} program */
-export function onPath(program) {
-  for (const folder of (process.env.PATH ?? "").split(delimiter)) {
+/** Returns the path of a program, if it is in one of the folders. @param {string} program @param {readonly string[]} [folders] */
+export function programOnPath(program, folders = (process.env.PATH ?? "").split(delimiter)) {
+  for (const folder of folders) {
     if (!folder) continue;
     try {
       accessSync(join(folder, program), constants.X_OK);
-      return true;
+      return join(folder, program);
     } catch {
       // not in this folder
     }
   }
-  return false;
+  return undefined;
 }
+
+/** Reports whether a program is in PATH. @param {string} program */
+export const onPath = (program) => programOnPath(program) !== undefined;
 
 /** @param {string} name */
 async function installed(name) {
@@ -167,7 +178,9 @@ function checkTun() {
 export async function debianPackages(packages) {
   const missing = [];
   for (const [name, program] of Object.entries(packages)) {
-    if (!(program === null ? await installed(name) : await provided(program))) missing.push(name);
+    // Tests use Debian's programs, with their options and modules. Any C compiler will do, and other systems have what they have.
+    const folders = name in BUILD_PACKAGES || !onPath("apt-get") ? undefined : SYSTEM_FOLDERS;
+    if (!(program === null ? await installed(name) : await provided(program, folders))) missing.push(name);
   }
   if (missing.length === 0) return null;
   const wanted = missing.join(" ");

@@ -10,6 +10,9 @@ export const ROOT = dirname(dirname(fileURLToPath(import.meta.url)));
 // Debian has ip, ethtool and sysctl in sbin folders, which may be missing from PATH.
 process.env.PATH = `${process.env.PATH ?? ""}:/usr/sbin:/sbin`;
 
+/** Has the user's settings for downloads, as JSON, while tests run without them (test/support/environment.ts). */
+export const SET_ASIDE = "WEFT_TEST_SET_ASIDE";
+
 /** An expected failure, which is printed without a stack trace. `output`: the output of a failed program. */
 export class StepError extends Error {
   /**
@@ -75,7 +78,7 @@ export function run(argv, options = {}) {
   return new Promise((resolve, reject) => {
     const child = spawn(program, rest, {
       cwd: options.cwd ?? ROOT,
-      env: { ...process.env, ...options.env },
+      env: { ...process.env, ...JSON.parse(process.env[SET_ASIDE] ?? "{}"), ...options.env },
       stdio: [options.input === undefined ? "ignore" : "pipe", "pipe", "pipe"],
     });
     let output = "";

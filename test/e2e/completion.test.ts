@@ -1,6 +1,4 @@
-// Completion as people use it: a shell on a terminal, the tab key, and names that the daemon knows. Bash is on every machine; zsh and fish
-// are tried where they are installed.
-import { spawnSync } from "node:child_process";
+// Completion as people use it: a shell on a terminal, the tab key, and names that the daemon knows.
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:http2";
 import { dirname, join } from "node:path";
@@ -26,7 +24,7 @@ const SHELLS = [
   { shell: "bash", argv: ["bash", "--noprofile", "--norc", "-i"], load: "source <(weft completion bash)" },
   { shell: "zsh", argv: ["zsh", "-f", "-i"], load: "autoload -U compinit; compinit -D -u; source <(weft completion zsh)" },
   { shell: "fish", argv: ["fish", "--no-config", "-i"], load: "weft completion fish | source" },
-].filter(({ shell }) => spawnSync(shell, ["--version"]).status === 0);
+];
 
 /** What is typed up to the tab key, and what the key adds. */
 const LINES = [

@@ -66,7 +66,7 @@ it("is proper roff", () => {
 it("is read by groff without a warning", () => {
   for (const [name, input] of Object.entries(pages)) {
     const { error, stdout, stderr } = spawnSync("groff", ["-man", "-Tutf8", "-ww", "-z"], { input, encoding: "utf8" });
-    if ((error as NodeJS.ErrnoException | undefined)?.code === "ENOENT") return;
+    expect(error, "groff is in Debian's package groff-base").toBeUndefined();
     expect({ name, said: `${stdout}${stderr}` }).toEqual({ name, said: "" });
   }
 });
