@@ -19,11 +19,16 @@ export const OUTSIDE_ADDRESS6 = "2001:db8::2";
 const READY_MS = 10_000;
 const COMMAND_MS = 60_000;
 
+/** Folders in /etc, /opt and /var/lib with the settings and the state of programs that may be installed on the real machine. */
+const HIDDEN = ["weft", "docker", "containerd", "containers", "cni", "kubernetes", "kubelet"];
+
 const SETUP = `set -e
 hostname oracle
 mount -t tmpfs -o mode=755 tmpfs /run
 for folder in etc opt var/lib; do
   mkdir -p /run/layers/$folder/upper /run/layers/$folder/work
+  # To an overlay, this device means that the name was removed.
+  for name in ${HIDDEN.join(" ")}; do mknod /run/layers/$folder/upper/$name c 0 0; done
   mount -t overlay -o lowerdir=/$folder,upperdir=/run/layers/$folder/upper,workdir=/run/layers/$folder/work overlay /$folder
 done
 rm -f /etc/resolv.conf

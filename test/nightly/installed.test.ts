@@ -148,7 +148,8 @@ describe("the Debian package", () => {
     expect((await host.run("pgrep", "--full", "sleep 4321")).output).toBe("");
     expect(await host.must("ip", "-o", "link")).toMatch(/^1: lo:[^\n]*$/);
     expect(await host.must("nft", "list", "ruleset")).toBe("");
-    expect(await host.must("find", "/etc", "/usr", "/var", "/run", "-name", "*weft*", "-not", "-path", "/var/log/*")).toBe("");
+    expect((await host.changedPaths()).filter((path) => /^(?!\/var\/log\/).*weft/.test(path))).toEqual([]);
+    expect(await host.must("find", "/run", "-name", "*weft*")).toBe("");
   });
 });
 

@@ -17,6 +17,9 @@ import { furnish, haveKnownFlows, world } from "./worlds/choice.ts";
 
 export const WEFT = join(ROOT, "bin", "weft");
 
+/** The machine's own may name a search domain, or a server on loopback. Worlds and tests can set another. */
+const RESOLV_CONF = join(ROOT, "test/support/resolv.conf");
+
 /** Arguments that let a test crash the daemon's engine. */
 export const TRAPS = ["--set", "datapath.trapOnSignal=true"];
 
@@ -129,7 +132,7 @@ export class Daemon {
     if (underlayAddress !== undefined) argv.push("--underlay-address", underlayAddress);
     if (vxlanPort !== undefined) argv.push("--vxlan-port", String(vxlanPort));
     const kernel = weft === WEFT && !haveKnownFlows() ? ["--set", "datapath.kernel=false"] : [];
-    return [...argv, "--set", `datapath.workers=${WORKERS}`, ...kernel, ...this.#worldly, ...args];
+    return [...argv, "--set", `datapath.workers=${WORKERS}`, "--set", `resolvConf=${RESOLV_CONF}`, ...kernel, ...this.#worldly, ...args];
   }
 
   get #env(): Readonly<Record<string, string>> {

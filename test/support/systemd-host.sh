@@ -68,6 +68,15 @@ done
 mkdir -p "$share"/{root,proc,files,changes}
 mount -t tmpfs tmpfs "$share/changes"
 mkdir "$share"/changes/{upper,work}
+# The copy has none of the machine's own services, and none of what Weft and Docker keep there.
+if [ "$system" = / ]; then
+  for path in etc/systemd/system/{multi-user,sockets,timers}.target.wants {etc,var/lib}/{weft,docker,containerd,cni} usr/{,local/}{,s}bin/dockerd; do
+    [ -e "/$path" ] || continue
+    mkdir -p "$share/changes/upper/${path%/*}"
+    # To an overlay, this device means that the name was removed.
+    mknod "$share/changes/upper/$path" c 0 0
+  done
+fi
 echo booting
 while true; do
   status=0

@@ -1,14 +1,20 @@
 // A copy of this machine in which systemd runs (systemd-host.sh), for tests that install packages and boot.
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
-import { basename, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { eventually } from "./daemon.ts";
-import { Host } from "./hosts.ts";
+import { Host, must } from "./hosts.ts";
 
 const SCRIPT = fileURLToPath(new URL("systemd-host.sh", import.meta.url));
 /** It takes a few seconds on an idle machine. */
 const BOOT_MS = 180_000;
+
+/** The machine may have the package. */
+const WITHOUT_WEFT = "if dpkg-query --status weft >/dev/null 2>&1; then dpkg --purge weft; fi";
+
+/** The tests' own Node and npm may be anywhere. */
+const PATH = `/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:${dirname(process.execPath)}`;
 
 const childOf = (pid: number): number => Number(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ")[0]);
 
@@ -40,6 +46,7 @@ export class SystemdHost {
   static async boot(files?: string, system = "/"): Promise<SystemdHost> {
     const host = new SystemdHost(files, system);
     await host.#booted(0);
+    await host.must("sh", "-c", WITHOUT_WEFT);
     return host;
   }
 
@@ -81,7 +88,7 @@ export class SystemdHost {
   /** Runs a program on the host. */
   run(...argv: readonly string[]): Promise<Outcome> {
     const enter = ["-t", String(this.#init()), "-m", "-p", "-n", "-u", "-i", "-C", "-r", "-w", "--", ...argv];
-    const env = { PATH: "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", DEBIAN_FRONTEND: "noninteractive" };
+    const env = { PATH, DEBIAN_FRONTEND: "noninteractive" };
     return new Promise((done) => {
       execFile("nsenter", enter, { env, timeout: BOOT_MS }, (error, stdout, stderr) => {
         done({ code: error === null ? 0 : Number(error.code ?? -1), output: (stdout + stderr).trim() });
@@ -94,6 +101,13 @@ export class SystemdHost {
     const { code, output } = await this.run(...argv);
     if (code !== 0) throw new Error(`\`${argv.join(" ")}\` ended with ${code}: ${output}`);
     return output;
+  }
+
+  /** Returns the paths outside of /run and /tmp that were made or changed on the host, and still exist. */
+  async changedPaths(): Promise<string[]> {
+    const changes = join(`/proc/${this.#process.pid}/root`, this.#folder, "changes/upper");
+    // Devices stand for what was removed.
+    return (await must(["find", changes, "-mindepth", "1", "-not", "-type", "c", "-printf", "/%P\\n"])).trimEnd().split("\n");
   }
 
   /** Copies a file to the host, and returns its path there. */
