@@ -5,8 +5,9 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
+import { composeProgram } from "../support/compose.ts";
 import { eventually } from "../support/daemon.ts";
-import { composeProgram, type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 
 const IMAGE = "weft-oracle:busybox";
 const OTHER_ANSWER = "198.51.100.8";

@@ -4,8 +4,9 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
+import { composeProgram } from "../support/compose.ts";
 import { eventually } from "../support/daemon.ts";
-import { composeProgram, type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 import { unpackPartner } from "../support/partners.ts";
 
 const EXAMPLE = readFileSync(join(ROOT, "examples/domain.yml"), "utf8");

@@ -2,8 +2,9 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { composeProgram } from "../support/compose.ts";
 import { eventually } from "../support/daemon.ts";
-import { composeProgram, type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 import { succeeded } from "../support/engine-hosts.ts";
 import { type Exposure, exposureOf, ONE_TAP, ONE_VETH } from "../support/net-admin.ts";
 import { EDITION } from "../support/partners.ts";

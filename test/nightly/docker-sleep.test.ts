@@ -3,7 +3,8 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
-import { composeProgram, type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { composeProgram } from "../support/compose.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 
 const EXAMPLE = readFileSync(join(ROOT, "examples/sleep.yml"), "utf8");
 /** It listens only after some seconds, as real servers do. There is no registry for the example's image. */

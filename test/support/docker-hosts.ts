@@ -7,12 +7,12 @@ import { join } from "node:path";
 import { DockerSide } from "../../scripts/oracle/docker.mjs";
 import { buildMoby, type Engine, engine } from "../../scripts/oracle/engines.mjs";
 import { HOST_ADDRESS, type Machine, type Outcome } from "../../scripts/oracle/machine.mjs";
-import { composePackages, dockerPackages } from "../../scripts/oracle/packages.mjs";
+import { dockerPackages } from "../../scripts/oracle/packages.mjs";
 import { OracleLab } from "../../scripts/oracle/world.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "./daemon.ts";
 import { addMachines, connectMachines, killServed, peerAddress, succeeded } from "./engine-hosts.ts";
-import { chosenPartner, EDITION } from "./partners.ts";
+import { chosenPartner } from "./partners.ts";
 
 const PLUGIN = "/run/docker/plugins/weft.sock";
 const SOCKET = "/run/weft/weft.sock";
@@ -20,9 +20,6 @@ export const SWARM_PLUGIN = "weft:swarm";
 const ENGINE = process.env.WEFT_TEST_DOCKER ?? "debian";
 /** Unpacked here, because a test's setup has a time limit. */
 const PROGRAMS = ENGINE === "moby" ? null : await chosenPartner("docker");
-
-/** Returns the program docker-compose, for machines of `dockerHosts`. */
-export const composeProgram = async (): Promise<string> => (EDITION === undefined ? await composePackages() : "docker-compose");
 
 /** The engine that the machine has in its /usr. */
 const engineOf = ({ environment }: Machine): Engine => ({
