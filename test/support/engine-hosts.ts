@@ -40,3 +40,10 @@ export function succeeded(program: string, argv: readonly string[], { code, stdo
   if (code !== 0) throw new Error(`\`${[program, ...argv].join(" ")}\` ended with ${code}: ${stderr}${stdout}`);
   return stdout.trim();
 }
+
+/** Returns the names of the machine's interfaces, one in each line. */
+export async function interfacesOf(machine: Machine): Promise<string> {
+  const argv = ["ip", "-json", "link"];
+  const links = JSON.parse(succeeded("ip", argv.slice(1), await machine.do(argv))) as readonly { ifname: string }[];
+  return links.map(({ ifname }) => ifname).join("\n");
+}
