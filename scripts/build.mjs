@@ -143,10 +143,7 @@ async function runStage(stage) {
   const stamp = join(ROOT, "build/stamps", stage.key);
   const hash = createHash("sha256");
   for (const path of stage.inputs) addToHash(hash, path);
-  const digest = hash.copy().digest("hex");
-  // Stamps of cargo's stages that also cover the tools from npm are still valid.
-  addToHash(hash, NPM_TOOLS);
-  if (existsSync(stamp) && readFileSync(stamp, "utf8") === hash.digest("hex")) writeFileSync(stamp, digest);
+  const digest = hash.digest("hex");
   const complete = stage.outputs.every((path) => existsSync(join(ROOT, path)));
   if (complete && existsSync(stamp) && readFileSync(stamp, "utf8") === digest) return null;
   rmSync(stamp, { force: true });
