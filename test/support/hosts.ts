@@ -297,9 +297,12 @@ export class Host {
     const answeredWithin = async (seconds: number): Promise<number> => {
       // -w is needed, because -W only waits two round trips for the last reply. That is too short on a busy machine.
       const argv = ["ping", "-n", "-i", "0.05", "-c", String(count), "-w", String(seconds), ...options, destination];
-      const { stdout } = await this.execute(argv);
+      const { stdout, stderr } = await this.execute(argv);
+      const received = /(\d+) received/.exec(stdout)?.[1];
+      // Without a route, ping ends at `connect`. Any other early end, such as for a misspelt address, says nothing about the path.
+      if (received === undefined && !stderr.includes("connect: ")) throw new Error(`${argv.join(" ")} sent nothing: ${stderr.trim()}`);
       // With -w, ping sends until `count` are answered. Late replies can exceed that number.
-      return Math.min(count, Number(/(\d+) received/.exec(stdout)?.[1] ?? 0));
+      return Math.min(count, Number(received ?? 0));
     };
     const answered = await answeredWithin(2);
     if (answered === 0) return false;
