@@ -122,6 +122,8 @@ describe("a service of the cluster", () => {
         a!.cli(["service", "update", "--alias-add", byA, "shared"]),
         b!.cli(["service", "update", "--alias-add", byB, "--publish-add", `${8100 + round}:80`, "shared"]),
       ]);
+      // The host that wrote last has the present service, so it can only be refused if the other one is first.
+      expect(results).toContainEqual(expect.objectContaining({ code: 0 }));
       for (const [at, { code, stderr }] of results.entries()) {
         if (code === 0) kept.push(at === 0 ? byA : byB);
         else expect(stderr).toMatch(/service shared has just changed on another host: try again/);

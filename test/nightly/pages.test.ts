@@ -115,6 +115,12 @@ const PAGES = readdirSync(join(ROOT, "docs"))
   .filter((name) => name.endsWith(".md") && name !== "recipes.md")
   .map((name) => `docs/${name}`);
 
+/** Pages that have no commands, or only those of pages-not-run.ts. */
+const WITHOUT_COMMANDS = [
+  ...["api", "benchmarks", "compare", "datapath", "desktops", "differences-from-docker", "glossary", "gvproxy"],
+  ...["kubernetes", "limits", "map", "nat", "rootless"],
+].map((name) => `docs/${name}.md`);
+
 const labs: Lab[] = [];
 afterAll(async () => {
   for (const lab of labs) await lab.dispose();
@@ -144,9 +150,13 @@ async function hostsFor(path: string): Promise<readonly SystemdHost[]> {
   return hosts;
 }
 
-it.each(PAGES)("%s shows what its commands print", async (path) => {
+it.each(WITHOUT_COMMANDS)("%s has no commands to run", (path) => {
+  expect(blocksOf(path), "take the page out of WITHOUT_COMMANDS").toEqual([]);
+});
+
+it.each(PAGES.filter((path) => !WITHOUT_COMMANDS.includes(path)))("%s shows what its commands print", async (path) => {
   const blocks = blocksOf(path);
-  if (blocks.length === 0) return;
+  expect(blocks, "no commands were found: if the page has none, add it to WITHOUT_COMMANDS").not.toEqual([]);
   const assumed = new Map(Object.entries(ASSUMED[path] ?? {}));
   const scenes: Step[][] = [];
   for (const { section, steps } of blocks) {
