@@ -154,8 +154,10 @@ describe.each(BUILDS)("checksums inside ESP (%s)", (build) => {
         expect(received[0]!.frame.subarray(-20_000)).toEqual(large.payload);
       }
     }
-    for (const { plain } of [a, b])
+    for (const { plain } of [a, b]) {
+      expect(plain).not.toHaveLength(0);
       for (const one of plain) expect(hex(expand(concat(new Uint8Array(10), one.subarray(8)))[0]!)).toBe(hex(one.subarray(8)));
+    }
     expect([a.engine.drops(), b.engine.drops()]).toEqual([{}, {}]);
   });
 
@@ -308,6 +310,7 @@ describe.each(BUILDS)("checksums inside ESP (%s)", (build) => {
           );
         const [received, expected] = [b.receive(a.send(inputs)), oldB.receive(oldA.send(inputs))];
         expect(flows(received)).toEqual(flows(expected));
+        expect(flows(received).flat().length).toBeGreaterThanOrEqual(plan.length);
         for (const one of received)
           if (one.vnet.gsoType === 0) expect([one.vnet.flags, hex(finished(one))]).toEqual([one.vnet.flags, hex(expand(one.bytes)[0]!)]);
         expect([a, b, oldA, oldB].map(({ engine }) => engine.lawDifference())).toEqual([0, 0, 0, 0]);

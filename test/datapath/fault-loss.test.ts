@@ -71,6 +71,7 @@ describe.each(BUILDS)("lossy faults (%s)", (build) => {
       expect([lostIn(engine), engine.lost()]).toEqual([lost, 0]);
     }
     expect(lost).toBeGreaterThan(0);
+    expect(lost, "some arrive").toBeLessThan(20 * Math.ceil(length / size));
   });
 
   it("lose as many as they shall, and the same ones with the same seed, whatever ports the clients have", () => {

@@ -22,6 +22,12 @@ const VXLAN_FLAG = 0x08;
 const macOf = (last: number): string => `02:00:00:00:00:${last.toString(16).padStart(2, "0")}`;
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
 const isVxlan = (datagram: Uint8Array): boolean => datagram[0] === VXLAN_FLAG;
+const isAllVxlan = (datagrams: readonly Uint8Array[]): boolean => datagrams.length > 0 && datagrams.every(isVxlan);
+
+/** Returns the forms in which the datagrams carry traffic, each once. Questions and answers don't count. */
+const formsOf = (datagrams: readonly Uint8Array[]): string[] => [
+  ...new Set(datagrams.filter((one) => one.length !== 16).map((one) => (isVxlan(one) ? "VXLAN" : "whole"))),
+];
 
 type Side = 0 | 1;
 
@@ -122,7 +128,7 @@ describe.each(BUILDS)("whole frames (%s)", (build) => {
     expect(sent.filter(({ port }) => port === UNDERLAY).map(({ destinationPort }) => destinationPort)).toEqual([4789]);
     a.receive([answers]);
     const after = a.send(large);
-    expect(after.some(isVxlan)).toBe(false);
+    expect(formsOf(after)).toEqual(["whole"]);
     expect(after.map((one) => one.length).slice(0, -1)).toEqual(Array.from({ length: after.length - 1 }, () => 8 + 54 + SIZE));
     expect(b.receive(joined(after)).map(({ bytes }) => hex(bytes))).toEqual([hex(input(0, large, SIZE).bytes!)]);
     expect(a.engine.counter("whole-frames")).toBe(1);
@@ -131,14 +137,9 @@ describe.each(BUILDS)("whole frames (%s)", (build) => {
     a.pass(1);
     const now = a.send(large);
     expect(now.filter((one) => one.length === 16)).toHaveLength(1);
-    expect(now.some(isVxlan)).toBe(false);
+    expect(formsOf(now)).toEqual(["whole"]);
     a.pass(1);
-    expect(
-      a
-        .send(large)
-        .filter((one) => one.length > 16)
-        .every(isVxlan),
-    ).toBe(true);
+    expect(formsOf(a.send(large))).toEqual(["VXLAN"]);
     expect([a.state, b.state]).toEqual([
       [0, { agreement: 1 }],
       [0, { agreement: 1 }],
@@ -162,7 +163,7 @@ describe.each(BUILDS)("whole frames (%s)", (build) => {
     const [a, b] = [new Host(build, 0, aHas), new Host(build, 1, bHas)];
     for (let second = 0; second < 3; second++) {
       const sent = a.send(tcp(5000));
-      expect(sent.filter((one) => one.length !== 16).every(isVxlan)).toBe(true);
+      expect(formsOf(sent)).toEqual(["VXLAN"]);
       const answers = b.receive(joined(sent)).filter(({ port }) => port === UNDERLAY);
       expect(answers).toEqual([]);
       a.pass(1);
@@ -179,17 +180,12 @@ describe.each(BUILDS)("whole frames (%s)", (build) => {
     const segment = frame(outgoing(0, tcp(5000)));
     a.receive([[concat(answer!.subarray(0, 8), segment.subarray(14 + 20 + 4, 14 + 20 + 12))]]);
     a.engine.run([{ port: UNDERLAY, from: "192.0.2.77", datagrams: [answer!] }]);
-    expect(a.send(tcp(5000)).every(isVxlan)).toBe(true);
+    expect(isAllVxlan(a.send(tcp(5000)))).toBe(true);
     a.receive([[answer!]]);
-    expect(a.send(tcp(5000)).some(isVxlan)).toBe(false);
+    expect(formsOf(a.send(tcp(5000)))).toEqual(["whole"]);
     // Another host has got the address.
     a.engine.vtep(1, "192.0.2.3", UNDERLAY, [DOMAIN]);
-    expect(
-      a
-        .send(tcp(5000))
-        .filter((one) => one.length > 16)
-        .every(isVxlan),
-    ).toBe(true);
+    expect(formsOf(a.send(tcp(5000)))).toEqual(["VXLAN"]);
   });
 
   const frames = fc.record({
@@ -303,7 +299,7 @@ describe.each(BUILDS)("whole frames (%s)", (build) => {
     ];
     for (const [segment, size] of others) {
       const sent = a.send(segment, size);
-      expect(sent.every(isVxlan)).toBe(true);
+      expect(isAllVxlan(sent)).toBe(true);
       expect(b.receive(joined(sent)).length).toBeGreaterThan(0);
     }
   });
@@ -311,12 +307,12 @@ describe.each(BUILDS)("whole frames (%s)", (build) => {
   it("end while either host captures its underlay", () => {
     const [a, b] = agreed(build);
     a.engine.exports.captureSet(1, 2000);
-    expect(a.send(tcp(5000)).every(isVxlan)).toBe(true);
+    expect(isAllVxlan(a.send(tcp(5000)))).toBe(true);
     a.engine.exports.captureSet(0, 0);
     b.engine.exports.captureClear();
     b.engine.exports.captureSet(1, 2000);
     const pieces = a.send(tcp(5000));
-    expect(pieces.some(isVxlan)).toBe(false);
+    expect(formsOf(pieces)).toEqual(["whole"]);
     b.receive(joined(pieces));
     // What arrives until then is captured as it is on the wire.
     const record = b.engine.bytes.subarray(CAPTURE_RING + CAPTURE_DATAGRAM_HEADER_LENGTH);
@@ -325,7 +321,7 @@ describe.each(BUILDS)("whole frames (%s)", (build) => {
       a.pass(1);
       expect(b.receive(joined(a.send(tcp(5000)))).filter(({ port }) => port === UNDERLAY)).toEqual([]);
     }
-    expect(a.send(tcp(5000)).every(isVxlan)).toBe(true);
+    expect(isAllVxlan(a.send(tcp(5000)))).toBe(true);
   });
 
   /** A router can't forward the datagram. */
@@ -340,10 +336,10 @@ describe.each(BUILDS)("whole frames (%s)", (build) => {
     const [a, b] = agreed(build);
     const large = tcp(20_000);
     tooBig(a, a.send(large)[0]!);
-    expect(a.send(large).every(isVxlan)).toBe(true);
+    expect(isAllVxlan(a.send(large))).toBe(true);
     a.pass(11);
     a.receive(b.receive(joined(a.send(large))).flatMap(({ port, datagrams }) => (port === UNDERLAY ? [datagrams] : [])));
-    expect(a.send(large).some(isVxlan)).toBe(false);
+    expect(formsOf(a.send(large))).toEqual(["whole"]);
   });
 
   it("end when a router calls the path narrow, so that its next error can be believed", () => {
@@ -352,7 +348,7 @@ describe.each(BUILDS)("whole frames (%s)", (build) => {
     tooBig(a, a.send(large)[0]!);
     expect(a.engine.drops()).toEqual({ agreement: 1, "path-mtu-unproven": 1 });
     const next = a.send(large);
-    expect(next.every(isVxlan)).toBe(true);
+    expect(isAllVxlan(next)).toBe(true);
     tooBig(a, next[0]!);
     expect(a.engine.drops()).toEqual({ agreement: 1, "path-mtu-unproven": 1, "path-mtu-learned": 1 });
   });

@@ -98,23 +98,23 @@ test("kill -9 under traffic: everything is there again and flows go on", async (
 // acknowledged.test.ts tests this against a model, and cnm-crash.test.ts at each step.
 test("kill -9 again and again, in the middle of changes: each is done or not, nothing is half there", async () => {
   const before = await snapshot();
-  for (const afterMs of [0, 5, 20]) {
+  // null: right after the answer. The other kills may all come before the sandbox exists.
+  for (const afterMs of [0, 5, 20, null]) {
     const name = `torn-${afterMs}`;
     const change = a.api
       .call("network", "Create", { name, driver: "bridge" })
       .then(() => a.api.call("sandbox", "Create", { name, attachments: [{ network: name }] }))
       .catch(() => {});
-    await new Promise((resolve) => setTimeout(resolve, afterMs)); // a random moment within the change
+    await (afterMs === null ? change : new Promise((resolve) => setTimeout(resolve, afterMs))); // a random moment within the change
     await a.kill9();
     await change;
     await a.start();
     const { sandboxes: found } = await a.api.call("sandbox", "List", {});
+    if (afterMs === null) expect(found.map(({ name: one }) => one)).toContain(name);
     for (const sandbox of found.filter(({ name: one }) => one === name)) {
       // A listed sandbox works: its namespace exists, and its network's gateway answers.
-      for (const { gatewayIpv4, endpoint } of sandbox.endpoints) {
-        expect(endpoint?.ipv4).not.toBe("");
-        if (gatewayIpv4 !== "") expect(await (await a.enter(name)).reaches(gatewayIpv4)).toBe(true);
-      }
+      expect(sandbox.endpoints).toMatchObject([{ endpoint: { ipv4: expect.stringMatching(/\/\d+$/) } }]);
+      expect(await (await a.enter(name)).reaches(sandbox.endpoints[0]!.gatewayIpv4)).toBe(true);
       await a.api.call("sandbox", "Remove", { sandbox: sandbox.id });
     }
     const { networks } = await a.api.call("network", "List", {});

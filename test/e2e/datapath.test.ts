@@ -392,6 +392,7 @@ describe("the underlay", () => {
     );
     const { sourcePorts } = datapath!.info().underlay[0]!;
     const ports = tsharkFields(Buffer.concat(chunks), ["udp.srcport"], ["-Y", "icmp && frame.packet_flags_direction == 2"]);
+    expect(ports).toHaveLength(3);
     for (const [port] of ports) expect(sourcePorts).toContain(Number(port));
     const lengths = tsharkFields(Buffer.concat(shortChunks), ["frame.cap_len", "frame.len"]);
     const whole = tsharkFields(Buffer.concat(chunks), ["frame.len"]);

@@ -97,6 +97,7 @@ test("sandboxes don't reach each other by it", async () => {
   const [network] = await daemon.json("network", "inspect", "weft_gwbridge");
   const { id } = await daemon.sandbox("c");
   const [c4, c6] = [network.Containers[id].IPv4Address, network.Containers[id].IPv6Address].map((text: string) => text.split("/")[0]!);
+  for (const address of [c4!, c6!]) expect(await daemon.host.reaches(address), address).toBe(true);
   expect(await a.reaches(c4!, ["-W", "1"], 1)).toBe(false);
   expect(await a.reaches(c6!, ["-W", "1"], 1)).toBe(false);
   expect(await a.reaches("10.51.0.3")).toBe(true);

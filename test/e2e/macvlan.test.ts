@@ -138,6 +138,7 @@ test("tags are on the wire, each network's own, and every frame is sound", async
 });
 
 test("networks on other VLANs of the parent hear nothing of each other", async () => {
+  expect(await wire.reaches("10.72.0.5")).toBe(true);
   await inside.get("red")!.ip("address add 10.72.0.66/24 dev eth0");
   expect(await inside.get("red")!.reaches("10.72.0.5", ["-I", "10.72.0.66", "-w", "1"], 1)).toBe(false);
   await inside.get("red")!.ip("address del 10.72.0.66/24 dev eth0");

@@ -66,7 +66,8 @@ describe("egress", () => {
     await c!.ip("route add default via 10.80.3.1");
     // Through the gateway, which is a neighbour on the link.
     await d!.ip("route replace 10.80.4.9/32 via 10.80.4.1");
-    expect(await host.reaches("10.80.1.9", one, 1)).toBe(true);
+    for (const address of ["10.80.1.9", "fd00:80:1::9", "10.80.2.9", "fd00:80:2::9", "10.80.4.9"])
+      expect(await host.reaches(address, one, 1), address).toBe(true);
     expect(await b!.reaches(OUTSIDE4, one, 1)).toBe(true);
     expect(await c!.reaches("10.80.3.1", one, 1)).toBe(true);
     // No answer comes to any of these, which takes two seconds to notice, so all run at the same time.

@@ -222,7 +222,7 @@ describe("where there is no way", () => {
   });
 
   test("peer rm stops the traffic both ways and counts it; peer add mends it", async () => {
-    await sandboxes.a1!.reaches(ADDRESSES.b1![0]);
+    expect(await sandboxes.a1!.reaches(ADDRESSES.b1![0])).toBe(true);
     await a.must("peer", "rm", UNDERLAY.b);
     expect(await a.must("vtep", NETWORK)).not.toContain(UNDERLAY.b);
     expect(await a.must("fdb", NETWORK)).not.toContain(UNDERLAY.b); // what was learned from the peer has been removed with it

@@ -1,5 +1,5 @@
-// The man pages that scripts/build-docs.mjs makes: that they have everything, and that they are proper roff. If groff is installed, it reads
-// them too.
+// The man pages that scripts/build-docs.mjs makes: that they have everything, and that they are proper roff.
+// groff reads them too.
 import { spawnSync } from "node:child_process";
 import type { Command } from "commander";
 import { beforeAll, expect, it } from "vitest";

@@ -26,7 +26,9 @@ it("names the package of each library, and a C library that is new enough", () =
   expect(programs.length).toBeGreaterThan(2);
   for (const path of programs) {
     const text = execFileSync("readelf", ["--wide", "--dynamic", "--version-info", path], { encoding: "utf8" });
-    for (const [, library] of text.matchAll(/\(NEEDED\).*\[(.*)\]/g)) {
+    const libraries = [...text.matchAll(/\(NEEDED\).*\[(.*)\]/g)].map(([, library]) => library);
+    expect(libraries, path).toContain("libc.so.6");
+    for (const library of libraries) {
       const name = PACKAGES.find(([pattern]) => pattern.test(library!))?.[1];
       expect(NEEDED.split(/[ ,]+/), `${path} loads ${library}`).toContain(name);
     }

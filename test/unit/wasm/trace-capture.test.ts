@@ -312,6 +312,7 @@ describe.each(BUILDS)("capture (%s)", (build) => {
     const frames = [60, 60, 61, 60].map((size, i) => ethernet({ source: A, destination: B }, raw(0x88b5, pattern(size, i))));
     const out = engine.run(frames.map((frame) => ({ port: 1, frame })));
     const seen = copies(engine).filter((copy) => copy.port === 8);
+    expect(seen).toHaveLength(frames.length);
     expect(seen.map((copy) => copy.frame)).toEqual(out.flatMap((one) => one.datagrams));
     for (const copy of seen) expect(copy.datagram!.sum).toBe(plainSum(copy.frame));
   });

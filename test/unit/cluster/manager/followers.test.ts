@@ -40,7 +40,9 @@ it("gives all rows at first, then each change, and only managers get secrets and
   expect(first).toMatchObject({ complete: true, ring: { position: 0 } });
   expect(first.rows.some(({ key }) => /^(token|ring|guard|address|meta\/store)/.test(key))).toBe(false);
   const whole = new Replica();
-  whole.apply(await manager.next());
+  const all = await manager.next();
+  expect(all.rows.some(({ key }) => key.startsWith("token/"))).toBe(true);
+  whole.apply(all);
   expect([whole.tokens.size, whole.isWhole]).toEqual([cluster.manager.replica.tokens.size, true]);
   const copy = new Replica();
   copy.apply(first);
@@ -181,7 +183,7 @@ it("beats when nothing changes, and ends when it is asked to", async () => {
 it("gives a host that has become a worker all rows again, without secrets", async () => {
   const { node, link } = await cluster.join("b", 2, "manager");
   const following = new Following(link, node);
-  await following.next();
+  expect((await following.next()).rows.some(({ key }) => key.startsWith("token/"))).toBe(true);
   await cluster.manager.updateNode(node.id, { role: "worker" });
   await vi.advanceTimersByTimeAsync(20);
   const batch = await following.next();
