@@ -84,6 +84,7 @@ const knownRemote = tunnel(datagram(REMOTE, BROADCAST));
 
 const toBroadcast = datagram(A, BROADCAST);
 const aToB = datagram(A, B);
+const remoteToB = datagram(REMOTE, B);
 
 /** The host is behind port 3, and its sandbox A has 10.0.0.1 and fd00::1. */
 function withHost(engine: Engine): void {
@@ -229,6 +230,33 @@ const rows: Row[] = [
     setup: (engine) => engine.pin(0, A, { port: 3 }),
     input: [port(1, toBroadcast)],
     drops: { "static-moved": 1 },
+  },
+  {
+    description: "spoofed frames are dropped between those of the MAC's owner in the same batch",
+    setup: (engine) => {
+      engine.pin(0, A, { port: 1 });
+      engine.pin(0, B, { port: 2 });
+    },
+    input: [port(1, aToB), port(3, aToB), port(3, aToB), port(1, aToB)],
+    expected: [
+      ["2", aToB],
+      ["2", aToB],
+    ],
+    drops: { "static-moved": 2 },
+  },
+  {
+    description: "strangers, other networks' VTEPs and other VNIs are dropped right after a member's datagram in the same batch",
+    setup: (engine) => {
+      engine.pin(0, B, { port: 2 });
+      engine.exports.memberDelete(0, 2);
+      engine.domain(1, { vni: VNI + 1 });
+    },
+    input: [tunnel(remoteToB, "10.9.0.99"), tunnel(remoteToB, "10.9.0.3"), tunnel(remoteToB, "10.9.0.2", VNI + 1)].flatMap((refused) => [
+      tunnel(remoteToB),
+      refused,
+    ]),
+    expected: Array(3).fill(["2", remoteToB]),
+    drops: { "vtep-unknown": 3 },
   },
   {
     description: "from its own port a pinned source passes",

@@ -230,6 +230,15 @@ describe.each(BUILDS)("ESP (%s)", (build) => {
       expect(b.drops()).toEqual({ "esp-plaintext": 1 });
     });
 
+    it("drops plaintext VXLAN between encrypted datagrams of the same peer in one batch", () => {
+      const { a, b } = pair(build);
+      const encrypted = (seed: number) => arriving(a.run([{ port: TAP, frame: datagram(64, seed, 1000 + seed) }]));
+      const vxlan = concat(Uint8Array.from([8, 0, 0, 0, 0, VNI >> 8, VNI & 0xff, 0]), datagram(64));
+      const sent = b.run([...encrypted(2), { port: UNDERLAY, datagrams: [vxlan], from: A }, ...encrypted(3)]);
+      expect(b.drops()).toEqual({ "esp-plaintext": 1 });
+      expect(sent).toHaveLength(2);
+    });
+
     it("drops what came out of ESP for a network that is not encrypted", () => {
       const { a, b } = pair(build);
       b.domain(DOMAIN, { vni: VNI, flags: abi.DOMAIN_FLAG_LEARNING });
