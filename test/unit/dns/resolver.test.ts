@@ -3,6 +3,8 @@ import packet from "dns-packet";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { AnswerCache } from "../../../src/dns/cache.ts";
 import { LOCAL_TTL_S } from "../../../src/dns/resolver.ts";
+import type { Exchange } from "../../../src/dns/upstream.ts";
+import { UpstreamQueries } from "../../../src/dns/upstream-queries.ts";
 import {
   type Asked,
   ask,
@@ -349,6 +351,35 @@ describe("upstream", () => {
       return answer;
     };
     expect(rcode(await ask(resolverOf(world, me, forged), "www.example"))).toBe("SERVFAIL");
+  });
+
+  // A sandbox may choose its servers, or be the server itself. What they say must not reach other sandboxes.
+  describe.each([
+    { what: "another server", theirs: { address: "192.0.2.54", namespacePath: "/run/netns/me" } },
+    { what: "the same address in another namespace", theirs: { address: "192.0.2.53", namespacePath: "/run/netns/far" } },
+  ])("answers of $what", ({ theirs }) => {
+    const mine = { address: "192.0.2.53", namespacePath: "/run/netns/me" };
+
+    /** The lookups of two sandboxes of one daemon. */
+    function lookups(): (() => Promise<unknown[]>)[] {
+      const clock = { monotonicMs: () => 0, nowIso: () => new Date(0).toISOString() };
+      const exchange: Exchange = (server, bytes, overTcp) =>
+        answering(server === mine ? "192.0.2.1" : "192.0.2.2")({ server, bytes, overTcp });
+      const daemon = { cache: new AnswerCache(clock), upstream: new UpstreamQueries({ exchange, clock, random: () => 0 }) };
+      return [theirs, mine].map((server) => {
+        const bench = resolverOf(world, server === mine ? me : far, undefined, [], { ...daemon, servers: () => [server] });
+        return async () => dataOf(await ask(bench, "bank.example"));
+      });
+    }
+
+    it("aren't taken from the cache", async () => {
+      const [first, second] = lookups();
+      expect([await first!(), await second!()]).toEqual([["192.0.2.2"], ["192.0.2.1"]]);
+    });
+
+    it("aren't shared by questions at the same time", async () => {
+      expect(await Promise.all(lookups().map((lookUp) => lookUp()))).toEqual([["192.0.2.2"], ["192.0.2.1"]]);
+    });
   });
 
   it("truncated answers pass as such and are not kept", async () => {
