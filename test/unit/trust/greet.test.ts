@@ -75,6 +75,11 @@ describe("fetchAuthority", () => {
     await expect(greet(port)).rejects.toThrow("belongs to another cluster");
   });
 
+  it("refuses a certificate that names the authority as its issuer, but has another key's signature", async () => {
+    const port = await serve(identity({ certificate: cluster.certificate, key: other.key }));
+    await expect(greet(port)).rejects.toThrow("belongs to another cluster");
+  });
+
   it("names a worker", async () => {
     const port = await serve(identity(cluster, false));
     await expect(greet(port)).rejects.toThrow(`127.0.0.1:${port} is a worker of the cluster: use the address of a manager`);

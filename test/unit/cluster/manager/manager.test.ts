@@ -1,6 +1,7 @@
 // A manager's rules for addresses, endpoints and networks, as the hosts see them.
 import { afterEach, describe, expect, it } from "vitest";
 import { exhausted } from "../../../../src/base/errors.ts";
+import { Manager } from "../../../../src/cluster/manager/manager.ts";
 import type { ManagerLink } from "../../../../src/cluster/protocol.ts";
 import type { NodeRow } from "../../../../src/cluster/rows.ts";
 import { endpointRow, idOf, overlayRecord, TestCluster } from "../../../support/cluster.ts";
@@ -32,7 +33,6 @@ describe("addresses", () => {
 
   it("are given once by two managers of one store", async () => {
     const { a } = await founded();
-    const { Manager } = await import("../../../../src/cluster/manager/manager.ts");
     const second = await Manager.open(cluster.options);
     const other = second.linkFor(cluster.first.id);
     const claimed = await Promise.all(Array.from({ length: 60 }, (_, n) => (n % 2 ? a : other).claim(any(web.id))));
@@ -153,6 +153,16 @@ describe("publications", () => {
     const outside = endpointRow(nodeB, web, "y", "10.7.0.1/24", null);
     await expect(b.publish({ ...publication, endpoints: [outside] })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
     expect(cluster.manager.replica.endpointsOf(web.id).size).toBe(0);
+  });
+
+  it("neither replace nor remove an endpoint of another host", async () => {
+    const { a, b, nodeB } = await founded();
+    const row = endpointRow(cluster.first, web, "db", "10.1.0.9/24", null);
+    await a.publish({ ...publication, endpoints: [row] });
+    const taken = { ...row, node: nodeB.id, ipv4: "10.1.0.10/24" };
+    await expect(b.publish({ ...publication, endpoints: [taken] })).rejects.toMatchObject({ code: "PERMISSION_DENIED" });
+    await b.publish({ ...publication, removed: [row] });
+    expect([...cluster.manager.replica.endpointsOf(web.id).values()]).toEqual([row]);
   });
 
   it("have thousands of endpoints", async () => {
