@@ -1,18 +1,24 @@
 // A state directory that is full or can't be written: changes are refused with the reason and without partial effects, traffic continues,
 // and when there is space again, everything works without a restart.
-import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { ordered } from "../../src/nat/nft.ts";
 import { Daemon } from "../support/daemon.ts";
+import { DiskDouble } from "../support/disk-double.ts";
 import { type Host, Lab, must, namespaceMounts } from "../support/hosts.ts";
 
 const lab = new Lab();
 let daemon: Daemon;
+let disk: DiskDouble;
 let one: Host;
 
 beforeAll(async () => {
-  daemon = new Daemon(lab, await lab.host("h"));
+  const folder = mkdtempSync(join(tmpdir(), `${lab.prefix}-disk-`));
+  lab.defer(() => rmSync(folder, { recursive: true, force: true }));
+  disk = await DiskDouble.make(folder);
+  daemon = new Daemon(lab, await lab.host("h"), { env: disk.env });
   await must(["mount", "-t", "tmpfs", "-o", "size=4m", "weft-test", daemon.stateDir]);
   await daemon.start();
   await daemon.must("network", "create", "--subnet", "10.85.0.0/24", "net");
@@ -99,6 +105,18 @@ test("a file of a sandbox that is not to be written is trouble of the host's, an
     await must(["umount", folder]);
   }
   expect((await one.links()).map(({ ifname }) => ifname)).toEqual(["lo", "eth0"]);
+});
+
+// Killing the daemon doesn't show a missing sync, because the kernel still has the data. Only a power cut would lose it.
+test("a change that is written but can't be synced isn't acknowledged", async () => {
+  const before = await daemon.state();
+  disk.failSyncs();
+  const { code, stderr } = await daemon.cli(["network", "create", "unsynced"]);
+  disk.good();
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/cannot write the store .*EIO/)]);
+  expect(await daemon.state()).toEqual(before);
+  await daemon.must("network", "create", "unsynced");
+  await daemon.must("network", "rm", "unsynced");
 });
 
 test("a folder that turned read-only under a daemon", async () => {

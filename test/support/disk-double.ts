@@ -30,6 +30,11 @@ export class DiskDouble {
     writeFileSync(this.#control, `fail ${errno === "EROFS" ? 30 : constants.errno[errno]}`);
   }
 
+  /** Writes succeed, but can't be synced. */
+  failSyncs(): void {
+    writeFileSync(this.#control, `torn ${constants.errno.EIO}`);
+  }
+
   good(): void {
     rmSync(this.#control, { force: true });
   }

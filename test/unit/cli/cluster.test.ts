@@ -1,11 +1,12 @@
 // weft cluster and weft node: what is asked of the daemon, and what is printed.
-import { mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import fs, { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { forbidden } from "../../../src/base/errors.ts";
 import type { NodeDrain } from "../../../src/cluster/rows.ts";
 import { type ServedApi, serveApi } from "../../support/api.ts";
+import { replaceBuiltin } from "../../support/builtin.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
 import { SECRET } from "../../support/fake-cluster.ts";
 
@@ -154,6 +155,19 @@ describe("weft cluster", () => {
     expect(api.cluster.requests.at(-1)).toEqual({ restore: { document, advertiseAddress: "", force: false } });
     const refused = await weft(["cluster", "store", "backup", join(folder, "none/backup.json")]);
     expect(refused).toMatchObject({ code: 2, stderr: expect.stringMatching(/cannot write .*none\/backup\.json/) });
+  });
+
+  it("store backup keeps the earlier file if the new one can't be synced", async () => {
+    await weft("cluster init");
+    const path = join(folder, "daily.json");
+    writeFileSync(path, "yesterday");
+    const restore = replaceBuiltin(fs, "fsyncSync", () => {
+      throw new Error("EIO: i/o error, fsync");
+    });
+    const refused = await weft(["cluster", "store", "backup", path]).finally(restore);
+    expect(refused).toMatchObject({ code: 2, stderr: expect.stringMatching(/cannot write .*daily\.json: EIO/) });
+    expect(readFileSync(path, "utf8")).toBe("yesterday");
+    expect(readdirSync(folder).filter((name) => name.startsWith("daily"))).toEqual(["daily.json"]);
   });
 
   it("leave prints what remains to be done", async () => {

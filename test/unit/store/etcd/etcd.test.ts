@@ -96,6 +96,21 @@ describe("several managers", () => {
     expect(await first.list("")).toEqual([]);
   });
 
+  it("refuse a large change if one of its rows changes while it is on its way", async () => {
+    newPrefix();
+    const other = await opened({ owner: "b" });
+    const relay = await relayed();
+    const store = await opened({ endpoints: [relay.url] });
+    const keys = Array.from({ length: 200 }, (_, at) => `row/${at}`);
+    const sent = relay.seen("requests", '"large"');
+    relay.hold("requests");
+    const commit = store.commit({ checks: keys.map((key) => ({ key, revision: 0 })), puts: keys.map((key) => ({ key, value: "large" })) });
+    await sent;
+    await other.commit({ puts: [{ key: "row/7", value: "small" }] });
+    relay.release();
+    expect(await commit).toEqual({ committed: false, conflict: "row/7" });
+  });
+
   it("refuse a process that runs as a host whose daemon has started again", async () => {
     newPrefix();
     const former = await opened({});
