@@ -92,7 +92,7 @@ export function selected(jobs, words) {
 }
 
 /** These start dozens of daemons, or keep up a rate of packets. Beside other tests, they and the others would miss their deadlines. */
-const ALONE = ["cluster-fifty", "acknowledged"];
+const ALONE = ["acknowledged", "cluster-fifty", "known-flows"];
 
 /** Reports whether a job needs the machine for itself. @param {Job} job */
 export const runsAlone = ({ file }) => ALONE.includes(shortName(file));

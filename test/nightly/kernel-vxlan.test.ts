@@ -103,7 +103,9 @@ describe.each(UNDERLAYS)("over an $family underlay", ({ family, ours, theirs, pr
     const hosts = [weftHost, kernelHost, first, guest];
     try {
       // Marks packets as a router does whose queue is nearly full, if they can be marked.
-      const mark = `add rule inet marks on udp dport 4789 ${outer} ecn ect0 ${outer} ecn set ce`;
+      // `ip6 ecn set ce` writes one byte of the header, which Linux 7.3 silently refuses. It allows the first two together.
+      const setMark = family === "IPv4" ? "ip ecn set ce" : "@nh,0,16 set @nh,0,16 | 0x30";
+      const mark = `add rule inet marks on udp dport 4789 ${outer} ecn ect0 ${setMark}`;
       for (const host of [weftHost, kernelHost]) await nft(host, chain("output"), mark);
       for (const host of [first, guest]) await nft(host, chain("input"), "add rule inet marks on icmp type echo-request ip ecn ce counter");
       for (const [from, to, address] of [

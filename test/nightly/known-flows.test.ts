@@ -40,12 +40,18 @@ async function whilePathsChange(work: Promise<unknown>): Promise<number> {
   return changes;
 }
 
-test.each([1000, 10_000, 100_000])("%i datagrams a second: none arrives twice", async (rate) => {
+// The engine takes a flow back that has more than 20,000 datagrams a second (BURST_MAX in native/bpf/forward.c).
+test.each([
+  [1000, "kernel"],
+  [10_000, "kernel"],
+  [100_000, "engine"],
+])("%i datagrams a second: none arrives twice, and the %s forwards most", async (rate, forwarder) => {
   const flow = await NumberedFlow.start(daemon, a, b, ADDRESSES.b, rate);
   await whilePathsChange(pause(5000));
   const arrivals = await flow.end();
   expect(arrivals.doubled).toBe(0);
-  expect(arrivals.forwarded).toBeGreaterThan(arrivals.received / 2);
+  expect(arrivals.forwarded).toBeGreaterThan(0);
+  expect(arrivals.forwarded > arrivals.received / 2 ? "kernel" : "engine").toBe(forwarder);
 });
 
 test("TCP sends few segments again", async () => {
