@@ -3,6 +3,7 @@
 import { randomBytes } from "node:crypto";
 import { Client, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { unavailable, WeftError } from "../../base/errors.ts";
+import { callWithin } from "../../base/grpc-time-limit.ts";
 import { overlayAddress } from "../../cluster/node-places.ts";
 import { type Admission, ConnectionLost, type JoinRequest, type ManagerLink, type Standing } from "../../cluster/protocol.ts";
 import type { EndpointRow } from "../../cluster/rows.ts";
@@ -87,14 +88,10 @@ class Caller {
     const { path, requestSerialize, responseDeserialize } = definitionOf(service, method);
     return new Promise((done, fail) => {
       this.refuseClosed();
-      const options = { deadline: Date.now() + ANSWER_MS };
-      this.#client.makeUnaryRequest(
-        path,
-        requestSerialize,
-        responseDeserialize,
-        request as unknown,
-        this.#metadata,
-        options,
+      callWithin(
+        ANSWER_MS,
+        (answered) =>
+          this.#client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request as unknown, this.#metadata, answered),
         (error, response) => {
           if (error) fail(this.#explain(error));
           else done(response as ResponseOutOf<Methods<S>[M]>);

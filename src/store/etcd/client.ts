@@ -3,10 +3,19 @@
 // can miss events.
 import { isIP } from "node:net";
 import { checkServerIdentity } from "node:tls";
-import { type CallOptions, type ChannelCredentials, Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
+import {
+  type ChannelCredentials,
+  Client,
+  type ClientUnaryCall,
+  credentials,
+  Metadata,
+  type requestCallback,
+  type ServiceError,
+} from "@grpc/grpc-js";
 import { type INamespace, Root } from "protobufjs/light.js";
 import { systemTimers } from "../../base/clock.ts";
 import { invalidArgument } from "../../base/errors.ts";
+import { callWithin } from "../../base/grpc-time-limit.ts";
 import { withoutPort } from "../../net/text.ts";
 import { EtcdFailure, EtcdSilence, etcdFailure } from "./failures.ts";
 import type { KeyValue__Output } from "./generated/etcdserverpb/KeyValue.ts";
@@ -232,8 +241,9 @@ export class EtcdClient {
   #call<Q, R>({ path, encode, decode }: Method<Q, R>, request: Q, answerMs = ANSWER_MS, signal?: AbortSignal): Promise<R> {
     const { server } = this;
     return new Promise((resolve, reject) => {
-      const options: CallOptions = { deadline: Date.now() + answerMs };
-      const call = this.#client.makeUnaryRequest(path, encode, decode, request, new Metadata(), options, (error, response) => {
+      const start = (answered: requestCallback<R>): ClientUnaryCall =>
+        this.#client.makeUnaryRequest(path, encode, decode, request, answered);
+      const call = callWithin(answerMs, start, (error, response) => {
         if (error) reject(etcdFailure(server, error, answerMs, this.#access.isManaged));
         else resolve(response!);
       });
