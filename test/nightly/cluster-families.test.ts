@@ -15,7 +15,8 @@ const BOTH = (n: number) => [`10.79.0.${n}/24`, `fd79::${n}/64`];
 
 async function start(n: number, addresses: readonly string[], args: readonly string[] = [], mtuBytes = 1500): Promise<Daemon> {
   const host = await lab.host(`h${n}`);
-  await lab.wire([host, "up0", ...addresses], [link, `port${n}`]);
+  // The world's MTU isn't used, because a port that is narrower than its host drops long packets without notice.
+  await lab.wire([host, "up0", ...addresses], [link, `port${n}`], 1500);
   await host.ip(`link set up0 mtu ${mtuBytes}`);
   await link.ip(`link set port${n} master br0`);
   return await Daemon.start(lab, host, { nodeName: `h${n}`, args });
