@@ -29,7 +29,7 @@ const FREE_FOR_EACH = 8;
  * for each name.
  */
 const KEPT = 7 / 8;
-/** The fraction of its addresses that counts as the latest. */
+/** The fraction of its addresses, and of its names, that counts as the latest. */
 const LATEST = 1 / 32;
 
 const portsOf = ({ state }: SharesContext, sandbox: Id): Id[] => state.endpointsOfSandbox(sandbox).map(({ id }) => id);
@@ -46,6 +46,18 @@ export function excess(context: SharesContext, { id, name }: SandboxRecord, want
   throw new OverShare(`sandbox ${name} can open at most ${share} addresses by name, but one name has ${wanted}: allow its subnet instead`);
 }
 
+/**
+ * Leaves out the addresses to which a program may be about to connect, but at most half. Names count too, because one answer with hundreds
+ * of addresses would otherwise displace the lookups just before it. `all`: the least recently looked up first.
+ */
+export function withoutLatest<T extends Pick<LookedUp, "name">>(all: readonly T[]): T[] {
+  const wantedNames = new Set(all.map(({ name }) => name)).size * LATEST;
+  const names = new Set<string>();
+  let count = 0;
+  while (count < all.length * LATEST || (names.size < wantedNames && count < all.length / 2)) names.add(all[all.length - ++count]!.name);
+  return all.slice(0, all.length - count);
+}
+
 /** What the sandbox can give up to free so many rules. */
 export async function oldest(context: SharesContext, sandbox: Id, rules: number): Promise<{ over: OpenAddress[]; isEnough: boolean }> {
   const ports = portsOf(context, sandbox);
@@ -55,7 +67,7 @@ export async function oldest(context: SharesContext, sandbox: Id, rules: number)
   const over: OpenAddress[] = [];
   let freed = 0;
   const all = context.openNames.of(sandbox);
-  for (const one of all.slice(0, -Math.ceil(all.length * LATEST))) {
+  for (const one of withoutLatest(all)) {
     if (freed >= rules) break;
     if (one.isLocal || ports.some((port) => remotes.get(port)?.has(one.address))) continue;
     over.push(one);
