@@ -1,8 +1,9 @@
 // Services that sleep, on the real kernel: who wakes them, what their clients get, and what survives the daemon.
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { flowsPath, waitingPath } from "../../src/config/defaults.ts";
+import { VIP_MAC } from "../../src/datapath/declarations.ts";
 import { eventually } from "../support/daemon.ts";
 import type { Host } from "../support/hosts.ts";
 import { askBriefly, dual, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, useRoutedHost } from "../support/routed-host.ts";
@@ -141,17 +142,23 @@ it("is woken by relayed IPv6 clients only if they are the host's own, or in --wa
 
 it("keeps sleeping while the daemon is killed, and the next one finishes waking it", async () => {
   const { daemon } = world;
-  const reader = await wiki();
+  const held = join(daemon.stateDir, "held");
+  const reader = await wiki("-e", `HELD=${held}`);
+  // Nothing answers ARP while the daemon is dead, and the kernel would give up on the TCP clients after 3 s.
+  await reader.ip(`neighbor replace ${VIP4} lladdr ${VIP_MAC} dev eth0 nud permanent`);
   await asleep();
   await daemon.kill9();
   await daemon.start();
   expect(await states()).toEqual(["asleep"]);
+  // The member can't finish waking before the second crash.
+  writeFileSync(held, "");
   // One datagram, so that it is waiting when the member wakes. Its sender doesn't repeat it.
   const datagram = call(reader, VIP6, "udp");
   await eventually("it wakes", () => daemon.log.includes("a member of a service wakes"));
   const answers = call(reader, VIP4, "tcp", 20);
   await daemon.kill9();
   await daemon.start();
+  rmSync(held);
   expect([await answers, await datagram]).toEqual([answersLike(await answers, 20), answersLike(await answers, 1)]);
   await eventually("no datagram is saved", () => !existsSync(waitingPath(flowsPath(daemon.socket))));
   expect((await daemon.must("logs", member)).match(/listening/g)).toHaveLength(2);

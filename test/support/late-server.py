@@ -1,10 +1,13 @@
 # A server that takes a while to start, as real ones do: late-server.py SECONDS. It echoes over TCP and UDP at port 5000, and its answers
-# start with its process id, its variable WORD and its folder. It ends at once if the file in its variable BROKEN exists.
+# start with its process id, its variable WORD and its folder. It ends at once if the file in its variable BROKEN exists, and doesn't
+# listen while the one in HELD does.
 import os, socket, socketserver, sys, threading, time
 
 if os.path.exists(os.environ.get("BROKEN", "")):
     sys.exit("broken")
 time.sleep(float(sys.argv[1]))
+while os.path.exists(os.environ.get("HELD", "")):
+    time.sleep(0.05)
 own = f"{os.getpid()} {os.environ.get('WORD')} {os.getcwd()} ".encode()
 
 
