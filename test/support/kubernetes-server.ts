@@ -7,12 +7,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { etcdServer } from "../../scripts/etcd-server.mjs";
 import { kubernetesPrograms, NODE_PROGRAMS } from "../../scripts/kubernetes-node.mjs";
+import { durationMs } from "../../src/cli/values.ts";
 import { type Certificate, TestAuthority } from "./certificates.ts";
 import { eventually } from "./daemon.ts";
 import { type EtcdPlace, EtcdServer, freePorts } from "./etcd.ts";
 import { must } from "./hosts.ts";
 
 const READY_MS = 120_000;
+/** The time limit of kubectl, in addition to its own `--timeout`. */
+const KUBECTL_MS = 30_000;
 const LOOPBACK: EtcdPlace = { address: "127.0.0.1", argv: (program) => program };
 
 /** The ranges of ClusterIPs. */
@@ -143,9 +146,11 @@ export class KubernetesServer {
     rmSync(this.folder, { recursive: true, force: true });
   }
 
-  /** Runs kubectl as the administrator, and returns what it prints. */
+  /** Runs kubectl as the administrator, and returns what it prints. It may wait as long as its `--timeout=DURATION` says. */
   async kubectl(...args: readonly string[]): Promise<string> {
-    return (await must(this.#place.argv(["kubectl", `--kubeconfig=${this.admin}`, ...args]))).trim();
+    const own = args.find((one) => one.startsWith("--timeout="))?.split("=")[1];
+    const timeoutMs = KUBECTL_MS + (own === undefined ? 0 : durationMs(own));
+    return (await must(this.#place.argv(["kubectl", `--kubeconfig=${this.admin}`, ...args]), { timeoutMs })).trim();
   }
 
   /** Creates or updates objects. */
