@@ -22,6 +22,7 @@ export const DEEP_SIZES = {
   WEFT_ROTATION_S: "60", // seconds of changing keys under load (5)
   WEFT_KILLS: "20", // daemons killed under load (1 to 4)
   WEFT_DATAGRAMS: "10000000", // datagrams whose order is checked (200,000)
+  WEFT_CHANGES: "10000", // changes that forbid a connection (1,000; 10 in the gate)
 };
 
 /** @type {readonly { name: string, files: RegExp, env?: Record<string, string>, node?: number }[]} */
