@@ -1,6 +1,7 @@
-// `--ip dhcp` against dnsmasq.
+// `--ip dhcp` against dnsmasq. The tests mostly wait for leases, so the three labs run at the same time. Each test takes `expect` from its
+// context, because the global `expect.poll` can't tell which test is calling.
 import { fileURLToPath } from "node:url";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { DhcpServer, hostOnLan, LAN } from "../support/lan.ts";
@@ -8,7 +9,7 @@ import { DhcpServer, hostOnLan, LAN } from "../support/lan.ts";
 const VLAN_PEER = fileURLToPath(new URL("../support/vlan-peer.py", import.meta.url));
 const SOON = { timeout: 30_000, interval: 200 };
 
-describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
+describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
   const lab = new Lab();
   let router: Host;
   let daemon: Daemon;
@@ -30,7 +31,7 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
   afterEach(() => daemon?.law());
   afterAll(() => lab.dispose());
 
-  test("the server chooses the address, and knows the name", async () => {
+  test.sequential("the server chooses the address, and knows the name", async ({ expect }) => {
     const address = server.leases()["my-web"]!;
     expect(await addressesIn("my_web")).toEqual([`${address}/24`]);
     expect(await router.must(["dig", "+short", "@127.0.0.1", "my-web"])).toBe(`${address}\n`);
@@ -39,7 +40,7 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     expect((await daemon.cli(["sandbox", "create", "--network", "lan", "--ip", address, "twin"])).stderr).toContain("already in use");
   });
 
-  test("the lease is renewed, also by the next daemon", async () => {
+  test.sequential("the lease is renewed, also by the next daemon", async ({ expect }) => {
     const address = server.leases()["my-web"]!;
     await expect.poll(() => server.count("ACK", address), SOON).toBeGreaterThan(1);
     await daemon.kill9();
@@ -49,7 +50,7 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     expect([server.count("OFFER", address), await addressesIn("my_web")]).toEqual([1, [`${address}/24`]]);
   });
 
-  test("the sandbox and its name get another address if the server refuses the old one", async () => {
+  test.sequential("the sandbox and its name get another address if the server refuses the old one", async ({ expect }) => {
     const before = server.leases()["my-web"]!;
     await server.start("10.70.0.130,10.70.0.130", 6);
     await expect.poll(() => addressesIn("my_web"), SOON).toEqual(["10.70.0.130/24"]);
@@ -59,21 +60,21 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     await daemon.must("sandbox", "create", "--network", "lan", "--ip", before, "heir");
   });
 
-  test("without a free address, nothing is created", async () => {
+  test.sequential("without a free address, nothing is created", async ({ expect }) => {
     const before = await daemon.state();
     const { stderr } = await daemon.cli(["sandbox", "create", "--network", "lan", "--ip", "dhcp", "late"]);
     expect(stderr).toMatch(/no DHCP server on eth0 has given late an address/);
     expect(await daemon.state()).toBe(before);
   });
 
-  test("the address is given back when the sandbox leaves the network", async () => {
+  test.sequential("the address is given back when the sandbox leaves the network", async ({ expect }) => {
     await daemon.must("network", "disconnect", "lan", "my_web");
     await expect.poll(() => server.leases(), SOON).toEqual({});
     await daemon.must("network", "connect", "--ip", "dhcp", "lan", "my_web");
     expect(await router.reaches("10.70.0.130")).toBe(true);
   });
 
-  test("weft.dhcp needs no subnet, and serves many sandboxes of a VLAN at once", async () => {
+  test.sequential("weft.dhcp needs no subnet, and serves many sandboxes of a VLAN at once", async ({ expect }) => {
     await lab.background(router, ["/usr/bin/python3", VLAN_PEER, "lan0", "v100=100"]).until(/ready/);
     await router.ip("address add 10.71.0.1/24 dev v100\nlink set v100 up");
     await server.start("10.71.0.100,10.71.0.200");
@@ -90,7 +91,7 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     await expect.poll(() => Object.keys(server.leases()).filter((name) => name.startsWith("desk")), SOON).toEqual([]);
   });
 
-  test("addresses of the host and of a neighbour are declined", async () => {
+  test.sequential("addresses of the host and of a neighbour are declined", async ({ expect }) => {
     await router.ip("address add 10.70.0.10/24 dev lan0");
     await server.start("10.70.0.9,10.70.0.10");
     expect((await daemon.cli(["sandbox", "create", "--network", "lan", "--ip", "dhcp", "taker"])).stderr).toContain(
@@ -99,7 +100,9 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     expect([server.count("DECLINE", "10.70.0.9"), server.count("DECLINE", "10.70.0.10")]).not.toContain(0);
   });
 
-  test("a /32 reaches its router, and classless routes follow the server, except into the sandbox's other networks", async () => {
+  test.sequential("a /32 reaches its router, and classless routes follow the server, except into the sandbox's other networks", async ({
+    expect,
+  }) => {
     const start = (...options: string[]): Promise<void> =>
       server.start("10.70.0.140,10.70.0.140", 6, "1h", ["1,255.255.255.255", ...options]);
     await start("3", "121,0.0.0.0/0,10.70.0.1,10.72.0.0/16,10.70.0.10,10.73.0.0/25,10.70.0.10");
@@ -114,13 +117,13 @@ describe.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     await expect.poll(routes, SOON).toEqual(["10.74.0.0/16 via 10.70.0.1", "default via 10.70.0.10"]);
   });
 
-  test("other networks refuse it", async () => {
+  test.sequential("other networks refuse it", async ({ expect }) => {
     await daemon.must("network", "create", "shop");
     expect((await daemon.cli(["sandbox", "create", "--network", "shop", "--ip", "dhcp", "x"])).stderr).toMatch(/shop has no DHCP server/);
   });
 });
 
-test("a sandbox keeps its address while the server is down, with a warning once the lease has ended", async () => {
+test.concurrent("a sandbox keeps its address while the server is down, with a warning once the lease has ended", async ({ expect }) => {
   const lab = new Lab();
   try {
     const { host, router } = await hostOnLan(lab);
@@ -132,10 +135,12 @@ test("a sandbox keeps its address while the server is down, with a warning once 
     await daemon.must("sandbox", "create", "--network", "lan", "--ip", "dhcp", "nas");
     await server.stop();
     const warning = "nas still uses 10.70.0.100 on network lan, although its lease has ended";
-    await expect.poll(() => daemon.must("status"), { timeout: 180_000, interval: 1000 }).toContain(warning);
+    const warnings = async (): Promise<string> => (await daemon.api.call("node", "Status", {})).warnings.join("\n");
+    await expect.poll(warnings, { timeout: 180_000, interval: 200 }).toContain(warning);
+    expect(await daemon.must("status")).toContain(warning);
     expect(await router.reaches("10.70.0.100")).toBe(true);
     await server.start("10.70.0.100,10.70.0.100");
-    await expect.poll(() => daemon.must("status"), SOON).not.toContain(warning);
+    await expect.poll(warnings, SOON).not.toContain(warning);
   } finally {
     await lab.dispose();
   }
