@@ -41,6 +41,8 @@ interface Waiting {
 export class WaitingClients {
   readonly #options: CallsOptions;
   readonly #waiting = new Map<string, Waiting>();
+  /** The services that this host couldn't wake. Other warnings stay: a member that didn't listen in time also counts as serving. */
+  readonly #warned = new Set<string>();
   readonly #ending = new AbortController();
 
   constructor(options: CallsOptions) {
@@ -75,13 +77,17 @@ export class WaitingClients {
     try {
       while (clock.monotonicMs() < waiting.untilMs && !signal.aborted) {
         const target = controller.target(id);
-        if (target === "serves") return controller.warn(id, null);
+        if (target === "serves") {
+          if (this.#warned.delete(id)) controller.warn(id, null);
+          return;
+        }
         const what = `${target?.sandbox} ${waiting.ports.size}`;
         if (target !== null && (what !== asked.what || clock.monotonicMs() - asked.atMs >= AGAIN_MS)) {
           asked = { what, atMs: clock.monotonicMs() };
-          await controller
-            .wakeTargeted(target, { by: waiting.by, ports: [...waiting.ports] })
-            .catch(({ message }: Error) => controller.warn(id, `service ${name} couldn't be woken: ${message}`));
+          await controller.wakeTargeted(target, { by: waiting.by, ports: [...waiting.ports] }).catch(({ message }: Error) => {
+            this.#warned.add(id);
+            controller.warn(id, `service ${name} couldn't be woken: ${message}`);
+          });
         }
         await pause(systemTimers, LOOK_MS, signal);
       }
