@@ -1,5 +1,5 @@
 // Containers that sleep, with a real Docker and Compose.
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
@@ -7,10 +7,12 @@ import { composeProgram } from "../support/compose.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 
 const EXAMPLE = readFileSync(join(ROOT, "examples/sleep.yml"), "utf8");
-/** It listens only after some seconds, as real servers do. There is no registry for the example's image. */
+const WHILE_HELD = "while [ -e /wiki/held ]; do /bin/busybox sleep 1; done";
+/** It listens only after some seconds, as real servers do, and not while it is held. There is no registry for the example's image. */
 const SERVER = `image: weft-oracle:busybox
     container_name: app
-    command: /bin/busybox sh -c "echo starting; /bin/busybox sleep 5; exec /bin/busybox httpd -f -h /etc"
+    command: /bin/busybox sh -c "echo starting; /bin/busybox sleep 5; ${WHILE_HELD}; exec /bin/busybox httpd -f -h /etc"
+    volumes: [".:/wiki:ro"]
     stop_signal: SIGKILL`;
 const SOON = { timeout: 30_000, interval: 200 };
 
@@ -82,12 +84,15 @@ it("pauses it, and lets it continue for a client", async () => {
 
 it("says where to look if it doesn't listen in time", async () => {
   await asleep();
+  const held = join(host.disk, "wiki/held");
+  writeFileSync(held, "");
   await host.weft("service", "update", "--wake-timeout", "1s", "wiki");
   expect(await visit()).not.toMatch(HOST_NAME);
   const advice = async (): Promise<string> => /didn't listen at 80\/tcp.*`docker (.*)` shows/.exec(await host.weft("status"))?.[1] ?? "";
   await expect.poll(advice, SOON).toBe("logs app");
   expect(await host.docker(...(await advice()).split(" "))).toContain("starting");
   await host.weft("service", "update", "--wake-timeout", "30s", "wiki");
+  rmSync(held);
   await expect.poll(visit, SOON).toMatch(HOST_NAME);
 });
 

@@ -3,12 +3,12 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { EDITION } from "../support/partners.ts";
-import { type PodmanHost, type PodmanHosts, podmanHosts } from "../support/podman-hosts.ts";
+import { type PodmanHost, type PodmanHosts, podmanHosts, ROOTFS } from "../support/podman-hosts.ts";
 import { list, WEFT } from "../support/podman-steps.ts";
 
 const edition = EDITION ?? "debian12";
-/** It listens only after some seconds, as real servers do. */
-const SERVER = ["sh", "-c", "echo starting; sleep 2; exec httpd -f -h /etc"];
+/** It listens only after some seconds, as real servers do, and not while /held exists. */
+const SERVER = ["sh", "-c", "echo starting; sleep 2; while [ -e /held ]; do sleep 1; done; exec httpd -f -h /etc"];
 const SOON = { timeout: 30_000, interval: 200 };
 
 let world: PodmanHosts;
@@ -83,12 +83,14 @@ it("pauses it, and lets it continue for a client", async () => {
 
 it("says where to look if it doesn't listen in time", async () => {
   await asleep();
+  await host.write(`${ROOTFS}/held`, "");
   await host.weft("service", "update", "--wake-timeout", "1s", "wiki");
   expect(await visit()).not.toBe("app");
   const advice = async (): Promise<string> => /didn't listen at 80\/tcp.*`podman (.*)` shows/.exec(await host.weft("status"))?.[1] ?? "";
   await expect.poll(advice, SOON).toBe("logs app");
   expect(await host.podman(...(await advice()).split(" "))).toContain("starting");
   await host.weft("service", "update", "--wake-timeout", "30s", "wiki");
+  await host.shell(`rm ${ROOTFS}/held`);
   await expect.poll(visit, SOON).toBe("app");
 });
 

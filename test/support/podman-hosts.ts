@@ -32,7 +32,7 @@ runroot = "/run/runroot"
 `;
 
 /** Every container has this root, which only contains busybox. */
-const ROOTFS = "/run/rootfs";
+export const ROOTFS = "/run/rootfs";
 const TOOLS = ["sh", "sleep", "ping", "wget", "httpd", "cat", "nslookup", "ip"];
 
 export class PodmanHost {
