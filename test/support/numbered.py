@@ -1,11 +1,13 @@
 """Sends numbered datagrams at a steady rate, or counts those that arrive.
 
-  numbered.py receive PORT               until the last one: `received N lost N doubled N`
-  numbered.py send ADDRESS PORT SECONDS  2000 a second; `sent N`
+  numbered.py receive PORT               `receiving` at the first one, and at the last one `received N lost N doubled N`
+  numbered.py send ADDRESS PORT SECONDS  2000 a second, and after SIGUSR1 only 2000 more; `sent N`
 
 The rate is low enough for every queue on the path, so missing datagrams were lost by the network under test.
 """
 
+import math
+import signal
 import socket
 import struct
 import sys
@@ -27,8 +29,12 @@ def receive(port):
         if number & LAST:
             total = number & ~LAST
             break
+        if not seen:
+            print("receiving", flush=True)
         doubled += number in seen
         seen.add(number)
+    if missing := sorted(set(range(total)) - seen):
+        print(f"the lost ones are between {missing[0]} and {missing[-1]}", file=sys.stderr, flush=True)
     print(f"received {len(seen)} lost {total - len(seen)} doubled {doubled}", flush=True)
 
 
@@ -38,7 +44,14 @@ def send(address, port, seconds):
     body = bytes(600)
     began = time.monotonic()
     number = 0
-    while time.monotonic() - began < float(seconds):
+    limit = math.inf
+
+    def finish(*_):
+        nonlocal limit
+        limit = number + RATE
+
+    signal.signal(signal.SIGUSR1, finish)
+    while number < limit and time.monotonic() - began < float(seconds):
         due = int((time.monotonic() - began) * RATE)
         # After a pause, resend the missing datagrams in small bursts, each shorter than a TAP's queue.
         for _ in range(min(due - number, 50)):
