@@ -21,29 +21,32 @@ beforeAll(async () => {
 });
 afterAll(() => browser?.close());
 
+/** The page must have axe. Details of the checks that pass would take longer than the checks. */
 async function violationsOf(page: Page): Promise<string[]> {
-  const { violations } = (await page.evaluate(`${axe.source}; axe.run()`)) as axe.AxeResults;
+  const violations = (await page.evaluate('axe.run({ resultTypes: ["violations"] }).then((all) => all.violations)')) as axe.Result[];
   return violations.flatMap(({ id, nodes }) => nodes.map(({ html, failureSummary }) => `${id}: ${html} ${failureSummary}`));
 }
 
 describe.each(Object.entries(SCENES))("a map of %s", (_, scene) => {
+  // Opening a page and loading axe take most of the time. So a page opens in the first colour scheme, and changes to the second.
   it.each([
-    { width: 1280, height: 800, colorScheme: "light" as const },
-    { width: 1280, height: 800, colorScheme: "dark" as const },
-    { width: 700, height: 900, colorScheme: "light" as const },
-    { width: 360, height: 740, colorScheme: "light" as const },
-    { width: 360, height: 740, colorScheme: "dark" as const },
-  ])("has no defect that axe finds, and as large as the screen, at $width px in $colorScheme", async (screen) => {
+    { width: 1280, height: 800, schemes: ["light", "dark"] as const },
+    { width: 700, height: 900, schemes: ["light"] as const },
+    { width: 360, height: 740, schemes: ["dark", "light"] as const },
+  ])("has no defect that axe finds, and is as large as the screen, at $width px in $schemes", async ({ width, height, schemes }) => {
     const server = await serveScene(scene);
-    const page = await openMap(browser, server.url, screen, errors);
-    expect(await violationsOf(page)).toEqual([]);
-    const { scrollWidth, scrollHeight } = (await page.evaluate(
-      "(({ scrollWidth, scrollHeight }) => ({ scrollWidth, scrollHeight }))(document.documentElement)",
-    )) as { scrollWidth: number; scrollHeight: number };
-    expect([scrollWidth, scrollHeight]).toEqual([screen.width, screen.height]);
-    const search = (await page.getByRole("combobox").boundingBox())!;
-    expect(search.x + search.width).toBeLessThanOrEqual(screen.width);
-    expect(errors).toEqual([]);
+    const page = await openMap(browser, server.url, { width, height, colorScheme: schemes[0] }, errors);
+    await page.evaluate(axe.source);
+    for (const colorScheme of schemes) {
+      await page.emulateMedia({ colorScheme });
+      expect(await page.evaluate("matchMedia('(prefers-color-scheme: dark)').matches")).toBe(colorScheme === "dark");
+      expect(await violationsOf(page), colorScheme).toEqual([]);
+      const size = await page.evaluate("[document.documentElement.scrollWidth, document.documentElement.scrollHeight]");
+      expect(size, colorScheme).toEqual([width, height]);
+      const search = (await page.getByRole("combobox").boundingBox())!;
+      expect(search.x + search.width, colorScheme).toBeLessThanOrEqual(width);
+      expect(errors, colorScheme).toEqual([]);
+    }
     await page.close();
     await server.close();
   });
