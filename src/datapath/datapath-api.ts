@@ -138,7 +138,7 @@ export interface VtepEntry {
 
 /** A member of a VIP, with what the engine counts for it. */
 export interface BackendEntry extends BackendDeclaration {
-  /** Whether it gets new flows, according to the declaration, or still did in the engine when `open` was read. */
+  /** Whether it gets new flows, if only as a spare, according to the declaration, or still did in the engine when `open` was read. */
   readonly takesNew: boolean;
   /** Flows that haven't ended. */
   readonly open: number;

@@ -4,6 +4,7 @@ import {
   BACKEND_FLOWS,
   BACKEND_FROM_BYTES,
   BACKEND_FROM_PACKETS,
+  BACKEND_IS_SPARE,
   BACKEND_LENGTH,
   BACKEND_OPEN,
   BACKEND_TO_BYTES,
@@ -117,9 +118,10 @@ export async function dumpBackends({ firstShard, rows, desired, knownFlows }: Da
     if (at === 0 || at >= entries.byteLength) return []; // it was declared in the meantime
     const count = (field: number): bigint => entries.getBigUint64(at + field, true);
     const both = (field: number, counter: number): bigint => count(field) + byKernel[i * KERNEL_COUNTERS + counter]!;
+    const isSpare = backend.isSpare === true || entries.getUint8(at + BACKEND_IS_SPARE) !== 0;
     return [
       {
-        takesNew: backend.weight > 0 || entries.getUint16(at + BACKEND_WEIGHT, true) > 0,
+        takesNew: isSpare || backend.weight > 0 || entries.getUint16(at + BACKEND_WEIGHT, true) > 0,
         open: entries.getUint32(at + BACKEND_OPEN, true),
         flows: count(BACKEND_FLOWS),
         toPackets: both(BACKEND_TO_PACKETS, 0),

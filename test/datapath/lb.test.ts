@@ -4,9 +4,9 @@
 //   client 10.0.0.1 (port 1)    VIP 10.0.0.100, fd00::100    members 10.0.0.2 to .4 (ports 2 to 4)    gateway (port 9)
 import { describe, expect, it } from "vitest";
 import { VIP_MAC } from "../../src/datapath/declarations.ts";
-import { BACKEND_LENGTH, BACKEND_OPEN, FLOW_RECORD_LENGTH, VIP_FLAG_AFFINITY } from "../../wasm/shared/abi.ts";
+import { BACKEND_LENGTH, BACKEND_OPEN, FLOW_RECORD_LENGTH, VIP_FLAG_AFFINITY, WEIGHT_OF_SPARE } from "../../wasm/shared/abi.ts";
 import { ARGUMENTS, BACKENDS, FLOW_LOG } from "../../wasm/shared/layout.ts";
-import { FLOW_DATAGRAM_S, FLOW_TCP_S } from "../../wasm/shared/limits.ts";
+import { FLOW_DATAGRAM_S, FLOW_TCP_S, MEMBER_SILENT_FLOWS } from "../../wasm/shared/limits.ts";
 import {
   ACK,
   arp,
@@ -374,6 +374,58 @@ describe.each(BUILDS)("lb (%s)", (build) => {
       expect(MEMBERS.map((one) => open(engine, backendOf(family, one)))).toEqual([0, 0, 0]);
       expect(engine.drops()).toEqual({ "vip-refused": 2 });
       expect(engine.lawDifference()).toBe(0);
+    });
+
+    it("gives spares only the connections that all others refuse", () => {
+      const engine = network(build);
+      const weigh = (one: number, weight: number): void =>
+        engine.backend(backendOf(family, one), family, addressOf(family, one), mac(one), weight);
+      /** The members that get the client's SYN, if each refuses it. */
+      const tried = (source: number): number[] => {
+        const reset = tcp({ source: 80, destination: source, flags: RST | ACK, acknowledgment: 8 });
+        const got: number[] = [];
+        for (let port = member(engine, family, tcp({ source, destination: 80, flags: SYN, sequence: 7 })); port !== 1; ) {
+          got.push(port);
+          port = engine.run([{ port, frame: ethernet({ source: mac(port), destination: mac(1) }, packet(family, port, 1, reset)) }])[0]!
+            .port;
+        }
+        return got;
+      };
+      const orders = (first: number): Set<string> => new Set(Array.from({ length: 20 }, (_, n) => tried(first + n).join()));
+      for (const one of [3, 4]) weigh(one, WEIGHT_OF_SPARE);
+      expect(orders(40000)).toEqual(new Set(["2,3,4", "2,4,3"]));
+      weigh(3, 1);
+      expect(orders(41000)).toEqual(new Set(["2,3,4", "3,2,4"]));
+      weigh(3, 0);
+      expect(orders(42000)).toEqual(new Set(["2,4"]));
+      weigh(4, 0);
+      expect(orders(43000)).toEqual(new Set(["2"]));
+      expect(engine.lawDifference()).toBe(0);
+    });
+
+    it("leaves a SYN with a spare until that is silent, and then passes over it", () => {
+      const engine = network(build);
+      for (const one of [3, 4]) engine.backend(backendOf(family, one), family, addressOf(family, one), mac(one), WEIGHT_OF_SPARE);
+      const syn = tcp({ source: 40000, destination: 80, flags: SYN, sequence: 7 });
+      const reset = packet(family, 2, 1, tcp({ source: 80, destination: 40000, flags: RST | ACK, acknowledgment: 8 }));
+      const spares = Array.from({ length: MEMBER_SILENT_FLOWS + 1 }, (_, second) => {
+        engine.exports.tick(1000 * (second + 1));
+        expect(member(engine, family, syn)).toBe(2);
+        const { port } = engine.run([{ port: 2, frame: ethernet({ source: mac(2), destination: mac(1) }, reset) }])[0]!;
+        expect(member(engine, family, syn)).toBe(port);
+        return port;
+      });
+      expect(new Set(spares.slice(0, -1)).size).toBe(1);
+      expect(new Set(spares)).toEqual(new Set([3, 4]));
+    });
+
+    it("moves datagrams that have no answer away from a member that becomes a spare", () => {
+      const engine = network(build, [3]);
+      const log = udp({ source: 40000, destination: 514 }, pattern(20));
+      expect(member(engine, family, log)).toBe(3);
+      engine.backend(backendOf(family, 2), family, addressOf(family, 2), mac(2));
+      engine.backend(backendOf(family, 3), family, addressOf(family, 3), mac(3), WEIGHT_OF_SPARE);
+      expect(member(engine, family, log)).toBe(2);
     });
 
     it("tells a client of a refusal that belongs to another SYN, or to a connection", () => {

@@ -1,7 +1,7 @@
 // Calls for load balancing: they write VIPs and their members, save and restore flows, and report who waits for a member.
 //
 import {
-  BACKEND_IN_VIP_DOMAIN, BACKEND_ON_HOST, DONE, FLOW_RECORD_LENGTH, REFUSED_RANGE, REFUSED_TAKEN, REFUSED_UNKNOWN,
+  BACKEND_IN_VIP_DOMAIN, BACKEND_ON_HOST, DONE, FLOW_RECORD_LENGTH, REFUSED_RANGE, REFUSED_TAKEN, REFUSED_UNKNOWN, WEIGHT_OF_SPARE,
 } from "../shared/abi";
 import { ARGUMENTS, ARGUMENTS_LENGTH } from "../shared/layout";
 import { BACKEND_MAX, SLOTS_PER_CALL, VIP_MAX } from "../shared/limits";
@@ -48,9 +48,9 @@ export function forgetVips(domain: u32): void {
   }
 }
 
-/** `place`: the member's bridge domain, or BACKEND_*. */
+/** `weight`: up to 65535, or WEIGHT_OF_SPARE. `place`: the member's bridge domain, or BACKEND_*. */
 export function backendSet(backend: u32, vip: u32, macHigh: u32, macLow: u32, weight: u32, place: u32): u32 {
-  if (backend == 0 || backend >= <u32>BACKEND_MAX || weight > 0xffff || macHigh > 0xffff) return REFUSED_RANGE;
+  if (backend == 0 || backend >= <u32>BACKEND_MAX || weight > <u32>WEIGHT_OF_SPARE || macHigh > 0xffff) return REFUSED_RANGE;
   if (!vips.isSet(vip)) return REFUSED_UNKNOWN;
   const crosses = place != <u32>BACKEND_IN_VIP_DOMAIN && place != <u32>BACKEND_ON_HOST;
   if (crosses && !domains.isSet(place)) return REFUSED_UNKNOWN;

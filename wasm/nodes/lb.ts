@@ -124,7 +124,7 @@ function toVip(packet: Packet, ip: usize, vip: u32): bool {
     const isNew = flow === null || flows.hasEnded(flow);
     const backend = choose(packet, vip, host, flow === null || isNew ? 0 : flow.backend);
     if (backend == 0) return false;
-    if (flow !== null && !isNew && backends.at(flow.backend).weight != 0) backends.missed(flow.backend);
+    if (flow !== null && !isNew && isTcp && backends.takesConnections(flow.backend)) backends.missed(flow.backend);
     if (flow === null || isNew || <u32>flow.backend != backend) {
       if ((flow !== null && !takeBackFlow(flow)) || !takeBackDirect(backend, low, high, ports, packet.protocol)) {
         drop(packet, DROP_VIP_PORT_IN_USE);

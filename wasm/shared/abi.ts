@@ -1,7 +1,7 @@
 // Layouts and numbers that engine and host share. They travel in captures, traces and metrics, so the lists are APPEND ONLY.
 
 /** Raised whenever a layout or a call changes. The host refuses a module with another number. */
-export const ABI_VERSION = 21;
+export const ABI_VERSION = 22;
 
 // ── Returns of calls that set something ──────────────────────────────────────────────────────────────────────────────
 export const DONE = 0;
@@ -327,6 +327,9 @@ export const BACKEND_TO_PACKETS = 56;
 export const BACKEND_TO_BYTES = 64;
 export const BACKEND_FROM_PACKETS = 72;
 export const BACKEND_FROM_BYTES = 80;
+export const BACKEND_IS_SPARE = 92; // u8
+/** In place of a weight: the backend has weight 0, but gets the TCP connections that all backends with a weight have refused. */
+export const WEIGHT_OF_SPARE = 0x10000;
 
 /** The member is in the VIP's domain. */
 export const BACKEND_IN_VIP_DOMAIN = 0;

@@ -177,7 +177,8 @@ export function mayMove(flow: Flow, tcpFlags: u32): bool {
   if (isTcp && (tcpFlags & (tcp.SYN | tcp.ACK)) != tcp.SYN) return false;
   if (hasEnded(flow)) return true;
   if (<u32>flow.state & ANSWERED) return false;
-  return backends.at(flow.backend).weight == 0 || (isTcp && clock.quarters() - flow.seen >= <u32>FLOW_SILENT_MS / 250);
+  if (!isTcp) return backends.at(flow.backend).weight == 0;
+  return !backends.takesConnections(flow.backend) || clock.quarters() - flow.seen >= <u32>FLOW_SILENT_MS / 250;
 }
 
 /**

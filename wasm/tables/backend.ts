@@ -4,10 +4,10 @@
 //   ┌────────────────┬─────┬─────┬────────┬──────┬──────────┬──────┬───────┬────────┬─────────┬──────┐
 //   │ address        │ MAC │ vip │ weight │ next │ previous │ used │ place │ silent │ entries │ open │
 //   └────────────────┴─────┴─────┴────────┴──────┴──────────┴──────┴───────┴────────┴─────────┴──────┘
-//   48                                      88         92
-//   ┌───────────────────────────────────────┬──────────┐
-//   │ flows; packets, bytes to and from it  │ silentAt │ 128
-//   └───────────────────────────────────────┴──────────┘
+//   48                                      88         92        93
+//   ┌───────────────────────────────────────┬──────────┬─────────┐
+//   │ flows; packets, bytes to and from it  │ silentAt │ isSpare │ 128
+//   └───────────────────────────────────────┴──────────┴─────────┘
 //
 // Choice: rendezvous hashing. Each member draws a number from the flow's hash and its own address, and the highest one gets the flow. So a
 // member that leaves loses its own flows only, and one that comes takes its share from all others. The result depends on nothing else, so
@@ -16,7 +16,8 @@
 //
 // With weights, the draw u of a member with weight w counts as ln(u) / w, which gives each member its exact share.
 //
-// A member with weight 0 keeps its flows and gets no new ones: it is leaving, or unhealthy.
+// A member with weight 0 keeps its flows and gets no new ones: it is leaving, or unhealthy. Or it is a spare, which serves but isn't
+// preferred. Spares get equal shares of the TCP connections that all others refuse: the control plane learns of a program's end later.
 //
 // A member that hasn't answered several TCP clients in a row is left out for some seconds, if there are others. Its host may have died or
 // be cut off, which the control plane finds out later.
@@ -26,8 +27,8 @@
 // and the overlay needs no address for each member. A change of members is known first on their own host.
 //
 import {
-  BACKEND_ADDRESS, BACKEND_FLOWS, BACKEND_FROM_BYTES, BACKEND_IN_VIP_DOMAIN, BACKEND_LENGTH, BACKEND_MAC, BACKEND_ON_HOST, BACKEND_OPEN,
-  BACKEND_PLACE, BACKEND_VIP, BACKEND_WEIGHT,
+  BACKEND_ADDRESS, BACKEND_FLOWS, BACKEND_FROM_BYTES, BACKEND_IN_VIP_DOMAIN, BACKEND_IS_SPARE, BACKEND_LENGTH, BACKEND_MAC, BACKEND_ON_HOST,
+  BACKEND_OPEN, BACKEND_PLACE, BACKEND_VIP, BACKEND_WEIGHT, WEIGHT_OF_SPARE,
 } from "../shared/abi";
 import { BACKENDS, BACKENDS_LENGTH, SERVING, SERVING_LENGTH } from "../shared/layout";
 import { BACKEND_MAX, MEMBER_SILENT_FLOWS, MEMBER_SILENT_S } from "../shared/limits";
@@ -55,9 +56,10 @@ import * as vips from "./vip";
   fromPackets: u64;
   fromBytes: u64;
   silentAt: u32; // quarter of a second in which the last of them gave up
+  isSpare: u8;
 }
 
-if (offsetof<Backend>() != 92) ERROR("Backend's fields must end at 92 bytes");
+if (offsetof<Backend>() != 93) ERROR("Backend's fields must end at 93 bytes");
 if (offsetof<Backend>("addressLow") != BACKEND_ADDRESS) ERROR("addressLow is not at BACKEND_ADDRESS");
 if (offsetof<Backend>("mac") != BACKEND_MAC) ERROR("mac is not at BACKEND_MAC");
 if (offsetof<Backend>("vip") != BACKEND_VIP) ERROR("vip is not at BACKEND_VIP");
@@ -66,6 +68,7 @@ if (offsetof<Backend>("place") != BACKEND_PLACE) ERROR("place is not at BACKEND_
 if (offsetof<Backend>("open") != BACKEND_OPEN) ERROR("open is not at BACKEND_OPEN");
 if (offsetof<Backend>("flows") != BACKEND_FLOWS) ERROR("flows is not at BACKEND_FLOWS");
 if (offsetof<Backend>("fromBytes") != BACKEND_FROM_BYTES) ERROR("fromBytes is not at BACKEND_FROM_BYTES");
+if (offsetof<Backend>("isSpare") != BACKEND_IS_SPARE) ERROR("isSpare is not at BACKEND_IS_SPARE");
 if (BACKEND_MAX * BACKEND_LENGTH > BACKENDS_LENGTH) ERROR("BACKENDS outgrows its region");
 
 /** The entry of an index below BACKEND_MAX. It may be unset. */
@@ -79,10 +82,11 @@ if (BACKEND_MAX * BACKEND_LENGTH > BACKENDS_LENGTH) ERROR("BACKENDS outgrows its
   return backend != 0 && backend < <u32>BACKEND_MAX && at(backend).used != 0;
 }
 
-/** Which members may get a flow: those with weight, those with weight on this host, or those without weight on this host. */
+/** Which members may get a flow: those with weight, those with weight on this host, those without weight on this host, or spares. */
 export const ANYWHERE: u32 = 0;
 export const HERE: u32 = 1;
 export const LEAVING: u32 = 2;
+const SPARE: u32 = 3;
 
 /**
  * The member that gets the flow with this hash, or 0 if there is none. `passed`: a member to skip, or 0. The flow then goes to the member
@@ -117,14 +121,19 @@ function search(vip: u32, hash: u64, among: u32, passed: u32, answering: bool): 
 /** The member that gets the flow after `refusing` refused it, as `refusals` members did earlier. 0: every member has had its turn. */
 export function chooseNext(vip: u32, hash: u64, among: u32, refusing: u32, refusals: u32): u32 {
   let others: u32 = 0;
+  let spares: u32 = 0;
   for (let backend: u32 = vips.at(vip).firstMember; backend != 0 && others <= refusals; backend = at(backend).next) {
-    if (backend != refusing && isAmong(at(backend), among)) others++;
+    if (backend == refusing) continue;
+    if (isAmong(at(backend), among)) others++;
+    else if (among == ANYWHERE && isAmong(at(backend), SPARE)) spares++;
   }
-  return others > refusals ? choose(vip, hash, among, refusing) : 0;
+  if (others > refusals) return choose(vip, hash, among, refusing);
+  return others + spares > refusals ? choose(vip, hash, SPARE, refusing) : 0;
 }
 
 // @ts-ignore: decorator
 @inline function isAmong(member: Backend, among: u32): bool {
+  if (among == SPARE) return member.isSpare != 0;
   return (member.weight == 0) == (among == LEAVING) && (among == ANYWHERE || !isHost(member));
 }
 
@@ -132,6 +141,12 @@ export function chooseNext(vip: u32, hash: u64, among: u32, refusing: u32, refus
 @inline function draw(backend: Backend, hash: u64, weighted: bool): f64 {
   const drawn = (<f64>(mix64(hash ^ backend.addressLow, backend.addressHigh) >> 11) + 0.5) * (1.0 / 9007199254740992.0);
   return weighted && backend.weight != 0 ? Math.log(drawn) / <f64>backend.weight : drawn;
+}
+
+/** Reports whether the member may get new TCP connections, if only as a spare. */
+// @ts-ignore: decorator
+@inline export function takesConnections(backend: u32): bool {
+  return at(backend).weight != 0 || at(backend).isSpare != 0;
 }
 
 function isSilent(member: Backend): bool {
@@ -210,7 +225,8 @@ export function set(backend: u32, vip: u32, low: u64, high: u64, mac: u64, weigh
   account(entry, 1);
   entry.mac = mac;
   entry.vip = <u16>vip;
-  entry.weight = <u16>weight;
+  entry.isSpare = <u8>(weight == <u32>WEIGHT_OF_SPARE);
+  entry.weight = entry.isSpare != 0 ? 0 : <u16>weight;
   entry.place = <u16>place;
   entry.used = 1;
   compareWeights(vips.at(vip));

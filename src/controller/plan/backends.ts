@@ -92,12 +92,16 @@ function membersOf(context: BackendContext, service: ServiceRecord): Members {
 
 /**
  * Gives members on hosts that are down no new connections, unless there are no others: this host may be the one that is cut off. The same
- * holds for members on other hosts if the service prefers near ones.
+ * holds for members on other hosts if the service prefers near ones, but these remain as spares for connections that the near ones refuse.
  */
-function thinned<T extends Candidate>(candidates: readonly T[], prefersNear: boolean): T[] {
+function thinned<T extends Candidate>(candidates: readonly T[], prefersNear: boolean): (T & { readonly isSpare: boolean })[] {
   const isLeft = candidates.some(({ weight, isAway }) => weight > 0 && !isAway);
   const isNear = prefersNear && candidates.some(({ weight, isHere }) => weight > 0 && isHere);
-  return candidates.map((one) => ((isLeft && one.isAway) || (isNear && !one.isHere) ? { ...one, weight: 0 } : one));
+  return candidates.map((one) => {
+    const weight = isLeft && one.isAway ? 0 : one.weight;
+    const isSpare = weight > 0 && isNear && !one.isHere;
+    return { ...one, weight: isSpare ? 0 : weight, isSpare };
+  });
 }
 
 function behind(context: BackendContext, vip: Vip, { here, elsewhere, prefersNear }: Members): BackendDeclaration[] {
@@ -106,7 +110,12 @@ function behind(context: BackendContext, vip: Vip, { here, elsewhere, prefersNea
     ...here.map((one) => ({ place: placeHere(context, vip.endpoint, one.sandbox, byIpv6), ...one })),
     ...elsewhere.map((one) => ({ place: placeElsewhere(context, vip.endpoint, one.row, byIpv6), ...one })),
   ].filter(({ place }) => place?.domain === vip.domain);
-  return thinned(places, prefersNear).map(({ place, weight }) => ({ vip: vip.address, weight, ...place! }));
+  return thinned(places, prefersNear).map(({ place, weight, isSpare }) => ({
+    vip: vip.address,
+    weight,
+    ...(isSpare && { isSpare }),
+    ...place!,
+  }));
 }
 
 type Place = Pick<BackendDeclaration, "domain" | "address" | "mac">;
@@ -170,11 +179,23 @@ function behindMesh(
   });
   const weights = new Map<number, number>();
   const own: BackendDeclaration[] = [];
-  for (const { place, node, weight } of thinned<Candidate & (typeof routed | typeof remote)[number]>([...routed, ...remote], prefersNear)) {
+  const candidates = thinned<Candidate & (typeof routed | typeof remote)[number]>([...routed, ...remote], prefersNear);
+  for (const { place, node, weight } of candidates) {
     if (place !== null) own.push({ domain, vip, weight, ...place });
     else weights.set(node, Math.min((weights.get(node) ?? 0) + weight, WEIGHT_MAX));
   }
-  return [...own, ...Array.from(weights, ([number, weight]) => ({ domain, vip, weight, ...hostBackend(number, vip) }))];
+  const spares = new Set(candidates.flatMap(({ node, isSpare }) => (isSpare ? [node] : [])));
+  const hosts = Array.from(
+    weights,
+    ([number, weight]): BackendDeclaration => ({
+      domain,
+      vip,
+      weight,
+      ...(spares.has(number) && { isSpare: true }),
+      ...hostBackend(number, vip),
+    }),
+  );
+  return [...own, ...hosts];
 }
 
 /** Where a member on this host can be reached through its default route. Null: it has none, so its answers would get lost. */

@@ -5,6 +5,7 @@
 import {
   BACKEND_ADDRESS,
   BACKEND_IN_VIP_DOMAIN,
+  BACKEND_IS_SPARE,
   BACKEND_LENGTH,
   BACKEND_MAC,
   BACKEND_ON_HOST,
@@ -13,6 +14,7 @@ import {
   BACKEND_WEIGHT,
   GATEWAY_MAC_HIGH,
   GATEWAY_MAC_LOW,
+  WEIGHT_OF_SPARE,
 } from "../../../wasm/shared/abi.ts";
 import { BACKENDS } from "../../../wasm/shared/layout.ts";
 import { BACKEND_MAX } from "../../../wasm/shared/limits.ts";
@@ -40,6 +42,8 @@ export interface BackendDeclaration {
   readonly mac: string;
   /** Its share of new flows, relative to the others. 0: it keeps its flows and gets no new ones. */
   readonly weight: number;
+  /** It has weight 0, but gets the TCP connections that all members with a weight refuse. */
+  readonly isSpare?: true;
   /** The member's bridge domain on this host, if it isn't the VIP's. */
   readonly memberDomain?: string;
   /** The number of another host whose members this backend represents. `hostBackend` returns the address and the MAC. */
@@ -60,7 +64,10 @@ export function hostBackend(host: number, vip: string): Required<Pick<BackendDec
 }
 
 export interface BackendCalls {
-  /** The address is at ARGUMENTS. Backend 0 is never used. `place`: the member's bridge domain, or BACKEND_*. */
+  /**
+   * The address is at ARGUMENTS. Backend 0 is never used. `weight` may be WEIGHT_OF_SPARE. `place`: the member's bridge domain, or
+   * BACKEND_*.
+   */
   backendSet(backend: number, vip: number, macHigh: number, macLow: number, weight: number, place: number): number;
   /** Forgets the backend's flows. */
   backendDelete(backend: number): void;
@@ -80,7 +87,8 @@ const engineTable: EngineTable<BackendCalls> = {
         const vip = backends!.getUint16(at + BACKEND_VIP, true);
         if (vip === 0) continue;
         const mac = [backends!.getUint16(at + BACKEND_MAC + 4, true), backends!.getUint32(at + BACKEND_MAC, true)];
-        const numbers = [index, vip, ...mac, backends!.getUint16(at + BACKEND_WEIGHT, true), backends!.getUint16(at + BACKEND_PLACE, true)];
+        const weight = backends!.getUint8(at + BACKEND_IS_SPARE) === 0 ? backends!.getUint16(at + BACKEND_WEIGHT, true) : WEIGHT_OF_SPARE;
+        const numbers = [index, vip, ...mac, weight, backends!.getUint16(at + BACKEND_PLACE, true)];
         yield addressRow(BACKEND_SET, numbers, readAddress(backends!, at + BACKEND_ADDRESS));
       }
     },
@@ -120,7 +128,7 @@ export const backends: Table<"backends", BackendDeclaration, BackendCalls> = {
         index(BACKEND_INDEXES, backends.key(backend)),
         index(VIP_INDEXES, vipKey(backend.domain, backend.vip)),
         ...macWords(backend.mac),
-        backend.weight,
+        backend.isSpare ? WEIGHT_OF_SPARE : backend.weight,
         placeOf(backend, index),
       ],
       addressWords(backend.address),

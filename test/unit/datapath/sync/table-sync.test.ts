@@ -145,7 +145,7 @@ describe("members of a VIP that all hosts have", () => {
       backends: [
         { ...shared, address, mac: MAC[0], weight: 1, memberDomain: "n1" },
         { ...shared, ...hostBackend(2, vip), weight: 3 },
-        { ...shared, ...hostBackend(70000, vip), weight: 2 },
+        { ...shared, ...hostBackend(70000, vip), weight: 0, isSpare: true },
       ],
     };
   };

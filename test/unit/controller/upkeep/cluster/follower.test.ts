@@ -56,6 +56,25 @@ it("leads to members on a network that it takes over late", async () => {
   expect(weights()).toEqual([1]);
 });
 
+it("keeps the serving members of other hosts as spares while it prefers a near one", async () => {
+  await cluster.finish(a!.controller.networks.create({ name: "shop", driver: "overlay" }));
+  await cluster.finish(a!.controller.services.create({ name: "web", prefer: "near", ...shop }));
+  await cluster.settle();
+  const sharesAfter = async (change: Promise<unknown>): Promise<string[]> => {
+    await cluster.finish(change);
+    await cluster.settle();
+    return b!.datapath.all("backends").map(({ weight, isSpare }) => `${weight}${isSpare ? " spare" : ""}`);
+  };
+  const [far, near] = [a!.controller.sandboxes, b!.controller.sandboxes];
+  expect(await sharesAfter(far.create({ name: "far", service: "web", serviceWeight: 3, ...shop }))).toEqual(["3"]);
+  expect(await sharesAfter(near.create({ name: "near", service: "web", ...shop }))).toEqual(["1", "0 spare"]);
+  expect(await sharesAfter(far.update("far", { serviceWeight: 0 }))).toEqual(["1", "0"]);
+  expect(await sharesAfter(far.update("far", { serviceWeight: 3 }))).toEqual(["1", "0 spare"]);
+  expect(await sharesAfter(far.update("far", { availability: "drain" }))).toEqual(["1", "0"]);
+  expect(await sharesAfter(far.update("far", { availability: "active" }))).toEqual(["1", "0 spare"]);
+  expect(await sharesAfter(near.update("near", { availability: "drain" }))).toEqual(["0", "3"]);
+});
+
 it("tries again a minute after the data path has refused a service", async () => {
   await serve();
   await cluster.settle();
