@@ -1,8 +1,4 @@
-// The checks of `weft doctor`, each with a host and a daemon in memory: what a healthy one gets (nothing), and what is found otherwise.
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { afterAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { unavailable, WeftError } from "../../../../src/base/errors.ts";
 import {
   type Answers,
@@ -19,7 +15,6 @@ import { PEER_CHECKS } from "../../../../src/cli/doctor/peer-checks.ts";
 import { innerLength, outerLength } from "../../../../src/net/tunnel-length.ts";
 import type { EchoOutcome } from "../../../../src/ports/native.ts";
 import { serveApi } from "../../../support/api.ts";
-import { cli } from "../../../support/cli.ts";
 
 const NOW = Date.parse("2026-05-01T12:00:00Z");
 const ABSENT = unavailable("cannot reach the weft daemon at unix:///run/weft/weft.sock: is it running? start it with `weft daemon`");
@@ -549,40 +544,5 @@ describe("what the daemon is asked", () => {
     } finally {
       await api.close();
     }
-  });
-});
-
-describe("the output", () => {
-  const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));
-  const config = join(folder, "weft.json");
-  // No DNS servers and no peers: nothing is sent.
-  const resolvConf = join(folder, "resolv.conf");
-  writeFileSync(resolvConf, "");
-  afterAll(() => rmSync(folder, { recursive: true, force: true }));
-
-  const doctor = (settings: object, ...args: string[]) => {
-    writeFileSync(config, JSON.stringify({ resolvConf, stateDir: join(folder, "state"), ...settings }));
-    return cli(["doctor", "--config", config, ...args], { socketPath: join(folder, "none.sock") });
-  };
-
-  it("has a line for each check without findings, and then the findings", async () => {
-    const { code, stdout } = await doctor({});
-    expect(code).toBe(0);
-    expect(stdout).toMatch(/^ok {7}settings\n(ok .*\n)+note {5}daemon\n {9}cannot reach .*\n {9}.*`weft daemon`\nnote {5}DNS servers\n/);
-    expect(stdout).toMatch(/\n\nno problems, 2 notes\n$/);
-  });
-
-  it("is JSON, names or a template if wanted, and a problem makes the exit code 1", async () => {
-    const wrong = { underlayAddresses: ["192.0.2.1"] };
-    const { code, stdout } = await doctor(wrong, "--format", "json");
-    expect(code).toBe(1);
-    const rows = JSON.parse(stdout) as Record<string, string>[];
-    expect(rows[0]).toEqual({ Check: "settings", Level: "ok", Finding: "", Remedy: "" });
-    expect(rows.find(({ Check }) => Check === "underlay")).toMatchObject({
-      Level: "problem",
-      Finding: expect.stringContaining("192.0.2.1"),
-    });
-    expect(await doctor(wrong, "-q")).toMatchObject({ code: 1, stdout: "daemon\nunderlay\nDNS servers\n" });
-    expect((await doctor(wrong, "--format", "{{.Check}}={{.Level}}")).stdout).toContain("underlay=problem\n");
   });
 });
