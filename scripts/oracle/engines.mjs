@@ -31,7 +31,8 @@ export function engine(name) {
     docker: process.env.WEFT_DOCKER_CLIENT ?? programPath("docker"),
     // runc is built without libseccomp.
     arguments: ["--seccomp-profile", "unconfined"],
-    environment: { ...environment, PATH: `${FOLDER}${delimiter}${environment.PATH}` },
+    // By default, this engine refuses the older API of Debian's client.
+    environment: { ...environment, DOCKER_MIN_API_VERSION: "1.41", PATH: `${FOLDER}${delimiter}${environment.PATH}` },
   };
 }
 

@@ -46,6 +46,7 @@ function needsOfFile(file) {
   const sources = sourcesOf(file);
   const mentions = [...sources].flatMap(([path, text]) => (path.startsWith("test/") ? [mentionsOf(path, text)] : []));
   const stages = new Set(mentions.flatMap((one) => one.stages));
+  if (file.startsWith("test/kernel/")) stages.add("native");
   if ([...sources.keys()].some((path) => path.includes("/generated/"))) stages.add("proto");
   // Many tests import the addon's module and never load the addon. If one of them does, it must not get an old build.
   if (sources.has("src/ports/native.ts") && existsSync(join(ROOT, "build/weft.node"))) stages.add("native");

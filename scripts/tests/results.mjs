@@ -11,6 +11,9 @@ export const SLOW_FOLDER = join(ROOT, "build/slow");
 /** The seconds that each job took, which balance shards and put long jobs first. `--save-durations` writes it. */
 export const DURATIONS = "test/nightly/durations.json";
 
+/** vitest runs these before each test file. */
+const SETUP_FILES = ["environment", "equal-bytes", "setup-unit", "worlds/setup"].map((name) => `test/support/${name}.ts`);
+
 /**
  * @typedef {object} Result
  * @property {string} name of the job
@@ -40,7 +43,7 @@ export function checkoutHash(root = ROOT) {
  */
 export function codeOf(checkout, file, env) {
   const settings = Object.entries(env).filter(([name]) => name.startsWith("WEFT_"));
-  const sources = [file, "test/support/worlds/setup.ts", "test/support/equal-bytes.ts"].flatMap((one) => [...sourcesOf(one)]);
+  const sources = [file, ...SETUP_FILES].flatMap((one) => [...sourcesOf(one)]);
   return createHash("sha256")
     .update(JSON.stringify([checkout, settings.sort(), sources]))
     .digest("hex")
