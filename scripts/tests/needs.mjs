@@ -13,11 +13,14 @@ const WEFT = ["native", "wasm", "proto", "dist", "bundle", "map", "man"];
 
 /** Stages of scripts/build.mjs, and the text in a test that shows their use. @type {readonly [readonly string[], RegExp][]} */
 const STAGES = [
-  [WEFT, /"bin\/weft"|ROOT, "build"\)|"build\/(weft\.|LICENSES|commit)/],
-  [["native"], /\bnative\(\)|ADDON_PATH|SHIM_PATH|build\/docker-plugin|src\/(ports\/\w+|datapath\/shard\/aead|base\/log-writer)\.ts"/],
-  [["wasm"], /ENGINE_RELEASE_PATH/],
+  [WEFT, /"bin\/weft"|readBuild\(|ROOT, "build"\)|"build\/(weft\.|LICENSES|commit)/],
+  [
+    ["native"],
+    /\bnative\(\)|ADDON_PATH|SHIM_PATH|build\/docker-plugin|src\/(ports\/\w+|host\/addresses|datapath\/shard\/aead|base\/log-writer)\.ts"/,
+  ],
+  [["wasm"], /ENGINE_RELEASE_PATH|build\/wasm\//],
   [["proto", "bundle"], /src\/store\/lmdb[\w-]*\.ts"|WORKER_PATH/],
-  [["map"], /MAP_PAGE_PATH/],
+  [["map"], /MAP_PAGE_PATH|cli\(\["map"/],
   [["vectors"], /build\/vectors/],
 ];
 /** A program that is named as the first argument of a call, or the first word of a command line. */
