@@ -23,6 +23,7 @@ export const DEEP_SIZES = {
   WEFT_KILLS: "20", // daemons killed under load (1 to 4)
   WEFT_DATAGRAMS: "10000000", // datagrams whose order is checked (200,000)
   WEFT_CHANGES: "10000", // changes that forbid a connection (1,000; 10 in the gate)
+  WEFT_RESTARTS: "100", // kills and replacements of a daemon with routes (10)
   WEFT_LOSS_S: "600", // seconds of pings over links that drop plain packets (60)
 };
 

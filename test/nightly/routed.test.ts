@@ -1,18 +1,17 @@
 // Routed networks over many restarts, without a manager, and beside hosts whose version knows no direct routes.
-import { afterAll, expect, it, vi } from "vitest";
+import { afterAll, expect, it } from "vitest";
 import { addressOf, clusterHosts, join, joined } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { earlierWeft } from "../support/earlier.ts";
 import { Lab } from "../support/hosts.ts";
 import { RoutedBoxes, SUBNETS, watchRoutes } from "../support/routed-boxes.ts";
 
-// The first run builds the earlier version.
-vi.setConfig({ testTimeout: 900_000 });
+const RESTARTS = Number(process.env.WEFT_RESTARTS ?? 10);
+
+const earlier = earlierWeft("d2c93bd7");
 
 const labs: Lab[] = [];
-afterAll(async () => {
-  for (const lab of labs) await lab.dispose();
-});
+afterAll(() => Promise.all(labs.map((lab) => lab.dispose())));
 
 const newLab = (): Lab => {
   const lab = new Lab();
@@ -20,7 +19,7 @@ const newLab = (): Lab => {
   return lab;
 };
 
-it("lose no route by 100 kills and 100 replacements", async () => {
+it(`lose no route by ${RESTARTS} kills and as many replacements`, { timeout: 60_000 + RESTARTS * 15_000 }, async () => {
   const lab = newLab();
   const cluster = await clusterHosts(lab, 2, [], false);
   await join(cluster, "--advertise-address", addressOf(0));
@@ -28,7 +27,7 @@ it("lose no route by 100 kills and 100 replacements", async () => {
   const [a] = cluster.daemons;
   await eventually("the route is direct", async () => (await pods.routes(0, 1)) === "up0 up0");
   const changes = await watchRoutes(lab, a!.host);
-  for (let n = 0; n < 100; n++) {
+  for (let n = 0; n < RESTARTS; n++) {
     await a!.kill9();
     await a!.start();
     await a!.replace();
@@ -55,7 +54,6 @@ it("start a hundred sandboxes while no manager answers", async () => {
 });
 
 it("use VXLAN to hosts of a version that refuses plain packets", async () => {
-  const earlier = earlierWeft("d2c93bd7");
   const lab = newLab();
   const cluster = await clusterHosts(lab, 2, [], false);
   const host = await lab.host("c");
