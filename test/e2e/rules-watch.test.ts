@@ -82,13 +82,15 @@ it("on a busy table, and where notices are lost", async () => {
 import subprocess, time
 for what in ("flush set inet weft bridges", "delete table inet weft", "flush ruleset") * 2:
     subprocess.run(["nft", what], stderr=subprocess.DEVNULL); time.sleep(0.2)`;
+  const settled = await ours();
   const attack = lab.background(host, [...PYTHON, attacker]);
   for (let n = 0; !attack.over; n++) {
     await daemon.must("network", "create", "--subnet", `10.81.${n % 200}.0/24`, "come");
     await daemon.must("network", "rm", "come");
   }
   await led();
-  const settled = await ours();
+  // A removed network's interface may count as an uplink until the kernel's notice of its removal has been handled.
+  await expect.poll(ours, { interval: 100 }).toBe(settled);
   // Notices that come while the daemon is stopped exceed the socket's buffer, and the removal is the last one.
   const many = Array.from({ length: 16_000 }, (_, n) => `10.9.${n >> 8}.${n & 255}`).join(", ");
   const flood = [
