@@ -95,7 +95,7 @@ export function selected(jobs, words) {
 }
 
 /** These start dozens of daemons, or keep up a rate of packets. Beside other tests, they and the others would miss their deadlines. */
-const ALONE = ["acknowledged", "cluster-fifty", "known-flows"];
+const ALONE = ["acknowledged", "cluster-fifty", "known-flows", "relay-change"];
 
 /** Reports whether a job needs the machine for itself. @param {Job} job */
 export const runsAlone = ({ file }) => ALONE.includes(shortName(file));
