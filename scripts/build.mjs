@@ -127,8 +127,8 @@ export const VECTORS_STAGE = {
   ].concat(["--", "build/vectors/aead.json"]),
 };
 
-/** @param {import("node:crypto").Hash} hash @param {string} path below ROOT */
-function addToHash(hash, path) {
+/** Adds a file, or all files of a folder. @param {import("node:crypto").Hash} hash @param {string} path below ROOT */
+export function addToHash(hash, path) {
   const full = join(ROOT, path);
   if (!existsSync(full)) return;
   if (statSync(full).isDirectory()) {

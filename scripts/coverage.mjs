@@ -85,6 +85,17 @@ function printTable() {
   console.log(`\n${NOT_COUNTED}\nEach line of each file: ${join(FOLDER, "index.html")}`);
 }
 
+if (process.argv.includes("--help")) {
+  console.log(`Usage: npm run coverage -- [FILE | FOLDER]...
+
+Runs the in-memory tests, or the given ones, and prints how much of each folder of src they cover.
+coverage/ gets a page for each file. Other arguments go to vitest.
+
+Example:
+  npm run coverage -- test/unit/dns`);
+  process.exit(0);
+}
+
 try {
   const vitestArguments = process.argv.slice(2);
   const whole = vitestArguments.length === 0;

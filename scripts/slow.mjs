@@ -79,6 +79,9 @@ async function main() {
   }
   if (!/^[1-9]\d*$/.test(options.jobs ?? "1")) throw new StepError(`--jobs is "${options.jobs}": give a whole number, at least 1`);
   if ((options.format ?? "json") !== "json") throw new StepError(`--format is "${options.format}": give json, or leave it out for a table`);
+  const aboutResults = ["format", "save-durations"].find((name) => name in options);
+  if (aboutResults !== undefined && (options.list || options.prepare))
+    throw new StepError(`--${aboutResults} needs results, but --${options.list ? "list" : "prepare"} runs no test: leave out one of them`);
   const { number, count } = parseShard(options.shard ?? "1/1");
   const wanted = selected(allJobs(options.deep === true), words);
 

@@ -24,7 +24,7 @@ export function shards(jobs, count) {
     job.prerequisites.reduce((sum, { name, seconds }) => sum + (made.has(name) ? 0 : seconds), job.seconds);
   const none = new Set();
   for (const job of [...jobs].sort((a, b) => cost(b, none) - cost(a, none) || (a.name < b.name ? -1 : 1))) {
-    // A repeated build also costs the others time, which they could have given away. So it counts twice.
+    // The job's cost counts twice, so that a shard which already has its builds is preferred to one that is only a little emptier.
     const rank = (/** @type {(typeof all)[number]} */ shard) => shard.seconds + 2 * cost(job, shard.made);
     const shard = all.reduce((best, one) => (rank(one) < rank(best) ? one : best));
     shard.seconds += cost(job, shard.made);

@@ -1,8 +1,9 @@
 // Weft's packages as `npm run package` makes them, for tests that install them. They are made once for each build, and stay in
 // build/test-packages under the hash of everything that goes into them.
-import { createHash, type Hash } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { addToHash } from "../../scripts/build.mjs";
 import { makeOnce } from "../../scripts/make-once.mjs";
 import { debianArchitecture, makeDeb, makeTarball } from "../../scripts/package.mjs";
 import { nodeFor } from "../../scripts/release/inputs.mjs";
@@ -19,13 +20,6 @@ const OTHER_INPUTS = [
   "scripts/bill-of-materials.mjs",
   "scripts/release/lock.json",
 ];
-
-function addToHash(hash: Hash, path: string): void {
-  const full = join(ROOT, path);
-  if (!existsSync(full)) return;
-  if (statSync(full).isDirectory()) for (const name of readdirSync(full).sort()) addToHash(hash, join(path, name));
-  else hash.update(`${path}\0`).update(readFileSync(full)).update("\0");
-}
 
 function inputsHash(): string {
   const { files } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as { files: readonly string[] };

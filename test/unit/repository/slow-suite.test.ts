@@ -43,6 +43,7 @@ describe("the choice of files", () => {
     [["dockr"], /"dockr" selects no test: .* docker, /],
     [["--shard", "9/8"], /--shard is "9\/8": .* such as 2\/8/],
     [["--jobs", "0"], /--jobs is "0"/],
+    [["--format", "json"], /--format needs results, but --list runs no test/],
     [["--sharde"], /Unknown option '--sharde'.*--help/],
   ])("refuses %j", (argv, message) => {
     const { status, stderr } = spawnSync(process.execPath, ["scripts/slow.mjs", "--list", ...argv], { cwd: ROOT, encoding: "utf8" });
