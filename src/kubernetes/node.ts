@@ -4,13 +4,14 @@
 //   objects ─ changed ─> view (what the controller sees) ─> controller: routes, ranges, policies
 //                     └> labels of this node's pods, addresses of this host, files of CNI
 import { isDeepStrictEqual } from "node:util";
+import { unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { type Caused, paced } from "../base/repeat.ts";
 import type { ClusterHost } from "../cluster/view.ts";
 import type { Id, SandboxRecord } from "../records/records.ts";
 import { type CniFolders, rivalList, writeCniFiles } from "./cni-files.ts";
 import { flannelAnnotations } from "./flannel.ts";
-import type { NodeObject } from "./objects.ts";
+import { type NodeObject, readObject } from "./objects.ts";
 import { podLabels } from "./policies.ts";
 import { isOfFlannel, nodeMac, POD_NETWORK_ID, type PodNetworkSettings } from "./rows.ts";
 import type { KubernetesView } from "./view.ts";
@@ -47,9 +48,14 @@ const UID = "io.kubernetes.pod.uid";
 
 const messageOf = ({ message }: Error): string => message;
 
+const withoutRange = (node: string): string =>
+  `node ${node} has no range for pods yet: start kube-controller-manager with --allocate-node-cidrs and --cluster-cidr`;
+
 /** Kubelet and Weft receive a new pod at the same time. */
 const POD_MS = 5000;
 const PAUSE_MS = 20;
+/** Pods also start without the API server. */
+const NODE_MS = 2000;
 
 export class KubernetesNode {
   readonly #options: KubernetesNodeOptions;
@@ -60,6 +66,8 @@ export class KubernetesNode {
   #reported = "";
   /** Why this node's pods have no network; null: they have one. */
   #obstacle: string | null = null;
+  /** The ranges from which new pods get their addresses. */
+  #ranges: readonly string[] = [];
 
   constructor(options: KubernetesNodeOptions) {
     this.#options = options;
@@ -89,14 +97,32 @@ export class KubernetesNode {
 
   /**
    * Returns the labels of a pod that is about to start, which policies use to recognise it. `given`: from CNI. Null: the pod isn't known,
-   * and policies close it until it is.
+   * and policies close it until it is. Rejects if the pod would get an address that other nodes refuse.
    */
   async labelsOf(given: Readonly<Record<string, string>>): Promise<Readonly<Record<string, string>> | null> {
     const { watch } = this.#options;
     const { [NAMESPACE]: namespace, [NAME]: name, [UID]: uid } = given;
     if (namespace === undefined || name === undefined) return given; // another program's container
     const pod = await watch.pod(namespace, name, uid ?? "", watch.isConnected ? POD_MS : 0);
-    return pod && { ...podLabels(pod, watch.objects.namespaces.get(namespace)!), ...given };
+    const labels = pod && { ...podLabels(pod, watch.objects.namespaces.get(namespace)!), ...given };
+    await this.#checkRanges();
+    return labels;
+  }
+
+  /**
+   * A node that is created again gets other ranges, and kubelet may hear of a new pod before the watch of nodes reports that. An address
+   * of the old ranges would leave the pod unreachable for good (claims.ts), so this asks the API server itself.
+   */
+  async #checkRanges(): Promise<void> {
+    const { watch, nodeName } = this.#options;
+    const own = await watch.client
+      .get(`/api/v1/nodes/${nodeName}`, AbortSignal.timeout(NODE_MS))
+      .then((given) => readObject("nodes", given))
+      .catch(() => null);
+    if (own === null) return;
+    if (own.podCidrs.length === 0) throw unavailable(withoutRange(nodeName));
+    if (!isDeepStrictEqual(own.podCidrs, this.#ranges))
+      throw unavailable(`Weft hasn't applied the new range ${own.podCidrs.join(" and ")} of node ${nodeName} yet: kubelet will try again`);
   }
 
   /** Returns why a container of the pod with these labels may have NET_ADMIN. Null: none can. Undefined: the pod isn't known. */
@@ -127,6 +153,7 @@ export class KubernetesNode {
     host.changed({ ...changes, networks, nodes });
     await this.#labelPods(pods);
     if (networks.size + nodes.size > 0) await host.follow();
+    this.#ranges = own?.podCidrs ?? [];
     const obstacle = unreachable ?? this.#obstacleTo(pods);
     if (obstacle !== null && obstacle !== this.#obstacle) log.warn(obstacle);
     this.#obstacle = obstacle;
@@ -172,8 +199,7 @@ export class KubernetesNode {
       const others = known === "" ? "there are none yet" : `the existing nodes are ${known}`;
       return `Kubernetes has no node named ${nodeName}; ${others}: wait for kubelet, or set nodeName to the node's name`;
     }
-    if (own.podCidrs.length === 0)
-      return `node ${nodeName} has no range for pods yet: start kube-controller-manager with --allocate-node-cidrs and --cluster-cidr`;
+    if (own.podCidrs.length === 0) return withoutRange(nodeName);
     return `the pod network of node ${nodeName} doesn't exist yet: see the other warnings`;
   }
 

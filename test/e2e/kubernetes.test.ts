@@ -288,12 +288,15 @@ it("keeps pods and rules while no API server answers, also over a crash, and sta
 
 it("has both ranges of a node that was made again with another one, until the old pods are gone", async () => {
   const [one, two] = [await startPod("a", "old"), await startPod("b", "peer")];
+  const catchUp = api.hold("nodes");
   api.delete("nodes", "a");
   api.put("nodes", {
     metadata: { name: "a" },
     spec: { podCIDRs: ["10.244.9.0/24", "fd44:0:0:9::/64"] },
     status: { addresses: [{ type: "InternalIP", address: addressOf(0) }] },
   });
+  await expect(startPod("a", "hasty")).rejects.toThrow("Weft hasn't applied the new range 10.244.9.0/24");
+  catchUp();
   // Pods are also reached by their addresses, so a ping doesn't show that the other node knows the range.
   for (const daemon of cluster.daemons)
     await eventually("it knows the new range", async () => (await daemon.must("route", "ls")).includes("10.244.9.0/24"));

@@ -80,6 +80,8 @@ export class KubernetesApi {
   readonly #forbidden = new Set<Kind>();
   #events: Event[] = [];
   #isStalled = false;
+  /** The events that watches of a kind haven't got yet. */
+  readonly #held = new Map<Kind, Event[]>();
   /** Earlier versions are forgotten. */
   #oldest = 0;
   #version = 100;
@@ -211,6 +213,16 @@ export class KubernetesApi {
     this.#isStalled = true;
   }
 
+  /** Makes the watches of a kind lag. Returns the function that lets them catch up. */
+  hold(kind: Kind): () => void {
+    const events: Event[] = [];
+    this.#held.set(kind, events);
+    return () => {
+      this.#held.delete(kind);
+      for (const event of events) this.#send(event);
+    };
+  }
+
   /** Closes all connections without notice. */
   cut(): void {
     this.#server.closeAllConnections();
@@ -235,6 +247,12 @@ export class KubernetesApi {
 
   #happened(event: Event): void {
     this.#events.push(event);
+    const held = this.#held.get(event.kind);
+    if (held === undefined) this.#send(event);
+    else held.push(event);
+  }
+
+  #send(event: Event): void {
     for (const [response, kind] of this.#watches) {
       if (kind === event.kind) response.write(lineOf(event));
     }
