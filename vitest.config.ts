@@ -5,6 +5,7 @@
 //
 // `npm test` without arguments leaves out test/nightly, so that it ends within 30 minutes. `npm run slow` runs those files.
 import { defineConfig } from "vitest/config";
+import { LongestFirst } from "./test/support/longest-first.ts";
 
 const LONG_TESTS = ["test/nightly/**/*.test.ts"];
 const HOST_TESTS = ["test/e2e/**/*.test.ts", "test/interop/**/*.test.ts", "test/compliance/**/*.test.ts", ...LONG_TESTS];
@@ -18,6 +19,7 @@ export default defineConfig({
     // vitest's default of one second is too short on a busy machine.
     expect: { poll: { timeout: 10_000, interval: 20 } },
     maxWorkers: 2,
+    sequence: { sequencer: LongestFirst },
     projects: [
       {
         extends: true,
@@ -41,6 +43,8 @@ export default defineConfig({
           include: HOST_TESTS,
           exclude: length === "short" ? LONG_TESTS : [],
           maxWorkers: 3,
+          // Each look is a command for a daemon, which takes CPU time from it.
+          expect: { poll: { timeout: 10_000, interval: 80 } },
           testTimeout: 120_000,
           hookTimeout: 120_000,
           sequence: { groupOrder: 1 },

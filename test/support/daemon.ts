@@ -74,14 +74,15 @@ const ASKS: ReadonlySet<string> = new Set([
 const onlyAsks = ([group = "", ...rest]: readonly string[]): boolean => ASKS.has(group) && !(group === "sandbox" && rest.includes("exec"));
 
 /** How often to read state that has no events. */
-const LOOK_MS = 10;
+/** Looking takes CPU time from the daemons that the test waits for, so it gets rarer the longer the wait is. */
+const pauseAfter = (waitedMs: number): number => Math.min(10 + waitedMs / 8, 400);
 
 /** Waits until `look` returns a true value. Rejects with `what` after `timeoutMs`, which is long enough for a busy machine. */
 export async function eventually<T>(what: string, look: () => Promise<T> | T, timeoutMs = 30_000): Promise<NonNullable<T>> {
-  for (const deadline = Date.now() + timeoutMs; ; await pause(LOOK_MS)) {
+  for (const startedAt = Date.now(); ; await pause(pauseAfter(Date.now() - startedAt))) {
     const found = await look();
     if (found) return found;
-    if (Date.now() > deadline) throw new Error(`within ${timeoutMs} ms it did not come true that ${what}`);
+    if (Date.now() > startedAt + timeoutMs) throw new Error(`within ${timeoutMs} ms it did not come true that ${what}`);
   }
 }
 
