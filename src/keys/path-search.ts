@@ -34,6 +34,8 @@ export class PathSearch {
   #paths: Paths | null = null;
   /** Where ESP was sent before the search. */
   #followed: Remote;
+  /** The place of the last relay that was chosen. */
+  #relayPlace: Remote | null = null;
   readonly #scores = new Map<string, string>();
   #shown = "";
   #own = "";
@@ -57,6 +59,14 @@ export class PathSearch {
   get isByRelay(): boolean {
     const relay = this.#paths?.chosen?.relay ?? null;
     return relay !== null;
+  }
+
+  /**
+   * Reports whether this is a relay's place, and not the peer's. ESP still goes there after the relay has refused the pair, until there is
+   * another path. If it counted as the peer's, the relay's own datagrams would seem to come through the peer.
+   */
+  isOfRelay(place: Remote): boolean {
+    return this.isByRelay || (this.#relayPlace !== null && isSameRemote(place, this.#relayPlace));
   }
 
   /** Null: no search is running. */
@@ -140,7 +150,8 @@ export class PathSearch {
 
   /** Reports if the path is of another kind. */
   #noted(outgoing: Outgoing[]): Outgoing[] {
-    const path = this.path;
+    const { path, place } = this;
+    if (place !== null) this.#relayPlace = this.isByRelay ? place : null;
     const shown = path === null ? "" : `${path.kind} ${path.kind === "relayed" ? path.by : ""}`;
     if (shown !== this.#shown) this.#host.directory.changed();
     this.#shown = shown;

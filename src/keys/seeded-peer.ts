@@ -104,7 +104,7 @@ export class SeededPeer implements Peer {
   }
 
   get directPlace(): Remote | null {
-    return this.#isHeard && !isNowhere(this.#remote) && this.#search?.isByRelay !== true ? this.#remote : null;
+    return this.#isHeard && !isNowhere(this.#remote) && this.#search?.isOfRelay(this.#remote) !== true ? this.#remote : null;
   }
 
   get seeker(): PathSeeker | null {

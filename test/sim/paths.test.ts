@@ -284,6 +284,22 @@ describe("two servers that don't reach each other", () => {
   });
 });
 
+describe("three servers that all relay", () => {
+  it("keep the path between two of them while the third one is dead", async () => {
+    const cluster = new Cluster(6);
+    const [dead, b, c] = [await cluster.server(), await cluster.server(), await cluster.server()];
+    await cluster.meet();
+    await cluster.pass(5, [dead, b], [dead, c], [b, c]);
+    for (const { host } of [b, c]) cluster.world.cut(dead.host.address, host.address, Number.POSITIVE_INFINITY);
+    const kinds = new Set<string>();
+    for (const one of [b, c]) one.host.keys!.onPath(() => kinds.add(cluster.pathOf(one, one === b ? c : b).kind));
+    // Each of the two first takes the other for a relay to the dead one.
+    await cluster.pass(30, [dead, b], [dead, c], [b, c]);
+    expect([...kinds]).toEqual(["direct"]);
+    expect(cluster.pathOf(b, dead).kind).toBe("none");
+  });
+});
+
 /** One event of a bad day. */
 async function trouble(cluster: Cluster): Promise<void> {
   const { world, members } = cluster;
