@@ -128,6 +128,29 @@ export interface LoopbackOptions {
   direct?: boolean;
   /** The table also closes all other UDP and TCP ports of the address. */
   exclusive?: boolean;
+  /**
+   * Puts the service in front of another one at this address and port, which packets from the source `passing` still reach. The table must
+   * be new, and ends with the socket `owner`. That needs Linux 5.12.
+   */
+  passing?: string;
+}
+
+/** Makes answers from an address leave through a gateway on its interface. */
+export interface ReturnRoute {
+  interfaceName: string;
+  /** With its prefix length. */
+  address: string;
+  gateway: string;
+  /** Whether datagrams from outside the subnet get the gateway as their source, so that servers answer them from this address. */
+  hidesUdpClients: boolean;
+}
+
+/** Packets of connections that others have opened to a namespace. */
+export interface ClientPackets {
+  /** SYNs. */
+  calls: number;
+  /** Packets with data, in both directions. */
+  data: number;
 }
 
 export interface MachineTranslation {
@@ -141,6 +164,8 @@ export interface MachineTranslation {
 
 /** Bound sockets, non-blocking and close-on-exec; `tcp` listens. */
 export interface LoopbackService {
+  /** With `passing`: the socket with which the rules end. */
+  owner?: number;
   udp: number;
   tcp: number;
   /** Whether the namespace's loopback interface has ::1. */
@@ -361,6 +386,10 @@ export interface Native {
   translateMachine(wanted: MachineTranslation): Promise<void>;
   /** Replaces the limits on what a namespace receives and sends on all interfaces except `lo`. Traffic above the average is dropped. */
   limitRate(namespace: string, limit: RateLimit): Promise<void>;
+  /** Replaces the namespace's return routes. */
+  setReturnRoutes(namespace: string, routes: ReturnRoute[]): Promise<void>;
+  /** Returns the counts since the first call for this namespace, on all interfaces except `lo`. */
+  countClients(namespace: string): Promise<ClientPackets>;
   /**
    * Runs nftables commands in the daemon's own namespace with libnftables, either all or none. ENOENT: the host doesn't have the library.
    * With `dryRun`, the kernel only reports whether it would accept them.
@@ -402,6 +431,8 @@ export interface Native {
   relayed(): number;
   /** Returns a connected socket, non-blocking and close-on-exec. Rejects with ETIMEDOUT, ECONNREFUSED and others. */
   connectTcp(namespace: string, address: string, port: number, timeoutMs: number): Promise<number>;
+  /** The same between two loopback addresses. It doesn't wait, so the first read or write reports a refusal. */
+  connectLoopback(namespace: string, from: string, to: string, port: number): Promise<number>;
   /**
    * Opens a socket in the host's namespace that connects over TCP, or can connect over UDP, for a daemon in its own namespaces. `outside`:
    * the socket of weft-shim, which runs in the host's namespace. It is non-blocking and close-on-exec.

@@ -5,6 +5,7 @@
 //   links      lists, changes and deletes interfaces
 //   addresses  lists and sets addresses
 //   routes     lists, adds and deletes routes
+//   return_routes  makes answers leave by the interface of their source address
 //   lookup     on which route packets to an address leave
 //   routing    where packets go: rules, routes and addresses
 //   configure  configures an interface by one call
@@ -26,6 +27,7 @@ pub mod ipsec;
 mod links;
 pub mod lookup;
 pub mod nftables;
+mod return_routes;
 mod routes;
 mod routing;
 pub mod rule_watch;

@@ -22,10 +22,17 @@
 // Without tracking, the other service's NAT no longer applies, not even to a program that has kept its socket. The input hook is the one that
 // every packet passes, whatever a raw socket has made of it.
 //
+// A table in front of another service at A belongs to a socket (Linux 5.12), so that service is reached again when this process ends. Queries
+// from the address S go to that service, too:
+//
+//     chain front { type filter hook output priority -300; ip saddr != S ip daddr A udp dport P notrack udp dport set U;
+//                   ip saddr A udp sport U notrack udp sport set P; (the same of TCP) }
+//
 // The next daemon looks at the table first, and binds the ports U that it names. Replacing the table would make it wait for two of the kernel's
 // RCU grace periods in each sandbox.
 
 use std::net::Ipv4Addr;
+use std::os::fd::OwnedFd;
 
 use nix::errno::Errno;
 
@@ -36,13 +43,14 @@ use crate::node::error::{SystemError, SystemResult};
 const BATCH_BEGIN: u16 = 0x10;
 const BATCH_END: u16 = 0x11;
 const SUBSYSTEM: u16 = 10;
-const NEW_TABLE: u16 = 0;
+pub const NEW_TABLE: u16 = 0;
 const GET_TABLE: u16 = 1;
 pub const DELETE_TABLE: u16 = 2;
 pub const NEW_CHAIN: u16 = 3;
 const GET_CHAIN: u16 = 4;
 pub const NEW_RULE: u16 = 6;
 const GET_RULE: u16 = 7;
+const TABLE_OWNER: u32 = 2;
 
 /// Families of tables.
 const IPV4: u8 = libc::AF_INET as u8;
@@ -53,11 +61,12 @@ const LIST_ELEMENT: u16 = 1;
 const ACCEPT: u32 = 1;
 pub const REGISTER: u32 = 1;
 pub const HOOK_OUTPUT: u32 = 3;
-const HOOK_INPUT: u32 = 1;
-const NETWORK_HEADER: u32 = 1;
-const TRANSPORT_HEADER: u32 = 2;
+pub const HOOK_INPUT: u32 = 1;
+pub const NETWORK_HEADER: u32 = 1;
+pub const TRANSPORT_HEADER: u32 = 2;
 /// Matches the name of the interface through which a packet arrived.
 pub const META_INPUT_NAME: u32 = 6;
+pub const META_OUTPUT_NAME: u32 = 7;
 const META_L4PROTO: u32 = 16;
 const CHECKSUM_INET: u32 = 1;
 
@@ -72,7 +81,7 @@ const SOURCE_PORT: u32 = 0;
 const DESTINATION_PORT: u32 = 2;
 /// Offsets in the TCP header.
 const SEQUENCE: u32 = 4;
-const FLAGS: u32 = 13;
+pub const FLAGS: u32 = 13;
 const RST_ACK: u8 = 0x14;
 
 const VERDICT_REGISTER: u32 = 0;
@@ -162,16 +171,54 @@ pub fn redirect(wanted: &Redirection<'_>, exists: bool) -> SystemResult<()> {
 
 fn fill(mut requests: Vec<Request>, wanted: &Redirection<'_>) -> SystemResult<()> {
     for (chain, hook, priority) in chains_of(wanted) {
-        let hook = [number(1, hook), number(2, priority as u32)].concat();
-        let request = change(IPV4, NEW_CHAIN, libc::NLM_F_CREATE).text(1, wanted.table).text(3, chain);
-        requests.push(request.nested(4, &hook).text(7, "filter"));
+        requests.push(base_chain(IPV4, wanted.table, chain, "filter", hook, priority));
     }
-    for (chain, rule) in rules_of(wanted) {
-        let request =
-            change(IPV4, NEW_RULE, libc::NLM_F_CREATE | libc::NLM_F_APPEND).text(1, wanted.table).text(2, chain);
-        requests.push(request.nested(4, &rule));
-    }
+    requests.extend(rules_of(wanted).iter().map(|(chain, rule)| appended(IPV4, wanted.table, chain, rule)));
     commit(requests, wanted.table)
+}
+
+/// Creates a table in front of another service, in the namespace of the calling thread. It ends with the returned socket.
+pub fn put_in_front(wanted: &Redirection<'_>, passing: Ipv4Addr) -> SystemResult<OwnedFd> {
+    let Redirection { table, address, port, ports, .. } = *wanted;
+    let owned = change(IPV4, NEW_TABLE, libc::NLM_F_CREATE | libc::NLM_F_EXCL).text(1, table);
+    let mut requests = vec![bracket(BATCH_BEGIN), owned.attribute(2, &TABLE_OWNER.to_be_bytes())];
+    requests.push(base_chain(IPV4, table, "front", "filter", HOOK_OUTPUT, BEFORE_TRACKING));
+    for (protocol, own, checksum) in protocols_of(ports) {
+        let untracked = |place, field, from, to| {
+            [at_port(address, protocol, place, field, from), no_tracking(), set_port(field, checksum, to)].concat()
+        };
+        let of_others = [load(NETWORK_HEADER, SOURCE, 4), is_unequal(&passing.octets())].concat();
+        let queries = [of_others, untracked(DESTINATION, DESTINATION_PORT, port, own)].concat();
+        for rule in [queries, untracked(SOURCE, SOURCE_PORT, own, port)] {
+            requests.push(appended(IPV4, table, "front", &rule));
+        }
+    }
+    requests.push(bracket(BATCH_END));
+    let mut netlink = Netlink::open_netfilter()?;
+    netlink.transact(requests, "nftables", &format!("table {table}"))?;
+    Ok(netlink.into())
+}
+
+/// Each protocol with its port, and the offset of its checksum: RFC 768, RFC 9293.
+fn protocols_of(ports: Ports) -> [(i32, u16, u32); 2] {
+    [(libc::IPPROTO_UDP, ports.udp, 6), (libc::IPPROTO_TCP, ports.tcp, 16)]
+}
+
+/// Matches an address and a port. `place` and `field` are their offsets.
+fn at_port(address: Ipv4Addr, protocol: i32, place: u32, field: u32, port: u16) -> Vec<u8> {
+    [
+        load(NETWORK_HEADER, place, 4),
+        is_equal(&address.octets()),
+        is_protocol(protocol),
+        load(TRANSPORT_HEADER, field, 2),
+        is_equal(&port.to_be_bytes()),
+    ]
+    .concat()
+}
+
+fn set_port(field: u32, checksum: u32, port: u16) -> Vec<u8> {
+    [expression("immediate", &[number(1, REGISTER), data(2, &port.to_be_bytes())]), store_port(field, checksum)]
+        .concat()
 }
 
 /// Names, hooks and priorities.
@@ -183,20 +230,9 @@ fn chains_of(wanted: &Redirection<'_>) -> Vec<(&'static str, u32, i32)> {
 /// The chains and expressions of all rules, in the order in which the kernel lists them.
 fn rules_of(wanted: &Redirection<'_>) -> Vec<(&'static str, Vec<u8>)> {
     let Redirection { address, port, ports, .. } = wanted;
-    // The last number is the offset of the checksum: RFC 768, RFC 9293.
-    let protocols = [(libc::IPPROTO_UDP, ports.udp, 6), (libc::IPPROTO_TCP, ports.tcp, 16)];
-    let rule = |protocol: i32, checksum, place, field, from: u16, to: u16| {
-        [
-            load(NETWORK_HEADER, place, 4),
-            is_equal(&address.octets()),
-            expression("meta", &[number(2, META_L4PROTO), number(1, REGISTER)]),
-            is_equal(&[protocol as u8]),
-            load(TRANSPORT_HEADER, field, 2),
-            is_equal(&from.to_be_bytes()),
-            expression("immediate", &[number(1, REGISTER), data(2, &to.to_be_bytes())]),
-            store_port(field, checksum),
-        ]
-        .concat()
+    let protocols = protocols_of(*ports);
+    let rule = |protocol, checksum, place, field, from, to| {
+        [at_port(*address, protocol, place, field, from), set_port(field, checksum, to)].concat()
     };
     let queries = protocols
         .map(|(protocol, own, checksum)| rule(protocol, checksum, DESTINATION, DESTINATION_PORT, *port, own))
@@ -280,6 +316,25 @@ pub fn change(family: u8, kind: u16, flags: i32) -> Request {
     Request::new((SUBSYSTEM << 8) | kind, flags | libc::NLM_F_ACK, &[family, 0, 0, 0])
 }
 
+pub fn base_chain(family: u8, table: &str, chain: &str, kind: &str, hook: u32, priority: i32) -> Request {
+    let hook = [number(1, hook), number(2, priority as u32)].concat();
+    change(family, NEW_CHAIN, libc::NLM_F_CREATE).text(1, table).text(3, chain).nested(4, &hook).text(7, kind)
+}
+
+/// Adds a rule at the end of a chain.
+pub fn appended(family: u8, table: &str, chain: &str, expressions: &[u8]) -> Request {
+    let request = change(family, NEW_RULE, libc::NLM_F_CREATE | libc::NLM_F_APPEND);
+    request.text(1, table).text(2, chain).nested(4, expressions)
+}
+
+/// The expressions of a table's rules, in the namespace of the calling thread. Empty: it doesn't exist.
+pub fn rules_in(family: u8, table: &str) -> SystemResult<Vec<Vec<u8>>> {
+    let request = || Request::new((SUBSYSTEM << 8) | GET_RULE, libc::NLM_F_DUMP, &[family, 0, 0, 0]).text(1, table);
+    let rules = Netlink::open_netfilter()?.dump(request, "nftables", &format!("table {table}"))?;
+    // Older kernels return the rules of all tables.
+    Ok(rules.iter().filter(|rule| name(rule, 1) == table).filter_map(|rule| Some(value(rule, 4)?.to_vec())).collect())
+}
+
 /// Unlike in rtnetlink, numbers are in network order here.
 pub fn number(kind: u16, value: u32) -> Vec<u8> {
     attribute(kind, &value.to_be_bytes())
@@ -295,7 +350,7 @@ pub fn expression(name: &str, attributes: &[Vec<u8>]) -> Vec<u8> {
     nested(LIST_ELEMENT, &[attribute(1, &terminated), nested(2, attributes)])
 }
 
-fn load(header: u32, offset: u32, length: u32) -> Vec<u8> {
+pub fn load(header: u32, offset: u32, length: u32) -> Vec<u8> {
     expression("payload", &[number(1, REGISTER), number(2, header), number(3, offset), number(4, length)])
 }
 
@@ -308,8 +363,18 @@ pub fn is_equal(value: &[u8]) -> Vec<u8> {
     expression("cmp", &[number(1, REGISTER), number(2, 0), data(3, value)])
 }
 
-fn is_unequal(value: &[u8]) -> Vec<u8> {
+pub fn is_unequal(value: &[u8]) -> Vec<u8> {
     expression("cmp", &[number(1, REGISTER), number(2, 1), data(3, value)])
+}
+
+pub fn is_protocol(protocol: i32) -> Vec<u8> {
+    [expression("meta", &[number(2, META_L4PROTO), number(1, REGISTER)]), is_equal(&[protocol as u8])].concat()
+}
+
+/// Clears the register's bits that aren't in the mask.
+pub fn masked(mask: &[u8]) -> Vec<u8> {
+    let (length, zeros) = (number(3, mask.len() as u32), vec![0; mask.len()]);
+    expression("bitwise", &[number(1, REGISTER), number(2, REGISTER), length, data(4, mask), data(5, &zeros)])
 }
 
 /// The kernel lists this expression without data.

@@ -17,7 +17,7 @@ use crate::node::error::{SystemError, SystemResult};
 use crate::node::visit::in_namespace;
 
 /// Marks Weft's routes. linux/rtnetlink.h doesn't assign this number to any program.
-const PROTOCOL: u8 = 87;
+pub const PROTOCOL: u8 = 87;
 /// The mark of routes from Weft 0.1, which administrators also use. Only the interfaces distinguish them.
 const FORMER_PROTOCOL: u8 = libc::RTPROT_STATIC;
 /// The metric that IPv6 routes get by default (IP6_RT_PRIO_USER).

@@ -225,6 +225,12 @@ fn any() -> libc::sockaddr_nl {
     address
 }
 
+impl From<Netlink> for OwnedFd {
+    fn from(netlink: Netlink) -> Self {
+        netlink.fd
+    }
+}
+
 impl AsRawFd for Netlink {
     fn as_raw_fd(&self) -> RawFd {
         self.fd.as_raw_fd()

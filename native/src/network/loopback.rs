@@ -19,6 +19,7 @@ use crate::netlink::nftables::{self, Ports, Present, Redirection};
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult, check};
 use crate::node::visit::{Place, in_coming_namespace, in_namespace, in_namespaces};
+use crate::sockets::address::Peer;
 use crate::sockets::{bind, local_port, open_ip, set_option};
 
 const BACKLOG: libc::c_int = 128;
@@ -35,6 +36,8 @@ pub struct LoopbackOptions {
     pub direct: Option<bool>,
     /// Closes all other UDP and TCP ports of the address. It needs the rules.
     pub exclusive: Option<bool>,
+    /// Puts the service in front of another one, which packets from this address still reach. It needs the rules.
+    pub passing: Option<String>,
 }
 
 #[napi(object)]
@@ -43,6 +46,8 @@ pub struct LoopbackService {
     pub tcp: i32,
     /// Whether the loopback interface has ::1.
     pub ipv6: bool,
+    /// With `passing`: the socket with which the rules end.
+    pub owner: Option<i32>,
 }
 
 /// Brings the loopback interface up, opens the sockets, listens on the TCP one, and sets the rules.
@@ -70,13 +75,19 @@ fn open_service(place: &Place, options: &LoopbackOptions) -> SystemResult<Loopba
     let address: IpAddr = options.address.parse().map_err(|_| refuse())?;
     let port = u16::try_from(options.port).map_err(|_| refuse())?;
     let ipv6 = netlink::loopback_up()?;
-    let service = |(udp, tcp)| LoopbackService { udp: hand_out(udp), tcp: hand_out(tcp), ipv6 };
+    let service = |(udp, tcp)| LoopbackService { udp: hand_out(udp), tcp: hand_out(tcp), ipv6, owner: None };
     if options.direct.unwrap_or(false) {
         return open(address, Ports { udp: port, tcp: port }, &object).map(|(sockets, _)| service(sockets));
     }
     let IpAddr::V4(ipv4) = address else { return Err(refuse()) };
     let is_exclusive = options.exclusive.unwrap_or(false);
     let redirection = |ports| Redirection { table: &options.table, address: ipv4, port, ports, is_exclusive };
+    if let Some(passing) = &options.passing {
+        let passing = passing.parse().map_err(|_| refuse())?;
+        let (sockets, ports) = open(address, ANY, &object)?;
+        let owner = nftables::put_in_front(&redirection(ports), passing)?;
+        return Ok(LoopbackService { owner: Some(hand_out(owner)), ..service(sockets) });
+    }
     let present = nftables::present(&redirection(ANY))?;
     if let Present::Redirection(ports) = present
         && let Ok((sockets, _)) = open(address, ports, &object)
@@ -114,6 +125,24 @@ pub fn connect_tcp(
                 _ => SystemError::io("connect", &object, &error),
             })?;
         Ok(hand_out(stream.into()))
+    })
+}
+
+/// Starts a TCP connection between two addresses of the namespace's loopback interface. The descriptor is as with `connect_tcp`.
+#[napi(catch_unwind)]
+pub fn connect_loopback(env: &Env, namespace: String, from: String, to: String, port: u16) -> napi::Result<Object<'_>> {
+    in_namespace(env, Some(namespace), move |place| {
+        let object = place.object(&format!("{to} port {port}"));
+        let parse =
+            |text: &str| text.parse::<IpAddr>().map_err(|_| SystemError::new("connect", &object, Errno::EINVAL));
+        let (socket, _) = open_one(libc::SOCK_STREAM, parse(&from)?, 0, &object)?;
+        let (name, length) = Peer::of(SocketAddr::new(parse(&to)?, port));
+        // SAFETY: the kernel reads `length` bytes from `name`, which has as many.
+        let outcome = unsafe { libc::connect(socket.as_raw_fd(), std::ptr::from_ref(&name).cast(), length) };
+        match check(outcome, "connect", &object) {
+            Err(error) if error.errno != Errno::EINPROGRESS => Err(error),
+            _ => Ok(hand_out(socket)),
+        }
     })
 }
 

@@ -7,12 +7,14 @@
 //   anchor        a table of rules that survives `nft flush ruleset`
 //   translation   gives a virtual machine the address of an interface
 //   rate_limit    limits what a namespace receives and sends
+//   clients       counts the packets of connections that others open
 //   machine_tap   a TAP of the host for a virtual machine
 //   tcp_table     lists TCP connections
 
 mod adopt;
 mod anchor;
 mod announce;
+mod clients;
 mod libnftables;
 mod loopback;
 mod machine_tap;
