@@ -80,6 +80,10 @@ export const schema = z.strictObject({
           `socket on which Docker finds Weft as a driver, such as ${DOCKER_PLUGIN}; its name is the driver's; null: only that of weft-docker.socket`,
         ),
       api: location.default(DOCKER_API).describe("socket of Docker's API, used to find out the names of containers, and to let them sleep"),
+      firewall: z
+        .boolean()
+        .default(true)
+        .describe("whether Weft keeps a chain in iptables that exempts its networks from Docker's DROP policy"),
     })
     .prefault({}),
   podman: z

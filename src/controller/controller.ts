@@ -101,6 +101,7 @@ import {
 } from "./views/doors.ts";
 import { endsOfSandbox, judge, listEnds, openConnections, outsideName } from "./views/ends.ts";
 import { explain } from "./views/explain.ts";
+import { firewallBefore } from "./views/firewalls.ts";
 import { allLabelWarnings } from "./views/label-warnings.ts";
 import { inspectNetwork, listNetworks, withAllEndpoints } from "./views/networks.ts";
 import { listPolicies } from "./views/policy-effects.ts";
@@ -270,6 +271,11 @@ const DOORS = {
   serviceNamed,
   addressesOfService,
   service: doorService,
+  /** The warning about a firewall on this host that drops visitors. */
+  firewall(context: Context): string | null {
+    const service = doorService(context);
+    return service && firewallBefore(context, service);
+  },
   sandboxes: doorSandboxes,
   attached: attachedHere,
   gapsByLabels,

@@ -44,6 +44,7 @@ import type { MachineHost } from "../machines/served.ts";
 import { auditRules } from "../nat/audit.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { KernelNat } from "../nat/host-nat.ts";
+import { hostIptables } from "../nat/iptables.ts";
 import { healthProbe } from "../netns/health-probe.ts";
 import { checkPrivileges, checkTun, underlayMtu } from "../netns/host.ts";
 import { NativeNamespaces } from "../netns/native-namespaces.ts";
@@ -379,6 +380,7 @@ async function openNat({ config, log, teardown }: Startup): Promise<KernelNat> {
     awaitedGateway,
     outside: outer === undefined ? undefined : { process: outer, hasPasta: () => hasPasta(helper) },
     portsAreOutside: process.env.WEFT_OUTSIDE !== undefined,
+    iptables: { programs: hostIptables, opensDocker: config.docker.firewall },
   });
   teardown.push("held ports", () => nat.close());
   await nat.open();

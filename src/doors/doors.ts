@@ -101,7 +101,9 @@ export class Doors implements DoorHost {
         certificates: keeper.certificates(),
         nowMs: Date.now(),
       },
-      whyNoDoor: isServed ? null : (lack ?? keeper.troubles[0] ?? `no door serves yet: \`weft service ps ${DOOR}\` shows them`),
+      whyNoDoor: isServed
+        ? controller.doors.firewall()
+        : (lack ?? keeper.troubles[0] ?? `no door serves yet: \`weft service ps ${DOOR}\` shows them`),
       whyNoClerk: hasClerk ? null : (lack ?? "no manager with Caddy can change the cluster: see `weft cluster status`"),
     });
   }

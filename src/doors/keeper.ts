@@ -85,7 +85,8 @@ export class Keeper {
       findObstacle: async (name, thumbprint) => {
         // Node's modules for DNS and HTTPS would delay each start.
         const { findObstacle } = await import("./reach.ts");
-        return acme.check ? await findObstacle(name, thumbprint, { nameServers: nameServers(), hosts: this.hosts() }) : null;
+        const hosts = this.hosts().map((host) => (host.isSelf ? { ...host, firewall: options.controller.doors.firewall() } : host));
+        return acme.check ? await findObstacle(name, thumbprint, { nameServers: nameServers(), hosts }) : null;
       },
       order: (names, accountKey, take) => order(names, { ...ordering, caddy: this.caddy!, accountKey }, take),
     });

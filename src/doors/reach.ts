@@ -18,6 +18,8 @@ export interface KnownHost {
   readonly name: string;
   readonly addresses: readonly string[];
   readonly isDown: boolean;
+  /** The warning about its firewall, which drops visitors. The clerk's own requests don't pass there. */
+  readonly firewall?: string | null;
 }
 
 /** What an address says about a challenge. "early": a door that doesn't know the name yet. */
@@ -38,6 +40,8 @@ export function obstacleIn(asked: string, replies: ReadonlyMap<string, Reply>, h
   if (replies.size === 0) return `${name} has no address in DNS yet: ${pointIt}`;
   for (const [address, reply] of replies) {
     const host = hosts.find(({ addresses }) => addresses.includes(address));
+    const { firewall = null } = host ?? (hosts.length === 1 && reply.kind !== "other" ? hosts[0]! : {});
+    if (firewall !== null && (host !== undefined || reply.kind === "door" || mayBeRouter(address, hosts))) return firewall;
     if (reply.kind === "door") continue;
     if (reply.kind === "early") return `the door at ${address} doesn't know ${name} yet, or belongs to another cluster`;
     if (host === undefined) {

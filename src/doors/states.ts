@@ -28,7 +28,7 @@ export interface Situation {
   /** The names of the services that have a member that serves or sleeps. */
   readonly serving: ReadonlySet<string>;
   readonly certificates: Certificates;
-  /** Null: a door serves. */
+  /** Null: a door serves, and visitors reach it. */
   readonly whyNoDoor: string | null;
   /** Null: there is a clerk. */
   readonly whyNoClerk: string | null;

@@ -28,7 +28,7 @@ const one = (address: string): string => `${address}/${isIpv6(address) ? 128 : 3
 /** Filters for flows of changed or new ports. `local` are the host's addresses. */
 export function staleFlows(before: NatPlan | null, now: NatPlan, local: readonly string[]): FlowFilter[] {
   const { gone, come } = difference(before?.publications ?? [], now.publications);
-  const ended = without(gone.flatMap(byAddress), come.flatMap(byAddress)).map(published);
+  const ended = without(gone.filter(({ isLent }) => !isLent).flatMap(byAddress), come.flatMap(byAddress)).map(published);
   const fresh = without(come, gone).filter(takesOver);
   return [...ended, ...fresh.map((publication) => misled(publication, local)), ...(before === null ? unaccounted(now) : [])];
 }

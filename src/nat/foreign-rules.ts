@@ -1,56 +1,34 @@
 // Finds out whether other programs' firewalls block forwarded traffic of networks. A packet that passes our table can still be dropped by
 // any other chain on the forward hook: Docker and ufw set its policy to drop, and firewalld rejects whatever no zone allows.
 //
-// The chains are read as nft lists them, and followed for one packet: a new connection from a gateway's interface to an outside address,
-// and on routed networks also one from another host. Rules about other properties (ports, marks) are ignored, so a firewall that opens only
-// some ports counts as closed. The contents of sets aren't known: a rule that accepts the members of a set counts, a rule that drops them
-// doesn't. Other programs' tables are never changed. The warning contains the command that opens the firewall for all gateways, in the
-// language of the program that configured it.
+// The chains are followed for a new connection from a gateway's interface to an outside address, and on routed networks also for one from
+// another host (forwarded-packet.ts). A firewall that opens only some ports to these counts as closed. ufw is also asked about each
+// published port (ufw-ports.ts). Nothing is changed here: the warning contains the command that opens the firewall, in the language of the
+// program that configured it.
 import type { Clock } from "../base/clock.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
-import { parseAddress } from "../net/address.ts";
-import { containsAddress, tryParsePrefix } from "../net/prefix.ts";
-import { bareAddress, isIpv6 } from "../net/text.ts";
 import { difference } from "./change-set.ts";
+import { baseChains, type Chain, follow, type List, linesOf } from "./forwarded-packet.ts";
+import type { FilterTable } from "./iptables.ts";
+import { LEGACY, withLegacy } from "./legacy-rules.ts";
 import type { Nft } from "./nft.ts";
 import { isForwarded } from "./rules.ts";
-import { TABLE } from "./table.ts";
-import type { NatNetwork, NearRange } from "./types.ts";
+import type { NatNetwork, NatPlan, NearRange } from "./types.ts";
+import { type ClosedPort, closedByUfw } from "./ufw-ports.ts";
 
-/** Runs a `list` command of nft. Returns "" if the object doesn't exist. */
-export type List = (what: string) => Promise<string>;
-
-export interface Chain {
-  /** "ip filter" */
-  readonly table: string;
-  readonly name: string;
-  readonly drops: boolean;
-}
-
-interface Packet {
-  readonly interfaceName: string;
-  /** Interfaces of all gateways. The packet doesn't leave through any of them, unless `out` is one. */
-  readonly gateways: readonly string[];
-  /** The subnets of the source. The destination of a packet that leaves through a gateway is in the same network. */
-  readonly subnets: readonly string[];
-  readonly out: string | null;
-}
-
-type Verdict = "accept" | "drop" | "return" | null;
+/** What is checked of a plan. */
+type Checked = Pick<NatPlan, "networks" | "near"> & Partial<Pick<NatPlan, "publications">>;
 
 const CHECK_PAUSE_MS = 500;
 /** A script may request the daemon's state all the time. */
 const FRESH_MS = 1000;
-/** The kernel allows 16 nested jumps. */
-const DEPTH_MAX = 16;
 /** A warning contains the command for at most this many gateways. */
 const NAMED_MAX = 8;
-/** The names that Weft chooses for gateways. Rules also name those that were removed, or don't exist yet. */
-const GATEWAY_NAME = /^"(?:weft0|weft_gwbridge|br-weft-doors|(?:br|ov)-[0-9a-f]{12})"$/;
-
 /** What blocks networks. The rules are read again only after the kernel's rules or the networks have changed. */
 export class ForeignRules {
   obstacles: readonly string[] = [];
+  /** Published ports that ufw closes. Their warnings are among the obstacles. */
+  closedPorts: readonly ClosedPort[] = [];
   /** Pairs of interfaces between which packets from other hosts' ranges don't pass: "eth0 br-a". */
   shut: ReadonlySet<string> = new Set();
   readonly #nft: Pick<Nft, "generation" | "list">;
@@ -61,15 +39,15 @@ export class ForeignRules {
    */
   readonly #awaited: string | null;
   readonly #queue = new SerialQueue();
-  #networks: readonly NatNetwork[] = [];
-  #near: readonly NearRange[] = [];
+  #checked: Checked = { networks: [] };
+  #legacy: readonly (readonly [family: 4 | 6, table: FilterTable])[] = [];
   #generation: number | null = null;
   /** When the rules were last known to have that generation. */
   #seenMs = Number.NEGATIVE_INFINITY;
   /** What nft listed at that generation, or at a later one that only changed our own table. */
   readonly #listed = new Map<string, Promise<string>>();
   #next: NodeJS.Timeout | null = null;
-  #refreshed: { readonly atMs: number; readonly networks: readonly NatNetwork[]; readonly done: Promise<void> } | null = null;
+  #refreshed: { readonly atMs: number; readonly plan: Checked; readonly done: Promise<void> } | null = null;
 
   constructor(
     nft: Pick<Nft, "generation" | "list">,
@@ -83,35 +61,44 @@ export class ForeignRules {
     this.#warn = warn;
   }
 
-  /** `near`: from the same plan. */
-  check(networks: readonly NatNetwork[], near: readonly NearRange[] = []): Promise<void> {
-    return this.#queue.run(() => this.#check(networks, near));
+  check(plan: Checked): Promise<void> {
+    return this.#queue.run(() => this.#check(plan));
   }
 
-  /** Checks, unless a check of the same networks was requested within the last second. Never rejects. */
-  refresh(networks: readonly NatNetwork[], near: readonly NearRange[] = []): Promise<void> {
+  /** Checks, unless a check of the same plan was requested within the last second. Never rejects. */
+  refresh(plan: Checked): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     const last = this.#refreshed;
-    if (last !== null && last.networks === networks && nowMs - last.atMs < FRESH_MS) return last.done;
-    const done = this.check(networks, near).catch(() => {});
-    this.#refreshed = { atMs: nowMs, networks, done };
+    if (last !== null && last.plan === plan && nowMs - last.atMs < FRESH_MS) return last.done;
+    const done = this.check(plan).catch(() => {});
+    this.#refreshed = { atMs: nowMs, plan, done };
     return done;
   }
 
-  async #check(networks: readonly NatNetwork[], near: readonly NearRange[]): Promise<void> {
+  async #check(plan: Checked): Promise<void> {
+    const { networks, near = [], publications = [] } = plan;
+    const last = this.#checked;
     const isFresh = this.#clock.monotonicMs() - this.#seenMs < FRESH_MS;
     const generation = networks.length === 0 ? null : isFresh ? this.#generation : await this.#nft.generation();
-    const changes = [difference(this.#networks, networks), difference(this.#near, near)];
+    const changes = [
+      difference(last.networks, networks),
+      difference(last.near ?? [], near),
+      difference(last.publications ?? [], publications),
+    ];
     const isSame = networks.length === 0 || (generation !== null && generation === this.#generation);
     if (changes.every(({ gone, come }) => gone.length + come.length === 0) && isSame) return;
     if (!isSame) this.#listed.clear();
-    [this.#networks, this.#near, this.#generation] = [networks, near, generation];
+    [this.#checked, this.#generation] = [plan, generation];
     const before = this.obstacles;
     const shut = new Set<string>();
-    this.obstacles = await foreignObstacles(networks, this.#list, this.#awaited, near, shut).catch(() => {
+    const list = withLegacy(this.#list, this.#legacy);
+    const failed = (): never[] => {
       this.#listed.clear();
       return [];
-    });
+    };
+    const ofNetworks = await foreignObstacles(networks, list, this.#awaited, near, shut).catch(failed);
+    this.closedPorts = await closedByUfw(networks, publications, list).catch(failed);
+    this.obstacles = [...ofNetworks, ...this.closedPorts.map(({ warning }) => warning)];
     this.shut = shut;
     for (const text of this.obstacles) if (!before.includes(text)) this.#warn(text);
   }
@@ -125,6 +112,14 @@ export class ForeignRules {
   /** Other programs' rules have changed, so the next check reads them. */
   changed(): void {
     this.#seenMs = Number.NEGATIVE_INFINITY;
+    this.#refreshed = null;
+  }
+
+  /** Notes the legacy tables of iptables, which nft doesn't list. */
+  noteLegacy(tables: readonly (readonly [family: 4 | 6, table: FilterTable])[]): void {
+    const text = (all: typeof tables): string => JSON.stringify(all.map(([family, table]) => [family, [...table]]));
+    if (text(tables) === text(this.#legacy)) return;
+    [this.#legacy, this.#checked, this.#refreshed] = [tables, { networks: [] }, null];
   }
 
   /** Our own table has changed, which leaves other programs' rules as they are. `before`: the generation before this change. */
@@ -135,9 +130,9 @@ export class ForeignRules {
   }
 
   /** Checks after a short pause: once for several networks created in a row, and without delaying them. */
-  checkSoon(networks: readonly NatNetwork[], near: readonly NearRange[] = [], checked: () => void = () => {}): void {
+  checkSoon(plan: Checked, checked: () => void = () => {}): void {
     this.close();
-    this.#next = setTimeout(() => void this.check(networks, near).then(checked, () => {}), CHECK_PAUSE_MS).unref();
+    this.#next = setTimeout(() => void this.check(plan).then(checked, () => {}), CHECK_PAUSE_MS).unref();
   }
 
   close(): void {
@@ -175,8 +170,10 @@ export async function foreignObstacles(
   const found: string[] = [];
   for (const chain of baseChains(await list("chains"), "forward")) {
     const stopped: string[] = [];
+    let isByPolicy = true;
     const isStopped = async (interfaceName: string, subnets: readonly string[], out: string | null = null): Promise<boolean> => {
-      const verdict = await follow({ interfaceName, gateways, subnets, out }, (name) => rules(chain.table, name), chain.name, DEPTH_MAX);
+      const verdict = await follow({ interfaceName, gateways, subnets, out }, (name) => rules(chain.table, name), chain.name);
+      if (verdict === "drop") isByPolicy = false;
       return verdict === "drop" || (verdict !== "accept" && chain.drops);
     };
     let blocked: readonly string[] = [];
@@ -199,108 +196,21 @@ export async function foreignObstacles(
     }
     const isAwaited = awaited !== null && stopped.length > 0 && !gateways.includes(`"${awaited}"`);
     if (isAwaited && (await isStopped(awaited, blocked))) stopped.push(awaited);
-    if (stopped.length > 0) found.push(await described(chain, stopped, rules, sources));
+    if (stopped.length > 0) found.push(await described(chain, stopped, isByPolicy, rules, sources));
   }
   return found;
 }
 
-/** The chains of other programs that filter packets at this hook. */
-export function baseChains(listing: string, hook: "forward" | "input"): Chain[] {
-  const header = new RegExp(`chain (\\S+) \\{\\s+type filter hook ${hook} [^;]*;(?: policy (\\w+);)?`, "g");
-  return [...listing.matchAll(/^table (\S+ \S+) \{\n([\s\S]*?)^\}/gm)].flatMap(([, table = "", body = ""]) =>
-    !/^(ip|ip6|inet) /.test(table) || table === TABLE
-      ? []
-      : [...body.matchAll(header)].map(([, name = "", policy]) => ({
-          ...{ table, name, drops: policy === "drop" },
-        })),
-  );
-}
-
-/** The rules in the listing of a chain. */
-export const linesOf = (listing: string): string[] =>
-  listing
-    .split("\n")
-    .map((line) => line.trim())
-    .filter((line) => line !== "" && !/^(table |chain |type |\}|#)/.test(line));
-
-async function follow(packet: Packet, rules: (chain: string) => Promise<string[]>, chain: string, depth: number): Promise<Verdict> {
-  for (const line of depth === 0 ? [] : await rules(chain)) {
-    const statement = matched(packet, line);
-    if (statement === null) continue;
-    const [word, target = ""] = statement.split(" ");
-    if (word === "accept" || word === "return") return word;
-    if (word === "drop" || word === "reject") return "drop";
-    if (word !== "jump" && word !== "goto") continue;
-    const verdict = await follow(packet, rules, target, depth - 1);
-    if (verdict === "accept" || verdict === "drop") return verdict;
-    if (word === "goto") return "return";
-  }
-  return null;
-}
-
-/** What a rule does with the packet. Null if the rule is about other packets, or about properties that aren't known here. */
-function matched({ interfaceName, gateways, subnets, out }: Packet, line: string): string | null {
-  let rest = line.replace(/ comment ".*"$/, "");
-  // Only gateways are certainly not the outgoing interface. A rule for another interface may accept packets, but not for all uplinks.
-  let isCertain = true;
-  const [, verdicts = ""] = /^iif(?:name)? vmap \{(.*)\}$/.exec(rest) ?? [];
-  for (const entry of verdicts.split(",")) {
-    const [name = "", verdict = ""] = entry.split(" : ").map((one) => one.trim());
-    if (name !== "" && holds("iifname", name, interfaceName, subnets)) return verdict;
-  }
-  for (;;) {
-    const [whole, key, not, value = ""] =
-      /^(iif|iifname|oif|oifname|ct state|meta nfproto|ip6? [sd]addr) (!= )?(\{[^}]*\}|\S+) /.exec(rest) ??
-      /^(counter)(?: packets \d+ bytes \d+)? /.exec(rest) ??
-      [];
-    if (whole === undefined) break;
-    rest = rest.slice(whole.length);
-    if (key === "counter") continue;
-    if (value.startsWith("@")) {
-      isCertain = false;
-      continue;
-    }
-    if (key!.endsWith("daddr") && out === null) {
-      // A rule for some destinations doesn't apply to the others.
-      if (not === undefined) return null;
-      isCertain = false;
-      continue;
-    }
-    const values = value.split(/[{},\s]+/).filter((one) => one !== "");
-    if (key!.startsWith("oif") && out !== null) {
-      if (values.some((one) => isNamed(one, out)) === (not !== undefined)) return null;
-    } else if (key!.startsWith("oif")) {
-      if (not !== undefined) continue;
-      if (values.every((one) => gateways.includes(one) || GATEWAY_NAME.test(one))) return null;
-      isCertain = false;
-    } else if (values.some((one) => holds(key!, one, interfaceName, subnets)) === (not !== undefined)) return null;
-  }
-  if (!/^(accept|drop|reject|return|jump|goto)\b/.test(rest)) return null;
-  return isCertain || rest === "accept" ? rest : null;
-}
-
-/** `value`: as written in rules, `"br-a"` or `"br-*"`. */
-function isNamed(value: string, interfaceName: string): boolean {
-  const name = value.replaceAll('"', "");
-  return name.endsWith("*") ? interfaceName.startsWith(name.slice(0, -1)) : name === interfaceName;
-}
-
-function holds(key: string, value: string, interfaceName: string, subnets: readonly string[]): boolean {
-  if (key === "ct state") return value === "new";
-  if (key === "meta nfproto") return subnets.some((subnet) => isIpv6(bareAddress(subnet)) === (value === "ipv6"));
-  if (key.startsWith("iif")) return isNamed(value, interfaceName);
-  const prefix = tryParsePrefix(value.includes("/") ? value : `${value}/${isIpv6(value) ? 128 : 32}`);
-  return prefix !== null && subnets.some((subnet) => containsAddress(prefix, parseAddress(bareAddress(subnet))));
-}
-
+/** `isByPolicy`: no rule drops the packets, so a new rule can follow all others, and bans stay in force. */
 async function described(
   chain: Chain,
   stopped: readonly string[],
+  isByPolicy: boolean,
   rules: (table: string, chain: string) => Promise<string[]>,
   sources: ReadonlyMap<string, readonly string[]>,
 ): Promise<string> {
   const [family = "", table] = chain.table.split(" ");
-  const iptables = family === "ip6" ? "ip6tables" : "iptables";
+  const iptables = `${family === "ip6" ? "ip6tables" : "iptables"}${table === LEGACY ? "-legacy" : ""}`;
   const jumps = await rules(chain.table, chain.name);
   const has = (target: string): boolean => jumps.some((line) => line.includes(`jump ${target}`));
   const opening = (name: string): string[] => {
@@ -308,21 +218,29 @@ async function described(
       const added = sources.get(name)?.map((subnet) => `--add-source=${subnet}`) ?? [`--add-interface=${name}`];
       return added.map((one) => `firewall-cmd --permanent --zone=trusted ${one}`);
     }
-    if (has("ufw")) return ["in", "out"].map((direction) => `ufw route allow ${direction} on ${name}`);
-    if (table === "filter" && chain.name === "FORWARD")
-      return ["i", "o"].map(
-        (direction) => `${iptables} -I ${has("DOCKER-USER") ? "DOCKER-USER" : "FORWARD"} -${direction} ${name} -j ACCEPT`,
+    if (has("ufw"))
+      return [`in on ${name}`, ...(sources.get(name) ?? []).map((one) => `out on ${name} from ${one}`)].map(
+        (one) => `ufw route allow ${one}`,
       );
-    return ["i", "o"].map((direction) => `nft insert rule ${chain.table} ${chain.name} ${direction}ifname ${name} accept`);
+    const place = isByPolicy ? "-A FORWARD" : has("DOCKER-USER") ? "-I DOCKER-USER" : "-I FORWARD";
+    if ((table === "filter" || table === LEGACY) && chain.name === "FORWARD")
+      return ["i", "o"].map((direction) => `${iptables} ${place} -${direction} ${name} -j ACCEPT`);
+    return ["i", "o"].map(
+      (direction) => `nft ${isByPolicy ? "add" : "insert"} rule ${chain.table} ${chain.name} ${direction}ifname ${name} accept`,
+    );
   };
   const named = stopped.slice(0, NAMED_MAX);
   const others = stopped.slice(NAMED_MAX);
   const command =
-    table === "firewalld"
-      ? [...named.flatMap(opening), "firewall-cmd --reload"].join(" && ")
+    table === "firewalld" || (has("ufw") && named.some((name) => sources.has(name)))
+      ? [...named.flatMap(opening), ...(table === "firewalld" ? ["firewall-cmd --reload"] : [])].join(" && ")
       : named.length === 1
         ? opening(named[0]!).join(" && ")
         : `for i in ${named.join(" ")}; do ${opening("$i").join(" && ")}; done`;
   const more = others.length === 0 ? "" : `, and the same for ${others.join(", ")}`;
-  return `another firewall blocks forwarded traffic: chain ${chain.name} of the nftables table ${chain.table} drops it: allow it with \`${command}\`${more}`;
+  const where = table === LEGACY ? iptables : `the nftables table ${chain.table}`;
+  const effect = has("ufw")
+    ? ""
+    : `. That also opens their published ports${table === "firewalld" ? "" : ", and lasts until the next boot"}`;
+  return `another firewall blocks forwarded traffic: chain ${chain.name} of ${where} drops it: allow it with \`${command}\`${more}${effect}`;
 }

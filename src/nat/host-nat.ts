@@ -16,15 +16,18 @@
 
 import type { Clock } from "../base/clock.ts";
 import { unavailable } from "../base/errors.ts";
+import { type Repeated, repeat } from "../base/repeat.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import type { Native } from "../ports/native.ts";
 import { Anchor, type AnchorOptions, withLabels } from "./anchor.ts";
 import { changeSet, difference, reduced } from "./change-set.ts";
 import type { HostClaim } from "./claim.ts";
+import { CHAIN, DockerChain } from "./docker-chain.ts";
 import { FlowCutter, flowsOf } from "./flows.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { Forwarding } from "./forwarding.ts";
 import { HostPorts, type PortHolder } from "./host-ports.ts";
+import type { Iptables } from "./iptables.ts";
 import { Listeners } from "./listeners.ts";
 import { Nft, ordered } from "./nft.ts";
 import { awaitOuterPort, checkOuterPort, type Outside } from "./outer-ports.ts";
@@ -39,6 +42,8 @@ const NO_ANCHOR =
   "`nft flush ruleset` will interrupt connections and open networks until the rules are restored, unless Linux is 5.12 or newer";
 /** How often a plan is retried that never reached the kernel because of an error, such as a read-only disk. */
 const RETRY_MS = 1000;
+/** The kernel doesn't report changes of legacy iptables. */
+const LEGACY_MS = 10_000;
 const FORWARDING_REVERTED =
   "net.ipv4.ip_forward and its IPv6 counterpart were reset to their values from before an earlier version of weft: restart other programs that forward packets (Docker, libvirt), because they started while forwarding was on";
 
@@ -59,6 +64,8 @@ export interface KernelNatOptions {
   readonly outside?: Outside | undefined;
   /** Whether the addon opens ports in another namespace than the daemon's (native/src/relay/outside.rs). */
   readonly portsAreOutside?: boolean;
+  /** Absent: Weft neither reads nor changes the rules of iptables. `opensDocker`: whether it keeps its chain in Docker's firewall. */
+  readonly iptables?: { readonly programs: Iptables; readonly opensDocker: boolean };
 }
 
 /** What a table is computed from. */
@@ -99,6 +106,10 @@ export class KernelNat implements HostNat {
   readonly #early = new Set<string>();
   readonly #flows: FlowCutter;
   readonly #foreign: ForeignRules;
+  readonly #docker: DockerChain | null;
+  #legacyChecks: Repeated | null = null;
+  /** Why the chain in Docker's firewall couldn't be changed; null if it could. */
+  #dockerFailure: string | null = null;
   readonly #listeners = new Listeners();
   readonly #ports: HostPorts;
   readonly #outside: Outside | undefined;
@@ -131,6 +142,8 @@ export class KernelNat implements HostNat {
     });
     this.#flows = new FlowCutter(options.native, options.log);
     this.#foreign = new ForeignRules(this.#nft, options.clock, (text) => options.log("warn", text), options.awaitedGateway);
+    const { iptables } = options;
+    this.#docker = iptables ? new DockerChain({ iptables: iptables.programs, nft: this.#nft, isWanted: iptables.opensDocker }) : null;
     this.#forwarding = new Forwarding(options.stateDir);
     this.#portsAreOutside = options.portsAreOutside ?? false;
     this.#ports = new HostPorts(options.native, undefined, this.#portsAreOutside);
@@ -139,6 +152,8 @@ export class KernelNat implements HostNat {
 
   /** Call this once, before sandboxes use up descriptors. */
   open(): Promise<void> {
+    const check = async (): Promise<void> => (this.#docker?.hasLegacy ? await this.othersChanged() : undefined);
+    this.#legacyChecks = repeat(check, LEGACY_MS, () => {}); // the next check tries again
     return this.#nft.open();
   }
 
@@ -191,9 +206,20 @@ export class KernelNat implements HostNat {
     ];
   }
 
+  obstacleTo(interfaceName: string, hostPorts: readonly number[]): string | null {
+    const { obstacles, closedPorts } = this.#foreign;
+    const isOfPort = (text: string): boolean => closedPorts.some(({ warning }) => warning === text);
+    const ofNetwork = obstacles.find((text) => !isOfPort(text) && text.split(/[^\w.-]+/).includes(interfaceName));
+    const closed = closedPorts.filter(
+      (one) => one.interfaceName === interfaceName && one.protocol === "tcp" && hostPorts.includes(one.hostPort),
+    );
+    return ofNetwork ?? (closed.map(({ warning }) => warning).join("; ") || null);
+  }
+
   /** Updates `warnings` with the rules of other programs, which are otherwise only read at audits. */
   async refreshWarnings(): Promise<void> {
-    await this.#foreign.refresh(this.#plan.networks, this.#plan.near);
+    if (this.#docker?.hasLegacy) await this.#queue.run(() => this.#followDocker(true));
+    await this.#foreign.refresh(this.#plan);
     await this.#queue.run(() => this.#followShut()).catch(() => {}); // the next audit tries again
   }
 
@@ -202,16 +228,36 @@ export class KernelNat implements HostNat {
    * these are now dropped.
    */
   async othersChanged(): Promise<void> {
-    const { networks, near = [] } = this.#plan;
-    if (near.length === 0) return;
+    await this.#queue.run(() => this.#followDocker(true));
     this.#foreign.changed();
-    await this.#foreign.check(networks, near);
+    const { near = [] } = this.#plan;
+    // Doors wait with their certificates until a firewall is open.
+    if (near.length === 0 && this.#foreign.obstacles.length === 0) return;
+    await this.#foreign.check(this.#plan);
     await this.#queue.run(() => this.#followShut());
+  }
+
+  /** Keeps the chain in Docker's firewall. If that fails, the warning about that firewall has the commands. `reads`: others may have written. */
+  async #followDocker(reads: boolean): Promise<void> {
+    const docker = this.#docker;
+    if (docker === null) return;
+    if (reads) docker.changed();
+    if (this.#table === null) return;
+    try {
+      if (await docker.follow(this.#plan)) this.#foreign.changed();
+      this.#foreign.noteLegacy(docker.legacyTables);
+      this.#dockerFailure = null;
+    } catch (error) {
+      const { message: reason } = error as Error;
+      if (reason !== this.#dockerFailure) this.#log("warn", `cannot keep the chain ${CHAIN} of iptables`, { reason });
+      this.#dockerFailure = reason;
+    }
   }
 
   /** Releases held ports and closes the host's interfaces. The rules remain for the next daemon. */
   async close(): Promise<void> {
     this.#foreign.close();
+    await this.#legacyChecks?.end();
     if (this.#retryTimer !== null) clearTimeout(this.#retryTimer);
     this.#ports.close();
     await this.#queue
@@ -225,7 +271,8 @@ export class KernelNat implements HostNat {
   /** Restores the table and the forwarding of interfaces if another program has changed them. Reports whether that was necessary. */
   audit(): Promise<boolean> {
     return this.#queue.run(async () => {
-      await this.#foreign.check(this.#plan.networks, this.#plan.near);
+      await this.#followDocker(true);
+      await this.#foreign.check(this.#plan);
       if (this.#table === null) return await this.#attempt(() => this.#retry());
       await this.#followShut();
       const wasClosed = await this.#followLinks(true);
@@ -237,6 +284,8 @@ export class KernelNat implements HostNat {
   async linksChanged(): Promise<void> {
     await this.#queue.run(async () => {
       if (this.#table !== null) await this.#followLinks(false);
+      // Docker has started, or has a new bridge.
+      if (this.#docker?.hasLegacy) await this.#followDocker(true);
     });
   }
 
@@ -346,9 +395,11 @@ export class KernelNat implements HostNat {
     if (!(await this.#setTable({ plan, opened }))) return;
     this.#forwarding.open();
     const { come } = difference(this.#plan.networks, plan.networks);
-    if (come.length > 0 || difference(this.#plan.near ?? [], plan.near ?? []).come.length > 0)
-      this.#foreign.checkSoon(plan.networks, plan.near, () => void this.#queue.run(() => this.#followShut()).catch(() => {}));
+    const others = [difference(this.#plan.near ?? [], plan.near ?? []), difference(this.#plan.publications, plan.publications)];
     this.#plan = plan;
+    await this.#followDocker(false);
+    if (come.length > 0 || others.some((one) => one.come.length > 0))
+      this.#foreign.checkSoon(plan, () => void this.#queue.run(() => this.#followShut()).catch(() => {}));
     const made = come.filter(({ interfaceName }) => this.#early.delete(interfaceName));
     for (const network of isFirst ? plan.networks : made) await this.#openGateway(network, !isFirst);
     await this.#flows.follow(plan);

@@ -304,13 +304,14 @@ function chains(plan: NatPlan, closesIpv6: boolean, linux: number): string[] {
       "published",
       lookups(true).map(({ ip, key, map }) => `${WITH_PORTS} dnat ${ip} to ${key} map ${map}`),
     ),
-    // Packets from outside to 127.0.0.1 aren't served. For ::1, the kernel itself drops them.
+    // Packets from outside to 127.0.0.1 aren't served. For ::1, the kernel itself drops them. Docker's rules have the priority -100,
+    // and must not take the clients of a container that is still waking.
     ...chain(
       "prerouting",
       ["ip daddr 127.0.0.0/8 return", "fib daddr type local jump published"],
-      "type nat hook prerouting priority -100",
+      "type nat hook prerouting priority -101",
     ),
-    ...chain("output", ["fib daddr type local jump published"], "type nat hook output priority -100"),
+    ...chain("output", ["fib daddr type local jump published"], "type nat hook output priority -101"),
     // The host would answer these segments with a reset, which ends the connection.
     ...(linux < MAPS_AS_SETS ? [] : chain("late", ["ct state != invalid accept", ...late], "type filter hook input priority 0")),
     // Otherwise, other hosts would believe that their packets arrive, because a firewall that drops forwarded packets may accept pings to

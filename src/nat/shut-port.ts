@@ -7,7 +7,7 @@
 import { parseAddress } from "../net/address.ts";
 import { containsAddress, tryParsePrefix } from "../net/prefix.ts";
 import { isIpv6 } from "../net/text.ts";
-import { baseChains, type Chain, type List, linesOf } from "./foreign-rules.ts";
+import { baseChains, type Chain, type List, linesOf } from "./forwarded-packet.ts";
 
 export interface Datagram {
   readonly from: string;

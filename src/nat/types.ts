@@ -87,6 +87,8 @@ export interface Publication extends HostPort {
   readonly targetPort: number;
   /** All addresses of the sandbox in this family. Connections to any of them continue. Absent: only `target`. */
   readonly addresses?: readonly SandboxAddress[];
+  /** Set for the port of a sleeping container, which returns to its engine. Connections continue then. */
+  readonly isLent?: true;
 }
 
 /** IPv6 ports of the host that lead to a sandbox without IPv6. Sockets relay them, because rules can't translate between families. */
@@ -177,6 +179,8 @@ export interface HostNat {
   readonly warnings: readonly string[];
   /** Updates `warnings` with the rules of other programs, which are otherwise only read at audits. */
   refreshWarnings?(): Promise<void>;
+  /** The warning about another firewall that keeps clients from these TCP ports, which lead to this gateway. Null: there is none. */
+  obstacleTo?(interfaceName: string, hostPorts: readonly number[]): string | null;
   /** Makes the host carry out `plan`. If several calls come at the same time, only the last plan is applied. */
   apply(plan: NatPlan): Promise<void>;
   /** Call this after `apply` when a gateway's interface was created or recreated. */

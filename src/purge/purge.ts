@@ -24,7 +24,9 @@ import {
 import { DNS_TABLE } from "../dns/dns.ts";
 import { FRONT_TABLE } from "../dns/fronts.ts";
 import { HostClaim } from "../nat/claim.ts";
+import { CHAIN, removeDockerChains } from "../nat/docker-chain.ts";
 import { Forwarding } from "../nat/forwarding.ts";
+import { hostIptables } from "../nat/iptables.ts";
 import { Nft } from "../nat/nft.ts";
 import { NO_RULES } from "../nat/rules.ts";
 import { TABLE } from "../nat/table.ts";
@@ -113,6 +115,7 @@ async function purgeLocked({ stateDir, socket, dockerSocket, native, say }: Purg
   }
   for (const name of gateways) await step(`interface ${name}`, () => native.deleteLink(null, name));
   if (owner === null) await step("routes to other hosts", () => removeRoutes(native));
+  if (owner === null) await step(`iptables chain ${CHAIN}`, () => removeDockerChains(hostIptables, nft));
   // After the interfaces: if the store is damaged, the table shows which interfaces are ours, even for another purge if this one is killed.
   await step(`nftables table ${TABLE}`, () => (rules === "" || owner !== null ? false : nft.apply(NO_RULES)));
   claim.release();

@@ -48,6 +48,25 @@ it("publishes a port", async () => {
   await eventually("the port answers", async () => (await host.machine.outside(get)).stdout === "hello\n");
 });
 
+it("lets Weft's own ports and outbound traffic pass Docker's firewall, after the rules of others", async () => {
+  const iptables = async (...argv: string[]): Promise<string> => (await host.machine.do(["iptables", ...argv])).stdout.trim();
+  const answer = async (): Promise<string> =>
+    (await host.machine.outside(["curl", "-s", "-m", "2", `${HOST_ADDRESS}:8081/hostname`])).stdout;
+  await host.docker("network", "create", "-d", "weft", "-o", "weft.driver=bridge", "-o", "weft.gateway=true", "own");
+  await host.docker("start", "site", "--network", "own", "--hostname", "site", "-p", "8081:80");
+  await host.docker("serve", "site", "httpd", "-f", "-h", "/etc");
+  expect(await iptables("-S", "FORWARD")).toMatch(/^-P FORWARD DROP.*-j WEFT-FORWARD$/s);
+  expect(await ping("site", OUTSIDE_ADDRESS)).toMatchObject({ code: 0 });
+  await expect.poll(answer).toBe("site\n");
+  await iptables("-A", "FORWARD", "-s", OUTSIDE_ADDRESS, "-j", "DROP");
+  expect(await host.weft("status")).not.toContain("firewall");
+  await expect.poll(() => iptables("-S", "FORWARD")).toMatch(/-j DROP\n-A FORWARD -j WEFT-FORWARD$/);
+  expect(await answer()).toBe("");
+  await iptables("-D", "FORWARD", "-s", OUTSIDE_ADDRESS, "-j", "DROP");
+  await host.docker("remove", "site");
+  await host.docker("network", "rm", "own");
+});
+
 it("leaves nothing behind when containers and networks are removed", async () => {
   for (const [at, part] of (await state()).entries()) expect(part).not.toBe(before[at]);
   await host.docker("remove", "web", "client", "stranger");

@@ -50,14 +50,7 @@ async function visit(domain: string): Promise<string> {
   return `${stdout}${stderr}`.trim();
 }
 
-/** Docker's firewall forwards for its own bridges alone, until the user runs the command that `weft status` shows. */
-async function openFirewall(): Promise<void> {
-  for (const [, command] of (await a.weft("status")).matchAll(/another firewall blocks [^`]*`([^`]*)`/g))
-    await a.machine.do(["sh", "-c", command!]);
-}
-
-const opens = (domain: string): Promise<void> =>
-  expect.poll(() => openFirewall().then(() => visit(domain)), RETRIED).toMatch(/^[0-9a-f]{12}$/);
+const opens = (domain: string): Promise<void> => expect.poll(() => visit(domain), RETRIED).toMatch(/^[0-9a-f]{12}$/);
 const doorId = (): Promise<string> => a.weft("service", "inspect", "--format", "{{.ID}}", "door");
 
 it("runs the example, and opens its site as soon as there is a Caddy", async () => {

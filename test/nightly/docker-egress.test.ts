@@ -21,11 +21,6 @@ it("reach what the network's option names, and nothing else", async () => {
   await host.docker("network", "create", "-d", "weft", "-o", "weft.egress=192.0.2.2", "agents");
   await host.docker("start", "agent", "--network", "agents");
   expect(await host.docker("exec", "agent", "ip", "-o", "link")).not.toContain("eth1");
-  // Docker's firewall forwards for its own bridges alone.
-  const remedy = await eventually("weft status names what opens Docker's firewall", async () =>
-    /another firewall blocks [^`]*`([^`]*)`/.exec(await host.weft("status")),
-  );
-  await host.machine.do(["sh", "-c", remedy[1]!]);
   expect([await ping("agent", "192.0.2.2"), await ping("agent", "192.0.2.1")]).toEqual([0, 1]);
   expect(await host.weft("drops", "agent")).toContain("192.0.2.1");
   await host.docker("remove", "agent");

@@ -27,11 +27,6 @@ it("leave by the overlay alone, and their ports are open", async () => {
   expect(await interfaces("web")).toEqual(["eth0", "lo"]);
   const [, gateway] = /default via (\S+) dev eth0/.exec(await a!.docker("exec", "web", "ip", "route")) ?? [];
   expect((await a!.machine.do(["ip", "-o", "-4", "addr"])).stdout).toMatch(new RegExp(`ov-\\w+ +inet ${gateway}/24`));
-  // Docker's firewall forwards for its own bridges alone.
-  const remedy = await eventually("weft status names what opens Docker's firewall", async () =>
-    /another firewall blocks [^`]*`([^`]* ov-[^`]*)`/.exec(await a!.weft("status")),
-  );
-  await a!.machine.do(["sh", "-c", remedy[1]!]);
   const { code, stdout } = await a!.try("exec", "web", "ping", "-c", "1", "-W", "5", "192.0.2.2");
   expect(code, stdout).toBe(0);
   await a!.docker("exec", "web", "sh", "-c", "echo hello > /tmp/index.html");

@@ -1,6 +1,5 @@
 // Containers of Docker and podman on the LAN. The machine's uplink leads to 192.0.2.2.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 import { Host, Lab } from "../support/hosts.ts";
 import { DhcpServer } from "../support/lan.ts";
@@ -58,13 +57,11 @@ describe("Docker", () => {
     await host.weft("network", "rm", "lan");
   });
 
-  it("routes their own addresses in mode l3, once Docker's firewall lets them pass", async () => {
+  it("routes their own addresses in mode l3, past Docker's firewall", async () => {
     const options = ["-o", "weft.driver=ipvlan", "-o", "parent=uplink", "-o", "ipvlan_mode=l3", "--subnet", "10.71.0.0/24"];
     await host.docker("network", "create", "-d", "weft", ...options, "routed");
     await host.docker("start", "web", "--network", "routed", "--ip", "10.71.0.5");
     await outsideOf(host).ip("route add 10.71.0.0/24 via 192.0.2.1");
-    const remedy = await eventually("a remedy", async () => /another firewall blocks [^`]*`([^`]*)`/.exec(await host.weft("status")));
-    await host.machine.do(["sh", "-c", remedy[1]!]);
     expect(await host.docker("exec", "web", "ip", "route")).toContain("default via 10.71.0.1");
     expect(await outsideOf(host).reaches("10.71.0.5")).toBe(true);
     await host.docker("remove", "web");

@@ -31,24 +31,10 @@ async function reachEachOther(): Promise<void> {
   await eventually("b reaches a", () => reach(b!, a!));
 }
 
-/** Runs what `weft status` names. */
-async function openFirewall(host: DockerHost): Promise<void> {
-  const commands = await eventually("weft status names the commands", async () => {
-    const found = [...(await host.weft("status")).matchAll(/another firewall blocks [^`]*`([^`]*)`/g)].map(([, command]) => command!);
-    return found.length > 0 ? found : null;
-  });
-  for (const command of commands) await host.machine.do(["sh", "-c", command]);
-  await eventually("nothing is blocked", async () => !(await host.weft("status")).includes("another firewall"));
-}
+it("goes on when Docker was there before", reachEachOther);
 
-it("goes on when Docker was there before, once its firewall is open", async () => {
-  await openFirewall(b!);
-  await reachEachOther();
-});
-
-it("goes on when Docker comes afterwards, once its firewall is open", async () => {
+it("goes on when Docker comes afterwards", async () => {
   await a!.startDocker();
-  expect(await reach(b!, a!)).toBe(false);
-  await openFirewall(a!);
   await reachEachOther();
+  for (const host of [a!, b!]) expect(await host.weft("status")).not.toContain("another firewall");
 });

@@ -197,7 +197,7 @@ export interface ViewContext extends HasRights {
   readonly programs?: Pick<ProgramHost, "alive" | "exit" | "find">;
   readonly running: ReadonlyMap<Id, ProgramRecord> & { readonly generation: number };
   readonly datapath: Pick<DatapathService, "dumpBackends">;
-  readonly nat?: Pick<HostNat, "warnings">;
+  readonly nat?: Pick<HostNat, "warnings" | "obstacleTo">;
   readonly names: Pick<NameService, "extraHosts" | "namesOf" | "warning">;
   readonly ipam: Pick<Ipam, "usage">;
   readonly keys?: Pick<KeyService, "hasPeer" | "peers">;

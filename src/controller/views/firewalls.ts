@@ -1,6 +1,7 @@
-// Other programs' firewalls may drop what the host forwards for a network, as Docker's does. Users who create the network, or a sandbox on
-// it, get a warning.
-import type { NetworkRecord } from "../../records/records.ts";
+// Other programs' firewalls may drop what the host forwards for a network, as ufw does. Users who create the network, or a sandbox on it,
+// get a warning.
+import type { NetworkRecord, ServiceRecord } from "../../records/records.ts";
+import { entranceTargets } from "../plan/entrance.ts";
 import type { ViewContext } from "../state/context.ts";
 
 /** Returns what the host's other firewalls block on these networks, each with the commands that allow it. */
@@ -15,4 +16,11 @@ export function firewallWarnings({ drivers, nat }: Pick<ViewContext, "drivers" |
   );
   // The commands name the interfaces.
   return warnings.filter((text) => text.split(/[^\w.-]+|--add-interface=/).some((word) => names.includes(word)));
+}
+
+/** The warning about a firewall on this host that keeps clients from the service's TCP ports. Null: there is none. */
+export function firewallBefore(context: Pick<ViewContext, "drivers" | "nat" | "state">, service: ServiceRecord): string | null {
+  const [target] = entranceTargets(context, service);
+  const ports = service.ports.map(({ hostPort }) => hostPort);
+  return (target && context.nat?.obstacleTo?.(target.interfaceName, ports)) ?? null;
 }

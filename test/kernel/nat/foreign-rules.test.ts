@@ -3,7 +3,10 @@
 import { spawnSync } from "node:child_process";
 import { expect, it } from "vitest";
 import { ForeignRules, foreignObstacles } from "../../../src/nat/foreign-rules.ts";
-import type { NatNetwork } from "../../../src/nat/types.ts";
+import { parseFilter } from "../../../src/nat/iptables.ts";
+import { withLegacy } from "../../../src/nat/legacy-rules.ts";
+import type { NatNetwork, Publication } from "../../../src/nat/types.ts";
+import { closedByUfw } from "../../../src/nat/ufw-ports.ts";
 import { nftForFile } from "../../support/nft.ts";
 
 const nft = nftForFile();
@@ -21,24 +24,24 @@ const FIREWALLS: [string, string, string | null][] = [
   [
     "a policy",
     `table inet fw { chain f { ${drops} ct state established,related accept; iifname "wg0" accept; tcp dport 443 accept; }; }`,
-    "nft insert rule inet fw f iifname br-a accept && nft insert rule inet fw f oifname br-a accept",
+    "nft add rule inet fw f iifname br-a accept && nft add rule inet fw f oifname br-a accept",
   ],
   [
     "Docker",
     `table ip filter { chain DOCKER-USER { }; chain DOCKER { iifname "docker0" oifname != "docker0" counter accept; }
       chain FORWARD { ${drops} counter jump DOCKER-USER; counter jump DOCKER; }; }`,
-    "iptables -I DOCKER-USER -i br-a -j ACCEPT && iptables -I DOCKER-USER -o br-a -j ACCEPT",
+    "iptables -A FORWARD -i br-a -j ACCEPT && iptables -A FORWARD -o br-a -j ACCEPT",
   ],
   [
     "Docker, opened for gateways that don't exist",
     `table ip filter { chain DOCKER-USER { oifname "weft_gwbridge" accept; oifname "br-0123456789ab" accept; }
       chain FORWARD { ${drops} counter jump DOCKER-USER; }; }`,
-    "iptables -I DOCKER-USER -i br-a -j ACCEPT && iptables -I DOCKER-USER -o br-a -j ACCEPT",
+    "iptables -A FORWARD -i br-a -j ACCEPT && iptables -A FORWARD -o br-a -j ACCEPT",
   ],
   [
     "ufw",
     `table ip6 filter { chain ufw6-user-forward { }; chain FORWARD { ${drops} counter jump ufw6-user-forward; }; }`,
-    "ufw route allow in on br-a && ufw route allow out on br-a",
+    "ufw route allow in on br-a",
   ],
   [
     "firewalld",
@@ -48,6 +51,11 @@ const FIREWALLS: [string, string, string | null][] = [
       chain filter_FORWARD { type filter hook forward priority 10; policy accept; ct state { established, related } accept; ct status dnat accept
         iifname "lo" accept; jump filter_FORWARD_ZONES; reject with icmpx admin-prohibited; }; }`,
     "firewall-cmd --permanent --zone=trusted --add-interface=br-a && firewall-cmd --reload",
+  ],
+  [
+    "a policy, after a ban that has to stay in force",
+    `table inet fw { chain f { ${drops} ip saddr 203.0.113.9 drop; }; }`,
+    "nft add rule inet fw f iifname br-a accept && nft add rule inet fw f oifname br-a accept",
   ],
   ["an interface by its index", `table inet fw { chain f { ${drops} iif "br-a" accept; }; }`, null],
   ["an uplink by its index", `table inet fw { chain f { ${drops} oif "lo" accept; }; }`, null],
@@ -59,7 +67,7 @@ const FIREWALLS: [string, string, string | null][] = [
   [
     "a map without the interface, and one destination",
     `table inet fw { chain f { ${drops} iifname vmap { "br-x" : accept }; ip daddr 203.0.113.0/24 accept; }; }`,
-    "nft insert rule inet fw f iifname br-a accept && nft insert rule inet fw f oifname br-a accept",
+    "nft add rule inet fw f iifname br-a accept && nft add rule inet fw f oifname br-a accept",
   ],
   ["a subnet that is let out", `table ip fw { chain f { ${drops} ip saddr 10.0.0.0/8 oifname "eth0" accept; }; }`, null],
 ];
@@ -74,7 +82,7 @@ it.each(FIREWALLS)("%s", async (_name, rules, command) => {
     for (const one of command.split(" && ")) nft(one.replace("nft ", ""));
     expect(await look("br-a")).toEqual([]);
     const [others] = await look("br-a", "br-b", "br-c");
-    const [, loop] = /`(for i in br-b br-c; do .*; done)`$/.exec(others!)!;
+    const [, loop] = /`(for i in br-b br-c; do .*; done)`/.exec(others!)!;
     expect(spawnSync("nsenter", [`--net=${nft.path}`, "sh", "-ec", loop!])).toMatchObject({ status: 0 });
     expect(await look("br-a", "br-b", "br-c")).toEqual([]);
   }
@@ -88,13 +96,13 @@ it.each([
     "one that lets networks out",
     `table inet fw { chain f { ${drops} ct state established accept; iifname "br-*" accept; }; }`,
     ["eth0 br-a", "rt-a br-a"],
-    "nft insert rule inet fw f iifname br-a accept && nft insert rule inet fw f oifname br-a accept",
+    "nft add rule inet fw f iifname br-a accept && nft add rule inet fw f oifname br-a accept",
   ],
   [
     "one that lets Weft's interfaces in",
     `table inet fw { chain f { ${drops} iifname { "br-a", "rt-a" } accept; }; }`,
     ["eth0 br-a"],
-    "nft insert rule inet fw f iifname br-a accept && nft insert rule inet fw f oifname br-a accept",
+    "nft add rule inet fw f iifname br-a accept && nft add rule inet fw f oifname br-a accept",
   ],
   ["one that lets the subnet in", `table ip fw { chain f { ${drops} iifname "br-a" accept; ip daddr 10.1.0.0/16 accept; }; }`, [], null],
   [
@@ -131,7 +139,7 @@ it("name a gateway that may come, if another one is blocked, and open the firewa
   const [text, ...rest] = await awaited("br-a");
   expect(rest).toEqual([]);
   const command = /`(.*)`/.exec(text!)![1]!;
-  expect(command).toBe("for i in br-a br-z; do iptables -I FORWARD -i $i -j ACCEPT && iptables -I FORWARD -o $i -j ACCEPT; done");
+  expect(command).toBe("for i in br-a br-z; do iptables -A FORWARD -i $i -j ACCEPT && iptables -A FORWARD -o $i -j ACCEPT; done");
   expect(await awaited("br-a", "br-z")).toEqual([text]);
   nft('add rule ip filter FORWARD iifname "br-a" accept');
   expect(await awaited("br-a")).toEqual([]);
@@ -143,11 +151,11 @@ it("are read again for those who ask, when they have changed, at most once a sec
     if (what === "chains") listings++;
     return nft(`list ${what}`);
   };
-  let networks = [network("br-a")];
+  let plan = { networks: [network("br-a")] };
   const watched = new ForeignRules({ generation: async () => generation, list }, { monotonicMs: () => nowMs }, () => {});
   const seen = async (afterMs: number): Promise<[obstacles: number, listings: number]> => {
     nowMs += afterMs;
-    await Promise.all([watched.refresh(networks), watched.refresh(networks)]);
+    await Promise.all([watched.refresh(plan), watched.refresh(plan)]);
     return [watched.obstacles.length, listings];
   };
   nft("flush ruleset");
@@ -160,10 +168,45 @@ it("are read again for those who ask, when they have changed, at most once a sec
   // A new network changes our own table, and is compared with what is known of the others.
   nft('add rule inet fw f iifname "br-a" accept');
   watched.skip(generation++);
-  networks = [network("br-b")];
+  plan = { networks: [network("br-b")] };
   expect(await seen(1)).toEqual([1, 2]);
   expect(watched.obstacles[0]).toContain("br-b");
   generation++;
-  networks = [network("br-a")];
+  plan = { networks: [network("br-a")] };
   expect(await seen(1000)).toEqual([0, 3]);
+});
+
+it.each([
+  ["-A FORWARD -i docker0 ! -o docker0 -j ACCEPT", "iptables-legacy -A FORWARD -i br-a -j ACCEPT"],
+  ["-A FORWARD -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT", "iptables-legacy -A FORWARD -i br-a -j ACCEPT"],
+  ["-A FORWARD -s 10.1.0.0/16 -j REJECT --reject-with icmp-port-unreachable", "iptables-legacy -I FORWARD -i br-a -j ACCEPT"],
+  ['-A FORWARD -j OWN\n-A OWN -i br-+ -m comment --comment "-o eth0" -j ACCEPT', undefined],
+])("are also read from legacy iptables: %s", async (rules, command) => {
+  nft("flush ruleset");
+  const table = parseFilter(`*filter\n:FORWARD DROP [0:0]\n:OWN - [0:0]\n${rules}\nCOMMIT\n`);
+  const list = withLegacy(async (what) => nft(`list ${what}`), [[4, table]]);
+  const [text = ""] = await foreignObstacles([network("br-a")], list);
+  expect(/`(.*) &&/.exec(text)?.[1]).toBe(command);
+});
+
+it.each([
+  ["", true],
+  ['oifname "br-a" tcp dport 80 counter accept', false],
+  ["tcp dport { 70-90, 443 } counter accept", false],
+  ["ip saddr 198.51.100.0/24 tcp dport 80 counter accept", false],
+  ["tcp dport 80 counter drop", false],
+  ["tcp dport 8080 counter accept", true],
+  ["udp dport 80 counter accept", true],
+  ['iifname "br-a" counter accept', true],
+])("name the published port that ufw closes, with the rule `%s`: %s", async (rule, isNamed) => {
+  nft(`flush ruleset\ntable ip filter { chain ufw-user-forward { ${rule}\n}; chain FORWARD { ${drops} counter jump ufw-user-forward; }; }`);
+  const port: Publication = {
+    ...{ protocol: "tcp", family: 4, hostAddress: "0.0.0.0", hostPort: 8080, count: 1 },
+    ...{ interfaceName: "br-a", mode: "nat", target: "10.1.0.2", targetPort: 80 },
+  };
+  const found = await closedByUfw([network("br-a")], [port, { ...port, hostAddress: "127.0.0.1", hostPort: 81 }], async (what) =>
+    nft(`list ${what}`),
+  );
+  const named = expect.stringMatching(/port 8080\/tcp .* `ufw route allow out on br-a to any port 80 proto tcp`$/);
+  expect(found.map(({ warning }) => warning)).toEqual(isNamed ? [named] : []);
 });
