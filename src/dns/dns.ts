@@ -18,10 +18,12 @@ import type { EngineNames, EngineView } from "../records/engine-names.ts";
 import { ipv6Of } from "../records/ipv6.ts";
 import { ownFiles } from "../records/own-files.ts";
 import { type EndpointRecord, type ExtraHost, type Id, isServedByEngine, type SandboxRecord } from "../records/records.ts";
+import { beforeDocker } from "./before-docker.ts";
 import { AnswerCache } from "./cache.ts";
+import type { DockerResolver } from "./docker-resolver.ts";
 import { engineZones, withEngineDns } from "./engine-view.ts";
 import { hostResolvConf, plainResolvConf, resolvedHosts, SandboxFiles, sandboxHosts, sandboxResolvConf } from "./files.ts";
-import { type FrontNative, Fronts } from "./fronts.ts";
+import { type FrontKind, type FrontNative, Fronts } from "./fronts.ts";
 import { addressText } from "./limited.ts";
 import { LookedUpNames } from "./looked-up.ts";
 import { TYPE } from "./message.ts";
@@ -35,7 +37,7 @@ import { type Connect, type SocketSource, socketExchange } from "./transport.ts"
 import { GUEST_RESOLVER_ADDRESS, RESOLVER_ADDRESS, type Server, upstreamServers } from "./upstream.ts";
 import { IO_TIMEOUT_MS, UpstreamQueries } from "./upstream-queries.ts";
 import { answerTo, whereTo } from "./where-to.ts";
-import { addressesOf, findHosts, type NetworkNames, networkNames, withLinks } from "./zone.ts";
+import { addressesOf, findHosts, type NetworkNames, networkNames, seenFrom, withLinks } from "./zone.ts";
 
 const DNS_PORT = 53;
 /** The nftables table in the sandbox's namespace. */
@@ -79,6 +81,8 @@ const placeIn = ({ namespacePath: namespace }: SandboxRecord, address: string) =
 
 const LEAK =
   "the kernel refuses the rules that close Docker's resolver, which can look up any name: start the container with --dns 127.0.0.12";
+const NO_FRONT =
+  "Weft can't answer in front of Docker's resolver, which knows no services and no other hosts: that needs Linux 5.12 and nf_tables, or start the container with --dns 127.0.0.12";
 
 const SILENT: Service = { answers: false, ipv6: null };
 
@@ -105,8 +109,8 @@ export class EmbeddedDns implements NameService {
   #limits: (id: Id) => LookupLimits | null = () => null;
   /** What doesn't work, by sandbox. */
   readonly #warnings = new Map<Id, string>();
-  /** Containers in which Docker's resolver should be closed, but isn't. */
-  readonly #leaks = new Set<Id>();
+  /** The same for containers that have no front. */
+  readonly #frontWarnings = new Map<Id, string>();
   #zonesGeneration = -1;
   #records: NameRecords | undefined;
   /** The host settings that the sandboxes' files were written with. */
@@ -129,7 +133,7 @@ export class EmbeddedDns implements NameService {
       random: (bound) => randomInt(bound),
       ...(options.warn === undefined ? {} : { warn: options.warn }),
     });
-    this.#fronts = new Fronts(options.native, (id) => this.#frontResolver(id));
+    this.#fronts = new Fronts(options.native, (id, docker) => (docker === null ? this.#frontResolver(id) : this.#beforeDocker(id, docker)));
     const open = (address: string) => this.#openHere(address);
     this.#standIn = outside === null ? null : new StandIn({ resolver: this.#hostResolver(), open, address: outside.standIn });
   }
@@ -249,46 +253,61 @@ export class EmbeddedDns implements NameService {
   }
 
   async joining(sandbox: SandboxRecord): Promise<void> {
-    if (this.#needsFront(sandbox)) await this.#withFront(sandbox, () => this.#fronts.expect(sandbox));
-  }
-
-  #needsFront(sandbox: SandboxRecord): boolean {
-    return isServedByEngine(sandbox) && this.#limits(sandbox.id) !== null;
+    await this.#withFront(sandbox, (kind) => this.#fronts.expect(sandbox, kind));
   }
 
   async #followFront(sandbox: SandboxRecord): Promise<void> {
-    if (!isServedByEngine(sandbox)) return;
-    if (!this.#needsFront(sandbox)) {
-      this.#leaks.delete(sandbox.id);
-      return await this.#fronts.close(sandbox, true);
-    }
-    await this.#withFront(sandbox, () => this.#fronts.open(sandbox));
+    await this.#withFront(sandbox, (kind) => this.#fronts.open(sandbox, kind));
     void this.#learn(sandbox.id);
   }
 
   /** If the kernel refuses the rules, the container runs anyway, with a warning. */
-  async #withFront({ id, name }: SandboxRecord, open: () => Promise<void>): Promise<void> {
+  async #withFront(sandbox: SandboxRecord, open: (kind: FrontKind) => Promise<void>): Promise<void> {
+    if (!isServedByEngine(sandbox)) return;
+    const { id, name, namespacePath } = sandbox;
+    const isExclusive = this.#limits(id) !== null;
     try {
-      await open();
-      this.#leaks.delete(id);
+      await open(isExclusive ? "exclusive" : "passing");
+      this.#frontWarnings.delete(id);
     } catch (error) {
       const { message: reason } = error as Error;
-      if (!isNetfilterError(error))
+      if (isExclusive && !isNetfilterError(error))
         throw new WeftError("UNAVAILABLE", `cannot close Docker's resolver in container ${name}: ${reason}`, { cause: error });
-      if (!this.#leaks.has(id)) this.#options.warn?.(LEAK, { sandbox: name, reason });
-      this.#leaks.add(id);
+      if (this.#options.native.namespaceInode(namespacePath) === null) return;
+      const warning = isExclusive ? LEAK : NO_FRONT;
+      if (this.#frontWarnings.get(id) !== warning) this.#options.warn?.(warning, { sandbox: name, reason });
+      this.#frontWarnings.set(id, warning);
     }
+  }
+
+  /** The container, if Weft answers instead of its engine. */
+  #replacing(id: Id): SandboxRecord | undefined {
+    return this.#fronts.kindOf(id) === "exclusive" ? this.#followed.sandbox(id) : undefined;
   }
 
   /** Null: there is nothing to wait for. */
   #learn(id: Id): Promise<void> | null {
-    const sandbox = this.#fronts.has(id) ? this.#followed.sandbox(id) : undefined;
+    const sandbox = this.#replacing(id);
     return (sandbox && this.#engine?.learn(sandbox)) ?? null;
   }
 
   #engineView(id: Id): EngineView | undefined {
-    const sandbox = this.#fronts.has(id) ? this.#followed.sandbox(id) : undefined;
+    const sandbox = this.#replacing(id);
     return sandbox && this.#engine?.known(sandbox);
+  }
+
+  #beforeDocker(id: Id, docker: DockerResolver): Answering {
+    const sandbox = (): SandboxRecord | undefined => this.#followed.sandbox(id);
+    const known = (): EngineView | undefined => sandbox() && this.#engine?.known(sandbox()!);
+    const local = (view: () => View): Resolver => new Resolver({ ...this.#common(id), view, servers: () => [], patienceMs: () => 0 });
+    return beforeDocker({
+      ...{ docker, own: local(() => this.#view(id)), informed: local(() => this.#view(id, known())) },
+      networks: () => (sandbox() === undefined ? null : this.#view(id).networks),
+      learn: async () => {
+        await this.#engine?.learn(sandbox()!);
+        return known() !== undefined;
+      },
+    });
   }
 
   /** With the DNS settings that its engine has for it. */
@@ -418,7 +437,7 @@ export class EmbeddedDns implements NameService {
   }
 
   warning(id: Id): string | null {
-    return this.#leaks.has(id) ? LEAK : (this.#warnings.get(id) ?? null);
+    return this.#frontWarnings.get(id) ?? this.#warnings.get(id) ?? null;
   }
 
   async #endServing(sandbox: SandboxRecord): Promise<void> {
@@ -489,7 +508,7 @@ export class EmbeddedDns implements NameService {
     this.#elsewhere.get(sandbox.id)?.close();
     this.#elsewhere.delete(sandbox.id);
     this.#warnings.delete(sandbox.id);
-    this.#leaks.delete(sandbox.id);
+    this.#frontWarnings.delete(sandbox.id);
     if (isServedByEngine(sandbox)) await this.#fronts.close(sandbox, namespaceStays);
     await this.#files.remove(sandbox.id);
     if (namespaceStays && sandbox.stack.kind !== "host") await this.#options.native.removeLoopbackService(sandbox.namespacePath, DNS_TABLE);
@@ -536,7 +555,7 @@ export class EmbeddedDns implements NameService {
     return { upstream: this.#upstream, cache: this.#cache, lookedUp: this.#lookedUp, shared: this.#upstreamLimit.of(id), random };
   }
 
-  #view(id: Id): View {
+  #view(id: Id, engine = this.#engineView(id)): View {
     const records = this.#followed;
     if (this.#zonesGeneration !== records.generation) {
       this.#zones.clear();
@@ -549,11 +568,11 @@ export class EmbeddedDns implements NameService {
         names = networkNames(network, records.members(network.id), records.services?.(network.id));
         this.#zones.set(network.id, names);
       }
-      return withLinks(names, endpoint.links);
+      return withLinks(seenFrom(names, endpoint), endpoint.links);
     });
     return {
       sandbox: this.#sandbox(id),
-      networks: [...engineZones(this.#engineView(id)), ...this.#added, ...networks],
+      networks: [...engineZones(engine, networks), ...this.#added, ...networks],
       isClosed: this.#isClosed(id),
     };
   }

@@ -2,20 +2,34 @@
 import type { EngineView, Neighbour } from "../records/engine-names.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { isResolver } from "./upstream.ts";
-import { type Member, type NetworkNames, networkNames, withLinks } from "./zone.ts";
+import { type Host, type Member, type NetworkNames, networkNames, withLinks } from "./zone.ts";
 
-const zones = new WeakMap<EngineView, readonly NetworkNames[]>();
+const cached = new WeakMap<EngineView, readonly NetworkNames[]>();
 
 const memberOf = ({ id, hostname, ...endpoint }: Neighbour): Member => ({
   endpoint: { ...endpoint, interfaceName: null },
-  sandbox: { id, hostname, exposed: [], ports: [], sysctls: {} },
+  sandbox: { id, hostname, exposed: [], ports: [], sysctls: {}, engine: "docker" },
 });
 
-/** They are searched before Weft's, so a name that Docker gives a local container doesn't lead to another host's. */
-export function engineZones(view: EngineView | undefined): readonly NetworkNames[] {
+/**
+ * What is searched before Weft's `networks`, so that a name that Docker gives a local container doesn't lead to another host's. It only
+ * leads to a VIP if all local containers with that name are members of the service.
+ */
+export function engineZones(view: EngineView | undefined, networks: readonly NetworkNames[]): readonly NetworkNames[] {
   if (view === undefined) return [];
-  const found = zones.get(view) ?? view.networks.map((one) => withLinks(networkNames(one, one.neighbours.map(memberOf)), one.links));
-  zones.set(view, found);
+  const zones = zonesOf(view);
+  const get = (name: string): readonly Host[] | undefined => {
+    const vips = networks.flatMap(({ hosts }) => hosts.get(name)?.filter(({ members }) => members !== undefined) ?? []);
+    const members = vips.flatMap((vip) => vip.members!.map(({ container }) => container));
+    const local = zones.flatMap(({ hosts }) => hosts.get(name) ?? []);
+    return local.length > 0 && local.every(({ container }) => members.includes(container)) ? vips : undefined;
+  };
+  return [{ network: "", hosts: { get }, addresses: new Map() }, ...zones];
+}
+
+function zonesOf(view: EngineView): readonly NetworkNames[] {
+  const found = cached.get(view) ?? view.networks.map((one) => withLinks(networkNames(one, one.neighbours.map(memberOf)), one.links));
+  cached.set(view, found);
   return found;
 }
 

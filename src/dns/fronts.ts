@@ -1,68 +1,103 @@
-// Answers in place of Docker's resolver, in containers with a list of what they can reach. If the host's resolver is on its loopback, as
-// systemd's is, Docker asks it from the host's namespace, for any name and past every list.
+// Answers in front of Docker's resolver: a table in the container leads 127.0.0.11:53 to sockets of the daemon. There are two kinds.
 //
-// A table in the container leads 127.0.0.11:53 to sockets of the daemon, and closes all other ports of that address, where Docker's
-// resolver really listens. The table outlives the daemon, so without a daemon the container has no DNS.
+//   passing     Weft adds its own names, and passes all else on (before-docker.ts). The kernel removes the table with the daemon, and then
+//               Docker answers again.
+//   exclusive   For containers with an allowlist. If the host's resolver is on its loopback, as systemd's is, Docker asks it from the host's
+//               namespace, for any name. So the table also closes all other ports of 127.0.0.11, where Docker's resolver really listens. It
+//               outlives the daemon, so without a daemon the container has no DNS.
 //
 // The table has to be there before the container's program starts. Docker 28 has the namespace when the container joins a network, and
 // waits for the answer. Earlier versions mount it later and tell nobody, so a thread waits for the mount.
+import { close } from "node:fs";
 import type { LoopbackOptions, LoopbackService, Native } from "../ports/native.ts";
 import type { Id, SandboxRecord } from "../records/records.ts";
+import { DockerResolver, type DockerResolverNative } from "./docker-resolver.ts";
 import { type Answering, ResolverServer } from "./server.ts";
-import { RESOLVER_ADDRESS } from "./upstream.ts";
+import { GUEST_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "./upstream.ts";
 
-/** The nftables table in the container's namespace. */
+/** The nftables table of an exclusive front. */
 export const FRONT_TABLE = "weft_dns_only";
 /** How long Docker may take from a container's joining to its namespace. After that, `open` catches up. */
 const MOUNT_MS = 60_000;
 
-export type FrontNative = Pick<Native, "awaitLoopbackService" | "namespaceInode" | "openLoopbackService" | "removeLoopbackService">;
+export type FrontKind = "passing" | "exclusive";
+export type FrontNative = DockerResolverNative &
+  Pick<Native, "awaitLoopbackService" | "namespaceInode" | "openLoopbackService" | "removeLoopbackService">;
+/** `docker` null: the front is exclusive. */
+type ResolverOf = (id: Id, docker: DockerResolver | null) => Answering;
 
 interface Front {
+  readonly kind: FrontKind;
   ready: Promise<void>;
-  server: ResolverServer | null;
+  end: () => Promise<void>;
 }
 
-const placeIn = ({ namespacePath: namespace }: SandboxRecord): LoopbackOptions => ({
-  ...{ namespace, address: RESOLVER_ADDRESS, port: 53 },
-  ...{ table: FRONT_TABLE, exclusive: true },
-});
+/** Closing the owner of a table waits for the kernel, which mustn't block the daemon. */
+const closeOwner = (fd: number | undefined): Promise<void> => new Promise((done) => (fd === undefined ? done() : close(fd, () => done())));
 
 export class Fronts {
   readonly #native: FrontNative;
-  readonly #resolverOf: (id: Id) => Answering;
+  readonly #resolverOf: ResolverOf;
   readonly #fronts = new Map<Id, Front>();
+  #tables = 0;
 
-  constructor(native: FrontNative, resolverOf: (id: Id) => Answering) {
+  constructor(native: FrontNative, resolverOf: ResolverOf) {
     this.#native = native;
     this.#resolverOf = resolverOf;
   }
 
-  has(id: Id): boolean {
-    return this.#fronts.has(id);
+  kindOf(id: Id): FrontKind | undefined {
+    return this.#fronts.get(id)?.kind;
   }
 
   /** The same as `open` if the namespace exists. Otherwise it returns at once, and the rest happens as soon as it does. */
-  async expect(sandbox: SandboxRecord): Promise<void> {
-    if (this.#native.namespaceInode(sandbox.namespacePath) !== null) await this.open(sandbox);
-    // `open` tries again, and reports a failure.
-    else if (!this.has(sandbox.id)) this.#start(sandbox.id, this.#native.awaitLoopbackService(placeIn(sandbox), MOUNT_MS)).catch(() => {});
+  async expect(sandbox: SandboxRecord, kind: FrontKind): Promise<void> {
+    if (this.#native.namespaceInode(sandbox.namespacePath) !== null) await this.#open(sandbox, kind);
+    else if (this.kindOf(sandbox.id) !== kind) {
+      // `open` tries again, and reports a failure.
+      this.#start(sandbox, kind, this.#native.awaitLoopbackService(this.#placeIn(sandbox, kind), MOUNT_MS)).catch(() => {});
+    }
   }
 
-  /** A running one stays. */
-  async open(sandbox: SandboxRecord): Promise<void> {
-    const { id } = sandbox;
-    await this.#fronts.get(id)?.ready.catch(() => {});
-    await (this.#fronts.get(id)?.ready ?? this.#start(id, this.#native.openLoopbackService(placeIn(sandbox))));
+  /** A running one of this kind stays. */
+  async open(sandbox: SandboxRecord, kind: FrontKind): Promise<void> {
+    // An earlier daemon may have left it.
+    if (kind === "passing") await this.#native.removeLoopbackService(sandbox.namespacePath, FRONT_TABLE);
+    await this.#open(sandbox, kind);
   }
 
-  #start(id: Id, opening: Promise<LoopbackService>): Promise<void> {
-    const front: Front = { ready: Promise.resolve(), server: null };
+  async #open(sandbox: SandboxRecord, kind: FrontKind): Promise<void> {
+    await this.#fronts.get(sandbox.id)?.ready.catch(() => {});
+    if (this.kindOf(sandbox.id) !== kind && this.#fronts.has(sandbox.id)) await this.close(sandbox, true);
+    const front = this.#fronts.get(sandbox.id);
+    await (front?.ready ?? this.#start(sandbox, kind, this.#native.openLoopbackService(this.#placeIn(sandbox, kind))));
+  }
+
+  #placeIn({ namespacePath: namespace }: SandboxRecord, kind: FrontKind): LoopbackOptions {
+    const place = { namespace, address: RESOLVER_ADDRESS, port: 53 };
+    if (kind === "exclusive") return { ...place, table: FRONT_TABLE, exclusive: true };
+    // The previous table may still be there for a moment, and only its owner can touch it.
+    return { ...place, table: `weft_names_${process.pid}_${this.#tables++}`, passing: GUEST_RESOLVER_ADDRESS };
+  }
+
+  #start({ id, namespacePath }: SandboxRecord, kind: FrontKind, opening: Promise<LoopbackService>): Promise<void> {
+    const front: Front = { kind, ready: Promise.resolve(), end: async () => {} };
     const isWanted = (): boolean => this.#fronts.get(id) === front;
     const serve = async (): Promise<void> => {
-      front.server = await ResolverServer.start(this.#resolverOf(id), await opening);
-      if (!isWanted()) front.server.close();
+      const service = await opening;
+      const docker = kind === "passing" ? new DockerResolver(this.#native, namespacePath) : null;
+      const server = await ResolverServer.start(this.#resolverOf(id, docker), service).catch(async (error) => {
+        await closeOwner(service.owner);
+        throw error;
+      });
+      front.end = () => {
+        server.close();
+        docker?.close();
+        return closeOwner(service.owner);
+      };
+      if (!isWanted()) await front.end();
     };
+    void this.#fronts.get(id)?.end();
     this.#fronts.set(id, front);
     front.ready = serve().catch((error) => {
       if (isWanted()) this.#fronts.delete(id);
@@ -75,14 +110,16 @@ export class Fronts {
   async close({ id, namespacePath }: SandboxRecord, namespaceStays: boolean): Promise<void> {
     const exists = namespaceStays && this.#native.namespaceInode(namespacePath) !== null;
     if (exists) await this.#fronts.get(id)?.ready.catch(() => {});
-    this.#fronts.get(id)?.server?.close();
+    const front = this.#fronts.get(id);
     this.#fronts.delete(id);
-    if (exists) await this.#native.removeLoopbackService(namespacePath, FRONT_TABLE);
+    // Docker waits for this call when it stops a container.
+    void front?.end();
+    if (exists && front?.kind !== "passing") await this.#native.removeLoopbackService(namespacePath, FRONT_TABLE);
   }
 
-  /** The tables remain. */
+  /** The tables of exclusive ones remain. */
   stop(): void {
-    for (const { server } of this.#fronts.values()) server?.close();
+    for (const front of this.#fronts.values()) void front.end();
     this.#fronts.clear();
   }
 }

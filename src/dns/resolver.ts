@@ -79,6 +79,9 @@ const OF_KEYS: readonly number[] = [TYPE.DS, TYPE.DNSKEY];
 
 const SERVICE = /^_([^.]+)\._(tcp|udp|sctp)\.(.+)$/;
 
+const sizeLimit = ({ edns }: Pick<Query, "edns">, overTcp: boolean): number =>
+  overTcp ? MESSAGE_BYTES_MAX : Math.min(edns?.size ?? UDP_BYTES_MIN, UDP_BYTES_MAX);
+
 export class Resolver {
   readonly #options: ResolverOptions;
   readonly #limit = new QueryLimit(UPSTREAM_MAX, IO_TIMEOUT_MS);
@@ -91,7 +94,7 @@ export class Resolver {
   answer(bytes: Uint8Array, overTcp: boolean): Uint8Array | null | Promise<Uint8Array> {
     const query = parseQuery(bytes);
     if (query === null) return null;
-    const limit = overTcp ? MESSAGE_BYTES_MAX : Math.min(query.edns?.size ?? UDP_BYTES_MIN, UDP_BYTES_MAX);
+    const limit = sizeLimit(query, overTcp);
     if (isBad(query)) return encodeAnswer(query, query.rcode, 0, [], [], limit);
     // A zone transfer consists of many messages, which a forwarder can't return as one answer.
     const refused = (query.class !== CLASS.IN && query.class !== CLASS.ANY) || query.type === TYPE.AXFR || query.type === TYPE.IXFR;
@@ -103,6 +106,11 @@ export class Resolver {
     const answer = this.#outside(query, overTcp, limit);
     if (limits === null || this.#isForgeable) return answer;
     return answer.then((bytes) => this.#opened(limits, query, bytes, false));
+  }
+
+  /** Null: the query is for other servers. It opens nothing. */
+  answerLocally(query: Query, overTcp: boolean): Uint8Array | null {
+    return this.#local(query, sizeLimit(query, overTcp));
   }
 
   get #isForgeable(): boolean {

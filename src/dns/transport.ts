@@ -22,7 +22,7 @@ export function socketExchange(sockets: SocketSource, fromHost: Connect | null =
     if (namespacePath !== null) {
       const opened = overTcp
         ? await sockets.connectTcp(namespacePath, address, DNS_PORT, timeoutMs)
-        : await openInside(sockets, namespacePath, isIPv6(address));
+        : await openInside(sockets, namespacePath, isIPv6(address) ? "::" : "0.0.0.0");
       return await exchange(address, opened, bytes, timeoutMs, accept, over);
     }
     if (fromHost === null) return await exchange(withNamedZone(address), null, bytes, timeoutMs, accept, over);
@@ -77,10 +77,10 @@ async function exchangeUdp(
   }
 }
 
-const openInside = (sockets: SocketSource, namespace: string, ipv6: boolean): Promise<number> =>
+export const openInside = (sockets: SocketSource, namespace: string, address: string): Promise<number> =>
   sockets.openUdp({
     namespace,
-    address: ipv6 ? "::" : "0.0.0.0",
+    address,
     port: 0,
     gro: false,
     packetInfo: false,
@@ -89,7 +89,7 @@ const openInside = (sockets: SocketSource, namespace: string, ipv6: boolean): Pr
     sendBufferBytes: 0,
   });
 
-async function exchangeTcp(
+export async function exchangeTcp(
   address: string,
   fd: number | null,
   bytes: Uint8Array,

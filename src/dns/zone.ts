@@ -3,6 +3,7 @@
 //
 //   member of network `web`: sandbox api, alias db, id 3f2a..., hostname h   answers to api, db, 3f2a..., h and each with .web
 //   service shop on it, with a VIP                                           the VIP answers to shop, and its members to tasks.shop
+//   its members sleep, and all have the alias db                             the VIP answers to db too, so that a client can wake them
 //
 // The name a.b.c is first looked up as a whole on each of the client's networks, then as a.b on network c, then as a on network b.c. The
 // first match with an address of the requested family is the answer. If several members of a network have the name, the answer contains all
@@ -16,7 +17,7 @@ import type { EndpointRecord, NetworkRecord, SandboxRecord, ServiceRecord } from
 
 export interface Member {
   readonly endpoint: Pick<EndpointRecord, "name" | "aliases" | "interfaceName" | "ipv4" | "ipv6">;
-  readonly sandbox: Pick<SandboxRecord, "id" | "hostname" | "exposed" | "ports" | "sysctls">;
+  readonly sandbox: Pick<SandboxRecord, "id" | "hostname" | "exposed" | "ports" | "sysctls" | "engine" | "asleep">;
   /**
    * How far away its host is; infinite if that host is down. Of several members with the same name, the nearest come first. Absent: it is
    * on this host.
@@ -35,6 +36,8 @@ export interface NamedService {
   readonly endpoint: EndpointRecord;
   /** The keys of the members that currently serve. */
   readonly serving: readonly string[];
+  /** The keys of all members. Absent: they all serve. */
+  readonly all?: readonly string[];
 }
 
 export interface Host {
@@ -44,6 +47,14 @@ export interface Host {
   readonly ipv6: Uint8Array | null;
   /** Ports that the sandbox publishes or exposes. */
   readonly serves: readonly { readonly protocol: string; readonly first: number; readonly last: number }[];
+  /** Of a container on this host: its name. */
+  readonly container?: string;
+  /** Of Docker's container on this host: the names that Docker's resolver has for it, in lower case. */
+  readonly dockerNames?: readonly string[];
+  /** Of a VIP: the service's members. */
+  readonly members?: readonly Host[];
+  /** Of a VIP that answers to a name of its members: who would answer to it otherwise. */
+  readonly replaced?: readonly Host[];
 }
 
 export interface NetworkNames {
@@ -78,12 +89,13 @@ export function networkNames(
 ): NetworkNames {
   const hosts = new Map<string, Host[]>();
   const addresses = new Map<string, Host>();
-  const bySandbox = new Map<string, Host>();
+  const bySandbox = new Map<string, Listed>();
   const places = new Map<Host, Place>();
   for (const member of members) {
     const { endpoint, sandbox, distance = 0, hasEnded = false, key = sandbox.id } = member;
     const fullName = `${endpoint.name}.${network.name}`;
-    const host = { fullName, ipv4: bytesOf(endpoint.ipv4), ipv6: bytesOf(ipv6Of(sandbox, endpoint)), serves: servedBy(sandbox) };
+    const [ipv4, ipv6] = [bytesOf(endpoint.ipv4), bytesOf(ipv6Of(sandbox, endpoint))];
+    const host: Host = { fullName, ipv4, ipv6, serves: servedBy(sandbox), ...asContainer(member) };
     if (distance > 0 || hasEnded) places.set(host, { distance, hasEnded });
     for (const name of new Set(memberNames(member).map((one) => one.toLowerCase()))) {
       const others = hosts.get(name);
@@ -91,11 +103,69 @@ export function networkNames(
       else others.push(host);
     }
     for (const address of [host.ipv4, host.ipv6]) if (address !== null) addresses.set(addressKey(address), host);
-    bySandbox.set(key, host);
+    bySandbox.set(key, { host, member });
   }
   if (places.size > 0) for (const [name, all] of hosts) if (all.length > 1) hosts.set(name, bestFirst(all, places));
-  for (const one of services) addService(network, one, bySandbox, hosts, addresses);
+  const vips = services.map((one) => ({ ...one, vip: vipOf(network, one, bySandbox) }));
+  for (const one of vips) if (one.service.sleep !== undefined && one.service.mode === "vip") addSharedNames(one, bySandbox, hosts);
+  for (const one of vips) addService(one, bySandbox, hosts, addresses);
   return { network: network.name.toLowerCase(), hosts, addresses };
+}
+
+interface Listed {
+  readonly host: Host;
+  readonly member: Member;
+}
+type ServiceWithVip = NamedService & { readonly vip: Host };
+
+const lower = (names: readonly string[]): string[] => names.map((name) => name.toLowerCase());
+
+function asContainer({ endpoint, sandbox: { engine, asleep } }: Member): Pick<Host, "container" | "dockerNames"> {
+  if (engine === undefined) return asleep?.container === undefined ? {} : { container: asleep.container.name };
+  return { container: endpoint.name, ...(engine === "docker" && { dockerNames: lower([endpoint.name, ...endpoint.aliases]) }) };
+}
+
+function vipOf(network: Pick<NetworkRecord, "name">, named: NamedService, bySandbox: ReadonlyMap<string, Listed>): Host {
+  const { service, endpoint, serving, all = serving } = named;
+  return {
+    ...{ fullName: `${service.name}.${network.name}`, ipv4: bytesOf(endpoint.ipv4), ipv6: bytesOf(endpoint.ipv6) },
+    serves: service.ports.map(({ protocol, port, count }) => ({ protocol, first: port, last: port + count - 1 })),
+    members: all.flatMap((key) => bySandbox.get(key)?.host ?? []),
+  };
+}
+
+/**
+ * Gives the VIP the aliases that all members have. A container loses its address when it is stopped, so its own names count as well; its
+ * stand-in has them as aliases. A name that led to this host doesn't come to lead to others.
+ */
+function addSharedNames(
+  { vip, serving, all = serving }: ServiceWithVip,
+  bySandbox: ReadonlyMap<string, Listed>,
+  hosts: Map<string, Host[]>,
+): void {
+  const remote = new Set([...bySandbox.values()].flatMap(({ host, member }) => (member.distance === undefined ? [] : [host])));
+  const [first = [], ...others] = all.flatMap((key) => {
+    const { endpoint, sandbox } = bySandbox.get(key)?.member ?? {};
+    if (endpoint === undefined || sandbox === undefined) return [];
+    return [lower([...endpoint.aliases, ...(sandbox.engine === undefined ? [] : [endpoint.name, sandbox.hostname])])];
+  });
+  for (const name of new Set(first.filter((one) => others.every((names) => names.includes(one))))) {
+    const replaced = hosts.get(name)!;
+    const isHere = replaced.some((host) => vip.members!.includes(host) && !remote.has(host));
+    const rest = replaced.filter((host) => !vip.members!.includes(host) && !(isHere && remote.has(host)));
+    hosts.set(name, [{ ...vip, replaced }, ...rest]);
+  }
+}
+
+/** The names of a network from the view of one of its members: programs expect their own aliases to lead to themselves. */
+export function seenFrom(names: NetworkNames, { ipv4, ipv6 }: Pick<EndpointRecord, "ipv4" | "ipv6">): NetworkNames {
+  const get = (name: string): readonly Host[] | undefined => {
+    const found = names.hosts.get(name);
+    if (!found?.some(({ replaced }) => replaced !== undefined)) return found;
+    const own = names.addresses.get(addressKey(bytesOf(ipv4 ?? ipv6)!))!;
+    return found.some(({ members }) => members?.includes(own)) ? [own] : found;
+  };
+  return { ...names, hosts: { get } };
 }
 
 interface Place {
@@ -122,15 +192,12 @@ function bestFirst(all: readonly Host[], places: ReadonlyMap<Host, Place>): Host
  * members, the names still exist, but have no addresses.
  */
 function addService(
-  network: Pick<NetworkRecord, "name">,
-  { service, endpoint, serving }: NamedService,
-  bySandbox: ReadonlyMap<string, Host>,
+  { service, vip, serving }: ServiceWithVip,
+  bySandbox: ReadonlyMap<string, Listed>,
   hosts: Map<string, Host[]>,
   addresses: Map<string, Host>,
 ): void {
-  const serves = service.ports.map(({ protocol, port, count }) => ({ protocol, first: port, last: port + count - 1 }));
-  const vip = { fullName: `${service.name}.${network.name}`, ipv4: bytesOf(endpoint.ipv4), ipv6: bytesOf(endpoint.ipv6), serves };
-  const found = serving.flatMap((id) => bySandbox.get(id) ?? []);
+  const found = serving.flatMap((id) => bySandbox.get(id)?.host ?? []);
   const members = found.length === 0 ? [{ ...vip, ipv4: null, ipv6: null }] : found;
   for (const name of [service.name, ...service.aliases].map((one) => one.toLowerCase())) {
     hosts.set(name, service.mode === "vip" ? [vip] : members);

@@ -59,7 +59,8 @@ export function nameRecords(context: Pick<ViewContext, "state" | "pending" | "ru
         const reached = remote.filter((row) => !isAway(row.node, row.networkId));
         // If there are no others, this host may be the one that is cut off.
         const named = serving.length + reached.length > 0 ? reached : remote;
-        return [{ service, endpoint, serving: [...serving, ...new Set(named.map(sandboxOf))] }];
+        const all = [...state.membersOfService(service.id).map(({ id }) => id), ...new Set(cluster?.membersOf(service.id).map(sandboxOf))];
+        return [{ service, endpoint, serving: [...serving, ...new Set(named.map(sandboxOf))], all }];
       });
     },
   };

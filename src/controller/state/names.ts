@@ -15,6 +15,8 @@ export const podReference = (reference: string): string => reference.replace(/^(
 export const byName = (a: { readonly name: string }, b: { readonly name: string }): number =>
   a.name < b.name ? -1 : a.name > b.name ? 1 : 0;
 
+export const isName = (text: string): boolean => NAME.test(text) && text.length <= NAME_BYTES_MAX;
+
 /** Throws INVALID_ARGUMENT. `what`: "network name". */
 export function checkName(name: string, what: string): void {
   if (!NAME.test(name)) throw invalidArgument(`invalid ${what} ${JSON.stringify(name)}: only [a-zA-Z0-9][a-zA-Z0-9_.-]* are allowed`);

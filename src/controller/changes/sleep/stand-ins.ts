@@ -9,6 +9,7 @@ import { shortId } from "../../../base/text.ts";
 import type { Asleep, Id, SandboxRecord } from "../../../records/records.ts";
 import { settleRest } from "../../apply/settle.ts";
 import { type Context, sleepWarning } from "../../state/context.ts";
+import { isName } from "../../state/names.ts";
 import { networksOf } from "../../views/membership.ts";
 import { serviceOf } from "../../views/services.ts";
 import { createSandbox } from "../sandboxes/create.ts";
@@ -35,7 +36,13 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
   const sleeper = sleeperOf(context, sandbox);
   const container = { engine: sleeper.containers!.engine, id: sleeper.containers!.idOf(sandbox), name: sandbox.name };
   const served = networksOf(context, serviceOf(context, sandbox)!).map(({ id }) => id);
-  const networks = state.endpointsOfSandbox(sandbox.id).flatMap(({ networkId: network }) => (served.includes(network) ? { network } : []));
+  const networks = state
+    .endpointsOfSandbox(sandbox.id)
+    .filter(({ networkId }) => served.includes(networkId))
+    .map(({ networkId, aliases }) => ({
+      network: networkId,
+      aliases: [...new Set([...aliases, sandbox.name, sandbox.hostname])].filter(isName),
+    }));
   // A daemon may have ended before it had stored what the stand-in is for.
   for (const { id, labels } of [...state.sandboxes.values()]) if (labels[STAND_IN_LABEL] === container.id) await removeStandIn(context, id);
   const usual = `${sandbox.name.slice(0, NAME_MAX)}-asleep`;

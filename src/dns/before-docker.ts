@@ -1,0 +1,56 @@
+// Decides who answers a query in a container of Docker that has no allowlist. A name that Docker gives a local container keeps its meaning.
+//
+//   a name that Weft doesn't know               ─> Docker, so `dns:`, links and networks of other drivers work as without Weft
+//   the name or alias of a local container      ─> Docker
+//   Weft's other names: services, other hosts'  ─> Weft, after it has asked Docker's API who the container's neighbours are
+//     containers, sandboxes
+import { encodeAnswer } from "./answer.ts";
+import type { DockerResolver } from "./docker-resolver.ts";
+import { CLASS, isBad, parseQuery, type Query, RCODE, rcodeOf, UDP_BYTES_MIN } from "./message.ts";
+import type { Resolver } from "./resolver.ts";
+import type { Answering } from "./server.ts";
+import { findAddress, type NetworkNames } from "./zone.ts";
+
+/** Docker answers its own names at once, and asks other servers for the rest. */
+const OWN_NAME_MS = 500;
+
+export interface BeforeDockerOptions {
+  readonly docker: Pick<DockerResolver, "ask">;
+  /** The names on Weft's networks. Null: the container has ended. */
+  networks(): readonly NetworkNames[] | null;
+  /** Knows only those. */
+  readonly own: Pick<Resolver, "answerLocally">;
+  /** Also knows what `learn` has found out. */
+  readonly informed: Pick<Resolver, "answerLocally">;
+  /** Reports whether Docker has told who the neighbours are. */
+  learn(): Promise<boolean>;
+}
+
+export function beforeDocker({ docker, networks, own, informed, learn }: BeforeDockerOptions): Answering {
+  const passed = async (query: Query, bytes: Uint8Array, overTcp: boolean): Promise<Uint8Array> =>
+    (await docker.ask(bytes, overTcp)) ?? encodeAnswer(query, RCODE.SERVFAIL, 0, [], [], UDP_BYTES_MIN);
+
+  const known = async (query: Query, bytes: Uint8Array, overTcp: boolean, isDockers: boolean): Promise<Uint8Array | null> => {
+    if (isDockers || !(await learn())) {
+      const answer = await docker.ask(bytes, overTcp, OWN_NAME_MS);
+      if (answer !== null && rcodeOf(answer) === RCODE.NOERROR) return answer;
+    }
+    return networks() === null ? null : (informed.answerLocally(query, overTcp) ?? (await passed(query, bytes, overTcp)));
+  };
+
+  return {
+    answer(bytes, overTcp) {
+      const [query, names] = [parseQuery(bytes), networks()];
+      if (query === null || names === null) return null;
+      if (isBad(query)) return docker.ask(bytes, overTcp);
+      if (query.class !== CLASS.IN || own.answerLocally(query, overTcp) === null) return passed(query, bytes, overTcp);
+      return known(query, bytes, overTcp, isOfDocker(names, query.name));
+    },
+  };
+}
+
+function isOfDocker(networks: readonly NetworkNames[], name: string): boolean {
+  const hosts = networks.flatMap((one) => one.hosts.get(name) ?? []);
+  if (hosts.length === 0) return findAddress(networks, name)?.dockerNames !== undefined;
+  return hosts.every(({ members }) => members === undefined) && hosts.some(({ dockerNames }) => dockerNames?.includes(name));
+}
