@@ -16,8 +16,11 @@
 //   await controller.removeTransient();                                  when the daemon stops: removes sandboxes of `run --rm`
 
 import type { NameRecords } from "../dns/names.ts";
+import { isDefaultSubnet } from "../ipam/default-pools.ts";
 import type { GatewaySkips } from "../ipam/ipam.ts";
+import { parsePrefix } from "../net/prefix.ts";
 import type { Id, NetworkRecord, PeerRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
+import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import { reviewHostRoutes } from "./apply/host-routes.ts";
 import { lookupLimits, noteRefused } from "./apply/limits.ts";
 import { withMachines } from "./apply/machines.ts";
@@ -70,8 +73,16 @@ import { holderOf } from "./plan/holders.ts";
 import { nameRecords } from "./plan/name-records.ts";
 import { keyWarnings, listPeers } from "./plan/peers.ts";
 import { programState } from "./plan/programs.ts";
+import { settingOfSandbox } from "./plan/settings.ts";
 import { attempt } from "./state/commit.ts";
-import { type Context, type ControllerOptions, createContext, type NetworkHold, sleepWarning } from "./state/context.ts";
+import {
+  type Context,
+  type ControllerOptions,
+  createContext,
+  type EngineWarnings,
+  type NetworkHold,
+  sleepWarning,
+} from "./state/context.ts";
 import type { Caller, Destination, Refused } from "./state/refusals.ts";
 import { State } from "./state/state.ts";
 import type { DoorHost, Sizes, Sleeper, UpdateSandboxRequest } from "./types.ts";
@@ -338,6 +349,12 @@ const ENGINES = {
   holderOf,
   refuseOtherOptions,
   requireGateway,
+  /** A network with `weft.dhcp` and without `--subnet` gets one from the default pools, which isn't its LAN's. */
+  hasMadeUpSubnet: (_: Context, { ipam }: NetworkRecord): boolean =>
+    ipam.some(({ subnet, ipRange }) => ipRange === null && isDefaultSubnet(parsePrefix(subnet))),
+  addWarnings: ({ engineWarnings }: Context, warnings: EngineWarnings): void => void engineWarnings.push(warnings),
+  withEgressAddress: (context: Context): SandboxRecord[] =>
+    [...context.state.sandboxes.values()].filter((one) => settingOfSandbox(context, one, EGRESS_ADDRESS_LABEL) !== undefined),
   /** Makes `hold` report which networks an engine still needs. */
   holdNetworks: ({ networkHolds }: Context, hold: (network: NetworkRecord) => NetworkHold | null): void => void networkHolds.push(hold),
   /** Keeps this host from joining the networks for which `isRouteless` returns true, unless a user asks for it. */

@@ -24,6 +24,7 @@ import { DockerNames } from "./names.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
 import { DockerSleeper } from "./sleeper.ts";
 import { serviceNames } from "./swarm.ts";
+import { DockerWarnings } from "./warnings.ts";
 
 const PAUSE_FIRST_MS = 20;
 /** After about a minute, the container is given up until Docker's next request. */
@@ -38,6 +39,7 @@ const STATE_EVENTS = ["health_status", "pause", "unpause"];
 const NAME_EVENTS = ["rename", "connect", "disconnect"];
 
 interface NetworkAnswer {
+  readonly Name?: string;
   readonly Containers?: Readonly<Record<string, { readonly EndpointID: string }>>;
 }
 
@@ -62,6 +64,7 @@ export class DockerContainers {
   readonly #api: DockerApi;
   readonly sleeper: DockerSleeper;
   readonly names: DockerNames;
+  readonly warnings: DockerWarnings;
   /** The endpoints whose containers are still being looked for. */
   readonly #awaited = new Set<string>();
   /** The endpoints of containers that couldn't have their names. */
@@ -70,7 +73,7 @@ export class DockerContainers {
   readonly #sandboxes = new Map<string, string>();
   readonly #locks = new KeyedLocks();
   /** Docker's names for its networks, by id. */
-  #networkNames: ReadonlyMap<string, string> = new Map();
+  #networkNames = new Map<string, string>();
   /** Docker's networks at the last check. */
   #networks: ReadonlyMap<string, DockerNetwork> = new Map();
   /** How often Docker has reported a new name. */
@@ -94,6 +97,7 @@ export class DockerContainers {
       learnState: (container) => this.#learnState(container),
     });
     this.names = new DockerNames({ records, ask: (path) => this.ask(path), isFollowing: () => this.#isFollowing });
+    this.warnings = new DockerWarnings({ host, records, networkName: (id) => this.networkName(id) });
     // Unknown ones were just started by Docker.
     this.learn(isDockerRunning() ? records.joined : records.joined.filter((id) => records.endpoint(id)?.stopSignal === null));
   }
@@ -200,13 +204,15 @@ export class DockerContainers {
       else for (const known of [this.#awaited, this.#unnamed]) known.delete(id);
     }
     await Promise.all(Array.from(byNetwork, ([network, endpoints]) => this.#askNetwork(network, endpoints)));
+    await this.warnings.checkRoutes().catch(() => {});
     this.#isAsking = false;
     this.#plan();
   }
 
   async #askNetwork(network: string, endpoints: readonly string[]): Promise<void> {
     try {
-      const { Containers = {} } = await this.#api.get<NetworkAnswer>(`/networks/${network}`);
+      const { Name, Containers = {} } = await this.#api.get<NetworkAnswer>(`/networks/${network}`);
+      if (Name !== undefined) this.#networkNames.set(network, Name);
       void this.#follow();
       const listed = new Map(Object.entries(Containers).map(([container, { EndpointID }]) => [EndpointID, container]));
       await Promise.all(

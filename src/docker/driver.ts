@@ -3,7 +3,7 @@
 //   CreateNetwork ─> an existing Weft network, or a new one        CreateEndpoint ─> noted        Join ─> an interface for the container
 //
 // Docker gives the container a default route and publishes its ports through its own bridge, unless Join returns a gateway. Join does so on
-// networks with the option weft.gateway, and then Weft publishes the ports.
+// networks with the option weft.gateway, and then Weft publishes the ports. On macvlan and ipvlan, the gateway is the LAN's router.
 //
 // Docker repeats a request that it couldn't deliver, and asks for the removal of objects without knowing whether they exist. So each
 // request may come twice, and missing objects aren't errors.
@@ -17,10 +17,11 @@ import { macFromAddress } from "../net/mac.ts";
 import { type PortSpec, PROTOCOL_NUMBERS, PROTOCOLS } from "../net/port-spec.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import type { NetworkRecord } from "../records/records.ts";
+import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import type { DockerHost } from "./host.ts";
 import type * as messages from "./messages.ts";
 import type { DockerNetworks } from "./networks.ts";
-import { interfacePrefix, readInterfaceName } from "./options.ts";
+import { interfacePrefix, readEndpointOptions } from "./options.ts";
 import type { DockerEndpoint, DockerRecords } from "./records.ts";
 
 const ENGINE = "docker";
@@ -54,7 +55,7 @@ export class DockerDriver {
     const { NetworkID: networkId, EndpointID: id, Interface, Options } = message;
     const { records, networks } = this.#options;
     await networks.find(networkId);
-    const interfaceName = readInterfaceName(Options);
+    const chosen = readEndpointOptions(Options);
     const [ipv4, ipv6] = [bareAddress(Interface?.Address ?? ""), bareAddress(Interface?.AddressIPv6 ?? "")];
     if (ipv4 === "" && ipv6 === "") throw invalidArgument("an endpoint needs an address: create the network with IPv4 or IPv6");
     const given = Interface?.MacAddress ?? "";
@@ -66,7 +67,7 @@ export class DockerDriver {
       }
     }
     const { joined = null, stopSignal = null } = records.endpoint(id) ?? {};
-    await records.setEndpoint(id, { networkId, ipv4, ipv6, mac, interfaceName, joined, stopSignal });
+    await records.setEndpoint(id, { networkId, ipv4, ipv6, mac, ...chosen, joined, stopSignal });
     // Values that Docker has chosen must not be in the answer.
     return { Interface: given === "" ? { MacAddress: mac } : {} };
   }
@@ -80,20 +81,26 @@ export class DockerDriver {
     const attach = { network: network.id, mac: endpoint.mac, ...addressesOf(endpoint) };
     const name = `docker-${shortId(id)}`;
     const leavesByHost = records.network(networkId)?.hasGateway === true;
+    const leavesByLan = network.driver === "ipvlan" || records.network(networkId)?.leavesByLan === true;
     const request = { engine: ENGINE, namespacePath, name, attach, leavesByHost } as const;
     const SrcName = await this.#inTurn(namespacePath, () => host.containers.attach(request)).catch((error) =>
       this.#withHolder(error, network, endpoint).then((reason) => Promise.reject(reason)),
     );
+    if (endpoint.egressAddress !== undefined) {
+      const settings = { [EGRESS_ADDRESS_LABEL]: endpoint.egressAddress };
+      await host.sandboxes.update(this.#containerIn(namespacePath)!.sandbox.id, { settings });
+    }
     joined(id);
+    const gateways = leavesByHost || leavesByLan ? this.#gatewaysOf(namespacePath, network.id) : {};
+    const isCutOff = network.internal || (leavesByLan && network.driver !== "ipvlan" && Object.keys(gateways).length === 0);
     return {
       InterfaceName: {
         ...{ SrcName, DstPrefix: interfacePrefix(network, endpoint.interfaceName) },
         ...(endpoint.interfaceName === "" ? {} : { DstName: endpoint.interfaceName }),
       },
-      // As with Docker's own ipvlan. On macvlan, users rely on the ports that Docker publishes through its bridge.
-      ...(leavesByHost || network.driver === "ipvlan" ? this.#gatewaysOf(namespacePath, network.id) : {}),
+      ...gateways,
       // Otherwise Docker would give the container egress through its own bridge.
-      ...(network.internal ? { DisableGatewayService: true } : {}),
+      ...(isCutOff ? { DisableGatewayService: true } : {}),
     };
   }
 
@@ -112,10 +119,16 @@ export class DockerDriver {
 
   /** Docker publishes the ports of other containers through its own bridge, but sends this request anyway. */
   async publish({ NetworkID, EndpointID, Options }: messages.Message<typeof messages.publish>): Promise<object> {
-    const { host, records } = this.#options;
-    const container = this.#containerIn(records.endpoint(EndpointID)?.joined ?? null);
+    const { host, records, networks } = this.#options;
+    const [endpoint, record] = [records.endpoint(EndpointID), records.network(NetworkID)];
+    const container = this.#containerIn(endpoint?.joined ?? null);
     const wanted = Options?.["com.docker.network.portmap"] ?? [];
-    if (records.network(NetworkID)?.hasGateway !== true || container === undefined || wanted.length === 0) return {};
+    if (endpoint === undefined || record === undefined || container === undefined || wanted.length === 0) return {};
+    if (!record.hasGateway) {
+      const isIdle = record.leavesByLan || (await networks.find(NetworkID)).driver === "ipvlan";
+      if (isIdle) await records.setEndpoint(EndpointID, { ...endpoint, hasIdlePorts: true });
+      return {};
+    }
     // Docker repeats a request whose answer was lost.
     const { id, ports } = container.sandbox;
     if (ports.length === 0) await host.containers.publish(id, wanted.map(portSpec));
@@ -126,6 +139,11 @@ export class DockerDriver {
     const { host, records } = this.#options;
     const container = this.#containerIn(records.endpoint(EndpointID)?.joined ?? null);
     if (records.network(NetworkID)?.hasGateway === true && container !== undefined) await host.containers.unpublish(container.sandbox.id);
+    const endpoint = records.endpoint(EndpointID);
+    if (endpoint?.hasIdlePorts) {
+      const { hasIdlePorts: _, ...rest } = endpoint;
+      await records.setEndpoint(EndpointID, rest);
+    }
     return {};
   }
 

@@ -18,8 +18,8 @@ import type { NetworkRecord } from "../records/records.ts";
 import type { DockerHost } from "./host.ts";
 import { ADDRESS_SPACES, findNetwork, HOW_TO_JOIN } from "./ipam.ts";
 import type * as messages from "./messages.ts";
-import { defaultDriver, limitIn, type NetworkOptions, readNetworkOptions } from "./options.ts";
-import type { DockerRecords } from "./records.ts";
+import { defaultDriver, limitIn, type NetworkOptions, readNetworkOptions, usesDhcp } from "./options.ts";
+import type { DockerNetwork, DockerRecords } from "./records.ts";
 import { checkShared, howToConfigure, isOfSwarm, withoutNetwork } from "./swarm.ts";
 
 /** On networks created for one of Docker's, with its id. */
@@ -120,8 +120,9 @@ export class DockerNetworks {
     return {};
   }
 
-  async #lead(id: string, name: string, { driver, rest, hasGateway }: NetworkOptions, pools: readonly Pool[]): Promise<void> {
+  async #lead(id: string, name: string, options: NetworkOptions, pools: readonly Pool[]): Promise<void> {
     const { host, records, clusterPort } = this.#options;
+    const { driver, rest } = options;
     const network = findNetwork(host, name);
     if (isOfSwarm(id)) checkShared(network, clusterPort);
     const remedy = `run \`${isOfSwarm(id) ? howToConfigure(name) : HOW_TO_JOIN(name)}\``;
@@ -137,15 +138,32 @@ export class DockerNetworks {
       throw invalidArgument(`network ${name} of Weft has the driver ${network.driver}, not ${driver}: leave the option weft.driver out`);
     }
     host.engines.refuseOtherOptions(network, rest);
+    if (usesDhcp(network.options) && host.engines.hasMadeUpSubnet(network)) {
+      throw forbidden(
+        `network ${name} of Weft gets its addresses by DHCP, which Docker can't use: create a network with the LAN's --subnet, and an --ip-range that the server doesn't use`,
+      );
+    }
+    await records.setNetwork(id, {
+      network: network.id,
+      isOwn: false,
+      name: network.name,
+      isRemoved: false,
+      ...(await this.#gatewayOn(network, options)),
+    });
+  }
+
+  /** Throws if containers can't have the gateway that they need. */
+  async #gatewayOn(network: NetworkRecord, options: NetworkOptions): Promise<Pick<DockerNetwork, "hasGateway" | "leavesByLan">> {
+    const isOnLan = ["macvlan", "ipvlan"].includes(network.driver);
     // Weft doesn't see packets that leave through Docker's bridge.
-    const leavesByHost = hasGateway || limitIn(network.options) !== undefined;
-    if (leavesByHost) await host.engines.requireGateway(network);
-    await records.setNetwork(id, { network: network.id, isOwn: false, name: network.name, isRemoved: false, hasGateway: leavesByHost });
+    const hasGateway = limitIn(network.options) !== undefined || (options.hasGateway && !isOnLan);
+    if (hasGateway) await this.#options.host.engines.requireGateway(network);
+    return { hasGateway, leavesByLan: isOnLan && !options.wantsDockerBridge };
   }
 
   async #createOwn(id: string, options: NetworkOptions, pools: readonly Pool[]): Promise<void> {
     const { host, records } = this.#options;
-    const { enableIpv4, enableIpv6, internal, rest, hasGateway } = options;
+    const { enableIpv4, enableIpv6, internal, rest } = options;
     const driver = options.driver ?? defaultDriver(rest);
     await this.#removeLeft();
     const request = {
@@ -159,13 +177,11 @@ export class DockerNetworks {
       host.networks.create(request).catch(async (error) => Promise.reject(await this.#explained(error, options, pools)));
     // The daemon may have crashed before it stored the record.
     const network = host.networks.list().find(({ labels }) => labels[NETWORK_LABEL] === id) ?? (await create());
-    try {
-      if (hasGateway) await host.engines.requireGateway(network);
-    } catch (error) {
+    const gateway = await this.#gatewayOn(network, options).catch(async (error) => {
       await host.networks.remove(network.id);
       throw error;
-    }
-    await records.setNetwork(id, { network: network.id, isOwn: true, name: "", isRemoved: false, hasGateway });
+    });
+    await records.setNetwork(id, { network: network.id, isOwn: true, name: "", isRemoved: false, ...gateway });
   }
 
   /** Gives a remedy to Docker's users, who may have chosen neither the subnet nor the driver. */

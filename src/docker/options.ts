@@ -4,9 +4,10 @@
 import { invalidArgument } from "../base/errors.ts";
 import { nearest } from "../base/nearest.ts";
 import { DRIVER_OPTION, LIMIT_OPTIONS, NETWORK_OPTION, refuseMisspelt, unknownOption } from "../controller/views/engine-words.ts";
+import { checkSettings, EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 
 /** Whether containers use this host's address on the network as their gateway, instead of Docker's bridge. */
-const GATEWAY_OPTION = "weft.gateway";
+export const GATEWAY_OPTION = "weft.gateway";
 const OVERLAY = "overlay";
 
 /**
@@ -35,6 +36,8 @@ export interface NetworkOptions {
   readonly driver: string | undefined;
   /** Whether containers use this host's address there as their gateway. */
   readonly hasGateway: boolean;
+  /** Whether the user has asked for Docker's bridge as the gateway. */
+  readonly wantsDockerBridge: boolean;
   readonly enableIpv4: boolean;
   readonly enableIpv6: boolean;
   readonly internal: boolean;
@@ -55,7 +58,7 @@ export function readNetworkOptions(options: DockerOptions): NetworkOptions {
   if (gateway !== undefined && gateway !== "true" && gateway !== "false")
     throw invalidArgument(`invalid value ${gateway} for ${GATEWAY_OPTION}: use true or false`);
   refuseMisspelt(Object.keys(rest), [NETWORK_OPTION, DRIVER_OPTION, GATEWAY_OPTION, ...LIMIT_OPTIONS]);
-  if (TRUE.includes(rest["weft.dhcp"] ?? ""))
+  if (usesDhcp(rest))
     throw invalidArgument(
       "weft.dhcp can't work, because Docker assigns the addresses: leave it out, and use an --ip-range that the server doesn't",
     );
@@ -71,7 +74,7 @@ export function readNetworkOptions(options: DockerOptions): NetworkOptions {
     }
   }
   return {
-    ...{ existing, driver, rest, hasGateway },
+    ...{ existing, driver, rest, hasGateway, wantsDockerBridge: gateway === "false" },
     enableIpv4: options?.[ENABLE_IPV4] !== false,
     enableIpv6: options?.[ENABLE_IPV6] === true,
     internal: options?.[INTERNAL] === true,
@@ -79,6 +82,8 @@ export function readNetworkOptions(options: DockerOptions): NetworkOptions {
 }
 
 const TRUE = ["true", "1", "t", "T", "TRUE", "True"];
+export const usesDhcp = (options: Readonly<Record<string, string>>): boolean => TRUE.includes(options["weft.dhcp"] ?? "");
+
 const ON_THAT_BRIDGE =
   "leave it out, or create docker_gwbridge yourself with this option, using `docker network create`, before containers need it";
 
@@ -114,17 +119,19 @@ export const interfacePrefix = (network: { readonly options: Readonly<Record<str
 export const INTERFACE_NAME = "com.docker.network.endpoint.ifname";
 /** Docker itself sets them, once the interface is in the container. */
 const INTERFACE_SYSCTLS = "com.docker.network.endpoint.sysctls";
-const OF_USERS = [INTERFACE_NAME, INTERFACE_SYSCTLS];
+const OF_USERS = [INTERFACE_NAME, INTERFACE_SYSCTLS, EGRESS_ADDRESS_LABEL];
 /** Docker adds this option to the user's. Everything else that it adds isn't text. */
 const MAC_ADDRESS = "com.docker.network.endpoint.macaddress";
 
-/** Reads the options of an endpoint. Returns the interface name that the user chose; empty: none. */
-export function readInterfaceName(options: DockerOptions): string {
+/** `interfaceName` empty: the user has chosen none. Unlike a label, `egressAddress` is known before the container's program starts. */
+export function readEndpointOptions(options: DockerOptions): { readonly interfaceName: string; readonly egressAddress?: string } {
   for (const [key, value] of Object.entries(options ?? {})) {
     if (typeof value !== "string" || key === MAC_ADDRESS || OF_USERS.includes(key)) continue;
     throw unknownOption(key, nearest(key, OF_USERS, key.length / 6) ?? OF_USERS.join('" or "'));
   }
-  return String(options?.[INTERFACE_NAME] ?? "");
+  const egressAddress = options?.[EGRESS_ADDRESS_LABEL];
+  if (typeof egressAddress === "string") checkSettings({ [EGRESS_ADDRESS_LABEL]: egressAddress });
+  return { interfaceName: String(options?.[INTERFACE_NAME] ?? ""), ...(typeof egressAddress === "string" && { egressAddress }) };
 }
 
 // ── address pools ────────────────────────────────────────────────────────────────────────────────────────────────────

@@ -152,6 +152,10 @@ export class DockerPlugin {
       const remedy = `remove Docker's network first, with \`docker network rm ${containers.networkName(leading)}\``;
       return { remedy: containers.isDockerRunning ? remedy : null };
     });
+    host.engines.addWarnings({
+      ofContainer: (one) => containers.warnings.ofContainer(one),
+      ofHost: () => containers.warnings.ofNetworks(),
+    });
     // A swarm creates the network on a node with the first task there, and removes it with the last.
     host.engines.keepRoutesOff((id) => records.knows(id));
     const addresses = new DockerAddresses({ host, log, ask: (path) => containers.ask(path) });
@@ -165,6 +169,7 @@ export class DockerPlugin {
       await records.forgetOthers(new Set(host.networks.list().map(({ id }) => id)));
       await addresses.compare();
       await containers.forgetRemoved();
+      await containers.warnings.checkRoutes();
     };
     this.#looks = repeat(look, lookMs, (error) =>
       log.warn({ err: error }, "cannot check Docker's containers and networks: retrying within a minute"),

@@ -16,6 +16,8 @@ const network = z.object({
   isRemoved: z.boolean().default(false),
   /** Whether containers use this host's address there as their gateway, and Weft publishes their ports. */
   hasGateway: z.boolean().default(false),
+  /** Whether containers use the router of a macvlan network as their gateway. Absent: an earlier version has created it, so they don't. */
+  leavesByLan: z.boolean().exactOptional(),
 });
 export type DockerNetwork = Readonly<z.infer<typeof network>>;
 
@@ -32,6 +34,10 @@ const endpoint = z.object({
   joined: z.string().nullable(),
   /** The signal that Docker uses to stop the container; null: nothing is known about the container yet. */
   stopSignal: z.string().nullable().default(null),
+  /** The option `weft.egress-address`. */
+  egressAddress: z.string().exactOptional(),
+  /** Set if the container publishes ports that nobody opens. */
+  hasIdlePorts: z.literal(true).exactOptional(),
 });
 export type DockerEndpoint = Readonly<z.infer<typeof endpoint>>;
 

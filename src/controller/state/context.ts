@@ -136,6 +136,12 @@ export interface NetworkHold {
   readonly remedy: string | null;
 }
 
+/** What only the plugin of a container engine knows. */
+export interface EngineWarnings {
+  ofContainer(sandbox: SandboxRecord): readonly string[];
+  ofHost(): readonly string[];
+}
+
 class PendingIds extends Set<Id> {
   /** Increases with every id removed from the set. */
   generation = 0;
@@ -231,6 +237,7 @@ export interface ViewContext extends HasRights {
   readonly unaskedHosts: ReadonlyMap<Id, readonly string[]>;
   /** By the kind of members: "program", or a container engine. */
   readonly sleepers: ReadonlyMap<string, Pick<Sleeper, "obstacle">>;
+  readonly engineWarnings: readonly EngineWarnings[];
   readonly refusals: Pick<Refusals<Destination>, "of">;
   readonly refusedCallers: Pick<Refusals<Caller>, "of">;
 }
@@ -314,6 +321,7 @@ export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Co
   readonly leaseAttempts: Map<Id, number>;
   /** `meet` resolves when what was just attached to these networks reaches the other hosts on them, or after some seconds. */
   readonly others: { meet: (networks: readonly Pick<NetworkRecord, "id">[]) => Promise<void> };
+  readonly engineWarnings: EngineWarnings[];
   /** Return why container engines still need a network. */
   readonly networkHolds: ((network: NetworkRecord) => NetworkHold | null)[];
   /** Return to which networks this host should have no route, because container engines couldn't create their own part of them. */
@@ -382,6 +390,7 @@ export function createContext(
     door: { host: null },
     others: { meet: async () => {} },
     freeSince: new Map(),
+    engineWarnings: [],
     networkHolds: [],
     routelessNetworks: [],
     warnings: new Map(),

@@ -1,17 +1,21 @@
-// Tells the user about labels of containers that don't do what they seem to.
+// Tells the user about labels of containers that don't do what they seem to, and passes on the warnings of their engines' plugins.
 import { labelKeys } from "../../records/policies.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import { BANDWIDTH_LABEL } from "../../records/settings.ts";
 import type { ViewContext } from "../state/context.ts";
 import { LIMIT_OPTIONS } from "./engine-words.ts";
 
-type Records = Pick<ViewContext, "state">;
+type Records = Pick<ViewContext, "state" | "engineWarnings">;
 
 export const labelWarnings = (context: Records, sandbox: SandboxRecord): string[] =>
-  sandbox.engine === undefined ? [] : [...ofDoubtful(context, sandbox), ...ofLists(sandbox)];
+  sandbox.engine === undefined
+    ? []
+    : [...ofDoubtful(context, sandbox), ...ofLists(sandbox), ...context.engineWarnings.flatMap((one) => one.ofContainer(sandbox))];
 
-export const allLabelWarnings = (context: Records): string[] =>
-  [...context.state.sandboxes.values()].flatMap((sandbox) => labelWarnings(context, sandbox));
+export const allLabelWarnings = (context: Records): string[] => [
+  ...context.engineWarnings.flatMap((one) => one.ofHost()),
+  ...[...context.state.sandboxes.values()].flatMap((sandbox) => labelWarnings(context, sandbox)),
+];
 
 /** Images have many labels, so only Weft's own are named, and those that a policy uses. */
 function ofDoubtful({ state }: Records, { id, name, labels, doubtful }: SandboxRecord): string[] {

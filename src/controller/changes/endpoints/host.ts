@@ -108,6 +108,8 @@ export async function joinAgain(context: Context): Promise<void> {
 /** Throws if this host can't have the endpoint on the network that the user asks for. */
 export async function requireHost(context: Context, network: NetworkRecord): Promise<void> {
   const { name, driver, cluster } = network;
+  if (context.drivers.get(driver).admitsHosts === undefined)
+    throw forbidden(`this host can't be the gateway of network ${name}, because its driver is ${driver}: use a bridge or an overlay`);
   if (!cluster) {
     throw forbidden(
       `this host can't have an address on network ${name}, because it doesn't know which addresses the other hosts use: create a cluster with \`weft cluster init\``,

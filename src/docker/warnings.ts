@@ -1,0 +1,66 @@
+// What doesn't work for Docker's networks and containers, for `weft status` and `inspect`.
+import type { Id, SandboxRecord } from "../records/records.ts";
+import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
+import type { DockerHost } from "./host.ts";
+import { GATEWAY_OPTION } from "./options.ts";
+import type { DockerRecords } from "./records.ts";
+
+export interface DockerWarningsOptions {
+  readonly host: Pick<DockerHost, "networks" | "containers" | "engines">;
+  readonly records: DockerRecords;
+  /** The name that users have for one of Docker's networks. */
+  networkName(id: string): string;
+}
+
+export class DockerWarnings {
+  readonly #options: DockerWarningsOptions;
+  /** The containers whose default routes don't lead through Weft. */
+  readonly #bypassing = new Set<Id>();
+
+  constructor(options: DockerWarningsOptions) {
+    this.#options = options;
+  }
+
+  /** Call this when a container has started or joined a network, and from time to time. */
+  async checkRoutes(): Promise<void> {
+    const { containers, engines } = this.#options.host;
+    const leaving = engines.withEgressAddress().filter(({ engine }) => engine === "docker");
+    for (const id of this.#bypassing) if (!leaving.some((one) => one.id === id)) this.#bypassing.delete(id);
+    for (const sandbox of leaving) {
+      const own = containers.inspect(sandbox.id).endpoints.flatMap(({ gatewayIpv4, gatewayIpv6 }) => [gatewayIpv4, gatewayIpv6]);
+      const gateways = await containers.gateways(sandbox).catch(() => []);
+      if (gateways.length > 0 && !gateways.some((one) => own.includes(one))) this.#bypassing.add(sandbox.id);
+      else this.#bypassing.delete(sandbox.id);
+    }
+  }
+
+  ofContainer({ id, name, engine, namespacePath }: SandboxRecord): string[] {
+    if (engine !== "docker") return [];
+    const { records, networkName } = this.#options;
+    const closed = records.endpointsIn(namespacePath).filter(([, { hasIdlePorts }]) => hasIdlePorts);
+    const remedy = `create that network with -o ${GATEWAY_OPTION}=true, and connect the container to no other network with a gateway`;
+    return [
+      ...closed.map(
+        ([, { networkId }]) =>
+          `the published ports of container ${name} have no effect, because its gateway is the router of network ${networkName(networkId)}: connect to its own address there, or create a macvlan network with -o ${GATEWAY_OPTION}=false`,
+      ),
+      ...(this.#bypassing.has(id)
+        ? [
+            `${EGRESS_ADDRESS_LABEL} has no effect on container ${name}, because it leaves through Docker's bridge and not Weft's network: ${remedy}`,
+          ]
+        : []),
+    ];
+  }
+
+  ofNetworks(): string[] {
+    const { host, records, networkName } = this.#options;
+    const earlier = [...records.networks].filter(([, { leavesByLan, isRemoved }]) => leavesByLan === undefined && !isRemoved);
+    const macvlans = earlier.length === 0 ? [] : host.networks.list().filter(({ driver, internal }) => driver === "macvlan" && !internal);
+    return earlier
+      .filter(([, { network }]) => macvlans.some(({ id }) => id === network))
+      .map(
+        ([id]) =>
+          `containers on Docker's network ${networkName(id)} leave through this host, past their VLAN and its router: create that network again, as \`docker compose down\` and \`up\` do; to keep their published ports, add -o ${GATEWAY_OPTION}=false`,
+      );
+  }
+}
