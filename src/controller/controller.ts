@@ -64,6 +64,7 @@ import { programStarted, removeUnusedTransient, removeWhenEnded, whileHeld } fro
 import { renameSandbox, updateSandbox } from "./changes/sandboxes/update.ts";
 import { createService, removeUserService, updateService } from "./changes/services/change.ts";
 import { checkDoorService, closeDoorService, openDoorService } from "./changes/services/door.ts";
+import { followReturnPaths } from "./changes/services/return-paths.ts";
 import { doze, fallAsleep, finishSleep, stopForGood, wakeMember, wakeTargeted } from "./changes/sleep/members.ts";
 import { removeStandIn } from "./changes/sleep/stand-ins.ts";
 import { refuseOtherOptions } from "./checks/same-options.ts";
@@ -200,6 +201,7 @@ const SERVICES = {
   list: listServices,
   summarize: summarizeServices,
   inspect: inspectService,
+  followReturnPaths,
 };
 
 const PEERS = {
@@ -346,6 +348,8 @@ const ENGINES = {
   /** The families in which a new network of this driver has no gateway address, unless the user sets one. */
   skippedGateways: ({ drivers }: Context, driver: string, draft: Pick<NetworkRecord, "options" | "internal">): GatewaySkips =>
     drivers.get(driver).skipsGateway?.(draft) ?? { 4: false, 6: false },
+  /** A worker can't create networks for the cluster. */
+  isWorker: ({ cluster }: Context): boolean => cluster?.self?.isManager === false,
   holderOf,
   refuseOtherOptions,
   requireGateway,

@@ -64,6 +64,7 @@ import { sandboxesOf } from "./fault-hosts.ts";
 import type { OpenNode } from "./kubernetes.ts";
 import { startLan } from "./lan.ts";
 import { outside, ROOTLESS } from "./outside.ts";
+import { startReturnPaths } from "./return-paths.ts";
 import { containerRights } from "./rights.ts";
 import { hasPasta, hostAddresses } from "./rootless.ts";
 import { startSleep } from "./sleep.ts";
@@ -196,6 +197,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
     (error) => stopping() || log.error({ err: error }, "cannot follow the labels of containers"),
   );
   teardown.push("labels of containers", () => labels.end());
+  teardown.push("return routes", startReturnPaths(log, store, controller));
   const api = await serve({
     config,
     controller,

@@ -56,7 +56,7 @@ export class DockerNetworks {
     // On an existing Weft network, Weft assigns the addresses. On others Docker does, and must leave out the address of Weft's network.
     const skips =
       existing === undefined
-        ? this.#options.host.engines.skippedGateways(driver ?? defaultDriver(rest), { options: rest, internal })
+        ? this.#options.host.engines.skippedGateways(driver ?? this.#defaultDriver(rest), { options: rest, internal })
         : { 4: true, 6: true };
     return { SkipIPv4: skips[4], SkipIPv6: skips[6] };
   }
@@ -95,6 +95,10 @@ export class DockerNetworks {
     if (successor === undefined) throw unknownNetwork(id);
     await records.setNetwork(id, { ...record, network: successor.id });
     return successor;
+  }
+
+  #defaultDriver(options: NetworkOptions["rest"]): string {
+    return defaultDriver(options, this.#options.host.engines.isWorker());
   }
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
@@ -164,7 +168,7 @@ export class DockerNetworks {
   async #createOwn(id: string, options: NetworkOptions, pools: readonly Pool[]): Promise<void> {
     const { host, records } = this.#options;
     const { enableIpv4, enableIpv6, internal, rest } = options;
-    const driver = options.driver ?? defaultDriver(rest);
+    const driver = options.driver ?? this.#defaultDriver(rest);
     await this.#removeLeft();
     const request = {
       ...{ name: `docker-${shortId(id)}`, driver, enableIpv4, enableIpv6, internal, options: { ...rest }, labels: { [NETWORK_LABEL]: id } },
@@ -190,12 +194,12 @@ export class DockerNetworks {
     const refused = error.code === "ADDRESS_IN_USE" ? pools.find(({ subnet }) => error.message.includes(subnet)) : undefined;
     if (refused !== undefined) {
       const family = isIpv6(refused.subnet) ? 6 : 4;
-      const subnet = await this.#options.host.engines.freeSubnet(driver ?? defaultDriver(rest), family).catch(() => null);
+      const subnet = await this.#options.host.engines.freeSubnet(driver ?? this.#defaultDriver(rest), family).catch(() => null);
       const free = `choose another subnet${subnet === null ? "" : `, as in \`--subnet ${subnet}\``}`;
       const overlap = this.#overlap(pools);
       return addressInUse(overlap === null ? `${error.message.split(";")[0]}; ${free}` : `${overlap}, or ${free}`);
     }
-    // An overlay may be impossible where a bridge works, for example on a worker of the cluster.
+    // An overlay may be impossible where a bridge works, for example if the cluster has lost its managers.
     if (driver !== undefined || !["FORBIDDEN", "UNAVAILABLE"].includes(error.code)) return error;
     return new WeftError(
       error.code,

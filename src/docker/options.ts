@@ -11,9 +11,10 @@ export const GATEWAY_OPTION = "weft.gateway";
 const OVERLAY = "overlay";
 
 /**
- * The driver of a network whose user specifies none. Untrusted programs mostly run on one host, and an overlay with egress needs a cluster.
+ * The driver of a network whose user specifies none. Untrusted programs mostly run on one host, and a worker can't create an overlay.
  */
-export const defaultDriver = (given: Readonly<Record<string, unknown>>): string => (limitIn(given) === undefined ? OVERLAY : "bridge");
+export const defaultDriver = (given: Readonly<Record<string, unknown>>, isWorker: boolean): string =>
+  limitIn(given) === undefined && !isWorker ? OVERLAY : "bridge";
 
 /** The first option with limits. If there is one, nothing may leave through Docker's bridge, which Weft doesn't see. */
 export const limitIn = (given: Readonly<Record<string, unknown>>): string | undefined =>

@@ -1,9 +1,18 @@
 // Network namespaces and their configuration, as the controller needs them. native-namespaces.ts implements this interface; tests use
 // test/support/memory-namespaces.ts. A namespace is identified by the path of its nsfs file, or null for the daemon's own.
-import type { InterfaceConfig, LinkInfo, NextHop, RateLimit, RouteConfig, RoutingInfo } from "../ports/native.ts";
+import type {
+  ClientPackets,
+  InterfaceConfig,
+  LinkInfo,
+  NextHop,
+  RateLimit,
+  ReturnRoute,
+  RouteConfig,
+  RoutingInfo,
+} from "../ports/native.ts";
 import type { TcpConnection } from "./tcp-table.ts";
 
-export type { InterfaceConfig, NextHop, RateLimit, RouteConfig, RoutingInfo };
+export type { ClientPackets, InterfaceConfig, NextHop, RateLimit, ReturnRoute, RouteConfig, RoutingInfo };
 
 export interface NetworkNamespaces {
   /**
@@ -56,4 +65,8 @@ export interface NetworkNamespaces {
   tcpConnections(path: string, onlyOpen?: boolean): Promise<readonly TcpConnection[]>;
   /** Replaces the limits on what the namespace receives and sends. */
   limitRate(path: string, limit: RateLimit): Promise<void>;
+  /** Replaces the rules that send packets from an address back by its own interface. */
+  setReturnRoutes(path: string, routes: readonly ReturnRoute[]): Promise<void>;
+  /** Counts the packets of connections that others have opened to the namespace, since the first call. */
+  countClients(path: string): Promise<ClientPackets>;
 }

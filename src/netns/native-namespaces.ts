@@ -3,7 +3,16 @@ import { readFileSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { WeftError } from "../base/errors.ts";
 import type { LinkInfo, Native } from "../ports/native.ts";
-import type { InterfaceConfig, NetworkNamespaces, NextHop, RateLimit, RouteConfig, RoutingInfo } from "./namespaces.ts";
+import type {
+  ClientPackets,
+  InterfaceConfig,
+  NetworkNamespaces,
+  NextHop,
+  RateLimit,
+  ReturnRoute,
+  RouteConfig,
+  RoutingInfo,
+} from "./namespaces.ts";
 import { readTcpTable, type TcpConnection } from "./tcp-table.ts";
 
 const GROUP_MAX = 2 ** 31 - 1;
@@ -132,6 +141,14 @@ export class NativeNamespaces implements NetworkNamespaces {
 
   limitRate(path: string, limit: RateLimit): Promise<void> {
     return explained(`limit the rate of ${path}`, this.#native.limitRate(path, limit));
+  }
+
+  setReturnRoutes(path: string, routes: readonly ReturnRoute[]): Promise<void> {
+    return explained(`set the return routes of ${path}`, this.#native.setReturnRoutes(path, [...routes]));
+  }
+
+  countClients(path: string): Promise<ClientPackets> {
+    return explained(`count the clients of ${path}`, this.#native.countClients(path));
   }
 
   async enableIpv6(path: string | null, interfaceName: string, enabled: boolean): Promise<void> {

@@ -1,8 +1,10 @@
 // A fake kernel: network namespaces with links, addresses and routes, with the interface of src/netns/namespaces.ts. It outlives a
 // controller, so that a test can let one crash and start another one.
+
 import { formatPrefix, parseInterfaceAddress } from "../../src/net/prefix.ts";
 import type { InterfaceConfig, NetworkNamespaces, RoutingInfo } from "../../src/netns/namespaces.ts";
 import type { TcpConnection } from "../../src/netns/tcp-table.ts";
+import type { ClientPackets, ReturnRoute } from "../../src/ports/native.ts";
 
 export interface MemoryLink {
   addresses: string[];
@@ -184,6 +186,16 @@ export class MemoryNamespaces implements NetworkNamespaces {
   }
 
   async limitRate(): Promise<void> {}
+
+  readonly returnRoutes = new Map<string, readonly ReturnRoute[]>();
+
+  async setReturnRoutes(path: string, routes: readonly ReturnRoute[]): Promise<void> {
+    this.returnRoutes.set(path, routes);
+  }
+
+  async countClients(): Promise<ClientPackets> {
+    return { calls: 0, data: 0 };
+  }
 
   async enableIpv6(path: string | null, interfaceName: string, enabled: boolean): Promise<void> {
     this.link(path, interfaceName).ipv6 = enabled;

@@ -3,8 +3,8 @@
 //
 //   VIP on                     members behind it
 //   a network of the service   those on this network, here and on other hosts of the cluster
-//   a network that the host    entrance of the published ports: members whose default route leads back through that network, because
-//     routes                   the host has to translate their answers
+//   a network that the host    entrance of the published ports: members whose default route or return route leads back through that
+//     routes                   network, because the host has to translate their answers
 //   the ingress network        entrance on all hosts of a cluster: members of this host that have a default route, and the other hosts that
 //                              have such members. Each of them chooses among its own
 import { type EndpointRow, sandboxOf } from "../../cluster/rows.ts";
@@ -20,6 +20,7 @@ import { awayOn } from "./host-paths.ts";
 import { leaves } from "./member-states.ts";
 import { reachedAt } from "./other-hosts.ts";
 import { publishTargets, translationOf } from "./publications.ts";
+import { returningAddresses } from "./return-routes.ts";
 
 export type BackendContext = Pick<
   ViewContext,
@@ -133,7 +134,8 @@ function placeHere(
   const { driver, network } = viewEndpoint(context, endpoint);
   if (vip.service?.entrance) {
     const route = publishTargets(context, sandbox).find(({ family }) => (family === 6) === byIpv6);
-    if (route === undefined || route.interfaceName !== translationOf(context, network)?.interfaceName) return null;
+    const isDefault = route !== undefined && route.interfaceName === translationOf(context, network)?.interfaceName;
+    if (!isDefault && !returningAddresses(context, sandbox, endpoint).includes(bareAddress(address))) return null;
   }
   return { domain: driver.domain!(network, endpoint), address: bareAddress(address), mac: endpoint.mac };
 }

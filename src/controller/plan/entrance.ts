@@ -2,16 +2,23 @@
 // then chooses a member, which sees the client's own address.
 //
 // The entrance is on the service's first routed network, in the order of default routes. If the service is only on overlays, the entrance
-// is on the egress network, where its members have their default routes.
+// is on the egress network, where its members have their default routes, until the host joins one of them for Docker's containers.
 
-import { bareAddress } from "../../net/text.ts";
+import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { DOOR } from "../../records/doors.ts";
-import type { EndpointRecord, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import {
+  type EndpointRecord,
+  isServedByEngine,
+  type NetworkRecord,
+  type SandboxRecord,
+  type ServiceRecord,
+} from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import { isGuarded } from "./limits.ts";
 import { isEncrypted } from "./peers.ts";
 import { type PublishTarget, placesOf, publicationsOf, publishTargets, relaysOf, translationOf } from "./publications.ts";
+import { returningAddresses } from "./return-routes.ts";
 
 type Records = Pick<ViewContext, "state" | "drivers">;
 
@@ -104,8 +111,11 @@ export function missedEntrance(context: Records, service: ServiceRecord, sandbox
   const routes = publishTargets(context, sandbox);
   const network = context.state.networks.get(entranceOf(context, service)?.networkId ?? "");
   const isOnAllHosts = network !== undefined && isMesh(network);
+  const own = context.state.endpointsOfSandbox(sandbox.id).find(({ networkId }) => networkId === network?.id);
+  const returning = own === undefined ? [] : returningAddresses(context, sandbox, own);
   const missed = targets.filter(
     ({ interfaceName, family }) =>
+      !returning.some((address) => isIpv6(address) === (family === 6)) &&
       !routes.some((route) => route.family === family && (isOnAllHosts || route.interfaceName === interfaceName)),
   );
   const [first] = missed;
@@ -114,6 +124,8 @@ export function missedEntrance(context: Records, service: ServiceRecord, sandbox
   const [by, route] =
     missed.length === targets.length ? ["", "default route"] : [` over IPv${first.family}`, `IPv${first.family} default route`];
   const ports = `the published ports of service ${service.name} don't lead to sandbox ${sandbox.name}${by}, because`;
+  if (isServedByEngine(sandbox))
+    return `${ports} this host isn't on a network that they share${by}: use a bridge network, or an overlay that isn't internal`;
   return isOnAllHosts
     ? `${ports} it has no ${route}: connect it to a network that isn't internal`
     : `${ports} its ${route} isn't through network ${network.name}: connect it there with the highest --gw-priority`;

@@ -14,6 +14,7 @@ import { isGuarded } from "./limits.ts";
 import { hostModePorts, openPortsOf } from "./open-ports.ts";
 import { addressesOf } from "./policies.ts";
 import { mayBeRelayed, type PublishTarget, publicationsOf, publishTargets, relaysOf, translationOf } from "./publications.ts";
+import { returningAddresses } from "./return-routes.ts";
 import { departuresOf } from "./settings.ts";
 import { relayedWakers } from "./wakers.ts";
 
@@ -42,7 +43,7 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
   const part = {
     published,
     ...(sandbox === undefined
-      ? { own: [], judging: judgingEntrances(context, service), sources: [], stations: [], departures: [] }
+      ? { own: ownEntrance(context, service), judging: judgingEntrances(context, service), sources: [], stations: [], departures: [] }
       : rulesOfSandbox(context, sandbox)),
   };
   return Object.values(part).every(({ length }) => length === 0) ? null : part;
@@ -100,7 +101,8 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
       .filter(({ network }) => network.host !== undefined)
       .flatMap(({ endpoint }) => {
         const targets = mayLeaveByHost(sandbox, endpoint) ? publishTargets(context, sandbox).map(({ address }) => address) : [];
-        return addressesOf(endpoint).map((address) => ({ address, returns: targets.includes(address) }));
+        const returning = [...targets, ...returningAddresses(context, sandbox, endpoint)];
+        return addressesOf(endpoint).map((address) => ({ address, returns: returning.includes(address) }));
       }),
     judging: isGuarded(context, sandbox) ? endpoints.flatMap(({ endpoint }) => addressesOf(endpoint)) : [],
     // If the sandbox has other endpoints, replies leave through the network with the default route.
@@ -182,6 +184,12 @@ type Publisher = Pick<Published, "ports" | "targets" | "isRelayed" | "admitted">
 
 const portsOfSandbox = (context: PartContext, sandbox: SandboxRecord, ports = sandbox.ports): Publisher[] =>
   ports.length === 0 ? [] : [{ ports, targets: publishTargets(context, sandbox), isRelayed: mayBeRelayed(context, sandbox) }];
+
+/** An entrance on an overlay only leads to members on this host, which answer through it. */
+const ownEntrance = ({ state }: PartContext, service: ServiceRecord | undefined): OwnAddress[] =>
+  (service === undefined ? [] : state.endpointsOfService(service.id))
+    .filter((one) => one.service?.entrance && state.networks.get(one.networkId)?.host !== undefined)
+    .flatMap((endpoint) => addressesOf(endpoint).map((address) => ({ address, returns: true })));
 
 const judgingEntrances = (context: PartContext, service: ServiceRecord | undefined): string[] =>
   service !== undefined && service.ports.length > 0 && judgesClients(context, service)

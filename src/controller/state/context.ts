@@ -266,6 +266,8 @@ export interface ApplyContext extends ViewContext {
   readonly attached: { subnets: readonly Prefix[]; addresses: readonly string[]; macs: ReadonlyMap<string, string> };
   /** The limits of `--bandwidth` that this daemon has applied, by sandbox. */
   readonly bandwidths: Map<Id, number>;
+  /** The same for return routes, as JSON. Empty: they are unknown. */
+  readonly returnRoutes: Map<Id, string>;
   readonly warnings: Map<string, string>;
   readonly keyPartners: Set<string>;
   readonly unaskedHosts: Map<Id, readonly string[]>;
@@ -359,6 +361,7 @@ export function createContext(
     ranges: createRouter(options, () => whole),
     attached: { subnets: [], addresses: [], macs: new Map() },
     bandwidths: new Map(),
+    returnRoutes: new Map(),
     lan: { probe: null },
     leaseAttempts: new Map(),
     lastAddresses: new LastAddresses(),

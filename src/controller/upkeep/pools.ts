@@ -57,11 +57,13 @@ function takeOthers(ipam: Ipam, state: State, networkId: Id, ofEngines: readonly
   if (state.networks.has(networkId) && taken.length > state.endpointsOfNetwork(networkId).length) ipam.reconcileNetwork(networkId, taken);
 }
 
-/** The addresses of the network's endpoints, including those that are set aside. */
+/** The addresses of the network's endpoints, including this host's and those that are set aside. */
 function takenAddresses(state: State, networkId: Id): LeasedAddresses[] {
   const setAside = state.setAside.of("endpoint").filter(({ recovered }) => recovered.networkId === networkId);
   const addresses = setAside.flatMap(({ recovered }) => recovered.addresses.map((address) => ({ ipv4: address, ipv6: null })));
-  return [...state.endpointsOfNetwork(networkId), ...addresses];
+  // In a cluster, its managers keep the addresses of hosts.
+  const { host, cluster } = state.networks.get(networkId) ?? {};
+  return [...state.endpointsOfNetwork(networkId), ...addresses, ...(host === undefined || cluster ? [] : [host])];
 }
 
 export const RECONCILE_INTERVAL_MS = 3600_000;

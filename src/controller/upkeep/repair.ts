@@ -8,6 +8,7 @@ import { containsPrefix, formatPrefix, type Prefix, parseInterfaceAddress, parse
 import type { NetworkRecord } from "../../records/records.ts";
 import { configureHostInterfaces, configureOrWarn } from "../apply/networks.ts";
 import { configureInterface } from "../apply/sandboxes.ts";
+import { openReturnPaths } from "../changes/services/return-paths.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { hidesSubnet } from "../plan/host-conflicts.ts";
 import { sandboxInterfaces } from "../plan/interfaces.ts";
@@ -115,7 +116,11 @@ async function changedNetworks(
 export async function configureAgain(context: Context, port: string): Promise<void> {
   const owner = port.split("/")[0]!;
   const endpoint = context.state.endpoints.get(owner);
-  if (endpoint !== undefined && endpoint.sandboxId !== null) await configureEndpoint(context, endpoint.sandboxId, endpoint.id);
+  if (endpoint !== undefined && endpoint.sandboxId !== null) {
+    await configureEndpoint(context, endpoint.sandboxId, endpoint.id);
+    if (context.returnRoutes.has(endpoint.sandboxId)) context.returnRoutes.set(endpoint.sandboxId, "");
+    await openReturnPaths(context, endpoint.sandboxId);
+  }
   if (context.state.networks.has(owner)) {
     await context.locks.run([shared(networkLock({ id: owner }))], async () => {
       const network = context.state.networks.get(owner);

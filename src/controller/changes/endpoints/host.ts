@@ -12,6 +12,7 @@ import { networkKey } from "../../../store/keys.ts";
 import { applyNetwork } from "../../apply/networks.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
 import { hiddenBy, hostAddresses, joinsByItself, mayLeaveByHost, takenAddresses } from "../../plan/host-endpoints.ts";
+import { getsHostClients } from "../../plan/return-routes.ts";
 import { attempt, commit, commitThenApply, put } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
 import { exclusive, networkLock } from "../../state/locks.ts";
@@ -110,7 +111,8 @@ export async function requireHost(context: Context, network: NetworkRecord): Pro
   const { name, driver, cluster } = network;
   if (context.drivers.get(driver).admitsHosts === undefined)
     throw forbidden(`this host can't be the gateway of network ${name}, because its driver is ${driver}: use a bridge or an overlay`);
-  if (!cluster) {
+  // Without a cluster, it is the only host there unless the network has static peers.
+  if (!cluster && [...context.state.peers.values()].some(({ networkId }) => networkId === null || networkId === network.id)) {
     throw forbidden(
       `this host can't have an address on network ${name}, because it doesn't know which addresses the other hosts use: create a cluster with \`weft cluster init\``,
     );
@@ -175,11 +177,13 @@ export async function claimAddresses(context: Context, network: NetworkRecord): 
 }
 
 /** Reports whether this host needs its endpoint on the network. */
-function isUsed({ egress, hostUsers, state }: Pick<Context, "egress" | "hostUsers" | "state">, { id, exposed }: NetworkRecord): boolean {
+function isUsed(context: Pick<Context, "egress" | "hostUsers" | "state">, { id, exposed, host }: NetworkRecord): boolean {
+  const { egress, hostUsers, state } = context;
   if (exposed !== undefined) return true;
   const hasSandbox = state.endpointsOfNetwork(id).some((endpoint) => {
     const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
-    return sandbox !== undefined && mayLeaveByHost(sandbox, endpoint);
+    if (sandbox === undefined) return host !== undefined && endpoint.service?.entrance === true;
+    return mayLeaveByHost(sandbox, endpoint) || getsHostClients(context, sandbox);
   });
   return egress === true && (hostUsers.has(id) || hasSandbox);
 }

@@ -107,6 +107,9 @@ export async function shareService(context: Context, { id, name, cluster }: Serv
   if (!cluster && isShared(networks)) await changeService(context, id, name, {});
 }
 
+/** Chooses the network of the service's entrance again. */
+export const reviewEntrance = (context: Context, { id, name }: ServiceRecord): Promise<void> => changeService(context, id, name, {});
+
 async function changeService(context: Context, id: Id, reference: string, request: UpdateServiceRequest): Promise<void> {
   await context.locks.run([changeLock({ id })], async () => {
     const service = heldService(context, id, reference);

@@ -117,6 +117,8 @@ export async function withEntrance<T>(
       const driver = context.drivers.get(network.driver);
       return await work([...planned, { request: { network: network.id }, network, driver, entrance: true }]);
     }
+    // Docker's containers have no endpoint on the egress network.
+    if (planned.some(({ network }) => network.host !== undefined && !network.cluster)) return await work(planned);
     return await withEgress(context, planned, (egress) =>
       work(egress === null ? planned : [...planned, { ...planEndpoint(context, { network: egress.id }), entrance: true }]),
     );

@@ -1,0 +1,70 @@
+// Which of a sandbox's addresses need a return route: a rule that sends packets from that address back through this host.
+//
+// The host translates published ports, and has to translate their answers too. Without the rule, an answer would leave by the default
+// route, which in Docker's containers is Docker's bridge, or by another interface on the client's network.
+import { bareAddress } from "../../net/text.ts";
+import type { ReturnRoute } from "../../netns/namespaces.ts";
+import { isDoor } from "../../records/doors.ts";
+import { ipv6Of } from "../../records/ipv6.ts";
+import { type EndpointRecord, isServedByEngine, type SandboxRecord, type ServiceRecord } from "../../records/records.ts";
+import type { ViewContext } from "../state/context.ts";
+import { type EndpointView, viewEndpoints } from "./endpoints.ts";
+import { BY_HOST } from "./host-endpoints.ts";
+import { publishTargets, translationOf } from "./publications.ts";
+
+type Records = Pick<ViewContext, "state" | "drivers">;
+
+const serviceOf = ({ state }: Pick<ViewContext, "state">, { service }: SandboxRecord): ServiceRecord | undefined =>
+  service === null ? undefined : state.services.get(service.id);
+
+/** Reports whether it is Docker's container, and the host sends it clients: of its service's ports, or of its own when it wakes. */
+export function getsHostClients(context: Pick<ViewContext, "state">, sandbox: SandboxRecord): boolean {
+  const service = isServedByEngine(sandbox) ? serviceOf(context, sandbox) : undefined;
+  return service !== undefined && (service.ports.length > 0 || service.sleep !== undefined);
+}
+
+/** The networks by which the sandbox may answer. One with an allowlist closes the others, which the rule must not open. */
+export function returnNetworks(context: Records, sandbox: SandboxRecord): EndpointView[] {
+  const open = viewEndpoints(context, sandbox).filter(({ network }) => !network.internal);
+  const limited = open.filter(({ network }) => network.options["weft.egress"] !== undefined);
+  return limited.length > 0 ? limited : open;
+}
+
+/** Weft leaves the routing of virtual machines and of `--netns` to their users. */
+const isRoutedByWeft = ({ stack, machine, engine }: SandboxRecord): boolean =>
+  machine === undefined && (stack.kind === "own" || (stack.kind === "given" && engine !== undefined));
+
+export function returnRoutesOf(context: Records, sandbox: SandboxRecord): ReturnRoute[] {
+  const service = serviceOf(context, sandbox);
+  if (!isRoutedByWeft(sandbox) || (service === undefined && sandbox.ports.length === 0)) return [];
+  const isOfDocker = isServedByEngine(sandbox);
+  if (isOfDocker ? !getsHostClients(context, sandbox) : context.state.endpointsOfSandbox(sandbox.id).length < 2) return [];
+  const defaults = publishTargets(context, sandbox).map(({ address }) => address);
+  const entrance = service && context.state.endpointsOfService(service.id).find((one) => one.service?.entrance);
+  // Clients on networks that the host routes get the host's address, so their answers return anyway.
+  const isBypassed =
+    isDoor(sandbox) ||
+    (sandbox.ports.length + (service?.ports.length ?? 0) > 0 &&
+      viewEndpoints(context, sandbox).some(({ network, driver }) => !driver.hasPeers && translationOf(context, network) === undefined));
+  const hasUdp = service !== undefined && (service.ports.some(({ protocol }) => protocol === "udp") || (isOfDocker && !!service.sleep));
+  return returnNetworks(context, sandbox).flatMap(({ network, endpoint, driver }) => {
+    const { interfaceName, guest, gwPriority } = endpoint;
+    if (translationOf(context, network) === undefined || interfaceName === null || guest?.isMoved === false) return [];
+    const { gatewayIpv4, gatewayIpv6 } = driver.join(network, endpoint);
+    const families = [
+      { address: endpoint.ipv4, gateway: gatewayIpv4 },
+      { address: ipv6Of(sandbox, endpoint), gateway: gatewayIpv6 },
+    ];
+    return families.flatMap(({ address, gateway }) => {
+      if (address === null || gateway === null) return [];
+      const isDefault = isOfDocker ? gwPriority === BY_HOST : defaults.includes(bareAddress(address));
+      const isNeeded = isOfDocker || (isDefault ? isBypassed : network.id === entrance?.networkId);
+      return isNeeded ? { interfaceName, address, gateway, hidesUdpClients: hasUdp && !isDefault } : [];
+    });
+  });
+}
+
+/** The endpoint's addresses that have a return route. */
+export function returningAddresses(context: Records, sandbox: SandboxRecord, { ipv4, ipv6 }: EndpointRecord): string[] {
+  return returnRoutesOf(context, sandbox).flatMap(({ address }) => (address === ipv4 || address === ipv6 ? bareAddress(address) : []));
+}
