@@ -8,7 +8,7 @@ import { collect, collectList, integer } from "./command.ts";
 import { type EnvironmentFlags, environment, environmentOptions } from "./environment.ts";
 import { UsageError } from "./errors.ts";
 import { type SettingFlags, settingLabels, settingOptions } from "./setting-flags.ts";
-import { type AttachmentFlags, attachment, labels, link, pairs } from "./values.ts";
+import { type AttachmentFlags, attachment, labels, link, pairs, parsed } from "./values.ts";
 
 export interface SandboxFlags extends EnvironmentFlags, SettingFlags {
   readonly network?: readonly string[];
@@ -173,15 +173,6 @@ function addHost(text: string): { name: string; address: string } {
 function sysctls(texts: readonly string[]): Record<string, string> {
   for (const text of texts) if (text.indexOf("=") < 1) throw new UsageError(`sysctl '${text}' is not allowed: write net.key=value`);
   return pairs(texts);
-}
-
-/** Parses a value, and turns its error into a usage error. */
-function parsed<T>(text: string, read: (text: string) => T): T {
-  try {
-    return read(text);
-  } catch (error) {
-    throw new UsageError((error as Error).message);
-  }
 }
 
 function publishMessage(text: string): PortSpec {

@@ -4,6 +4,7 @@ import type { HealthCheck, HealthCheck__Output } from "../api/generated/weft/v1/
 import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import type { ServiceMember__Output } from "../api/generated/weft/v1/ServiceMember.ts";
 import { shortId } from "../base/text.ts";
+import { parseHealth } from "../records/service-texts.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
 import { announceDomains, DOMAIN_FORM, domainFields, domains, passwords } from "./domain-flags.ts";
 import { UsageError } from "./errors.ts";
@@ -14,7 +15,7 @@ import { type SettingFlags, settingChanges, settingLabels, settingOptions } from
 import { type SleepFlags, sleepersText, sleepFields, sleepOptions, sleepRequest, sleepText } from "./sleep-flags.ts";
 import { textMap } from "./template/values.ts";
 import { figure } from "./text.ts";
-import { attachment, durationMs, labels } from "./values.ts";
+import { attachment, durationMs, labels, parsed } from "./values.ts";
 
 export function register(program: Command, host: CliRun): void {
   const service = addGroup(program, "service", "Manage services: names that balance connections among several sandboxes");
@@ -23,17 +24,10 @@ export function register(program: Command, host: CliRun): void {
 
 // ── values ──
 
-const PORT_MAX = 65535;
 const COUNT_MAX = 1000;
 
 /** Parses "tcp:5000", "http:5000" or "http:5000/health". */
-export function healthCheck(text: string): HealthCheck {
-  const [, protocol, port, path = ""] = /^(tcp|http):(\d{1,5})(\/\S*)?$/.exec(text) ?? [];
-  if (protocol === undefined || Number(port) < 1 || Number(port) > PORT_MAX || (protocol === "tcp" && path !== "")) {
-    throw new UsageError(`invalid health check "${text}": write tcp:PORT or http:PORT[/PATH]`);
-  }
-  return { protocol, port: Number(port), path };
-}
+export const healthCheck = (text: string): HealthCheck => parsed(text, parseHealth);
 
 /** Parses the time of a health check. The daemon would treat 0 as not given. */
 function checkMs(option: string, text: string): number {

@@ -3,10 +3,11 @@ import type { Command } from "commander";
 import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import type { ServiceMember__Output } from "../api/generated/weft/v1/ServiceMember.ts";
 import type { Sleep } from "../api/generated/weft/v1/Sleep.ts";
+import { parseSleep, parseSleepTimeMs } from "../records/service-texts.ts";
 import { collectList } from "./command.ts";
 import { UsageError } from "./errors.ts";
 import { span } from "./text.ts";
-import { durationMs } from "./values.ts";
+import { parsed } from "./values.ts";
 
 export interface SleepFlags {
   /** False: --no-sleep. */
@@ -21,23 +22,14 @@ export const sleepOptions = (command: Command): Command =>
     .option("--wake-timeout <duration>", "how long clients wait for a member that wakes (default: 30s)")
     .option("--wake-by <clients>", "outside clients that may wake it: addresses, subnets, all or none (default: none)", collectList);
 
-/** The daemon would treat 0 as not given. */
-function timeMs(option: string, text: string): number {
-  const ms = durationMs(text);
-  if (ms < 1000) throw new UsageError(`invalid ${option} "${text}": use at least 1s`);
-  return ms;
-}
-
 /** Null: none of the options is given. */
 export function sleepRequest({ sleep, wakeTimeout, wakeBy }: SleepFlags): Sleep | null {
   if (!sleep && sleep !== "" && wakeTimeout === undefined && wakeBy === undefined) return null;
   if (sleep === false) throw new UsageError("with --no-sleep, nothing has to wake the service: leave out --wake-timeout and --wake-by");
   if (wakeBy?.length === 0) throw new UsageError("--wake-by is empty: write addresses, subnets, all or none");
-  const [, after, way = "stop"] = /^([^,]+)(?:,(stop|pause))?$/.exec(sleep ?? "") ?? [];
-  if (sleep !== undefined && after === undefined) throw new UsageError(`invalid --sleep "${sleep}": write 10m or 10m,pause`);
   return {
-    ...(after !== undefined && { afterMs: timeMs("--sleep", after), way }),
-    ...(wakeTimeout !== undefined && { wakeTimeoutMs: timeMs("--wake-timeout", wakeTimeout) }),
+    ...(sleep !== undefined && parsed(sleep, (text) => parseSleep("--sleep", text))),
+    ...(wakeTimeout !== undefined && { wakeTimeoutMs: parsed(wakeTimeout, (text) => parseSleepTimeMs("--wake-timeout", text)) }),
     wakeBy: [...(wakeBy ?? [])],
   };
 }

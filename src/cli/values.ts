@@ -1,4 +1,5 @@
 // Parsers for values on the command line: key=value pairs, durations, sizes and networks.
+import { parseDurationMs, tryDurationMs } from "../base/durations.ts";
 import { UsageError } from "./errors.ts";
 
 /** `-o mtu=1400 -o encrypted` -> { mtu: "1400", encrypted: "" }. The last value of a key counts. */
@@ -29,23 +30,16 @@ export function labels(texts: readonly string[] | undefined): Record<string, str
 /** `"key=a,b"` -> key=a,b. Docker's documentation quotes values with commas. */
 export const unquoted = (text: string): string => text.replace(/^"(.*)"$/s, "$1");
 
-const UNIT_MS: Readonly<Record<string, number>> = { "": 1000, ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
-
-/** The longest time for a timer, which would fire immediately with a longer one. */
-const DURATION_MAX_MS = 2 ** 31 - 1;
-
-const DURATION = /^(?:\d+(?:\.\d+)?|(?:\d+(?:\.\d+)?(?:ms|s|m|h))+)$/;
-
-const sumMs = (text: string): number =>
-  [...text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|)/g)].reduce((sum, [, digits, unit]) => sum + Number(digits) * UNIT_MS[unit!]!, 0);
-
-/** Parses a duration in Go's form: "10s", "500ms", "1m30s". A bare number means seconds. */
-export function durationMs(text: string): number {
-  if (!DURATION.test(text)) throw new UsageError(`invalid duration "${text}": write 10s, 500ms or 1m30s`);
-  const ms = Math.ceil(sumMs(text));
-  if (ms > DURATION_MAX_MS) throw new UsageError(`invalid duration "${text}": at most ${Math.floor(DURATION_MAX_MS / UNIT_MS.h!)}h`);
-  return ms;
+/** Returns the result of `read`, whose failure is a mistake on the command line. */
+export function parsed<T>(text: string, read: (text: string) => T): T {
+  try {
+    return read(text);
+  } catch (error) {
+    throw new UsageError((error as Error).message);
+  }
 }
+
+export const durationMs = (text: string): number => parsed(text, parseDurationMs);
 
 /** Parses a number of seconds, which may be negative, or a duration ("5s", "1m30s"), which is rounded up. */
 export const seconds = (option: string, text: string): number =>
@@ -57,7 +51,7 @@ const DAY_S = 86_400;
 export function lifetimeS(option: string, text: string): number | null {
   if (text === "never") return null;
   const days = /^(\d+)d$/.exec(text)?.[1];
-  const length = days !== undefined ? Number(days) * DAY_S : DURATION.test(text) ? Math.ceil(sumMs(text) / 1000) : 0;
+  const length = days !== undefined ? Number(days) * DAY_S : Math.ceil((tryDurationMs(text) ?? 0) / 1000);
   if (length < 1) throw new UsageError(`invalid ${option} "${text}": write 24h, 7d or never`);
   return length;
 }

@@ -9,7 +9,7 @@ import type { CnmController } from "../controller/controller.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
 import { NAME_BYTES_MAX } from "../controller/state/names.ts";
 import type { AttachRequest, SandboxView } from "../controller/types.ts";
-import { SERVICE_LABEL, wantsDomains } from "../controller/views/domain-labels.ts";
+import { SERVICE_LABEL, wantsService } from "../controller/views/domain-labels.ts";
 import type { PortSpec } from "../net/port-spec.ts";
 import { isIpv6 } from "../net/text.ts";
 import type { RateLimit } from "../netns/namespaces.ts";
@@ -89,7 +89,7 @@ export class Containers {
       try {
         const view = known === undefined ? await this.#create(wanted) : await this.#connect(known, wanted);
         if (known === undefined) this.#created(view.sandbox);
-        await (wantsDomains(view.sandbox) ? this.#host.applyDomainLabel(view.sandbox.id) : this.#enlist(view.sandbox));
+        await (wantsService(view.sandbox) ? this.#host.applyDomainLabel(view.sandbox.id) : this.#enlist(view.sandbox));
         return await this.#limited(attached(view, interfaceName)!, wanted);
       } catch (error) {
         throw explained(error, wanted);
@@ -155,9 +155,9 @@ export class Containers {
     if (wanted && service === null) await this.#host.enlist(id, wanted);
   }
 
-  /** Lets containers join services that were created later. The controller does that for those with domains. */
+  /** Lets containers join services that were created later. The controller does that for those whose labels create one. */
   async enlistAll(): Promise<void> {
-    for (const sandbox of this.#host.list()) if (!wantsDomains(sandbox)) await this.#enlist(sandbox);
+    for (const sandbox of this.#host.list()) if (!wantsService(sandbox)) await this.#enlist(sandbox);
   }
 
   /** Removes one interface of a container, and the sandbox with the last interface. Missing objects aren't errors. */

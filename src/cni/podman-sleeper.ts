@@ -1,10 +1,12 @@
-// Puts podman's containers to sleep. podman has no daemon: systemd starts its API for each request. So it is only asked when a member falls
-// asleep or wakes, and its events aren't followed. With CNI, only that API can tell whether a container is podman's.
+// Puts podman's containers to sleep. podman has no daemon: systemd starts its API for each request. So it is only asked when a container starts,
+// falls asleep or wakes, and its events aren't followed. With CNI, only that API can tell whether a container is podman's.
 import { existsSync } from "node:fs";
 import type { CnmController } from "../controller/controller.ts";
+import { isPod } from "../controller/views/domain-labels.ts";
 import { DockerApi } from "../docker/api.ts";
 import { EngineSleeper, isUnknown, type StateAnswer, WAKING } from "../docker/engine-sleeper.ts";
 import type { Id, SandboxRecord, SleepWay } from "../records/records.ts";
+import { applyPodmanLabels } from "./podman-labels.ts";
 
 /** What only podman's own description of a container has. */
 interface PodmanAnswer extends StateAnswer {
@@ -37,6 +39,14 @@ export class PodmanSleeper extends EngineSleeper {
     if (this.standInOf(container!.id) === undefined) return;
     this.#host.containers.obstruct(id, WAKING);
     this.started(container!.id);
+  }
+
+  /** Call this for a new sandbox, without making podman wait for it. Does nothing without podman's API, or for others' containers. */
+  async applyLabels(sandbox: SandboxRecord): Promise<void> {
+    if (this.#absence() !== null || isPod(sandbox)) return;
+    await applyPodmanLabels(this.#api, this.#host.containers, sandbox, () => this.prepare(sandbox)).catch((error) => {
+      if (!isUnknown(error)) throw error;
+    });
   }
 
   /** Call this from time to time. Forgets containers that have ended. */

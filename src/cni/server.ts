@@ -1,4 +1,5 @@
 // Serves weft-cni, the program that container runtimes start, on a socket next to the API's.
+
 import { rmSync } from "node:fs";
 import type { z } from "zod";
 import { WeftError } from "../base/errors.ts";
@@ -8,6 +9,7 @@ import { type Repeated, repeat } from "../base/repeat.ts";
 import { cniPaths } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
 import { inWordsOf } from "../controller/views/engine-words.ts";
+import type { SandboxRecord } from "../records/records.ts";
 import { CniPlugin, cniOrder, type PodLabels } from "./cni.ts";
 import { Containers } from "./containers.ts";
 import { MissedOrders } from "./missed.ts";
@@ -39,7 +41,12 @@ export class CniServer {
   static async start({ socket, podman, host, log, pods }: CniServerOptions): Promise<CniServer> {
     const paths = cniPaths(socket);
     const sleeper = new PodmanSleeper(podman, host);
-    const containers = new Containers(host.containers, log, (sandbox) => sleeper.created(sandbox));
+    const created = (sandbox: SandboxRecord): void => {
+      sleeper.created(sandbox);
+      const failed = ({ message }: Error): void => log.warn({ sandbox: sandbox.name, reason: message }, "cannot read a container's labels");
+      sleeper.applyLabels(sandbox).catch(failed);
+    };
+    const containers = new Containers(host.containers, log, created);
     const networks = new Networks(host);
     const cni = new CniPlugin(host.containers, containers, networks, pods);
     const netavark = new NetavarkPlugin(containers, networks);
@@ -56,7 +63,7 @@ export class CniServer {
     await missed.catchUp();
     for (const engine of ["podman", "cni"]) host.sleep.attach(engine, sleeper);
     // A container that is still running counts as woken.
-    for (const sandbox of host.containers.list()) sleeper.created(sandbox);
+    for (const sandbox of host.containers.list()) created(sandbox);
     const server = await JsonServer.listen({
       path: paths.socket,
       remedy: "stop it, or use a separate folder for each daemon's sockets",

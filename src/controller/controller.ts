@@ -108,6 +108,7 @@ import {
   doorService,
   gapsByLabels,
   isDoorInUse,
+  runningMembers,
   serviceNamed,
   servicesWithDomains,
 } from "./views/doors.ts";
@@ -292,6 +293,7 @@ const DOORS = {
   sandboxes: doorSandboxes,
   attached: attachedHere,
   gapsByLabels,
+  runningMembers,
   whileHeld,
   checkService: checkDoorService,
   openService: openDoorService,

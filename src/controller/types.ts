@@ -236,6 +236,8 @@ export interface Sleeper {
     idOf(sandbox: SandboxRecord): string;
     /** The container's sandbox, once that has the obstacle. */
     sandboxOf(container: string): Id | undefined;
+    /** The container's first process. Undefined: the engine hasn't told it. */
+    pidOf(sandbox: SandboxRecord): number | undefined;
     isRunning(container: string): Promise<boolean>;
     /** Removes the obstacle. */
     admit(standIn: SandboxRecord): Promise<void>;

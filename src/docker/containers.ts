@@ -13,13 +13,13 @@ import type { Logger } from "../base/log.ts";
 import { shortId } from "../base/text.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
 import type { Obstacle } from "../controller/state/members.ts";
-import { SERVICE_LABEL, wantsDomains } from "../controller/views/domain-labels.ts";
+import { SERVICE_LABEL, wantsService } from "../controller/views/domain-labels.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { DockerApi, type DockerEvent, DockerRefusal } from "./api.ts";
 import type { StateAnswer } from "./engine-sleeper.ts";
 import { extraHosts } from "./extra-hosts.ts";
 import type { DockerHost } from "./host.ts";
-import { type LabelledContainer, sortLabels } from "./labels.ts";
+import { exposedPorts, type LabelledContainer, sortLabels } from "./labels.ts";
 import { DockerNames } from "./names.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
 import { DockerSleeper } from "./sleeper.ts";
@@ -252,7 +252,7 @@ export class DockerContainers {
     // `docker ps` shows it, and Docker's own resolver answers to it. Without `--hostname`, it is the host name.
     const shownId = Config.Hostname === shortId(container) ? [] : [shortId(container)];
     const obstacle = await host.containers.describe(sandbox.id, {
-      ...{ name: bare(Name), hostname: Config.Hostname, ...sorted, extraHosts: hosts },
+      ...{ name: bare(Name), hostname: Config.Hostname, ...sorted, extraHosts: hosts, exposed: exposedPorts(answer) },
       ...{ network, aliases: [...new Set([...(Aliases ?? []), ...shownId, ...serviceNames(labels)])] },
     });
     if (obstacle === null) this.#unnamed.delete(id);
@@ -264,7 +264,7 @@ export class DockerContainers {
     if (endpoint.stopSignal !== null) return;
     // Only once, because users can choose another service later.
     const service = labels[SERVICE_LABEL];
-    if (wantsDomains({ engine: "docker", labels })) await host.containers.applyDomainLabel(sandbox.id);
+    if (wantsService({ engine: "docker", labels })) await host.containers.applyDomainLabel(sandbox.id);
     else if (service && !(await host.containers.enlist(sandbox.id, service))) return;
     const now = records.endpoint(id);
     if (now !== undefined) await records.setEndpoint(id, { ...now, stopSignal: Config.StopSignal || STOP_SIGNAL });

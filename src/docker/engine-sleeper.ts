@@ -54,6 +54,7 @@ export abstract class EngineSleeper implements Sleeper {
       engine: options.engine,
       idOf: (sandbox) => this.idOf(sandbox),
       sandboxOf: (container) => this.known.get(container)?.sandbox,
+      pidOf: (sandbox) => this.known.get(this.find(sandbox) ?? "")?.pid || undefined,
       isRunning: async (container) => (await this.#state(container)).Running === true,
       admit: async (standIn) => {
         this.#admitted.set(this.idOf(standIn), standIn.id);

@@ -3,7 +3,8 @@
 // So a label with the same value as in the image is doubtful (records/doubtful.ts), and so are all if the image can't be inspected.
 //
 // An image may go before its containers, as in `docker compose up --build`. Their labels never change, so the verdict is stored.
-import { COMPOSE_LABELS, ONE_OFF_LABEL, SERVICE_LABEL, serviceNameOf, wantsDomains } from "../controller/views/domain-labels.ts";
+import { COMPOSE_LABELS, ONE_OFF_LABEL, SERVICE_LABEL, serviceNameOf, wantsService } from "../controller/views/domain-labels.ts";
+import { type Exposed, PORT_MAX, parseExposed } from "../net/port-spec.ts";
 import type { Doubtful } from "../records/doubtful.ts";
 import { type DockerApi, DockerRefusal } from "./api.ts";
 import type { DockerRecords } from "./records.ts";
@@ -31,7 +32,7 @@ export interface LabelledContainer {
   readonly Image: string;
   /** For an image with several platforms: the one that the container uses. */
   readonly ImageManifestDescriptor?: { readonly platform?: Platform | null } | null;
-  readonly Config: { readonly Labels: Labels | null };
+  readonly Config: { readonly Labels: Labels | null; readonly ExposedPorts?: Readonly<Record<string, object>> | null };
 }
 
 export interface SortedLabels {
@@ -41,7 +42,12 @@ export interface SortedLabels {
 }
 
 /** `id`: Docker's id of the container. */
-export async function sortLabels(api: DockerApi, records: DockerRecords, id: string, container: LabelledContainer): Promise<SortedLabels> {
+export async function sortLabels(
+  api: DockerApi,
+  records: Pick<DockerRecords, "givenLabels" | "setGivenLabels">,
+  id: string,
+  container: LabelledContainer,
+): Promise<SortedLabels> {
   const all = container.Config.Labels ?? {};
   if (Object.keys(all).length === 0) return { labels: {} };
   let given = records.givenLabels(id) ?? null;
@@ -57,9 +63,19 @@ export async function sortLabels(api: DockerApi, records: DockerRecords, id: str
   return { labels, doubtful: { labels: others, names: namesBy(container, all).filter((name) => !sure.includes(name)) } };
 }
 
+/** Docker lists each port of a range, and other hosts get them all. */
+const EXPOSED_MAX = 16;
+
+export function exposedPorts({ Config }: LabelledContainer): Exposed[] {
+  const texts = Object.keys(Config.ExposedPorts ?? {}).filter(
+    (text) => /^[1-9]\d{0,4}\/(tcp|udp|sctp)$/.test(text) && Number.parseInt(text, 10) <= PORT_MAX,
+  );
+  return texts.length > EXPOSED_MAX ? [] : texts.map(parseExposed);
+}
+
 /** The names that these labels give the container. Other hosts get them, so they have to be plain ones. */
 function namesBy({ Name }: LabelledContainer, labels: Labels): string[] {
-  const isMember = Boolean(labels[SERVICE_LABEL]) || wantsDomains({ engine: "docker", labels });
+  const isMember = Boolean(labels[SERVICE_LABEL]) || wantsService({ engine: "docker", labels });
   const names = [...(isMember ? [serviceNameOf({ name: Name, labels })] : []), ...serviceNames(labels)];
   return [...new Set(names)].filter((name) => /^[\w.-]{1,255}$/.test(name));
 }

@@ -11,6 +11,7 @@ import { forbidden, invalidArgument, unavailable, WeftError } from "../base/erro
 import { SerialQueue } from "../base/serial-queue.ts";
 import type { NodeRow } from "../cluster/rows.ts";
 import type { DoorHost, ServiceView } from "../controller/types.ts";
+import { isMadeByLabels } from "../controller/views/domain-labels.ts";
 import { hasDomains } from "../records/domains.ts";
 import { DOOR, DOOR_LABEL, isDoor, mayBeDoor } from "../records/doors.ts";
 import type { NetworkRecord, ServiceRecord } from "../records/records.ts";
@@ -181,18 +182,18 @@ export class Doors implements DoorHost {
     return [
       ...[...keeper.troubles, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : [])],
       ...[...domainWarnings(domains), ...controller.doors.gapsByLabels()],
+      // Whoever writes a label sees no warnings of commands.
+      ...controller.doors.servicesWithDomains().flatMap((one) => (isMadeByLabels(one) ? this.#listenerWarnings(one) : [])),
     ];
   }
 
   /** For `weft service inspect`. */
-  warningsAbout({ service, members }: ServiceView): string[] {
-    if (!hasDomains(service)) return [];
-    const { sandboxes } = this.#options.controller;
-    const here = members.filter(({ isHere, state }) => isHere && state !== "ended" && state !== "asleep");
-    return listenerWarnings(
-      service,
-      here.map(({ sandbox }) => sandboxes.inspect(sandbox.id).sandbox),
-    );
+  warningsAbout({ service }: ServiceView): string[] {
+    return hasDomains(service) ? this.#listenerWarnings(service) : [];
+  }
+
+  #listenerWarnings(service: ServiceRecord): string[] {
+    return listenerWarnings(service, this.#options.controller.doors.runningMembers(service));
   }
 
   /** What an administrator should know after changing a host. `after`: null if it was removed. */

@@ -1,5 +1,6 @@
 // Finds members that don't listen where their domain leads, which is the most common reason for a 502.
 import { readFileSync } from "node:fs";
+import { DOMAIN_LABEL, labelledDomains } from "../controller/views/domain-labels.ts";
 import { domainText } from "../net/domain.ts";
 import { portOf } from "../records/domains.ts";
 import type { SandboxRecord, ServiceRecord } from "../records/records.ts";
@@ -28,10 +29,13 @@ function listenersOf(pid: number): { readonly port: number; readonly isLoopback:
 }
 
 /** `members`: those on this host whose programs are running. */
-export function listenerWarnings(service: ServiceRecord, members: readonly SandboxRecord[]): string[] {
+export function listenerWarnings(
+  service: ServiceRecord,
+  members: readonly (readonly [SandboxRecord, pid: number])[],
+): string[] {
   const byPort = new Map((service.domains ?? []).flatMap((one) => (one.redirect === null ? [[portOf(service, one), one] as const] : [])));
-  return members.flatMap(({ name, program }) => {
-    const listeners = program?.process ? listenersOf(program.process.pid) : [];
+  return members.flatMap(([{ name, labels }, pid]) => {
+    const listeners = listenersOf(pid);
     const open = listeners.filter(({ isLoopback }) => !isLoopback).map(({ port }) => port);
     return [...byPort].flatMap(([port, domain]) => {
       if (open.includes(port)) return [];
@@ -39,7 +43,11 @@ export function listenerWarnings(service: ServiceRecord, members: readonly Sandb
         return `sandbox ${name} listens at port ${port} only on its loopback interface, which the door can't reach: make it listen on all addresses`;
       if (open.length === 0) return [];
       const option = `${domainText(domain)},port=${Math.min(...open)}${domain.protocol === "h2c" ? ",h2c" : ""}`;
-      return `sandbox ${name} listens at port ${Math.min(...open)}, and not at ${port}: run \`weft service update --domain-add ${option} ${service.name}\``;
+      const isLabelled = Boolean(labels[DOMAIN_LABEL]) && labelledDomains(service).includes(domain);
+      const remedy = isLabelled
+        ? `write ${option} in its label ${DOMAIN_LABEL}`
+        : `run \`weft service update --domain-add ${option} ${service.name}\``;
+      return `sandbox ${name} listens at port ${Math.min(...open)}, and not at ${port}: ${remedy}`;
     });
   });
 }

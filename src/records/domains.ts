@@ -4,7 +4,7 @@ import { compareText } from "../base/text.ts";
 import { covers, type Domain, domainText, isSamePlace, isWildcard } from "../net/domain.ts";
 import type { ServiceRecord } from "./records.ts";
 
-const HTTP_PORT = 80;
+export const HTTP_PORT = 80;
 
 /** The members' port for HTTP, unless a domain names one: that of the health check, or else the only published one. */
 export function httpPort({ health, ports }: Pick<ServiceRecord, "health" | "ports">): number {

@@ -7,7 +7,7 @@ import { type ServiceRecord, SLEEP_WAYS } from "../../records/records.ts";
 import type { SleepRequest } from "../types.ts";
 
 const SECOND_MS = 1000;
-const WAKE_TIMEOUT_MS = 30_000;
+export const WAKE_TIMEOUT_MS = 30_000;
 const WAKE_TIMEOUT_MS_MAX = 600_000;
 const WAKE_BY_MAX = 256;
 
@@ -23,15 +23,20 @@ export function withSleep(service: ServiceRecord, request: SleepRequest | null |
   if (isDoor(service))
     throw invalidArgument(`service ${service.name} is the front door, which can't sleep: let the services behind it sleep`);
   if (afterMs < SECOND_MS) throw invalidArgument(`invalid idle time ${afterMs} ms: use at least 1s`);
-  if (wakeTimeoutMs < SECOND_MS || wakeTimeoutMs > WAKE_TIMEOUT_MS_MAX)
-    throw invalidArgument(`invalid wake timeout ${wakeTimeoutMs} ms: use 1s to 10m`);
+  checkWakeTimeout(wakeTimeoutMs);
   const way = SLEEP_WAYS.find((one) => one === (request.way ?? before?.way ?? "stop"));
   if (way === undefined) throw invalidArgument(`invalid way to sleep ${JSON.stringify(request.way)}: use stop or pause`);
-  const wakeBy = request.wakeBy === undefined ? (before?.wakeBy ?? []) : subnetsOf(request.wakeBy);
+  const wakeBy = request.wakeBy === undefined ? (before?.wakeBy ?? []) : checkWakeBy(request.wakeBy);
   return { ...rest, sleep: { afterMs, way, wakeTimeoutMs, wakeBy } };
 }
 
-function subnetsOf(words: readonly string[]): string[] {
+export function checkWakeTimeout(ms: number): number {
+  if (ms < SECOND_MS || ms > WAKE_TIMEOUT_MS_MAX) throw invalidArgument(`invalid wake timeout ${ms} ms: use 1s to 10m`);
+  return ms;
+}
+
+/** Returns subnets. */
+export function checkWakeBy(words: readonly string[]): string[] {
   if (words.length === 1 && words[0] === "none") return [];
   if (words.length > WAKE_BY_MAX) throw invalidArgument(`--wake-by has ${words.length} entries, but at most ${WAKE_BY_MAX}: use subnets`);
   const subnets = words.flatMap((word) => {

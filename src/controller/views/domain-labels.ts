@@ -7,6 +7,7 @@ import type { NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/
 import { policyOf } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
+import { OPTION_LABELS } from "./service-labels.ts";
 
 /** Names the service of which a container is a member. Pods have it as an annotation. */
 export const SERVICE_LABEL = "weft.service";
@@ -23,6 +24,17 @@ const NAME_MAX = 63;
 /** Reports whether it is a container that wants domains. Those of `docker compose run` have the labels, but run other programs. */
 export const wantsDomains = ({ engine, labels }: Pick<SandboxRecord, "engine" | "labels">): boolean =>
   engine !== undefined && Boolean(labels[DOMAIN_LABEL]) && labels[ONE_OFF_LABEL] !== "True";
+
+/** A pod's labels come from whoever may create pods, who has no say in the host's ports. */
+export const isPod = ({ labels }: Pick<SandboxRecord, "labels">): boolean => "io.kubernetes.pod.namespace" in labels;
+
+/** Reports whether its labels create a service if there is none. */
+export const wantsService = (sandbox: Pick<SandboxRecord, "engine" | "labels">): boolean =>
+  wantsDomains(sandbox) || (wantsOptions(sandbox) && OPTION_LABELS.some((label) => sandbox.labels[label]));
+
+/** Reports whether the labels of service-labels.ts count for it. */
+export const wantsOptions = (sandbox: Pick<SandboxRecord, "engine" | "labels">): boolean =>
+  sandbox.engine !== undefined && !isPod(sandbox) && sandbox.labels[ONE_OFF_LABEL] !== "True";
 
 /** The name of the container's service. Replicas have the same, and so has a container that replaces another. */
 export function serviceNameOf({ name, labels }: Pick<SandboxRecord, "name" | "labels">): string {

@@ -12,6 +12,7 @@ import { byName } from "../state/names.ts";
 import type { ServiceAddress } from "../types.ts";
 import { labelledDomains } from "./domain-labels.ts";
 import { refusedBy } from "./explain.ts";
+import { kindOf } from "./sleep.ts";
 
 type Records = Pick<ViewContext, "state" | "pending">;
 
@@ -58,6 +59,13 @@ export function addressesOfService({ state, cluster }: Pick<ViewContext, "state"
     })
     .sort((a, b) => byName(a.network, b.network));
 }
+
+/** The service's members on this host that are awake, each with a process in its namespace. */
+export const runningMembers = ({ state, members, sleepers }: ViewContext, { id, health }: ServiceRecord): [SandboxRecord, pid: number][] =>
+  state.membersOfService(id).flatMap((sandbox): [SandboxRecord, number][] => {
+    const pid = sandbox.program?.process?.pid ?? sleepers.get(kindOf(sandbox))?.containers?.pidOf(sandbox);
+    return pid === undefined || ["ended", "asleep"].includes(members.state(sandbox, health)) ? [] : [[sandbox, pid]];
+  });
 
 /** `members`: those on this host. */
 export function domainWarnings(context: ViewContext, service: ServiceRecord, members: readonly SandboxRecord[]): string[] {

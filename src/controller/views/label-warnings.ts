@@ -1,16 +1,26 @@
 // Tells the user about labels of containers that don't do what they seem to, and passes on the warnings of their engines' plugins.
-import { labelKeys } from "../../records/policies.ts";
-import type { SandboxRecord } from "../../records/records.ts";
-import { BANDWIDTH_LABEL } from "../../records/settings.ts";
-import type { ViewContext } from "../state/context.ts";
-import { LIMIT_OPTIONS } from "./engine-words.ts";
 
-type Records = Pick<ViewContext, "state" | "engineWarnings">;
+import { nearest } from "../../base/nearest.ts";
+import { labelKeys } from "../../records/policies.ts";
+import type { Id, SandboxRecord } from "../../records/records.ts";
+import { BANDWIDTH_LABEL, SETTING_LABELS } from "../../records/settings.ts";
+import { labelWarning, type ViewContext } from "../state/context.ts";
+import { DOMAIN_LABEL, isPod, SERVICE_LABEL, wantsOptions } from "./domain-labels.ts";
+import { LIMIT_OPTIONS } from "./engine-words.ts";
+import { OPTION_LABELS, optionFlags, optionsWithoutSleep, readOptions, unmetOptions } from "./service-labels.ts";
+
+type Records = Pick<ViewContext, "state" | "engineWarnings" | "warnings" | "cluster">;
 
 export const labelWarnings = (context: Records, sandbox: SandboxRecord): string[] =>
   sandbox.engine === undefined
     ? []
-    : [...ofDoubtful(context, sandbox), ...ofLists(sandbox), ...context.engineWarnings.flatMap((one) => one.ofContainer(sandbox))];
+    : [
+        ...ofDoubtful(context, sandbox),
+        ...ofLists(sandbox),
+        ...ofUnknown(context, sandbox),
+        ...ofOptions(context, sandbox),
+        ...context.engineWarnings.flatMap((one) => one.ofContainer(sandbox)),
+      ];
 
 export const allLabelWarnings = (context: Records): string[] => [
   ...context.engineWarnings.flatMap((one) => one.ofHost()),
@@ -20,9 +30,8 @@ export const allLabelWarnings = (context: Records): string[] => [
 /** Images have many labels, so only Weft's own are named, and those that a policy uses. */
 function ofDoubtful({ state }: Records, { id, name, labels, doubtful }: SandboxRecord): string[] {
   if (doubtful === undefined) return [];
-  const used = state.endpointsOfSandbox(id).flatMap(({ networkId }) => labelKeys(state.networks.get(networkId)?.policies ?? []));
-  // The image's author chooses the text, which ends up in terminals.
-  const isOwn = (key: string): boolean => /^weft\.[\w.-]{1,40}$/.test(key) && ![BANDWIDTH_LABEL, ...LIMIT_OPTIONS].includes(key);
+  const used = usedByPolicies({ state }, id);
+  const isOwn = (key: string): boolean => isWefts(key) && ![BANDWIDTH_LABEL, ...LIMIT_OPTIONS].includes(key);
   const keys = Object.keys(doubtful.labels).filter((key) => (isOwn(key) || used.includes(key)) && !Object.hasOwn(labels, key));
   if (keys.length === 0) return [];
   const shown = keys.sort().slice(0, KEYS_MAX).join(", ");
@@ -32,6 +41,51 @@ function ofDoubtful({ state }: Records, { id, name, labels, doubtful }: SandboxR
 }
 
 const KEYS_MAX = 10;
+
+/** An image's author may choose the text, which ends up in terminals. */
+const isWefts = (key: string): boolean => /^weft\.[\w.-]{1,40}$/.test(key);
+
+const usedByPolicies = ({ state }: Pick<Records, "state">, id: Id): string[] =>
+  state.endpointsOfSandbox(id).flatMap(({ networkId }) => labelKeys(state.networks.get(networkId)?.policies ?? []));
+
+const KNOWN_LABELS: readonly string[] = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS, ...SETTING_LABELS];
+
+function ofUnknown(context: Records, sandbox: SandboxRecord): string[] {
+  const unknown = Object.keys(sandbox.labels).filter((key) => isWefts(key) && ![...KNOWN_LABELS, ...LIMIT_OPTIONS].includes(key));
+  if (unknown.length === 0 || isPod(sandbox)) return [];
+  const used = usedByPolicies(context, sandbox.id);
+  return unknown
+    .filter((key) => !used.includes(key))
+    .slice(0, KEYS_MAX)
+    .map((key) => {
+      const meant = nearest(key, KNOWN_LABELS, key.length / 4);
+      return `container ${sandbox.name} has the unknown label ${key}: use ${meant ?? `one of ${KNOWN_LABELS.join(", ")}`}`;
+    });
+}
+
+function ofOptions({ state, warnings, cluster }: Records, sandbox: SandboxRecord): string[] {
+  if (!wantsOptions(sandbox)) return [];
+  const { id, name, labels } = sandbox;
+  const { texts, mistakes } = readOptions(labels);
+  const service = state.services.get(sandbox.service?.id ?? "");
+  const idle = optionsWithoutSleep(texts, service);
+  const lines = [
+    ...[...mistakes].map(([label, reason]) => `the label ${label} of container ${name} has no effect: ${reason}`),
+    ...(labels["weft.sleep"] ? [] : idle).map(
+      (label) => `the label ${label} of container ${name} has no effect: add weft.sleep, such as 10m`,
+    ),
+  ];
+  if (service === undefined || warnings.has(labelWarning(id))) return lines;
+  const unmet = Object.entries(unmetOptions(service, texts)).filter(([label]) => !idle.includes(label));
+  if (unmet.length === 0) return lines;
+  const command = `\`weft service update ${optionFlags(Object.fromEntries(unmet), "update").join(" ")} ${service.name}\``;
+  const where = service.cluster && cluster?.self?.isManager === false ? " on a manager" : "";
+  const differing = unmet.map(([label]) => label).join(", ");
+  return [
+    ...lines,
+    `service ${service.name} differs from the labels of container ${name} (${differing}): run ${command}${where}, or change the labels`,
+  ];
+}
 
 const ofLists = ({ name, labels, doubtful }: SandboxRecord): string[] =>
   LIMIT_OPTIONS.filter((key) => Object.hasOwn({ ...doubtful?.labels, ...labels }, key)).map(

@@ -18,6 +18,7 @@ export interface ContainerDescription extends Pick<SandboxRecord, "name" | "host
   readonly network: Id;
   /** What the engine has added to the container's hosts file. */
   readonly extraHosts?: readonly ExtraHost[];
+  readonly exposed?: SandboxRecord["exposed"];
 }
 
 /**
@@ -25,7 +26,7 @@ export interface ContainerDescription extends Pick<SandboxRecord, "name" | "host
  * name, or has ended.
  */
 export async function describeContainer(context: Context, id: Id, description: ContainerDescription): Promise<string | null> {
-  const { hostname, labels, doubtful, aliases, network, extraHosts = [] } = description;
+  const { hostname, labels, doubtful, aliases, network, extraHosts = [], exposed = [] } = description;
   const obstacle = await context.locks.run([exclusive(`sandbox-name/${description.name}`), exclusive(sandboxLock({ id }))], async () => {
     const sandbox = context.state.sandboxes.get(id);
     if (sandbox === undefined) return null;
@@ -35,7 +36,7 @@ export async function describeContainer(context: Context, id: Id, description: C
     // The engine is asked again after each restart of the daemon, and doesn't know about `weft sandbox update`.
     const settings = Object.entries(sandbox.labels).filter(([key]) => SETTING_LABELS.some((one) => one === key));
     const described: SandboxRecord = {
-      ...{ ...known, name, hostname, labels: { ...labels, ...Object.fromEntries(settings) }, extraHosts: [...extraHosts] },
+      ...{ ...known, name, hostname, labels: { ...labels, ...Object.fromEntries(settings) }, extraHosts: [...extraHosts], exposed },
       ...(doubtful && { doubtful }),
     };
     const endpoints = context.state.endpointsOfSandbox(id).map((endpoint) => ({
@@ -59,12 +60,17 @@ export async function describeContainer(context: Context, id: Id, description: C
 }
 
 /** Sets labels that the container's engine reports later, or that have changed. */
-export async function labelContainer(context: Context, id: Id, labels: Readonly<Record<string, string>>): Promise<void> {
+export async function labelContainer(
+  context: Context,
+  id: Id,
+  labels: Readonly<Record<string, string>>,
+  more: Partial<Pick<SandboxRecord, "doubtful" | "exposed">> = {},
+): Promise<void> {
   await context.locks.run([exclusive(sandboxLock({ id }))], async () => {
     const sandbox = context.state.sandboxes.get(id);
     if (sandbox === undefined) return;
     const { isUnnamed: _, ...known } = sandbox;
-    await commit(context, [put(sandboxKey(id), { ...known, labels: { ...labels } })]);
+    await commit(context, [put(sandboxKey(id), { ...known, ...more, labels: { ...labels } })]);
   });
   await settleRest(context);
 }

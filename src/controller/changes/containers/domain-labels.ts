@@ -1,7 +1,7 @@
-// Gives containers the domains in their label `weft.domain`.
+// Gives containers the service that their labels ask for: with the domains of `weft.domain`, and the options of views/service-labels.ts.
 //
 //   no service has the name        it is created, and labelled-services.ts removes it again
-//   labels made the service        its domains and networks follow the labels of its members
+//   labels made the service        its domains, options and networks follow the labels of its members
 //   a user made the service        it gets the domains that it lacks
 //
 // Everything follows from the stored labels, so a step can be repeated at any time, and the next daemon continues after a crash.
@@ -14,6 +14,7 @@ import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
 import {
   DOMAIN_LABEL,
   hasMembers,
+  hasMembersElsewhere,
   isDisposable,
   isMadeByLabels,
   labelledDomains,
@@ -22,13 +23,24 @@ import {
   serviceNameOf,
   serviceNetworksOf,
   unclaimedDomains,
-  wantsDomains,
+  wantsOptions,
+  wantsService,
 } from "../../views/domain-labels.ts";
 import { serviceNamed } from "../../views/doors.ts";
 import { networksOf, refuseOtherNetworks } from "../../views/membership.ts";
+import {
+  hasTakenOptions,
+  OPTION_GROUPS,
+  OPTION_LABELS,
+  optionChange,
+  optionFlags,
+  readOptions,
+  shellWord,
+} from "../../views/service-labels.ts";
 import { serviceOf } from "../../views/services.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
 import { createService, removeService, updateService } from "../services/change.ts";
+import { domainPortOf, hasChosenPort, needsPort, withPort } from "./domain-port.ts";
 import { expireLabelled, takeDomains } from "./labelled-services.ts";
 
 /** Call this when a container has started, or joined a network. A refusal becomes a warning, and the container runs anyway. */
@@ -36,7 +48,7 @@ export const applyDomainLabel = (context: Context, id: Id): Promise<void> => fol
 
 /** Retries what was refused, and removes what labels no longer ask for. Call this every few seconds. */
 export async function followDomainLabels(context: Context): Promise<void> {
-  for (const { id } of [...context.state.sandboxes.values()].filter(wantsDomains)) await followLabel(context, id, false);
+  for (const { id } of [...context.state.sandboxes.values()].filter(wantsService)) await followLabel(context, id, false);
   await expireLabelled(context);
 }
 
@@ -57,11 +69,12 @@ function followLabel(context: Context, id: Id, isNew: boolean): Promise<void> {
 
 function report(context: Context, sandbox: SandboxRecord, reason: string): void {
   const { id, name } = sandbox;
-  const warning = `the label ${DOMAIN_LABEL} of container ${name} has no effect yet: ${reason}`;
+  const given = [DOMAIN_LABEL, ...OPTION_LABELS].filter((label) => sandbox.labels[label]);
+  const warning = `${given.length === 1 ? `the label ${given[0]}` : "a label"} of container ${name} has no effect yet: ${reason}`;
   if (context.warnings.get(labelWarning(id)) === warning) return;
   context.warnings.set(labelWarning(id), warning);
   const service = serviceNameOf(sandbox);
-  context.log("warn", "a container can't have the domains in its label", { sandbox: name, service, reason });
+  context.log("warn", "a container can't have the service in its labels", { sandbox: name, service, reason });
   context.memberEvents.report("refuse", id, { name, service, serviceId: serviceNamed(context, service)?.id ?? "", reason });
 }
 
@@ -77,16 +90,57 @@ async function lead(context: Context, sandbox: SandboxRecord, isNew: boolean): P
     context.unclaimedSince.delete(id);
     if (context.state.sandboxes.get(sandbox.id)?.service?.id !== id) await updateSandbox(context, sandbox.id, { service: id });
   };
-  const wanted = (): Domain[] => parseDomains(sandbox.labels[DOMAIN_LABEL]!);
-  if (found === null || isLeftBehind(context, found, networks)) return await join(await create(context, name, networks, wanted(), found));
+  const isReplaced = found === null || isLeftBehind(context, found, networks);
+  const wanted = (): Promise<Wanted> => wantedDomains(context, sandbox, isReplaced ? null : found);
+  if (isReplaced) {
+    const created = await create(context, sandbox, networks, (await wanted()).domains, found);
+    await join(created);
+    return await takeOptions(context, created.id, sandbox);
+  }
   if (joined === null) {
     const places = networks.map((network) => ({ network }));
     refuseOtherNetworks(context, found, sandbox.name, places);
     // A mistake in a new label doesn't take the site down. But a name alone is no reason to serve in a user's service.
     if (isMadeByLabels(found) || sandbox.labels[SERVICE_LABEL]) await join(found);
   }
-  await change(context, found, networks, wanted(), isNew || joined === null);
+  await change(context, found, networks, await wanted(), isNew || joined === null);
   if (joined === null) await join(found);
+  // The previous daemon may have ended between creating the service and giving it its options.
+  if (isMadeByLabels(found) && (isNew || joined === null || !hasTakenOptions(found))) await takeOptions(context, found.id, sandbox);
+}
+
+interface Wanted {
+  readonly domains: readonly Domain[];
+  /** Those whose port follows where the container listens, also long after its start. */
+  readonly following: readonly Domain[];
+}
+
+async function wantedDomains(context: Context, sandbox: SandboxRecord, service: ServiceRecord | null): Promise<Wanted> {
+  const given = sandbox.labels[DOMAIN_LABEL] ? parseDomains(sandbox.labels[DOMAIN_LABEL]) : [];
+  const isChosen = given.some(needsPort) && (service === null || isMadeByLabels(service));
+  const chosen = isChosen ? await domainPortOf(context, sandbox, service) : null;
+  if (chosen === null) return { domains: given, following: [] };
+  const present = (domain: Domain): Domain | undefined => service?.domains?.find((one) => isSamePlace(one, domain));
+  const domains = given.map((one) => withPort(one, chosen, present(one)));
+  // Otherwise members that listen at different ports would take turns.
+  const isNewest =
+    service !== null &&
+    !hasMembersElsewhere(context, service) &&
+    context.state.membersOfService(service.id).every(({ createdAt }) => createdAt <= sandbox.createdAt);
+  const follows = (one: Domain, at: number): boolean => isNewest && needsPort(given[at]!) && hasChosenPort(present(one) ?? one, chosen);
+  return { domains, following: domains.filter(follows) };
+}
+
+/** A worker leaves the cluster's services to managers, and label-warnings.ts shows the command. */
+async function takeOptions(context: Context, id: Id, sandbox: SandboxRecord): Promise<void> {
+  const failures: unknown[] = [];
+  for (const group of wantsOptions(sandbox) ? OPTION_GROUPS : []) {
+    const service = context.state.services.get(id);
+    if (service === undefined || (service.cluster && context.cluster?.self?.isManager === false)) return;
+    const request = optionChange(service, sandbox.labels, group);
+    if (request !== null) await updateService(context, id, request).catch((error) => failures.push(error));
+  }
+  if (failures.length > 0) throw failures[0];
 }
 
 /** Reports whether the service is that of an earlier container, which was on other networks. */
@@ -97,14 +151,19 @@ const isLeftBehind = (context: Context, service: ServiceRecord, networks: readon
 
 async function create(
   context: Context,
-  name: string,
+  sandbox: SandboxRecord,
   networks: readonly NetworkRecord[],
   domains: readonly Domain[],
   replaced: ServiceRecord | null,
 ): Promise<ServiceRecord> {
+  const name = serviceNameOf(sandbox);
   if (networks.every(({ cluster }) => cluster)) {
-    const flags = networks.map((network) => `--network ${network.name}`).join(" ");
-    askManager(context, `\`weft service create ${flags} --domain ${argument(domains)} ${name}\``);
+    const flags = [
+      ...networks.map((network) => `--network ${network.name}`),
+      ...(domains.length === 0 ? [] : [`--domain ${argument(domains)}`]),
+      ...(wantsOptions(sandbox) ? optionFlags(readOptions(sandbox.labels).texts, "create") : []),
+    ];
+    askManager(context, `\`weft service create ${flags.join(" ")} ${name}\``);
   }
   const request = { name, networks: networks.map(({ id }) => ({ network: id })), domains, labels: madeLabel(domains) };
   return await withFreeDomains(context, replaced, domains, async () => {
@@ -118,14 +177,14 @@ async function change(
   context: Context,
   service: ServiceRecord,
   networks: readonly NetworkRecord[],
-  wanted: readonly Domain[],
+  { domains: wanted, following }: Wanted,
   isNew: boolean,
 ): Promise<void> {
   const { id, name, cluster, domains = [] } = service;
   const missing = wanted.filter((one) => !isAmong(domains, one));
   const labelled = labelledDomains(service);
   const isChanged = (one: Domain): boolean => labelled.some((other) => isSamePlace(other, one) && domainSpec(other) !== domainSpec(one));
-  const domainAdd = [...missing, ...(isNew ? wanted.filter(isChanged) : [])];
+  const domainAdd = [...missing, ...(isNew ? wanted : following).filter(isChanged)];
   if (cluster && domainAdd.length > 0) askManager(context, `\`weft service update --domain-add ${argument(domainAdd)} ${name}\``);
   if (cluster && context.cluster?.whyNoManager()) return;
   const domainRemove = isNew ? unclaimedDomains(context, service) : [];
@@ -173,8 +232,4 @@ function askManager({ cluster }: Pick<Context, "cluster">, command: string): voi
 
 const isAmong = (domains: readonly Domain[], domain: Domain): boolean => domains.some((one) => isSamePlace(one, domain));
 
-/** The domains as one word for a shell. */
-function argument(domains: readonly Domain[]): string {
-  const text = domains.map(domainSpec).join(",");
-  return /^[\w.,/=-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
-}
+const argument = (domains: readonly Domain[]): string => shellWord(domains.map(domainSpec).join(","));
