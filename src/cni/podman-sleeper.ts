@@ -35,7 +35,8 @@ export class PodmanSleeper extends EngineSleeper {
   }
 
   /** Call this when a container has got its sandbox, before it joins a service. If it was asleep, it must not serve until it listens. */
-  created({ id, container }: SandboxRecord): void {
+  created({ id, name, container }: SandboxRecord): void {
+    this.replaced(name);
     if (this.standInOf(container!.id) === undefined) return;
     this.#host.containers.obstruct(id, WAKING);
     this.started(container!.id);
@@ -64,7 +65,7 @@ export class PodmanSleeper extends EngineSleeper {
   obstacle(sandbox: SandboxRecord, way: SleepWay): string | null {
     const noted = this.#obstacles.get(sandbox.id);
     if (noted !== undefined && (noted.way ?? way) === way) return noted.text;
-    return this.#absence() ?? this.removal(this.idOf(sandbox), way);
+    return this.#absence() ?? this.obstacleToStop(this.idOf(sandbox), way);
   }
 
   async prepare(sandbox: SandboxRecord): Promise<void> {

@@ -65,7 +65,17 @@ import { renameSandbox, updateSandbox } from "./changes/sandboxes/update.ts";
 import { createService, removeUserService, updateService } from "./changes/services/change.ts";
 import { checkDoorService, closeDoorService, openDoorService } from "./changes/services/door.ts";
 import { followReturnPaths } from "./changes/services/return-paths.ts";
-import { doze, fallAsleep, finishSleep, stopForGood, wakeMember, wakeTargeted } from "./changes/sleep/members.ts";
+import { reviewLentPorts } from "./changes/sleep/lent-ports.ts";
+import {
+  countClients,
+  doze,
+  fallAsleep,
+  finishSleep,
+  stopForGood,
+  stopSleeper,
+  wakeMember,
+  wakeTargeted,
+} from "./changes/sleep/members.ts";
 import { removeStandIn } from "./changes/sleep/stand-ins.ts";
 import { refuseOtherOptions } from "./checks/same-options.ts";
 import { brokenWarnings } from "./plan/broken.ts";
@@ -86,7 +96,7 @@ import {
 } from "./state/context.ts";
 import type { Caller, Destination, Refused } from "./state/refusals.ts";
 import { State } from "./state/state.ts";
-import type { DoorHost, Sizes, Sleeper, UpdateSandboxRequest } from "./types.ts";
+import type { DoorHost, Sizes, Sleeper, StopRequest, UpdateSandboxRequest } from "./types.ts";
 import { followBandwidths } from "./upkeep/bandwidth.ts";
 import { ClusterFollower } from "./upkeep/cluster/follower.ts";
 import { yieldsToOthers } from "./upkeep/cluster/host-drain.ts";
@@ -180,7 +190,8 @@ const SANDBOXES = {
   remove: (context: Context, reference: string, force: boolean): Promise<SandboxRecord> =>
     discardSandbox(context, reference) ?? unlessContainer("remove", removeSandbox)(context, reference, force),
   rename: unlessContainer("rename", renameSandbox),
-  stop: unlessContainer("stop", stopForGood),
+  stop: async (context: Context, reference: string, request: StopRequest): Promise<SandboxRecord> =>
+    await (stopSleeper(context, reference) ?? unlessContainer("stop", stopForGood)(context, reference, request)),
   connect: unlessContainer("connect", connect),
   disconnect: unlessContainer("disconnect", disconnect),
   list: listSandboxes,
@@ -326,6 +337,8 @@ const SLEEP = {
   /** The sandboxes that stand in for stopped containers. */
   standIns: ({ state }: Context): SandboxRecord[] => [...state.sandboxes.values()].filter(({ asleep }) => asleep?.container !== undefined),
   removeStandIn,
+  reviewLentPorts,
+  countClients,
   keptAwake: ({ members }: Context, id: Id, by: string): void => members.keptAwake(id, by),
   serviceAt: sleepyServiceAt,
   mayWake,

@@ -238,6 +238,8 @@ export interface Sleeper {
     sandboxOf(container: string): Id | undefined;
     /** The container's first process. Undefined: the engine hasn't told it. */
     pidOf(sandbox: SandboxRecord): number | undefined;
+    /** The ports that the engine publishes for the container by itself. */
+    hostPorts(sandbox: SandboxRecord): readonly PublishedPort[];
     isRunning(container: string): Promise<boolean>;
     /** Removes the obstacle. */
     admit(standIn: SandboxRecord): Promise<void>;

@@ -3,6 +3,7 @@ import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import { text } from "node:stream/consumers";
 
 const ANSWER_MS = 5000;
+const ACTION_MS = 20_000;
 
 export interface DockerEvent {
   readonly Type?: string;
@@ -36,16 +37,14 @@ export class DockerApi {
     return JSON.parse(await text(answer)) as T;
   }
 
-  /** Has Docker do something with a container. It is no error if that is done already. A refusal has Docker's own words. */
-  async post(path: string, timeoutMs: number): Promise<void> {
-    const answer = await this.#request("POST", path, timeoutMs);
-    const body = await text(answer);
+  /** Has Docker do something, and returns its answer. It is no error if that is done already. A refusal has Docker's own words. */
+  async send(method: "POST" | "DELETE", path: string, body?: object, timeoutMs = ACTION_MS): Promise<string> {
+    const answer = await this.#request(method, path, timeoutMs, body);
+    const said = await text(answer);
     const { statusCode = 0 } = answer;
-    if (statusCode === 204 || statusCode === 304) return;
-    throw new DockerRefusal(
-      /"message":"((?:[^"\\]|\\.)*)"/.exec(body)?.[1] ?? `${this.name}'s API returned status ${statusCode}`,
-      statusCode,
-    );
+    if (statusCode < 300 || statusCode === 304) return said;
+    const message = /"message":("(?:[^"\\]|\\.)*")/.exec(said)?.[1];
+    throw new DockerRefusal(message ? JSON.parse(message) : `${this.name}'s API returned status ${statusCode}`, statusCode);
   }
 
   /** Calls `each` for events of containers and networks after `begun`. Ends when Docker does. */
@@ -74,14 +73,15 @@ export class DockerApi {
     throw new DockerRefusal(`${this.name}'s API returned status ${statusCode} for ${path}`, statusCode);
   }
 
-  #request(method: string, path: string, timeoutMs: number): Promise<IncomingMessage> {
+  #request(method: string, path: string, timeoutMs: number, body?: object): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
-      const asking = request({ socketPath: this.#socketPath, method, path, timeout: timeoutMs, agent: false }, resolve);
+      const headers = body === undefined ? {} : { "Content-Type": "application/json" };
+      const asking = request({ socketPath: this.#socketPath, method, path, headers, timeout: timeoutMs, agent: false }, resolve);
       this.#running.add(asking);
       asking.on("close", () => this.#running.delete(asking));
       asking.on("timeout", () => asking.destroy(new Error(`${this.name} hasn't answered for ${timeoutMs / 1000} s`)));
       asking.on("error", reject);
-      asking.end();
+      asking.end(body && JSON.stringify(body));
     });
   }
 }

@@ -16,6 +16,7 @@ import type { Obstacle } from "../controller/state/members.ts";
 import { SERVICE_LABEL, wantsService } from "../controller/views/domain-labels.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { DockerApi, type DockerEvent, DockerRefusal } from "./api.ts";
+import type { HealthConfig } from "./early-health.ts";
 import type { StateAnswer } from "./engine-sleeper.ts";
 import { extraHosts } from "./extra-hosts.ts";
 import type { DockerHost } from "./host.ts";
@@ -57,6 +58,8 @@ export interface DockerContainersOptions {
   readonly host: DockerHost;
   readonly records: DockerRecords;
   readonly log: Logger;
+  /** Called when Docker's networks may have changed, or a stand-in has left one. */
+  readonly networksChanged?: () => void;
 }
 
 export class DockerContainers {
@@ -105,6 +108,16 @@ export class DockerContainers {
   /** Call this when Docker has sent a request, which shows that it is running. From then on, changes to its containers are followed. */
   heard(): void {
     if (!this.#isFollowing && this.#awaited.size === 0) this.learn(this.#options.records.joined);
+  }
+
+  /** Call this every few seconds while something depends on Docker's events although no container runs. */
+  listen(): void {
+    if (this.#isFollowing || !isDockerRunning()) return;
+    // A starting Docker accepts connections long before it answers.
+    this.#api.get("/version").then(
+      () => this.#follow(),
+      () => {},
+    );
   }
 
   /** Looks up the containers of these endpoints as soon as Docker lists them. */
@@ -249,6 +262,7 @@ export class DockerContainers {
     this.#sandboxes.set(container, sandbox.id);
     await this.#learnState(container);
     this.sleeper.started(container);
+    this.sleeper.replaced(bare(Name));
     // `docker ps` shows it, and Docker's own resolver answers to it. Without `--hostname`, it is the host name.
     const shownId = Config.Hostname === shortId(container) ? [] : [shortId(container)];
     const obstacle = await host.containers.describe(sandbox.id, {
@@ -293,8 +307,9 @@ export class DockerContainers {
     const learnStates = (): void => {
       this.names.changed();
       for (const container of this.#sandboxes.keys()) void this.#followState(container);
+      this.#afterRemoval(this.sleeper.findRemoved());
     };
-    const actions = ["kill", "destroy", ...NAME_EVENTS, ...STATE_EVENTS];
+    const actions = ["kill", "die", "destroy", "prune", ...NAME_EVENTS, ...STATE_EVENTS];
     await this.#api.follow(actions, learnStates, (event) => this.#happened(event)).catch(() => {});
     this.#isFollowing = false;
     this.names.changed();
@@ -303,7 +318,7 @@ export class DockerContainers {
   /** Asks whether the container can serve. One request at a time, so the last answer counts. */
   async #learnState(container: string): Promise<void> {
     await this.#locks.run([exclusive(container)], async () => {
-      const answer = await this.#api.get<StateAnswer>(`/containers/${container}/json`);
+      const answer = await this.#api.get<StateAnswer & { Config?: HealthConfig }>(`/containers/${container}/json`);
       const sandbox = this.#sandboxes.get(container);
       if (sandbox === undefined) return;
       this.#options.host.containers.obstruct(sandbox, this.sleeper.noted(container, sandbox, answer, obstacleIn(answer.State)));
@@ -317,14 +332,22 @@ export class DockerContainers {
       await wait(STATE_PAUSE_MS, undefined, { ref: false });
   }
 
-  #happened({ Type, Action, Actor: { ID, Attributes } }: DockerEvent): void {
+  /** Docker may have removed its network while a stand-in was still on it. */
+  #afterRemoval(removal: Promise<void>): void {
+    const { networksChanged, log } = this.#options;
+    removal.then(networksChanged, (error: Error) => log.warn({ reason: error.message }, "cannot remove a stand-in"));
+  }
+
+  #happened({ Type, Action, Actor: { ID, Attributes = {} } }: DockerEvent): void {
     if (NAME_EVENTS.includes(Action)) this.names.changed();
+    if (Type === "network" && Action === "destroy") this.#options.networksChanged?.();
     if (Type === "network") return;
+    if (Action === "prune") this.sleeper.pruned();
+    if (Action === "die") this.sleeper.ended(ID);
     if (Action === "rename") this.#renames++;
     const { host, records, log } = this.#options;
     const { name = "", signal } = Attributes;
-    if (Action === "destroy")
-      this.sleeper.removed(ID).catch((error: Error) => log.warn({ container: name, reason: error.message }, "cannot remove a stand-in"));
+    if (Action === "destroy") this.#afterRemoval(this.sleeper.removed(ID));
     const { sandbox } = host.sandboxes.list().find((one) => one.sandbox.id === this.#sandboxes.get(ID)) ?? {};
     if (sandbox === undefined) return;
     const endpoints = records.endpointsIn(sandbox.namespacePath);

@@ -5,7 +5,9 @@ import type { CnmController } from "../controller/controller.ts";
 import type { Obstacle } from "../controller/state/members.ts";
 import type { Sleeper } from "../controller/types.ts";
 import { portsAt } from "../nat/listeners.ts";
-import type { Id, SandboxRecord, SleepWay } from "../records/records.ts";
+import { canonicalAddress } from "../net/address.ts";
+import { PROTOCOLS } from "../net/port-spec.ts";
+import type { Id, PublishedPort, SandboxRecord, SleepWay } from "../records/records.ts";
 import { type DockerApi, DockerRefusal } from "./api.ts";
 
 /** A container may have a stop timeout of its own. */
@@ -23,8 +25,33 @@ export interface StateAnswer {
     readonly Pid?: number;
     readonly Health?: { readonly Status: string; readonly FailingStreak?: number } | null;
   };
-  readonly HostConfig?: { readonly AutoRemove?: boolean };
+  readonly HostConfig?: { readonly AutoRemove?: boolean; readonly PortBindings?: Bindings; readonly PublishAllPorts?: boolean };
+  readonly NetworkSettings?: { readonly Ports?: Bindings };
 }
+
+/** By the container's port: "80/tcp". */
+type Bindings = Readonly<Record<string, readonly { readonly HostIp?: string; readonly HostPort?: string }[] | null>> | null;
+
+const listed = (bindings: Bindings | undefined) =>
+  Object.entries(bindings ?? {}).flatMap(([port, all]) => (all ?? []).map((one) => ({ port, ...one })));
+
+const publishedIn = ({ NetworkSettings }: StateAnswer): PublishedPort[] =>
+  listed(NetworkSettings?.Ports).flatMap(({ port, HostIp, HostPort }) => {
+    const protocol = PROTOCOLS.find((one) => port.endsWith(`/${one}`));
+    const hostAddress = HostIp ? canonicalAddress(HostIp) : null;
+    return protocol && Number(HostPort) > 0
+      ? { protocol, hostAddress, hostPort: Number(HostPort), port: Number.parseInt(port, 10), count: 1 }
+      : [];
+  });
+
+/** Reports whether the engine may choose other ports of the host when it starts the container again. */
+const hasLoosePorts = ({ HostConfig }: StateAnswer): boolean =>
+  HostConfig?.PublishAllPorts === true || listed(HostConfig?.PortBindings).some(({ HostPort = "" }) => !/^[1-9]\d*$/.test(HostPort));
+
+/** How long `weft status` tells of a container that was removed while it slept. */
+const REMOVED_MS = { pruned: 7 * 24 * 3600_000, missed: 24 * 3600_000 };
+/** Docker reports a prune when it has removed all containers. */
+const PRUNE_MS = 60_000;
 
 export interface EngineSleeperOptions {
   readonly engine: "docker" | "podman";
@@ -38,6 +65,8 @@ interface Known {
   readonly sandbox: Id;
   readonly pid: number;
   readonly isRemovedAtEnd: boolean;
+  readonly published: readonly PublishedPort[];
+  readonly hasLoosePorts: boolean;
 }
 
 export abstract class EngineSleeper implements Sleeper {
@@ -46,6 +75,8 @@ export abstract class EngineSleeper implements Sleeper {
   protected readonly known = new Map<string, Known>();
   /** Containers that may serve although they have a stand-in, with its id. */
   readonly #admitted = new Map<string, Id>();
+  /** Containers that were removed while they slept, by name. `untilMs` 0: their user may have meant that. */
+  readonly #removed = new Map<string, { readonly atMs: number; untilMs: number }>();
   readonly containers: NonNullable<Sleeper["containers"]>;
 
   constructor(options: EngineSleeperOptions) {
@@ -55,6 +86,7 @@ export abstract class EngineSleeper implements Sleeper {
       idOf: (sandbox) => this.idOf(sandbox),
       sandboxOf: (container) => this.known.get(container)?.sandbox,
       pidOf: (sandbox) => this.known.get(this.find(sandbox) ?? "")?.pid || undefined,
+      hostPorts: (sandbox) => this.known.get(this.find(sandbox) ?? "")?.published ?? [],
       isRunning: async (container) => (await this.#state(container)).Running === true,
       admit: async (standIn) => {
         this.#admitted.set(this.idOf(standIn), standIn.id);
@@ -69,9 +101,11 @@ export abstract class EngineSleeper implements Sleeper {
   protected abstract learn(container: string): Promise<void>;
 
   /** Reports whether the container is waking, so that it must not serve yet. */
-  protected note(container: string, sandbox: Id, { State = {}, HostConfig }: StateAnswer): boolean {
+  protected note(container: string, sandbox: Id, answer: StateAnswer): boolean {
+    const { State = {}, HostConfig } = answer;
+    const ports = { published: publishedIn(answer), hasLoosePorts: hasLoosePorts(answer) };
     if (State.Running === false && !State.Paused) this.known.delete(container);
-    else this.known.set(container, { sandbox, pid: State.Pid ?? 0, isRemovedAtEnd: HostConfig?.AutoRemove === true });
+    else this.known.set(container, { sandbox, pid: State.Pid ?? 0, isRemovedAtEnd: HostConfig?.AutoRemove === true, ...ports });
     const standIn = this.standInOf(container);
     return standIn !== undefined && this.#admitted.get(container) !== standIn.id;
   }
@@ -83,10 +117,33 @@ export abstract class EngineSleeper implements Sleeper {
   }
 
   /** Call this when the engine has removed a container. */
-  async removed(container: string): Promise<void> {
+  async removed(container: string, wasMissed = false): Promise<void> {
     for (const some of [this.known, this.#admitted]) some.delete(container);
     const standIn = this.standInOf(container);
-    if (standIn !== undefined) await this.#options.sleep.removeStandIn(standIn.id);
+    if (standIn === undefined) return;
+    const atMs = Date.now();
+    this.#removed.set(standIn.asleep!.container!.name, { atMs, untilMs: wasMissed ? atMs + REMOVED_MS.missed : 0 });
+    await this.#options.sleep.removeStandIn(standIn.id);
+  }
+
+  /** Call this when the engine has removed all stopped containers. */
+  pruned(): void {
+    for (const one of this.#removed.values()) if (Date.now() - one.atMs < PRUNE_MS) one.untilMs = one.atMs + REMOVED_MS.pruned;
+  }
+
+  /** Call this when a container with this name runs. */
+  replaced(name: string): void {
+    this.#removed.delete(name);
+  }
+
+  warnings(): string[] {
+    const { engine } = this.#options;
+    for (const [name, { atMs, untilMs }] of this.#removed) if (Date.now() > Math.max(untilMs, atMs + PRUNE_MS)) this.#removed.delete(name);
+    return [...this.#removed].flatMap(([name, { untilMs }]) =>
+      untilMs === 0
+        ? []
+        : `container ${name} was removed while it slept: create it again. \`${engine} system prune\` removes stopped containers, so let its service pause if you prune`,
+    );
   }
 
   /** Call this from time to time. Finds sleeping containers that were removed while the engine's events weren't followed. */
@@ -94,8 +151,8 @@ export abstract class EngineSleeper implements Sleeper {
     const { api, absence } = this.#options;
     const sleeping = this.#standIns().map((standIn) => this.idOf(standIn));
     if (sleeping.length === 0 || absence() !== null) return;
-    const listed = new Set((await api.get<{ Id: string }[]>("/containers/json?all=true")).map(({ Id }) => Id));
-    for (const container of sleeping) if (!listed.has(container)) await this.removed(container);
+    const present = new Set((await api.get<{ Id: string }[]>("/containers/json?all=true")).map(({ Id }) => Id));
+    for (const container of sleeping) if (!present.has(container)) await this.removed(container, true);
   }
 
   #standIns(): SandboxRecord[] {
@@ -116,10 +173,13 @@ export abstract class EngineSleeper implements Sleeper {
     return container;
   }
 
-  /** The obstacle that all engines have. */
-  protected removal(container: string, way: SleepWay): string | null {
-    if (way === "pause" || !this.known.get(container)?.isRemovedAtEnd) return null;
-    return `${this.#options.api.name} would remove it when it stops: run it without --rm, or let the service pause`;
+  /** The obstacles that all engines have. */
+  protected obstacleToStop(container: string, way: SleepWay): string | null {
+    const [known, { name }] = [this.known.get(container), this.#options.api];
+    if (way === "pause" || known === undefined) return null;
+    if (known.isRemovedAtEnd) return `${name} would remove it when it stops: run it without --rm, or let the service pause`;
+    if (!known.hasLoosePorts || known.published.length === 0) return null;
+    return `${name} would publish other ports when it starts again: choose the host's port, as in 8080:80, or let the service pause`;
   }
 
   async ports(sandbox: SandboxRecord, protocol: "tcp" | "udp"): Promise<readonly string[]> {
@@ -148,8 +208,8 @@ export abstract class EngineSleeper implements Sleeper {
   /** Only the engine stops and removes its containers, and one that is stopped stays so by itself. */
   async release(): Promise<void> {}
 
-  #post(container: string, action: string): Promise<void> {
-    return this.asked(() => this.#options.api.post(`/containers/${container}/${action}`, ACTION_MS));
+  async #post(container: string, action: string): Promise<void> {
+    await this.asked(() => this.#options.api.send("POST", `/containers/${container}/${action}`, undefined, ACTION_MS));
   }
 
   async #state(container: string): Promise<NonNullable<StateAnswer["State"]>> {

@@ -41,6 +41,8 @@ export interface DockerPluginOptions {
 
 const CONTENT_TYPE = "application/vnd.docker.plugins.v1.2+json";
 const LOOK_MS = 60_000;
+/** The time between two attempts to follow the events of a Docker that has sent no request. */
+const LISTEN_MS = 2000;
 const PATIENCE_MS = 10_000;
 
 interface Drivers {
@@ -97,6 +99,7 @@ export class DockerPlugin {
   readonly #options: DockerPluginOptions;
   #server: JsonServer | null = null;
   #looks: Repeated | null = null;
+  #listens: Repeated | null = null;
   #containers: DockerContainers | null = null;
   #drivers: Drivers | null = null;
   #served: (drivers: Drivers) => void = () => {};
@@ -142,9 +145,13 @@ export class DockerPlugin {
   async serve(host: DockerHost, store: Store): Promise<void> {
     const { api, clusterPort, log, lookMs = LOOK_MS } = this.#options;
     const records = await DockerRecords.open(store);
-    const containers = new DockerContainers({ api, host, records, log });
-    host.sleep.attach("docker", containers.sleeper);
     const networks = new DockerNetworks({ host, records, log, clusterPort });
+    const failed = (error: Error): void =>
+      log.warn({ err: error }, "cannot check Docker's containers and networks: retrying within a minute");
+    const networksChanged = (): void => void networks.removeLeft().catch(failed);
+    const containers = new DockerContainers({ api, host, records, log, networksChanged });
+    host.sleep.attach("docker", containers.sleeper);
+    this.#listens = repeat(async () => host.sleep.standIns().length > 0 && containers.listen(), LISTEN_MS, failed);
     const network = new DockerDriver({ host, records, networks, log, joined: (endpoint) => containers.learn([endpoint]) });
     host.engines.holdNetworks(({ id }) => {
       const [leading] = [...records.networks].find(([, { network, isRemoved }]) => network === id && !isRemoved) ?? [];
@@ -154,7 +161,7 @@ export class DockerPlugin {
     });
     host.engines.addWarnings({
       ofContainer: (one) => containers.warnings.ofContainer(one),
-      ofHost: () => containers.warnings.ofNetworks(),
+      ofHost: () => [...containers.warnings.ofNetworks(), ...containers.sleeper.warnings()],
     });
     // A swarm creates the network on a node with the first task there, and removes it with the last.
     host.engines.keepRoutesOff((id) => records.knows(id));
@@ -171,9 +178,7 @@ export class DockerPlugin {
       await containers.forgetRemoved();
       await containers.warnings.checkRoutes();
     };
-    this.#looks = repeat(look, lookMs, (error) =>
-      log.warn({ err: error }, "cannot check Docker's containers and networks: retrying within a minute"),
-    );
+    this.#looks = repeat(look, lookMs, failed);
     this.#containers = containers;
     this.#drivers = { networks, network, ipam: new DockerIpam(host, records, () => network.removeEnded()) };
     this.#served(this.#drivers);
@@ -204,7 +209,7 @@ export class DockerPlugin {
 
   async close(): Promise<void> {
     this.#containers?.close();
-    await this.#looks?.end();
+    await Promise.all([this.#looks?.end(), this.#listens?.end()]);
     await this.#server?.close();
   }
 }

@@ -2,8 +2,12 @@
 import type { Obstacle } from "../controller/state/members.ts";
 import type { Id, SandboxRecord, SleepWay } from "../records/records.ts";
 import type { DockerApi } from "./api.ts";
+import { awaitHealth, type HealthConfig } from "./early-health.ts";
 import { EngineSleeper, type StateAnswer, WAKING } from "./engine-sleeper.ts";
 import type { DockerHost } from "./host.ts";
+
+/** No client waits longer. */
+const EARLY_MS = 600_000;
 
 export interface DockerSleeperOptions {
   readonly api: DockerApi;
@@ -17,10 +21,13 @@ export class DockerSleeper extends EngineSleeper {
   readonly #learnState: DockerSleeperOptions["learnState"];
   /** Docker calls a container unhealthy from its pause until its next check, which may be half a minute away. */
   readonly #resumed = new Set<string>();
+  /** Woken containers for which Docker has no result yet, and whether Weft's own run of their check has succeeded. */
+  readonly #early = new Map<string, { hasPassed: boolean }>();
+  readonly #api: DockerApi;
 
   constructor({ api, host, isDockerRunning, learnState }: DockerSleeperOptions) {
     super({ engine: "docker", api, sleep: host.sleep, absence: () => (isDockerRunning() ? null : "Docker isn't running") });
-    this.#learnState = learnState;
+    [this.#learnState, this.#api] = [learnState, api];
   }
 
   protected learn(container: string): Promise<void> {
@@ -28,12 +35,38 @@ export class DockerSleeper extends EngineSleeper {
   }
 
   /** Notes Docker's answer about a container. Returns the obstacle that it has instead of the `usual` one. */
-  noted(container: string, sandbox: Id, answer: StateAnswer, usual: Obstacle | null): Obstacle | null {
+  noted(container: string, sandbox: Id, answer: StateAnswer & { readonly Config?: HealthConfig }, usual: Obstacle | null): Obstacle | null {
+    const { Running, Paused, Health } = answer.State ?? {};
+    if (Health?.Status !== "starting" || !Running) this.#early.delete(container);
+    else if (!this.#early.has(container) && this.standInOf(container) !== undefined) void this.#checkEarly(container, answer.Config ?? {});
     if (this.note(container, sandbox, answer)) return WAKING;
-    const { Paused, Health } = answer.State ?? {};
+    if (!Paused && this.#early.get(container)?.hasPassed) return null;
     const isUnchecked = !Paused && Health?.Status === "unhealthy" && Health.FailingStreak === 0;
     if (!isUnchecked && !Paused) this.#resumed.delete(container);
     return isUnchecked && this.#resumed.has(container) ? null : usual;
+  }
+
+  async #checkEarly(container: string, config: HealthConfig): Promise<void> {
+    const [early, endMs] = [{ hasPassed: false }, performance.now() + EARLY_MS];
+    this.#early.set(container, early);
+    early.hasPassed = await awaitHealth(
+      this.#api,
+      container,
+      config,
+      () => this.#early.get(container) === early && performance.now() < endMs,
+    );
+    if (early.hasPassed) await this.learn(container).catch(() => {});
+  }
+
+  /** Its ports may have changed with its networks. */
+  async prepare(sandbox: SandboxRecord): Promise<void> {
+    const container = this.find(sandbox);
+    if (container !== undefined) await this.asked(() => this.learn(container));
+  }
+
+  /** Call this when the container has ended. */
+  ended(container: string): void {
+    this.#early.delete(container);
   }
 
   obstacle(sandbox: SandboxRecord, way: SleepWay): string | null {
@@ -41,7 +74,7 @@ export class DockerSleeper extends EngineSleeper {
     if (!this.known.has(container)) return "Docker hasn't said yet which container it is";
     if (way === "stop" && "com.docker.swarm.task.id" in sandbox.labels)
       return "its swarm would replace it when it stops: let the service pause";
-    return this.removal(container, way);
+    return this.obstacleToStop(container, way);
   }
 
   override async wake(sandbox: SandboxRecord, way: SleepWay): Promise<null> {
@@ -49,8 +82,9 @@ export class DockerSleeper extends EngineSleeper {
     return await super.wake(sandbox, way);
   }
 
-  override async removed(container: string): Promise<void> {
+  override async removed(container: string, wasMissed = false): Promise<void> {
     this.#resumed.delete(container);
-    await super.removed(container);
+    this.ended(container);
+    await super.removed(container, wasMissed);
   }
 }

@@ -6,8 +6,10 @@ import type { PublishedPort } from "./records.ts";
 /** The host port of a sandbox that clients reach at its own addresses, because its network is in routed mode. */
 export const NO_PORT = 0;
 
+type HostPorts = Pick<PublishedPort, "protocol" | "hostAddress" | "hostPort" | "count">;
+
 /** Reports whether the two use the same port of a host. */
-export function portsOverlap(a: Omit<PublishedPort, "port">, b: Omit<PublishedPort, "port">): boolean {
+export function portsOverlap(a: HostPorts, b: HostPorts): boolean {
   if (a.hostPort === NO_PORT || b.hostPort === NO_PORT) return false;
   if (a.protocol !== b.protocol || a.hostPort + a.count <= b.hostPort || b.hostPort + b.count <= a.hostPort) return false;
   if (a.hostAddress === null || b.hostAddress === null) return true;

@@ -208,6 +208,7 @@ const storedSandbox = z.object({
     ports: z.array(z.string()),
     wokenBy: z.string().exactOptional(),
     container: z.object({ engine: z.enum(ENGINES), id: z.string(), name: z.string() }).exactOptional(),
+    lent: publishedPorts.exactOptional(),
   }).exactOptional(),
 });
 const sandbox = storedSandbox.transform(({ ownsNamespace, joinedTo, ...rest }) => ({

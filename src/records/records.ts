@@ -220,6 +220,8 @@ export interface Asleep {
   readonly wokenBy?: string;
   /** Set if the sandbox stands in for a container that is stopped. */
   readonly container?: { readonly engine: Engine; readonly id: string; readonly name: string };
+  /** That container's published ports. `isTaken`: another program has bound it since. */
+  readonly lent?: readonly (PublishedPort & { readonly isTaken?: true })[];
 }
 
 export interface Machine {

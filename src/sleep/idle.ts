@@ -10,7 +10,8 @@ import { type Clock, pause, systemTimers } from "../base/clock.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { SleepyMember } from "../controller/views/sleep.ts";
 import type { DatapathService, WatchedChanges } from "../datapath/datapath-api.ts";
-import type { Id } from "../records/records.ts";
+import type { Id, SandboxRecord } from "../records/records.ts";
+import { CountedClients, type Use } from "./counted.ts";
 
 /** A member dozes until the next reading, which shows the connections that it got at the last moment. */
 const DOZE_MS = 500;
@@ -19,6 +20,10 @@ const SHARED_DOZE_MS = 2500;
 const GATHER_MS = 100;
 /** Who wakes a member whose service doesn't sleep any more. */
 const NO_CLIENT = "Weft";
+/** A client of a container that doesn't come through the engine (counted.ts). */
+const UNNAMED_CLIENT = "another network";
+/** The engine and the kernel may report the same packet in different readings. */
+const NAMED_MS = 2500;
 
 export interface IdleOptions {
   readonly controller: CnmController["sleep"];
@@ -32,6 +37,8 @@ interface Times {
   activeMs: number;
   /** Null: it doesn't doze. */
   dozesMs: number | null;
+  /** When the engine last saw a client. */
+  readonly namedMs?: number;
 }
 
 export class IdleMembers {
@@ -101,11 +108,14 @@ export class IdleMembers {
     await pause(systemTimers, GATHER_MS, signal);
     if (this.#watched().length === 0 || signal.aborted) return;
     const domains = (): string[] => this.#watched().flatMap(({ places }) => places.map(({ domain }) => domain));
+    const counted = new CountedClients(this.#options.controller);
     try {
       for await (const changes of this.#options.datapath.watchConnections({ domains, signal })) {
+        const uses = await counted.read(this.#watched().map(({ sandbox }) => sandbox));
         const watched = this.#watched();
-        if (watched.length === 0) return;
+        if (watched.length === 0 || signal.aborted) return;
         this.#note(changes);
+        for (const member of watched) this.#noteCounted(member, uses.get(member.sandbox.id) ?? "none");
         for (const member of watched) this.#step(member);
       }
     } finally {
@@ -115,7 +125,7 @@ export class IdleMembers {
   }
 
   #note({ connections, unnamed = [] }: WatchedChanges): void {
-    const { controller, clock } = this.#options;
+    const { controller } = this.#options;
     const clients = new Map<SleepyMember, string>();
     for (const { number, domain, protocol, client, server, clientBytes, serverBytes, hasEnded } of connections) {
       const member = this.#byPlace.get(`${domain} ${server.address}`);
@@ -134,11 +144,27 @@ export class IdleMembers {
     for (const [{ sandbox }, address] of clients) {
       // A program may say goodbye to its clients when it stops.
       if (sandbox.asleep?.way === "stop") continue;
-      const by = controller.clientName(address);
-      this.#times.set(sandbox.id, { activeMs: clock.monotonicMs(), dozesMs: null });
-      controller.keptAwake(sandbox.id, by);
-      if (controller.state(sandbox) === "asleep") void controller.wake(sandbox.id, { by, ports: [] });
+      this.#used(sandbox, controller.clientName(address));
     }
+  }
+
+  #noteCounted({ sandbox }: SleepyMember, use: Use): void {
+    const { controller, clock } = this.#options;
+    const isAsleep = controller.state(sandbox) === "asleep";
+    if (use === "none" || (use === "call" && !isAsleep) || (use === "unknown" && sandbox.asleep !== undefined)) return;
+    const times = this.#times.get(sandbox.id);
+    // The kernel also counts the clients that the engine has named.
+    if (!isAsleep && times?.namedMs !== undefined && clock.monotonicMs() - times.namedMs < NAMED_MS) times.activeMs = clock.monotonicMs();
+    else this.#used(sandbox, null);
+  }
+
+  /** `client` null: its name isn't known. */
+  #used(sandbox: SandboxRecord, client: string | null): void {
+    const { controller, clock } = this.#options;
+    const [by, nowMs] = [client ?? UNNAMED_CLIENT, clock.monotonicMs()];
+    this.#times.set(sandbox.id, { activeMs: nowMs, dozesMs: null, ...(client !== null && { namedMs: nowMs }) });
+    controller.keptAwake(sandbox.id, by);
+    if (controller.state(sandbox) === "asleep") void controller.wake(sandbox.id, { by, ports: [] });
   }
 
   #step(member: SleepyMember): void {

@@ -36,7 +36,11 @@ const targetCache = new WeakMap<EndpointRecord, { readonly network: NetworkRecor
 
 /** Where the host sends clients of published ports, by family. Returns the same objects as long as the entrance doesn't change. */
 export function entranceTargets(context: Records, service: ServiceRecord): readonly PublishTarget[] {
-  const entrance = entranceOf(context, service);
+  return vipTargets(context, entranceOf(context, service));
+}
+
+/** The same for any endpoint of a service. */
+export function vipTargets(context: Records, entrance: EndpointRecord | undefined): readonly PublishTarget[] {
   const network = context.state.networks.get(entrance?.networkId ?? "");
   if (entrance === undefined || network === undefined) return [];
   const cached = targetCache.get(entrance);

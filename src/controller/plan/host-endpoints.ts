@@ -38,6 +38,10 @@ export function joinsByItself(
   return bridge === undefined || bridge.labels[FALLBACK_LABEL] !== undefined;
 }
 
+/** Reports whether hosts outside a cluster share the network, whose addresses this host doesn't know. */
+export const sharesWithPeers = ({ state }: Pick<ViewContext, "state">, { id, cluster }: NetworkRecord): boolean =>
+  !cluster && [...state.peers.values()].some(({ networkId }) => networkId === null || networkId === id);
+
 /** What this host could no longer reach if it had an address on the network, as a text. Null: nothing. */
 export async function hiddenBy(
   context: Pick<ViewContext, "drivers" | "namespaces" | "nameServers" | "state">,

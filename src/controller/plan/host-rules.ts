@@ -5,11 +5,12 @@
 import type { NodeRow } from "../../cluster/rows.ts";
 import type { Departure, NatPlan, OwnAddress, Place, Publication, RelayedPorts, Station } from "../../nat/types.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
-import type { Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import { viewEndpoint } from "./endpoints.ts";
-import { entranceTargets, judgesClients } from "./entrance.ts";
+import { entranceTargets, judgesClients, vipTargets } from "./entrance.ts";
 import { mayLeaveByHost } from "./host-endpoints.ts";
+import { lentPorts, lentVip, withoutReturned } from "./lent-ports.ts";
 import { isGuarded } from "./limits.ts";
 import { hostModePorts, openPortsOf } from "./open-ports.ts";
 import { addressesOf } from "./policies.ts";
@@ -38,7 +39,11 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
   const sandbox = context.state.sandboxes.get(id);
   const service = context.state.services.get(id);
   const publishers =
-    sandbox !== undefined ? portsOfSandbox(context, sandbox) : service === undefined ? [] : portsOfService(context, service);
+    sandbox !== undefined
+      ? [...portsOfSandbox(context, sandbox), ...portsOfStandIn(context, sandbox)]
+      : service === undefined
+        ? []
+        : portsOfService(context, service);
   const published = publishers.map((one, at) => publishedPorts(one, before?.published[at]));
   const part = {
     published,
@@ -77,7 +82,7 @@ export function natPlan(context: PlanContext, parts: readonly HostPart[]): NatPl
     near: context.ranges.near,
     sources,
     networks,
-    publications: concat(published.map(({ publications }) => publications)),
+    publications: withoutReturned(concat(published.map(({ publications }) => publications))),
     relays: concat(published.map(({ relays }) => relays)),
   };
 }
@@ -96,6 +101,7 @@ function isUnrouted(context: Pick<ViewContext, "drivers">, network: NetworkRecor
 
 function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<HostPart, "published"> {
   const endpoints = context.state.endpointsOfSandbox(sandbox.id).map((endpoint) => viewEndpoint(context, endpoint));
+  const vip = lentVip(context, sandbox);
   return {
     own: endpoints
       .filter(({ network }) => network.host !== undefined)
@@ -103,8 +109,9 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
         const targets = mayLeaveByHost(sandbox, endpoint) ? publishTargets(context, sandbox).map(({ address }) => address) : [];
         const returning = [...targets, ...returningAddresses(context, sandbox, endpoint)];
         return addressesOf(endpoint).map((address) => ({ address, returns: returning.includes(address) }));
-      }),
-    judging: isGuarded(context, sandbox) ? endpoints.flatMap(({ endpoint }) => addressesOf(endpoint)) : [],
+      })
+      .concat(ownVips(context, vip === undefined ? [] : [vip])),
+    judging: isGuarded(context, sandbox) ? [...endpoints.map(({ endpoint }) => endpoint), ...(vip ? [vip] : [])].flatMap(addressesOf) : [],
     // If the sandbox has other endpoints, replies leave through the network with the default route.
     sources:
       endpoints.length > 1
@@ -180,16 +187,29 @@ export interface Published extends Omit<PortRules, "port"> {
   readonly admitted?: readonly string[] | undefined;
 }
 
-type Publisher = Pick<Published, "ports" | "targets" | "isRelayed" | "admitted">;
+type Publisher = Pick<Published, "ports" | "targets" | "isRelayed" | "admitted"> & Pick<Publication, "isLent">;
 
 const portsOfSandbox = (context: PartContext, sandbox: SandboxRecord, ports = sandbox.ports): Publisher[] =>
   ports.length === 0 ? [] : [{ ports, targets: publishTargets(context, sandbox), isRelayed: mayBeRelayed(context, sandbox) }];
 
-/** An entrance on an overlay only leads to members on this host, which answer through it. */
-const ownEntrance = ({ state }: PartContext, service: ServiceRecord | undefined): OwnAddress[] =>
-  (service === undefined ? [] : state.endpointsOfService(service.id))
-    .filter((one) => one.service?.entrance && state.networks.get(one.networkId)?.host !== undefined)
+/** Where the host sends clients to a VIP on an overlay, that only leads to members here, which answer through this host. */
+const ownVips = ({ state }: PartContext, vips: readonly EndpointRecord[]): OwnAddress[] =>
+  vips
+    .filter(({ networkId }) => state.networks.get(networkId)?.host !== undefined)
     .flatMap((endpoint) => addressesOf(endpoint).map((address) => ({ address, returns: true })));
+
+const ownEntrance = (context: PartContext, service: ServiceRecord | undefined): OwnAddress[] =>
+  service === undefined
+    ? []
+    : ownVips(
+        context,
+        context.state.endpointsOfService(service.id).filter((one) => one.service?.entrance),
+      );
+
+function portsOfStandIn(context: PartContext, sandbox: SandboxRecord): Publisher[] {
+  const ports = lentPorts(sandbox);
+  return ports.length === 0 ? [] : [{ ports, targets: vipTargets(context, lentVip(context, sandbox)), isRelayed: false, isLent: true }];
+}
 
 const judgingEntrances = (context: PartContext, service: ServiceRecord | undefined): string[] =>
   service !== undefined && service.ports.length > 0 && judgesClients(context, service)
@@ -208,14 +228,15 @@ function portsOfService(context: PartContext, service: ServiceRecord): Publisher
 }
 
 /** If one port changes, the others keep their objects. */
-function publishedPorts({ ports, targets, isRelayed, admitted }: Publisher, last?: Published): Published {
+function publishedPorts({ ports, targets, isRelayed, admitted, isLent }: Publisher, last?: Published): Published {
   const known = last?.targets === targets && last.isRelayed === isRelayed ? last : undefined;
   if (known?.ports === ports && known.admitted?.join() === admitted?.join()) return known;
+  const of = (port: PublishedPort): Publication[] => publicationsOf([port], targets).map((one) => (isLent ? { ...one, isLent } : one));
   // Ports keep their order, and a change adds or removes only a few.
   let next = 0;
   const rules = ports.map((port): PortRules => {
     const skipped = known?.rules.slice(next, next + 2).findIndex((one) => isSamePort(one.port, port)) ?? -1;
-    if (skipped < 0) return { port, publications: publicationsOf([port], targets), relays: relaysOf([port], targets) };
+    if (skipped < 0) return { port, publications: of(port), relays: relaysOf([port], targets) };
     next += skipped + 1;
     return known!.rules[next - 1]!;
   });

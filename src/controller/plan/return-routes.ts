@@ -46,6 +46,7 @@ export function returnRoutesOf(context: Records, sandbox: SandboxRecord): Return
     isDoor(sandbox) ||
     (sandbox.ports.length + (service?.ports.length ?? 0) > 0 &&
       viewEndpoints(context, sandbox).some(({ network, driver }) => !driver.hasPeers && translationOf(context, network) === undefined));
+  const lendsPorts = sandbox.engine !== undefined && service?.sleep !== undefined && sandbox.ports.length > 0;
   const hasUdp = service !== undefined && (service.ports.some(({ protocol }) => protocol === "udp") || (isOfDocker && !!service.sleep));
   return returnNetworks(context, sandbox).flatMap(({ network, endpoint, driver }) => {
     const { interfaceName, guest, gwPriority } = endpoint;
@@ -58,7 +59,7 @@ export function returnRoutesOf(context: Records, sandbox: SandboxRecord): Return
     return families.flatMap(({ address, gateway }) => {
       if (address === null || gateway === null) return [];
       const isDefault = isOfDocker ? gwPriority === BY_HOST : defaults.includes(bareAddress(address));
-      const isNeeded = isOfDocker || (isDefault ? isBypassed : network.id === entrance?.networkId);
+      const isNeeded = isOfDocker || (isDefault ? isBypassed : network.id === entrance?.networkId || lendsPorts);
       return isNeeded ? { interfaceName, address, gateway, hidesUdpClients: hasUdp && !isDefault } : [];
     });
   });

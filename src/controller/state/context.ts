@@ -138,7 +138,7 @@ export interface NetworkHold {
 
 /** What only the plugin of a container engine knows. */
 export interface EngineWarnings {
-  ofContainer(sandbox: SandboxRecord): readonly string[];
+  ofContainer?(sandbox: SandboxRecord): readonly string[];
   ofHost(): readonly string[];
 }
 
@@ -236,7 +236,10 @@ export interface ViewContext extends HasRights {
   /** The names of hosts about which nothing was known when a network or service got its subnets or ports here, by its id. */
   readonly unaskedHosts: ReadonlyMap<Id, readonly string[]>;
   /** By the kind of members: "program", or a container engine. */
-  readonly sleepers: ReadonlyMap<string, Pick<Sleeper, "obstacle"> & { readonly containers?: Pick<NonNullable<Sleeper["containers"]>, "pidOf" | "hostPorts"> }>;
+  readonly sleepers: ReadonlyMap<
+    string,
+    Pick<Sleeper, "obstacle"> & { readonly containers?: Pick<NonNullable<Sleeper["containers"]>, "pidOf" | "hostPorts"> }
+  >;
   readonly engineWarnings: readonly EngineWarnings[];
   readonly refusals: Pick<Refusals<Destination>, "of">;
   readonly refusedCallers: Pick<Refusals<Caller>, "of">;

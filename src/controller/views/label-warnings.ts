@@ -19,7 +19,7 @@ export const labelWarnings = (context: Records, sandbox: SandboxRecord): string[
         ...ofLists(sandbox),
         ...ofUnknown(context, sandbox),
         ...ofOptions(context, sandbox),
-        ...context.engineWarnings.flatMap((one) => one.ofContainer(sandbox)),
+        ...context.engineWarnings.flatMap((one) => one.ofContainer?.(sandbox) ?? []),
       ];
 
 export const allLabelWarnings = (context: Records): string[] => [

@@ -6,10 +6,13 @@ import { isOwnAddress } from "../../net/own-addresses.ts";
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
-import type { Id, MemberState, SandboxRecord, ServiceRecord, SleepSettings, SleepWay } from "../../records/records.ts";
+import { NO_PORT } from "../../records/published-ports.ts";
+import type { Id, MemberState, PublishedPort, SandboxRecord, ServiceRecord, SleepSettings, SleepWay } from "../../records/records.ts";
 import { viewEndpoint, viewEndpoints } from "../plan/endpoints.ts";
+import { sharesWithPeers } from "../plan/host-endpoints.ts";
 import { awayOn } from "../plan/host-paths.ts";
 import { membersElsewhere, statusHere } from "../plan/member-states.ts";
+import { returnNetworks } from "../plan/return-routes.ts";
 import { wakersOf } from "../plan/wakers.ts";
 import type { ViewContext } from "../state/context.ts";
 
@@ -21,9 +24,34 @@ export const kindOf = ({ machine, engine, asleep }: SandboxRecord): string =>
 export const wayOf = ({ machine }: SandboxRecord, { way }: SleepSettings): SleepWay => (machine === undefined ? way : "pause");
 
 /** Why the member can't sleep; null: it can. */
-function obstacleTo({ sleepers }: Pick<ViewContext, "sleepers">, sandbox: SandboxRecord, settings: SleepSettings): string | null {
-  const sleeper = sleepers.get(kindOf(sandbox));
-  return sleeper === undefined ? `the daemon has no connection to ${kindOf(sandbox)}` : sleeper.obstacle(sandbox, wayOf(sandbox, settings));
+export function obstacleTo(context: ViewContext, sandbox: SandboxRecord, settings: SleepSettings): string | null {
+  const [sleeper, way] = [context.sleepers.get(kindOf(sandbox)), wayOf(sandbox, settings)];
+  if (sleeper === undefined) return `the daemon has no connection to ${kindOf(sandbox)}`;
+  return sleeper.obstacle(sandbox, way) ?? (way === "stop" ? obstacleToLending(context, sandbox) : null);
+}
+
+/** The ports that a container would lose when it stops. */
+export const portsToLend = ({ sleepers }: Pick<ViewContext, "sleepers">, sandbox: SandboxRecord): readonly PublishedPort[] => {
+  if (sandbox.engine === undefined) return [];
+  const own = sandbox.ports.filter(({ hostPort }) => hostPort !== NO_PORT);
+  return own.length > 0 ? own : (sleepers.get(kindOf(sandbox))?.containers?.hostPorts(sandbox) ?? []);
+};
+
+function obstacleToLending(context: ViewContext, sandbox: SandboxRecord): string | null {
+  const { state, cluster, drivers, egress } = context;
+  const service = sandbox.service?.id;
+  if (service === undefined || portsToLend(context, sandbox).length === 0) return null;
+  const remedy = "publish them with the label weft.publish instead, or let the service pause";
+  if (cluster?.membersOf(service).length) return `clients of its own published ports could wake a member on another host: ${remedy}`;
+  const served = state.endpointsOfService(service).map(({ networkId }) => networkId);
+  const isReached = returnNetworks(context, sandbox).some(({ network }) => {
+    const driver = drivers.get(network.driver);
+    const mayJoin = egress === true && driver.admitsHosts?.(network) === true && !sharesWithPeers(context, network);
+    return served.includes(network.id) && (mayJoin || driver.translation?.(network) !== undefined);
+  });
+  return isReached
+    ? null
+    : `clients of its published ports couldn't wake it, because this host isn't on its networks: let the service pause`;
 }
 
 /** `members`: those on this host. */

@@ -11,7 +11,7 @@ import type { HostEndpoint, Id, NetworkRecord } from "../../../records/records.t
 import { networkKey } from "../../../store/keys.ts";
 import { applyNetwork } from "../../apply/networks.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
-import { hiddenBy, hostAddresses, joinsByItself, mayLeaveByHost, takenAddresses } from "../../plan/host-endpoints.ts";
+import { hiddenBy, hostAddresses, joinsByItself, mayLeaveByHost, sharesWithPeers, takenAddresses } from "../../plan/host-endpoints.ts";
 import { getsHostClients } from "../../plan/return-routes.ts";
 import { attempt, commit, commitThenApply, put } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
@@ -108,11 +108,10 @@ export async function joinAgain(context: Context): Promise<void> {
 
 /** Throws if this host can't have the endpoint on the network that the user asks for. */
 export async function requireHost(context: Context, network: NetworkRecord): Promise<void> {
-  const { name, driver, cluster } = network;
+  const { name, driver } = network;
   if (context.drivers.get(driver).admitsHosts === undefined)
     throw forbidden(`this host can't be the gateway of network ${name}, because its driver is ${driver}: use a bridge or an overlay`);
-  // Without a cluster, it is the only host there unless the network has static peers.
-  if (!cluster && [...context.state.peers.values()].some(({ networkId }) => networkId === null || networkId === network.id)) {
+  if (sharesWithPeers(context, network)) {
     throw forbidden(
       `this host can't have an address on network ${name}, because it doesn't know which addresses the other hosts use: create a cluster with \`weft cluster init\``,
     );

@@ -6,7 +6,8 @@
 //
 // Each step is stored before it is taken, so the next daemon can finish it. A container that stops has no sandbox: see stand-ins.ts.
 import { systemTimers, within } from "../../../base/clock.ts";
-import { unavailable } from "../../../base/errors.ts";
+import { forbidden, unavailable } from "../../../base/errors.ts";
+import type { ClientPackets } from "../../../netns/namespaces.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
 import { settleRest } from "../../apply/settle.ts";
 import { callPlace } from "../../plan/other-hosts.ts";
@@ -14,9 +15,10 @@ import { type Context, sleepWarning } from "../../state/context.ts";
 import type { StopRequest, WakeCall } from "../../types.ts";
 import { findSandbox } from "../../views/sandboxes.ts";
 import { serviceOf } from "../../views/services.ts";
-import { type WakeTarget, wayOf } from "../../views/sleep.ts";
+import { obstacleTo, portsToLend, type WakeTarget, wayOf } from "../../views/sleep.ts";
 import { signalNumber, stopSandbox } from "../sandboxes/stop.ts";
-import { stopContainer, wakeContainer } from "./stand-ins.ts";
+import { joinFor } from "../services/return-paths.ts";
+import { removeStandIn, stopContainer, wakeContainer } from "./stand-ins.ts";
 import { awaitListening, isTemporary, PORTS_MAX, portsOf, sleeperOf, store, warn, withSandbox } from "./steps.ts";
 
 const ASK_MS = 3000;
@@ -35,7 +37,8 @@ export async function fallAsleep(context: Context, id: Id): Promise<void> {
     if (sandbox === undefined || settings === undefined) return;
     const way = wayOf(sandbox, settings);
     await sleeperOf(context, sandbox).prepare?.(sandbox);
-    if (sleeperOf(context, sandbox).obstacle(sandbox, way) !== null) return;
+    if (obstacleTo(context, sandbox, settings) !== null) return;
+    if (way === "stop" && portsToLend(context, sandbox).length > 0) await joinFor(context, sandbox);
     const ports = (await portsOf(context, sandbox)).slice(0, PORTS_MAX);
     const since = context.members.endDoze(id);
     if (since === null) return;
@@ -130,6 +133,36 @@ export async function wakeTargeted(context: Context, { sandbox, host }: WakeTarg
   } finally {
     link.close();
   }
+}
+
+/** Counts the packets of a container's clients. Null: the kernel doesn't, which a warning says for Docker's containers. */
+export async function countClients(context: Context, sandbox: SandboxRecord): Promise<ClientPackets | null> {
+  try {
+    return await context.namespaces.countClients(sandbox.namespacePath);
+  } catch (error) {
+    const isRunning = context.state.sandboxes.has(sandbox.id) && context.namespaces.inode(sandbox.namespacePath) !== null;
+    if (isRunning && sandbox.engine === "docker") warn(context, sandbox, `stays awake: ${(error as Error).message}`);
+    return null;
+  }
+}
+
+/** If the name is that of a container that is stopped while it sleeps, or its stand-in's: no call starts it again. Null: it isn't. */
+export function stopSleeper(context: Context, reference: string): Promise<SandboxRecord> | null {
+  const named = [...context.state.sandboxes.values()].find(({ asleep }) => asleep?.container?.name === reference);
+  const standIn = context.state.sandboxByName(reference) ?? named ?? findSandbox(context, reference);
+  const container = standIn.asleep?.container;
+  if (container === undefined) return null;
+  const end = async (): Promise<SandboxRecord> => {
+    // Without its service, no client can wake it between this check and its removal.
+    await withSandbox(context, standIn.id, async (held) => {
+      if (held.asleep?.wokenBy !== undefined || context.waking.has(held.id))
+        throw forbidden(`container ${container.name} is waking: stop it with \`${container.engine} stop ${container.name}\``);
+      await store(context, { ...held, service: null }, null);
+    });
+    await removeStandIn(context, standIn.id);
+    return standIn;
+  };
+  return end();
 }
 
 /** Stops a sandbox's program. If it is asleep, no call starts it again. */

@@ -12,9 +12,11 @@ import { type Context, sleepWarning } from "../../state/context.ts";
 import { isName } from "../../state/names.ts";
 import { networksOf } from "../../views/membership.ts";
 import { serviceOf } from "../../views/services.ts";
+import { portsToLend } from "../../views/sleep.ts";
 import { createSandbox } from "../sandboxes/create.ts";
 import { removeSandbox } from "../sandboxes/removal.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
+import { openReturnPaths } from "../services/return-paths.ts";
 import { awaitListening, isTemporary, sleeperOf, store, warn, withSandbox } from "./steps.ts";
 
 /** Its value is the container's id. */
@@ -35,6 +37,13 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
   const { state, members } = context;
   const sleeper = sleeperOf(context, sandbox);
   const container = { engine: sleeper.containers!.engine, id: sleeper.containers!.idOf(sandbox), name: sandbox.name };
+  const lent = portsToLend(context, sandbox).map(({ protocol, hostAddress, hostPort, port, count }) => ({
+    protocol,
+    hostAddress,
+    hostPort,
+    port,
+    count,
+  }));
   const served = networksOf(context, serviceOf(context, sandbox)!).map(({ id }) => id);
   const networks = state
     .endpointsOfSandbox(sandbox.id)
@@ -51,7 +60,10 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
   try {
     await withSandbox(context, id, async (created) => {
       members.leave(sandbox.id);
-      await sleeper.sleep(await store(context, { ...created, service: sandbox.service }, { ...asleep, container }), "stop");
+      await sleeper.sleep(
+        await store(context, { ...created, service: sandbox.service }, { ...asleep, container, ...(lent.length > 0 && { lent }) }),
+        "stop",
+      );
     });
   } catch (error) {
     // Without an answer, the engine may still stop the container. Then only the stand-in could start it again.
@@ -66,9 +78,11 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
 export async function wakeContainer(context: Context, id: Id, by: string, called: ReadonlySet<string>): Promise<void> {
   const { state, members, warnings } = context;
   const standIn = await withSandbox(context, id, async (found) =>
-    found.asleep!.wokenBy === undefined ? await store(context, found, { ...found.asleep!, wokenBy: by }) : found,
+    found.asleep !== undefined && found.asleep.wokenBy === undefined
+      ? await store(context, found, { ...found.asleep, wokenBy: by })
+      : found,
   );
-  if (standIn === undefined) return;
+  if (standIn?.asleep === undefined) return;
   const { container, wokenBy = by } = standIn.asleep!;
   const service = serviceOf(context, standIn);
   // A warning has to outlive the stand-in.
@@ -89,6 +103,7 @@ export async function wakeContainer(context: Context, id: Id, by: string, called
     if (woken !== undefined && service !== null) {
       await updateSandbox(context, woken, { service: service.id, serviceWeight: standIn.service!.weight });
       members.woken(woken, wokenBy);
+      await openReturnPaths(context, woken);
     }
     const failure = woken === undefined ? "its program has ended" : await awaitListening(context, standIn, called, () => !!running());
     if (failure !== null)

@@ -1,0 +1,46 @@
+// Looks after the ports that stand-ins have borrowed (plan/lent-ports.ts).
+
+import { portsOverlap, textOf } from "../../../records/published-ports.ts";
+import type { SandboxRecord } from "../../../records/records.ts";
+import { lentVip } from "../../plan/lent-ports.ts";
+import { type Context, sleepWarning } from "../../state/context.ts";
+import { hasMembersElsewhere } from "../../views/domain-labels.ts";
+import { serviceOf } from "../../views/services.ts";
+import { wakeMember } from "./members.ts";
+import { sleeperOf, store, warn, withSandbox } from "./steps.ts";
+
+const isResting = ({ asleep }: SandboxRecord): boolean => asleep?.lent !== undefined && asleep.wokenBy === undefined;
+
+/** Call this every few seconds. Leaves ports to programs that have bound them, and wakes containers whose ports would lead nowhere. */
+export async function reviewLentPorts(context: Context): Promise<void> {
+  const standIns = [...context.state.sandboxes.values()].filter(isResting);
+  if (standIns.length === 0) return;
+  const readListening = async () => ((await context.nat?.listeners()) ?? []).map((one) => ({ ...one, count: 1 }));
+  let listening = await readListening();
+  for (const { id } of standIns) {
+    await withSandbox(context, id, async (standIn) => {
+      if (!isResting(standIn)) return;
+      const [asleep, service] = [standIn.asleep!, serviceOf(context, standIn)];
+      if (service === null || lentVip(context, standIn) === undefined || hasMembersElsewhere(context, service))
+        return void wakeMember(context, id, { by: "Weft", ports: [] });
+      // The container itself may have had them until now.
+      if (listening.some((one) => asleep.lent!.some((port) => portsOverlap(one, port)))) listening = await readListening();
+      const lent = asleep.lent!.map(({ isTaken: _, ...port }) =>
+        listening.some((one) => portsOverlap(one, port)) ? { ...port, isTaken: true as const } : port,
+      );
+      const taken = lent.find((port) => "isTaken" in port);
+      if (lent.some((port, at) => "isTaken" in port !== "isTaken" in asleep.lent![at]!)) {
+        // Its engine binds them when somebody starts it.
+        if (
+          await sleeperOf(context, standIn)
+            .containers!.isRunning(asleep.container!.id)
+            .catch(() => false)
+        )
+          return;
+        await store(context, standIn, { ...asleep, lent });
+        context.warnings.delete(sleepWarning(id));
+      }
+      if (taken !== undefined) warn(context, standIn, `can't start again, because another program has taken its port ${textOf(taken)}`);
+    });
+  }
+}
