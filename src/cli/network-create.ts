@@ -1,9 +1,11 @@
 // weft network create.
+
 import { type Command, Option } from "commander";
 import { invalidArgument } from "../base/errors.ts";
 import { tryParseAddress } from "../net/address.ts";
 import { comparePrefixes, containsAddress, containsPrefix, parsePrefix, tryParsePrefix } from "../net/prefix.ts";
 import { bareAddress } from "../net/text.ts";
+import { DOCKER_LABEL } from "../records/roles.ts";
 import { addCommand, collect, collectList } from "./command.ts";
 import type { CliRun, CliSession } from "./session.ts";
 import { labels, pairs, strictPairs } from "./values.ts";
@@ -20,6 +22,7 @@ interface CreateFlags extends IpamFlags {
   readonly ipv4?: boolean;
   readonly ipv6?: boolean;
   readonly internal?: boolean;
+  readonly docker?: boolean;
   readonly attachable?: boolean;
   readonly scope?: string;
   readonly ingress?: boolean;
@@ -122,7 +125,7 @@ async function create(session: CliSession, name: string, flags: CreateFlags): Pr
       ...(flags.hostPrefix === undefined ? {} : { "weft.range.ipv4": flags.hostPrefix }),
       ...(flags.encapsulate === undefined ? {} : { "weft.encapsulate": flags.encapsulate }),
     },
-    labels: labels(flags.label),
+    labels: { ...labels(flags.label), ...(flags.docker && { [DOCKER_LABEL]: "true" }) },
   });
   session.reportWarnings(warnings);
   session.print(`${network!.id}\n`);
@@ -137,6 +140,7 @@ export function registerCreate(parent: Command, host: CliRun): void {
       "weft network create --ipv6 --subnet fd00:1::/64 --internal lab    # IPv4 and IPv6, without access to the outside",
       "weft network create -d overlay prod                               # across hosts, over VXLAN",
       "weft network create -d overlay --opt encrypted secret             # the same, encrypted",
+      "weft network create -d overlay --docker shop                       # across hosts, and for Docker's containers",
       "weft network create -d routed --subnet 10.244.0.0/16 pods          # across hosts; each host gets its own 10.244.N.0/24",
       "weft network create -d routed --encapsulate never --subnet 10.245.0.0/16 plain    # the same, without VXLAN",
       "weft network create --ipam-driver dhcp --ipam-opt if=eth0 lan     # addresses from the plugin dhcp",
@@ -166,6 +170,7 @@ export function registerCreate(parent: Command, host: CliRun): void {
     .option("--no-ipv4", "assign no IPv4 addresses")
     .option("--ipv6", "assign IPv6 addresses; without an IPv6 --subnet, Weft chooses one")
     .option("--no-ipv6", "assign no IPv6 addresses (default)")
+    .option("--docker", "also create it in Docker, on every host that has the network")
     .option("--internal", "give the network no access to the outside")
     .addOption(new Option("--no-internal").hideHelp())
     .option("--attachable", "accepted for compatibility with Docker: sandboxes can join any network")

@@ -62,7 +62,7 @@ export class CniServer {
     rmSync(paths.away, { force: true });
     await missed.catchUp();
     for (const engine of ["podman", "cni"]) host.sleep.attach(engine, sleeper);
-    host.engines.addWarnings({ ofHost: () => sleeper.warnings() });
+    host.engines.addPlugin({ hostWarnings: () => sleeper.warnings() });
     // A container that is still running counts as woken.
     for (const sandbox of host.containers.list()) created(sandbox);
     const server = await JsonServer.listen({

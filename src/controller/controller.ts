@@ -20,6 +20,7 @@ import { isDefaultSubnet } from "../ipam/default-pools.ts";
 import type { GatewaySkips } from "../ipam/ipam.ts";
 import { parsePrefix } from "../net/prefix.ts";
 import type { Id, NetworkRecord, PeerRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
+import { isSharedWithDocker } from "../records/roles.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import { reviewHostRoutes } from "./apply/host-routes.ts";
 import { lookupLimits, noteRefused } from "./apply/limits.ts";
@@ -86,17 +87,10 @@ import { keyWarnings, listPeers } from "./plan/peers.ts";
 import { programState } from "./plan/programs.ts";
 import { settingOfSandbox } from "./plan/settings.ts";
 import { attempt } from "./state/commit.ts";
-import {
-  type Context,
-  type ControllerOptions,
-  createContext,
-  type EngineWarnings,
-  type NetworkHold,
-  sleepWarning,
-} from "./state/context.ts";
+import { type Context, type ControllerOptions, createContext, type EnginePlugin, type NetworkHold, sleepWarning } from "./state/context.ts";
 import type { Caller, Destination, Refused } from "./state/refusals.ts";
 import { State } from "./state/state.ts";
-import type { DoorHost, Sizes, Sleeper, StopRequest, UpdateSandboxRequest } from "./types.ts";
+import type { CreateNetworkRequest, DoorHost, Sizes, Sleeper, StopRequest, UpdateSandboxRequest } from "./types.ts";
 import { followBandwidths } from "./upkeep/bandwidth.ts";
 import { ClusterFollower } from "./upkeep/cluster/follower.ts";
 import { yieldsToOthers } from "./upkeep/cluster/host-drain.ts";
@@ -161,12 +155,20 @@ const unlessContainer =
     return await operation(context, reference, ...rest);
   };
 
+/** The next command may be Docker's, so this host's Docker follows before the call returns. */
+async function alsoInDocker({ enginePlugins }: Context, change: Promise<NetworkRecord>): Promise<NetworkRecord> {
+  const network = await change;
+  if (isSharedWithDocker(network)) await Promise.all(enginePlugins.map((one) => one.sharingChanged?.()));
+  return network;
+}
+
 // A call that changes something either succeeds as a whole, or changes nothing and throws a WeftError.
 
 const NETWORKS = {
-  create: createUserNetwork,
+  create: (context: Context, request: CreateNetworkRequest): Promise<NetworkRecord> =>
+    alsoInDocker(context, createUserNetwork(context, request)),
   remove: (context: Context, reference: string): Promise<NetworkRecord> =>
-    discardNetwork(context, reference) ?? removeUserNetwork(context, reference, vacateNetwork),
+    discardNetwork(context, reference) ?? alsoInDocker(context, removeUserNetwork(context, reference, vacateNetwork)),
   prune: pruneNetworks,
   expose: exposeNetwork,
   hide: hideNetwork,
@@ -371,7 +373,7 @@ const ENGINES = {
   /** A network with `weft.dhcp` and without `--subnet` gets one from the default pools, which isn't its LAN's. */
   hasMadeUpSubnet: (_: Context, { ipam }: NetworkRecord): boolean =>
     ipam.some(({ subnet, ipRange }) => ipRange === null && isDefaultSubnet(parsePrefix(subnet))),
-  addWarnings: ({ engineWarnings }: Context, warnings: EngineWarnings): void => void engineWarnings.push(warnings),
+  addPlugin: ({ enginePlugins }: Context, plugin: EnginePlugin): void => void enginePlugins.push(plugin),
   withEgressAddress: (context: Context): SandboxRecord[] =>
     [...context.state.sandboxes.values()].filter((one) => settingOfSandbox(context, one, EGRESS_ADDRESS_LABEL) !== undefined),
   /** Makes `hold` report which networks an engine still needs. */

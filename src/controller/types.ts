@@ -15,6 +15,7 @@ import {
   type NetworkRecord,
   type PeerRecord,
   type ProcessId,
+  type PublishedPort,
   type SandboxRecord,
   type ServiceRecord,
   type SleepWay,

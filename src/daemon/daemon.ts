@@ -28,7 +28,7 @@ export async function purgeDaemon(flags: DaemonFlags, say: (line: string) => voi
   const { stateDir, socket, docker } = loadConfig(flags.config, flags.settings, process.env);
   checkPrivileges();
   requireAddon();
-  return (await purge({ stateDir, socket, dockerSocket: docker.plugin, native: native(), say })) ? 0 : 1;
+  return (await purge({ stateDir, socket, dockerSocket: docker.plugin, dockerApi: docker.api, native: native(), say })) ? 0 : 1;
 }
 
 /** Runs as gvproxy until a signal arrives, and returns the exit code. */

@@ -4,9 +4,6 @@
 //
 //   joined ─> rounds, until Docker lists the container ─> name, aliases, labels, service
 //                                                      └─> events: a container is renamed, paused, unhealthy, or about to stop
-//
-// Docker is only asked while it is running: if systemd holds its socket, a request would start it.
-import { existsSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
 import { setTimeout as wait } from "node:timers/promises";
 import type { Logger } from "../base/log.ts";
@@ -15,7 +12,7 @@ import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
 import type { Obstacle } from "../controller/state/members.ts";
 import { SERVICE_LABEL, wantsService } from "../controller/views/domain-labels.ts";
 import type { SandboxRecord } from "../records/records.ts";
-import { DockerApi, type DockerEvent, DockerRefusal } from "./api.ts";
+import { DockerApi, type DockerEvent, DockerRefusal, isDockerRunning } from "./api.ts";
 import type { HealthConfig } from "./early-health.ts";
 import type { StateAnswer } from "./engine-sleeper.ts";
 import { extraHosts } from "./extra-hosts.ts";
@@ -31,7 +28,6 @@ const PAUSE_FIRST_MS = 20;
 /** After about a minute, the container is given up until Docker's next request. */
 const PAUSE_LAST_MS = 30_000;
 const SETTLE_PAUSE_LAST_MS = 500;
-const DOCKER_PID = "/run/docker.pid";
 const STOP_SIGNAL = "SIGTERM";
 const STATE_PAUSE_MS = 500;
 /** The events after which a container can or can no longer serve. */
@@ -127,6 +123,10 @@ export class DockerContainers {
     this.#pauseMs = PAUSE_FIRST_MS;
     this.#plan();
     void this.#settle();
+  }
+
+  get api(): DockerApi {
+    return this.#api;
   }
 
   get isDockerRunning(): boolean {
@@ -379,12 +379,4 @@ const bare = (name: string): string => name.replace(/^\//, "");
 function ends(signal: number, stopSignal: string | null): boolean {
   const name = (stopSignal ?? STOP_SIGNAL).replace(/^(?!SIG|\d)/, "SIG");
   return signal === constants.signals.SIGKILL || signal === (constants.signals[name as NodeJS.Signals] ?? Number(name));
-}
-
-function isDockerRunning(): boolean {
-  try {
-    return existsSync(`/proc/${readFileSync(DOCKER_PID, "utf8").trim()}`);
-  } catch {
-    return false;
-  }
 }

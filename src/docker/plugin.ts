@@ -3,13 +3,14 @@
 //   listen ─> what needs no state is answered, other requests wait ─> serve ─> all are answered ─> close
 //
 // Docker asks its plugins when it starts, and doesn't serve requests before it has an answer.
+import { basename } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
 import { unavailable, WeftError } from "../base/errors.ts";
 import { JsonServer, readMessage } from "../base/json-server.ts";
 import type { Logger } from "../base/log.ts";
-import { type Repeated, repeat } from "../base/repeat.ts";
+import { type Caused, paced, type Repeated, repeat } from "../base/repeat.ts";
 import { inWordsOf } from "../controller/views/engine-words.ts";
 import type { EngineNames } from "../records/engine-names.ts";
 import type { Store } from "../store/store.ts";
@@ -22,6 +23,7 @@ import * as messages from "./messages.ts";
 import { LEARN_MS } from "./names.ts";
 import { DockerNetworks } from "./networks.ts";
 import { DockerRecords } from "./records.ts";
+import { SharedNetworks } from "./shared-networks.ts";
 
 export interface DockerPluginOptions {
   /** "/run/docker/plugins/weft.sock": Docker derives the driver's name from it. */
@@ -39,10 +41,11 @@ export interface DockerPluginOptions {
   readonly lookMs?: number;
 }
 
-const CONTENT_TYPE = "application/vnd.docker.plugins.v1.2+json";
+export const CONTENT_TYPE = "application/vnd.docker.plugins.v1.2+json";
 const LOOK_MS = 60_000;
 /** The time between two attempts to follow the events of a Docker that has sent no request. */
 const LISTEN_MS = 2000;
+const PAUSE_MS = 50;
 const PATIENCE_MS = 10_000;
 
 interface Drivers {
@@ -52,7 +55,7 @@ interface Drivers {
 }
 
 /** Answers that are always the same. */
-const CONSTANT: Readonly<Record<string, object>> = {
+export const CONSTANT_ANSWERS: Readonly<Record<string, object>> = {
   "/Plugin.Activate": { Implements: ["NetworkDriver", "IpamDriver"] },
   "/NetworkDriver.GetCapabilities": { Scope: "local", ConnectivityScope: "local", GwAllocChecker: true },
   "/NetworkDriver.EndpointOperInfo": { Value: {} },
@@ -100,6 +103,7 @@ export class DockerPlugin {
   #server: JsonServer | null = null;
   #looks: Repeated | null = null;
   #listens: Repeated | null = null;
+  #review: Caused | null = null;
   #containers: DockerContainers | null = null;
   #drivers: Drivers | null = null;
   #served: (drivers: Drivers) => void = () => {};
@@ -124,7 +128,7 @@ export class DockerPlugin {
       ...{ path, inheritedFd, contentType: CONTENT_TYPE },
       remedy: "stop it, or choose another path with docker.plugin",
       methods: {
-        ...mapped(CONSTANT, (answer) => () => plugin.#answer(answer)),
+        ...mapped(CONSTANT_ANSWERS, (answer) => () => plugin.#answer(answer)),
         ...mapped(WORK, (reader, path) => (message: unknown) => plugin.#work(reader, message, sender(path))),
       },
       // Docker interprets 404 as "not implemented", and everything else as a failure.
@@ -143,25 +147,34 @@ export class DockerPlugin {
 
   /** `store` only contains what the plugin stores. */
   async serve(host: DockerHost, store: Store): Promise<void> {
-    const { api, clusterPort, log, lookMs = LOOK_MS } = this.#options;
+    const { path, api, clusterPort, log, lookMs = LOOK_MS } = this.#options;
     const records = await DockerRecords.open(store);
     const networks = new DockerNetworks({ host, records, log, clusterPort });
     const failed = (error: Error): void =>
       log.warn({ err: error }, "cannot check Docker's containers and networks: retrying within a minute");
-    const networksChanged = (): void => void networks.removeLeft().catch(failed);
+    const review = paced(() => networks.removeLeft().then(() => shared.compare()), PAUSE_MS, failed);
+    this.#review = review;
+    const networksChanged = (): void => review.cause();
     const containers = new DockerContainers({ api, host, records, log, networksChanged });
     host.sleep.attach("docker", containers.sleeper);
-    this.#listens = repeat(async () => host.sleep.standIns().length > 0 && containers.listen(), LISTEN_MS, failed);
+    const shared: SharedNetworks = new SharedNetworks({
+      ...{ api: containers.api, host, records, log, driver: basename(path, ".sock") },
+      isDockerRunning: () => containers.isDockerRunning,
+    });
+    this.#listens = repeat(async () => (shared.isInUse || host.sleep.standIns().length > 0) && containers.listen(), LISTEN_MS, failed);
     const network = new DockerDriver({ host, records, networks, log, joined: (endpoint) => containers.learn([endpoint]) });
     host.engines.holdNetworks(({ id }) => {
-      const [leading] = [...records.networks].find(([, { network, isRemoved }]) => network === id && !isRemoved) ?? [];
-      if (leading === undefined) return null;
+      const all = [...records.networks].flatMap(([other, { network, isRemoved }]) => (network === id && !isRemoved ? other : []));
+      const leading = all.find((one) => !records.created.has(one));
+      if (leading === undefined) return all.length === 0 ? null : { remedy: null };
       const remedy = `remove Docker's network first, with \`docker network rm ${containers.networkName(leading)}\``;
       return { remedy: containers.isDockerRunning ? remedy : null };
     });
-    host.engines.addWarnings({
-      ofContainer: (one) => containers.warnings.ofContainer(one),
-      ofHost: () => [...containers.warnings.ofNetworks(), ...containers.sleeper.warnings()],
+    host.engines.addPlugin({
+      containerWarnings: (sandbox) => containers.warnings.ofContainer(sandbox),
+      networkWarning: ({ id }) => shared.warnings.get(id),
+      hostWarnings: () => [...containers.warnings.ofNetworks(), ...containers.sleeper.warnings(), ...shared.warnings.values()],
+      sharingChanged: () => shared.compare().catch(failed),
     });
     // A swarm creates the network on a node with the first task there, and removes it with the last.
     host.engines.keepRoutesOff((id) => records.knows(id));
@@ -177,11 +190,17 @@ export class DockerPlugin {
       await addresses.compare();
       await containers.forgetRemoved();
       await containers.warnings.checkRoutes();
+      await shared.compare();
     };
     this.#looks = repeat(look, lookMs, failed);
     this.#containers = containers;
     this.#drivers = { networks, network, ipam: new DockerIpam(host, records, () => network.removeEnded()) };
     this.#served(this.#drivers);
+  }
+
+  /** Call this when one of Weft's networks was stored or removed. */
+  networksChanged(): void {
+    this.#review?.cause();
   }
 
   #answer(answer: object): object {
@@ -209,7 +228,7 @@ export class DockerPlugin {
 
   async close(): Promise<void> {
     this.#containers?.close();
-    await Promise.all([this.#looks?.end(), this.#listens?.end()]);
+    await Promise.all([this.#looks?.end(), this.#listens?.end(), this.#review?.end()]);
     await this.#server?.close();
   }
 }

@@ -46,6 +46,8 @@ const chosen = z.object({ addresses: z.array(z.string()) });
 const released = z.object({ groups: z.array(z.array(z.string())) });
 /** By Docker's id of a container: the keys of the labels that come from its user. */
 const given = z.object({ keys: z.array(z.string()) });
+/** By Docker's id of a network that Weft has created there, which Docker may have removed since. */
+const created = z.object({ name: z.string() });
 /** If there are more, the oldest are forgotten. */
 const CHOSEN_MAX = 1000;
 
@@ -58,6 +60,7 @@ export class DockerRecords {
   readonly #endpoints = new Map<string, DockerEndpoint>();
   readonly #chosen = new Map<string, readonly string[]>();
   readonly #given = new Map<string, readonly string[]>();
+  readonly #created = new Map<string, string>();
   readonly #released = new Map<string, ReleasedAddresses>();
   /** IPv4 addresses by the IPv6 address that was assigned with them. */
   readonly #partners = new Map<string, string>();
@@ -73,6 +76,7 @@ export class DockerRecords {
         else if (key.startsWith("endpoint/")) records.#endpoints.set(id, readBy(endpoint, value));
         else if (key.startsWith("chosen/")) records.#chosen.set(id, readBy(chosen, value).addresses);
         else if (key.startsWith("given/")) records.#given.set(id, readBy(given, value).keys);
+        else if (key.startsWith("created/")) records.#created.set(id, readBy(created, value).name);
         else if (key.startsWith("released/")) records.#released.set(id, new ReleasedAddresses(readBy(released, value).groups));
       } catch {
         // Docker removes a network that it can't use, and recreates endpoints when the container next starts.
@@ -122,6 +126,18 @@ export class DockerRecords {
     await this.#write(networkKey(id), record);
     if (record === null) this.#networks.delete(id);
     else this.#networks.set(id, record);
+  }
+
+  /** The names of the networks that Weft has created in Docker, by Docker's ids. */
+  get created(): ReadonlyMap<string, string> {
+    return this.#created;
+  }
+
+  /** `name` null: it is gone, and no container remembers it. */
+  async setCreated(id: string, name: string | null): Promise<void> {
+    await this.#write(`created/${id}`, name === null ? null : { name });
+    if (name === null) this.#created.delete(id);
+    else this.#created.set(id, name);
   }
 
   /** The IPv4 address of the container that last had this IPv6 address, if known. */

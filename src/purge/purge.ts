@@ -35,6 +35,7 @@ import type { Native } from "../ports/native.ts";
 import { isOfRange } from "../routes/changes.ts";
 import { endLeftMember } from "../store/etcd-server/server.ts";
 import { STORE_FILE } from "../store/lmdb.ts";
+import { removeDockerNetworks } from "./docker-networks.ts";
 import { findLeftovers } from "./leftovers.ts";
 import { endPrograms, remaining } from "./programs.ts";
 
@@ -43,6 +44,8 @@ export interface PurgeOptions {
   readonly socket: string;
   /** The socket for Docker; null: none. */
   readonly dockerSocket: string | null;
+  /** The socket of Docker's API. Absent: Docker isn't asked. */
+  readonly dockerApi?: string;
   readonly native: Native;
   /** Called with a line for everything that was removed or couldn't be. */
   readonly say: (line: string) => void;
@@ -65,7 +68,7 @@ export async function purge(options: PurgeOptions): Promise<boolean> {
   }
 }
 
-async function purgeLocked({ stateDir, socket, dockerSocket, native, say }: PurgeOptions): Promise<boolean> {
+async function purgeLocked({ stateDir, socket, dockerSocket, dockerApi, native, say }: PurgeOptions): Promise<boolean> {
   let whole = true;
   const step = async (what: string, work: () => unknown): Promise<void> => {
     try {
@@ -122,6 +125,7 @@ async function purgeLocked({ stateDir, socket, dockerSocket, native, say }: Purg
   await step(`socket ${socket}`, () => removeSocket(socket));
   // Another daemon may be serving Docker there.
   if (dockerSocket !== null && !(await answers(dockerSocket))) {
+    if (dockerApi !== undefined) await removeDockerNetworks(dockerSocket, dockerApi, say);
     await step(`socket ${dockerSocket}`, () => (existsSync(dockerSocket) ? unlinkSync(dockerSocket) : false));
   }
   if (whole) await step(`state directory ${stateDir}`, () => removeFolder(stateDir));

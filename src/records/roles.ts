@@ -59,3 +59,10 @@ export const isMesh = ({ role, cluster }: Pick<NetworkRecord, "role" | "cluster"
 
 /** Reports whether the network gives sandboxes on overlays egress. */
 export const isEgress = ({ role }: Pick<NetworkRecord, "role">): boolean => role === "egress";
+
+/** Of `weft network create --docker`. */
+export const DOCKER_LABEL = "weft.docker";
+
+/** Reports whether each host's Docker gets a network that leads to this one. */
+export const isSharedWithDocker = ({ labels }: Pick<NetworkRecord, "labels">): boolean =>
+  ["", "true"].includes(labels[DOCKER_LABEL] ?? "false");

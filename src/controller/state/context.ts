@@ -136,10 +136,13 @@ export interface NetworkHold {
   readonly remedy: string | null;
 }
 
-/** What only the plugin of a container engine knows. */
-export interface EngineWarnings {
-  ofContainer?(sandbox: SandboxRecord): readonly string[];
-  ofHost(): readonly string[];
+/** What only the plugin of a container engine knows and does. */
+export interface EnginePlugin {
+  hostWarnings(): readonly string[];
+  containerWarnings?(sandbox: SandboxRecord): readonly string[];
+  networkWarning?(network: NetworkRecord): string | undefined;
+  /** Called when a user has created or removed a network with `--docker`. Never rejects. */
+  sharingChanged?(): Promise<void>;
 }
 
 class PendingIds extends Set<Id> {
@@ -240,7 +243,7 @@ export interface ViewContext extends HasRights {
     string,
     Pick<Sleeper, "obstacle"> & { readonly containers?: Pick<NonNullable<Sleeper["containers"]>, "pidOf" | "hostPorts"> }
   >;
-  readonly engineWarnings: readonly EngineWarnings[];
+  readonly enginePlugins: readonly EnginePlugin[];
   readonly refusals: Pick<Refusals<Destination>, "of">;
   readonly refusedCallers: Pick<Refusals<Caller>, "of">;
 }
@@ -326,7 +329,7 @@ export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Co
   readonly leaseAttempts: Map<Id, number>;
   /** `meet` resolves when what was just attached to these networks reaches the other hosts on them, or after some seconds. */
   readonly others: { meet: (networks: readonly Pick<NetworkRecord, "id">[]) => Promise<void> };
-  readonly engineWarnings: EngineWarnings[];
+  readonly enginePlugins: EnginePlugin[];
   /** Return why container engines still need a network. */
   readonly networkHolds: ((network: NetworkRecord) => NetworkHold | null)[];
   /** Return to which networks this host should have no route, because container engines couldn't create their own part of them. */
@@ -396,7 +399,7 @@ export function createContext(
     door: { host: null },
     others: { meet: async () => {} },
     freeSince: new Map(),
-    engineWarnings: [],
+    enginePlugins: [],
     networkHolds: [],
     routelessNetworks: [],
     warnings: new Map(),

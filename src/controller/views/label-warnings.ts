@@ -9,7 +9,7 @@ import { DOMAIN_LABEL, isPod, SERVICE_LABEL, wantsOptions } from "./domain-label
 import { LIMIT_OPTIONS } from "./engine-words.ts";
 import { OPTION_LABELS, optionFlags, optionsWithoutSleep, readOptions, unmetOptions } from "./service-labels.ts";
 
-type Records = Pick<ViewContext, "state" | "engineWarnings" | "warnings" | "cluster">;
+type Records = Pick<ViewContext, "state" | "enginePlugins" | "warnings" | "cluster">;
 
 export const labelWarnings = (context: Records, sandbox: SandboxRecord): string[] =>
   sandbox.engine === undefined
@@ -19,11 +19,11 @@ export const labelWarnings = (context: Records, sandbox: SandboxRecord): string[
         ...ofLists(sandbox),
         ...ofUnknown(context, sandbox),
         ...ofOptions(context, sandbox),
-        ...context.engineWarnings.flatMap((one) => one.ofContainer?.(sandbox) ?? []),
+        ...context.enginePlugins.flatMap((one) => one.containerWarnings?.(sandbox) ?? []),
       ];
 
 export const allLabelWarnings = (context: Records): string[] => [
-  ...context.engineWarnings.flatMap((one) => one.ofHost()),
+  ...context.enginePlugins.flatMap((one) => one.hostWarnings()),
   ...[...context.state.sandboxes.values()].flatMap((sandbox) => labelWarnings(context, sandbox)),
 ];
 

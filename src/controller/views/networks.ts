@@ -92,6 +92,7 @@ export function inspectNetwork(context: ViewContext, reference: string): Network
   const warnings = [
     ...[overlap, obstacle, late, missingHosts(context, network)].filter((text) => text !== null),
     ...(driver.warnings?.(network) ?? []),
+    ...context.enginePlugins.flatMap((one) => one.networkWarning?.(network) ?? []),
     ...lanWarnings(context, network.id),
     ...firewallWarnings(context, [network]),
     ...leftOut(context, network).map((address) => leftOutText(network, address)),

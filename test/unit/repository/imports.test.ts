@@ -114,7 +114,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
     "discovery",
   ],
   // Beside the daemon: what one leaves on the host, taken without one.
-  purge: ["dns", "nat", "netns", "records", "routes", "store"],
+  purge: ["dns", "docker", "nat", "netns", "records", "routes", "store"],
   // The CLI is a client: what it knows of the daemon is the API. Programs in sandboxes are its own children. `weft doctor` also examines
   // the host as a daemon would, which may not be able to start.
   cli: ["api", "netns", "nat", "dns", "policy", "map", "records"],

@@ -1,0 +1,30 @@
+// Removes the networks that Weft has created in Docker. Docker tells its plugin about each removal, and waits for it, so a stand-in answers.
+
+import { mkdirSync } from "node:fs";
+import { basename, dirname } from "node:path";
+import { JsonServer } from "../base/json-server.ts";
+import { DockerApi, isDockerRunning } from "../docker/api.ts";
+import { CONSTANT_ANSWERS, CONTENT_TYPE } from "../docker/plugin.ts";
+import { CREATED_LABEL, type ListedNetwork } from "../docker/shared-networks.ts";
+
+/** `plugin`: the socket, which nobody serves. `say`: called for each network. Those that containers still use remain. */
+export async function removeDockerNetworks(plugin: string, socket: string, say: (line: string) => void): Promise<void> {
+  if (!isDockerRunning()) return;
+  const api = new DockerApi(socket);
+  const listed = await api.get<ListedNetwork[]>("/networks").catch(() => []);
+  const own = listed.filter(({ Driver, Labels }) => Driver === basename(plugin, ".sock") && Labels?.[CREATED_LABEL] !== undefined);
+  if (own.length === 0) return;
+  mkdirSync(dirname(plugin), { recursive: true });
+  const server = await JsonServer.listen({
+    ...{ path: plugin, contentType: CONTENT_TYPE, remedy: "stop it first", methods: {} },
+    unknown: (method) => ({ status: 200, body: CONSTANT_ANSWERS[method] ?? {} }),
+    failed: (_, { message }) => ({ status: 200, body: { Err: message } }),
+  });
+  for (const { Id, Name } of own) {
+    await api.send("DELETE", `/networks/${Id}`).then(
+      () => say(`removed Docker's network ${Name}`),
+      ({ message }: Error) => say(`keeping Docker's network ${Name}: ${message}`),
+    );
+  }
+  await server.close();
+}
