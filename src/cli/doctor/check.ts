@@ -46,7 +46,7 @@ export interface Examined {
   readonly host: HostAccess;
 }
 
-export type Settings = Pick<Config, "socket" | "stateDir" | "underlayAddresses" | "vxlanPort" | "resolvConf">;
+export type Settings = Pick<Config, "socket" | "stateDir" | "underlayAddresses" | "vxlanPort" | "resolvConf" | "docker">;
 
 export interface Answers {
   readonly info: InfoResponse__Output;
@@ -56,6 +56,8 @@ export interface Answers {
   readonly hosts: readonly ClusterHost[];
   readonly keyed: readonly KeyedPeer__Output[];
   readonly overlays: readonly Overlay[];
+  /** The names of this host's sandboxes that are Docker's containers. */
+  readonly containers: readonly string[];
 }
 
 export interface Peer {
@@ -111,6 +113,8 @@ export interface HostAccess {
   knock(address: string, port: number, datagram: Uint8Array): Promise<string | null>;
   /** Opens a TCP connection and closes it. Returns the errno's name if that fails; null: it is accepted. */
   connect(address: string, port: number): Promise<string | null>;
+  /** Sends an HTTP request to a Unix socket, and returns the JSON of its answer. */
+  askSocket(socket: string, method: "GET" | "POST", path: string): Promise<unknown>;
   /** Rejects if nothing can be sent there. */
   echo(address: string, lengths: number[], timeoutMs: number): Promise<EchoOutcome>;
 }

@@ -99,18 +99,20 @@ async function ask(client: ApiClient, socket: string): Promise<Answers | WeftErr
 
 /** Asks the daemon for everything that the checks need. */
 export async function answersOf(client: ApiClient): Promise<Answers> {
-  const [info, { peers: fixed }, { peers: keyed }, { networks }] = await Promise.all([
+  const [info, { peers: fixed }, { peers: keyed }, { networks }, { sandboxes }] = await Promise.all([
     client.call("node", "Info", {}),
     client.call("staticPeer", "List", {}),
     client.call("key", "List", {}),
     client.call("network", "List", { filters: ["driver=overlay"] }),
+    client.call("sandbox", "List", {}),
   ]);
   const shared = networks.filter(({ configOnly }) => !configOnly);
   const members = await membersOf(client, info);
   const overlays = await Promise.all(
     shared.map(async ({ id }) => overlayOf(await client.call("network", "Inspect", { network: id }), members)),
   );
-  return { info, peers: [...fixed, ...members], keyed, overlays, hosts: members };
+  const containers = sandboxes.flatMap(({ name, engine }) => (engine === "docker" ? name : []));
+  return { info, containers, peers: [...fixed, ...members], keyed, overlays, hosts: members };
 }
 
 /** The cluster's other hosts that this host can connect to, each with the address that its overlays use. */

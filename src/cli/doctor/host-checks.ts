@@ -7,6 +7,7 @@ import { parseResolvConf } from "../../dns/resolv-conf.ts";
 import { addressBits, type Family, formatAddress } from "../../net/address.ts";
 import { ANYWHERE, bracketed } from "../../net/text.ts";
 import { type Check, type Examined, type Finding, note, parted, problem } from "./check.ts";
+import { docker } from "./docker-check.ts";
 
 const MIB = 1024 * 1024;
 /** The store grows in pages of a few KiB, so a daemon can still work for a while. */
@@ -35,6 +36,7 @@ export const HOST_CHECKS: readonly Check[] = [
   { name: "state directory", run: stateDirectory },
   { name: "underlay", run: underlay, isOfNetwork: true },
   { name: "DNS servers", run: dnsServers, isOfNetwork: true },
+  { name: "Docker", run: docker, isOfNetwork: true },
   { name: "ping", run: ping },
   { name: "clock", run: clock },
   { name: "relay", run: relay },

@@ -3,8 +3,10 @@ import { randomBytes } from "node:crypto";
 import { createSocket } from "node:dgram";
 import { accessSync, constants, existsSync, readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { statfs } from "node:fs/promises";
+import { request } from "node:http";
 import { createConnection } from "node:net";
 import { dirname, join } from "node:path";
+import { json } from "node:stream/consumers";
 import { ROOT } from "../../base/paths.ts";
 import { socketExchange } from "../../dns/transport.ts";
 import { Nft } from "../../nat/nft.ts";
@@ -39,8 +41,18 @@ export const thisHost = (): HostAccess => ({
   askDns,
   knock,
   connect,
+  askSocket,
   echo: (address, lengths, timeoutMs) => probes().echo(address, lengths, timeoutMs),
 });
+
+function askSocket(socketPath: string, method: string, path: string): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    const signal = AbortSignal.timeout(CONNECT_MS);
+    request({ socketPath, method, path, signal, agent: false }, (answer) => resolve(json(answer)))
+      .on("error", reject)
+      .end();
+  });
+}
 
 function orElse<T>(fallback: T, read: () => T): T {
   try {

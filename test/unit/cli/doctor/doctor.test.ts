@@ -55,6 +55,7 @@ function host({ files, folders, ...changed }: HostChange = {}): HostAccess {
     askDns: async () => {},
     knock: async () => null,
     connect: async () => null,
+    askSocket: async () => ({}),
     echo: async (_, lengths) => echoed(lengths),
     ...changed,
   };
@@ -71,6 +72,7 @@ const SETTINGS = {
   underlayAddresses: ["192.0.2.1"],
   vxlanPort: 4789,
   resolvConf: "/etc/resolv.conf",
+  docker: { plugin: null, api: "/run/docker.sock", firewall: true },
 };
 
 const examined = (changed: HostChange = {}, rest: Partial<Examined> = {}): Examined => ({
@@ -109,6 +111,7 @@ function served({
     info: { status, underlay: [{ address: "192.0.2.1", port: 4789 }], vxlanPort: 4789, networkNamespace },
     peers: peers ?? [{ address: PEER, port: 4789, createdAt: HOUR_AGO }],
     hosts,
+    containers: ["web"],
     keyed: keyed.map((one) => ({ node: "", ...one })),
     overlays: overlays.map((one) => ({
       ...{ name: "lab", encrypted: false, enableIpv6: false, mtuBytes: null, peers: [{ address: PEER, port: 4789 }] },
@@ -145,6 +148,31 @@ describe("a healthy host", () => {
     const outcomes = await carryOut([...HOST_CHECKS, ...PEER_CHECKS], on, 1000);
     expect(outcomes.flatMap(({ name, findings }) => findings.map(({ level }) => `${level} ${name}`))).toEqual(expected);
     expect(outcomes.length).toBeGreaterThan(8);
+  });
+});
+
+describe("the check of Docker", () => {
+  const RUNNING = { "/run/docker.pid": "9\n", "/proc/9/comm": "dockerd", "/proc/sys/kernel/osrelease": "6.1.0" };
+  const on = (name: string) => ({ Names: [`/other/${name}`, `/${name}`], NetworkSettings: { Networks: { shop: { NetworkID: "n1" } } } });
+  const ANSWERS = {
+    ...{ "/version": { Version: "28.5.2" }, "/networks": [{ Id: "n1", Driver: "weft" }] },
+    ...{ "/containers/json": [on("web")], "/Plugin.Activate": {} },
+  };
+
+  it.each([
+    [{}, {}, /^note with `driver: weft`, a container of Docker 28.5.2 gets an overlay on this host, Docker's and Weft's names/],
+    [{}, { "/proc/sys/kernel/osrelease": "5.10.0" }, /^note .*only with --dns 127.0.0.12/],
+    [{ "/Plugin.Activate": null }, {}, /^problem Docker can't find Weft/],
+    [{ "/Plugin.Activate": null, "/networks": [] }, {}, /^note Docker can't find Weft/],
+    [{ "/version": null }, {}, /^problem Docker's API doesn't answer at \/run\/docker.sock/],
+    [{ "/version": { Version: "29.0.1" } }, {}, /^problem Docker 29.0.1 crashes/],
+    [{ "/containers/json": [on("web"), on("db")] }, {}, /^note Weft doesn't know these containers .*: db$/],
+    [{}, { "/run/docker.pid": "" }, /^undefined/],
+  ])("with the answers %j and the files %j finds %s", async (changed, files, expected) => {
+    const answers: Record<string, unknown> = { ...ANSWERS, ...changed };
+    const askSocket: HostAccess["askSocket"] = async (_, __, path) => answers[path] ?? Promise.reject(new Error("ENOENT"));
+    const [first] = (await check("Docker").run(examined({ askSocket, files: { ...RUNNING, ...files } }, { daemon: served() }))) ?? [];
+    expect(`${first?.level} ${first?.text}`).toMatch(expected);
   });
 });
 

@@ -1,0 +1,63 @@
+// Checks that Docker and Weft find each other, and says what a container gets.
+import { WeftError } from "../../base/errors.ts";
+import { kernelVersion } from "../../base/kernel.ts";
+import { DOCKER_PLUGIN } from "../../config/defaults.ts";
+import { type Answers, type Examined, type Finding, note, problem } from "./check.ts";
+
+/** The first kernel with nftables tables that end with their owner. */
+const NAMES_KERNEL = kernelVersion("5.12");
+
+interface Network {
+  readonly Id: string;
+  readonly Driver: string;
+}
+
+interface Container {
+  readonly Names: readonly string[];
+  readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, { readonly NetworkID: string }>> | null } | null;
+}
+
+export async function docker({ daemon, settings, host }: Examined): Promise<Finding[] | null> {
+  // If systemd holds the socket of either, a request would start it.
+  const pid = host.read("/run/docker.pid")?.trim();
+  if (!pid || host.read(`/proc/${pid}/comm`) === null || daemon instanceof WeftError || !host.isRoot) return null;
+  const { api, plugin } = settings.docker;
+  const ask = <T>(path: string): Promise<T> => host.askSocket(api, "GET", path) as Promise<T>;
+  const answers = await Promise.all([
+    ask<{ Version: string }>("/version"),
+    ask<Network[]>("/networks"),
+    ask<Container[]>("/containers/json"),
+  ]).catch((error: Error) => error);
+  const isFound = await host.askSocket(plugin ?? DOCKER_PLUGIN, "POST", "/Plugin.Activate").then(
+    () => true,
+    () => false,
+  );
+  const toFind = `run \`systemctl enable --now weft-docker.socket\` and restart Weft, or start it with --set docker.plugin=${DOCKER_PLUGIN}`;
+  if (answers instanceof Error) {
+    const text = `Docker's API doesn't answer at ${api} (${answers.message}), so Weft learns no names and labels of containers`;
+    return isFound ? [problem(text, "check `docker ps`, and the setting docker.api")] : null;
+  }
+  const [{ Version }, networks, containers] = answers;
+  const own = networks.filter(({ Driver }) => Driver === "weft").map(({ Id }) => Id);
+  if (!isFound) return [(own.length > 0 ? problem : note)("Docker can't find Weft, so `driver: weft` doesn't work", toFind)];
+  if (/^29\.0\.[0-2]$/.test(Version)) return [problem(`Docker ${Version} crashes with every network plugin`, "upgrade Docker")];
+  const unknown = containers
+    .filter(({ NetworkSettings }) => Object.values(NetworkSettings?.Networks ?? {}).some(({ NetworkID }) => own.includes(NetworkID)))
+    .map(({ Names }) => (Names.find((name) => name.lastIndexOf("/") === 0) ?? "").slice(1))
+    .filter((name) => !daemon.containers.includes(name));
+  const unnamed = `Weft doesn't know these containers by their names, so others only find them by their aliases: ${unknown.join(", ")}`;
+  return [
+    ...(unknown.length === 0 ? [] : [note(unnamed, "rename the sandboxes that have these names, or restart the containers")]),
+    whatItGets(daemon, Version, kernelVersion(host.read("/proc/sys/kernel/osrelease") ?? "") >= NAMES_KERNEL),
+  ];
+}
+
+function whatItGets({ info }: Answers, version: string, hasNames: boolean): Finding {
+  const { state = "alone", role } = info.status?.cluster ?? {};
+  const network = state === "alone" ? "an overlay on this host" : role === "worker" ? "a bridge on this host" : "an overlay of the cluster";
+  const names = hasNames ? "Docker's and Weft's names" : "Weft's names only with --dns 127.0.0.12, because Linux is older than 5.12";
+  return note(
+    `with \`driver: weft\`, a container of Docker ${version} gets ${network}, ${names}, and its ports and outbound traffic from Docker`,
+    "see docs/docker.md for its labels and options",
+  );
+}
