@@ -40,7 +40,7 @@ interface NetworkAnswer {
   readonly Containers?: Readonly<Record<string, { readonly EndpointID: string }>>;
 }
 
-interface ContainerAnswer extends LabelledContainer {
+interface ContainerAnswer extends LabelledContainer, Pick<StateAnswer, "State"> {
   readonly Config: LabelledContainer["Config"] & { readonly Hostname: string; readonly StopSignal?: string };
   readonly HostConfig?: { readonly ExtraHosts?: readonly string[] | null };
   readonly NetworkSettings: {
@@ -280,6 +280,8 @@ export class DockerContainers {
     const service = labels[SERVICE_LABEL];
     if (wantsService({ engine: "docker", labels })) await host.containers.applyDomainLabel(sandbox.id);
     else if (service && !(await host.containers.enlist(sandbox.id, service))) return;
+    // Clients of a service that sleeps wait for the first result.
+    if (answer.State?.Health?.Status === "starting") void this.#followState(container);
     const now = records.endpoint(id);
     if (now !== undefined) await records.setEndpoint(id, { ...now, stopSignal: Config.StopSignal || STOP_SIGNAL });
   }

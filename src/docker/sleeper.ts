@@ -21,13 +21,15 @@ export class DockerSleeper extends EngineSleeper {
   readonly #learnState: DockerSleeperOptions["learnState"];
   /** Docker calls a container unhealthy from its pause until its next check, which may be half a minute away. */
   readonly #resumed = new Set<string>();
-  /** Woken containers for which Docker has no result yet, and whether Weft's own run of their check has succeeded. */
+  /** Members of sleeping services for which Docker has no result yet, and whether Weft's own run of their check has succeeded. */
   readonly #early = new Map<string, { hasPassed: boolean }>();
   readonly #api: DockerApi;
+  readonly #maySleep: (sandbox: Id) => boolean;
 
   constructor({ api, host, isDockerRunning, learnState }: DockerSleeperOptions) {
     super({ engine: "docker", api, sleep: host.sleep, absence: () => (isDockerRunning() ? null : "Docker isn't running") });
     [this.#learnState, this.#api] = [learnState, api];
+    this.#maySleep = (id) => host.sleep.members().some(({ sandbox }) => sandbox.id === id);
   }
 
   protected learn(container: string): Promise<void> {
@@ -38,7 +40,8 @@ export class DockerSleeper extends EngineSleeper {
   noted(container: string, sandbox: Id, answer: StateAnswer & { readonly Config?: HealthConfig }, usual: Obstacle | null): Obstacle | null {
     const { Running, Paused, Health } = answer.State ?? {};
     if (Health?.Status !== "starting" || !Running) this.#early.delete(container);
-    else if (!this.#early.has(container) && this.standInOf(container) !== undefined) void this.#checkEarly(container, answer.Config ?? {});
+    else if (!this.#early.has(container) && (this.standInOf(container) !== undefined || this.#maySleep(sandbox)))
+      void this.#checkEarly(container, answer.Config ?? {});
     if (this.note(container, sandbox, answer)) return WAKING;
     if (!Paused && this.#early.get(container)?.hasPassed) return null;
     const isUnchecked = !Paused && Health?.Status === "unhealthy" && Health.FailingStreak === 0;
