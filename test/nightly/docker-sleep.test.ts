@@ -1,19 +1,25 @@
 // Containers that sleep, with a real Docker and Compose.
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { composeProgram } from "../support/compose.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 
-const EXAMPLE = readFileSync(join(ROOT, "examples/sleep.yml"), "utf8");
 const WHILE_HELD = "while [ -e /wiki/held ]; do /bin/busybox sleep 1; done";
-/** It listens only after some seconds, as real servers do, and not while it is held. There is no registry for the example's image. */
+/** It listens only after some seconds, as real servers do, and not while it is held. */
 const SERVER = `image: weft-oracle:busybox
     container_name: app
     command: /bin/busybox sh -c "echo starting; /bin/busybox sleep 5; ${WHILE_HELD}; exec /bin/busybox httpd -f -h /etc"
     volumes: [".:/wiki:ro"]
     stop_signal: SIGKILL`;
+const FILE = `services:
+  app:
+    ${SERVER}
+    labels: { weft.service: wiki }
+networks:
+  default: { external: true, name: shop }
+`;
 const SOON = { timeout: 30_000, interval: 200 };
 
 let world: DockerHosts;
@@ -31,12 +37,10 @@ beforeAll(async () => {
   host = world.hosts[0]!;
   await host.startWeft();
   await host.startDocker();
-  for (const [, command = ""] of EXAMPLE.matchAll(/^# {3}(.*)$/gm)) {
-    const [name, ...argv] = command.split(" ");
-    await (name === "weft" ? host.weft(...argv) : host.docker(...argv));
-  }
+  await host.weft("network", "create", "-d", "overlay", "--docker", "shop");
+  await host.weft("service", "create", "--network", "shop", "--sleep", "10m", "-p", "8080:80", "wiki");
   mkdirSync(join(host.disk, "wiki"));
-  writeFileSync(join(host.disk, "wiki/sleep.yml"), EXAMPLE.replace("image: nginx", SERVER));
+  writeFileSync(join(host.disk, "wiki/sleep.yml"), FILE);
   await compose("up", "-d");
 }, 180_000);
 afterAll(() => world?.end());
@@ -62,7 +66,7 @@ async function asleep(way = ""): Promise<void> {
 
 const HOST_NAME = /^[0-9a-f]{12}$/;
 
-it("stops the example's container, and starts it for a client, also after a crash of the daemon", async () => {
+it("stops a member of a user's service, and starts it for a client, also after a crash of the daemon", async () => {
   await expect.poll(visit, SOON).toMatch(HOST_NAME);
   for (const crashes of [false, true]) {
     await asleep();

@@ -4,7 +4,7 @@ import { basename } from "node:path";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 /** The host tests that take a minute or more, the longest first. */
-const LONGEST = ["oldest-kernel", "host-events", "sleep", "docker", "debian-package", "earlier-release", "domains", "routed"];
+const LONGEST = ["oldest-kernel", "host-events", "compose", "sleep", "docker", "debian-package", "earlier-release", "domains", "routed"];
 
 function rankOf({ moduleId, project }: TestSpecification): number {
   const at = project.name === "host" ? LONGEST.indexOf(basename(moduleId, ".test.ts")) : -1;

@@ -1,0 +1,207 @@
+// Compose projects with labels on one host, through what happens to a home server: reboots, prunes, backups and other programs.
+import { writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
+import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
+import { ROOT } from "../../src/base/paths.ts";
+import { ComposeProject, serverImage } from "../support/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { killServed } from "../support/engine-hosts.ts";
+import { unpackPartner } from "../support/partners.ts";
+
+const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
+const SOON = { timeout: 40_000, interval: 300 };
+const SLEEPY = `weft.sleep: 2s, weft.wake-by: all`;
+
+let world: DockerHosts;
+let host: DockerHost;
+let project: ComposeProject | undefined;
+
+beforeAll(async () => {
+  world = await dockerHosts(1);
+  host = world.hosts[0]!;
+  host.machine.environment = { ...host.machine.environment, PATH: `${dirname(CADDY)}:${host.machine.environment.PATH}` };
+  await Promise.all([host.startWeft(), host.startDocker()]);
+  await serverImage(host, "wiki", 3000, 'HEALTHCHECK CMD ["/bin/busybox", "wget", "-qO-", "127.0.0.1:3000/hostname"]');
+  await serverImage(host, "plain", 3000);
+}, 180_000);
+afterEach(async () => void (await project?.run("down", "-t", "0")), 60_000);
+afterAll(() => world?.end());
+
+const file = (keys: string, network = "", image = "plain"): string => `
+services:
+  app: { image: ${image}, container_name: app, hostname: wiki, restart: unless-stopped, ${keys} }
+networks:
+  default: { driver: weft, ${network} }
+`;
+async function up(...described: Parameters<typeof file>): Promise<void> {
+  project = new ComposeProject(host, "home", file(...described));
+  await project.run("up", "-d");
+}
+
+async function curl(by: "do" | "outside", ...argv: string[]): Promise<string> {
+  const { stdout, stderr } = await host.machine[by](["curl", "-sS", "-m", "15", "--noproxy", "*", ...argv]);
+  return `${stdout}${stderr}`.trim();
+}
+const byPort = (port = 8080): Promise<string> => curl("outside", `${HOST_ADDRESS}:${port}/hostname`);
+async function byDomain(): Promise<string> {
+  const root = join(host.disk, "root.pem");
+  writeFileSync(root, await host.weft("domain", "ca"));
+  return await curl("outside", "--cacert", root, "--connect-to", `::${HOST_ADDRESS}:`, "https://wiki.internal/hostname");
+}
+const state = (): Promise<string> => host.command("inspect", "-f", "{{.State.Status}}", "app");
+const becomes = (wanted: string): Promise<void> => expect.poll(state, SOON).toBe(wanted);
+const status = (): Promise<string> => host.weft("status");
+const inspected = (field: string): Promise<string> => host.weft("service", "inspect", "-f", `{{${field}}}`, "home-app");
+
+it("wakes by port and by domain after a reboot, with a HEALTHCHECK", async () => {
+  await up(`ports: ["8080:3000"], labels: { weft.domain: wiki.internal, ${SLEEPY} }`, "", "wiki");
+  await expect.poll(byDomain, SOON).toBe("wiki");
+  await becomes("exited");
+  await host.reboot();
+  await host.startWeft();
+  await host.startDocker();
+  expect(await state()).toBe("exited");
+  // Docker's firewall comes with Docker, and Weft's chain a moment later.
+  await expect.poll(async () => (await host.machine.do(["iptables", "-S", "FORWARD"])).stdout, SOON).toMatch(/-j WEFT-FORWARD\n$/);
+  expect(await byPort()).toBe("wiki");
+  await becomes("exited");
+  await expect.poll(byDomain, SOON).toBe("wiki");
+  await becomes("exited");
+  expect(await curl("do", "127.0.0.1:8080/hostname")).toBe("wiki");
+}, 240_000);
+
+it("serves its domain after the firewall was flushed and Docker restarted, also to the member itself", async () => {
+  await up("labels: { weft.domain: wiki.internal }", 'driver_opts: { weft.gateway: "true" }');
+  await expect.poll(byDomain, SOON).toBe("wiki");
+  await host.machine.do(["iptables", "-F", "FORWARD"]);
+  host.killDocker();
+  await host.startDocker();
+  await expect.poll(byDomain, SOON).toBe("wiki");
+  const own = ["curl", "-sSk", "-m", "5", "--noproxy", "*", "--connect-to", `::${HOST_ADDRESS}:`, "https://wiki.internal/hostname"];
+  expect(await host.weft("exec", "app", "--", ...own)).toBe("wiki");
+}, 180_000);
+
+it("publishes a service's ports beside Docker's, for TCP and UDP in both families", async () => {
+  const ipv6 = 'enable_ipv6: true, ipam: { config: [{ subnet: 10.66.0.0/24 }, { subnet: "fd66::/64" }] }';
+  await up('ports: ["8080:3000"], labels: { weft.publish: "8081:3000, 5300:53/udp" }', ipv6);
+  await expect.poll(() => byPort(8081), SOON).toBe("wiki");
+  expect(await byPort()).toBe("wiki");
+  expect(await curl("outside", `[${HOST_ADDRESS6}]:8081/hostname`)).toBe("wiki");
+  const echo =
+    "import socket\ns = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)\ns.bind(('::', 53))\nwhile True: s.sendto(*s.recvfrom(99))";
+  const server = host.machine.serve([join(ROOT, "bin/weft"), "exec", "app", "--", "python3", "-c", echo], "echo");
+  const ask = async (by: "do" | "outside", address: string): Promise<string> => {
+    const client = `import socket\ns = socket.socket(socket.AF_INET${address.includes(":") ? 6 : ""}, socket.SOCK_DGRAM)\ns.settimeout(1)\ns.connect(('${address}', 5300))\ns.send(b'hi')\nprint(s.recv(9).decode())`;
+    return (await host.machine[by](["python3", "-c", client])).stdout.trim();
+  };
+  await expect.poll(() => ask("outside", HOST_ADDRESS), SOON).toBe("hi");
+  expect(await ask("outside", HOST_ADDRESS6)).toBe("hi");
+  killServed(server);
+  expect(await inspected(".Warnings")).toBe("[]");
+  // The host's address on the network is the same for the next daemon, and nobody else gets it.
+  host.killWeft();
+  await host.startWeft();
+  await expect.poll(() => byPort(8081), SOON).toBe("wiki");
+  expect(host.log).not.toContain("leaked addresses");
+}, 180_000);
+
+it("follows changed labels, keeps what was set by hand, and reports mistakes", async () => {
+  await up("labels: { weft.sleep: 1h, weft.health: 'tcp:3000', weft.domain: wiki.internal }");
+  await expect.poll(() => inspected(".Sleep.AfterMs"), SOON).toBe("3600000");
+  await host.weft("service", "update", "--wake-timeout", "1m", "home-app");
+  await up("labels: { weft.sleep: 2h, weft.wake-by: nobody, weft.domain: 'wiki.internal,port=81' }");
+  await expect.poll(() => inspected(".Sleep.AfterMs"), SOON).toBe("7200000");
+  expect([await inspected(".Sleep.WakeTimeoutMs"), await inspected("json .Health")]).toEqual(["60000", "null"]);
+  expect(await status()).toMatch(/label weft\.wake-by of container app has no effect: invalid weft\.wake-by "nobody"/);
+  expect(await status()).toMatch(/app listens at port 3000, and not at 81: write wiki\.internal,port=3000 in its label/);
+  await host.weft("service", "update", "--no-sleep", "home-app");
+  const [, advice = ""] = /differs from the labels of container app \(weft\.sleep\): run `weft (.*?)`/.exec(await status())!;
+  await host.weft(...advice.split(" "));
+  expect(await status()).not.toContain("differs");
+}, 180_000);
+
+it("wakes a paused container by its own port", async () => {
+  await up('ports: ["8080:3000"], labels: { weft.sleep: "2s,pause" }');
+  await becomes("paused");
+  expect(await byPort()).toBe("wiki");
+  await host.weft("service", "update", "--no-sleep", "home-app");
+  await becomes("running");
+}, 120_000);
+
+it("keeps a container awake whose port Docker would change", async () => {
+  await up(`ports: ["3000"], labels: { ${SLEEPY} }`);
+  await expect.poll(() => inspected(".Warnings"), SOON).toContain("member app stays awake: Docker would publish other ports");
+}, 120_000);
+
+it("leaves a sleeper's port to a program that binds it, and takes it back", async () => {
+  await up(`ports: ["8080:3000"], labels: { ${SLEEPY} }`);
+  await becomes("exited");
+  const other = host.machine.serve(["python3", "-m", "http.server", "8080"], "other");
+  await expect.poll(status, SOON).toMatch(/app .*another program has taken its port/);
+  expect(await curl("outside", "-I", `${HOST_ADDRESS}:8080`)).toContain("SimpleHTTP");
+  killServed(other);
+  await expect.poll(status, SOON).not.toContain("another program");
+  expect(await byPort()).toBe("wiki");
+}, 120_000);
+
+it("keeps a sleeper down after `weft stop`, until it is started", async () => {
+  await up(`ports: ["8080:3000"], labels: { ${SLEEPY} }`);
+  await becomes("exited");
+  await host.weft("stop", "app");
+  expect(await byPort()).toContain("Failed to connect");
+  expect(await state()).toBe("exited");
+  await project!.run("start");
+  await becomes("exited");
+  expect(await byPort()).toBe("wiki");
+}, 120_000);
+
+it("says that a prune has removed a sleeper, until it runs again", async () => {
+  await up(`labels: { ${SLEEPY} }`);
+  await becomes("exited");
+  await host.command("system", "prune", "-f");
+  await expect.poll(status, SOON).toContain("container app was removed while it slept");
+  await expect.poll(() => host.weft("network", "ls", "--format", "{{.Name}}"), SOON).not.toContain("docker-");
+  await project!.run("up", "-d");
+  await expect.poll(status, SOON).not.toContain("was removed");
+}, 120_000);
+
+it("gives the first connection its egress address, and warns if Docker's bridge carries it", async () => {
+  await host.machine.do(["ip", "address", "add", "192.0.2.11/24", "dev", "uplink"]);
+  const tell = "import socket\ns = socket.create_server(('', 7000))\nc, (a, _) = s.accept()\nprint(a)";
+  const seen = host.machine.outside(["timeout", "30", "python3", "-c", tell]);
+  await host.command("network", "create", "-d", "weft", "-o", "weft.driver=bridge", "-o", "weft.gateway=true", "mail");
+  const network = "name=mail,driver-opt=weft.egress-address=192.0.2.11";
+  await host.command("run", "--rm", "--network", network, "plain", "/bin/busybox", "nc", OUTSIDE_ADDRESS, "7000");
+  expect((await seen).stdout.trim()).toBe("192.0.2.11");
+  await host.command("network", "rm", "mail");
+  await up("labels: { weft.egress-address: 192.0.2.11 }", "driver_opts: { weft.driver: bridge }");
+  await expect.poll(status, SOON).toContain("weft.egress-address has no effect on container app");
+}, 120_000);
+
+it("keeps a container on a VLAN without a router from everything else", async () => {
+  const vlan = "weft.driver: macvlan, parent: uplink.100";
+  const subnet = "ipam: { config: [{ subnet: 10.100.0.0/24, gateway: 10.100.0.1 }] }";
+  const reaches = async (): Promise<boolean> => (await host.try("exec", "app", "ping", "-c", "1", "-W", "2", OUTSIDE_ADDRESS)).code === 0;
+  await up('ports: ["8080:3000"]', `driver_opts: { ${vlan} }, ${subnet}`);
+  expect(await host.docker("exec", "app", "ip", "route")).toMatch(/^default via 10\.100\.0\.1 dev eth0/);
+  expect(await reaches()).toBe(false);
+  await expect.poll(status, SOON).toMatch(/published ports of container app have no effect.*weft\.gateway=false/);
+  await project!.run("down");
+  await up('ports: ["8080:3000"]', `driver_opts: { ${vlan}, weft.gateway: "false" }, ${subnet}`);
+  expect([await reaches(), await byPort()]).toEqual([true, "wiki"]);
+}, 120_000);
+
+it("refuses a network whose subnet is made up because it uses DHCP", async () => {
+  await host.weft("network", "create", "-d", "macvlan", "-o", "parent=uplink.200", "-o", "weft.dhcp=true", "--docker", "office");
+  expect(await status()).toMatch(/Docker can't use network office: .*gets its addresses by DHCP/);
+  await host.weft("network", "rm", "office");
+  expect(await status()).not.toContain("office");
+});
+
+it("has `weft doctor` say what a container gets", async () => {
+  const { stdout } = await host.machine.do([join(ROOT, "bin/weft"), "doctor", "--format", "{{.Level}} {{.Check}} {{.Text}}"]);
+  expect(stdout).toMatch(
+    /^note Docker with `driver: weft`, a container of Docker \S+ gets an overlay on this host, Docker's and Weft's names/m,
+  );
+});
