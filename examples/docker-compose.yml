@@ -1,9 +1,8 @@
 # Containers on two networks of Weft: `shop`, which other projects and hosts share, and `own`, which only this project uses. Before the
 # first `docker compose up`, create the shared network:
 #
-#   weft network create -d overlay --opt encrypted shop
-#   weft service create --network shop web
-#   docker network create -d weft --ipam-driver weft --ipam-opt weft.network=shop -o weft.network=shop shop
+#   weft network create -d overlay --opt encrypted --docker shop
+#   weft service create --network shop -p 8000:80 web
 version: "3.7"
 
 services:

@@ -1,14 +1,18 @@
-# A wiki that only runs while it is in use. Create its network and its service first:
-#
-#   weft network create -d overlay shop
-#   docker network create -d weft --ipam-driver weft --ipam-opt weft.network=shop -o weft.network=shop shop
-#   weft service create --network shop --sleep 10m -p 8080:80 wiki
+# A site and its cache, which only run while they are in use. Run `docker compose -f sleep.yml up -d`, and visit port 8080.
 services:
   app:
     image: nginx
+    restart: unless-stopped
+    ports: ["8080:80"]
     labels:
-      weft.service: wiki
+      weft.sleep: 10m
+      # Other machines only wake it if they are named here.
+      weft.wake-by: 192.168.0.0/16
+  cache:
+    image: redis
+    restart: unless-stopped
+    labels:
+      weft.sleep: 30m
 networks:
   default:
-    external: true
-    name: shop
+    driver: weft
