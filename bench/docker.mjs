@@ -1,9 +1,11 @@
-// What does a network of Weft cost containers of Docker? How much longer `docker run` takes than on Docker's own bridge, and how fast TCP
-// is between containers on two hosts, beside sandboxes on the same overlay. Docker is Debian's (scripts/oracle).
+// What does a network of Weft cost containers of Docker? How much longer `docker run` and a lookup take than on Docker's own bridge, and
+// how fast TCP is between containers on two hosts, beside sandboxes on the same overlay. Docker is Debian's (scripts/oracle).
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { join } from "node:path";
 import { DockerSide } from "../scripts/oracle/docker.mjs";
 import { engine } from "../scripts/oracle/engines.mjs";
-import { Machine } from "../scripts/oracle/machine.mjs";
+import { Machine, OUTSIDE_ADDRESS } from "../scripts/oracle/machine.mjs";
 import { dockerPackages } from "../scripts/oracle/packages.mjs";
 import { OracleLab } from "../scripts/oracle/world.mjs";
 import { ROOT, run, StepError } from "../scripts/steps.mjs";
@@ -13,16 +15,20 @@ import { throughput } from "./tcp.mjs";
 const START = "start of a container";
 const CONTAINERS = "between containers";
 const SANDBOXES = "between sandboxes";
-export const subjects = [START, CONTAINERS, SANDBOXES];
+const LOOKUP = "lookup of an outside name";
+export const subjects = [START, LOOKUP, CONTAINERS, SANDBOXES];
 
 export const metrics = {
   bridgeMs: { title: "docker run -d, on Docker's bridge", unit: "ms", digits: 0 },
   weftMs: { title: "docker run -d, on Weft's network", unit: "ms", digits: 0 },
   extraMs: { title: "the difference", unit: "ms", digits: 0 },
+  bridgeLookupMs: { title: "a lookup, on Docker's bridge", unit: "ms", digits: 2 },
+  extraLookupMs: { title: "more on Weft's network", unit: "ms", digits: 2 },
   gbps1: { title: "TCP between two hosts, 1 stream", unit: "Gbit/s", digits: 2 },
 };
 
 const SAMPLES = 10;
+const LOOKUPS = 500;
 const SOCKET = "/run/weft/weft.sock";
 const PLUGIN = "/run/docker/plugins/weft.sock";
 const JOIN = ["--ipam-driver", "weft", "--ipam-opt", "weft.network=shop", "-o", "weft.network=shop"];
@@ -106,6 +112,30 @@ async function starts() {
   };
 }
 
+/** The median time of a lookup in a new container. @param {string} network */
+async function lookup(network) {
+  const host = /** @type {Host} */ (hosts[0]);
+  await docker(host, "start", "sample", "--network", network, "--dns", OUTSIDE_ADDRESS);
+  const pid = await docker(host, "container-inspect", "--format", "{{.State.Pid}}", "sample");
+  const client = [process.execPath, join(ROOT, "bench/lookup-client.mjs"), "127.0.0.11", String(LOOKUPS)];
+  const { code, stdout, stderr } = await host.machine.do(["nsenter", "--target", pid, "--net", ...client]);
+  await docker(host, "remove", "sample");
+  if (code !== 0) throw new StepError("a lookup failed", stderr);
+  return Number(stdout);
+}
+
+async function lookups() {
+  const namespace = `${lab.name}-a-out`;
+  const server = spawn("ip", ["netns", "exec", namespace, process.execPath, join(ROOT, "bench/name-server.mjs"), OUTSIDE_ADDRESS]);
+  try {
+    await once(server.stdout, "data");
+    const bridgeLookupMs = await lookup("own");
+    return { bridgeLookupMs, extraLookupMs: (await lookup("shop")) - bridgeLookupMs };
+  } finally {
+    server.kill();
+  }
+}
+
 /** @param {string} name @param {number} seconds */
 async function tcp(name, seconds) {
   const field = (/** @type {Host} */ host, /** @type {string} */ path) => weft(host, "inspect", "--format", path, name);
@@ -125,7 +155,11 @@ export async function measure(subject, { seconds, rounds }) {
   let isOver = true;
   try {
     if (hosts.length === 0) await prepare();
-    const sample = subject === START ? await starts() : await tcp(subject === CONTAINERS ? "one" : "box", seconds);
+    const sample = await (subject === START
+      ? starts()
+      : subject === LOOKUP
+        ? lookups()
+        : tcp(subject === CONTAINERS ? "one" : "box", seconds));
     isOver = ++measured === rounds * subjects.length;
     return sample;
   } finally {

@@ -56,6 +56,8 @@ export interface DockerContainersOptions {
   readonly log: Logger;
   /** Called when Docker's networks may have changed, or a stand-in has left one. */
   readonly networksChanged?: () => void;
+  /** Removes the containers that have ended while Docker's events weren't followed. */
+  readonly removeEnded?: () => Promise<unknown>;
 }
 
 export class DockerContainers {
@@ -309,7 +311,7 @@ export class DockerContainers {
     const learnStates = (): void => {
       this.names.changed();
       for (const container of this.#sandboxes.keys()) void this.#followState(container);
-      this.#afterRemoval(this.sleeper.findRemoved());
+      this.#afterRemoval(Promise.all([this.#options.removeEnded?.(), this.sleeper.findRemoved()]));
     };
     const actions = ["kill", "die", "destroy", "prune", ...NAME_EVENTS, ...STATE_EVENTS];
     await this.#api.follow(actions, learnStates, (event) => this.#happened(event)).catch(() => {});
@@ -335,9 +337,9 @@ export class DockerContainers {
   }
 
   /** Docker may have removed its network while a stand-in was still on it. */
-  #afterRemoval(removal: Promise<void>): void {
+  #afterRemoval(removal: Promise<unknown>): void {
     const { networksChanged, log } = this.#options;
-    removal.then(networksChanged, (error: Error) => log.warn({ reason: error.message }, "cannot remove a stand-in"));
+    removal.then(networksChanged, (error: Error) => log.warn({ reason: error.message }, "cannot remove what is left of a container"));
   }
 
   #happened({ Type, Action, Actor: { ID, Attributes = {} } }: DockerEvent): void {

@@ -155,14 +155,15 @@ export class DockerPlugin {
     const review = paced(() => networks.removeLeft().then(() => shared.compare()), PAUSE_MS, failed);
     this.#review = review;
     const networksChanged = (): void => review.cause();
-    const containers = new DockerContainers({ api, host, records, log, networksChanged });
+    const removeEnded = (): Promise<number> => network.removeEnded();
+    const containers = new DockerContainers({ api, host, records, log, networksChanged, removeEnded });
     host.sleep.attach("docker", containers.sleeper);
     const shared: SharedNetworks = new SharedNetworks({
       ...{ api: containers.api, host, records, log, driver: basename(path, ".sock") },
       isDockerRunning: () => containers.isDockerRunning,
     });
     this.#listens = repeat(async () => (shared.isInUse || host.sleep.standIns().length > 0) && containers.listen(), LISTEN_MS, failed);
-    const network = new DockerDriver({ host, records, networks, log, joined: (endpoint) => containers.learn([endpoint]) });
+    const network: DockerDriver = new DockerDriver({ host, records, networks, log, joined: (endpoint) => containers.learn([endpoint]) });
     host.engines.holdNetworks(({ id }) => {
       const all = [...records.networks].flatMap(([other, { network, isRemoved }]) => (network === id && !isRemoved ? other : []));
       const leading = all.find((one) => !records.created.has(one));
@@ -194,7 +195,7 @@ export class DockerPlugin {
     };
     this.#looks = repeat(look, lookMs, failed);
     this.#containers = containers;
-    this.#drivers = { networks, network, ipam: new DockerIpam(host, records, () => network.removeEnded()) };
+    this.#drivers = { networks, network, ipam: new DockerIpam(host, records, removeEnded) };
     this.#served(this.#drivers);
   }
 

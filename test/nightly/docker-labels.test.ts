@@ -77,6 +77,7 @@ it("serves its domain after the firewall was flushed and Docker restarted, also 
   await host.machine.do(["iptables", "-F", "FORWARD"]);
   host.killDocker();
   await host.startDocker();
+  await project!.run("start");
   await expect.poll(byDomain, SOON).toBe("wiki");
   const own = ["curl", "-sSk", "-m", "5", "--noproxy", "*", "--connect-to", `::${HOST_ADDRESS}:`, "https://wiki.internal/hostname"];
   expect(await host.weft("exec", "app", "--", ...own)).toBe("wiki");
@@ -200,7 +201,7 @@ it("refuses a network whose subnet is made up because it uses DHCP", async () =>
 });
 
 it("has `weft doctor` say what a container gets", async () => {
-  const { stdout } = await host.machine.do([join(ROOT, "bin/weft"), "doctor", "--format", "{{.Level}} {{.Check}} {{.Text}}"]);
+  const { stdout } = await host.machine.do([join(ROOT, "bin/weft"), "doctor", "--format", "{{.Level}} {{.Check}} {{.Finding}}"]);
   expect(stdout).toMatch(
     /^note Docker with `driver: weft`, a container of Docker \S+ gets an overlay on this host, Docker's and Weft's names/m,
   );

@@ -1,9 +1,12 @@
-// The life of the services and domains that containers ask for with the label weft.domain. test/nightly/docker-domains.test.ts has a real
-// Docker and a real door.
+// The life of the services and domains that containers ask for with labels. test/nightly/docker-domains.test.ts has a real Docker and
+// a real door.
 import { beforeEach, describe, expect, it } from "vitest";
 import { forbidden } from "../../../../../src/base/errors.ts";
 import type { CnmController } from "../../../../../src/controller/controller.ts";
+import { wantsService } from "../../../../../src/controller/views/domain-labels.ts";
 import { domainSpec, parseDomains } from "../../../../../src/net/domain.ts";
+import { type Exposed, parseExposed, parsePortSpec } from "../../../../../src/net/port-spec.ts";
+import { bareAddress } from "../../../../../src/net/text.ts";
 import { ControlledCluster } from "../../../../support/cluster-controllers.ts";
 import { type Bench, startController } from "../../../../support/controller.ts";
 
@@ -17,6 +20,8 @@ let obstacle: string | null;
 /** How many services had domains, each time that the door could look. */
 let seen: number[];
 let count = 0;
+/** The ports of the next container's image. */
+let exposed: Exposed[];
 
 async function startDaemon(earlier: Partial<Pick<Bench, "store" | "namespaces">> = {}): Promise<void> {
   bench = await startController({ ...earlier, options: { clock: { nowIso: () => new Date(nowMs).toISOString() } } });
@@ -39,12 +44,13 @@ async function run(name: string, labels: Record<string, string>, networks = ["sh
   const { containers, sandboxes } = on.controller;
   const namespacePath = `/run/docker/netns/${++count}`;
   for (const [at, network] of networks.entries()) {
-    const hostName = await containers.attach({ engine: "docker", namespacePath, name, attach: { network } });
+    const ipv4 = bareAddress(await on.controller.engines.leaseAddress(network, "ipv4", null));
+    const hostName = await containers.attach({ engine: "docker", namespacePath, name, attach: { network, ipv4 } });
     const { endpoint } = sandboxes.inspect(name).endpoints.find((one) => one.network.name === network)!;
     on.namespaces.moveHostLink(hostName, namespacePath, `eth${at}`, endpoint.mac!);
     await containers.settle();
-    await containers.describe(endpoint.sandboxId!, { name, hostname: name, labels, aliases: [], network: endpoint.networkId });
-    if (labels["weft.domain"]) await containers.applyDomainLabel(endpoint.sandboxId!);
+    await containers.describe(endpoint.sandboxId!, { name, hostname: name, labels, aliases: [], network: endpoint.networkId, exposed });
+    if (wantsService({ engine: "docker", labels })) await containers.applyDomainLabel(endpoint.sandboxId!);
     else await containers.enlist(endpoint.sandboxId!, labels["weft.service"]!);
   }
   return sandboxes.inspect(name).sandbox.id;
@@ -70,9 +76,109 @@ async function pass(minutes: number): Promise<void> {
 }
 
 beforeEach(async () => {
-  [nowMs, obstacle, seen] = [0, null, []];
+  [nowMs, obstacle, seen, exposed] = [0, null, [], []];
   await startDaemon();
   for (const name of ["shop", "back"]) await bench.controller.networks.create({ name });
+});
+
+describe("the labels for options", () => {
+  const web = async () => (await bench.controller.services.inspect("web")).service;
+  const again = async (id: string, labels: Record<string, string>): Promise<string> => {
+    await end(id);
+    return await run("app", { ...WEB, ...labels });
+  };
+  const warnings = (): string => bench.controller.warnings().join("\n");
+
+  it("create the service, which then follows the newest container", async () => {
+    const all = { "weft.sleep": "10m,pause", "weft.wake-by": "10.0.0.0/8, fd00::1", "weft.wake-timeout": "1m" };
+    let id = await run("app", { ...WEB, ...all, "weft.health": "http:80/ready", "weft.publish": "8080:80,53:53/udp" });
+    expect(await web()).toMatchObject({
+      sleep: { afterMs: 600_000, way: "pause", wakeTimeoutMs: 60_000, wakeBy: ["10.0.0.0/8", "fd00::1/128"] },
+      ...{ health: { protocol: "http", port: 80, path: "/ready" }, ports: [{ hostPort: 8080 }, { hostPort: 53, protocol: "udp" }] },
+    });
+    expect(warnings()).toBe("");
+    id = await again(id, { "weft.sleep": "1h", "weft.publish": "8080:81" });
+    expect(await web()).toMatchObject({ health: null, ports: [{ hostPort: 8080, port: 81 }] });
+    expect((await web()).sleep).toEqual({ afterMs: 3_600_000, way: "stop", wakeTimeoutMs: 30_000, wakeBy: [] });
+    await again(id, { "weft.health": "tcp:81" });
+    expect([(await web()).sleep, (await web()).ports]).toEqual([undefined, []]);
+  });
+
+  it("leave what a user has set, and the setting of an invalid value", async () => {
+    const id = await run("app", { ...WEB, "weft.sleep": "10m" });
+    await bench.controller.services.update("web", { sleep: { wakeBy: ["all"] }, health: { protocol: "tcp", port: 80 } });
+    await again(await again(id, { "weft.sleep": "20m" }), { "weft.sleep": "soon" });
+    expect(await web()).toMatchObject({ sleep: { afterMs: 1_200_000, wakeBy: ["0.0.0.0/0", "::/0"] }, health: { port: 80 } });
+    expect(warnings()).toBe('the label weft.sleep of container app has no effect: invalid duration "soon": write 10s, 500ms or 1m30s');
+  });
+
+  it("change nothing in a user's service, but name the command", async () => {
+    await bench.controller.services.create({ name: "web", networks: [{ network: "shop" }] });
+    await run("app", { ...WEB, "weft.sleep": "10m", "weft.publish": "8080:80" });
+    expect([await services(), (await web()).sleep, (await web()).ports]).toEqual([["web on shop:  > app"], undefined, []]);
+    expect(warnings()).toContain("run `weft service update --sleep 10m --publish-add 8080:80 web`");
+  });
+
+  it("let it sleep although its port is in use, and publish that later", async () => {
+    await bench.controller.sandboxes.create({ name: "other", networks: [{ network: "shop" }], publish: [parsePortSpec("8080:80")] });
+    await run("app", { ...WEB, "weft.sleep": "10m", "weft.publish": "8080:80" });
+    expect([(await web()).sleep?.afterMs, warnings()]).toEqual([
+      600_000,
+      expect.stringMatching(/label of container app has no effect yet: .*8080/),
+    ]);
+    await bench.controller.sandboxes.remove("other", true);
+    await pass(0);
+    expect([(await web()).ports.length, warnings()]).toEqual([1, ""]);
+  });
+
+  it.each([
+    [{ "weft.slep": "1s" }, "container app has the unknown label weft.slep: use weft.sleep"],
+    [{ "weft.wake-by": "all" }, "the label weft.wake-by of container app has no effect: add weft.sleep, such as 10m"],
+    [{ "weft.sleep": "" }, ""],
+  ])("report %j", async (labels, expected) => {
+    await site("app", SHOP, labels);
+    expect(warnings()).toBe(expected);
+  });
+
+  it("don't count for pods, whose authors have no say in the host's ports", async () => {
+    await site("app", SHOP, { ...WEB, "weft.publish": "22:22", "io.kubernetes.pod.namespace": "team" });
+    expect((await web()).ports).toEqual([]);
+  });
+});
+
+it.each([
+  [["3000/tcp", "53/udp"], `${SHOP},port=3000`],
+  [["3000/tcp", "22/tcp"], SHOP],
+  [["80/tcp"], SHOP],
+])("leads a domain to the only exposed port of %j", async (ports, expected) => {
+  exposed = ports.map(parseExposed);
+  await site("app");
+  expect(await services()).toEqual([`app on shop: ${expected} > app`]);
+});
+
+describe("return routes", () => {
+  const routes = async (name: string): Promise<string[]> => {
+    await bench.controller.services.followReturnPaths();
+    const { namespacePath } = bench.controller.sandboxes.inspect(name).sandbox;
+    return (bench.namespaces.returnRoutes.get(namespacePath) ?? []).map((one) => `${one.interfaceName} ${one.hidesUdpClients}`);
+  };
+
+  it("come and go with the ports of a container's service", async () => {
+    await site("app", SHOP, WEB);
+    expect(await routes("app")).toEqual([]);
+    await bench.controller.services.update("web", { publishAdd: [parsePortSpec("53:53/udp")] });
+    expect(await routes("app")).toEqual(["eth0 true"]);
+    await bench.controller.services.update("web", { publishRemove: [parsePortSpec("53:53/udp")] });
+    expect(await routes("app")).toEqual([]);
+  });
+
+  it("never lead through an internal network, nor past an allowlist", async () => {
+    await bench.controller.networks.create({ name: "inner", internal: true });
+    await bench.controller.networks.create({ name: "listed", options: { "weft.egress": "192.0.2.9" } });
+    await run("one", { "weft.publish": "8080:80" }, ["inner", "shop"]);
+    await run("two", { "weft.publish": "8081:80" }, ["listed", "shop"]);
+    expect([await routes("one"), await routes("two")]).toEqual([["eth1 false"], ["eth0 false"]]);
+  });
 });
 
 describe("a service that labels make", () => {
