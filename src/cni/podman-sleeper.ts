@@ -1,5 +1,5 @@
-// Puts podman's containers to sleep. podman has no daemon: systemd starts its API for each request. So it is only asked when a container starts,
-// falls asleep or wakes, and its events aren't followed. With CNI, only that API can tell whether a container is podman's.
+// Puts podman's containers to sleep. podman has no daemon: systemd starts its API for each request. So it is only asked when a container
+// starts, falls asleep or wakes, and its events aren't followed. With CNI, only that API can tell whether a container is podman's.
 import { existsSync } from "node:fs";
 import type { CnmController } from "../controller/controller.ts";
 import { isPod } from "../controller/views/domain-labels.ts";

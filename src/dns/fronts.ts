@@ -2,7 +2,7 @@
 //
 //   passing     Weft adds its own names, and passes all else on (before-docker.ts). The kernel removes the table with the daemon, and then
 //               Docker answers again.
-//   exclusive   For containers with an allowlist. If the host's resolver is on its loopback, as systemd's is, Docker asks it from the host's
+//   exclusive   For containers with an allowlist. If the host's resolver is on loopback, as systemd's is, Docker asks it from the host's
 //               namespace, for any name. So the table also closes all other ports of 127.0.0.11, where Docker's resolver really listens. It
 //               outlives the daemon, so without a daemon the container has no DNS.
 //

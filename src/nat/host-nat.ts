@@ -237,7 +237,7 @@ export class KernelNat implements HostNat {
     await this.#queue.run(() => this.#followShut());
   }
 
-  /** Keeps the chain in Docker's firewall. If that fails, the warning about that firewall has the commands. `reads`: others may have written. */
+  /** Keeps the chain in Docker's firewall. If that fails, a warning has the commands. `reads`: others may have written. */
   async #followDocker(reads: boolean): Promise<void> {
     const docker = this.#docker;
     if (docker === null) return;

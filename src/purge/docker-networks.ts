@@ -1,4 +1,4 @@
-// Removes the networks that Weft has created in Docker. Docker tells its plugin about each removal, and waits for it, so a stand-in answers.
+// Removes the networks that Weft has created in Docker. Docker waits for its plugin at each removal, so a small server answers for it.
 
 import { mkdirSync } from "node:fs";
 import { basename, dirname } from "node:path";

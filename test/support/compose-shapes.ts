@@ -55,9 +55,9 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
   "Pi-hole with cloudflared": {
     services: {
       pihole: 'ports: ["5353:53/udp", "5353:53/tcp", "8080:80"], dns: [127.0.0.1, 192.0.2.2], cap_add: [NET_ADMIN], networks: [dns]',
-      cloudflared: "networks: { dns: { ipv4_address: 172.20.0.2 } }",
+      cloudflared: "networks: { dns: { ipv4_address: 172.28.0.2 } }",
     },
-    networks: { dns: "ipam: { config: [{ subnet: 172.20.0.0/24, ip_range: 172.20.0.128/25 }] }" },
+    networks: { dns: "ipam: { config: [{ subnet: 172.28.0.0/24, ip_range: 172.28.0.128/25 }] }" },
   },
   "Mastodon's internal network": {
     services: {

@@ -1,15 +1,11 @@
 // Checks `--sleep`, `--wake-timeout` and `--wake-by` of a service.
 import { invalidArgument } from "../../base/errors.ts";
-import { addressBits, tryParseAddress } from "../../net/address.ts";
-import { formatPrefix, prefixOf, tryParsePrefix } from "../../net/prefix.ts";
 import { isDoor } from "../../records/doors.ts";
 import { type ServiceRecord, SLEEP_WAYS } from "../../records/records.ts";
+import { checkWakeBy, checkWakeTimeout, WAKE_TIMEOUT_MS } from "../../records/service-texts.ts";
 import type { SleepRequest } from "../types.ts";
 
 const SECOND_MS = 1000;
-export const WAKE_TIMEOUT_MS = 30_000;
-const WAKE_TIMEOUT_MS_MAX = 600_000;
-const WAKE_BY_MAX = 256;
 
 /** Returns the service with its new settings. Undefined: they stay as they are. Null: its members never sleep. */
 export function withSleep(service: ServiceRecord, request: SleepRequest | null | undefined): ServiceRecord {
@@ -28,23 +24,4 @@ export function withSleep(service: ServiceRecord, request: SleepRequest | null |
   if (way === undefined) throw invalidArgument(`invalid way to sleep ${JSON.stringify(request.way)}: use stop or pause`);
   const wakeBy = request.wakeBy === undefined ? (before?.wakeBy ?? []) : checkWakeBy(request.wakeBy);
   return { ...rest, sleep: { afterMs, way, wakeTimeoutMs, wakeBy } };
-}
-
-export function checkWakeTimeout(ms: number): number {
-  if (ms < SECOND_MS || ms > WAKE_TIMEOUT_MS_MAX) throw invalidArgument(`invalid wake timeout ${ms} ms: use 1s to 10m`);
-  return ms;
-}
-
-/** Returns subnets. */
-export function checkWakeBy(words: readonly string[]): string[] {
-  if (words.length === 1 && words[0] === "none") return [];
-  if (words.length > WAKE_BY_MAX) throw invalidArgument(`--wake-by has ${words.length} entries, but at most ${WAKE_BY_MAX}: use subnets`);
-  const subnets = words.flatMap((word) => {
-    if (word === "all") return ["0.0.0.0/0", "::/0"];
-    const address = tryParseAddress(word);
-    const prefix = address === null ? tryParsePrefix(word) : prefixOf(address, addressBits(address.family));
-    if (prefix !== null) return formatPrefix(prefix);
-    throw invalidArgument(`invalid --wake-by ${JSON.stringify(word)}: use addresses, subnets such as 192.168.0.0/16, all, or just none`);
-  });
-  return [...new Set(subnets)];
 }

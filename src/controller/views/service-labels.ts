@@ -6,8 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../base/errors.ts";
 import { type PortSpec, parsePortSpec } from "../../net/port-spec.ts";
 import type { PublishedPort, ServiceRecord } from "../../records/records.ts";
-import { parseHealth, parseSleep, parseSleepTimeMs } from "../../records/service-texts.ts";
-import { checkWakeBy, checkWakeTimeout, WAKE_TIMEOUT_MS } from "../checks/sleep-request.ts";
+import { checkWakeBy, checkWakeTimeout, parseHealth, parseSleep, parseSleepTimeMs, WAKE_TIMEOUT_MS } from "../../records/service-texts.ts";
 import type { UpdateServiceRequest } from "../types.ts";
 
 const SLEEP = "weft.sleep";

@@ -208,7 +208,7 @@ describe("members", () => {
   });
 
   it("that can't answer clients of published ports are named", async () => {
-    const { controller, datapath } = bench;
+    const { controller, datapath, namespaces } = bench;
     await controller.networks.create({ name: "closed", internal: true, ipam: [{ subnet: "10.3.0.0/24" }] });
     const publish = [parsePortSpec("8000:80")];
     await controller.services.create({ name: "web", networks: [{ network: "closed" }], publish });
@@ -216,27 +216,30 @@ describe("members", () => {
     expect(await warnings()).toEqual([expect.stringMatching(/published ports of service web lead nowhere/)]);
     await controller.services.update("web", { networkAdd: [{ network: "shop" }], networkRemove: ["closed"] });
     expect(await warnings()).toEqual([]);
-    // The default route of this one is by `back`, whose name sorts first.
-    const { sandbox } = await controller.sandboxes.create({
-      name: "a",
-      service: "web",
-      networks: [{ network: "shop" }, { network: "back" }],
-    });
+    // The default routes of these are by `back`, whose name sorts first. Weft only adds a return route in a namespace of its own.
+    const member = { service: "web", networks: [{ network: "shop" }, { network: "back" }] };
+    await namespaces.create("/run/netns/given");
+    const { sandbox } = await controller.sandboxes.create({ ...member, name: "a", namespacePath: "/run/netns/given" });
     expect(controller.sandboxes.warnings(sandbox)).toEqual(expect.arrayContaining([...(await warnings())]));
     expect(await warnings()).toEqual([
       expect.stringMatching(/don't lead to sandbox a, .* network shop: connect it there with the highest --gw-priority/),
     ]);
     expect(datapath.all("vips")).toHaveLength(2);
     expect(datapath.all("backends")).toHaveLength(1);
+    const own = (await controller.sandboxes.create({ ...member, name: "b" })).sandbox;
+    await controller.services.followReturnPaths();
+    expect([...namespaces.returnRoutes]).toMatchObject([[own.namespacePath, [{ interfaceName: "eth0" }]]]);
+    expect([datapath.all("backends").length, (await warnings()).length]).toEqual([3, 1]);
   });
 
   it("that can't answer clients of one family are named with it", async () => {
-    const { controller } = bench;
+    const { controller, namespaces } = bench;
+    await namespaces.create("/run/netns/given");
     await controller.networks.create({ name: "wide", enableIpv6: true, ipam: [{ subnet: "10.3.0.0/24" }, { subnet: "fd00:3::/64" }] });
     const networks = [{ network: "wide" }, { network: "back" }];
     const warnings = async (): Promise<readonly string[]> => (await controller.services.inspect("web")).warnings;
     await controller.services.create({ name: "web", networks: [{ network: "wide" }], publish: [parsePortSpec("8000:80")] });
-    const { sandbox } = await controller.sandboxes.create({ name: "a", service: "web", networks });
+    const { sandbox } = await controller.sandboxes.create({ name: "a", service: "web", networks, namespacePath: "/run/netns/given" });
     const byIpv4 =
       /don't lead to sandbox a over IPv4, because its IPv4 default route isn't through network wide: connect it there with the highest --gw-priority/;
     expect(await warnings()).toEqual([expect.stringMatching(byIpv4)]);
