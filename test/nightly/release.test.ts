@@ -50,6 +50,9 @@ it("has all for arm64 in the image, and the same addons in the other packages", 
     const addon = readFileSync(join(npm, "package/build/arm64", name));
     expect(addon.equals(readFileSync(join(weft, "build", name))), name).toBe(true);
     const installed = name === "weft-cni" ? "opt/cni/bin/weft" : `usr/lib/weft/build/${name}`;
-    expect(addon.equals(readFileSync(join(deb, installed))), name).toBe(true);
+    const inPackage = readFileSync(join(deb, installed));
+    // The package's list of components also has the Node that it brings.
+    if (name !== "weft.cdx.json") expect(addon.equals(inPackage), name).toBe(true);
+    else expect(JSON.parse(String(inPackage)).components).toEqual(expect.arrayContaining(JSON.parse(String(addon)).components));
   }
 });
