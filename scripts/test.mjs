@@ -46,13 +46,16 @@ function finish() {
   process.exit(failed === 0 && passed > 0 ? 0 : 1);
 }
 
-async function lint() {
+async function lintTypeScript() {
   const node = process.execPath;
-  const warnings = ["--", "-D", "warnings"];
   await check("lint: Biome", () => run([node, "node_modules/@biomejs/biome/bin/biome", "check", "--error-on-warnings", "."]));
   const tsc = [node, "node_modules/typescript/bin/tsc", "--noEmit", "-p"];
   await check("lint: types of the product", () => run([...tsc, "tsconfig.json"]));
   await check("lint: types of tests, benchmarks, scripts", () => run([...tsc, "tsconfig.tools.json"]));
+}
+
+async function lintNative() {
+  const warnings = ["--", "-D", "warnings"];
   await check("lint: rustfmt, addon", () => run(["cargo", "fmt", "--manifest-path", "native/Cargo.toml", "--check"]));
   await check("lint: rustfmt, generator", () => run(["cargo", "fmt", "--manifest-path", "bench/sender/Cargo.toml", "--check"]));
   await check("lint: clang-format", () => run(["sh", "-c", "clang-format --dry-run --Werror native/bpf/*.c test/support/*.c"]));
@@ -115,32 +118,51 @@ async function chosenFiles() {
   }
 }
 
+/**
+ * Makes prerequisites in the background. The returned function waits for that, and throws if it has failed.
+ * @param {"downloads" | "builds"} kind @param {readonly string[]} files
+ */
+function prepareAside(kind, files) {
+  const made = run([process.execPath, "scripts/tests/prepare.mjs", kind, ...files]);
+  made.catch(() => {});
+  return () => step(`${kind} for the tests`, () => made.then(() => "ready"));
+}
+
 /** Installs, builds and downloads what the chosen tests need. */
-async function prepareMachine() {
-  mkdirSync(join(ROOT, "build"), { recursive: true });
-  await setup(whole ? { packages: TEST_PACKAGES, privileged: true } : { compilers: false });
+async function prepareChosen() {
+  await setup({ compilers: false });
   const files = await chosenFiles();
   const { privileged, packages, stages } = needsOf(files);
-  const compilers = ["native", "sender", "vectors"].some((key) => stages.has(key));
-  if (!whole) await provide({ privileged, packages, compilers });
+  await provide({ privileged, packages, compilers: ["native", "sender", "vectors"].some((key) => stages.has(key)) });
   await buildOnly(stages);
   const missing = await prepare(files.flatMap((file) => prerequisitesOf(file, process.env)));
   if (missing.size > 0) throw new StepError(`the tests need what could not be made: ${[...missing].join(", ")}`);
+  console.log("lint: not run, because only some tests were asked for");
+}
+
+/** The same for all tests, with the lint. Downloads wait for the network, and most of the rest uses one CPU, so they overlap. */
+async function prepareAll() {
+  await setup({ packages: TEST_PACKAGES, privileged: true });
+  const files = await chosenFiles();
+  const downloaded = prepareAside("downloads", files);
+  await buildOnly(needsOf(files).stages).finally(downloaded);
+  await lintNative();
+  await testAddon();
+  // Earlier versions copy cargo's folder, which must be at rest.
+  const built = prepareAside("builds", files);
+  await lintTypeScript();
+  await lintGo();
+  await built();
 }
 
 try {
-  await prepareMachine();
+  mkdirSync(join(ROOT, "build"), { recursive: true });
+  await (whole ? prepareAll() : prepareChosen());
 } catch (error) {
   report(error);
   failed += 1;
   finish();
 }
-
-if (whole) {
-  await lint();
-  await lintGo();
-  await testAddon();
-} else console.log("lint: not run, because only some tests were asked for");
 
 rmSync(REPORT, { force: true });
 const runId = randomUUID();

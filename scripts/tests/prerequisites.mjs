@@ -17,6 +17,7 @@ import { sourcesOf } from "./imports.mjs";
  * @property {string} name
  * @property {number} seconds roughly what it takes on two cores if nothing is cached
  * @property {() => Promise<unknown>} make
+ * @property {boolean} [needsBuild] whether it is made of this checkout's build
  */
 
 /** Calls a function of test/support, which Node 20 can't import by itself. @param {string} file @param {string} name @param {string[]} values */
@@ -38,7 +39,13 @@ const FIXED = [
   { use: /\betcdServer\(|build\/etcd\b/, name: "etcd", seconds: 5, make: etcdServer },
   { use: /\bdockerPackages\(/, name: "Docker", seconds: 15, make: dockerPackages },
   { use: /\bcomposePackages\(/, name: "Docker Compose", seconds: 5, make: composePackages },
-  { use: /\bdebianPackage\(/, name: "Weft's Debian package", seconds: 30, make: () => support("debian-package.ts", "debianPackage") },
+  {
+    use: /\bdebianPackage\(/,
+    name: "Weft's Debian package",
+    seconds: 30,
+    needsBuild: true,
+    make: () => support("debian-package.ts", "debianPackage"),
+  },
   { use: /\bcniTool\(/, name: "cnitool (Go)", seconds: 20, make: cniTool },
   { use: /\bgvproxy\(\)/, name: "gvproxy (Go)", seconds: 90, make: gvproxy },
   { use: /\boldestCaddy\b/, name: "the oldest Caddy (Go)", seconds: 240, make: oldestCaddy },
@@ -61,6 +68,7 @@ function earlierVersions(text) {
   return [...text.matchAll(/"([0-9a-f]{8})"/g)].map(([, commit = ""]) => ({
     name: `Weft ${commit}`,
     seconds: 120,
+    needsBuild: true,
     make: () => support("earlier.ts", "earlierWeft", commit),
   }));
 }

@@ -1,6 +1,6 @@
 // Earlier versions of Weft, built from this repository's history.
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { appendFileSync, existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../../src/base/paths.ts";
 
@@ -9,6 +9,9 @@ import { ROOT } from "../../src/base/paths.ts";
  * hosts say to each other.
  */
 const FOR_NEW_KERNELS = "s/meta l4proto \\./ct protocol ./";
+
+/** Tests don't measure their speed, and the addon's own code takes most of the build. */
+const QUICK_BUILD = "\n[profile.release.package.weft_native]\nopt-level = 1\ncodegen-units = 16\n";
 
 const run = (program: string, ...argv: readonly string[]): unknown => execFileSync(program, argv, { cwd: ROOT, stdio: "pipe" });
 
@@ -25,6 +28,7 @@ function checkOut(commit: string, folder: string): void {
     if (existsSync(join(ROOT, "native/target"))) run("cp", "--archive", "native/target", join(unfinished, "native"));
     run("sh", "-c", 'git archive "$0" | tar --extract --touch --directory "$1"', commit, unfinished);
     run("sed", "-i", FOR_NEW_KERNELS, join(unfinished, "src/nat/rules.ts"));
+    appendFileSync(join(unfinished, "native/Cargo.toml"), QUICK_BUILD);
     // Bundles can't find their addons if the packages are behind a symbolic link.
     run("cp", "--archive", "--link", "node_modules", unfinished);
     // Another test file may have done the same in the meantime.
