@@ -12,6 +12,9 @@ export interface ClosedPort extends Pick<Publication, "interfaceName" | "protoco
 const CHECKED_MAX = 200;
 const REPORTED_MAX = 8;
 
+/** Docker, libvirt and VPNs accept all that comes from their own interfaces, which opens nothing to other machines. */
+const isForOwnBridge = (line: string): boolean => /^iifname "/.test(line) && !line.includes('oifname "');
+
 export async function closedByUfw(
   networks: readonly NatNetwork[],
   publications: readonly Publication[],
@@ -21,7 +24,8 @@ export async function closedByUfw(
   const gateways = networks.map(({ interfaceName }) => `"${interfaceName}"`);
   const found = new Map<string, ClosedPort>();
   for (const chain of baseChains(await list("chains"), "forward")) {
-    const rules = async (name: string): Promise<string[]> => linesOf(await list(`chain ${chain.table} ${name}`));
+    const rules = async (name: string): Promise<string[]> =>
+      linesOf(await list(`chain ${chain.table} ${name}`)).filter((line) => name.startsWith("ufw") || !isForOwnBridge(line));
     const [family, ufw] = chain.table.startsWith("ip6 ") ? [6, "ufw6"] : [4, "ufw"];
     if (!(await rules(chain.name)).some((line) => line.includes(`jump ${ufw}-`))) continue;
     const isForOthers = (one: Publication): boolean => one.family === family && addressRange(parseAddress(one.hostAddress)) !== "loopback";

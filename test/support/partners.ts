@@ -41,6 +41,7 @@ export const PARTNERS = {
   emulator: both("qemu-user-static"),
   routers: both("bird2", "frr", "gobgpd"),
   firewalld: both("firewalld"),
+  ufw: both("ufw"),
   prometheus: both("prometheus"),
   traversal: both("stun-client", "stun-server", "python3-aioice"),
   wirefilter: both("vde-wirefilter", "vde-switch"),
