@@ -49,6 +49,19 @@ export function beforeDocker({ docker, networks, own, informed, learn }: BeforeD
   };
 }
 
+/**
+ * Holds queries for names without dots while neighbours start. A neighbour's name may be about to lead to a VIP, and programs such as nginx
+ * keep their first answer for good.
+ */
+export const afterNeighbours = (resolver: Answering, awaitNeighbours: () => Promise<void> | null): Answering => ({
+  answer(bytes, overTcp) {
+    const started = awaitNeighbours();
+    const query = started && parseQuery(bytes);
+    if (!started || !query || isBad(query) || query.name.includes(".")) return resolver.answer(bytes, overTcp);
+    return started.then(() => resolver.answer(bytes, overTcp));
+  },
+});
+
 function isOfDocker(networks: readonly NetworkNames[], name: string): boolean {
   const hosts = networks.flatMap((one) => one.hosts.get(name) ?? []);
   if (hosts.length === 0) return findAddress(networks, name)?.dockerNames !== undefined;

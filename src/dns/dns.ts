@@ -18,7 +18,7 @@ import type { EngineNames, EngineView } from "../records/engine-names.ts";
 import { ipv6Of } from "../records/ipv6.ts";
 import { ownFiles } from "../records/own-files.ts";
 import { type EndpointRecord, type ExtraHost, type Id, isServedByEngine, type SandboxRecord } from "../records/records.ts";
-import { beforeDocker } from "./before-docker.ts";
+import { afterNeighbours, beforeDocker } from "./before-docker.ts";
 import { AnswerCache } from "./cache.ts";
 import type { DockerResolver } from "./docker-resolver.ts";
 import { engineZones, withEngineDns } from "./engine-view.ts";
@@ -133,7 +133,12 @@ export class EmbeddedDns implements NameService {
       random: (bound) => randomInt(bound),
       ...(options.warn === undefined ? {} : { warn: options.warn }),
     });
-    this.#fronts = new Fronts(options.native, (id, docker) => (docker === null ? this.#frontResolver(id) : this.#beforeDocker(id, docker)));
+    this.#fronts = new Fronts(options.native, (id, docker) =>
+      afterNeighbours(docker === null ? this.#frontResolver(id) : this.#beforeDocker(id, docker), () => {
+        const sandbox = this.#followed.sandbox(id);
+        return (sandbox && this.#engine?.awaitNeighbours(sandbox)) ?? null;
+      }),
+    );
     const open = (address: string) => this.#openHere(address);
     this.#standIn = outside === null ? null : new StandIn({ resolver: this.#hostResolver(), open, address: outside.standIn });
   }

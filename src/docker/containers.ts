@@ -118,6 +118,11 @@ export class DockerContainers {
     );
   }
 
+  joined(endpoint: string): void {
+    this.names.starting(endpoint);
+    this.learn([endpoint]);
+  }
+
   /** Looks up the containers of these endpoints as soon as Docker lists them. */
   learn(endpoints: Iterable<string>): void {
     for (const id of endpoints) this.#awaited.add(id);
@@ -216,7 +221,10 @@ export class DockerContainers {
     for (const id of this.#awaited) {
       const endpoint = records.endpoint(id);
       if (endpoint?.joined) byNetwork.set(endpoint.networkId, [...(byNetwork.get(endpoint.networkId) ?? []), id]);
-      else for (const known of [this.#awaited, this.#unnamed]) known.delete(id);
+      else {
+        for (const known of [this.#awaited, this.#unnamed]) known.delete(id);
+        this.names.described(id);
+      }
     }
     await Promise.all(Array.from(byNetwork, ([network, endpoints]) => this.#askNetwork(network, endpoints)));
     await this.warnings.checkRoutes().catch(() => {});
@@ -235,6 +243,7 @@ export class DockerContainers {
           const container = listed.get(id);
           if (container === undefined) return this.#failed([id], new Error("Docker doesn't list it on its network"));
           await this.#askContainer(container, id).catch((error: Error) => this.#failed([id], error));
+          if (!this.#awaited.has(id)) this.names.described(id);
         }),
       );
     } catch (error) {

@@ -11,6 +11,8 @@ import type { DockerRecords } from "./records.ts";
 export const LEARN_MS = 2000;
 /** How long an answer counts without Docker's events, or if a part of it is missing. */
 const UNSURE_MS = 1000;
+/** How long a container counts as starting if Docker doesn't describe it. */
+const STARTING_MS = 10_000;
 /** Docker's own network without names. */
 const DEFAULT_BRIDGE = "bridge";
 
@@ -67,6 +69,8 @@ export interface DockerNamesOptions {
 export class DockerNames implements EngineNames {
   readonly #options: DockerNamesOptions;
   readonly #known = new Map<Id, Known>();
+  /** Containers that have joined a network and aren't described yet, by the endpoint's id. */
+  readonly #starting = new Map<string, { readonly done: Promise<void>; readonly end: () => void }>();
   #changes = 0;
 
   constructor(options: DockerNamesOptions) {
@@ -76,6 +80,33 @@ export class DockerNames implements EngineNames {
   /** Call this when a container may have got or lost a name or a network. */
   changed(): void {
     this.#changes++;
+  }
+
+  /** Call this when a container has joined a network, and `described` when it has its names and its service. */
+  starting(endpoint: string): void {
+    this.described(endpoint);
+    const timer = setTimeout(() => this.described(endpoint), STARTING_MS).unref();
+    let end = (): void => {};
+    const done = new Promise<void>((resolve) => {
+      end = resolve;
+    });
+    this.#starting.set(endpoint, { done: done.then(() => clearTimeout(timer)), end });
+  }
+
+  described(endpoint: string): void {
+    this.#starting.get(endpoint)?.end();
+    this.#starting.delete(endpoint);
+  }
+
+  awaitNeighbours({ namespacePath }: SandboxRecord): Promise<void> | null {
+    if (this.#starting.size === 0) return null;
+    const { records } = this.#options;
+    const own = records.endpointsIn(namespacePath).map(([, { networkId }]) => networkId);
+    const others = [...this.#starting].flatMap(([id, { done }]) => {
+      const { joined = null, networkId = "" } = records.endpoint(id) ?? {};
+      return joined !== null && joined !== namespacePath && own.includes(networkId) ? done : [];
+    });
+    return others.length === 0 ? null : Promise.race([Promise.all(others).then(() => {}), wait(LEARN_MS, undefined, { ref: false })]);
   }
 
   forgetOthers(sandboxes: ReadonlySet<Id>): void {

@@ -114,6 +114,7 @@ export class DockerPlugin {
   /** Containers have their resolver before `serve` is called. */
   readonly names: EngineNames = {
     known: (sandbox) => this.#containers?.names.known(sandbox),
+    awaitNeighbours: (sandbox) => this.#containers?.names.awaitNeighbours(sandbox) ?? null,
     learn: (sandbox) => {
       if (this.#containers !== null) return this.#containers.names.learn(sandbox);
       const learnt = this.#serving.then(async () => void (await this.names.learn(sandbox)));
@@ -163,7 +164,7 @@ export class DockerPlugin {
       isDockerRunning: () => containers.isDockerRunning,
     });
     this.#listens = repeat(async () => (shared.isInUse || host.sleep.standIns().length > 0) && containers.listen(), LISTEN_MS, failed);
-    const network: DockerDriver = new DockerDriver({ host, records, networks, log, joined: (endpoint) => containers.learn([endpoint]) });
+    const network: DockerDriver = new DockerDriver({ host, records, networks, log, joined: (endpoint) => containers.joined(endpoint) });
     host.engines.holdNetworks(({ id }) => {
       const all = [...records.networks].flatMap(([other, { network, isRemoved }]) => (network === id && !isRemoved ? other : []));
       const leading = all.find((one) => !records.created.has(one));

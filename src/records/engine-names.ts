@@ -30,4 +30,6 @@ export interface EngineNames {
   known(sandbox: SandboxRecord): EngineView | undefined;
   /** Asks the engine if something may have changed. Never rejects, and takes at most two seconds. Null: there is nothing to wait for. */
   learn(sandbox: SandboxRecord): Promise<void> | null;
+  /** The same for neighbours that are starting: it waits until they have their names and services. */
+  awaitNeighbours(sandbox: SandboxRecord): Promise<void> | null;
 }

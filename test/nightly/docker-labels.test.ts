@@ -122,6 +122,16 @@ it("follows changed labels, keeps what was set by hand, and reports mistakes", a
   expect(await status()).not.toContain("differs");
 }, 180_000);
 
+it("gives a proxy that only resolves at its start an address that outlasts sleep", async () => {
+  const resolves = "/bin/busybox nslookup -type=a app 127.0.0.11 > /etc/first; exec /bin/busybox sleep 999";
+  const proxy = `  proxy: { image: plain, container_name: proxy, depends_on: [app], command: [/bin/busybox, sh, -c, "${resolves}"] }`;
+  project = new ComposeProject(host, "home", file(`labels: { ${SLEEPY} }`).replace("networks:", `${proxy}\nnetworks:`));
+  await project.run("up", "-d");
+  await becomes("exited");
+  const [, address] = /^Name:\s+app\s+Address: (\S+)/m.exec(await host.docker("exec", "proxy", "cat", "/etc/first"))!;
+  expect(await host.docker("exec", "proxy", "wget", "-qO-", `${address}:3000/hostname`)).toBe("wiki");
+}, 120_000);
+
 it("wakes a paused container by its own port", async () => {
   await up('ports: ["8080:3000"], labels: { weft.sleep: "2s,pause" }');
   await becomes("paused");

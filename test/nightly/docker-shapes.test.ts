@@ -80,7 +80,10 @@ async function observe(shape: Shape, project: ComposeProject): Promise<string[]>
         : [],
     ),
   ]);
-  return seen.flat().sort();
+  return seen
+    .flat()
+    .map((line) => line.trim())
+    .sort();
 }
 
 it.each(Object.entries(SHAPES))(
