@@ -92,6 +92,8 @@ async function givenKeys(api: DockerApi, container: LabelledContainer): Promise<
 }
 
 async function imageOf(api: DockerApi, { Image, ImageManifestDescriptor }: LabelledContainer): Promise<ImageAnswer | null> {
+  // podman's `--rootfs` needs none.
+  if (Image === "" || Image === "sha256:") return {};
   const { platform } = ImageManifestDescriptor ?? {};
   const query = platform ? `?platform=${encodeURIComponent(JSON.stringify(platform))}` : "";
   try {

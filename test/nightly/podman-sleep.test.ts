@@ -1,6 +1,7 @@
 // Containers that sleep, with a real podman: Debian 12's by CNI, or the newest by netavark (partners.ts).
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { EDITION } from "../support/partners.ts";
 import { type PodmanHost, type PodmanHosts, podmanHosts, ROOTFS } from "../support/podman-hosts.ts";
@@ -108,4 +109,25 @@ it("leaves a container awake that podman would remove", async () => {
   await sleepAfter("1s");
   await expect.poll(warnings, SOON).toContain("member brief stays awake: podman would remove it when it stops");
   expect([await members(), await visit()]).toEqual(["brief serving", "brief"]);
+});
+
+it("makes a service of a container's labels, and wakes it by its own port", async () => {
+  const labels = ["--label", "weft.sleep=4s", "--label", "weft.wake-by=all"];
+  await host.start("own", ["--network", "shop", "--hostname", "own", "--stop-signal", "KILL", "-p", "8080:80", ...labels], SERVER);
+  await expect.poll(() => host.weft("service", "ls", "--format", "{{.Name}}"), SOON).toContain("own");
+  const curl = ["curl", "-s", "-m", "20", "--noproxy", "*", `${HOST_ADDRESS}:8080/hostname`];
+  await expect.poll(async () => (await host.machine.outside(curl)).stdout.trim(), SOON).toBe("own");
+  for (const _ of [1, 2]) {
+    await expect.poll(() => host.podman("inspect", "--format", "{{.State.Status}}", "own"), SOON).toBe("exited");
+    expect((await host.machine.outside(curl)).stdout.trim()).toBe("own");
+  }
+});
+
+it("takes no service from the labels of an image", async () => {
+  await host.shell(`tar -C ${ROOTFS} -c . | podman import --change 'LABEL weft.publish=2222:22' - labelled`);
+  const options = ["--name", "stranger", "--network", "shop", "--cgroup-parent", `/${host.machine.lab.name}`];
+  await host.podman("run", "-d", ...options, "--label", "weft.sleep=1h", "labelled", "/bin/sleep", "1000");
+  await expect.poll(() => host.weft("service", "ls", "--format", "{{.Name}}"), SOON).toContain("stranger");
+  expect(await host.weft("status")).toMatch(/labels of container stranger grant nothing.*: weft\.publish;/);
+  expect(await host.weft("service", "ls")).not.toContain("2222");
 });
