@@ -307,7 +307,7 @@ async function lock({ config, log, teardown, replace, inherited }: Startup): Pro
   };
   teardown.push("prepared datapath", () => datapath.stop({ keepInterfaces: true }));
   if (!replace) {
-    const fd = lockStateDir(stateDir, log);
+    const fd = await lockStateDir(stateDir, log);
     teardown.push("lock", () => closeSync(fd));
     datapath.prepare(options).catch(() => {}); // `start` reports the failure
     return { datapath, options, ahead: null };

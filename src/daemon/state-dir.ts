@@ -50,12 +50,29 @@ function sign(fd: number, stateDir: string, log: Logger): number {
 }
 
 /** Returns the descriptor that holds the lock. Throws, naming the owner, if another daemon has it. */
-export function lockStateDir(stateDir: string, log: Logger): number {
-  const fd = tryLock(stateDir);
-  if (fd !== null) return sign(fd, stateDir, log);
+export async function lockStateDir(stateDir: string, log: Logger): Promise<number> {
+  for (const deadline = systemClock.monotonicMs() + END_MS; systemClock.monotonicMs() < deadline; await wait(CHECK_MS)) {
+    const isEnding = isOwnerEnding(stateDir);
+    const fd = tryLock(stateDir);
+    if (fd !== null) return sign(fd, stateDir, log);
+    if (!isEnding) break;
+  }
   const owner = readFileSync(join(stateDir, LOCK_FILE), "utf8").trim();
   const who = owner === "" ? "another weft daemon" : `another weft daemon (pid ${owner})`;
   throw forbidden(`${who} uses state directory ${stateDir}: stop it, replace it with --replace, or use another --state-dir`);
+}
+
+/** PF_EXITING in linux/sched.h. */
+const EXITING = 4;
+
+/** A killed daemon keeps its lock until the kernel has removed its table in each of Docker's containers, which takes some 10 ms each. */
+function isOwnerEnding(stateDir: string): boolean {
+  try {
+    const stat = readFileSync(`/proc/${Number(readFileSync(join(stateDir, LOCK_FILE), "utf8"))}/stat`, "utf8");
+    return (Number(stat.slice(stat.lastIndexOf(")") + 2).split(" ")[6]) & EXITING) !== 0;
+  } catch {
+    return false;
+  }
 }
 
 /**
