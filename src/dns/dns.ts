@@ -21,7 +21,7 @@ import { type EndpointRecord, type ExtraHost, type Id, isServedByEngine, type Sa
 import { afterNeighbours, beforeDocker } from "./before-docker.ts";
 import { AnswerCache } from "./cache.ts";
 import type { DockerResolver } from "./docker-resolver.ts";
-import { engineZones, withEngineDns } from "./engine-view.ts";
+import { withEngineDns, withEngineNames } from "./engine-view.ts";
 import { hostResolvConf, plainResolvConf, resolvedHosts, SandboxFiles, sandboxHosts, sandboxResolvConf } from "./files.ts";
 import { type FrontKind, type FrontNative, Fronts } from "./fronts.ts";
 import { addressText } from "./limited.ts";
@@ -577,7 +577,7 @@ export class EmbeddedDns implements NameService {
     });
     return {
       sandbox: this.#sandbox(id),
-      networks: [...engineZones(engine, networks), ...this.#added, ...networks],
+      networks: withEngineNames(engine, [...this.#added, ...networks]),
       isClosed: this.#isClosed(id),
     };
   }

@@ -12,11 +12,11 @@ const memberOf = ({ id, hostname, ...endpoint }: Neighbour): Member => ({
 });
 
 /**
- * What is searched before Weft's `networks`, so that a name that Docker gives a local container doesn't lead to another host's. It only
- * leads to a VIP if all local containers with that name are members of the service.
+ * The names of Weft's `networks` together with Docker's, in the order of the search. The name of a local container, even a stopped one,
+ * doesn't lead to another host's. It leads to a VIP if all running containers with that name are members of the service.
  */
-export function engineZones(view: EngineView | undefined, networks: readonly NetworkNames[]): readonly NetworkNames[] {
-  if (view === undefined) return [];
+export function withEngineNames(view: EngineView | undefined, networks: readonly NetworkNames[]): readonly NetworkNames[] {
+  if (view === undefined) return networks;
   const zones = zonesOf(view);
   const get = (name: string): readonly Host[] | undefined => {
     const vips = networks.flatMap(({ hosts }) => hosts.get(name)?.filter(({ members }) => members !== undefined) ?? []);
@@ -24,7 +24,18 @@ export function engineZones(view: EngineView | undefined, networks: readonly Net
     const local = zones.flatMap(({ hosts }) => hosts.get(name) ?? []);
     return local.length > 0 && local.every(({ container }) => members.includes(container)) ? vips : undefined;
   };
-  return [{ network: "", hosts: { get }, addresses: new Map() }, ...zones];
+  const isLocal = (name: string): boolean =>
+    zones.some(({ hosts }) => hosts.get(name) !== undefined) ||
+    view.networks.some(({ stopped }) => stopped?.some((one) => one.toLowerCase() === name));
+  const withoutOthers = (names: NetworkNames): NetworkNames => {
+    const here = (name: string): readonly Host[] | undefined => {
+      const all = names.hosts.get(name);
+      const kept = all?.some(({ isElsewhere }) => isElsewhere) && isLocal(name) ? all.filter(({ isElsewhere }) => !isElsewhere) : all;
+      return kept?.length === 0 ? undefined : kept;
+    };
+    return { ...names, hosts: { get: here } };
+  };
+  return [{ network: "", hosts: { get }, addresses: new Map() }, ...zones, ...networks.map(withoutOthers)];
 }
 
 function zonesOf(view: EngineView): readonly NetworkNames[] {

@@ -47,6 +47,7 @@ export interface Host {
   readonly ipv6: Uint8Array | null;
   /** Ports that the sandbox publishes or exposes. */
   readonly serves: readonly { readonly protocol: string; readonly first: number; readonly last: number }[];
+  readonly isElsewhere?: true;
   /** Of a container on this host: its name. */
   readonly container?: string;
   /** Of Docker's container on this host: the names that Docker's resolver has for it, in lower case. */
@@ -95,7 +96,14 @@ export function networkNames(
     const { endpoint, sandbox, distance = 0, hasEnded = false, key = sandbox.id } = member;
     const fullName = `${endpoint.name}.${network.name}`;
     const [ipv4, ipv6] = [bytesOf(endpoint.ipv4), bytesOf(ipv6Of(sandbox, endpoint))];
-    const host: Host = { fullName, ipv4, ipv6, serves: servedBy(sandbox), ...asContainer(member) };
+    const host: Host = {
+      fullName,
+      ipv4,
+      ipv6,
+      serves: servedBy(sandbox),
+      ...asContainer(member),
+      ...(member.distance !== undefined && { isElsewhere: true }),
+    };
     if (distance > 0 || hasEnded) places.set(host, { distance, hasEnded });
     for (const name of new Set(memberNames(member).map((one) => one.toLowerCase()))) {
       const others = hosts.get(name);
@@ -143,7 +151,6 @@ function addSharedNames(
   bySandbox: ReadonlyMap<string, Listed>,
   hosts: Map<string, Host[]>,
 ): void {
-  const remote = new Set([...bySandbox.values()].flatMap(({ host, member }) => (member.distance === undefined ? [] : [host])));
   const [first = [], ...others] = all.flatMap((key) => {
     const { endpoint, sandbox } = bySandbox.get(key)?.member ?? {};
     if (endpoint === undefined || sandbox === undefined) return [];
@@ -151,8 +158,8 @@ function addSharedNames(
   });
   for (const name of new Set(first.filter((one) => others.every((names) => names.includes(one))))) {
     const replaced = hosts.get(name)!;
-    const isHere = replaced.some((host) => vip.members!.includes(host) && !remote.has(host));
-    const rest = replaced.filter((host) => !vip.members!.includes(host) && !(isHere && remote.has(host)));
+    const isHere = replaced.some((host) => vip.members!.includes(host) && !host.isElsewhere);
+    const rest = replaced.filter((host) => !vip.members!.includes(host) && !(isHere && host.isElsewhere));
     hosts.set(name, [{ ...vip, replaced }, ...rest]);
   }
 }

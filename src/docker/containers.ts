@@ -7,6 +7,7 @@
 import { constants } from "node:os";
 import { setTimeout as wait } from "node:timers/promises";
 import type { Logger } from "../base/log.ts";
+import { type Caused, paced } from "../base/repeat.ts";
 import { shortId } from "../base/text.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
 import type { Obstacle } from "../controller/state/members.ts";
@@ -18,6 +19,7 @@ import type { StateAnswer } from "./engine-sleeper.ts";
 import { extraHosts } from "./extra-hosts.ts";
 import type { DockerHost } from "./host.ts";
 import { exposedPorts, type LabelledContainer, sortLabels } from "./labels.ts";
+import { DockerListing, labelsAmong } from "./listing.ts";
 import { DockerNames } from "./names.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
 import { DockerSleeper } from "./sleeper.ts";
@@ -30,6 +32,7 @@ const PAUSE_LAST_MS = 30_000;
 const SETTLE_PAUSE_LAST_MS = 500;
 const STOP_SIGNAL = "SIGTERM";
 const STATE_PAUSE_MS = 500;
+const LIST_PAUSE_MS = 500;
 /** The events after which a container can or can no longer serve. */
 const STATE_EVENTS = ["health_status", "pause", "unpause"];
 /** The events after which names may lead elsewhere. The last two are those of networks. */
@@ -66,6 +69,8 @@ export class DockerContainers {
   readonly sleeper: DockerSleeper;
   readonly names: DockerNames;
   readonly warnings: DockerWarnings;
+  readonly listing: DockerListing;
+  readonly #relisting: Caused;
   /** The endpoints whose containers are still being looked for. */
   readonly #awaited = new Set<string>();
   /** The endpoints of containers that couldn't have their names. */
@@ -92,8 +97,14 @@ export class DockerContainers {
     this.#options = options;
     this.#api = new DockerApi(options.api);
     const { records, host } = options;
+    this.listing = new DockerListing(this.#api, records);
+    this.#relisting = paced(
+      () => this.listing.read(),
+      LIST_PAUSE_MS,
+      () => {},
+    );
     this.sleeper = new DockerSleeper({
-      ...{ api: this.#api, host },
+      ...{ api: this.#api, host, listing: this.listing },
       isDockerRunning: () => this.isDockerRunning,
       learnState: (container) => this.#learnState(container),
     });
@@ -108,7 +119,7 @@ export class DockerContainers {
     if (!this.#isFollowing && this.#awaited.size === 0) this.learn(this.#options.records.joined);
   }
 
-  /** Call this every few seconds while something depends on Docker's events although no container runs. */
+  /** Call this every few seconds. Docker's events also matter while it sends no requests. */
   listen(): void {
     if (this.#isFollowing || !isDockerRunning()) return;
     // A starting Docker accepts connections long before it answers.
@@ -186,6 +197,7 @@ export class DockerContainers {
   close(): void {
     this.#isOver = true;
     clearTimeout(this.#timer);
+    void this.#relisting.end();
     this.#api.close();
   }
 
@@ -320,11 +332,13 @@ export class DockerContainers {
     const learnStates = (): void => {
       this.names.changed();
       for (const container of this.#sandboxes.keys()) void this.#followState(container);
+      this.#relisting.cause();
       this.#afterRemoval(Promise.all([this.#options.removeEnded?.(), this.sleeper.findRemoved()]));
     };
-    const actions = ["kill", "die", "destroy", "prune", ...NAME_EVENTS, ...STATE_EVENTS];
+    const actions = ["start", "kill", "die", "destroy", "prune", ...NAME_EVENTS, ...STATE_EVENTS];
     await this.#api.follow(actions, learnStates, (event) => this.#happened(event)).catch(() => {});
     this.#isFollowing = false;
+    this.listing.clear();
     this.names.changed();
   }
 
@@ -352,7 +366,10 @@ export class DockerContainers {
   }
 
   #happened({ Type, Action, Actor: { ID, Attributes = {} } }: DockerEvent): void {
-    if (NAME_EVENTS.includes(Action)) this.names.changed();
+    if (NAME_EVENTS.includes(Action) || ["die", "destroy"].includes(Action)) this.names.changed();
+    // A container's event has its labels. Without any, it only matters if it ends what the list shows.
+    const mayBegin = Action === "start" && labelsAmong(Attributes).length > 0;
+    if (mayBegin || (["die", ...NAME_EVENTS].includes(Action) && this.listing.hasFindings)) this.#relisting.cause();
     if (Type === "network" && Action === "destroy") this.#options.networksChanged?.();
     if (Type === "network") return;
     if (Action === "prune") this.sleeper.pruned();

@@ -66,8 +66,11 @@ export async function sortLabels(
 /** Docker lists each port of a range, and other hosts get them all. */
 const EXPOSED_MAX = 16;
 
+/** Compose passes `expose: [3000]` on as it is. */
+const withProtocol = (text: string): string => (text.includes("/") ? text : `${text}/tcp`);
+
 export function exposedPorts({ Config }: LabelledContainer): Exposed[] {
-  const texts = Object.keys(Config.ExposedPorts ?? {}).filter(
+  const texts = [...new Set(Object.keys(Config.ExposedPorts ?? {}).map(withProtocol))].filter(
     (text) => /^[1-9]\d{0,4}\/(tcp|udp|sctp)$/.test(text) && Number.parseInt(text, 10) <= PORT_MAX,
   );
   return texts.length > EXPOSED_MAX ? [] : texts.map(parseExposed);

@@ -44,6 +44,12 @@ interface ContainerAnswer {
   readonly NetworkSettings: { readonly Networks: Readonly<Record<string, PlaceAnswer>> };
 }
 
+interface StoppedAnswer {
+  readonly Id: string;
+  readonly Names?: readonly string[] | null;
+  readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, PlaceAnswer>> | null } | null;
+}
+
 type OtherNames = Pick<Neighbour, "aliases" | "hostname">;
 
 interface Known {
@@ -71,6 +77,8 @@ export class DockerNames implements EngineNames {
   readonly #known = new Map<Id, Known>();
   /** Containers that have joined a network and aren't described yet, by the endpoint's id. */
   readonly #starting = new Map<string, { readonly done: Promise<void>; readonly end: () => void }>();
+  /** The networks of stopped containers, by Docker's ids of the containers. */
+  readonly #stopped = new Map<string, ContainerAnswer["NetworkSettings"]["Networks"]>();
   #changes = 0;
 
   constructor(options: DockerNamesOptions) {
@@ -157,9 +165,13 @@ export class DockerNames implements EngineNames {
     const networks = places.flatMap((place, at) => (answers[at] ? { place, network: answers[at] } : []));
     const named = networks.filter(({ network }) => network.Name !== DEFAULT_BRIDGE && !network.Ingress);
     const { Dns, DnsOptions } = container.HostConfig ?? {};
+    const stopped = await this.#stoppedNames();
     const publish = (): void => {
       known.view = {
-        networks: named.map(({ place, network }) => engineNetwork(network, place, known.names)),
+        networks: named.map(({ place, network }) => ({
+          ...engineNetwork(network, place, known.names),
+          stopped: stopped.get(place.NetworkID) ?? [],
+        })),
         dns: { servers: Dns ?? [], search: [], options: DnsOptions ?? [] },
         hasOtherWayOut: networks.some(({ place, network }) => !records.network(place.NetworkID) && !network.Internal && !network.Ingress),
       };
@@ -176,6 +188,28 @@ export class DockerNames implements EngineNames {
     known.names = new Map(found.flat());
     publish();
     return networks.length === places.length && known.names.size === members.length;
+  }
+
+  /** The names of containers that aren't running, by Docker's id of each of their networks. */
+  async #stoppedNames(): Promise<Map<string, string[]>> {
+    const { ask, records } = this.#options;
+    const filters = encodeURIComponent(JSON.stringify({ status: ["exited", "restarting"] }));
+    const listed = (await ask<StoppedAnswer[]>(`/containers/json?all=1&filters=${filters}`)) ?? [];
+    const own = listed.filter(({ NetworkSettings }) =>
+      Object.values(NetworkSettings?.Networks ?? {}).some((one) => records.network(one.NetworkID)),
+    );
+    for (const id of this.#stopped.keys()) if (!own.some(({ Id }) => Id === id)) this.#stopped.delete(id);
+    const names = new Map<string, string[]>();
+    await Promise.all(
+      own.map(async ({ Id, Names }) => {
+        // The list leaves out the aliases.
+        const places = this.#stopped.get(Id) ?? (await ask<ContainerAnswer>(`/containers/${Id}/json`))?.NetworkSettings.Networks;
+        if (places !== undefined) this.#stopped.set(Id, places);
+        for (const { NetworkID, Aliases } of Object.values(places ?? {}))
+          names.set(NetworkID, [...(names.get(NetworkID) ?? []), ...(Names ?? []).map((name) => name.slice(1)), ...(Aliases ?? [])]);
+      }),
+    );
+    return names;
   }
 
   async #otherNames(container: string, endpoint: string): Promise<OtherNames | null> {

@@ -15,15 +15,13 @@ import { addressBits } from "../net/address.ts";
 import { formatPrefix, parsePrefix, prefixesOverlap, subPrefix } from "../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import type { NetworkRecord } from "../records/records.ts";
+import { DOCKER_NETWORK_LABEL } from "../records/roles.ts";
 import type { DockerHost } from "./host.ts";
 import { ADDRESS_SPACES, findNetwork, HOW_TO_JOIN } from "./ipam.ts";
 import type * as messages from "./messages.ts";
 import { defaultDriver, limitIn, type NetworkOptions, readNetworkOptions, usesDhcp } from "./options.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
 import { checkShared, howToConfigure, isOfSwarm, withoutNetwork } from "./swarm.ts";
-
-/** On networks created for one of Docker's, with its id. */
-const NETWORK_LABEL = "com.docker.network.id";
 
 type CreateNetworkMessage = messages.Message<typeof messages.createNetwork>;
 
@@ -171,7 +169,15 @@ export class DockerNetworks {
     const driver = options.driver ?? this.#defaultDriver(rest);
     await this.#removeLeft();
     const request = {
-      ...{ name: `docker-${shortId(id)}`, driver, enableIpv4, enableIpv6, internal, options: { ...rest }, labels: { [NETWORK_LABEL]: id } },
+      ...{
+        name: `docker-${shortId(id)}`,
+        driver,
+        enableIpv4,
+        enableIpv6,
+        internal,
+        options: { ...rest },
+        labels: { [DOCKER_NETWORK_LABEL]: id },
+      },
       ipam: pools.map(({ subnet, gateway, reserved }) => ({
         ...{ subnet, ipRange: rangeOfSandboxes(subnet), auxAddresses: reserved },
         ...(gateway === undefined ? {} : { gateway }),
@@ -180,7 +186,7 @@ export class DockerNetworks {
     const create = (): Promise<NetworkRecord> =>
       host.networks.create(request).catch(async (error) => Promise.reject(await this.#explained(error, options, pools)));
     // The daemon may have crashed before it stored the record.
-    const network = host.networks.list().find(({ labels }) => labels[NETWORK_LABEL] === id) ?? (await create());
+    const network = host.networks.list().find(({ labels }) => labels[DOCKER_NETWORK_LABEL] === id) ?? (await create());
     const gateway = await this.#gatewayOn(network, options).catch(async (error) => {
       await host.networks.remove(network.id);
       throw error;

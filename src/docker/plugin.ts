@@ -44,7 +44,7 @@ export interface DockerPluginOptions {
 export const CONTENT_TYPE = "application/vnd.docker.plugins.v1.2+json";
 const LOOK_MS = 60_000;
 /** The time between two attempts to follow the events of a Docker that has sent no request. */
-const LISTEN_MS = 2000;
+const LISTEN_MS = 3000;
 const PAUSE_MS = 50;
 const PATIENCE_MS = 10_000;
 
@@ -163,7 +163,7 @@ export class DockerPlugin {
       ...{ api: containers.api, host, records, log, driver: basename(path, ".sock") },
       isDockerRunning: () => containers.isDockerRunning,
     });
-    this.#listens = repeat(async () => (shared.isInUse || host.sleep.standIns().length > 0) && containers.listen(), LISTEN_MS, failed);
+    this.#listens = repeat(async () => containers.listen(), LISTEN_MS, failed);
     const network: DockerDriver = new DockerDriver({ host, records, networks, log, joined: (endpoint) => containers.joined(endpoint) });
     host.engines.holdNetworks(({ id }) => {
       const all = [...records.networks].flatMap(([other, { network, isRemoved }]) => (network === id && !isRemoved ? other : []));
@@ -175,7 +175,12 @@ export class DockerPlugin {
     host.engines.addPlugin({
       containerWarnings: (sandbox) => containers.warnings.ofContainer(sandbox),
       networkWarning: ({ id }) => shared.warnings.get(id),
-      hostWarnings: () => [...containers.warnings.ofNetworks(), ...containers.sleeper.warnings(), ...shared.warnings.values()],
+      hostWarnings: () => [
+        ...containers.warnings.ofNetworks(),
+        ...containers.listing.warnings(),
+        ...containers.sleeper.warnings(),
+        ...shared.warnings.values(),
+      ],
       sharingChanged: () => shared.compare().catch(failed),
     });
     // A swarm creates the network on a node with the first task there, and removes it with the last.

@@ -61,7 +61,7 @@ export class SharedNetworks {
   }
 
   /** Whether there is anything to keep or remove. */
-  get isInUse(): boolean {
+  get #isInUse(): boolean {
     return this.#options.records.created.size > 0 || this.#wanted.length > 0;
   }
 
@@ -84,7 +84,7 @@ export class SharedNetworks {
           if (!warnings.has(id)) warnings.set(id, `${what}: ${error.message}`);
           if (this.#warnings.get(id) !== warnings.get(id)) log.warn({ reason: error.message }, what);
         });
-      if (this.isInUse && isDockerRunning()) {
+      if (this.#isInUse && isDockerRunning()) {
         let listed = await api.get<ListedNetwork[]>("/networks");
         const wanted = this.#wanted;
         for (const { Id, Name, Labels, Driver } of listed) {

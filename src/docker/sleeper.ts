@@ -5,6 +5,7 @@ import type { DockerApi } from "./api.ts";
 import { awaitHealth, type HealthConfig } from "./early-health.ts";
 import { EngineSleeper, type StateAnswer, WAKING } from "./engine-sleeper.ts";
 import type { DockerHost } from "./host.ts";
+import type { DockerListing } from "./listing.ts";
 
 /** No client waits longer. */
 const EARLY_MS = 600_000;
@@ -12,6 +13,7 @@ const EARLY_MS = 600_000;
 export interface DockerSleeperOptions {
   readonly api: DockerApi;
   readonly host: Pick<DockerHost, "sleep">;
+  readonly listing: DockerListing;
   readonly isDockerRunning: () => boolean;
   /** Asks Docker for the container's state, which leads to `noted`. */
   readonly learnState: (container: string) => Promise<void>;
@@ -24,11 +26,12 @@ export class DockerSleeper extends EngineSleeper {
   /** Members of sleeping services for which Docker has no result yet, and whether Weft's own run of their check has succeeded. */
   readonly #early = new Map<string, { hasPassed: boolean }>();
   readonly #api: DockerApi;
+  readonly #listing: DockerListing;
   readonly #maySleep: (sandbox: Id) => boolean;
 
-  constructor({ api, host, isDockerRunning, learnState }: DockerSleeperOptions) {
+  constructor({ api, host, listing, isDockerRunning, learnState }: DockerSleeperOptions) {
     super({ engine: "docker", api, sleep: host.sleep, absence: () => (isDockerRunning() ? null : "Docker isn't running") });
-    [this.#learnState, this.#api] = [learnState, api];
+    [this.#learnState, this.#api, this.#listing] = [learnState, api, listing];
     this.#maySleep = (id) => host.sleep.members().some(({ sandbox }) => sandbox.id === id);
   }
 
@@ -61,10 +64,10 @@ export class DockerSleeper extends EngineSleeper {
     if (early.hasPassed) await this.learn(container).catch(() => {});
   }
 
-  /** Its ports may have changed with its networks. */
+  /** Its ports may have changed with its networks, and others may have joined its namespace. */
   async prepare(sandbox: SandboxRecord): Promise<void> {
     const container = this.find(sandbox);
-    if (container !== undefined) await this.asked(() => this.learn(container));
+    if (container !== undefined) await this.asked(() => Promise.all([this.learn(container), this.#listing.read()]));
   }
 
   /** Call this when the container has ended. */
@@ -75,6 +78,8 @@ export class DockerSleeper extends EngineSleeper {
   obstacle(sandbox: SandboxRecord, way: SleepWay): string | null {
     const container = this.find(sandbox) ?? "";
     if (!this.known.has(container)) return "Docker hasn't said yet which container it is";
+    const [guest] = this.#listing.guestsOf(container);
+    if (guest !== undefined) return `container ${guest} uses its network, and would lose it`;
     if (way === "stop" && "com.docker.swarm.task.id" in sandbox.labels)
       return "its swarm would replace it when it stops: let the service pause";
     return this.obstacleToStop(container, way);

@@ -13,6 +13,8 @@ export interface EngineNetwork {
   readonly name: string;
   /** Its containers on this host. */
   readonly neighbours: readonly Neighbour[];
+  /** The names and aliases of its stopped containers on this host. Absent: there are none. */
+  readonly stopped?: readonly string[];
   /** Those of the container that asks. */
   readonly links: EndpointRecord["links"];
 }

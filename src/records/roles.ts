@@ -60,6 +60,8 @@ export const isMesh = ({ role, cluster }: Pick<NetworkRecord, "role" | "cluster"
 /** Reports whether the network gives sandboxes on overlays egress. */
 export const isEgress = ({ role }: Pick<NetworkRecord, "role">): boolean => role === "egress";
 
+/** On networks created for one of Docker's, with its id. */
+export const DOCKER_NETWORK_LABEL = "com.docker.network.id";
 /** Of `weft network create --docker`. */
 export const DOCKER_LABEL = "weft.docker";
 

@@ -2,9 +2,9 @@
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
-import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
+import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
-import { ComposeProject, serverImage } from "../support/compose-project.ts";
+import { BUSYBOX, ComposeProject, serverImage } from "../support/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 import { killServed } from "../support/engine-hosts.ts";
 import { unpackPartner } from "../support/partners.ts";
@@ -130,6 +130,34 @@ it("gives a proxy that only resolves at its start an address that outlasts sleep
   await becomes("exited");
   const [, address] = /^Name:\s+app\s+Address: (\S+)/m.exec(await host.docker("exec", "proxy", "cat", "/etc/first"))!;
   expect(await host.docker("exec", "proxy", "wget", "-qO-", `${address}:3000/hostname`)).toBe("wiki");
+}, 120_000);
+
+it("gives containers on a network with IPv6 a route to the outside", async () => {
+  await up("", 'enable_ipv6: true, ipam: { config: [{ subnet: 10.66.0.0/24 }, { subnet: "fd66::/64" }] }');
+  await expect.poll(async () => (await host.try("exec", "app", "ping", "-6", "-c", "1", "-W", "2", OUTSIDE_ADDRESS6)).code, SOON).toBe(0);
+  expect(await status()).not.toContain("app");
+}, 120_000);
+
+it("takes a domain's port from `expose:`", async () => {
+  await up(
+    "expose: [4000], command: /bin/busybox httpd -f -p 4000 -h /etc, stop_signal: SIGKILL, labels: { weft.domain: wiki.internal }",
+    "",
+    BUSYBOX,
+  );
+  await expect.poll(byDomain, SOON).toBe("wiki");
+}, 120_000);
+
+it("says that labels have no effect on other networks, and keeps a container awake whose network another uses", async () => {
+  const others = `  stray: { image: plain, container_name: stray, network_mode: bridge, labels: { weft.sleep: 1h } }
+  guest: { image: plain, container_name: guest, network_mode: "service:app", command: /bin/busybox sleep 999, labels: { weft.domain: a.internal } }`;
+  project = new ComposeProject(host, "home", file(`labels: { ${SLEEPY} }`).replace("networks:", `${others}\nnetworks:`));
+  await project.run("up", "-d");
+  await expect.poll(status, SOON).toMatch(/container stray \(weft\.sleep\) have no effect, because it is on no network of Weft/);
+  await expect.poll(status, SOON).toMatch(/container guest \(weft\.domain\) have no effect, because it uses the network of container app/);
+  await expect.poll(() => inspected(".Warnings"), SOON).toContain("member app stays awake: container guest uses its network");
+  await project.run("stop", "stray", "guest");
+  await becomes("exited");
+  expect(await status()).not.toContain("no effect");
 }, 120_000);
 
 it("wakes a paused container by its own port", async () => {

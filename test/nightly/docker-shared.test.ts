@@ -57,6 +57,11 @@ it("keeps the hosts' containers with the same name apart", async () => {
   const script = "for n in 1 2 3 4 5 6 7 8 9 10; do /bin/busybox wget -qO- db/hostname; done";
   expect(new Set((await a.docker("exec", "app-a", "sh", "-c", script)).split("\n"))).toEqual(new Set(["db-a"]));
   expect(new Set((await b.docker("exec", "app-b", "sh", "-c", script)).split("\n"))).toEqual(new Set(["db-b"]));
+  await onA.run("stop", "db");
+  expect(await get(a, "app-a", "db")).toBe("");
+  await onA.run("rm", "-f", "db");
+  await expect.poll(() => get(a, "app-a", "db"), SOON).toBe("db-b");
+  await onA.run("up", "-d");
 });
 
 it("answers a program's first query for another host's container", async () => {

@@ -32,7 +32,7 @@ beforeAll(async () => {
   await Promise.all([host.startWeft(), host.startDocker()]);
   await serverImage(host, "server", 80);
   succeeded("sh", [], await host.machine.do(["sh", "-ec", INSTALL, UFW]));
-  await host.command("network", "create", "-d", "weft", "-o", "weft.driver=bridge", "-o", "weft.gateway=true", "own");
+  await host.command("network", "create", "-d", "weft", "-o", "weft.gateway=true", "own");
   await host.command("run", "-d", "--name", "web", "--network", "own", "-p", "8080:80", "server");
   await host.command("run", "-d", "--network", "own", "-p", "5432:81", "server", "/bin/busybox", "httpd", "-f", "-p", "81", "-h", "/etc");
 }, 180_000);

@@ -7,6 +7,7 @@ import type { ReturnRoute } from "../../netns/namespaces.ts";
 import { isDoor } from "../../records/doors.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { type EndpointRecord, isServedByEngine, type SandboxRecord, type ServiceRecord } from "../../records/records.ts";
+import { DOCKER_NETWORK_LABEL, isSharedWithDocker } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { BY_HOST } from "./host-endpoints.ts";
@@ -28,6 +29,21 @@ export function returnNetworks(context: Records, sandbox: SandboxRecord): Endpoi
   const open = viewEndpoints(context, sandbox).filter(({ network }) => !network.internal);
   const limited = open.filter(({ network }) => network.options["weft.egress"] !== undefined);
   return limited.length > 0 ? limited : open;
+}
+
+/**
+ * The network through which Docker's container reaches the outside over IPv6, because Docker's own bridge has none. Networks that users
+ * have added to Docker by hand are left out: the host's route would keep them from doing that again.
+ */
+export function ipv6ExitOf(context: Records, sandbox: SandboxRecord): EndpointView | undefined {
+  if (!isServedByEngine(sandbox)) return undefined;
+  const endpoints = viewEndpoints(context, sandbox);
+  if (endpoints.some(({ endpoint }) => endpoint.gwPriority === BY_HOST)) return undefined;
+  return endpoints.find(({ network, endpoint, driver }) => {
+    const isRouted = driver.admitsHosts?.(network) ?? driver.translation?.(network) !== undefined;
+    const isMadeByWeft = DOCKER_NETWORK_LABEL in network.labels || isSharedWithDocker(network);
+    return isRouted && isMadeByWeft && !network.internal && ipv6Of(sandbox, endpoint) !== null && endpoint.guest?.isMoved === true;
+  });
 }
 
 /** Weft leaves the routing of virtual machines and of `--netns` to their users. */

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { encodeAnswer } from "../../../src/dns/answer.ts";
 import { beforeDocker } from "../../../src/dns/before-docker.ts";
-import { engineZones } from "../../../src/dns/engine-view.ts";
+import { withEngineNames } from "../../../src/dns/engine-view.ts";
 import { parseQuery, type Query, RCODE, TYPE } from "../../../src/dns/message.ts";
 import { Resolver, type ResolverOptions } from "../../../src/dns/resolver.ts";
 import { type Member, type NamedService, type NetworkNames, networkNames, seenFrom } from "../../../src/dns/zone.ts";
@@ -28,14 +28,15 @@ interface World {
   /** Containers that Docker knows and Weft doesn't, as on a network of another driver. */
   readonly others?: readonly Member[];
   readonly hasApi?: boolean;
+  readonly stopped?: readonly string[];
 }
 
 /** Returns the addresses or the error, and whether Docker's resolver saw the name. The asker has 10.0.0.2. */
-async function ask(name: string, { members, services = [], others = [], hasApi = true }: World): Promise<[string, boolean]> {
+async function ask(name: string, { members, services = [], others = [], hasApi = true, stopped = [] }: World): Promise<[string, boolean]> {
   const known = [...members.filter(({ sandbox }) => sandbox.engine), ...others].map(({ endpoint }) => endpoint);
   const neighbours = known.map((one) => ({ ...one, id: one.name, hostname: one.name }));
   const view: EngineView = {
-    networks: [{ name: "own", neighbours, links: [] }],
+    networks: [{ name: "own", neighbours, links: [], stopped }],
     dns: { servers: [], search: [], options: [] },
     hasOtherWayOut: false,
   };
@@ -54,7 +55,7 @@ async function ask(name: string, { members, services = [], others = [], hasApi =
       return encodeAnswer(parseQuery(bytes) as Query, found.length > 0 ? RCODE.NOERROR : RCODE.NXDOMAIN, 600, records, [], 512);
     },
   };
-  const informed = resolver([...engineZones(hasApi ? view : undefined, networks), ...networks]);
+  const informed = resolver(withEngineNames(hasApi ? view : undefined, networks));
   const front = beforeDocker({ docker, networks: () => networks, own: resolver(networks), informed, learn: async () => hasApi });
   const answer = decode((await front.answer(encodeQuery(name), false))!);
   return [dataOf(answer).join() || rcode(answer), isAsked];
@@ -75,6 +76,7 @@ it.each<[string, string, World, string, boolean]>([
     "10.0.0.7",
     true,
   ],
+  ["the name of a stopped container", "db", { members: [APP, remote(5, "far", "db")], stopped: ["DB"] }, "NXDOMAIN", true],
   ["a service", "db", { members: [APP, local(3, "db")], services: [service("db", ["db"])] }, "10.0.0.100", false],
   ["a service whose name a stranger has", "db", { members: [APP, local(3, "db")], services: [service("db", [])] }, "10.0.0.3", false],
   ["the alias of a member", "db", { members: [APP, local(3, "db-1", "db")], services: [service("s", ["db-1"])] }, "10.0.0.3", true],

@@ -12,7 +12,7 @@ import { networkKey } from "../../../store/keys.ts";
 import { applyNetwork } from "../../apply/networks.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
 import { hiddenBy, hostAddresses, joinsByItself, mayLeaveByHost, sharesWithPeers, takenAddresses } from "../../plan/host-endpoints.ts";
-import { getsHostClients } from "../../plan/return-routes.ts";
+import { getsHostClients, ipv6ExitOf } from "../../plan/return-routes.ts";
 import { attempt, commit, commitThenApply, put } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
 import { exclusive, networkLock } from "../../state/locks.ts";
@@ -176,13 +176,13 @@ export async function claimAddresses(context: Context, network: NetworkRecord): 
 }
 
 /** Reports whether this host needs its endpoint on the network. */
-function isUsed(context: Pick<Context, "egress" | "hostUsers" | "state">, { id, exposed, host }: NetworkRecord): boolean {
+function isUsed(context: Pick<Context, "drivers" | "egress" | "hostUsers" | "state">, { id, exposed, host }: NetworkRecord): boolean {
   const { egress, hostUsers, state } = context;
   if (exposed !== undefined) return true;
   const hasSandbox = state.endpointsOfNetwork(id).some((endpoint) => {
     const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
     if (sandbox === undefined) return host !== undefined && endpoint.service?.entrance === true;
-    return mayLeaveByHost(sandbox, endpoint) || getsHostClients(context, sandbox);
+    return mayLeaveByHost(sandbox, endpoint) || getsHostClients(context, sandbox) || ipv6ExitOf(context, sandbox)?.network.id === id;
   });
   return egress === true && (hostUsers.has(id) || hasSandbox);
 }

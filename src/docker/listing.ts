@@ -1,0 +1,70 @@
+// What Docker's list of running containers shows about those that aren't on Weft's networks.
+import { DOMAIN_LABEL, ONE_OFF_LABEL, SERVICE_LABEL } from "../controller/views/domain-labels.ts";
+import { OPTION_LABELS } from "../controller/views/service-labels.ts";
+import { SETTING_LABELS } from "../records/settings.ts";
+import type { DockerApi } from "./api.ts";
+import type { DockerRecords } from "./records.ts";
+
+const LABELS: readonly string[] = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS, ...SETTING_LABELS];
+
+interface Listed {
+  readonly Id: string;
+  readonly Names?: readonly string[] | null;
+  readonly Labels?: Readonly<Record<string, string>> | null;
+  readonly HostConfig?: { readonly NetworkMode?: string };
+  readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, { readonly NetworkID?: string }>> | null } | null;
+}
+
+/** Links add names such as "/app/db". */
+const nameOf = ({ Id, Names }: Listed): string => Names?.find((name) => name.lastIndexOf("/") === 0)?.slice(1) ?? Id;
+
+export const labelsAmong = (labels: Listed["Labels"]): string[] => LABELS.filter((key) => labels?.[key]);
+
+export class DockerListing {
+  readonly #api: DockerApi;
+  readonly #records: DockerRecords;
+  #listed: readonly Listed[] = [];
+
+  constructor(api: DockerApi, records: DockerRecords) {
+    [this.#api, this.#records] = [api, records];
+  }
+
+  /** Keeps the last list if Docker doesn't answer. */
+  async read(): Promise<void> {
+    this.#listed = await this.#api.get<Listed[]>("/containers/json");
+  }
+
+  /** Call this when Docker has ended. */
+  clear(): void {
+    this.#listed = [];
+  }
+
+  /** The container whose namespace this one uses, as with Compose's `network_mode: service:vpn`. */
+  #ownerOf({ HostConfig }: Listed): Listed | undefined {
+    const [, owner] = /^container:(.+)$/.exec(HostConfig?.NetworkMode ?? "") ?? [];
+    return owner === undefined ? undefined : this.#listed.find((one) => nameOf(one) === owner || one.Id.startsWith(owner));
+  }
+
+  /** The names of the containers that use this one's namespace. */
+  guestsOf(container: string): string[] {
+    return this.#listed.filter((one) => this.#ownerOf(one)?.Id === container).map(nameOf);
+  }
+
+  get hasFindings(): boolean {
+    return this.#listed.some((one) => this.#ownerOf(one) !== undefined) || this.warnings().length > 0;
+  }
+
+  warnings(): string[] {
+    return this.#listed.flatMap((one) => {
+      const labels = one.Labels?.[ONE_OFF_LABEL] === "True" ? [] : labelsAmong(one.Labels);
+      const networks = Object.values(one.NetworkSettings?.Networks ?? {});
+      if (labels.length === 0 || networks.some(({ NetworkID = "" }) => this.#records.network(NetworkID))) return [];
+      const owner = this.#ownerOf(one);
+      const why =
+        owner === undefined
+          ? "it is on no network of Weft: set `driver: weft` for one of its networks"
+          : `it uses the network of container ${nameOf(owner)}: move the labels there`;
+      return `the labels of container ${nameOf(one)} (${labels.join(", ")}) have no effect, because ${why}`;
+    });
+  }
+}
