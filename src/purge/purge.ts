@@ -97,6 +97,8 @@ async function purgeLocked({ stateDir, socket, dockerSocket, dockerApi, native, 
   if (owner === null) await step("the forwarding settings that Weft changed", () => new Forwarding(stateDir).restore(links));
   for (const { namespacePath, interfaceNames } of foreign) {
     if (native.namespaceInode(namespacePath) === null) continue;
+    // A kernel that refuses this has none.
+    await native.setReturnRoutes(namespacePath, []).catch(() => {});
     for (const name of interfaceNames) await step(`interface ${name} in ${namespacePath}`, () => native.deleteLink(namespacePath, name));
     for (const table of [DNS_TABLE, FRONT_TABLE])
       await step(`name service in ${namespacePath}`, () => native.removeLoopbackService(namespacePath, table));
