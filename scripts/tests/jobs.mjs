@@ -24,6 +24,8 @@ export const DEEP_SIZES = {
   WEFT_DATAGRAMS: "10000000", // datagrams whose order is checked (200,000)
   WEFT_CHANGES: "10000", // changes that forbid a connection (1,000; 10 in the gate)
   WEFT_RESTARTS: "100", // kills and replacements of a daemon with routes (10)
+  WEFT_PATH_CHANGES: "20", // changes from a relay to the direct path under load (5)
+  WEFT_NAMES: "5000", // allowed names that a program looks up and visits, twice (1,000)
   WEFT_LOSS_S: "600", // seconds of pings over links that drop plain packets (60)
 };
 

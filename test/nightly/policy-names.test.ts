@@ -1,4 +1,4 @@
-// Names under load: ten thousand lookups, each followed by connections, while the daemon is replaced and killed; and more names than there is room for.
+// Names under load: thousands of lookups, each followed by connections, while the daemon is replaced and killed; and more names than there is room for.
 import { readFileSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { openNamesPath } from "../../src/config/defaults.ts";
@@ -6,6 +6,8 @@ import { RULE_MAX } from "../../wasm/shared/limits.ts";
 import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { ask, type NameWorld, nameWorld, visit, visitBy } from "../support/name-world.ts";
+
+const NAMES = Number(process.env.WEFT_NAMES ?? 1000);
 
 const lab = new Lab();
 let world: NameWorld;
@@ -19,13 +21,13 @@ afterAll(() => lab.dispose());
 
 test("no program is refused an address to which an allowed name has led it", async () => {
   const { daemon } = world;
-  const visits = visit(daemon, 0, 5000);
+  const visits = visit(daemon, 0, NAMES);
   await eventually("programs look up names", () => readFileSync(openNamesPath(daemon.socket), "utf8").includes("n105.example.com"));
   await daemon.replace();
-  expect(await visits).toBe("made 10000");
+  expect(await visits).toBe(`made ${2 * NAMES}`);
   await daemon.kill9();
   await daemon.start();
-  expect(await visit(daemon, 2500, 7500)).toBe("made 10000");
+  expect(await visit(daemon, NAMES / 2, 1.5 * NAMES)).toBe(`made ${2 * NAMES}`);
   expect(await visitBy(daemon, 10_000, 10_050)).toEqual(Array(3).fill("hello\n".repeat(2 * 3 * 50)));
 }, 900_000);
 

@@ -13,7 +13,7 @@ const PORT = "5009";
 const DIRECT_MS = 90_000;
 /** Only a limit: the test ends the sender. */
 const SECONDS = 180;
-const ROUNDS = 20;
+const ROUNDS = Number(process.env.WEFT_PATH_CHANGES ?? 5);
 /** Of each direction. */
 const DELAY_MS = 100;
 
