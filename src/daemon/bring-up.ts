@@ -53,7 +53,7 @@ import { OpenNames } from "../policy/open-names.ts";
 import { native } from "../ports/native.ts";
 import { removeOrphanedGateways } from "../purge/purge.ts";
 import { EGRESS_NETWORK } from "../records/roles.ts";
-import { DOCKER_PREFIX, NETWORK_PREFIX } from "../store/keys.ts";
+import { DOCKER_PREFIX } from "../store/keys.ts";
 import { openLmdbStore, readAhead, STORE_FILE, type StoreAhead } from "../store/lmdb.ts";
 import { markClosed } from "../store/lmdb-probe.ts";
 import { partOf } from "../store/part.ts";
@@ -215,10 +215,6 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   });
   if (docker !== null) {
     await docker.serve(controller, partOf(store, DOCKER_PREFIX));
-    teardown.push(
-      "Docker's networks",
-      store.watch(NETWORK_PREFIX, () => docker.networksChanged()),
-    );
     // Its requests end before the subsystems that they need.
     teardown.push("Docker's requests", () => docker.close());
   }

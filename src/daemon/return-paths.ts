@@ -13,7 +13,10 @@ const AGAIN_MS = 10_000;
 export function startReturnPaths(log: Logger, store: Store, { services }: CnmController): () => Promise<void> {
   const failed = (error: Error): void => log.error({ err: error }, "cannot follow the return routes of sandboxes");
   let rounds = 0;
-  const paths = paced(() => services.followReturnPaths(rounds++ === 0), PAUSE_MS, failed);
+  const follow = async (): Promise<void> => {
+    if (!(await services.followReturnPaths(rounds++ === 0))) paths.cause();
+  };
+  const paths = paced(follow, PAUSE_MS, failed);
   const again = repeat(async () => paths.cause(), AGAIN_MS, failed);
   const stops = [NETWORK_PREFIX, SANDBOX_PREFIX, ENDPOINT_PREFIX, SERVICE_PREFIX].map((prefix) => store.watch(prefix, () => paths.cause()));
   paths.cause();

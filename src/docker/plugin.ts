@@ -43,8 +43,8 @@ export interface DockerPluginOptions {
 
 export const CONTENT_TYPE = "application/vnd.docker.plugins.v1.2+json";
 const LOOK_MS = 60_000;
-/** The time between two attempts to follow the events of a Docker that has sent no request. */
-const LISTEN_MS = 3000;
+/** How soon Weft notices a Docker that has sent no request, and a network with `--docker` from another host. */
+const LISTEN_MS = 2000;
 const PAUSE_MS = 50;
 const PATIENCE_MS = 10_000;
 
@@ -163,7 +163,11 @@ export class DockerPlugin {
       ...{ api: containers.api, host, records, log, driver: basename(path, ".sock") },
       isDockerRunning: () => containers.isDockerRunning,
     });
-    this.#listens = repeat(async () => containers.listen(), LISTEN_MS, failed);
+    const listen = async (): Promise<void> => {
+      containers.listen();
+      if (shared.isBehind) review.cause();
+    };
+    this.#listens = repeat(listen, LISTEN_MS, failed);
     const network: DockerDriver = new DockerDriver({ host, records, networks, log, joined: (endpoint) => containers.joined(endpoint) });
     host.engines.holdNetworks(({ id }) => {
       const all = [...records.networks].flatMap(([other, { network, isRemoved }]) => (network === id && !isRemoved ? other : []));
@@ -203,11 +207,6 @@ export class DockerPlugin {
     this.#containers = containers;
     this.#drivers = { networks, network, ipam: new DockerIpam(host, records, removeEnded) };
     this.#served(this.#drivers);
-  }
-
-  /** Call this when one of Weft's networks was stored or removed. */
-  networksChanged(): void {
-    this.#review?.cause();
   }
 
   #answer(answer: object): object {

@@ -55,6 +55,7 @@ export class SharedNetworks {
   readonly #locks = new KeyedLocks();
   /** By the id of the Weft network. */
   #warnings = new Map<Id, string>();
+  #compared = "";
 
   constructor(options: SharedNetworksOptions) {
     this.#options = options;
@@ -67,6 +68,11 @@ export class SharedNetworks {
 
   get #wanted(): NetworkRecord[] {
     return this.#options.host.networks.list().filter(isSharedWithDocker);
+  }
+
+  /** Whether other networks are wanted than at the last comparison, as after a change on another host. */
+  get isBehind(): boolean {
+    return this.#wanted.map(({ id }) => id).join() !== this.#compared;
   }
 
   get warnings(): ReadonlyMap<Id, string> {
@@ -84,6 +90,7 @@ export class SharedNetworks {
           if (!warnings.has(id)) warnings.set(id, `${what}: ${error.message}`);
           if (this.#warnings.get(id) !== warnings.get(id)) log.warn({ reason: error.message }, what);
         });
+      this.#compared = this.#wanted.map(({ id }) => id).join();
       if (this.#isInUse && isDockerRunning()) {
         let listed = await api.get<ListedNetwork[]>("/networks");
         const wanted = this.#wanted;

@@ -25,21 +25,27 @@ const NONE = JSON.stringify({ routes: [], exit: null });
 const EXIT = { destination: "::/0", metric: 2048 };
 const warningAbout = (id: Id): string => `return routes/${id}`;
 
-/** Call this after changes, and every few seconds. `isFirst`: an earlier daemon may have left routes. Failures become warnings. */
-export async function followReturnPaths(context: Context, isFirst = false): Promise<void> {
+/**
+ * Call this after changes, and every few seconds. `isFirst`: an earlier daemon may have left routes. Failures become warnings. Returns
+ * false if a sandbox is still being created, and needs another call.
+ */
+export async function followReturnPaths(context: Context, isFirst = false): Promise<boolean> {
   const { state, returnRoutes, warnings, pending } = context;
   for (const id of returnRoutes.keys()) {
     if (state.sandboxes.has(id)) continue;
     returnRoutes.delete(id);
     warnings.delete(warningAbout(id));
   }
+  let isWhole = true;
   for (const { id, service, ports, engine } of [...state.sandboxes.values()]) {
     if (isFirst && service !== null && engine !== undefined && !returnRoutes.has(id)) returnRoutes.set(id, "");
-    if (!pending.has(id) && (service !== null || ports.length > 0 || engine === "docker" || returnRoutes.has(id)))
-      await openReturnPaths(context, id);
+    if (service === null && ports.length === 0 && engine !== "docker" && !returnRoutes.has(id)) continue;
+    if (pending.has(id)) isWhole = false;
+    else await openReturnPaths(context, id);
   }
   const joined = [...state.networks.values()].flatMap(({ id, host }) => (host === undefined ? [] : id));
   await leaveUnused(context, joined);
+  return isWhole;
 }
 
 export async function openReturnPaths(context: Context, id: Id): Promise<void> {
