@@ -43,7 +43,7 @@ export interface DockerPluginOptions {
 
 export const CONTENT_TYPE = "application/vnd.docker.plugins.v1.2+json";
 const LOOK_MS = 60_000;
-/** How soon Weft notices a Docker that has sent no request, and a network with `--docker` from another host. */
+/** How soon Weft notices a Docker that has sent no request. */
 const LISTEN_MS = 2000;
 const PAUSE_MS = 50;
 const PATIENCE_MS = 10_000;
@@ -104,6 +104,7 @@ export class DockerPlugin {
   #looks: Repeated | null = null;
   #listens: Repeated | null = null;
   #review: Caused | null = null;
+  readonly #closing = new AbortController();
   #containers: DockerContainers | null = null;
   #drivers: Drivers | null = null;
   #served: (drivers: Drivers) => void = () => {};
@@ -163,11 +164,12 @@ export class DockerPlugin {
       ...{ api: containers.api, host, records, log, driver: basename(path, ".sock") },
       isDockerRunning: () => containers.isDockerRunning,
     });
-    const listen = async (): Promise<void> => {
-      containers.listen();
-      if (shared.isBehind) review.cause();
+    this.#listens = repeat(async () => containers.listen(), LISTEN_MS, failed);
+    const followNetworks = async (): Promise<void> => {
+      for await (const _ of host.events.follow(undefined, this.#closing.signal)) if (shared.isBehind) review.cause();
     };
-    this.#listens = repeat(listen, LISTEN_MS, failed);
+    // After a burst of more events than Weft keeps, the next search catches up.
+    followNetworks().catch(failed);
     const network: DockerDriver = new DockerDriver({ host, records, networks, log, joined: (endpoint) => containers.joined(endpoint) });
     host.engines.holdNetworks(({ id }) => {
       const all = [...records.networks].flatMap(([other, { network, isRemoved }]) => (network === id && !isRemoved ? other : []));
@@ -233,6 +235,7 @@ export class DockerPlugin {
   }
 
   async close(): Promise<void> {
+    this.#closing.abort();
     this.#containers?.close();
     await Promise.all([this.#looks?.end(), this.#listens?.end(), this.#review?.end()]);
     await this.#server?.close();

@@ -36,8 +36,7 @@ $ weft sandbox create --network shop api
 b$ until weft network inspect shop; do :; done
 b$ weft sandbox create --network shop db
 `;
-/** Other pages find the host as it was. */
-const FOR_A_MINUTE = "$ ip address add 2001:db8::1/64 dev eth0 nodad valid_lft 60 preferred_lft 60\n";
+const IPV6 = "$ ip address add 2001:db8::1/64 dev eth0 nodad\n";
 const KEYS = "a$ weft cluster keys new > pair.key\n";
 
 /** What sections of the pages assume. Weft has nothing else when such a section begins. */
@@ -91,7 +90,7 @@ b$ systemctl stop weft.socket weft
     VXLAN: `${ADDRESSES}c$ systemctl stop weft.socket weft\n`,
   },
   "docs/podman-and-containerd.md": { podman: "$ weft cluster init\n" },
-  "docs/routes.md": { "Reach sandboxes from outside": CLUSTER + FOR_A_MINUTE },
+  "docs/routes.md": { "Reach sandboxes from outside": CLUSTER + IPV6 },
   "docs/routed.md": { "Routed networks": CLUSTER },
   "docs/services.md": { "On several hosts": CLUSTER },
   "docs/troubleshooting.md": {
@@ -102,7 +101,7 @@ $ weft sandbox create --network shop db
 `,
   },
   "docs/upgrade.md": { "Several hosts": CLUSTER },
-  "docs/virtual-machines.md": { "Virtual machines": `$ ip address flush dev eth0 to 2001:db8::1\n${CLUSTER}` },
+  "docs/virtual-machines.md": { "Virtual machines": CLUSTER },
 };
 
 /** What the hosts of a page have besides Weft. */

@@ -15,6 +15,7 @@ const DNS_SERVER = fileURLToPath(new URL("dns-double.py", import.meta.url));
 
 const UNITS = "weft.service weft.socket weft-docker.socket";
 const CLEAR = `systemctl stop ${UNITS}
+ip address flush dev eth0 to 2001:db8::1
 weft daemon --purge -y && nft flush ruleset && echo '{}' > /etc/weft/weft.json && systemctl start weft || { systemctl status weft; exit 1; }`;
 
 // Container images have the first file to stop installations from starting services. The machine's own services may use ports from the
@@ -50,5 +51,5 @@ export async function installedHosts(lab: Lab, names: readonly string[]): Promis
   );
 }
 
-/** Removes everything that Weft created on the host, its settings, and all firewall rules. */
+/** Removes everything that Weft created on the host, its settings, all firewall rules, and the IPv6 address that a page adds. */
 export const clear = (host: SystemdHost): Promise<string> => host.must("sh", "-c", CLEAR);
