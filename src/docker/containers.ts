@@ -271,6 +271,8 @@ export class DockerContainers {
     const sorted = await sortLabels(this.#api, records, container, answer);
     const { labels } = sorted;
     const hosts = await extraHosts(this.#api, HostConfig?.ExtraHosts ?? []);
+    // Docker answers as soon as it has started the container, which is earlier than the next search for its interface.
+    await host.containers.settle();
     const endpoint = records.endpoint(id);
     const view = host.sandboxes.list().find(({ sandbox }) => isOfDocker(sandbox) && sandbox.namespacePath === endpoint?.joined);
     const network = records.network(endpoint?.networkId ?? "")?.network;
