@@ -159,6 +159,13 @@ export const TARGETS = [
     atMost: 50,
   },
   {
+    figure: "a lookup on Weft's network, ms more than Docker's",
+    question: "docker",
+    metric: "extraLookupMs",
+    subject: "lookup of an outside name",
+    atMost: 1,
+  },
+  {
     figure: "TCP between virtual machines / gvproxy",
     question: "machines",
     metric: "gbps",
