@@ -29,10 +29,7 @@ function listenersOf(pid: number): { readonly port: number; readonly isLoopback:
 }
 
 /** `members`: those on this host whose programs are running. */
-export function listenerWarnings(
-  service: ServiceRecord,
-  members: readonly (readonly [SandboxRecord, pid: number])[],
-): string[] {
+export function listenerWarnings(service: ServiceRecord, members: readonly (readonly [SandboxRecord, pid: number])[]): string[] {
   const byPort = new Map((service.domains ?? []).flatMap((one) => (one.redirect === null ? [[portOf(service, one), one] as const] : [])));
   return members.flatMap(([{ name, labels }, pid]) => {
     const listeners = listenersOf(pid);
