@@ -22,17 +22,23 @@ const [LIMITED, OPEN, OWN] = ["a", "b", "c"].map((digit) => digit.repeat(64)) as
 const DOCKER_PORT = 40053;
 const DOCKER_NAT = `add table ip nat; add chain ip nat out { type nat hook output priority -100; };
 add rule ip nat out ip daddr 127.0.0.11 meta l4proto { udp, tcp } th dport 53 dnat to 127.0.0.11:${DOCKER_PORT}`;
-/** Answers everything with the word "docker". */
+/** Answers everything with an address that the client prints as "docker". */
 const DOCKER_RESOLVER = `
 import socket, threading
 udp = socket.socket(type=socket.SOCK_DGRAM); udp.bind(("127.0.0.11", ${DOCKER_PORT}))
 tcp = socket.create_server(("127.0.0.11", ${DOCKER_PORT}))
+def answer(query):
+    return query[:2] + bytes.fromhex("81800001000100000000") + query[12:] + bytes.fromhex("c00c00010001000002580004") + b"dock"
 def streams():
     while True:
-        with tcp.accept()[0] as client: client.recv(512); client.sendall(b"docker")
+        with tcp.accept()[0] as client:
+            said = answer(client.recv(512)[2:])
+            client.sendall(len(said).to_bytes(2, "big") + said)
 threading.Thread(target=streams, daemon=True).start()
 print("ready", flush=True)
-while True: udp.sendto(b"docker", udp.recvfrom(512)[1])`;
+while True:
+    query, client = udp.recvfrom(512)
+    udp.sendto(answer(query), client)`;
 /** Asks by UDP and TCP at each port, all at once. UDP always has the same source port, as with a program that keeps its socket. */
 const CLIENT = `
 import socket, sys
@@ -48,7 +54,7 @@ def ask(kind, port):
             s.send(query if kind == socket.SOCK_DGRAM else len(query).to_bytes(2, "big") + query)
             answer = s.recv(512)
     except OSError: return "-"
-    if answer == b"docker": return "docker"
+    if answer.endswith(b"dock"): return "docker"
     return socket.inet_ntoa(answer[-4:]) if answer[7 if kind == socket.SOCK_DGRAM else 9] else "unknown"
 jobs = [(kind, int(port)) for port in ports for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM)]
 print(*ThreadPoolExecutor().map(lambda job: ask(*job), jobs), end="")`;
@@ -174,9 +180,14 @@ test("a container keeps its --dns, and all names if another network leads outsid
   await driver("DeleteEndpoint", place);
 });
 
-test("a container without a list keeps Docker's resolver", async () => {
+test("a container without a list gets Docker's answers through Weft, and directly while the daemon is dead", async () => {
   const container = await withDockersResolver(await lab.host("four"));
   const { place } = await joinNetwork(OPEN, container.path);
+  expect(await container.must(["nft", "list", "tables"])).toContain("weft_names");
   expect(await ask(container, "other.test")).toBe("docker docker");
+  await daemon.kill9();
+  expect(await container.must(["nft", "list", "tables"])).not.toContain("weft_names");
+  expect(await ask(container, "other.test")).toBe("docker docker");
+  await daemon.start();
   await driver("DeleteEndpoint", place);
 });
