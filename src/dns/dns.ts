@@ -82,7 +82,7 @@ const placeIn = ({ namespacePath: namespace }: SandboxRecord, address: string) =
 const LEAK =
   "the kernel refuses the rules that close Docker's resolver, which can look up any name: start the container with --dns 127.0.0.12";
 const NO_FRONT =
-  "Weft can't answer in front of Docker's resolver, which knows no services and no other hosts: that needs Linux 5.12 and nf_tables, or start the container with --dns 127.0.0.12";
+  "the container can't resolve services and other hosts' containers, because redirecting its DNS needs Linux 5.12 and nf_tables: start it with --dns 127.0.0.12";
 
 const SILENT: Service = { answers: false, ipv6: null };
 
@@ -109,7 +109,7 @@ export class EmbeddedDns implements NameService {
   #limits: (id: Id) => LookupLimits | null = () => null;
   /** What doesn't work, by sandbox. */
   readonly #warnings = new Map<Id, string>();
-  /** The same for containers that have no front. */
+  /** Warnings about containers in which the kernel has refused the rules of fronts.ts. */
   readonly #frontWarnings = new Map<Id, string>();
   #zonesGeneration = -1;
   #records: NameRecords | undefined;

@@ -87,7 +87,8 @@ export class SharedNetworks {
       const attempt = (id: Id, what: string, work: Promise<unknown>): Promise<unknown> =>
         work.catch((error: Error) => {
           if (!(error instanceof DockerRefusal)) throw error;
-          if (!warnings.has(id)) warnings.set(id, `${what}: ${error.message}`);
+          // Docker puts "remote:" before the errors of its plugins.
+          if (!warnings.has(id)) warnings.set(id, `${what}: ${error.message.replace(/^remote: /, "")}`);
           if (this.#warnings.get(id) !== warnings.get(id)) log.warn({ reason: error.message }, what);
         });
       this.#compared = this.#wanted.map(({ id }) => id).join();

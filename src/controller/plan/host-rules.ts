@@ -192,7 +192,7 @@ type Publisher = Pick<Published, "ports" | "targets" | "isRelayed" | "admitted">
 const portsOfSandbox = (context: PartContext, sandbox: SandboxRecord, ports = sandbox.ports): Publisher[] =>
   ports.length === 0 ? [] : [{ ports, targets: publishTargets(context, sandbox), isRelayed: mayBeRelayed(context, sandbox) }];
 
-/** Where the host sends clients to a VIP on an overlay, that only leads to members here, which answer through this host. */
+/** These VIPs only have members on this host, whose replies return through it, so their clients need no masquerading. */
 const ownVips = ({ state }: PartContext, vips: readonly EndpointRecord[]): OwnAddress[] =>
   vips
     .filter(({ networkId }) => state.networks.get(networkId)?.host !== undefined)

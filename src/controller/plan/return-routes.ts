@@ -24,7 +24,7 @@ export function getsHostClients(context: Pick<ViewContext, "state">, sandbox: Sa
   return service !== undefined && (service.ports.length > 0 || service.sleep !== undefined);
 }
 
-/** The networks by which the sandbox may answer. One with an allowlist closes the others, which the rule must not open. */
+/** The networks that may get a return route. If one has an allowlist, a route on another would bypass it. */
 export function returnNetworks(context: Records, sandbox: SandboxRecord): EndpointView[] {
   const open = viewEndpoints(context, sandbox).filter(({ network }) => !network.internal);
   const limited = open.filter(({ network }) => network.options["weft.egress"] !== undefined);
