@@ -10,7 +10,13 @@ import type { VirtualMachine__Output } from "./generated/weft/v1/VirtualMachine.
 import { filtered, hasLabel, inNaturalOrder, type Matchers, matching } from "./lists.ts";
 import type { AllHandlers } from "./server.ts";
 
-const STATES: readonly string[] = ["created", "running", "exited"];
+const STATES: readonly string[] = ["created", "running", "asleep", "exited"];
+
+function statusOf({ sandboxes }: Controller, sandbox: SandboxRecord): string {
+  if (sandboxes.asleepSince(sandbox) !== null) return "asleep";
+  // An engine's container exists as long as it is running.
+  return sandbox.engine === undefined ? sandboxes.programState(sandbox).state : "running";
+}
 
 const matchers = (controller: Controller): Matchers<SandboxView> => ({
   name: (value) => matching(value, ({ sandbox }) => sandbox.name),
@@ -25,8 +31,7 @@ const matchers = (controller: Controller): Matchers<SandboxView> => ({
       hasLabel(sandbox.labels, value),
   status: (value) => {
     if (!STATES.includes(value)) throw invalidArgument(`invalid filter 'status=${value}': use one of ${STATES.join(", ")}`);
-    // An engine's container exists as long as it is running.
-    return ({ sandbox }) => (sandbox.engine === undefined ? controller.sandboxes.programState(sandbox).state : "running") === value;
+    return ({ sandbox }) => statusOf(controller, sandbox) === value;
   },
 });
 
@@ -64,6 +69,7 @@ export function sandboxHandlers(
     Object.assign(sandboxMessage(record, stateDir, view), filePaths(controller.sandboxes.stackOwner(record), stateDir), {
       warnings: [...controller.sandboxes.warnings(record), ...(view?.discarded ?? [])],
       program: programMessage(record, controller.sandboxes.programState(record)),
+      asleepSince: controller.sandboxes.asleepSince(record) ?? "",
     });
   const message = (view: SandboxView) =>
     Object.assign(withProgram(view.sandbox, view), view.service === null ? {} : membershipMessage(view.service, view.sandbox), {

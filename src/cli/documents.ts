@@ -169,7 +169,8 @@ function defaultNetworkSettings(sandbox: Sandbox__Output) {
   };
 }
 
-function statusText({ program, engine }: Sandbox__Output, nowMs: number): string {
+function statusText({ program, engine, asleepSince }: Sandbox__Output, nowMs: number): string {
+  if (asleepSince !== "") return `Asleep ${roughly((nowMs - Date.parse(asleepSince)) / 1000)}`;
   if (engine !== "") return `In ${engine}`;
   if (program === null || program.state === "created") return "Created";
   if (program.state === "running") return `Up ${roughly((nowMs - Date.parse(program.startedAt)) / 1000)}`;
@@ -180,14 +181,16 @@ function statusText({ program, engine }: Sandbox__Output, nowMs: number): string
 const NO_TIME = "0001-01-01T00:00:00Z";
 
 /** An engine's container exists as long as it is running. */
-const stateOf = ({ program, engine }: Sandbox__Output): string => (engine === "" ? (program?.state ?? "created") : "running");
+const processState = ({ program, engine }: Sandbox__Output): string => (engine === "" ? (program?.state ?? "created") : "running");
+
+const stateOf = (sandbox: Sandbox__Output): string => (sandbox.asleepSince === "" ? processState(sandbox) : "asleep");
 
 function stateDocument(sandbox: Sandbox__Output) {
   const { program } = sandbox;
-  const state = stateOf(sandbox);
   return {
-    Status: state,
-    Running: state === "running",
+    Status: stateOf(sandbox),
+    // Also while it is paused, as in Docker.
+    Running: processState(sandbox) === "running",
     Pid: program?.state === "running" ? program.pid : 0,
     ExitCode: program?.exitKnown ? program.exitCode : 0,
     ExitCodeKnown: program?.state !== "exited" || program.exitKnown,

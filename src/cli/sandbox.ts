@@ -75,7 +75,11 @@ function registerList(parent: Command, host: CliRun): void {
     },
   })
     .alias("list")
-    .option("-f, --filter <key=value>", "filter by name, id, network, label or status (created, running, exited); repeatable", collect)
+    .option(
+      "-f, --filter <key=value>",
+      "filter by name, id, network, label or status (created, running, asleep, exited); repeatable",
+      collect,
+    )
     .option("--no-trunc", "don't truncate ids")
     .option("-n, --last <count>", "list only this many sandboxes, the newest ones", integer("--last", 1, COUNT_MAX))
     .option("-l, --latest", "list only the newest sandbox")

@@ -84,7 +84,7 @@ import { placedStations } from "./plan/faults.ts";
 import { holderOf } from "./plan/holders.ts";
 import { nameRecords } from "./plan/name-records.ts";
 import { keyWarnings, listPeers } from "./plan/peers.ts";
-import { programState } from "./plan/programs.ts";
+import { asleepSince, programState } from "./plan/programs.ts";
 import { settingOfSandbox } from "./plan/settings.ts";
 import { attempt } from "./state/commit.ts";
 import { type Context, type ControllerOptions, createContext, type EnginePlugin, type NetworkHold, sleepWarning } from "./state/context.ts";
@@ -205,6 +205,7 @@ const SANDBOXES = {
   stackOwner,
   programStarted,
   programState,
+  asleepSince,
 };
 
 const SERVICES = {

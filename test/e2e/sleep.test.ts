@@ -178,13 +178,17 @@ it("refuses clients at once if the program ends when it wakes, and says why", as
   expect(await daemon.must("status")).not.toContain(member);
 });
 
-it.each(["stop", "rm"])("leaves no process and no sleeper after weft %s", async (command) => {
+it.each(["stop", "rm -f"])("leaves no process and no sleeper after weft %s", async (command) => {
   const { daemon } = world;
   const reader = await wiki();
   const [, pid] = /^PPid:\s*(\d+)/m.exec(readFileSync(`/proc/${await pidOf()}/status`, "utf8"))!;
   await asleep();
   expect(existsSync(`/proc/${pid}/exe`)).toBe(true);
-  await daemon.must(command, member);
+  const listed = (status: string): Promise<string> => daemon.must("ps", "-f", `status=${status}`, "--format", "{{.Name}} {{.Status}}");
+  expect([await listed("asleep"), await listed("exited")]).toEqual([expect.stringMatching(`^${member} Asleep `), ""]);
+  expect(await daemon.json("inspect", member)).toMatchObject([{ State: { Status: "asleep", Running: false } }]);
+  expect((await daemon.cli(["rm", member])).stderr).toContain(`run \`weft stop ${member}\` first, or force remove`);
+  await daemon.must(...command.split(" "), member);
   await eventually("the shim has ended", () => !existsSync(`/proc/${pid}/exe`));
   expect(await states()).toEqual(command === "stop" ? ["ended"] : []);
   expect(await call(reader, VIP4)).toEqual(["ConnectionRefusedError"]);

@@ -54,7 +54,7 @@ export const FILTERS: Readonly<Record<string, Readonly<Record<string, Values>>>>
     label: ANYTHING,
     state: ["ready", "suspect", "down", "unreachable", "unknown"],
   },
-  "sandbox ls": { name: sandboxes, id: ANYTHING, network: networks, label: ANYTHING, status: ["created", "running", "exited"] },
+  "sandbox ls": { name: sandboxes, id: ANYTHING, network: networks, label: ANYTHING, status: ["created", "running", "asleep", "exited"] },
   "service ps": {
     name: sandboxes,
     id: ANYTHING,

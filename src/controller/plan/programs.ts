@@ -20,6 +20,12 @@ export function programState({ programs }: Pick<ViewContext, "programs">, sandbo
 export const isRunning = (context: Pick<ViewContext, "programs">, sandbox: SandboxRecord): boolean =>
   programState(context, sandbox).state === "running";
 
+/** Null: it is awake. A member that a client has called counts as asleep until its program runs. */
+export function asleepSince(context: Pick<ViewContext, "programs">, sandbox: SandboxRecord): string | null {
+  const { asleep } = sandbox;
+  return asleep === undefined || (asleep.wokenBy !== undefined && isRunning(context, sandbox)) ? null : asleep.since;
+}
+
 /** Reports whether the sandbox had a program that has ended, without checking the host's processes. */
 export const hasEnded = ({ running, pending }: Pick<ViewContext, "running" | "pending">, { id, program }: SandboxRecord): boolean =>
   program !== null && program.process !== null && !running.has(id) && !pending.has(id);

@@ -1,5 +1,6 @@
 // Removes sandboxes, with their endpoints, namespace and files.
 
+import { forbidden } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
 import { hasOwnFiles } from "../../../records/own-files.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
@@ -25,11 +26,13 @@ import { endLatecomers, endProgram } from "./programs.ts";
 export async function removeSandbox(context: Context, reference: string, force: boolean): Promise<SandboxRecord> {
   const found = findSandbox(context, reference);
   const { id } = found;
+  if (!force) refuseSleeper(found);
   // Outside the lock, because it may take as long as the service allows.
   if (!force && !isRunning(context, found)) await drain(context, found);
   const networks = new Set<Id>();
   const removed = await context.locks.run([exclusive(sandboxLock({ id }))], async () => {
     const sandbox = heldSandbox(context, id, reference);
+    if (!force) refuseSleeper(sandbox);
     const endpoints = viewEndpoints(context, sandbox);
     for (const { network } of endpoints) networks.add(network.id);
     const hasStack = stackInode(context, sandbox) !== null;
@@ -77,6 +80,14 @@ export async function removeSandbox(context: Context, reference: string, force: 
   await leaveUnused(context, networks);
   await refreshLinkingSandboxes(context, id);
   return removed;
+}
+
+/** A sleeping member is in use like a running one. Virtual machines have no program that would protect them while they are awake. */
+function refuseSleeper({ name, asleep, machine }: SandboxRecord): void {
+  if (asleep === undefined || machine !== undefined) return;
+  throw forbidden(
+    `cannot remove sandbox "${name}": it is asleep until a client calls its service: run \`weft stop ${name}\` first, or force remove (-f)`,
+  );
 }
 
 /** Applies a stored sandbox again after a failed removal. */

@@ -52,6 +52,6 @@ it("ends a sleeping member whose shim answers a call only during the removal", a
   await sandboxes.programStarted(id, { process: { pid: 11, start: 1 }, supervisor: null });
   await sleep.doze(id);
   await sleep.fallAsleep(id);
-  await Promise.all([sleep.wake(id, { by: "a client", ports: [] }), sandboxes.remove(id, false)]);
+  await Promise.all([sleep.wake(id, { by: "a client", ports: [] }), sandboxes.remove(id, true)]);
   expect(programs.living.size).toBe(0);
 });
