@@ -4,6 +4,7 @@ import { arch, release } from "node:os";
 import type { ClusterAdmin } from "../cluster/admin.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { DatapathService, DatapathStats } from "../datapath/datapath-api.ts";
+import type { DoorAdmin } from "../doors/doors.ts";
 import type { Faults } from "../faults/faults.ts";
 import type { KeyService, RelayedPair } from "../keys/key-service.ts";
 import { clusterStatusMessage } from "./cluster.ts";
@@ -13,6 +14,7 @@ import type { StatusResponse } from "./generated/weft/v1/StatusResponse.ts";
 import type { VersionResponse } from "./generated/weft/v1/VersionResponse.ts";
 import { API_VERSION } from "./proto.ts";
 import type { AllHandlers } from "./server.ts";
+import { allWarnings, inspectAll } from "./warnings.ts";
 
 /** What src/daemon knows about the daemon. */
 export interface NodeFacts {
@@ -53,11 +55,18 @@ export function nodeHandlers(
   keys: KeyService,
   cluster: ClusterAdmin,
   faults: Faults,
+  doors: Pick<DoorAdmin, "warningsAbout">,
   facts: NodeFacts,
 ): AllHandlers["node"] {
   const statusMessage = async (): Promise<StatusResponse> => {
     const { cipher } = datapath.info();
     const { relayMbit } = cluster;
+    const ofHost = [
+      ...controller.warnings(),
+      ...cluster.status().warnings,
+      ...(facts.warnings?.() ?? []),
+      ...datapath.info().missing.map((what) => `${what} is missing: its traffic waits for it`),
+    ];
     return {
       state: facts.stopping() ? "stopping" : "serving",
       nodeName: facts.nodeName,
@@ -65,12 +74,7 @@ export function nodeHandlers(
       startedAt: facts.startedAt,
       ...controller.sizes(),
       staticPeers: controller.peers.list().length,
-      warnings: [
-        ...controller.warnings(),
-        ...cluster.status().warnings,
-        ...(facts.warnings?.() ?? []),
-        ...datapath.info().missing.map((what) => `${what} is missing: its traffic waits for it`),
-      ],
+      warnings: allWarnings(ofHost, inspectAll(controller, cluster.status().state === "alone" ? null : cluster, doors)),
       notes: [...controller.notes(), ...cluster.status().notes, ...(await faultNotes(faults))],
       reconciledAt: facts.reconciled().lastAt,
       addressesReclaimed: facts.reconciled().reclaimed,

@@ -110,7 +110,6 @@ import {
   attachedHere,
   doorSandboxes,
   doorService,
-  gapsByLabels,
   isDoorInUse,
   runningMembers,
   serviceNamed,
@@ -126,7 +125,7 @@ import { routeNotes, routeWarnings } from "./views/range-routes.ts";
 import { listRanges, listRoutes } from "./views/routes.ts";
 import { sandboxWarnings } from "./views/sandbox-warnings.ts";
 import { addressElsewhere, countObjects, findShownSandbox, inspectSandbox, listSandboxes, stackOwner } from "./views/sandboxes.ts";
-import { inspectService, listServices, summarizeServices } from "./views/services.ts";
+import { inspectService, listServices, summarizeServices, viewWithoutTraffic } from "./views/services.ts";
 import { clientName, maySleep, mayWake, memberState, sleepyMembers, sleepyServiceAt, wakeTarget } from "./views/sleep.ts";
 import { fastPathObstacle, vethWarnings } from "./views/veths.ts";
 
@@ -214,6 +213,7 @@ const SERVICES = {
   remove: (context: Context, reference: string): Promise<ServiceRecord> =>
     discardService(context, reference) ?? removeUserService(context, reference),
   list: listServices,
+  withoutTraffic: viewWithoutTraffic,
   summarize: summarizeServices,
   inspect: inspectService,
   followReturnPaths,
@@ -306,7 +306,6 @@ const DOORS = {
   },
   sandboxes: doorSandboxes,
   attached: attachedHere,
-  gapsByLabels,
   runningMembers,
   whileHeld,
   checkService: checkDoorService,

@@ -11,7 +11,6 @@ import { forbidden, invalidArgument, unavailable, WeftError } from "../base/erro
 import { SerialQueue } from "../base/serial-queue.ts";
 import type { NodeRow } from "../cluster/rows.ts";
 import type { DoorHost, ServiceView } from "../controller/types.ts";
-import { isMadeByLabels } from "../controller/views/domain-labels.ts";
 import { hasDomains } from "../records/domains.ts";
 import { DOOR, DOOR_LABEL, isDoor, mayBeDoor } from "../records/doors.ts";
 import type { NetworkRecord, ServiceRecord } from "../records/records.ts";
@@ -181,9 +180,7 @@ export class Doors implements DoorHost {
     const isBesidePackage = existsSync(PACKAGE_SERVICE) && controller.warnings().some((text) => text.includes(`of service ${DOOR} can't`));
     return [
       ...[...keeper.troubles, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : [])],
-      ...[...domainWarnings(domains), ...controller.doors.gapsByLabels()],
-      // Whoever writes a label sees no warnings of commands.
-      ...controller.doors.servicesWithDomains().flatMap((one) => (isMadeByLabels(one) ? this.#listenerWarnings(one) : [])),
+      ...domainWarnings(domains),
     ];
   }
 

@@ -237,7 +237,7 @@ export interface ViewContext extends HasRights {
   /** The ids of the cluster's hosts with which this one needs keys. */
   readonly keyPartners: ReadonlySet<string>;
   /** The names of hosts about which nothing was known when a network or service got its subnets or ports here, by its id. */
-  readonly unaskedHosts: ReadonlyMap<Id, readonly string[]>;
+  readonly unaskedHosts: ReadonlyMap<Id, Unasked>;
   /** By the kind of members: "program", or a container engine. */
   readonly sleepers: ReadonlyMap<
     string,
@@ -276,7 +276,7 @@ export interface ApplyContext extends ViewContext {
   readonly returnRoutes: Map<Id, string>;
   readonly warnings: Map<string, string>;
   readonly keyPartners: Set<string>;
-  readonly unaskedHosts: Map<Id, readonly string[]>;
+  readonly unaskedHosts: Map<Id, Unasked>;
   readonly inputs: Inputs;
   readonly hidden: Hidden;
   /** Endpoints without an interface: an engine hasn't moved it yet, or their namespace is gone. */
@@ -464,6 +464,11 @@ function followedContext(context: Omit<Context, "followed">, inputs: Inputs, hid
       warning: (id) => names.warning?.(id) ?? null,
     },
   };
+}
+
+interface Unasked {
+  readonly hosts: readonly string[];
+  readonly at: string;
 }
 
 /** The subject of the warning about a container's labels. */

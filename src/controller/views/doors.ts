@@ -10,7 +10,6 @@ import { isEncrypted } from "../plan/peers.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import type { ServiceAddress } from "../types.ts";
-import { labelledDomains } from "./domain-labels.ts";
 import { refusedBy } from "./explain.ts";
 import { kindOf } from "./sleep.ts";
 
@@ -118,12 +117,6 @@ const openToAll = ({ name, domains = [], passwords, auth }: ServiceRecord): stri
 const gapsOf = ({ state }: Records, { id }: ServiceRecord): string[] =>
   gapsAmong([...state.services.values()]).flatMap(({ service, guarded, warning }) =>
     [service.id, guarded.id].includes(id) ? warning : [],
-  );
-
-/** For `weft status`: whoever starts a container with the label sees no warnings of commands. */
-export const gapsByLabels = (context: Records): string[] =>
-  gapsAmong(servicesWithDomains(context)).flatMap(({ domain, service, warning }) =>
-    labelledDomains(service).includes(domain) ? warning : [],
   );
 
 const missingJudge = (context: Records, { name, auth }: ServiceRecord): string[] =>

@@ -1,6 +1,7 @@
 // Finds, lists and shows networks.
 import { notFound, WeftError } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
+import type { NodeRow } from "../../cluster/rows.ts";
 import type { AddressSpace } from "../../ipam/default-pools.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { DEFAULT_BRIDGE, DEFAULT_NETWORK } from "../../records/roles.ts";
@@ -56,9 +57,22 @@ export async function withAllEndpoints<T>(
   });
 }
 
-/** Names the hosts about which nothing was known when the network or service got these subnets or ports. Null: there were none. */
-export function unaskedWarning({ unaskedHosts }: Pick<ViewContext, "unaskedHosts">, id: Id, wanted: readonly string[]): string | null {
-  const hosts = unaskedHosts.get(id) ?? [];
+/** After this long, a host that is up has tried the subnets or ports, and warns itself. */
+const UNASKED_MS = 60_000;
+
+/** Names the hosts about which nothing was known when the network or service got these subnets or ports. Null: there are none left. */
+export function unaskedWarning(
+  { unaskedHosts, cluster, clock }: Pick<ViewContext, "unaskedHosts" | "cluster" | "clock">,
+  id: Id,
+  wanted: readonly string[],
+): string | null {
+  const unasked = unaskedHosts.get(id);
+  if (unasked === undefined || cluster === undefined) return null;
+  const isRecent = Date.parse(clock.nowIso()) - Date.parse(unasked.at) < UNASKED_MS;
+  const distances = cluster.distances();
+  const isUnheard = (node: NodeRow): boolean => cluster.inUseBy(node) === null && distances.get(node.id) === Number.POSITIVE_INFINITY;
+  const silent = cluster.otherNodes().filter((node) => isRecent || isUnheard(node));
+  const hosts = unasked.hosts.filter((name) => silent.some((node) => node.name === name));
   if (hosts.length === 0 || wanted.length === 0) return null;
   return `${hosts.length === 1 ? "host" : "hosts"} ${someOf(hosts)} didn't answer in time whether ${wanted.join(" or ")} is free there: \`weft status\` on that host warns if it isn't`;
 }

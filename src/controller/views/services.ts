@@ -88,6 +88,9 @@ export async function listServices(context: ViewContext): Promise<ServiceView[]>
   return shownServices(context).map((service) => viewService(context, service, figures));
 }
 
+/** Doesn't wait for the engine. */
+export const viewWithoutTraffic = (context: ViewContext, service: ServiceRecord): ServiceView => viewService(context, service, new Map());
+
 export const summarizeServices = (context: ViewContext): ServiceSummary[] =>
   shownServices(context).map((service) => {
     const members = [

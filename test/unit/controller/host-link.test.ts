@@ -11,7 +11,7 @@ import type { Store } from "../../../src/store/store.ts";
 import { type Bench, startController } from "../../support/controller.ts";
 import { MemoryNamespaces } from "../../support/memory-namespaces.ts";
 
-type LinkedBench = Bench & { underlay: { mtuBytes: number } };
+type LinkedBench = Bench & { underlay: { mtuBytes: number }; clock: { now: string } };
 
 /** A manager with these other hosts. */
 const manager = (...others: Partial<NodeRow>[]): Promise<LinkedBench> => managerWith({}, ...others);
@@ -28,9 +28,11 @@ async function managerWith({ askUses, rows = {}, ...parts }: Parts, ...others: P
     ...{ node: () => node(1), whyNoManager: () => null, createNetwork: async () => {}, hostChanged: () => {}, askUses },
     inUseBy: ({ name }: NodeRow) => rows[name] ?? null,
   } as unknown as ClusterView;
-  const bench = await startController({ ...parts, options: { cluster, underlay, drivers: new DriverRegistry(builtinDrivers(underlay)) } });
+  const clock = { now: "2026-01-31T12:00:00.000Z", nowIso: (): string => clock.now };
+  const drivers = new DriverRegistry(builtinDrivers(underlay));
+  const bench = await startController({ ...parts, options: { cluster, underlay, clock, drivers } });
   await bench.controller.restore();
-  return { ...bench, underlay };
+  return { ...bench, underlay, clock };
 }
 
 it("chooses subnets that no host is attached to, and warns of one that the user names", async () => {
@@ -60,7 +62,7 @@ it("waits for hosts that answer late, and names those that don't answer", async 
     },
     close: () => {},
   });
-  const { controller } = await managerWith({ askUses: askUses as never }, { name: "b" }, { name: "c" });
+  const { controller, clock } = await managerWith({ askUses: askUses as never }, { name: "b" }, { name: "c" });
   const create = (name: string, subnet: string) => controller.networks.create({ name, driver: "overlay", ipam: [{ subnet }] });
   await Promise.all([
     expect(create("used", "10.77.1.0/24")).rejects.toThrow("10.77.1.0/24 of network local on host b"),
@@ -69,6 +71,9 @@ it("waits for hosts that answer late, and names those that don't answer", async 
   expect(controller.networks.inspect("free").warnings).toEqual([
     "host c didn't answer in time whether 10.77.2.0/24 is free there: `weft status` on that host warns if it isn't",
   ]);
+  // By then, a host that is up has tried the subnet.
+  clock.now = new Date(Date.parse(clock.now) + 61_000).toISOString();
+  expect(controller.networks.inspect("free").warnings).toEqual([]);
 });
 
 it("takes from the rows what fifty hosts use, and asks only a few whose rows object", async () => {

@@ -154,9 +154,8 @@ describe("services with domains", () => {
     const protect = guard === "login" ? ["--auth", "web"] : ["--password-add", `anna=@${file("sesame")}`];
     await weft("service", "update", "--domain-add", "*.example.org", ...protect, "web");
     const { stderr } = await weft("service", "create", "--network", "shop", "--domain", domain, ...flags, "api");
-    for (const said of [stderr, (await inspected("web")).Warnings.join()])
+    for (const said of [stderr, (await inspected("web")).Warnings.join(), (await weft("status")).stdout])
       expect(said).toEqual(warning === null ? expect.not.stringContaining("without the") : expect.stringContaining(warning));
-    expect(api.controller.doors.gapsByLabels()).toEqual([]);
   });
 
   it("don't take a user's sandbox for a door that may be removed", async () => {

@@ -134,7 +134,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
       labels: { ...request.labels },
     };
     const network = await storeAndApply(context, driver, draft, puts);
-    if (silent.size > 0) context.unaskedHosts.set(id, [...silent].sort());
+    if (silent.size > 0) context.unaskedHosts.set(id, { hosts: [...silent].sort(), at: context.clock.nowIso() });
     if (needs !== null) warnOfOverlaps(context, [network], needs);
     for (const address of leftOut(context, network)) context.log("warn", leftOutText(network, address));
     context.log("info", "network created", { name, id: shortId(id), driver: driver.name, subnets: subnets.map(({ subnet }) => subnet) });

@@ -43,7 +43,7 @@ export async function withAgreedPorts(
     const agreed = await agreePorts(context, service, publish, unknown);
     try {
       await change(agreed);
-      if (unknown.size > 0) context.unaskedHosts.set(service.id, [...unknown].sort());
+      if (unknown.size > 0) context.unaskedHosts.set(service.id, { hosts: [...unknown].sort(), at: context.clock.nowIso() });
       else if (publish.length > 0) context.unaskedHosts.delete(service.id);
       return;
     } catch (error) {

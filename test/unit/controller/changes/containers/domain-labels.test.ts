@@ -354,9 +354,11 @@ it("tells a worker's user what to run on a manager, and counts members on all ho
   expect(worker.controller.warnings()).toEqual([]);
 });
 
-it("warns in the status if a label takes a path out of a name with a password", async () => {
-  const { services, doors } = bench.controller;
+it("warns if a label takes a path out of a name with a password", async () => {
+  const { services } = bench.controller;
   await services.create({ name: "web", networks: [{ network: "shop" }], domains: parseDomains(SHOP), passwords: PASSWORD });
   await site("thief", `${SHOP}/login`);
-  expect(doors.gapsByLabels()).toEqual([expect.stringContaining(`${SHOP}/login leads to service thief without the password of ${SHOP}`)]);
+  expect((await services.inspect("thief")).warnings).toEqual([
+    expect.stringContaining(`${SHOP}/login leads to service thief without the password of ${SHOP}`),
+  ]);
 });
