@@ -9,7 +9,7 @@ import { UsageError } from "./errors.ts";
 import { readSecretFile } from "./secret-file.ts";
 import type { CliSession } from "./session.ts";
 
-export const DOMAIN_FORM = "NAME[/PATH][,port=PORT][,h2c] or NAME,redirect=NAME";
+export const DOMAIN_FORM = "NAME[/PATH][,port=PORT][,h2c|https] or NAME,redirect=NAME";
 
 /** A door checks each password once, which takes it a twentieth of a second. */
 const BCRYPT_COST = 10;

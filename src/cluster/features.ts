@@ -105,6 +105,16 @@ export const FEATURES: readonly Feature[] = [
     },
   },
   {
+    // Earlier versions can't read such a service.
+    ...{ name: "https", what: "domains with the option https" },
+    userIn: (key, value) => {
+      const { service } = ((key.startsWith("service/") && value) || {}) as {
+        readonly service?: { domains?: readonly { protocol?: unknown }[]; name?: unknown };
+      };
+      return service?.domains?.some(({ protocol }) => protocol === "https") ? `service ${service.name}` : null;
+    },
+  },
+  {
     // Earlier versions can't create a network with an option that they don't know.
     ...{ name: "snooping", what: `networks with option ${SNOOPING}` },
     userIn: networksWith(SNOOPING),

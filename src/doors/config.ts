@@ -2,8 +2,8 @@
 // certificates. A door doesn't: it writes no key, asks no authority, and logs no visitor.
 //
 // One server has both ports. A request passes its routes in order: challenges, the site that it belongs to, who may visit that,
-// redirects, the checks of its path, the service's guard, and one of three proxies, which all sites share.
-import { isPrivateName } from "../net/domain.ts";
+// redirects, the checks of its path, the service's guard, and a proxy. Sites share the proxies, unless their members speak HTTPS.
+import { isPrivateName, isWildcard } from "../net/domain.ts";
 import { byPrecedence } from "../records/domains.ts";
 import type { Json } from "../store/store.ts";
 import { depthOf, judgedRoutes, pathRoutes } from "./ambiguous.ts";
@@ -76,7 +76,9 @@ const REDIRECTS: readonly Route[] = [
   { match: [{ ...PLAIN, vars: { ready: ["false"] } }], handle: [answer(503, "{http.request.host} has no certificate yet")] },
 ];
 
-const proxy = (match: Route, transport: Route, retries = 0): Route => ({
+const REPEATABLE = ["GET", "HEAD", "OPTIONS"];
+
+const proxy = (match: Route, transport: Route, retries = 0, headers: Route = FORWARDED): Route => ({
   match: [match],
   handle: [
     {
@@ -84,7 +86,7 @@ const proxy = (match: Route, transport: Route, retries = 0): Route => ({
       upstreams: [{ dial: "{http.vars.dial}" }],
       transport: { protocol: "http", dial_timeout: "3s", ...transport },
       ...(retries > 0 && { load_balancing: { retries } }),
-      headers: { request: { set: FORWARDED } },
+      headers: { request: { set: headers } },
       // Each change of the configuration would otherwise end all websockets.
       stream_close_delay: "1h",
     },
@@ -98,9 +100,27 @@ const proxy = (match: Route, transport: Route, retries = 0): Route => ({
 function proxies(wakes?: string): Route[] {
   const [vars, waiting] = wakes === undefined ? [{}, {}] : [{ wakes: [wakes] }, { dial_timeout: wakes }];
   return [
-    proxy({ vars: { protocol: ["http"], ...vars }, method: ["GET", "HEAD", "OPTIONS"] }, waiting, 2),
+    proxy({ vars: { protocol: ["http"], ...vars }, method: REPEATABLE }, waiting, 2),
     proxy({ vars: { protocol: ["http"], ...vars } }, { keep_alive: { enabled: false }, ...waiting }),
     proxy({ vars: { protocol: ["h2c"], ...vars } }, { versions: ["h2c"], ...waiting }),
+  ];
+}
+
+/**
+ * Such members have certificates that they made themselves, so any is accepted: the VIP says who they are, as without TLS. Each name has
+ * its own connections, because some servers refuse a request for another name than that of the handshake. A wildcard keeps none.
+ */
+function tlsProxies({ name, service, wakeTimeoutMs }: Site): Route[] {
+  const match = { host: [name], vars: { protocol: ["https"], service: [service] } };
+  const transport = {
+    tls: { insecure_skip_verify: true, server_name: isWildcard(name) ? "{http.request.host}" : name },
+    ...(wakeTimeoutMs !== undefined && { dial_timeout: `${wakeTimeoutMs}ms` }),
+  };
+  // From 2.11 on, Caddy would send the VIP as Host.
+  const headers = { ...FORWARDED, Host: ["{http.request.hostport}"] };
+  return [
+    ...(isWildcard(name) ? [] : [proxy({ ...match, method: REPEATABLE }, transport, 2, headers)]),
+    proxy(match, { keep_alive: { enabled: false }, ...transport }, 0, headers),
   ];
 }
 
@@ -128,6 +148,10 @@ export function doorConfig(settings: DoorSettings): Json {
       ...guards.map(guardRoute),
       ...[...new Set(sites.flatMap(({ wakeTimeoutMs }) => wakeTimeoutMs ?? []))].flatMap((ms) => proxies(`${ms}ms`)),
       ...proxies(),
+      ...sites
+        .filter(({ protocol }) => protocol === "https")
+        .sort(byPrecedence)
+        .flatMap(tlsProxies),
       { match: [{ vars: { protocol: ["none"] } }], handle: [answer(503, "{http.vars.service} has no address yet")] },
       { handle: [answer(404, NOTHING_HERE)] },
     ],

@@ -4,13 +4,14 @@
 //   shop.example.com/api,port=8080         this path and those below it
 //   *.example.com                          all names that have one more label
 //   grpc.example.com,h2c                   the members speak HTTP/2 without TLS
+//   box.example.com,https                  the members speak HTTPS, with any certificate
 //   www.example.com,redirect=example.com   visitors are sent to another name
 import { domainToASCII, domainToUnicode } from "node:url";
 import { invalidArgument } from "../base/errors.ts";
 import { isEncodable } from "./dns-name.ts";
 import { PORT_MAX } from "./port-spec.ts";
 
-export const DOMAIN_PROTOCOLS = ["http", "h2c"] as const;
+export const DOMAIN_PROTOCOLS = ["http", "h2c", "https"] as const;
 
 export interface Domain {
   /** ASCII, in lower case: "shop.example.com", "*.example.com" */
@@ -29,7 +30,7 @@ type Place = Pick<Domain, "name" | "path">;
 const LABEL = /^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/;
 const PATH = /^(?:\/(?!\.\.?(?:\/|$))[^\p{C}\s/?#%*,\\{}]+)*$/u;
 const PATH_MAX = 1024;
-const FORM = "write NAME[/PATH][,port=PORT][,h2c] or NAME,redirect=NAME";
+const FORM = "write NAME[/PATH][,port=PORT][,h2c|https] or NAME,redirect=NAME";
 
 /** No public authority certifies names with these endings (ICANN, RFC 6761), so Weft's own does. */
 export const PRIVATE_ENDINGS = ["internal", "localhost"];
@@ -46,7 +47,7 @@ export const domainText = ({ name, path }: Place): string => `${domainToUnicode(
 /** With its options, as `parseDomains` reads it: "shop.example.com/api,port=8080". */
 export function domainSpec(domain: Domain): string {
   const { port, protocol, redirect } = domain;
-  const options = [port !== null && `port=${port}`, protocol === "h2c" && protocol, redirect !== null && `redirect=${redirect}`];
+  const options = [port !== null && `port=${port}`, protocol !== "http" && protocol, redirect !== null && `redirect=${redirect}`];
   return [domainText(domain), ...options.filter(Boolean)].join(",");
 }
 
@@ -81,10 +82,12 @@ export function checkDomain({ name: given, path: givenPath, port, protocol, redi
   if (!PATH.test(path) || path.length > PATH_MAX)
     refuse("write the path as /api or /api/v1, without *, ?, % and spaces. It includes all paths below it");
   if (port !== null && !(Number.isInteger(port) && port >= 1 && port <= PORT_MAX)) refuse(`port ${port} isn't from 1 to ${PORT_MAX}`);
-  if (!DOMAIN_PROTOCOLS.includes(protocol)) refuse(`protocol ${protocol} isn't ${DOMAIN_PROTOCOLS.join(" or ")}`);
+  if (!DOMAIN_PROTOCOLS.includes(protocol))
+    refuse(`protocol ${protocol} isn't ${DOMAIN_PROTOCOLS.join(", ").replace(/, (?=\w+$)/, " or ")}`);
   const redirect = target === null ? null : checkDomainName(target);
   if (redirect !== null && (redirect === name || isWildcard(redirect))) refuse(`it can't redirect to ${target}: name one other domain`);
-  if (redirect !== null && (port !== null || protocol !== "http")) refuse("a redirect doesn't reach members, so leave out port and h2c");
+  if (redirect !== null && (port !== null || protocol !== "http"))
+    refuse(`a redirect doesn't reach members, so leave out port and ${protocol === "https" ? protocol : "h2c"}`);
   return { name, path, port, protocol, redirect };
 }
 
@@ -95,15 +98,20 @@ export function parseDomains(text: string): Domain[] {
   const domains: Domain[] = [];
   const wrong = (why: string): Error => invalidArgument(`invalid domain ${JSON.stringify(text)}: ${why}`);
   for (const word of text.split(/[\s,]+/).filter(Boolean)) {
-    const [, key, value = ""] = /^(h2c$|\w+(?==))=?(.*)$/.exec(word) ?? [];
-    if (key === undefined) {
+    const [, key, value = ""] = /^(\w+)(?:=(.*))?$/.exec(word) ?? [];
+    // A word without a dot can't be a name, so after one it is meant as an option.
+    const isName = key === undefined || (key === word && (domains.length === 0 || word.toLowerCase() === "localhost"));
+    if (isName) {
       const [, name = "", path = ""] = /^([^/]*)(.*)$/.exec(withoutScheme(word))!;
       domains.push({ name, path, port: null, protocol: "http", redirect: null });
       continue;
     }
     const last = domains.pop();
     if (last === undefined) throw wrong(FORM);
-    if (word === "h2c") domains.push({ ...last, protocol: "h2c" });
+    if (word === "h2c" || word === "https") {
+      if (![word, "http"].includes(last.protocol)) throw wrong("h2c is without TLS and https is with it: use one of them");
+      domains.push({ ...last, protocol: word });
+    } else if (/^\d+$/.test(word)) throw wrong(`${word} isn't an option: write port=${word}`);
     else if (key === "port" && /^\d{1,5}$/.test(value)) domains.push({ ...last, port: Number(value) });
     else if (key === "redirect") domains.push({ ...last, redirect: withoutScheme(value).replace(/\/$/, "") });
     else throw wrong(`${word} isn't an option: ${FORM}`);

@@ -2,18 +2,38 @@
 import { alreadyExists, type WeftError } from "../base/errors.ts";
 import { compareText } from "../base/text.ts";
 import { covers, type Domain, domainText, isSamePlace, isWildcard } from "../net/domain.ts";
-import type { ServiceRecord } from "./records.ts";
+import type { HealthCheck, ServiceRecord } from "./records.ts";
 
 export const HTTP_PORT = 80;
+export const HTTPS_PORT = 443;
 
 /** The members' port for HTTP, unless a domain names one: that of the health check, or else the only published one. */
-export function httpPort({ health, ports }: Pick<ServiceRecord, "health" | "ports">): number {
+export function httpPort({ health, ports }: Pick<ServiceRecord, "health" | "ports">, otherwise: number = HTTP_PORT): number {
   if (health?.protocol === "http") return health.port;
   const published = new Set(ports.flatMap(({ protocol, port, count }) => (protocol === "tcp" ? [port, port + count - 1] : [])));
-  return published.size === 1 ? [...published][0]! : HTTP_PORT;
+  return published.size === 1 ? [...published][0]! : otherwise;
 }
 
-export const portOf = (service: Pick<ServiceRecord, "health" | "ports">, { port }: Domain): number => port ?? httpPort(service);
+export const portOf = (service: Pick<ServiceRecord, "health" | "ports">, { port, protocol }: Domain): number =>
+  port ?? httpPort(service, protocol === "https" ? HTTPS_PORT : HTTP_PORT);
+
+/** A health check, with what makes its request look like one from the door. */
+export interface MemberCheck extends HealthCheck {
+  /** Absent: the service has no domain. */
+  readonly site?: { readonly name: string; readonly isTls: boolean };
+}
+
+/** Of several domains, one at the check's port counts first, then one with its path, and a wildcard last. */
+export function memberCheck(service: Pick<ServiceRecord, "health" | "ports" | "domains">): MemberCheck | null {
+  const { health, domains = [] } = service;
+  if (health?.protocol !== "http") return health;
+  const isAtPort = (domain: Domain): boolean => portOf(service, domain) === health.port;
+  const rank = (domain: Domain): number =>
+    4 * Number(isAtPort(domain)) + 2 * Number(`${health.path}/`.startsWith(`${domain.path}/`)) + Number(!isWildcard(domain.name));
+  const [best] = domains.filter(({ redirect }) => redirect === null).sort((a, b) => rank(b) - rank(a));
+  if (best === undefined) return health;
+  return { ...health, site: { name: best.name.replace("*", "www"), isTls: isAtPort(best) && best.protocol === "https" } };
+}
 
 export const hasDomains = ({ domains = [] }: Pick<ServiceRecord, "domains">): boolean => domains.length > 0;
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { addressOf, join as joinCluster } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { DoorHosts, domainRow, pidOf, selfSigned, serving, startMember, visitorAddress } from "../support/door-hosts.ts";
+import { DoorHosts, domainRow, pidOf, selfSigned, serving, startMember, startPicky, visitorAddress } from "../support/door-hosts.ts";
 import { type Background, Lab } from "../support/hosts.ts";
 
 const SHOP = "https://shop.example.com";
@@ -122,6 +122,14 @@ it("says where a member listens if the domain leads elsewhere", async () => {
   expect(await doors.status(A, "https://old.example.org/", "-k")).toBe("502 api has no member that answers");
   await a.must("service", "update", "--domain-add", "old.example.org,port=5000", "api");
   expect((await doors.visit(A, "https://old.example.org/", "-k")).member).toBe("api-1");
+});
+
+it("checks and reaches a member that only speaks HTTPS, and only for its name", async () => {
+  await a.must("service", "create", "--network", "shop", "--health", "http:8443/ready", "--domain", "box.example.org,https", "box");
+  await startPicky(a, "box", "box.example.org", "8443", ...(await selfSigned(doors.folder, "box", "DNS:unifi")));
+  expect(await doors.opened(A, "https://box.example.org/ready", "-k")).toMatchObject({ servername: "box.example.org" });
+  await a.must("rm", "-f", "box-1");
+  await a.must("service", "rm", "box");
 });
 
 const hasKeys = ({ stateDir }: Daemon): boolean => readFileSync(join(stateDir, "store.lmdb"), "latin1").includes("doors/copy/");

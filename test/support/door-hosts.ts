@@ -12,6 +12,7 @@ import { withEtcd } from "./managed-etcd.ts";
 import { unpackPartner } from "./partners.ts";
 
 export const SITE = fileURLToPath(new URL("site.mjs", import.meta.url));
+const PICKY = fileURLToPath(new URL("picky-site.mjs", import.meta.url));
 const VISITORS = fileURLToPath(new URL("visitors.mjs", import.meta.url));
 /** The index of the internet's address on the link. */
 const INTERNET = 99;
@@ -201,6 +202,10 @@ export const visitorAddress = (): string => addressOf(INTERNET);
 /** Starts a member that serves HTTP/1.1 at port 5000, and HTTP/2 at 5001. */
 export const startMember = (daemon: Daemon, name: string, service: string, ...flags: readonly string[]): Promise<string> =>
   daemon.must("run", "-qd", "--name", name, "--service", service, ...flags, "--", process.execPath, SITE, name, "5000");
+
+/** Starts the member SERVICE-1. `args`: those of picky-site.mjs. */
+export const startPicky = (daemon: Daemon, service: string, ...args: readonly string[]): Promise<string> =>
+  daemon.must("run", "-qd", "--name", `${service}-1`, "--service", service, "--", process.execPath, PICKY, ...args);
 
 /** Resolves when exactly these members of the service serve. */
 export const serving = (daemon: Daemon, service: string, ...names: readonly string[]): Promise<unknown> =>

@@ -1,5 +1,6 @@
 // Tracks the state of services' members on this host.
 import { bareAddress } from "../../net/text.ts";
+import { memberCheck } from "../../records/domains.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import type { Id, MemberState, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { programState } from "../plan/programs.ts";
@@ -12,7 +13,7 @@ export function followMember(context: ApplyContext, sandbox: SandboxRecord, rest
   if (service === undefined) return void context.members.forget(sandbox.id);
   const { state } = programState(context, sandbox);
   const program = context.namespaces.inode(sandbox.namespacePath) === null ? "ended" : programOf(sandbox, state);
-  context.members.follow({ sandbox, program, check: service.health, address: memberAddress(context, service, sandbox), restored });
+  context.members.follow({ sandbox, program, check: memberCheck(service), address: memberAddress(context, service, sandbox), restored });
 }
 
 function programOf({ program }: SandboxRecord, state: "created" | "running" | "exited"): "starting" | "running" | "ended" {

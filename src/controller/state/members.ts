@@ -14,6 +14,7 @@
 // members keep serving until that check has failed as often as the service allows.
 import { isDeepStrictEqual } from "node:util";
 import type { HealthProbe } from "../../netns/health-probe.ts";
+import type { MemberCheck } from "../../records/domains.ts";
 import type { Asleep, HealthCheck, Id, MemberState, ProcessId, SandboxRecord } from "../../records/records.ts";
 import type { SleepStatus } from "../types.ts";
 
@@ -21,7 +22,7 @@ import type { SleepStatus } from "../types.ts";
 export interface Followed {
   readonly sandbox: SandboxRecord;
   readonly program: "starting" | "running" | "ended";
-  readonly check: HealthCheck | null;
+  readonly check: MemberCheck | null;
   /** The member's address on a network of the service. Null: it has none. */
   readonly address: string | null;
   /** Whether the daemon has just started. */
@@ -267,7 +268,7 @@ export class MemberWatch {
 interface CheckOptions {
   readonly namespacePath: string;
   readonly address: string;
-  readonly settings: HealthCheck;
+  readonly settings: MemberCheck;
   readonly probe: HealthProbe;
   /** Whether the member counts as healthy until the first result, or until enough checks have failed. Null: it doesn't. */
   readonly presumed: "until-first-result" | "until-failures" | null;
@@ -296,7 +297,7 @@ class Check {
     void this.#run();
   }
 
-  isFor(namespacePath: string, address: string, settings: HealthCheck): boolean {
+  isFor(namespacePath: string, address: string, settings: MemberCheck): boolean {
     const own = this.#options;
     return own.namespacePath === namespacePath && own.address === address && isDeepStrictEqual(own.settings, settings);
   }

@@ -17,6 +17,7 @@ describe("the value of --domain", () => {
     ["*.example.com,port=8080,h2c", { name: "*.example.com", port: 8080, protocol: "h2c" }],
     ["www.example.com,redirect=https://Example.com/", { name: "www.example.com", redirect: "example.com" }],
     ["h2c.example.com", { name: "h2c.example.com" }],
+    ["box.example.com,https,port=8443", { name: "box.example.com", port: 8443, protocol: "https" }],
     ["localhost", { name: "localhost" }],
   ])("%s", (text, domain) => {
     expect(parseDomains(text)).toEqual([{ ...PLAIN, ...domain }]);
@@ -45,6 +46,9 @@ describe("the value of --domain", () => {
     ["example.com,prot=80", "prot=80 isn't an option"],
     ["example.com,redirect=example.com", "name one other domain"],
     ["www.example.com,redirect=example.com,port=80", "leave out port and h2c"],
+    ["example.com,tls", "tls isn't an option: write NAME[/PATH][,port=PORT][,h2c|https]"],
+    ["example.com,5000", "5000 isn't an option: write port=5000"],
+    ["example.com,h2c,https", "use one of them"],
   ])("refuses %j", (text, remedy) => {
     expect(() => parseDomains(text)).toThrow(remedy);
   });

@@ -35,6 +35,7 @@ export const hasChosenPort = ({ port }: Domain, { exposed }: DomainPort): boolea
 /** `present`: the service's domain at the same place. It keeps its port while the container starts. */
 export function withPort(domain: Domain, chosen: DomainPort, present: Domain | undefined): Domain {
   if (!needsPort(domain)) return domain;
+  if (domain.protocol === "https") return { ...domain, port: chosen.exposed };
   const starting = present !== undefined && hasChosenPort(present, chosen) ? present.port : chosen.exposed;
   return { ...domain, port: chosen.open === undefined ? starting : chosen.open };
 }

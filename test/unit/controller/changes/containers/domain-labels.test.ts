@@ -187,6 +187,12 @@ describe("a service that labels make", () => {
     expect(await services()).toEqual([`my-site on back,shop: ${SHOP}/api,port=8080,h2c www.example.com,redirect=${SHOP} > my.site_`]);
   });
 
+  it("leads by HTTPS to the only exposed port", async () => {
+    exposed = [parseExposed("9443")];
+    await site("box", `${SHOP},https`);
+    expect(await services()).toEqual([`box on shop: ${SHOP},port=9443,https > box`]);
+  });
+
   it("is one for the replicas of Compose, without the containers of `compose run`", async () => {
     const compose = { "com.docker.compose.project": "fair", "com.docker.compose.service": "web" };
     await Promise.all([site("fair-web-1", SHOP, compose), site("fair-web-2", SHOP, compose)]);
