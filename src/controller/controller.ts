@@ -74,6 +74,7 @@ import {
   finishSleep,
   stopForGood,
   stopSleeper,
+  unansweredClient,
   wakeMember,
   wakeTargeted,
 } from "./changes/sleep/members.ts";
@@ -341,6 +342,7 @@ const SLEEP = {
   removeStandIn,
   reviewLentPorts,
   countClients,
+  unansweredClient,
   keptAwake: ({ members }: Context, id: Id, by: string): void => members.keptAwake(id, by),
   serviceAt: sleepyServiceAt,
   mayWake,

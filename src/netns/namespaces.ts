@@ -9,10 +9,11 @@ import type {
   ReturnRoute,
   RouteConfig,
   RoutingInfo,
+  UnansweredClient,
 } from "../ports/native.ts";
 import type { TcpConnection } from "./tcp-table.ts";
 
-export type { ClientPackets, InterfaceConfig, NextHop, RateLimit, ReturnRoute, RouteConfig, RoutingInfo };
+export type { ClientPackets, InterfaceConfig, NextHop, RateLimit, ReturnRoute, RouteConfig, RoutingInfo, UnansweredClient };
 
 export interface NetworkNamespaces {
   /**
@@ -69,4 +70,6 @@ export interface NetworkNamespaces {
   setReturnRoutes(path: string, routes: readonly ReturnRoute[]): Promise<void>;
   /** Counts the packets of connections that others have opened to the namespace, since the first call. */
   countClients(path: string): Promise<ClientPackets>;
+  /** Lists the TCP connections to the namespace's servers on which the client has sent last. */
+  unansweredClients(path: string): Promise<readonly UnansweredClient[]>;
 }

@@ -12,6 +12,7 @@ import type {
   ReturnRoute,
   RouteConfig,
   RoutingInfo,
+  UnansweredClient,
 } from "./namespaces.ts";
 import { readTcpTable, type TcpConnection } from "./tcp-table.ts";
 
@@ -149,6 +150,10 @@ export class NativeNamespaces implements NetworkNamespaces {
 
   countClients(path: string): Promise<ClientPackets> {
     return explained(`count the clients of ${path}`, this.#native.countClients(path));
+  }
+
+  unansweredClients(path: string): Promise<readonly UnansweredClient[]> {
+    return explained(`list the connections of ${path}`, this.#native.unansweredClients(path));
   }
 
   async enableIpv6(path: string | null, interfaceName: string, enabled: boolean): Promise<void> {

@@ -153,6 +153,12 @@ export interface ClientPackets {
   data: number;
 }
 
+export interface UnansweredClient {
+  readonly client: string;
+  /** Since the client's last data. */
+  readonly ageMs: number;
+}
+
 export interface MachineTranslation {
   namespace: string;
   /** Name of the nftables tables, which are replaced. */
@@ -390,6 +396,8 @@ export interface Native {
   setReturnRoutes(namespace: string, routes: ReturnRoute[]): Promise<void>;
   /** Returns the counts since the first call for this namespace, on all interfaces except `lo`. */
   countClients(namespace: string): Promise<ClientPackets>;
+  /** Lists the TCP connections to the namespace's servers on which the client has sent last. ENOENT: the kernel lacks tcp_diag. */
+  unansweredClients(namespace: string): Promise<UnansweredClient[]>;
   /**
    * Runs nftables commands in the daemon's own namespace with libnftables, either all or none. ENOENT: the host doesn't have the library.
    * With `dryRun`, the kernel only reports whether it would accept them.

@@ -1,7 +1,7 @@
 // Finds members of services that are idle, and has them put to sleep.
 //
 //   the engine's connections, once a second ─> a client has exchanged data with a member ─> its idle time starts again
-//   idle for long enough ─> dozes: gets no new connections ─ still idle when all hosts know that ─> falls asleep
+//   idle for long enough, and owes no answer ─> dozes: gets no new connections ─ still idle when all hosts know that ─> falls asleep
 //
 // Only payload counts, on connections that clients have opened. So idle connections of pools and TCP's keepalives keep nobody awake. Health
 // checks don't either, because they run inside the member's namespace. While all members are stopped, nothing is watched and no timer runs.
@@ -112,6 +112,7 @@ export class IdleMembers {
     try {
       for await (const changes of this.#options.datapath.watchConnections({ domains, signal })) {
         const uses = await counted.read(this.#watched().map(({ sandbox }) => sandbox));
+        await Promise.all(this.#watched().map((member) => this.#noteUnanswered(member)));
         const watched = this.#watched();
         if (watched.length === 0 || signal.aborted) return;
         this.#note(changes);
@@ -158,6 +159,23 @@ export class IdleMembers {
     else this.#used(sandbox, null);
   }
 
+  /** A member that works on a request is silent, but not idle. The kernel is only asked while the member is about to sleep. */
+  async #noteUnanswered(member: SleepyMember): Promise<void> {
+    const { controller } = this.#options;
+    const times = this.#times.get(member.sandbox.id);
+    if (times === undefined || !this.#isDue(member, times)) return;
+    const client = await controller.unansweredClient(member.sandbox);
+    if (client !== null) this.#used(member.sandbox, controller.clientName(client));
+  }
+
+  /** Reports whether the member has been idle for long enough, and may sleep. */
+  #isDue(member: SleepyMember, { activeMs }: Times): boolean {
+    const { controller, clock } = this.#options;
+    const { sandbox, settings } = member;
+    if (settings === null || sandbox.asleep !== undefined) return false;
+    return clock.monotonicMs() - activeMs >= settings.afterMs && controller.maySleep(member);
+  }
+
   /** `client` null: its name isn't known. */
   #used(sandbox: SandboxRecord, client: string | null): void {
     const { controller, clock } = this.#options;
@@ -182,7 +200,7 @@ export class IdleMembers {
       if (controller.maySleep(member)) controller.fallAsleep(id).catch(failed);
       else void controller.wake(id, { by: NO_CLIENT, ports: [] });
     } else if (state !== "serving" || settings === null) times.activeMs = nowMs;
-    else if (nowMs - times.activeMs >= settings.afterMs && controller.maySleep(member)) {
+    else if (this.#isDue(member, times)) {
       times.dozesMs = nowMs;
       controller.doze(id).catch(failed);
     }

@@ -101,6 +101,22 @@ it("stays awake for data, but not for idle connections or health checks, and con
   await expect.poll(states).toEqual(["serving"]);
 });
 
+it("stays awake while a client waits for its answer", async () => {
+  const { daemon, lab } = world;
+  const reader = await wiki();
+  const program = `
+import socket, time
+s = socket.create_connection(("${VIP6}", ${PORT}))
+s.send(b"first"); s.recv(999); time.sleep(0.1)
+s.send(b"slow"); print("sent", flush=True); print(s.recv(999).decode(), flush=True); time.sleep(999)`;
+  const client = lab.background(reader, [...PYTHON, program]);
+  await client.until(/sent/);
+  await daemon.must("service", "update", "--sleep", "1s", "wiki");
+  await client.until(/slow/);
+  // The connection is still open.
+  await fallenAsleep(daemon, member);
+});
+
 it("is woken at its published port by the host, and by outside clients only with --wake-by", async () => {
   const { daemon, host, outside } = world;
   await wiki();

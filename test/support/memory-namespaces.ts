@@ -4,7 +4,7 @@
 import { formatPrefix, parseInterfaceAddress } from "../../src/net/prefix.ts";
 import type { InterfaceConfig, NetworkNamespaces, RoutingInfo } from "../../src/netns/namespaces.ts";
 import type { TcpConnection } from "../../src/netns/tcp-table.ts";
-import type { ClientPackets, ReturnRoute } from "../../src/ports/native.ts";
+import type { ClientPackets, ReturnRoute, UnansweredClient } from "../../src/ports/native.ts";
 
 export interface MemoryLink {
   addresses: string[];
@@ -195,6 +195,12 @@ export class MemoryNamespaces implements NetworkNamespaces {
 
   async countClients(): Promise<ClientPackets> {
     return { calls: 0, data: 0 };
+  }
+
+  unanswered: readonly UnansweredClient[] = [];
+
+  async unansweredClients(): Promise<readonly UnansweredClient[]> {
+    return this.unanswered;
   }
 
   async enableIpv6(path: string | null, interfaceName: string, enabled: boolean): Promise<void> {

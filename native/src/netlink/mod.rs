@@ -12,6 +12,7 @@
 //   cables     connects sandboxes with the namespace of all cables
 //   filters    runs programs for what interfaces receive
 //   flows      deletes tracked connections
+//   unanswered lists the clients that wait for an answer
 //   ipsec      whether the host has policies for IPsec
 //   nftables   redirects ports of a loopback address
 //   rule_watch reports changes that other programs make to a table of rules
@@ -32,6 +33,7 @@ mod routes;
 mod routing;
 pub mod rule_watch;
 pub mod socket;
+mod unanswered;
 pub mod wire;
 
 pub use links::{LinkSettings, interface_request};

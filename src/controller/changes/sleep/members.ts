@@ -19,9 +19,23 @@ import { obstacleTo, portsToLend, type WakeTarget, wayOf } from "../../views/sle
 import { signalNumber, stopSandbox } from "../sandboxes/stop.ts";
 import { joinFor } from "../services/return-paths.ts";
 import { removeStandIn, stopContainer, wakeContainer } from "./stand-ins.ts";
-import { awaitListening, isTemporary, PORTS_MAX, portsOf, sleeperOf, store, warn, withSandbox } from "./steps.ts";
+import {
+  awaitListening,
+  isTemporary,
+  outputAdvice,
+  PORTS_MAX,
+  portsOf,
+  sleeperOf,
+  sleepOn,
+  store,
+  warn,
+  warnWhileLate,
+  withSandbox,
+} from "./steps.ts";
 
 const ASK_MS = 3000;
+/** Some clients expect no answer to their last data, so there has to be a limit. */
+const ANSWER_MS = 3_600_000;
 
 /** Gives the member no new connections. Until `fallAsleep`, a call lets it serve again at once. */
 export async function doze(context: Context, id: Id): Promise<void> {
@@ -142,6 +156,17 @@ export async function countClients(context: Context, sandbox: SandboxRecord): Pr
   } catch (error) {
     const isRunning = context.state.sandboxes.has(sandbox.id) && context.namespaces.inode(sandbox.namespacePath) !== null;
     if (isRunning && sandbox.engine === "docker") warn(context, sandbox, `stays awake: ${(error as Error).message}`);
+    return null;
+  }
+}
+
+/** The address of a client that still waits for the member's answer. Null: there is none, or the kernel doesn't tell. */
+export async function unansweredClient({ namespaces, log }: Context, sandbox: SandboxRecord): Promise<string | null> {
+  if (sandbox.machine !== undefined) return null;
+  try {
+    return (await namespaces.unansweredClients(sandbox.namespacePath)).find(({ ageMs }) => ageMs < ANSWER_MS)?.client ?? null;
+  } catch (error) {
+    log("warn", "cannot tell whether clients wait for a member's answer", { sandbox: sandbox.name, error: (error as Error).message });
     return null;
   }
 }
