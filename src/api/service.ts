@@ -150,7 +150,10 @@ const domainChanges = ({ domainAdd, domainRemove, passwordAdd, passwordRemove, a
 });
 
 export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "keeper" | "warningsAbout">): AllHandlers["service"] {
-  const message = (view: ServiceView): Service => serviceMessage(view.service, { ...view, members: view.members.map(memberMessage) });
+  const message = (view: ServiceView): Service => ({
+    ...serviceMessage(view.service, { ...view, members: view.members.map(memberMessage) }),
+    refusedClient: controller.sleep.refusedClient(view.service) ?? "",
+  });
   const inspected = (view: ServiceView): Service => message({ ...view, warnings: [...view.warnings, ...doors.warningsAbout(view)] });
   /** Waits for this host's door, so a new password is in force there, and warnings know where the door is. */
   const changed = async (view: ServiceView, concernsDoors: boolean): Promise<Service> => {

@@ -2,7 +2,6 @@
 import { type Command, Option } from "commander";
 import type { HealthCheck, HealthCheck__Output } from "../api/generated/weft/v1/HealthCheck.ts";
 import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
-import type { ServiceMember__Output } from "../api/generated/weft/v1/ServiceMember.ts";
 import { shortId } from "../base/text.ts";
 import { parseHealth } from "../records/service-texts.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
@@ -12,7 +11,16 @@ import { briefPorts, portsText } from "./ports.ts";
 import { portSpecs, refuseBoth } from "./sandbox-flags.ts";
 import type { CliRun, CliSession } from "./session.ts";
 import { type SettingFlags, settingChanges, settingLabels, settingOptions } from "./setting-flags.ts";
-import { type SleepFlags, sleepersText, sleepFields, sleepOptions, sleepRequest, sleepText } from "./sleep-flags.ts";
+import {
+  type ShownMember,
+  type SleepFlags,
+  sleepersText,
+  sleepFields,
+  sleepOptions,
+  sleepRequest,
+  sleepText,
+  wakeWarnings,
+} from "./sleep-flags.ts";
 import { textMap } from "./template/values.ts";
 import { figure } from "./text.ts";
 import { attachment, durationMs, labels, parsed } from "./values.ts";
@@ -104,7 +112,7 @@ function serviceRow(service: Service__Output) {
 }
 
 /** A row of `service ps`. */
-function memberRow(member: ServiceMember__Output) {
+function memberRow(member: ShownMember) {
   return {
     ID: shortId(member.sandboxId),
     Name: member.sandboxName,
@@ -234,7 +242,7 @@ function registerCreate(parent: Command, host: CliRun): void {
         auth: flags.auth ?? "",
         sleep: sleepRequest(flags),
       });
-      session.reportWarnings(service!.warnings);
+      session.reportWarnings([...service!.warnings, ...wakeWarnings(service!, flags, false)]);
       session.print(`${service!.id}\n`);
       announceDomains(session, added);
     },
@@ -311,9 +319,10 @@ function registerMembers(parent: Command, host: CliRun): void {
       "weft service ps --format '{{.Name}}: {{.State}}' web",
     ],
     async run(session, references, flags) {
-      const members: ServiceMember__Output[] = [];
+      const members: ShownMember[] = [];
       await session.forEach(references, async (reference) => {
-        members.push(...(await inspect(session, reference, flags.filter)).members);
+        const { members: found, refusedClient } = await inspect(session, reference, flags.filter);
+        members.push(...found.map((one) => ({ ...one, refusedClient })));
       });
       const hasHosts = members.some(({ host }) => host !== "");
       const sleeps = members.some((one) => sleepText(one, 0) !== "");
@@ -420,7 +429,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
         sleep: sleepRequest(flags),
         noSleep: flags.sleep === false,
       });
-      session.reportWarnings(service!.warnings);
+      session.reportWarnings([...service!.warnings, ...wakeWarnings(service!, flags, flags.publishAdd !== undefined)]);
       session.print(`${service!.name}\n`);
       announceDomains(session, added);
     },

@@ -42,13 +42,33 @@ export function sleepersText({ members }: Service__Output, nowMs: number): strin
   return times.length === 0 ? "" : `${times.length} ${asleepFor(times.at(-1)!, nowMs)}`;
 }
 
+/** A member, with the last client that its service has refused. */
+export type ShownMember = ServiceMember__Output & Pick<Service__Output, "refusedClient">;
+
 /** For `service ps`: "asleep for 3h", "woken by web, kept awake by cron". */
-export function sleepText({ asleepSince, wokenBy, keptAwakeBy }: ServiceMember__Output, nowMs: number): string {
-  if (asleepSince !== "") return asleepFor(asleepSince, nowMs);
-  return [wokenBy && `woken by ${wokenBy}`, keptAwakeBy && `kept awake by ${keptAwakeBy}`].filter(Boolean).join(", ");
+export function sleepText({ asleepSince, wokenBy, keptAwakeBy, refusedClient }: ShownMember, nowMs: number): string {
+  const parts =
+    asleepSince === ""
+      ? [wokenBy && `woken by ${wokenBy}`, keptAwakeBy && `kept awake by ${keptAwakeBy}`]
+      : [asleepFor(asleepSince, nowMs), refusedClient && `refused ${refusedClient}: see --wake-by`];
+  return parts.filter(Boolean).join(", ");
+}
+
+/** For a command that lets a service sleep or publishes its ports, unless the user has decided with `--wake-by`. */
+export function wakeWarnings({ name, sleep, ports }: Service__Output, flags: SleepFlags, publishes: boolean): string[] {
+  if (sleep === null || sleep.wakeBy.length > 0 || flags.wakeBy !== undefined || !(publishes || flags.sleep)) return [];
+  const port = ports.find(({ hostMode, hostAddress }) => !hostMode && !/^(127\.|::1$)/.test(hostAddress));
+  if (port === undefined) return [];
+  return [
+    `while service ${name} sleeps, port ${port.hostPort} refuses other machines: ` +
+      `name those that may wake it, as in \`weft service update --wake-by 192.168.0.0/16 ${name}\``,
+  ];
 }
 
 /** For `service inspect`. */
-export const sleepFields = ({ sleep }: Service__Output) => ({
-  Sleep: sleep && { AfterMs: sleep.afterMs, Way: sleep.way, WakeTimeoutMs: sleep.wakeTimeoutMs, WakeBy: sleep.wakeBy },
+export const sleepFields = ({ sleep, refusedClient }: Service__Output) => ({
+  Sleep: sleep && {
+    ...{ AfterMs: sleep.afterMs, Way: sleep.way, WakeTimeoutMs: sleep.wakeTimeoutMs, WakeBy: sleep.wakeBy },
+    ...(refusedClient !== "" && { RefusedClient: refusedClient }),
+  },
 });

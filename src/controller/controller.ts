@@ -78,6 +78,7 @@ import {
   wakeMember,
   wakeTargeted,
 } from "./changes/sleep/members.ts";
+import { noteRefusedClient, refusedClient } from "./changes/sleep/refused.ts";
 import { removeStandIn } from "./changes/sleep/stand-ins.ts";
 import { refuseOtherOptions } from "./checks/same-options.ts";
 import { brokenWarnings } from "./plan/broken.ts";
@@ -346,6 +347,8 @@ const SLEEP = {
   keptAwake: ({ members }: Context, id: Id, by: string): void => members.keptAwake(id, by),
   serviceAt: sleepyServiceAt,
   mayWake,
+  refused: noteRefusedClient,
+  refusedClient,
   clientName,
   target: wakeTarget,
   wake: wakeMember,

@@ -54,6 +54,7 @@ export class WaitingClients {
     const service = controller.serviceAt(call.domain, call.vip);
     if (service?.sleep === undefined) return;
     if (!controller.mayWake(service.sleep, call.client)) {
+      controller.refused(service, call.client);
       systemTimers.after(DISMISS_MS, () => void (this.#ending.signal.aborted || calls.dismiss(call).catch(failed)));
       return;
     }

@@ -120,12 +120,16 @@ s.send(b"slow"); print("sent", flush=True); print(s.recv(999).decode(), flush=Tr
 it("is woken at its published port by the host, and by outside clients only with --wake-by", async () => {
   const { daemon, host, outside } = world;
   await wiki();
+  const { stderr } = await daemon.cli(["service", "update", "--sleep", "1h", "wiki"]);
+  expect(stderr).toMatch(/port 8080 refuses other machines: .*`weft service update --wake-by \S+ wiki`/);
   await asleep("pause");
   expect(await call(outside, HOST4, "tcp", 1, 8080)).toEqual(["ConnectionRefusedError"]);
+  await expect.poll(async () => (await membersOf(daemon, "wiki"))[0]!.Sleep).toContain(`refused ${OUTSIDE4}: see --wake-by`);
   expect([await states(), (await daemon.drops())["wake-denied"]]).toEqual([["asleep"], 1]);
   expect(await call(host, "127.0.0.1", "tcp", 1, 8080)).toEqual([expect.stringMatching(/ 0$/)]);
   await daemon.must("service", "update", "--wake-by", "192.0.2.0/24", "wiki");
   await asleep("pause");
+  expect(await daemon.must("service", "ps", "wiki")).not.toContain("refused");
   expect(await call(outside, HOST4, "tcp", 1, 8080)).toEqual([expect.stringMatching(/ 0$/)]);
   expect(daemon.log).toContain(`"by":"${OUTSIDE4}"`);
 });
