@@ -19,19 +19,7 @@ import { obstacleTo, portsToLend, type WakeTarget, wayOf } from "../../views/sle
 import { signalNumber, stopSandbox } from "../sandboxes/stop.ts";
 import { joinFor } from "../services/return-paths.ts";
 import { removeStandIn, stopContainer, wakeContainer } from "./stand-ins.ts";
-import {
-  awaitListening,
-  isTemporary,
-  outputAdvice,
-  PORTS_MAX,
-  portsOf,
-  sleeperOf,
-  sleepOn,
-  store,
-  warn,
-  warnWhileLate,
-  withSandbox,
-} from "./steps.ts";
+import { awaitListening, isTemporary, PORTS_MAX, portsOf, sleeperOf, store, warn, withSandbox } from "./steps.ts";
 
 const ASK_MS = 3000;
 /** Some clients expect no answer to their last data, so there has to be a limit. */
