@@ -56,7 +56,7 @@ export interface Dns {
 export function dnsOf({ sandbox, endpoints, own }: Attached): Dns {
   const { servers, search, options } = sandbox.dns;
   const hasResolver = endpoints.some(({ network }) => !isEgress(network) && policyOf(network).resolvesNames);
-  const domains = policyOf(own.network).resolvesNames ? [own.network.name] : [];
+  const domains = [...(policyOf(own.network).resolvesNames ? [own.network.name] : []), ...(own.endpoint.dhcp?.search ?? [])];
   return { nameservers: hasResolver ? [RESOLVER_ADDRESS] : servers, search: search.length > 0 ? search : domains, options };
 }
 

@@ -3,8 +3,8 @@
 //
 // A parent only has a socket during an exchange.
 import { randomInt } from "node:crypto";
-import { systemClock, systemTimers, within } from "../base/clock.ts";
-import { unavailable } from "../base/errors.ts";
+import { pause, systemClock, systemTimers, within } from "../base/clock.ts";
+import { unavailable, WeftError } from "../base/errors.ts";
 import { addressRange, parseAddress, sameAddress } from "../net/address.ts";
 import { TYPE } from "../net/dhcp.ts";
 import { firstAddress, lastAddress, prefixOf } from "../net/prefix.ts";
@@ -23,6 +23,19 @@ const DECLINES_MAX = 4;
 /** A shorter lease would keep the daemon busy. */
 const LEASE_S_MIN = 10;
 const EVERYWHERE = "0.0.0.0/0";
+const AGAIN_MS = 250;
+const REMEMBERED_MAX = 4096;
+/** libc also uses only three. */
+const DNS_SERVERS_MAX = 3;
+/** Some servers name this size or less by mistake, on links that carry 1500 bytes. */
+const MISTAKEN_MTU_BYTES = 576;
+
+/** The parent or the server may still be starting. */
+class Unanswered extends WeftError {
+  constructor(message: string) {
+    super("UNAVAILABLE", message);
+  }
+}
 
 type Sockets = Pick<Native, "openRequests" | "takeRequest" | "sendFrame" | "closeRequests" | "links">;
 type Part = Omit<Request, "id" | "mac" | "from" | "vid" | "hostname">;
@@ -35,15 +48,27 @@ interface Exchange {
 
 export class LanDhcp implements DhcpClient {
   readonly #native: Sockets;
+  /** The addresses that were given back, by MAC. Some servers forget a client at once, and assign the lowest free address. */
+  readonly #released = new Map<string, string>();
 
   constructor(native: Sockets) {
     this.#native = native;
   }
 
-  acquire(station: DhcpStation, isInUse: IsInUse, wanted?: string): Promise<Leased> {
+  async acquire(station: DhcpStation, isInUse: IsInUse, wanted = this.#released.get(station.mac), untilMs = 0): Promise<Leased> {
+    for (const startedMs = systemClock.monotonicMs(); ; await pause(systemTimers, AGAIN_MS)) {
+      try {
+        return await this.#acquireOnce(station, isInUse, wanted, startedMs);
+      } catch (error) {
+        if (!(error instanceof Unanswered) || systemClock.monotonicMs() >= untilMs) throw error;
+      }
+    }
+  }
+
+  #acquireOnce(station: DhcpStation, isInUse: IsInUse, wanted: string | undefined, startedMs: number): Promise<Leased> {
     const where = `${station.interfaceName}${station.vid === 0 ? "" : `.${station.vid}`}`;
     return this.#exchange(station, async ({ ask, send }) => {
-      const [sentMs, startedMs] = [Date.now(), systemClock.monotonicMs()];
+      const sentMs = Date.now();
       const declined: string[] = [];
       const attempt = async (): Promise<Answer | null> => {
         let elapsedS = 0;
@@ -76,7 +101,7 @@ export class LanDhcp implements DhcpClient {
         );
       }
       if (answer === null) {
-        throw unavailable(
+        throw new Unanswered(
           `no DHCP server on ${where} has given ${station.name} an address: check that one on another machine has free addresses, or choose one with --ip`,
         );
       }
@@ -100,6 +125,9 @@ export class LanDhcp implements DhcpClient {
   }
 
   async release(station: DhcpStation, { address, server, serverMac }: HeldLease, isInUse = false): Promise<void> {
+    this.#released.delete(station.mac);
+    if (!isInUse) this.#released.set(station.mac, bareAddress(address));
+    if (this.#released.size > REMEMBERED_MAX) this.#released.delete(this.#released.keys().next().value!);
     const part: Part = isInUse
       ? { type: TYPE.DECLINE, wanted: bareAddress(address), server }
       : { type: TYPE.RELEASE, own: bareAddress(address), server, to: { mac: serverMac, address: server } };
@@ -110,7 +138,11 @@ export class LanDhcp implements DhcpClient {
   async #exchange<T>({ interfaceName, vid, mac, sharesMac, name }: DhcpStation, work: (exchange: Exchange) => Promise<T>): Promise<T> {
     const native = this.#native;
     const link = (await native.links(null)).find((one) => one.name === interfaceName);
-    if (!link?.running) throw unavailable(`cannot ask a DHCP server, because interface ${interfaceName} is ${link ? "down" : "missing"}`);
+    if (!link?.running) {
+      throw new Unanswered(
+        `cannot ask a DHCP server, because interface ${interfaceName} is ${link ? "down" : "missing"}: connect it, or choose an address with --ip`,
+      );
+    }
     const common = { id: randomInt(2 ** 32), mac, from: sharesMac ? link.mac : mac, vid, hostname: hostnameOf(name) };
     let heard = (_answer: Answer): void => {};
     let socket: number | null = null;
@@ -122,7 +154,14 @@ export class LanDhcp implements DhcpClient {
     };
     const opened = await native.openRequests(null, interfaceName, take, vid);
     socket = opened;
-    const send: Exchange["send"] = (part) => native.sendFrame(opened, requestFrame({ ...common, ...part }));
+    const send: Exchange["send"] = (part) => {
+      try {
+        native.sendFrame(opened, requestFrame({ ...common, ...part }));
+      } catch (error) {
+        // A link goes down for a moment while its switch starts. The frame then counts as lost.
+        if (!["ENETDOWN", "ENOBUFS", "ENXIO"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
+      }
+    };
     const ask: Exchange["ask"] = async (next, types, waitsMs) => {
       let part: Part;
       const answered = new Promise<Answer>((resolve) => {
@@ -155,7 +194,7 @@ const hostnameOf = (name: string): string =>
 
 /** Null: the answer assigns nothing that can be used. */
 function leaseOf(answer: Answer, sentMs: number): Leased | null {
-  const { type, address, prefixLength, server, serverMac, times } = answer;
+  const { type, address, prefixLength, server, serverMac, times, search, mtuBytes } = answer;
   if (type !== TYPE.ACK || prefixLength === null) return null;
   const subnet = prefixOf(parseAddress(address), prefixLength);
   const isStation = (text: string): boolean =>
@@ -166,6 +205,7 @@ function leaseOf(answer: Answer, sentMs: number): Leased | null {
   // RFC 3442 ignores the router if there are routes. Many servers only name their additional routes there.
   const routers = [routes.find(({ destination }) => destination === EVERYWHERE)?.gateway, answer.router];
   const router = routers.find((one) => one != null && isStation(one)) ?? null;
+  const dnsServers = [...new Set(answer.dnsServers)].filter(isStation).slice(0, DNS_SERVERS_MAX);
   // The defaults of RFC 2131 section 4.4.5. An infinite lease has the largest number.
   const leaseS = Math.max(times.lease ?? 0xffffffff, LEASE_S_MIN);
   const rebindS = Math.max(Math.min(times.rebinding ?? leaseS, (leaseS * 7) / 8), LEASE_S_MIN / 2);
@@ -177,6 +217,9 @@ function leaseOf(answer: Answer, sentMs: number): Leased | null {
     serverMac,
     router,
     routes: routes.filter(({ destination }) => destination !== EVERYWHERE),
+    ...(dnsServers.length > 0 && { dnsServers }),
+    ...(search.length > 0 && { search }),
+    ...(mtuBytes !== null && mtuBytes > MISTAKEN_MTU_BYTES && { mtuBytes }),
     renewMs: at(renewS),
     rebindMs: at(rebindS),
     endMs: at(leaseS),

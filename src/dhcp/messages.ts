@@ -3,6 +3,7 @@ import { addressBytes, parseAddress } from "../net/address.ts";
 import { CHADDR_AT, COOKIE, COOKIE_AT, FLAG_BROADCAST, MESSAGE_BYTES_MIN, OPTION, optionsOf, TYPE } from "../net/dhcp.ts";
 import { complement, sum } from "../net/internet-checksum.ts";
 import { formatPrefix, prefixOf } from "../net/prefix.ts";
+import { readDomains } from "./domains.ts";
 import type { DhcpRoute } from "./types.ts";
 
 const [SERVER_PORT, CLIENT_PORT, UDP] = [67, 68, 17];
@@ -10,7 +11,10 @@ const [BOOTREQUEST, BOOTREPLY, ETHERNET] = [1, 2, 1];
 const EVERYWHERE = { mac: "ff:ff:ff:ff:ff:ff", address: "255.255.255.255" };
 const NOWHERE = "0.0.0.0";
 /** RFC 3442 wants the routes before the router. */
-const ASKED = Buffer.of(OPTION.SUBNET_MASK, OPTION.ROUTES, OPTION.ROUTER, OPTION.LEASE_TIME, OPTION.RENEWAL_TIME, OPTION.REBINDING_TIME);
+const ASKED = Buffer.of(
+  ...[OPTION.SUBNET_MASK, OPTION.ROUTES, OPTION.ROUTER, OPTION.DNS_SERVER, OPTION.DOMAIN, OPTION.SEARCH, OPTION.MTU],
+  ...[OPTION.LEASE_TIME, OPTION.RENEWAL_TIME, OPTION.REBINDING_TIME],
+);
 const ROUTES_MAX = 64;
 
 const macBytes = (mac: string): Buffer => Buffer.from(mac.replaceAll(":", ""), "hex");
@@ -82,6 +86,10 @@ export interface Answer {
   readonly router: string | null;
   /** The classless routes, which may include a default route. */
   readonly routes: readonly DhcpRoute[];
+  readonly dnsServers: readonly string[];
+  readonly search: readonly string[];
+  /** Null: the server has named none. */
+  readonly mtuBytes: number | null;
   /** In seconds. Undefined: the server has named none. */
   readonly times: Readonly<Record<"lease" | "renewal" | "rebinding", number | undefined>>;
   readonly reason: string;
@@ -119,11 +127,15 @@ export function readAnswer(frame: Buffer): Answer | null {
   if (type === undefined || server === undefined) return null;
   const macAt = (bytes: Buffer, at: number): string => bytes.toString("hex", at, at + 6).replace(/..(?=.)/g, "$&:");
   const length = Math.clz32(~(mask ?? 0));
+  const [dns = Buffer.alloc(0), mtu] = [options!.get(OPTION.DNS_SERVER), options!.get(OPTION.MTU)];
   return {
     ...{ type, id: message.readUInt32BE(4), mac: macAt(message, CHADDR_AT), address: text(message.readUInt32BE(16)) },
     prefixLength: length > 0 && mask === (0xffffffff << (32 - length)) >>> 0 ? length : null,
     ...{ server: text(server), serverMac: macAt(frame, 6), router: router ? text(router) : null },
     routes: readRoutes(options!.get(OPTION.ROUTES) ?? Buffer.alloc(0)),
+    dnsServers: Array.from({ length: dns.length >>> 2 }, (_, at) => text(dns.readUInt32BE(4 * at))),
+    search: readDomains(options!.get(OPTION.SEARCH), options!.get(OPTION.DOMAIN)),
+    mtuBytes: mtu?.length === 2 ? mtu.readUInt16BE() : null,
     times: { lease: word(OPTION.LEASE_TIME), renewal: word(OPTION.RENEWAL_TIME), rebinding: word(OPTION.REBINDING_TIME) },
     reason: (options!.get(OPTION.REASON)?.toString("latin1") ?? "").replace(/[^ -~]/g, ""),
   };

@@ -35,9 +35,10 @@ export type HeldLease = Omit<Leased, "routes">;
 
 export interface DhcpClient {
   /**
-   * Asks for an address, and declines those in use. `wanted`: the one that it prefers. Throws UNAVAILABLE if no server assigns one in time.
+   * Asks for an address, and declines those in use. `wanted`: the one that it prefers; absent: the one that it gave back last. `untilMs`:
+   * until when it starts again if the parent is down or no server answers, on the monotonic clock. Throws UNAVAILABLE if it gets none.
    */
-  acquire(station: DhcpStation, isInUse: IsInUse, wanted?: string): Promise<Leased>;
+  acquire(station: DhcpStation, isInUse: IsInUse, wanted?: string, untilMs?: number): Promise<Leased>;
   /** Asks the lease's server, or with `asksAll` any. "refused": the address must not be used any more. Null: nobody has answered. */
   renew(station: DhcpStation, leased: HeldLease, asksAll: boolean): Promise<Leased | "refused" | null>;
   /** Gives the address back. `isInUse`: the server shouldn't assign it for now. Never fails. */

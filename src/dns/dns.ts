@@ -117,6 +117,7 @@ export class EmbeddedDns implements NameService {
   #hostText = "";
   /** The host's routes to its servers, when they were last checked. */
   #nextHops = "";
+  #hostAddresses: readonly string[] = [];
   readonly #checks: Repeated[] = [];
   #onHostSearch: () => Promise<void> = async () => {};
   #onFlush: () => void = () => {};
@@ -158,6 +159,7 @@ export class EmbeddedDns implements NameService {
    * servers, and so do servers whose route was gone for a while.
    */
   async #followRoutes(): Promise<void> {
+    this.#hostAddresses = (await this.#options.native.addresses(null)).map(({ address }) => address);
     const { current, behindStub } = this.#hostConf;
     const servers = [...current.servers, ...behindStub.servers].filter((address) => !address.includes("%"));
     const nextHops = JSON.stringify(await this.#options.native.nextHops(null, [...servers, ...ANYWHERE]));
@@ -476,7 +478,8 @@ export class EmbeddedDns implements NameService {
   }
 
   #resolvConf(sandbox: SandboxRecord, answers: boolean): string {
-    if (answers) return sandboxResolvConf(sandbox.dns, this.#hostConf.current);
+    const search = this.#followed.lease?.(sandbox.id)?.search;
+    if (answers) return sandboxResolvConf(sandbox.dns, { ...this.#hostConf.current, ...(search && { search }) });
     if (sandbox.stack.kind === "host") return hostResolvConf(sandbox.dns, this.#hostConf.current);
     const ipv6 = this.#followed.attachments(sandbox.id).some(({ endpoint }) => ipv6Of(sandbox, endpoint) !== null);
     return plainResolvConf(sandbox.dns, this.#hostConf.behindStub, ipv6);
@@ -586,7 +589,8 @@ export class EmbeddedDns implements NameService {
     const endpoints = this.#addresses(this.#followed.sandbox(id)!);
     const addresses = endpoints.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].flatMap((text) => (text === null ? [] : bareAddress(text))));
     const asker = { isClosed: this.#isClosed(id), isLimited: this.#limits(id) !== null, addresses };
-    return upstreamServers(this.#sandbox(id), asker, this.#hostConf.current.servers);
+    const lan = { leased: this.#followed.lease?.(id)?.dnsServers ?? [], hostAddresses: this.#hostAddresses };
+    return upstreamServers(this.#sandbox(id), { ...asker, ...lan }, this.#hostConf.current.servers);
   }
 
   #isClosed(id: Id): boolean {

@@ -1,6 +1,6 @@
 // The interface between the controller and the name service: what the controller calls, and how the name service sees records. Neither
 // imports the other's code.
-import type { EndpointRecord, ExtraHost, Id, NetworkRecord, SandboxRecord } from "../records/records.ts";
+import type { DhcpLease, EndpointRecord, ExtraHost, Id, NetworkRecord, SandboxRecord } from "../records/records.ts";
 import type { Target } from "./limited.ts";
 import type { Member, NamedService } from "./zone.ts";
 
@@ -17,6 +17,8 @@ export interface NameRecords {
   sandboxes(): Iterable<SandboxRecord>;
   /** The sandbox's networks, in the order in which names are looked up on them. */
   attachments(sandboxId: Id): readonly NamedAttachment[];
+  /** What a LAN's DHCP server has told the sandbox. It counts instead of the host's settings. */
+  lease?(sandboxId: Id): Pick<DhcpLease, "dnsServers" | "search"> | undefined;
   members(networkId: Id): readonly Member[];
   /** The services on the network. Absent: there are none. */
   services?(networkId: Id): readonly NamedService[];

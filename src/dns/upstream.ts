@@ -4,6 +4,9 @@
 // asked from inside the sandbox. If all of a sandbox's networks are internal, the host's servers are asked from inside as well: a sandbox
 // that is cut off from the outside must not reach it through the daemon.
 //
+// The servers that a LAN's DHCP server names replace the host's, and are asked from inside too. A sandbox with a list keeps the host's,
+// because anybody on the LAN can answer DHCP, and the answers of its servers would open addresses.
+//
 // Root in a container sees the questions asked from inside, and can forge the server's answers. If a list limits what the container may
 // reach, such an answer would open addresses. So in that case its servers are asked from the host, and if that isn't possible, answers open
 // nothing.
@@ -56,12 +59,16 @@ export interface Asker {
   readonly isLimited?: boolean;
   /** Its own addresses, where its programs answer. */
   readonly addresses?: readonly string[];
+  /** The servers from its DHCP lease. */
+  readonly leased?: readonly string[];
+  /** The host's addresses, which a sandbox on its LAN may not reach. */
+  readonly hostAddresses?: readonly string[];
 }
 
 /** `hostServers` are those of the host's resolv.conf. */
 export function upstreamServers(
   { dns, namespacePath, stack }: Pick<SandboxRecord, "dns" | "namespacePath" | "stack">,
-  { isClosed, isLimited = false, addresses = [] }: Asker,
+  { isClosed, isLimited = false, addresses = [], leased = [], hostAddresses = [] }: Asker,
   hostServers: readonly string[],
 ): Server[] {
   // Weft starts no program with capabilities in a sandbox with a list, but an engine does in its containers.
@@ -74,5 +81,8 @@ export function upstreamServers(
     return own.map(isGuest && isLimited && !isClosed && !isInside ? fromHost : fromInside);
   }
   if (isClosed) return hostServers.filter((address) => !isLoopback(address) && !address.includes("%")).map(fromInside);
+  // The LAN's server may be this sandbox, which then asks the resolver for what it doesn't know.
+  const ofLan = isLimited ? [] : leased.filter((address) => !addresses.includes(address));
+  if (ofLan.length > 0) return ofLan.map((address) => (hostAddresses.includes(address) ? fromHost(address) : fromInside(address)));
   return hostServers.map(fromHost);
 }

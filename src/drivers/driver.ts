@@ -179,7 +179,9 @@ export interface Driver {
   /** Names the host's interface that the network's sandboxes are stations behind, and whether they use its MAC. Null: there is none. */
   parentOf?(network: NetworkRecord): (Parent & { readonly sharesMac: boolean }) | null;
   /** Reports whether sandboxes get their addresses from the parent's DHCP server unless they ask for others. */
-  usesDhcp?(network: NetworkRecord): boolean;
+  usesDhcp?(network: Pick<NetworkRecord, "options">): boolean;
+  /** The MAC that the network's sandbox must have. Null: any will do. */
+  onlyMac?(network: NetworkRecord): string | null;
   /** Reports whether the parent's LAN is asked if an address is in use. */
   probes?(network: NetworkRecord): boolean;
   /** Returns where the network's programs find devices by mDNS and SSDP: "lan", or interfaces of the host. Null: nowhere. */

@@ -1,5 +1,5 @@
 // Reads from a sandbox's kernel settings whether it has IPv6. If its user disabled IPv6, its IPv6 addresses don't exist in the sandbox.
-import type { EndpointRecord, SandboxRecord } from "./records.ts";
+import type { EndpointRecord, NetworkRecord, SandboxRecord } from "./records.ts";
 
 const SETTING = /^net[./]ipv6[./]conf[./](.+)[./]disable_ipv6$/;
 
@@ -10,6 +10,10 @@ export function hasIpv6({ sysctls }: Pick<SandboxRecord, "sysctls">, interfaceNa
   const last = settings.sort().at(-1);
   return last === undefined || Number(sysctls[last]) === 0;
 }
+
+/** Reports whether a network on a LAN has IPv6 but no IPv6 subnet, so that addresses and routes only come from the LAN's routers. */
+export const hasAdvertisedIpv6 = ({ driver, enableIpv6, ipam }: NetworkRecord): boolean =>
+  enableIpv6 && ["macvlan", "ipvlan"].includes(driver) && !ipam.some(({ subnet }) => subnet.includes(":"));
 
 /** The endpoint's IPv6 address with prefix length. Null: it has none, or IPv6 is disabled in the sandbox. */
 export const ipv6Of = (sandbox: Pick<SandboxRecord, "sysctls">, endpoint: Pick<EndpointRecord, "interfaceName" | "ipv6">): string | null =>

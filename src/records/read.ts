@@ -134,7 +134,12 @@ const endpoint = z.object({
   guest: z.object({ hostName: z.string(), isMoved: z.boolean() }).exactOptional(),
   cniNetwork: z.string().exactOptional(),
   dhcp: z
-    .object({ server: address, serverMac: mac, router: address.nullable(), renewMs: z.number(), rebindMs: z.number(), endMs: z.number() })
+    .object({
+      ...{ server: address, serverMac: mac, router: address.nullable(), renewMs: z.number(), rebindMs: z.number(), endMs: z.number() },
+      dnsServers: z.array(address).exactOptional(),
+      search: z.array(z.string()).exactOptional(),
+      mtuBytes: z.int().positive().exactOptional(),
+    })
     .exactOptional(),
   card: z
     .object({ path: z.string().startsWith("/"), tap: z.string().exactOptional(), ownerUid: z.int().min(0), mtuBytes: z.int().positive() })

@@ -126,6 +126,10 @@ export interface DhcpLease {
   readonly serverMac: string;
   /** Null: the server has named none. */
   readonly router: string | null;
+  /** Each is absent if the server has named none. */
+  readonly dnsServers?: readonly string[];
+  readonly search?: readonly string[];
+  readonly mtuBytes?: number;
   /** When the lease has to be renewed, when other servers are asked too, and when it ends: milliseconds since 1970. */
   readonly renewMs: number;
   readonly rebindMs: number;

@@ -15,7 +15,11 @@ let server: DhcpServer;
 beforeAll(async () => {
   ({ host, router } = await hostOnLan(lab));
   server = new DhcpServer(lab, router);
-  await server.start("10.70.0.100,10.70.0.120");
+  await server.start("10.70.0.100,10.70.0.120", 1800, "1h", [
+    "26,1400",
+    "119,office.test,lab.office.test",
+    "--host-record=scanner.lab.office.test,10.70.0.7",
+  ]);
   daemon = await Daemon.start(lab, host);
   await daemon.must("network", "create", "-d", "ipvlan", "-o", "parent=eth0", ...LAN, ...LAN6, "lan");
   await daemon.must("sandbox", "create", "--network", "lan", "--ip", "dhcp", "--ip6", "fd70::5", "printer");
@@ -31,6 +35,11 @@ test("the LAN reaches a sandbox at the address that its DHCP server has chosen, 
   }
 });
 
+test("the sandbox has the server's MTU, DNS server and search domains", async () => {
+  const shown = await daemon.must("exec", "printer", "--", "sh", "-c", "cat /sys/class/net/eth0/mtu; getent ahostsv4 scanner");
+  expect(shown).toMatch(/^1400\n10\.70\.0\.7 .*scanner\.lab\.office\.test/);
+});
+
 test("a multicast group only reaches its members", async () => {
   const stations = new Stations();
   for (const name of ["printer", "speaker"]) await stations.add(lab, name, await daemon.enter(name));
@@ -40,7 +49,12 @@ test("a multicast group only reaches its members", async () => {
   expect(await daemon.must("fdb", "lan")).toMatch(/01:00:5e:01:02:03 +speaker\S* .*group 239\.1\.2\.3/);
 });
 
-test("the server gets the address back", async () => {
+test("the server gets the address back, and knows the next sandbox with that name", async () => {
+  const macOf = async (): Promise<string> => (await (await daemon.enter("printer")).link("eth0")).address;
+  const [leases, mac] = [server.leases(), await macOf()];
   await daemon.must("rm", "-f", "printer");
   await expect.poll(() => server.leases(), SOON).toEqual({});
+  await daemon.must("sandbox", "create", "--network", "lan", "--ip", "dhcp", "printer");
+  expect(await macOf()).toBe(mac);
+  await expect.poll(() => server.leases(), SOON).toEqual(leases);
 });

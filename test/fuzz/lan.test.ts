@@ -69,6 +69,7 @@ it(`reads or ignores answers of DHCP servers, seed ${SEED}`, TIMEOUT, () => {
   const answer = requestFrame({ type: TYPE.REQUEST, id: 1, mac: OWN, from: OWN, vid: 0, hostname: "nas", server: "10.0.0.1" });
   answer[42] = 2; // BOOTREPLY
   answer.set([121, 13, 0, 10, 0, 0, 1, 24, 10, 1, 0, 10, 0, 0, 2, 255], answer.lastIndexOf(255)); // classless routes
+  answer.set([119, 9, 1, 97, 1, 98, 0, 1, 99, 0xc0, 2, 6, 4, 10, 0, 0, 1, 26, 2, 5, 120, 255], answer.lastIndexOf(255)); // names and MTU
   const read = Array.from({ length: INPUTS / 10 }, () => readAnswer(damaged(answer, r)) !== null);
   expect(new Set(read)).toEqual(new Set([true, false]));
 });

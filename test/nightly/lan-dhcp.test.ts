@@ -65,7 +65,7 @@ describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     const { stderr } = await daemon.cli(["sandbox", "create", "--network", "lan", "--ip", "dhcp", "late"]);
     expect(stderr).toMatch(/no DHCP server on eth0 has given late an address/);
     expect(await daemon.state()).toBe(before);
-  });
+  }, 180_000);
 
   test.sequential("the address is given back when the sandbox leaves the network", async ({ expect }) => {
     await daemon.must("network", "disconnect", "lan", "my_web");

@@ -28,13 +28,13 @@ export class DhcpServer {
     lab.defer(() => rmSync(this.#folder, { recursive: true }));
   }
 
-  /** `range`: the first and the last address. Clients have to renew after `renewS`. `options`: as dnsmasq writes them. */
+  /** `range`: the first and the last address. Clients have to renew after `renewS`. `options`: DHCP options or flags of dnsmasq. */
   async start(range: string, renewS = 1800, lease = "1h", options: readonly string[] = []): Promise<void> {
     await this.stop();
     this.#program = this.#lab.background(this.#host, [
       ...["dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--no-ping", "--dhcp-authoritative"],
       ...[`--dhcp-range=${range},${lease}`, `--dhcp-option=option:T1,${renewS}`, `--dhcp-leasefile=${join(this.#folder, "leases")}`],
-      ...options.map((option) => `--dhcp-option=${option}`),
+      ...options.map((option) => (option.startsWith("--") ? option : `--dhcp-option=${option}`)),
     ]);
     await this.#program.until(/DHCP, IP range/);
   }

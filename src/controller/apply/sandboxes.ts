@@ -74,9 +74,16 @@ export async function configureInterface(
   const { endpointId, name, ipv6 } = configured;
   // In namespaces that Weft creates, IPv6 is off on new interfaces. In others, it may be on or off.
   if (ipv6 || sandbox.stack.kind !== "own") await namespaces.enableIpv6(sandbox.namespacePath, name, ipv6);
+  if (configured.isAdvertised) await acceptAdvertisedRoutes(namespaces, sandbox, name);
   // Before the interface is up, because some settings affect what the kernel does at that moment.
   await setSysctls(context, sandbox, name, endpointId);
   await namespaces.configure(sandbox.namespacePath, settingsOf(configured));
+}
+
+/** Thread's border routers advertise a route to their /64 (RFC 4191). By default, the kernel only accepts default routes. */
+async function acceptAdvertisedRoutes(namespaces: ApplyContext["namespaces"], sandbox: SandboxRecord, name: string): Promise<void> {
+  // Kernels without CONFIG_IPV6_ROUTE_INFO lack the setting, and still have addresses and default routes.
+  await namespaces.writeSysctls(sandbox.namespacePath, { [`net/ipv6/conf/${name}/accept_ra_rt_info_max_plen`]: "64" }).catch(() => {});
 }
 
 async function setSysctls(

@@ -2,6 +2,7 @@
 import { addressInUse, invalidArgument, type WeftError } from "../../base/errors.ts";
 import { addressRange, formatAddress, tryParseAddress } from "../../net/address.ts";
 import { parseMac } from "../../net/mac.ts";
+import { hasAdvertisedIpv6 } from "../../records/ipv6.ts";
 import type { EndpointLink, EndpointRecord, NetworkRecord } from "../../records/records.ts";
 import { NAME_KEY } from "../plan/interfaces.ts";
 import { endpointLinks } from "../plan/links.ts";
@@ -28,6 +29,11 @@ export function checkEndpoint(context: Pick<ViewContext, "state" | "pending">, p
   const links = endpointLinks(context, network, request.links ?? []);
   if (request.ipv4 && !network.enableIpv4)
     throw invalidArgument(`invalid address ${request.ipv4}: network ${network.name} has no IPv4 subnet`);
+  if (request.ipv6 && hasAdvertisedIpv6(network)) {
+    throw invalidArgument(
+      `invalid address ${request.ipv6}: the LAN's routers assign the IPv6 addresses of network ${network.name}: leave it out, or create the network with an IPv6 --subnet`,
+    );
+  }
   if (request.ipv6 && !network.enableIpv6) {
     throw invalidArgument(`invalid address ${request.ipv6}: network ${network.name} has no IPv6 subnet: create it with --ipv6`);
   }

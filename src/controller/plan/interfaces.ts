@@ -7,6 +7,7 @@ import type { Announcing } from "../../drivers/driver.ts";
 import { parseAddress } from "../../net/address.ts";
 import { containsAddress, containsPrefix, parsePrefix } from "../../net/prefix.ts";
 import type { InterfaceConfig } from "../../netns/namespaces.ts";
+import { hasAdvertisedIpv6 } from "../../records/ipv6.ts";
 import { wholeSubnets } from "../../records/ranges.ts";
 import { type EndpointRecord, isServedByEngine, type NetworkRecord, type SandboxRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
@@ -24,6 +25,8 @@ export interface SandboxInterface {
   readonly name: string;
   readonly addresses: readonly string[];
   readonly ipv6: boolean;
+  /** Set if it gets its IPv6 addresses and routes from router advertisements. */
+  readonly isAdvertised?: true;
   readonly routes: readonly Route[];
   readonly announcing: Announcing;
 }
@@ -60,11 +63,13 @@ export function sandboxInterfaces(endpoints: readonly EndpointView[], sandbox: P
       routes.push({ destination: "0.0.0.0/0", gateway: join.gatewayIpv4!, ...(onlink && { onlink }) });
     }
     if (view === ipv6Route && hasRoutes) routes.push({ destination: "::/0", gateway: join.gatewayIpv6! });
+    const isAdvertised = hasRoutes && hasAdvertisedIpv6(view.network);
     return {
       endpointId: endpoint.id,
       name: endpoint.interfaceName!,
       addresses,
-      ipv6: addresses.some((text) => text.includes(":")),
+      ipv6: isAdvertised || addresses.some((text) => text.includes(":")),
+      ...(isAdvertised && { isAdvertised }),
       routes,
       announcing: join.announcing,
     };

@@ -10,6 +10,7 @@ import type { ViewContext } from "../state/context.ts";
 import { viewEndpoints } from "./endpoints.ts";
 import { awayOn } from "./host-paths.ts";
 import { routeOrder } from "./interfaces.ts";
+import { leaseForNames } from "./lan-names.ts";
 import { linkedSandboxes, linkNames } from "./links.ts";
 import { isEncrypted } from "./peers.ts";
 import { hasEnded } from "./programs.ts";
@@ -27,6 +28,7 @@ export function nameRecords(context: Pick<ViewContext, "state" | "pending" | "ru
         .filter(({ network }) => !isEgress(network))
         .sort(routeOrder)
         .map(({ endpoint, network }) => ({ endpoint, network, named: policyOf(network).resolvesNames })),
+    lease: (sandboxId) => leaseForNames(viewEndpoints(context, { id: sandboxId })),
     links: (sandboxId) =>
       linkedSandboxes(context, sandboxId).map((link) => ({
         names: linkNames(link),

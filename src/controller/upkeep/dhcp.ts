@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { Leased } from "../../dhcp/types.ts";
 import { withDhcpRoutes } from "../../drivers/dhcp-routes.ts";
 import { bareAddress } from "../../net/text.ts";
-import type { EndpointRecord, Id } from "../../records/records.ts";
+import type { DhcpLease, EndpointRecord, Id } from "../../records/records.ts";
 import { endpointKey } from "../../store/keys.ts";
 import { addRoutes, announce, configureInterface } from "../apply/sandboxes.ts";
 import { followMember } from "../apply/services.ts";
@@ -62,7 +62,9 @@ async function renew(context: Context, endpoint: EndpointRecord): Promise<void> 
   }
 }
 
-/** Stores the lease, and applies it if its address or its routes are new. */
+const settingsOf = ({ router, dnsServers, search, mtuBytes }: DhcpLease): unknown[] => [router, dnsServers, search, mtuBytes];
+
+/** Stores the lease, and applies what is new in it. */
 async function change(context: Context, id: Id, leased: Leased): Promise<void> {
   const { state, ipam } = context;
   const { sandboxId, networkId } = state.endpoints.get(id) ?? {};
@@ -76,8 +78,8 @@ async function change(context: Context, id: Id, leased: Leased): Promise<void> {
     const former = sandboxInterfaces(viewEndpoints(context, sandbox), sandbox);
     const driverState = withDhcpRoutes(before.driverState, leased.routes);
     await commit(context, [put(endpointKey(id), { ...before, ipv4: leased.address, dhcp: storedLease(leased), driverState })]);
-    if (leased.address === before.ipv4 && leased.router === before.dhcp!.router && isDeepStrictEqual(driverState, before.driverState))
-      return;
+    const applied = [before.ipv4, before.driverState, settingsOf(before.dhcp!)];
+    if (isDeepStrictEqual([leased.address, driverState, settingsOf(leased)], applied)) return;
     if (hasMoved) await ipam.releaseAddresses(networkId, { ipv4: before.ipv4, ipv6: null });
     followMember(context, sandbox);
     await settleRest(context);
@@ -89,7 +91,7 @@ async function change(context: Context, id: Id, leased: Leased): Promise<void> {
     await addRoutes(context, sandbox, add);
     void announce(context, sandbox, changed);
     await context.names.refresh(sandbox);
-    context.log("warn", "a DHCP server has changed the address or the routes of a sandbox", {
+    context.log("warn", "a DHCP server has changed the address or the settings of a sandbox", {
       sandbox: sandbox.name,
       from: before.ipv4,
       to: leased.address,

@@ -34,7 +34,15 @@ import type {
   NetworkDraft,
   Translation,
 } from "../driver.ts";
-import { macvlanDomain, macvlanEndpoint, macvlanGateways, macvlanNetwork, macvlanSchema, macvlanState } from "../macvlan/declarations.ts";
+import {
+  macvlanDomain,
+  macvlanEndpoint,
+  macvlanGateways,
+  macvlanMtu,
+  macvlanNetwork,
+  macvlanSchema,
+  macvlanState,
+} from "../macvlan/declarations.ts";
 import { DHCP_KEY } from "../macvlan/options.ts";
 import { type ChosenParent, chooseParent, parentWarnings } from "../macvlan/parent.ts";
 import { announcing, MTU_KEY } from "../options.ts";
@@ -83,7 +91,7 @@ export class IpvlanDriver implements Driver {
     return { ...declaration, ports: declaration.ports!.map((port) => (port.kind === "uplink" ? { ...port, sharedMac } : port)) };
   }
 
-  usesDhcp({ options }: NetworkRecord): boolean {
+  usesDhcp({ options }: Pick<NetworkRecord, "options">): boolean {
     return readIpvlanOptions(options).dhcp;
   }
 
@@ -132,7 +140,7 @@ export class IpvlanDriver implements Driver {
     const gateways = isRouted(network) ? bridgeGateways(asBridge(network)) : macvlanGateways(network, endpoint);
     return {
       interfacePrefix: options.interfacePrefix,
-      mtuBytes: macvlanState(network).mtuBytes,
+      mtuBytes: macvlanMtu(network, endpoint),
       announcing: announcing(options),
       ...dhcpRoutes(network, endpoint),
       ...gateways,

@@ -4,13 +4,14 @@
 // each network declares it identically. The domain learns no MAC addresses: those of sandboxes are static entries, and all others are
 // behind the uplink.
 import { z } from "zod";
-import { FDB_AGE_S_DEFAULT, FDB_DOMAIN_LIMIT_DEFAULT, MTU_MAX } from "../../../wasm/shared/limits.ts";
+import { FDB_AGE_S_DEFAULT, FDB_DOMAIN_LIMIT_DEFAULT, MTU_MAX, MTU_MIN_IPV6 } from "../../../wasm/shared/limits.ts";
 import { VID_MAX } from "../../../wasm/shared/protocol.ts";
 import type { Declaration, PortDeclaration } from "../../datapath/declarations.ts";
 import { subnetPairs } from "../../ipam/pairs.ts";
 import type { EndpointRecord, NetworkRecord } from "../../records/records.ts";
 import { interfaceText, macText, mtuBytes, pairIndex, tapEndpoint } from "../declarations.ts";
 import type { Parent } from "../driver.ts";
+import { MTU_KEY } from "../options.ts";
 import { parentText } from "../parent.ts";
 import { MODES } from "./options.ts";
 
@@ -64,10 +65,17 @@ function uplink(parent: Parent, domain: string, passthru: boolean): PortDeclarat
 }
 
 export function macvlanEndpoint(network: NetworkRecord, endpoint: EndpointRecord, namespacePath: string): Declaration {
-  const { mode, mtuBytes } = macvlanState(network);
+  const [{ mode }, mtuBytes] = [macvlanState(network), macvlanMtu(network, endpoint)];
   const declaration = tapEndpoint(endpoint, { domain: macvlanDomain(network), namespacePath, mtuBytes, isolated: false });
   const ports = (declaration.ports ?? []).map((port) => (port.id === endpoint.id ? { ...port, macvlan: mode } : port));
   return { ...declaration, ports };
+}
+
+/** A DHCP server may lower the network's MTU, unless the user has chosen it. Below IPv6's minimum, the kernel would turn IPv6 off. */
+export function macvlanMtu(network: NetworkRecord, { dhcp }: Pick<EndpointRecord, "dhcp">): number {
+  const { mtuBytes } = macvlanState(network);
+  if (dhcp?.mtuBytes === undefined || Number(network.options[MTU_KEY]) > 0) return mtuBytes;
+  return Math.min(mtuBytes, Math.max(dhcp.mtuBytes, network.enableIpv6 ? MTU_MIN_IPV6 : 0));
 }
 
 /** The gateways are routers on the parent's network, in the subnet of the endpoint. A DHCP server names its own. */

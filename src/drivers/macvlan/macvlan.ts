@@ -21,6 +21,7 @@ import {
   macvlanDomain,
   macvlanEndpoint,
   macvlanGateways,
+  macvlanMtu,
   macvlanNetwork,
   macvlanSchema,
   macvlanState,
@@ -57,8 +58,12 @@ export class MacvlanDriver implements Driver {
     return macvlanNetwork(network);
   }
 
-  usesDhcp({ options }: NetworkRecord): boolean {
+  usesDhcp({ options }: Pick<NetworkRecord, "options">): boolean {
     return readMacvlanOptions(options).dhcp;
+  }
+
+  onlyMac(network: NetworkRecord): string | null {
+    return macvlanState(network).mac;
   }
 
   probes({ options }: NetworkRecord): boolean {
@@ -118,7 +123,7 @@ export class MacvlanDriver implements Driver {
     const options = readMacvlanOptions(network.options);
     return {
       interfacePrefix: options.interfacePrefix,
-      mtuBytes: macvlanState(network).mtuBytes,
+      mtuBytes: macvlanMtu(network, endpoint),
       announcing: announcing(options),
       ...dhcpRoutes(network, endpoint),
       ...macvlanGateways(network, endpoint),

@@ -1,5 +1,6 @@
 // The probe for addresses in use and the DHCP client, on a LAN whose stations are functions.
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { systemClock } from "../../../src/base/clock.ts";
 import { LanDhcp } from "../../../src/dhcp/client.ts";
 import type { IsInUse, Leased } from "../../../src/dhcp/types.ts";
 import { LanProber } from "../../../src/ipam/probe/prober.ts";
@@ -75,14 +76,18 @@ describe("the DHCP client", () => {
   const MESSAGE_AT = 42;
   let heard: { type: number; seconds: number; wanted: string | undefined }[];
 
+  const isFree: IsInUse = async () => false;
+  type Offered = (seconds: number) => string | null;
+
+  const acquire = (offered: Offered, options: readonly number[] = [], isInUse = isFree): Promise<Leased> =>
+    finished(new LanDhcp(server(offered, options)).acquire(STATION, isInUse, "10.0.0.50"));
+  const patiently = (sockets: ReturnType<typeof lan>): Promise<Leased> =>
+    finished(new LanDhcp(sockets).acquire(STATION, isFree, undefined, systemClock.monotonicMs() + 60_000));
+
   /** `offered`: the address for a message that was sent after so many seconds. Null: the server is silent. */
-  function acquire(
-    offered: (seconds: number) => string | null,
-    options: readonly number[] = [],
-    isInUse: IsInUse = async () => false,
-  ): Promise<Leased> {
+  function server(offered: Offered, options: readonly number[] = []): ReturnType<typeof lan> {
     heard = [];
-    const sockets = lan((frame) => {
+    return lan((frame) => {
       const message = frame.subarray(MESSAGE_AT);
       const [type, wanted] = [optionsOf(message)!.get(53)![0]!, optionsOf(message)!.get(50)?.join(".")];
       const seconds = message.readUInt16BE(8);
@@ -96,12 +101,54 @@ describe("the DHCP client", () => {
       const common = [53, 1, type === TYPE.DISCOVER ? TYPE.OFFER : TYPE.ACK, 54, 4, 10, 0, 0, 1, 1, 4, 255, 255, 255, 0, 3, 4, 10, 0, 0, 1];
       return [Buffer.concat([answer, Buffer.from([...common, ...options, 255])])];
     });
-    return finished(new LanDhcp(sockets).acquire(STATION, isInUse, "10.0.0.50"));
   }
 
   it("says how long it has waited, so that a standby server answers", async () => {
     expect((await acquire((seconds) => (seconds > 10 ? "10.0.0.50" : null))).address).toBe("10.0.0.50/24");
     expect(heard.map(({ seconds }) => seconds)).toEqual([0, 1, 3, 7, 11, 11]);
+  });
+
+  it("waits for a server that starts late, but not for ever", async () => {
+    expect((await patiently(server((seconds) => (seconds > 50 ? "10.0.0.50" : null)))).address).toBe("10.0.0.50/24");
+    await expect(patiently(server(() => null))).rejects.toThrow("no DHCP server on eth0 has given nas an address");
+    expect(heard.at(-1)!.seconds).toBeLessThan(75);
+  });
+
+  it("waits for a parent that is missing, then down, and then loses frames", async () => {
+    const [sockets, startedMs] = [server(() => "10.0.0.50"), Date.now()];
+    const isBefore = (seconds: number): boolean => Date.now() < startedMs + 1000 * seconds;
+    const starting: typeof sockets = {
+      ...sockets,
+      links: async () => (isBefore(10) ? [] : [{ name: "eth0", mac: PARENT, running: !isBefore(20) } as LinkInfo]),
+      sendFrame(socket, frame) {
+        if (isBefore(30)) throw Object.assign(new Error("send"), { code: "ENETDOWN" });
+        sockets.sendFrame(socket, frame);
+      },
+    };
+    expect((await patiently(starting)).address).toBe("10.0.0.50/24");
+  });
+
+  it("asks for the address that it gave back, unless that was in use", async () => {
+    const client = new LanDhcp(server(() => "10.0.0.77"));
+    for (const isInUse of [false, true, false]) await client.release(STATION, await finished(client.acquire(STATION, isFree)), isInUse);
+    expect(heard.filter(({ type }) => type === TYPE.DISCOVER).map(({ wanted }) => wanted)).toEqual([undefined, "10.0.0.77", undefined]);
+  });
+
+  it.each([
+    // The example of RFC 3397.
+    [119, "\x03eng\x05apple\x03com\0\x09marketing\xc0\x04", ["eng.apple.com", "marketing.apple.com"]],
+    [119, "\x03lan\0\x01a\xc0\x05", ["lan"]],
+    [119, "\x03lan\0\x09cut", ["lan"]],
+    [119, "\x03a\nb\0\0\x03lan\0", ["lan"]],
+    [15, "fritz.box. lan\0", ["fritz.box", "lan"]],
+    [15, "lan\nnameserver", undefined],
+  ])("reads the domains of option %i, %j", async (code, text, search) => {
+    expect((await acquire(() => "10.0.0.50", [code, text.length, ...Buffer.from(text, "latin1")])).search).toEqual(search);
+  });
+
+  it("leaves out DNS servers that can't be, and a mistaken MTU", async () => {
+    const leased = await acquire(() => "10.0.0.50", [6, 13, 127, 0, 0, 11, 0, 0, 0, 0, 10, 0, 0, 53, 9, 26, 2, 2, 64]);
+    expect([leased.dnsServers, leased.mtuBytes]).toEqual([["10.0.0.53"], undefined]);
   });
 
   it("declines the server's own address and one in use, and no longer asks for it", async () => {

@@ -168,6 +168,16 @@ describe("whom to ask", () => {
     const expected = ["10.0.0.5", "10.0.0.6", "10.0.0.7", "10.0.0.8"].map((address) => ({ address, namespacePath: "/run/netns/own" }));
     expect(upstreamServers(own, { isClosed: closed }, host)).toEqual(expected);
   });
+  it("those of its lease instead of the host's, unless it has its own or a list, or is that server", () => {
+    const lan = { isClosed: false, leased: ["10.0.0.53", "10.0.0.9"], hostAddresses: ["10.0.0.9"] };
+    expect(upstreamServers(plain, lan, host)).toEqual([
+      { address: "10.0.0.53", namespacePath: "/run/netns/plain" },
+      { address: "10.0.0.9", namespacePath: null },
+    ]);
+    expect(upstreamServers(own, lan, host)).toEqual(upstreamServers(own, { isClosed: false }, host));
+    for (const asker of [{ isLimited: true }, { leased: ["10.0.0.53"], addresses: ["10.0.0.53"] }])
+      expect(upstreamServers(plain, { ...lan, ...asker }, host).map(({ address }) => address)).toEqual(host);
+  });
   it("those of a container with a list from the host, where its programs can't answer in their name", () => {
     const whom = (servers: string[], asker: object): string[] => {
       const guest = sandbox("guest", { stack: { kind: "given" }, dns: { servers, search: [], options: [] } });

@@ -16,6 +16,9 @@ import { findUsed, requestUnused } from "./lan-addresses.ts";
 /** What users write instead of an address. */
 export const DHCP = "dhcp";
 
+/** How long a new endpoint waits for its parent and a server. After a power cut, routers and Wi-Fi come up later than the host. */
+export const DHCP_PATIENCE_MS = 60_000;
+
 /** Reports whether the endpoint gets its address by DHCP. Throws if it should, but can't. */
 export function usesDhcp(
   { drivers }: Context,
@@ -51,15 +54,19 @@ export const inUseFor =
     context.state.endpointsOfNetwork(network.id).some((other) => other.mac !== mac && isSameAddress(other.ipv4, address)) ||
     (await findUsed(context, network, [{ address, isChosen: false }], mac)) !== null;
 
-/** Returns the lease, and the addresses of both families. `wanted`: the IPv4 address that it prefers, and the IPv6 one that it needs. */
+/**
+ * Returns the lease, and the addresses of both families. `wanted`: the IPv4 address that it prefers, and the IPv6 one that it needs.
+ * `untilMs`: as in DhcpClient.
+ */
 export async function leaseAddresses(
   context: Context,
   network: NetworkRecord,
   station: DhcpStation,
   wanted: { readonly ipv4?: string | undefined; readonly ipv6: string | null },
+  untilMs: number,
 ): Promise<AddressLease & { readonly leased: Leased }> {
   if (context.dhcp === undefined) throw unavailable("this daemon can't ask DHCP servers");
-  const leased = await context.dhcp.acquire(station, inUseFor(context, network, station), wanted.ipv4);
+  const leased = await context.dhcp.acquire(station, inUseFor(context, network, station), wanted.ipv4, untilMs);
   return { ...(await reserveLeased(context, network, station, leased, wanted.ipv6)), ipv4: leased.address, leased };
 }
 

@@ -1,11 +1,13 @@
 // Reserves and stores new endpoints: their addresses, MACs and interface names are reserved before the endpoints are in the store. All
 // endpoints of a request are reserved, stored in one commit, and released together if any step fails.
 import { join } from "node:path";
+import { systemClock } from "../../../base/clock.ts";
 import { forbidden } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
 import { withDhcpRoutes } from "../../../drivers/dhcp-routes.ts";
 import { randomMac } from "../../../net/mac.ts";
 import { bareAddress } from "../../../net/text.ts";
+import { hasAdvertisedIpv6 } from "../../../records/ipv6.ts";
 import {
   type EndpointRecord,
   type Id,
@@ -27,7 +29,8 @@ import { type Context, newId } from "../../state/context.ts";
 import type { AttachRequest } from "../../types.ts";
 import { heldNetwork } from "../../views/networks.ts";
 import { requestAddresses, takeLeased } from "./addresses.ts";
-import { DHCP, leaseAddresses, releaseLease, stationOf, storedLease, usesDhcp } from "./dhcp.ts";
+import { DHCP, DHCP_PATIENCE_MS, leaseAddresses, releaseLease, stationOf, storedLease, usesDhcp } from "./dhcp.ts";
+import { lastingMac } from "./lasting-mac.ts";
 
 /** An endpoint whose addresses are reserved, but which isn't stored yet. */
 export interface ReservedEndpoint {
@@ -85,14 +88,20 @@ async function reserveEndpoint(
   }
   const hasAddresses = driver.addressSpace !== null;
   const isByDhcp = usesDhcp(context, sandbox, network, original);
-  const mac = requestedMac ?? (isByDhcp || (hasAddresses && (await ipam.requiresMac(network.id))) ? randomMac(context.randomBytes) : null);
+  const untilMs = systemClock.monotonicMs() + (isByDhcp ? DHCP_PATIENCE_MS : 0);
+  const chooseMac = async (): Promise<string | null> => {
+    if (isByDhcp || hasAdvertisedIpv6(network))
+      return driver.onlyMac?.(network) ?? (await lastingMac(context, network, sandbox.name, untilMs));
+    return hasAddresses && (await ipam.requiresMac(network.id)) ? randomMac(context.randomBytes) : null;
+  };
+  const mac = requestedMac ?? (await chooseMac());
   const isOnHostLink = mac !== null && driver.linkOf !== undefined;
   const hostMacs = new Set(isOnHostLink ? (await context.namespaces.hostLinks()).map((link) => link.mac) : []);
   const wanted = { ipv4: request.ipv4 || null, ipv6: request.ipv6 || null, mac };
   const take = isServedByEngine(sandbox) ? takeLeased : requestAddresses;
   const station = isByDhcp ? stationOf(context, network, mac!, sandbox.name) : null;
   const preferred = { ipv4: request.ipv4 === DHCP ? undefined : request.ipv4, ipv6: wanted.ipv6 };
-  const byDhcp = station && (await leaseAddresses(context, network, station, preferred));
+  const byDhcp = station && (await leaseAddresses(context, network, station, preferred, untilMs));
   const lease = byDhcp ?? (hasAddresses ? await take(context, network, wanted) : { ipv4: null, ipv6: null, puts: [] });
   const giveBack = async (): Promise<void> => {
     await ipam.releaseAddresses(network.id, lease);
@@ -115,7 +124,7 @@ async function reserveEndpoint(
     const isMacChosen = requestedMac !== null && !isServedByEngine(sandbox);
     const draft = { id, ipv4: lease.ipv4, ipv6: lease.ipv6, mac, isMacChosen, takenMacs, hostMacs };
     const created = driver.createEndpoint(network, draft, context.host);
-    const { interfacePrefix, mtuBytes } = driver.join(network, lease);
+    const { interfacePrefix, mtuBytes } = driver.join(network, { ...lease, ...(byDhcp && { dhcp: byDhcp.leased }) });
     const interfaceName =
       interfacePrefix === null
         ? null

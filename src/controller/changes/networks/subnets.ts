@@ -52,11 +52,18 @@ export async function chooseSubnets(
   const ofCluster = subnetsOf(networksElsewhere(context, driver));
   const options = request.options ?? {};
   const isOnLan = driver.parentOf !== undefined && Boolean(options.parent) && !driver.joinsHost({ options }) && ipam.name === DEFAULT_IPAM;
+  // The LAN's routers advertise the IPv6 subnet, as its DHCP server names the one for IPv4.
+  const isAdvertised =
+    isOnLan &&
+    enableIpv4 &&
+    !request.internal &&
+    driver.usesDhcp?.({ options }) === true &&
+    !requests.some(({ subnet }) => subnet?.includes(":"));
   const plan = {
     space: driver.addressSpace,
     requests: isOnLan ? withLanGateways(requests, needs, options.parent!, await context.namespaces.addresses(null)) : requests,
     enableIpv4,
-    enableIpv6,
+    enableIpv6: enableIpv6 && !isAdvertised,
     ...(skips === undefined ? {} : { withoutGateway: skips }),
     networks: [...takenSubnets(context), ...ofCluster, ...context.state.setAside.subnets],
     host: [...hostObstacles(needs), ...(driver.scope === "global" ? attachedElsewhere(context) : []), ...used],
