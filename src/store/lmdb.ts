@@ -39,7 +39,7 @@ export async function readAhead(path: string): Promise<StoreAhead | null> {
   try {
     return { thread, ...(await thread.ask({ kind: "readAhead", path })) };
   } catch {
-    await thread.end();
+    await thread.end().catch(() => {});
     return null;
   }
 }
@@ -69,7 +69,7 @@ export async function openLmdbStore(path: string, options: OpenOptions = {}): Pr
     await thread.ask({ kind: "open", path, mapBytes: options.mapBytes });
     return new LmdbStore(path, thread, ahead);
   } catch (error) {
-    await thread.end();
+    await thread.end().catch(() => {});
     throw error;
   }
 }
@@ -125,8 +125,13 @@ class StoreThread {
     this.#waiting.clear();
   }
 
+  /** Closes the file first. The answer also shows that the thread has loaded LMDB's addon: ending it during that aborts the process. */
   async end(): Promise<void> {
-    await this.#worker.terminate();
+    try {
+      await this.ask({ kind: "close" });
+    } finally {
+      await this.#worker.terminate();
+    }
   }
 }
 
@@ -208,7 +213,6 @@ class LmdbStore implements Store {
     this.#closed = true;
     await this.#writing;
     this.#watchers.clear();
-    await this.#thread.ask({ kind: "close" });
     await this.#thread.end();
   }
 

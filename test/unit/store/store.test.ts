@@ -16,8 +16,9 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { Worker } from "node:worker_threads";
 import { open } from "lmdb";
-import { afterAll, describe, expect, it } from "vitest";
+import { afterAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { LMDB_OPTIONS, openLmdbStore, readAhead } from "../../../src/store/lmdb.ts";
 import { lmdbFailure } from "../../../src/store/lmdb-failures.ts";
@@ -154,6 +155,21 @@ describe("lmdb store", () => {
     expect(failure).toMatchObject({ code: "DATA_LOSS" });
     expect(failure.message).toContain(path);
     expect(failure.message).toContain("restore it from a backup");
+  });
+
+  it("ends its thread only after that has loaded LMDB, however soon the damage is found", async () => {
+    const path = await filled();
+    overwrite(path, 0, Buffer.alloc(4096));
+    const emit = vi.spyOn(Worker.prototype, "emit");
+    const { terminate } = Worker.prototype;
+    const hadAnswered: boolean[] = [];
+    vi.spyOn(Worker.prototype, "terminate").mockImplementation(function (this: Worker) {
+      hadAnswered.push(emit.mock.calls.some(([event], at) => event === "message" && emit.mock.contexts[at] === this));
+      return terminate.call(this);
+    });
+    onTestFinished(() => void vi.restoreAllMocks());
+    await expect(openLmdbStore(path)).rejects.toMatchObject({ code: "DATA_LOSS" });
+    expect(hadAnswered).toEqual([true]);
   });
 
   it("gives up a reader that comes to no end", async () => {
