@@ -44,7 +44,6 @@ export const PARTNERS = {
   ufw: both("ufw"),
   prometheus: both("prometheus"),
   traversal: both("stun-client", "stun-server", "python3-aioice"),
-  wirefilter: both("vde-wirefilter", "vde-switch"),
   avahi: both("avahi-daemon", "avahi-utils", "dbus-daemon", "dbus-system-bus-common"),
   door: both("caddy", "pebble"),
   databases: both("postgresql", "redis-server"),

@@ -1,28 +1,16 @@
-// Makes the cable of a host slow, by VDE's wirefilter, since not every kernel has netem. The frames cross a second bridge in the link's namespace:
+// Makes the cable of a host slow, since not every kernel has netem. VDE's wirefilter won't do: it loses frames whenever it waits 100 ms for a
+// CPU. The frames cross a second bridge in the link's namespace:
 //
-//   host ── port0 ── brPORT ── tap ── switch ══ wirefilter ══ switch ── tap ── br0
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { eventually } from "./daemon.ts";
+//   host ── port0 ── brPORT ── tap ══ delay-line.py ══ tap ── br0
+import { fileURLToPath } from "node:url";
 import type { Host, Lab } from "./hosts.ts";
-import { EDITION, withPartner } from "./partners.ts";
 
-const WITH_PARTNER = await withPartner("wirefilter", EDITION ?? "debian12");
+const DELAY_LINE = fileURLToPath(new URL("delay-line.py", import.meta.url));
 
 /** `port`: the interface on the link's bridge br0 that leads to the host. `delayMs`: in each direction. */
 export async function slowDown(lab: Lab, link: Host, port: string, delayMs: number): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), `${lab.prefix}-`));
-  lab.defer(() => rmSync(folder, { recursive: true }));
-  // The programs may wait for a processor for longer than normal queues can hold.
-  await link.must(["sysctl", "-qw", "net.unix.max_dgram_qlen=10000"]);
-  const ends = ["near", "far"].map((end) => ({ tap: `${end}-${port}`, socket: join(folder, end) }));
-  for (const { tap, socket } of ends) {
-    lab.background(link, [...WITH_PARTNER, "vde_switch", "-s", socket, "-t", tap]);
-    await eventually("the switch has its tap", async () => (await link.links()).some(({ ifname }) => ifname === tap));
-  }
-  lab.background(link, [...WITH_PARTNER, "wirefilter", "-v", ends.map(({ socket }) => socket).join(":"), "-d", String(delayMs)]);
-  const [near, far] = ends.map(({ tap }) => tap);
+  const [near, far] = [`near-${port}`, `far-${port}`];
+  await lab.background(link, ["python3", DELAY_LINE, near, far, String(delayMs)]).until(/ready/);
   await link.ip(
     [
       `link add br-${port} type bridge forward_delay 0`,
