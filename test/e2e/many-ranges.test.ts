@@ -1,4 +1,4 @@
-// The routes of a host among a thousand on one link: what one host more costs, with the kernel's own tables.
+// The routes of a host among a thousand on one link: what one host more changes, with the kernel's own tables.
 import { afterAll, expect, it } from "vitest";
 import { systemTimers } from "../../src/base/clock.ts";
 import { RangeRoutes, type Ranges } from "../../src/controller/upkeep/ranges.ts";
@@ -10,7 +10,7 @@ const lab = new Lab();
 afterAll(() => lab.dispose());
 
 const place = (at: number): string => `${at >> 8}.${at & 255}`;
-const all = Array.from({ length: HOSTS + 10 }, (_, at) => ({ host: `h${at}`, subnet: `10.${place(at)}.0/24` }));
+const all = Array.from({ length: HOSTS + 1 }, (_, at) => ({ host: `h${at}`, subnet: `10.${place(at)}.0/24` }));
 
 /** The first `count` hosts, of which this is the first one. */
 const among = (count: number): Ranges => ({
@@ -24,19 +24,26 @@ const among = (count: number): Ranges => ({
   addresses: new Map(Array.from({ length: count - 1 }, (_, at) => [`h${at + 1}`, [`172.16.${place(at + 2)}`]])),
 });
 
-it("has a route to each, and the one to a further host costs little", async () => {
+it("has a route to each, and a further host adds its route without touching the others", async () => {
   const host = await lab.host("a");
   await lab.wire([host, "eth0", "172.16.0.1/16"], [await lab.host("link"), "eth0"]);
   await host.ip("link add rt0 type bridge\naddress add 10.0.0.0/32 dev rt0\nlink set rt0 up");
   const kernel = native();
   let ranges = among(HOSTS);
+  let [written, deleted] = [0, 0];
   const routes = new RangeRoutes({
     namespaces: {
       hostRouting: () => kernel.routing(host.path),
       hostLinks: () => kernel.links(host.path),
       hostNextHops: (addresses) => kernel.nextHops(host.path, [...addresses]),
-      configure: (_, config) => kernel.configureInterface(host.path, config),
-      deleteRoutes: (_, gone) => kernel.deleteRoutes(host.path, [...gone]),
+      configure(_, config) {
+        written += config.routes?.length ?? 0;
+        return kernel.configureInterface(host.path, config);
+      },
+      deleteRoutes(_, gone) {
+        deleted += gone.length;
+        return kernel.deleteRoutes(host.path, [...gone]);
+      },
       pingFromHost: async () => [],
     },
     timers: systemTimers,
@@ -47,16 +54,9 @@ it("has a route to each, and the one to a further host costs little", async () =
   const count = async (): Promise<number> => Number(await host.must(["sh", "-c", "ip route show proto 87 | grep -c '/24 .* dev rt0 '"]));
   await routes.apply();
   expect(await count()).toBe(HOSTS - 1);
-  const tookMs: number[] = [];
-  for (let more = 1; more <= 10; more++) {
-    ranges = among(HOSTS + more);
-    const before = process.cpuUsage();
-    await routes.apply();
-    const { user, system } = process.cpuUsage(before);
-    tookMs.push((user + system) / 1000);
-  }
-  expect(await count()).toBe(HOSTS + 9);
+  const before = written;
+  ranges = among(HOSTS + 1);
+  await routes.apply();
+  expect({ routes: await count(), written: written - before, deleted }).toEqual({ routes: HOSTS, written: 1, deleted: 0 });
   await routes.end();
-  // On a quiet machine it is there after 50 ms. Other tests run at the same time, so this is the least processor time.
-  expect(Math.min(...tookMs)).toBeLessThan(100);
 });

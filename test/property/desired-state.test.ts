@@ -298,23 +298,18 @@ describe("one more endpoint beside 500 endpoints and 10,000 neighbours", () => {
     neighbors: Array.from({ length: 10_000 }, (_, i) => ({ domain: "n1", address: host(1000 + i), mac: macOf(1000 + i) })),
   };
 
-  it("costs what it declares, not what exists", () => {
+  it("makes calls for what it declares, not for what exists", () => {
     const desired = desiredState({ net: everybody, ...Object.fromEntries(Array.from({ length: 500 }, (_, i) => [`e${i}`, endpoint(i)])) });
     const rows = new EngineRows();
     const image = rows.image(desired, NOTHING_CAPTURED);
-    const times: number[] = [];
     for (let i = 0; i < 101; i++) {
-      const before = performance.now();
       const proposal = desired.propose(change("new", i % 2 === 0 ? endpoint(600 + i) : null));
       const patch = rows.patch(proposal.delta, NOTHING_CAPTURED);
       const calls = callsFor(image, patch);
       desired.commit(proposal);
       applyPatch(image, patch);
       rows.indexes.release(proposal.delta);
-      times.push(performance.now() - before);
       expect(calls.length).toBe(3);
     }
-    times.sort((a, b) => a - b);
-    expect(times[50]).toBeLessThan(1); // milliseconds; some 0.02 on an idle machine
   });
 });

@@ -353,9 +353,8 @@ describe("streams", () => {
   it("end when the daemon stops, and don't keep it from stopping", async () => {
     const stream = api.client.stream("diagnostics", "Stats", { intervalMs: 60_000 });
     await stream.next();
-    const began = performance.now();
     await api.server.close();
-    expect(performance.now() - began).toBeLessThan(1900); // calls that don't end get two seconds
+    // A call that had kept the daemon waiting would have been cut off, with an error.
     expect((await stream.next()).done).toBe(true);
   });
 

@@ -99,12 +99,10 @@ describe("flows that end", () => {
 
   it("cost what the change costs, and neighbouring ports are one question", () => {
     const all = (first: number): Publication[] =>
-      Array.from({ length: 20_000 }, (_, n) => publication({ hostPort: first + n, targetPort: 80 + n }));
-    const started = process.cpuUsage();
+      Array.from({ length: 40_000 }, (_, n) => publication({ hostPort: first + n, targetPort: 80 + n }));
+    // In quadratic time, this wouldn't end within the test's limit.
     expect(staleFlows(plan(...all(10_000)), plan(), LOCAL)).toHaveLength(1);
     expect(staleFlows(plan(...all(10_000)), plan(...all(10_001)), LOCAL)).toHaveLength(2);
-    // By the square of their number it would be half a minute.
-    expect(process.cpuUsage(started).user / 1e6).toBeLessThan(4);
   });
 
   it("are, to the port, those that lead elsewhere after any change", () => {

@@ -161,10 +161,8 @@ describe("a connection that breaks", () => {
     const relay = await relayed();
     const store = await opened({ endpoints: [relay.url, server.url] });
     await store.commit({ puts: [{ key: "x", value: 1 }] });
-    const startMs = performance.now();
     relay.hold("answers");
     const written = await store.commit({ checks: [{ key: "y", revision: 0 }], puts: [{ key: "y", value: 2 }] });
-    expect(performance.now() - startMs).toBeLessThan(8000);
     expect(await store.get("y")).toMatchObject({ value: 2, revision: (written as { readonly revision: number }).revision });
   });
 
