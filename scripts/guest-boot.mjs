@@ -30,8 +30,8 @@ exec $B chroot /host /bin/sh -c 'ip link set lo up; echo @@ready; exec sh 2>/dev
 /** @type {Platform} */
 export const AMD64 = { folder: GUEST_FOLDER, qemu: ["qemu-system-x86_64", "-cpu", "max"], tty: "ttyS0" };
 
-/** With Linux 5.10. @type {Platform} */
-export const OLDEST = { ...AMD64, folder: OLDEST_FOLDER };
+/** With Linux 5.10, and a CPU without AVX, which is slow to emulate. @type {Platform} */
+export const OLDEST = { ...AMD64, folder: OLDEST_FOLDER, qemu: ["qemu-system-x86_64", "-cpu", "Westmere"] };
 
 /** With the processor of a Raspberry Pi 4. @type {Platform} */
 export const ARM64 = {

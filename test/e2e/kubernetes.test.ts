@@ -63,7 +63,7 @@ beforeAll(async () => {
     false,
   );
   for (const host of cluster.hosts)
-    await lab.background(host, ["python3", join(ROOT, "test/support/to-socket.py"), String(PORT), path]).until(/ready/);
+    await lab.background(host, ["python3", join(ROOT, "test/support/to-socket.py"), `127.0.0.1:${PORT}`, path]).until(/ready/);
 });
 afterAll(() => lab.dispose());
 

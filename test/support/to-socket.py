@@ -1,33 +1,44 @@
-"""Leads a TCP port of this network namespace to a Unix socket, which programs of all namespaces reach: to-socket.py PORT PATH"""
-import asyncio
+"""Passes connections on: to-socket.py FROM TO. Each is ADDRESS:PORT, or the path of a Unix socket, which programs of all namespaces reach.
+
+It uses threads, because asyncio takes seconds to load in an emulated machine.
+"""
+import socket
 import sys
+import threading
 
-port, path = int(sys.argv[1]), sys.argv[2]
+
+def parse(place):
+    if place.startswith("/"):
+        return socket.AF_UNIX, place
+    address, port = place.split(":")
+    return socket.AF_INET, (address, int(port))
 
 
-async def copy(reader, writer):
+def copy(source, target):
     try:
-        while data := await reader.read(65536):
-            writer.write(data)
-            await writer.drain()
+        while data := source.recv(65536):
+            target.sendall(data)
     except OSError:
         pass
-    finally:
-        writer.close()
-
-
-async def serve(reader, writer):
     try:
-        other_reader, other_writer = await asyncio.open_unix_connection(path)
+        target.shutdown(socket.SHUT_RDWR)
     except OSError:
-        return writer.close()
-    await asyncio.gather(copy(reader, other_writer), copy(other_reader, writer))
+        pass
 
 
-async def main():
-    server = await asyncio.start_server(serve, "127.0.0.1", port)
-    print("ready", flush=True)
-    await server.serve_forever()
+def serve(client):
+    family, place = parse(sys.argv[2])
+    with client, socket.socket(family) as server:
+        if server.connect_ex(place) != 0:
+            return
+        answers = threading.Thread(target=copy, args=(server, client), daemon=True)
+        answers.start()
+        copy(client, server)
+        answers.join()
 
 
-asyncio.run(main())
+family, place = parse(sys.argv[1])
+listener = socket.create_server(place, family=family)
+print("ready", flush=True)
+while True:
+    threading.Thread(target=serve, args=(listener.accept()[0],), daemon=True).start()
