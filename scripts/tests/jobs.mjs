@@ -18,7 +18,7 @@ import { AREAS, areasOf, shortName } from "./areas.mjs";
 export const DEEP_SIZES = {
   WEFT_FUZZ: "10000000", // inputs of each fuzz test (100,000; 30,000 in the gate)
   WEFT_PROPERTY_RUNS: "10000", // runs of each property (the test's own number)
-  WEFT_SIMULATIONS: "500", // clusters with random steps (5)
+  WEFT_SIMULATIONS: "500", // clusters with random steps (1)
   WEFT_ROTATION_S: "60", // seconds of changing keys under load (5)
   WEFT_KILLS: "20", // daemons killed under load (1 to 4)
   WEFT_DATAGRAMS: "10000000", // datagrams whose order is checked (200,000)

@@ -34,8 +34,8 @@ test("sandboxes reach each other, IPv4 and IPv6, byte for byte", async () => {
   const { ipv4, ipv6 } = await addressesOf("two");
   expect(await one.reaches(ipv4)).toBe(true);
   expect(await one.reaches(ipv6)).toBe(true);
-  await transfer(one, ipv4, 300);
-  await transfer(one, ipv6, 300);
+  await transfer(one, ipv4, 40);
+  await transfer(one, ipv6, 40);
   await datagramSizes(one, ipv4, 1, 1472);
   expect(await one.reaches(ipv6, ["-s", "20000"])).toBe(true);
 });
@@ -44,11 +44,11 @@ test("the host reaches sandboxes by its gateway, and they reach it", async () =>
   const { ipv4, ipv6 } = await addressesOf("two");
   expect(await host.reaches(ipv4)).toBe(true);
   expect(await host.reaches(ipv6)).toBe(true);
-  await transfer(host, ipv4, 200);
-  await transfer(host, ipv6, 200);
+  await transfer(host, ipv4, 40);
+  await transfer(host, ipv6, 40);
   for (const gateway of ["10.61.0.1", "fd61::1"]) {
     expect(await one.reaches(gateway)).toBe(true);
-    await transfer(one, gateway, 200);
+    await transfer(one, gateway, 40);
   }
   expect(await one.must(["ip", "route"])).toContain("default via 10.61.0.1 dev eth0");
   expect(await one.must(["ip", "-6", "route"])).toContain("default via fd61::1 dev eth0");

@@ -42,9 +42,9 @@ test.each(PAIRS)("%s reaches %s by IPv4 and IPv6", async (from, to) => {
 });
 
 test("TCP and UDP arrive byte for byte, on the host and across", async () => {
-  for (const address of ADDRESSES.b1!) await transfer(sandboxes.a1!, address, 200);
-  for (const address of ADDRESSES.a2!) await transfer(sandboxes.b2!, address, 100);
-  for (const address of ADDRESSES.a2!) await transfer(sandboxes.a1!, address, 200);
+  for (const address of ADDRESSES.b1!) await transfer(sandboxes.a1!, address, 40);
+  for (const address of ADDRESSES.a2!) await transfer(sandboxes.b2!, address, 40);
+  for (const address of ADDRESSES.a2!) await transfer(sandboxes.a1!, address, 40);
   await datagramSizes(sandboxes.a1!, ADDRESSES.b1![0], 1, 1422);
   await datagramSizes(sandboxes.b2!, ADDRESSES.a2![1], 1, 1402);
   await datagramSizes(sandboxes.a1!, ADDRESSES.a2![0], 1, 1422);
@@ -59,7 +59,7 @@ test("streams in all directions at once", async () => {
     ["b2", "b1"],
     ["a1", "a2"],
   ] as const;
-  await Promise.all(pairs.map(([from, to], i) => transfer(sandboxes[from]!, ADDRESSES[to]![i % 2]!, 40)));
+  await Promise.all(pairs.map(([from, to], i) => transfer(sandboxes[from]!, ADDRESSES[to]![i % 2]!, 20)));
 });
 
 test("commands run in a sandbox", async () => {

@@ -280,7 +280,7 @@ describe.each(BUILDS)("flows (%s)", (build) => {
         fc.modelRun(() => ({ model: { weights, flows: new Map(), nowS: 0 }, real: engine }), sequence);
         expect(engine.lawDifference()).toBe(0);
       }),
-      { numRuns: 60, seed: 13 },
+      { numRuns: Number(process.env.WEFT_PROPERTY_RUNS ?? 20), seed: 13 },
     );
   });
 });

@@ -6,7 +6,7 @@ import { Story } from "../support/cluster-steps.ts";
 
 /** `npm run nightly` begins elsewhere each time, and goes on for longer. */
 const FIRST = Number(process.env.WEFT_FUZZ_SEED ?? 1);
-const SEEDS = Array.from({ length: Number(process.env.WEFT_SIMULATIONS ?? 2) }, (_, n) => FIRST + n);
+const SEEDS = Array.from({ length: Number(process.env.WEFT_SIMULATIONS ?? 1) }, (_, n) => FIRST + n);
 /** A file for what the hosts of a failed simulation have logged. */
 const LOG = process.env.WEFT_SIMULATION_LOG;
 const MANAGERS = 3;

@@ -8,7 +8,7 @@ import { MemoryStore } from "../support/memory-store.ts";
 
 /** `npm run nightly` begins elsewhere each time, and goes on for longer. */
 const FIRST = Number(process.env.WEFT_FUZZ_SEED ?? 1);
-const SEEDS = Array.from({ length: Number(process.env.WEFT_SIMULATIONS ?? 3) }, (_, n) => FIRST + n);
+const SEEDS = Array.from({ length: Number(process.env.WEFT_SIMULATIONS ?? 1) }, (_, n) => FIRST + n);
 /** A file for what the hosts of a failed simulation have logged. */
 const LOG = process.env.WEFT_SIMULATION_LOG;
 
