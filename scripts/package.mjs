@@ -144,7 +144,7 @@ export async function packImage(tarball, architecture, system) {
 }
 
 /** @param {string} tarball @param {Architecture} architecture @param {string} node the folder with Node for this architecture */
-export async function makeDeb(tarball, architecture, node, output = OUTPUT) {
+export async function makeDeb(tarball, architecture, node, output = OUTPUT, compression = ["-Zxz", "-z1"]) {
   const root = join(output, "root");
   const installed = await unpack(join(output, tarball), root, architecture);
   rmSync(join(installed, "packaging"), { recursive: true });
@@ -191,7 +191,7 @@ export async function makeDeb(tarball, architecture, node, output = OUTPUT) {
     chmodSync(join(root, "DEBIAN", name), 0o755);
   }
   const name = `weft_${version}_${architecture}.deb`;
-  await run(["dpkg-deb", "--root-owner-group", "-Zxz", "-z1", "--build", root, join(output, name)]);
+  await run(["dpkg-deb", "--root-owner-group", ...compression, "--build", root, join(output, name)]);
   rmSync(root, { recursive: true });
   return name;
 }

@@ -67,7 +67,7 @@ function earlierVersions(text) {
   if (!/(?<!function )\bearlierWeft\(/.test(text)) return [];
   return [...text.matchAll(/"([0-9a-f]{8})"/g)].map(([, commit = ""]) => ({
     name: `Weft ${commit}`,
-    seconds: 120,
+    seconds: 60,
     needsBuild: true,
     make: () => support("earlier.ts", "earlierWeft", commit),
   }));

@@ -36,7 +36,7 @@ async function packageEndingIn(ending: string): Promise<string> {
     for (const old of readdirSync(CACHE).filter((name) => !name.startsWith(key)))
       rmSync(join(CACHE, old), { recursive: true, force: true });
     const architecture = debianArchitecture();
-    await makeDeb(await makeTarball(made), architecture, await nodeFor(architecture), made);
+    await makeDeb(await makeTarball(made), architecture, await nodeFor(architecture), made, ["-Znone"]);
   });
   return join(folder, readdirSync(folder).find((name) => name.endsWith(ending))!);
 }

@@ -1,6 +1,6 @@
 // Earlier versions of Weft, built from this repository's history.
 import { execFileSync } from "node:child_process";
-import { appendFileSync, existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../../src/base/paths.ts";
 
@@ -10,10 +10,26 @@ import { ROOT } from "../../src/base/paths.ts";
  */
 const FOR_NEW_KERNELS = "s/meta l4proto \\./ct protocol ./";
 
-/** Tests don't measure their speed, and the addon's own code takes most of the build. */
-const QUICK_BUILD = "\n[profile.release.package.weft_native]\nopt-level = 1\ncodegen-units = 16\n";
+/** Only the engine's own tests use these builds of it. */
+const WITHOUT_TEST_ENGINES = '/{ name: "testing\\./d';
+
+/** Tests don't measure the speed of earlier versions, and optimising takes most of the build. */
+const UNOPTIMISED_ENGINE = 's/"optimizeLevel": 3/"optimizeLevel": 0/; s/"converge": true, //';
+const QUICK_BUILD = { RUSTC_WORKSPACE_WRAPPER: join(ROOT, "test/support/quick-rustc.sh") };
 
 const run = (program: string, ...argv: readonly string[]): unknown => execFileSync(program, argv, { cwd: ROOT, stdio: "pipe" });
+
+/** Removes later packages from npm's list of what is installed. If the others are the same, the build then needn't install them again. */
+function adoptPackages(folder: string): void {
+  const read = (path: string): { packages: Record<string, unknown> } => JSON.parse(readFileSync(path, "utf8"));
+  const list = join(folder, "node_modules/.package-lock.json");
+  const [wanted, installed] = [read(join(folder, "package-lock.json")), read(list)];
+  // The build doesn't use vitest, so its packages may differ.
+  const entryOf = (path: string): unknown => (path.startsWith("node_modules/vitest/") ? wanted : installed).packages[path];
+  const packages = Object.fromEntries(Object.keys(wanted.packages).map((path) => [path, entryOf(path)]));
+  rmSync(list); // it is a link to today's
+  writeFileSync(list, JSON.stringify({ ...installed, packages }));
+}
 
 function checkOut(commit: string, folder: string): void {
   try {
@@ -28,9 +44,11 @@ function checkOut(commit: string, folder: string): void {
     if (existsSync(join(ROOT, "native/target"))) run("cp", "--archive", "native/target", join(unfinished, "native"));
     run("sh", "-c", 'git archive "$0" | tar --extract --touch --directory "$1"', commit, unfinished);
     run("sed", "-i", FOR_NEW_KERNELS, join(unfinished, "src/nat/rules.ts"));
-    appendFileSync(join(unfinished, "native/Cargo.toml"), QUICK_BUILD);
+    run("sed", "-i", WITHOUT_TEST_ENGINES, join(unfinished, "scripts/build-wasm.mjs"));
+    run("sed", "-i", UNOPTIMISED_ENGINE, join(unfinished, "asconfig.json"));
     // Bundles can't find their addons if the packages are behind a symbolic link.
     run("cp", "--archive", "--link", "node_modules", unfinished);
+    adoptPackages(unfinished);
     // Another test file may have done the same in the meantime.
     if (!existsSync(folder)) renameSync(unfinished, folder);
   } finally {
@@ -38,10 +56,10 @@ function checkOut(commit: string, folder: string): void {
   }
 }
 
-/** Returns the program built from a commit. The build takes a minute or two, and stays in build/earlier-COMMIT. */
+/** Returns the program built from a commit. The build takes a minute, and stays in build/earlier-COMMIT. */
 export function earlierWeft(commit: string): string {
   const folder = join(ROOT, "build", `earlier-${commit}`);
   if (!existsSync(folder)) checkOut(commit, folder);
-  execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: folder });
+  execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: folder, env: { ...process.env, ...QUICK_BUILD } });
   return join(folder, "bin", "weft");
 }
