@@ -1,7 +1,6 @@
-// There are two projects. The tests of "unit" run Weft's code in vitest's own process; those in test/kernel need root for that. The tests of
-// "host" run after them, and create namespaces, TAPs and daemons with real traffic. Two files of "unit" run at a time, because two cores are
-// the size of machine that Weft is tuned for, and three of "host", which often wait. Each file of host tests has its own lab
-// (test/support/hosts.ts), which other files don't see. `--no-file-parallelism` runs one file at a time.
+// There are two projects. The tests of "host" create namespaces, TAPs and daemons with real traffic. Each of its files has its own lab
+// (test/support/hosts.ts), which other files don't see. The tests of "unit" run Weft's code in vitest's own process; those in test/kernel
+// need root for that. Three files run at a time, which keeps two cores busy while one of them waits. `--no-file-parallelism` runs one.
 //
 // `npm test` without arguments leaves out test/nightly, so that it ends within 30 minutes. `npm run slow` runs those files.
 import { defineConfig } from "vitest/config";
@@ -18,7 +17,7 @@ export default defineConfig({
     pool: "forks",
     // vitest's default of one second is too short on a busy machine.
     expect: { poll: { timeout: 10_000, interval: 20 } },
-    maxWorkers: 2,
+    maxWorkers: 3,
     sequence: { sequencer: LongestFirst },
     projects: [
       {
@@ -30,9 +29,8 @@ export default defineConfig({
           setupFiles: ["test/support/environment.ts", "test/support/equal-bytes.ts", "test/support/setup-unit.ts"],
           include: ["test/**/*.test.ts"],
           exclude: HOST_TESTS,
-          testTimeout: 30_000,
-          hookTimeout: 30_000,
-          sequence: { groupOrder: 0 },
+          testTimeout: 45_000,
+          hookTimeout: 45_000,
         },
       },
       {
@@ -42,12 +40,10 @@ export default defineConfig({
           setupFiles: ["test/support/environment.ts", "test/support/equal-bytes.ts", "test/support/worlds/setup.ts"],
           include: HOST_TESTS,
           exclude: length === "short" ? LONG_TESTS : [],
-          maxWorkers: 3,
           // Each look is a command for a daemon, which takes CPU time from it.
           expect: { poll: { timeout: 10_000, interval: 80 } },
           testTimeout: 120_000,
           hookTimeout: 120_000,
-          sequence: { groupOrder: 1 },
         },
       },
     ],

@@ -46,12 +46,21 @@ function finish() {
   process.exit(failed === 0 && passed > 0 ? 0 : 1);
 }
 
-async function lintTypeScript() {
-  const node = process.execPath;
-  await check("lint: Biome", () => run([node, "node_modules/@biomejs/biome/bin/biome", "check", "--error-on-warnings", "."]));
-  const tsc = [node, "node_modules/typescript/bin/tsc", "--noEmit", "-p"];
-  await check("lint: types of the product", () => run([...tsc, "tsconfig.json"]));
-  await check("lint: types of tests, benchmarks, scripts", () => run([...tsc, "tsconfig.tools.json"]));
+/** Starts a program that only gets the CPU time that others leave. Its failure waits for whoever asks. @param {string[]} argv */
+function inSpareTime(argv) {
+  const done = run(["nice", "-n", "19", process.execPath, ...argv]);
+  done.catch(() => {});
+  return done;
+}
+
+/** Starts the lint of TypeScript in the background. The returned function waits for it. */
+function lintTypeScriptAside() {
+  const style = inSpareTime(["node_modules/@biomejs/biome/bin/biome", "check", "--error-on-warnings", "."]);
+  const types = inSpareTime(["node_modules/typescript/bin/tsc", "-p", "tsconfig.tools.json"]);
+  return async () => {
+    await check("lint: Biome", () => style);
+    await check("lint: types of product, tests and scripts", () => types);
+  };
 }
 
 async function lintNative() {
@@ -145,14 +154,15 @@ async function prepareAll() {
   await setup({ packages: TEST_PACKAGES, privileged: true });
   const files = await chosenFiles();
   const downloaded = prepareAside("downloads", files);
+  await buildOnly(new Set(["proto"]));
+  const linted = lintTypeScriptAside();
   await buildOnly(needsOf(files).stages).finally(downloaded);
   await lintNative();
   await testAddon();
   // Earlier versions copy cargo's folder, which must be at rest.
-  const built = prepareAside("builds", files);
-  await lintTypeScript();
+  await prepareAside("builds", files)();
+  await linted();
   await lintGo();
-  await built();
 }
 
 try {

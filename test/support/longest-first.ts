@@ -6,14 +6,15 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 /** The host tests that take a minute or more, the longest first. */
 const LONGEST = ["oldest-kernel", "host-events", "compose", "sleep", "docker", "debian-package", "earlier-release", "domains", "routed"];
 
+/** Unit tests come last, because most take less than a second, and in one piece, because they share processes. Simulations are longer. */
 function rankOf({ moduleId, project }: TestSpecification): number {
-  const at = project.name === "host" ? LONGEST.indexOf(basename(moduleId, ".test.ts")) : -1;
+  if (project.name === "unit") return LONGEST.length + (/\/test\/(sim|property)\//.test(moduleId) ? 1 : 2);
+  const at = LONGEST.indexOf(basename(moduleId, ".test.ts"));
   return at < 0 ? LONGEST.length : at;
 }
 
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const groupOf = ({ project }: TestSpecification): number => project.config.sequence.groupOrder;
-    return (await super.sort(files)).toSorted((a, b) => groupOf(a) - groupOf(b) || rankOf(a) - rankOf(b));
+    return (await super.sort(files)).toSorted((a, b) => rankOf(a) - rankOf(b));
   }
 }
