@@ -13,6 +13,7 @@ import type { Id, ProcessId, SandboxRecord, SleepWay } from "../records/records.
 const { SIGCONT, SIGKILL, SIGSTOP, SIGTERM } = constants.signals;
 const STAY = 40;
 const AGAIN = 41;
+const AWAKE = 42;
 /** As for `weft stop`. */
 const STOP_MS = 10_000;
 /** For what takes a process only milliseconds. */
@@ -43,15 +44,15 @@ export class ProgramSleeper implements Sleeper {
 
   obstacle({ program }: SandboxRecord, way: SleepWay): string | null {
     if (!program?.process) return "Weft hasn't started its program: start members with `weft run -d`";
-    if (way === "pause" || this.#canStay(program.supervisor)) return null;
+    if (way === "pause" || this.#knows(program.supervisor, STAY)) return null;
     return "only programs that `weft run -d` of this version has started can be started again: replace it, or let the service pause";
   }
 
   /** The signal would end any other supervisor. */
-  #canStay(supervisor: ProcessId | null): boolean {
+  #knows(supervisor: ProcessId | null, signal: number): boolean {
     if (supervisor === null || !this.#programs.alive(supervisor)) return false;
     const [, caught = "0"] = /^SigCgt:\s*(\w+)/m.exec(textOf(`/proc/${supervisor.pid}/status`) ?? "") ?? [];
-    return ((BigInt(`0x${caught}`) >> BigInt(STAY - 1)) & 1n) === 1n;
+    return ((BigInt(`0x${caught}`) >> BigInt(signal - 1)) & 1n) === 1n;
   }
 
   async ports({ program }: SandboxRecord, protocol: "tcp" | "udp"): Promise<readonly string[]> {
@@ -62,7 +63,7 @@ export class ProgramSleeper implements Sleeper {
     if (way === "pause") return await this.#pause(sandbox);
     const { process, supervisor } = sandbox.program!;
     if (!this.#programs.alive(process!)) return;
-    if (!this.#canStay(supervisor)) throw notFound("its weft-shim has ended, so nothing could start it again");
+    if (!this.#knows(supervisor, STAY)) throw notFound("its weft-shim has ended, so nothing could start it again");
     rmSync(this.#reportOf(sandbox), { force: true });
     this.#signal(supervisor, STAY);
     this.#signal(process, SIGTERM);
@@ -82,7 +83,7 @@ export class ProgramSleeper implements Sleeper {
     const report = (): string | null => textOf(path);
     // Without a report, the program still runs if an earlier daemon ended before it could stop it.
     if (report() === null && this.#programs.alive(process!)) return process;
-    this.#signal(supervisor, AGAIN);
+    if (report() === null) this.#signal(supervisor, AGAIN);
     const isThere = (): boolean => supervisor !== null && this.#programs.alive(supervisor);
     const untilMs = systemClock.monotonicMs() + ANSWER_MS;
     while (report() === null && isThere()) {
@@ -93,13 +94,25 @@ export class ProgramSleeper implements Sleeper {
     const started = pid === undefined || !isThere() ? null : processOf(Number(pid));
     if (started !== null) return started;
     const reason = pid !== undefined ? "its program has ended" : failure !== undefined ? `its program can't start (${failure})` : null;
+    if (reason !== null && isThere()) throw notFound(`${reason}: \`weft logs ${sandbox.name}\` shows its output`);
     throw notFound(`${reason ?? "its weft-shim has ended, as after a reboot"}: replace it with a new member`);
+  }
+
+  started({ program }: SandboxRecord): void {
+    if (this.#knows(program!.supervisor, AWAKE)) this.#signal(program!.supervisor, AWAKE);
+  }
+
+  async reset(sandbox: SandboxRecord): Promise<boolean> {
+    if (!this.#knows(sandbox.program!.supervisor, AWAKE)) return false;
+    await this.#signalAll(sandbox, SIGKILL);
+    rmSync(this.#reportOf(sandbox), { force: true });
+    return true;
   }
 
   async release(sandbox: SandboxRecord, way: SleepWay): Promise<void> {
     if (way === "pause") return await this.#resume(sandbox);
     const { process, supervisor } = sandbox.program!;
-    if (this.#programs.alive(process!)) return; // it is waking, and its shim ends with it
+    if (this.#programs.alive(process!)) return this.started(sandbox); // it is waking, and its shim ends with it
     this.#signal(supervisor, SIGTERM);
     await this.#ended(supervisor, ANSWER_MS);
   }

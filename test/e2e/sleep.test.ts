@@ -36,6 +36,7 @@ async function asleep(way = "stop"): Promise<void> {
 }
 
 const pidOf = async (): Promise<number> => (await world.daemon.sandbox(member)).program!.pid;
+const shimOf = async (): Promise<string> => /^PPid:\s*(\d+)/m.exec(readFileSync(`/proc/${await pidOf()}/status`, "utf8"))![1]!;
 const events = (): Promise<string> => world.daemon.must("events", "--since", "10m", "--until", "0s", "--filter", "service=wiki");
 const states = async (): Promise<string[]> => (await membersOf(world.daemon, "wiki")).map(({ State }) => State);
 
@@ -184,24 +185,42 @@ it("keeps sleeping while the daemon is killed, and the next one finishes waking 
   expect((await daemon.must("logs", member)).match(/listening/g)).toHaveLength(2);
 });
 
-it("refuses clients at once if the program ends when it wakes, and says why", async () => {
+it("refuses clients at once if the program ends when it wakes, says why, and starts it again for later ones", async () => {
   const { daemon } = world;
   const broken = join(daemon.stateDir, "broken");
   const reader = await wiki("-e", `BROKEN=${broken}`);
   await asleep();
   writeFileSync(broken, "");
   expect(await call(reader, VIP4)).toEqual(["ConnectionRefusedError"]);
-  expect(await states()).toEqual(["ended"]);
   expect(await daemon.must("status")).toMatch(new RegExp(`member ${member} of service wiki .*its program has ended`));
   expect(await daemon.must("logs", member)).toContain("broken");
-  await daemon.must("rm", member);
+  rmSync(broken);
+  await eventually("it may be woken again", async () => (await states())[0] === "asleep");
+  expect(await call(reader, VIP4)).toEqual([expect.stringMatching(/ 0$/)]);
   expect(await daemon.must("status")).not.toContain(member);
+  // Now that it is awake, its end is final.
+  const [pid, shim] = [await pidOf(), await shimOf()];
+  process.kill(pid, "SIGKILL");
+  await eventually("the shim has ended", () => !existsSync(`/proc/${shim}/exe`));
+});
+
+it("warns of a slow start until the member listens", async () => {
+  const { daemon } = world;
+  const held = join(daemon.stateDir, "held");
+  const reader = await wiki("-e", `HELD=${held}`);
+  await asleep();
+  await daemon.must("service", "update", "--wake-timeout", "1s", "wiki");
+  writeFileSync(held, "");
+  expect(await call(reader, VIP4)).toEqual(["ConnectionRefusedError"]);
+  await eventually("it warns", async () => /didn't listen at 5000\/tcp within 1 s.*raise --wake-timeout/.test(await daemon.must("status")));
+  rmSync(held);
+  await eventually("the warning is gone", async () => !(await daemon.must("status")).includes(member));
 });
 
 it.each(["stop", "rm -f"])("leaves no process and no sleeper after weft %s", async (command) => {
   const { daemon } = world;
   const reader = await wiki();
-  const [, pid] = /^PPid:\s*(\d+)/m.exec(readFileSync(`/proc/${await pidOf()}/status`, "utf8"))!;
+  const pid = await shimOf();
   await asleep();
   expect(existsSync(`/proc/${pid}/exe`)).toBe(true);
   const listed = (status: string): Promise<string> => daemon.must("ps", "-f", `status=${status}`, "--format", "{{.Name}} {{.Status}}");

@@ -1,5 +1,5 @@
 // Containers that sleep, with a real Docker and Compose.
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
@@ -7,11 +7,12 @@ import { composeProgram } from "../support/compose.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 
 const WHILE_HELD = "while [ -e /wiki/held ]; do /bin/busybox sleep 1; done";
+const IF_BROKEN = "[ ! -e /wiki/broken ] || exit";
 /** It listens only after some seconds, as real servers do, and not while it is held. */
 const SERVER = `image: weft-oracle:busybox
     container_name: app
-    command: /bin/busybox sh -c "echo starting; /bin/busybox sleep 5; ${WHILE_HELD}; exec /bin/busybox httpd -f -h /etc"
-    volumes: [".:/wiki:ro"]
+    command: /bin/busybox sh -c "echo starting; ${IF_BROKEN}; /bin/busybox sleep 5; ${WHILE_HELD}; exec /bin/busybox httpd -f -h /etc"
+    volumes: [".:/wiki:ro", { type: bind, source: ./disk, target: /disk }]
     stop_signal: SIGKILL`;
 const FILE = `services:
   app:
@@ -39,7 +40,7 @@ beforeAll(async () => {
   await host.startDocker();
   await host.weft("network", "create", "-d", "overlay", "--docker", "shop");
   await host.weft("service", "create", "--network", "shop", "--sleep", "10m", "-p", "8080:80", "wiki");
-  mkdirSync(join(host.disk, "wiki"));
+  mkdirSync(join(host.disk, "wiki/disk"), { recursive: true });
   writeFileSync(join(host.disk, "wiki/sleep.yml"), FILE);
   await compose("up", "-d");
 }, 180_000);
@@ -98,6 +99,23 @@ it("says where to look if it doesn't listen in time", async () => {
   await host.weft("service", "update", "--wake-timeout", "30s", "wiki");
   rmSync(held);
   await expect.poll(visit, SOON).toMatch(HOST_NAME);
+  await expect.poll(() => host.weft("status"), SOON).not.toContain("member app");
+});
+
+it.each([
+  ["a mount is missing", "disk", "away", `couldn't be woken: Docker says: invalid mount config for type "bind"`],
+  ["its program ends at once", "spare", "broken", "its program has ended"],
+])("lets it sleep on while %s, and starts it for a later client", async (_, usual, moved, reason) => {
+  const [from, to] = [usual, moved].map((name) => join(host.disk, "wiki", name)) as [string, string];
+  mkdirSync(from, { recursive: true });
+  await asleep();
+  renameSync(from, to);
+  expect(await visit()).not.toMatch(HOST_NAME);
+  expect(await host.weft("status")).toContain(reason);
+  await expect.poll(members, SOON).toBe("app-asleep asleep");
+  renameSync(to, from);
+  expect(await visit()).toMatch(HOST_NAME);
+  expect(await host.weft("status")).not.toContain("member app");
 });
 
 it("follows a user who starts or removes it while it sleeps", async () => {

@@ -52,6 +52,8 @@ interface Member {
   asleep?: Asleep | undefined;
   /** Set while it counts as asleep, but its program hasn't been touched. `isFinal`: a call can't stop that any more. */
   dozing?: { readonly since: string; readonly isFinal: boolean } | undefined;
+  /** Set for a while after it has failed to wake. */
+  failedWake?: { readonly reason: string } | undefined;
   wokenBy?: string;
   keptAwakeBy?: string;
 }
@@ -114,6 +116,7 @@ export class MemberWatch {
     member.asleep = sandbox.asleep;
     if (sandbox.asleep !== undefined) member.dozing = undefined;
     if (sandbox.asleep?.wokenBy !== undefined) member.wokenBy = sandbox.asleep.wokenBy;
+    if (sandbox.asleep === undefined || sandbox.asleep.wokenBy !== undefined) member.failedWake = undefined;
     this.#members.set(id, member);
     const probe = this.#options.probe;
     const isChecked = check !== null && address !== null && probe !== undefined && program === "running" && !sandbox.asleep;
@@ -178,6 +181,19 @@ export class MemberWatch {
     return true;
   }
 
+  /** The sleeping member counts as unhealthy until the returned function is called, which reports whether it still did. */
+  failedToWake(id: Id, reason: string): () => boolean {
+    const [member, failedWake] = [this.#members.get(id), { reason }];
+    this.#touch(id);
+    if (member !== undefined) member.failedWake = failedWake;
+    return () => {
+      if (this.#members.get(id)?.failedWake !== failedWake) return false;
+      this.#touch(id);
+      member!.failedWake = undefined;
+      return true;
+    };
+  }
+
   /** Notes the client for which a member was started that has a new sandbox. */
   woken(id: Id, by: string): void {
     this.#touch(id);
@@ -212,6 +228,7 @@ export class MemberWatch {
     if (member === undefined || member.program === "starting") return "starting";
     if (member.asleep !== undefined || member.dozing !== undefined) {
       if (member.leaving || service?.draining) return "draining";
+      if (member.failedWake !== undefined) return "unhealthy";
       return member.asleep?.wokenBy === undefined ? "asleep" : "starting";
     }
     if (member.program === "ended") return "ended";
@@ -236,7 +253,7 @@ export class MemberWatch {
   /** Why the member doesn't serve, if its state doesn't show it. */
   failure(id: Id): string | null {
     const member = this.#members.get(id);
-    if (member?.asleep !== undefined) return null;
+    if (member?.asleep !== undefined) return member.failedWake?.reason ?? null;
     return member?.hasAddress === false
       ? "it isn't on any network of the service"
       : (this.#obstacles.get(id)?.reason ?? member?.check?.failure ?? null);

@@ -126,14 +126,13 @@ fn supervise(order: &Order, mut child: Child, mut output: OwnedFd, mut log: log:
         if !order.exit_file.is_empty() {
             let _ = record(&order.exit_file, &code.to_string());
         }
-        if !sleep::is_woken() {
-            return;
-        }
-        (child, output) = match spawn(order) {
-            Ok(started) => started,
-            Err(message) => {
-                let _ = record(&woken, &format!("failed {message}"));
+        (child, output) = loop {
+            if !sleep::is_woken() {
                 return;
+            }
+            match spawn(order) {
+                Ok(started) => break started,
+                Err(message) => drop(record(&woken, &format!("failed {message}"))),
             }
         };
         PROGRAM.store(child.id() as i32, Ordering::SeqCst);

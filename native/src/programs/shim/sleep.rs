@@ -2,7 +2,9 @@
 // gets the variables, folder, user, mounts and control group that it had, and the daemon needs to know none of them.
 //
 //   signal 40   stay when the program ends
-//   signal 41   start it again. The shim reports in EXIT_FILE.woken, with the words of its first report
+//   signal 41   start it again. The shim reports in EXIT_FILE.woken, with the words of its first report. It still stays, so
+//               that a start that fails can be repeated
+//   signal 42   the program has started well: end with it
 //   SIGTERM, SIGINT, SIGHUP, SIGQUIT   don't stay any more
 //
 // src/sleep/programs.ts sends them. It recognises a shim that can do this by its handler for signal 40.
@@ -13,12 +15,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 const STAY: libc::c_int = 40;
 const AGAIN: libc::c_int = 41;
+const AWAKE: libc::c_int = 42;
 
 static STAYS: AtomicBool = AtomicBool::new(false);
 static IS_CALLED: AtomicBool = AtomicBool::new(false);
 
 pub fn listen() {
-    for signal in [STAY, AGAIN] {
+    for signal in [STAY, AGAIN, AWAKE] {
         // SAFETY: the handler only writes atomics.
         unsafe { libc::signal(signal, heard as extern "C" fn(libc::c_int) as libc::sighandler_t) };
     }
@@ -32,7 +35,7 @@ pub extern "C" fn heard(signal: libc::c_int) {
             STAYS.store(true, Ordering::SeqCst);
         }
         AGAIN => IS_CALLED.store(true, Ordering::SeqCst),
-        libc::SIGTERM | libc::SIGINT | libc::SIGHUP | libc::SIGQUIT => STAYS.store(false, Ordering::SeqCst),
+        AWAKE | libc::SIGTERM | libc::SIGINT | libc::SIGHUP | libc::SIGQUIT => STAYS.store(false, Ordering::SeqCst),
         _ => {}
     }
 }
@@ -50,5 +53,6 @@ pub fn is_woken() -> bool {
         }
         libc::sigprocmask(libc::SIG_SETMASK, &usual, null_mut());
     }
-    STAYS.swap(false, Ordering::SeqCst)
+    IS_CALLED.store(false, Ordering::SeqCst);
+    STAYS.load(Ordering::SeqCst)
 }

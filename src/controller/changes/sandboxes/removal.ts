@@ -40,9 +40,9 @@ export async function removeSandbox(context: Context, reference: string, force: 
       context.members.leave(id);
       await settleRest(context);
     }
-    await endProgram(context, sandbox, force);
     // The supervisor of a stopped member is still waiting, and nobody else would let a paused machine continue.
     if (sandbox.asleep !== undefined) await context.sleepers.get(kindOf(sandbox))?.release(sandbox, sandbox.asleep.way);
+    await endProgram(context, sandbox, force);
     const ids = endpoints.map(({ endpoint }) => endpoint.id);
     await withdrawThenCommit(context, {
       ids: [id, ...ids],

@@ -19,7 +19,19 @@ import { obstacleTo, portsToLend, type WakeTarget, wayOf } from "../../views/sle
 import { signalNumber, stopSandbox } from "../sandboxes/stop.ts";
 import { joinFor } from "../services/return-paths.ts";
 import { removeStandIn, stopContainer, wakeContainer } from "./stand-ins.ts";
-import { awaitListening, isTemporary, PORTS_MAX, portsOf, sleeperOf, store, warn, withSandbox } from "./steps.ts";
+import {
+  awaitListening,
+  isTemporary,
+  outputAdvice,
+  PORTS_MAX,
+  portsOf,
+  sleeperOf,
+  sleepOn,
+  store,
+  warn,
+  warnWhileLate,
+  withSandbox,
+} from "./steps.ts";
 
 const ASK_MS = 3000;
 /** Some clients expect no answer to their last data, so there has to be a limit. */
@@ -97,9 +109,19 @@ async function wakeSandbox(context: Context, id: Id, by: string, called: Readonl
   const failure = await awaitListening(context, started, called, () => context.programs!.alive(started.program!.process!));
   await withSandbox(context, id, async (sandbox) => {
     if (sandbox.asleep === undefined) return;
-    if (failure !== null) warn(context, sandbox, `was woken, but ${failure}: \`weft logs ${sandbox.name}\` shows its output`);
+    if (failure === "ended") return await failed(context, sandbox, `was woken, but its program has ended: ${outputAdvice(sandbox)}`);
+    if (failure !== null) warnWhileLate(context, sandbox, id, failure);
+    sleeperOf(context, sandbox).started?.(sandbox);
     await store(context, sandbox, null);
   });
+}
+
+/** The caller holds the sandbox. */
+async function failed(context: Context, sandbox: SandboxRecord, what: string): Promise<void> {
+  if (await sleepOn(context, sandbox, what)) return;
+  warn(context, sandbox, what);
+  if (sandbox.asleep!.way === "stop") await sleeperOf(context, sandbox).release(sandbox, "stop");
+  await store(context, sandbox, null);
 }
 
 /** Returns the sandbox if its program has been started, and may not listen yet. The caller holds the sandbox. */
@@ -117,8 +139,9 @@ async function start(context: Context, found: SandboxRecord, by: string): Promis
     }
     await store(context, sandbox, null, true);
   } catch (error) {
-    warn(context, sandbox, `couldn't be woken: ${(error as Error).message}`);
-    if (!isTemporary(error)) await store(context, sandbox, null);
+    const what = `couldn't be woken: ${(error as Error).message}`;
+    if (isTemporary(error)) warn(context, sandbox, what);
+    else await failed(context, sandbox, what);
   }
   return null;
 }

@@ -17,7 +17,7 @@ import { createSandbox } from "../sandboxes/create.ts";
 import { removeSandbox } from "../sandboxes/removal.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
 import { openReturnPaths } from "../services/return-paths.ts";
-import { awaitListening, isTemporary, sleeperOf, store, warn, withSandbox } from "./steps.ts";
+import { awaitListening, isTemporary, outputAdvice, sleeperOf, sleepOn, store, warn, warnWhileLate, withSandbox } from "./steps.ts";
 
 /** Its value is the container's id. */
 const STAND_IN_LABEL = "weft.stands-in-for";
@@ -77,6 +77,7 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
 /** `id`: of the stand-in. */
 export async function wakeContainer(context: Context, id: Id, by: string, called: ReadonlySet<string>): Promise<void> {
   const { state, members, warnings } = context;
+  if (await isEchoOfFailure(context, id)) return;
   const standIn = await withSandbox(context, id, async (found) =>
     found.asleep !== undefined && found.asleep.wokenBy === undefined
       ? await store(context, found, { ...found.asleep, wokenBy: by })
@@ -85,12 +86,13 @@ export async function wakeContainer(context: Context, id: Id, by: string, called
   if (standIn?.asleep === undefined) return;
   const { container, wokenBy = by } = standIn.asleep!;
   const service = serviceOf(context, standIn);
-  // A warning has to outlive the stand-in.
+  // For a warning that has to outlive the stand-in.
   const subject = service?.id ?? id;
+  let trouble: string | null = null;
   try {
     const sleeper = sleeperOf(context, standIn);
     await sleeper.wake(standIn, "stop");
-    warnings.delete(sleepWarning(subject));
+    for (const one of [subject, id]) warnings.delete(sleepWarning(one));
     context.log("info", "a member of a service wakes", { sandbox: container!.name, by: wokenBy });
     const running = (): SandboxRecord | undefined => state.sandboxes.get(sleeper.containers!.sandboxOf(container!.id) ?? "");
     const late = (): Error => unavailable(`${container!.engine} has started it, but it isn't on Weft's networks`);
@@ -105,13 +107,30 @@ export async function wakeContainer(context: Context, id: Id, by: string, called
       members.woken(woken, wokenBy);
       await openReturnPaths(context, woken);
     }
-    const failure = woken === undefined ? "its program has ended" : await awaitListening(context, standIn, called, () => !!running());
-    if (failure !== null)
-      warn(context, standIn, `was woken, but ${failure}: \`${container!.engine} logs ${container!.name}\` shows its output`, subject);
-    await sleeper.containers!.admit(standIn);
+    const failure = woken === undefined ? "ended" : await awaitListening(context, standIn, called, () => !!running());
+    if (failure === "ended") trouble = `was woken, but its program has ended: ${outputAdvice(standIn)}`;
+    else {
+      if (failure !== null) warnWhileLate(context, standIn, woken!, failure);
+      await sleeper.containers!.admit(standIn);
+    }
   } catch (error) {
-    warn(context, standIn, `couldn't be woken: ${(error as Error).message}`, subject);
-    if (isTemporary(error)) return;
+    trouble = `couldn't be woken: ${(error as Error).message}`;
+    if (isTemporary(error)) return warn(context, standIn, trouble);
+  }
+  if (trouble !== null) {
+    const what = trouble;
+    if ((await withSandbox(context, id, async (held) => held.asleep !== undefined && (await sleepOn(context, held, what)))) !== false)
+      return;
+    warn(context, standIn, `${what}. Start it with \`${container!.engine} start ${container!.name}\``, subject);
   }
   await removeStandIn(context, id);
+}
+
+/** An engine connects a container to its networks before it tries to start it. So a failed start looks like one by a user. */
+async function isEchoOfFailure(context: Context, id: Id): Promise<boolean> {
+  const standIn = context.state.sandboxes.get(id);
+  if (standIn?.asleep === undefined || context.members.failure(id) === null) return false;
+  return !(await sleeperOf(context, standIn)
+    .containers!.isRunning(standIn.asleep.container!.id)
+    .catch(() => false));
 }

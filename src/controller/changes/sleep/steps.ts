@@ -1,4 +1,4 @@
-// The steps that all kinds of sleeping members share: storing their state, warning of failures, and waiting until they listen.
+// The steps that all kinds of sleeping members share: storing their state, waiting until they listen, and what follows if they don't.
 import { pause, systemClock, systemTimers } from "../../../base/clock.ts";
 import { unavailable, WeftError } from "../../../base/errors.ts";
 import type { Asleep, Id, SandboxRecord } from "../../../records/records.ts";
@@ -16,6 +16,10 @@ import { kindOf } from "../../views/sleep.ts";
 const LOOK_MS = 5;
 /** A program that takes long to start is looked at less often. */
 const LOOK_MS_MAX = 50;
+/** For a member that hasn't listened in time, whose clients don't wait any more. */
+const LOOK_LATE_MS = 500;
+/** After a start that has failed, calls go to other members for this long, or are refused. */
+const RETRY_MS = 5000;
 export const PORTS_MAX = 256;
 const PROTOCOLS = ["tcp", "udp"] as const;
 
@@ -62,30 +66,78 @@ export async function portsOf(
   return (await Promise.all(protocols.map((protocol) => sleeper.ports(sandbox, protocol)))).flat();
 }
 
+/** "ended": its program has. Otherwise the ports at which it didn't listen in time. Null: it listens. */
+export type StartFailure = "ended" | readonly string[] | null;
+
 /**
  * Waits until the member listens again at one of its former ports, and at all of them that are called. Otherwise its clients would be
- * refused. Returns what has happened instead, or null.
+ * refused.
  */
 export async function awaitListening(
   context: Context,
   sandbox: SandboxRecord,
   called: ReadonlySet<string>,
   isRunning: () => boolean,
-): Promise<string | null> {
-  const { ports: before } = sandbox.asleep!;
+): Promise<StartFailure> {
   const timeoutMs = serviceOf(context, sandbox)?.sleep?.wakeTimeoutMs;
-  if (before.length === 0 || timeoutMs === undefined) return null;
+  if (timeoutMs === undefined) return null;
   const sinceMs = systemClock.monotonicMs();
   for (;;) {
-    const wanted = before.filter((port) => called.has(port));
-    const protocols = PROTOCOLS.filter((protocol) => (wanted.length > 0 ? wanted : before).some((port) => port.endsWith(protocol)));
-    const open = await portsOf(context, sandbox, protocols);
-    // Further clients may have come in the meantime.
-    const missing = before.filter((port) => called.has(port) && !open.includes(port));
-    if (open.some((port) => before.includes(port)) && missing.length === 0) return null;
-    if (!isRunning()) return "its program has ended";
+    const missing = await missingPorts(context, sandbox, called);
+    if (missing.length === 0) return null;
+    if (!isRunning()) return "ended";
     const waitedMs = systemClock.monotonicMs() - sinceMs;
-    if (waitedMs >= timeoutMs) return `didn't listen at ${missing.join(", ") || "its former ports"} within ${timeoutMs / 1000} s`;
+    if (waitedMs >= timeoutMs) return missing;
     await pause(systemTimers, Math.min(Math.max(LOOK_MS, waitedMs / 100), LOOK_MS_MAX));
   }
+}
+
+async function missingPorts(context: Context, sandbox: SandboxRecord, called: ReadonlySet<string>): Promise<readonly string[]> {
+  const { ports: before } = sandbox.asleep!;
+  const wanted = before.filter((port) => called.has(port));
+  const protocols = PROTOCOLS.filter((protocol) => (wanted.length > 0 ? wanted : before).some((port) => port.endsWith(protocol)));
+  const open = await portsOf(context, sandbox, protocols);
+  // Further clients may have come in the meantime.
+  const missing = before.filter((port) => called.has(port) && !open.includes(port));
+  return missing.length > 0 || open.some((port) => before.includes(port)) ? missing : before;
+}
+
+/** Where the output of a member that was asleep can be read. */
+export const outputAdvice = ({ name, asleep }: SandboxRecord): string =>
+  `\`${asleep?.container?.engine ?? "weft"} logs ${asleep?.container?.name ?? name}\` shows its output`;
+
+/** Warns until the member listens at the `missing` ports. `sandbox`: as it was while it slept. `awake`: its sandbox now. */
+export function warnWhileLate(context: Context, sandbox: SandboxRecord, awake: Id, missing: readonly string[]): void {
+  const { warnings, log } = context;
+  const service = serviceOf(context, sandbox);
+  if (service?.sleep === undefined) return;
+  const timeoutMs = service.sleep.wakeTimeoutMs;
+  const option = sandbox.asleep!.container === undefined ? "--wake-timeout" : "--wake-timeout or the label weft.wake-timeout";
+  const late = `didn't listen at ${missing.join(", ")} within ${timeoutMs / 1000} s`;
+  warn(context, sandbox, `was woken, but ${late}: ${outputAdvice(sandbox)}. If it needs longer, raise ${option}`, awake);
+  const [text, sinceMs] = [warnings.get(sleepWarning(awake)), systemClock.monotonicMs() - timeoutMs];
+  const stands = (): boolean => warnings.get(sleepWarning(awake)) === text;
+  const follow = async (): Promise<void> => {
+    while (stands() && (await missingPorts(context, sandbox, new Set(missing))).length > 0) await pause(systemTimers, LOOK_LATE_MS);
+    if (!stands()) return;
+    warnings.delete(sleepWarning(awake));
+    const seconds = Math.ceil((systemClock.monotonicMs() - sinceMs) / 1000);
+    log("warn", "a member of a service has needed longer to start than its --wake-timeout", { service: service.name, seconds });
+  };
+  follow().catch((error: Error) => log("error", "cannot follow a member that starts", { error: error.message }));
+}
+
+/**
+ * Lets a stopped member that has failed to start sleep on, because the cause may pass: a missing disk, a database that isn't ready. Reports
+ * whether it does. The caller holds the sandbox.
+ */
+export async function sleepOn(context: Context, sandbox: SandboxRecord, what: string): Promise<boolean> {
+  const { wokenBy: _, ...asleep } = sandbox.asleep!;
+  if (asleep.way !== "stop" || serviceOf(context, sandbox)?.sleep === undefined) return false;
+  if ((await sleeperOf(context, sandbox).reset?.(sandbox)) === false) return false;
+  warn(context, sandbox, `${what}. Later clients start it again`);
+  const end = context.members.failedToWake(sandbox.id, what);
+  systemTimers.after(RETRY_MS, () => void (end() && settleRest(context)));
+  await store(context, sandbox, asleep);
+  return true;
 }
