@@ -1,6 +1,8 @@
 // With datapath.kernel, the kernel forwards connections between two sandboxes after the engine has judged them. Whatever observes, counts or
 // forbids packets works as without it.
+import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { sequence, servers, TCP_PORT, transfer, UDP_PORT } from "../support/traffic.ts";
@@ -187,4 +189,12 @@ test("sandboxes keep their network when the setting is switched off", async () =
   await daemon.start(["--set", "datapath.kernel=false"]);
   expect(await daemon.must("info")).toMatch(/^known flows +by the engine: switched off by datapath.kernel$/m);
   expect((await forwarded(sendAll)).kernel).toBe(0);
+});
+
+test("the engine forwards everything if the kernel has no BPF, and `weft info` says why", async () => {
+  const by = ["python3", "-IS", join(ROOT, "test/support/without.py"), "bpf"];
+  const plain = await Daemon.start(lab, await lab.host("plain"), { by, args: ["--set", "datapath.kernel=true"] });
+  expect(await plain.must("info")).toMatch(/^known flows +by the engine: .*bpf/im);
+  await plain.must("sandbox", "create", "one");
+  expect(await (await plain.enter("one")).reaches("172.17.0.1")).toBe(true);
 });

@@ -7,8 +7,7 @@ import { Daemon, WEFT } from "../support/daemon.ts";
 import { execute, type Host, Lab, must } from "../support/hosts.ts";
 import { furnish } from "../support/worlds/choice.ts";
 
-const NETLINK_NETFILTER = "12";
-const WITHOUT = ["/usr/bin/python3", "-IS", join(ROOT, "test/support/without-netlink.py"), NETLINK_NETFILTER];
+const WITHOUT = ["/usr/bin/python3", "-IS", join(ROOT, "test/support/without.py"), "netfilter"];
 const UNDERLAY = "192.0.2.1";
 const REASON = /cannot use nftables: .*NETLINK_NETFILTER.*EPROTONOSUPPORT.* \(`modprobe nf_tables`\)/;
 

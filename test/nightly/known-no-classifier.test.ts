@@ -1,0 +1,17 @@
+// A kernel that has BPF, but not the module that attaches programs to interfaces.
+import { afterAll, expect, test } from "vitest";
+import { OLDEST } from "../../scripts/guest-boot.mjs";
+import { Lab } from "../support/hosts.ts";
+import { oldestHost } from "../support/oldest-host.ts";
+import { SLOW_MS } from "../support/system-guest.ts";
+
+const lab = new Lab();
+afterAll(() => lab.dispose());
+
+test("without the module cls_bpf, the engine forwards everything, and `weft info` says why", { timeout: SLOW_MS }, async () => {
+  const { run, weft, startDaemon, sandbox } = await oldestHost(lab);
+  await run(`${OLDEST.folder}/busybox rmmod cls_bpf`);
+  await startDaemon();
+  expect(await weft("info")).toMatch(/^known flows +by the engine: .*RTM_NEWTFILTER.* cls_bpf$/m);
+  expect(await run(`${await sandbox("plain", "")} ping -c 1 -w 30 172.17.0.1`)).toContain("1 received");
+});
