@@ -76,10 +76,12 @@ test("a partition cuts both directions, between those alone whom it names, until
 
 test("a fault and the map leave the rest of a script to its shell", async () => {
   const weft = `${WEFT} --socket ${daemon.socket}`;
+  // After its first line, each command has a moment in which it could read the script, and is then interrupted.
   const script = `
-    timeout -s INT 2 ${weft} fault partition a b
-    timeout -s INT 2 ${weft} map --port 0 --no-open
-    timeout -s INT 2 ${weft} fault partition a c </dev/null
+    briefly() { sh -c 'echo $$; exec "$@"' sh "$@" | { read pid; read line; echo "$line"; sleep 0.3; kill -INT $pid; cat; }; }
+    briefly ${weft} fault partition a b
+    briefly ${weft} map --port 0 --no-open
+    briefly ${weft} fault partition a c </dev/null
     ${weft} fault partition a c --for 30s && ${weft} fault rm --all
     echo "the end"
   `;

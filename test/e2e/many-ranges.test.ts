@@ -57,6 +57,7 @@ it("has a route to each, and a further host adds its route without touching the 
   const before = written;
   ranges = among(HOSTS + 1);
   await routes.apply();
-  expect({ routes: await count(), written: written - before, deleted }).toEqual({ routes: HOSTS, written: 1, deleted: 0 });
+  // One route is for the range, and one for the pings that test the direct path.
+  expect({ routes: await count(), written: written - before, deleted }).toEqual({ routes: HOSTS, written: 2, deleted: 0 });
   await routes.end();
 });
