@@ -229,7 +229,7 @@ export interface Sleeper {
   /** Returns the member's new process, if it has one. UNAVAILABLE: a later attempt may succeed. */
   wake(sandbox: SandboxRecord, way: SleepWay): Promise<ProcessId | null>;
   /** Called when a stopped member has started well. */
-  started?(sandbox: SandboxRecord): void;
+  confirm?(sandbox: SandboxRecord): void;
   /** Prepares another attempt after a stopped member has failed to start. Reports whether there can be one. Absent: there can. */
   reset?(sandbox: SandboxRecord): Promise<boolean>;
   /** Ends the sleep without starting anything: a paused member continues, and a stopped one stays stopped. */

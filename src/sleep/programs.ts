@@ -98,7 +98,7 @@ export class ProgramSleeper implements Sleeper {
     throw notFound(`${reason ?? "its weft-shim has ended, as after a reboot"}: replace it with a new member`);
   }
 
-  started({ program }: SandboxRecord): void {
+  confirm({ program }: SandboxRecord): void {
     if (this.#knows(program!.supervisor, AWAKE)) this.#signal(program!.supervisor, AWAKE);
   }
 
@@ -112,7 +112,7 @@ export class ProgramSleeper implements Sleeper {
   async release(sandbox: SandboxRecord, way: SleepWay): Promise<void> {
     if (way === "pause") return await this.#resume(sandbox);
     const { process, supervisor } = sandbox.program!;
-    if (this.#programs.alive(process!)) return this.started(sandbox); // it is waking, and its shim ends with it
+    if (this.#programs.alive(process!)) return this.confirm(sandbox); // it is waking, and its shim ends with it
     this.#signal(supervisor, SIGTERM);
     await this.#ended(supervisor, ANSWER_MS);
   }

@@ -111,7 +111,7 @@ async function wakeSandbox(context: Context, id: Id, by: string, called: Readonl
     if (sandbox.asleep === undefined) return;
     if (failure === "ended") return await failed(context, sandbox, `was woken, but its program has ended: ${outputAdvice(sandbox)}`);
     if (failure !== null) warnWhileLate(context, sandbox, id, failure);
-    sleeperOf(context, sandbox).started?.(sandbox);
+    sleeperOf(context, sandbox).confirm?.(sandbox);
     await store(context, sandbox, null);
   });
 }
