@@ -5,7 +5,24 @@ import { socketPath } from "../../config/defaults.ts";
 import { PROGRAM_COMMANDS, SHORTCUTS, withFullName } from "../arguments.ts";
 import type { CliRun } from "../session.ts";
 import { filterKeys, filterValues } from "./filters.ts";
-import { type Candidate, type Find, networks, nodes, peers, removableNetworks, sandboxes, services, tokens } from "./objects.ts";
+import {
+  type Candidate,
+  certificates,
+  domainNames,
+  domains,
+  type Find,
+  faults,
+  machines,
+  networks,
+  nodes,
+  peers,
+  policies,
+  removableNetworks,
+  routes,
+  sandboxes,
+  services,
+  tokens,
+} from "./objects.ts";
 
 /** Exit codes: the candidates are printed, or the shell completes the name of a file or of a program. */
 const PRINTED = 0;
@@ -27,10 +44,34 @@ const OBJECTS: Readonly<Record<string, readonly Find[]>> = {
   object: [sandboxes, networks, services],
   target: [sandboxes, networks],
   destination: [sandboxes],
+  policy: [policies],
+  fault: [faults],
+  vm: [machines],
+  // The two sides of policies and faults.
+  ...Object.fromEntries(["from", "to", "word", "sandboxes", "others"].map((name) => [name, [sandboxes, services]])),
 };
 
-/** For commands that accept only some of them. */
-const SOME_OBJECTS: Readonly<Record<string, readonly Find[]>> = { "network rm": [removableNetworks] };
+/** Where the name doesn't tell: for a command's argument, or for one of its options. */
+const SOME_OBJECTS: Readonly<Record<string, readonly Find[]>> = {
+  "network rm": [removableNetworks],
+  "vm update": [machines],
+  "route rm": [routes],
+  "domain renew": [domainNames],
+  "domain cert --rm": [certificates],
+  "service update --domain-rm": [domains],
+};
+
+/** The options of networks that users write by hand. Docker's long names are left out. */
+export const NETWORK_OPTIONS = [
+  ...["parent", "macvlan_mode", "ipvlan_mode", "encrypted", "weft.dhcp", "weft.probe", "weft.discover", "weft.egress", "weft.ingress"],
+  ...["weft.encapsulate", "weft.fdb.age", "weft.fdb.limit", "weft.multicast.snooping"],
+];
+
+/** The keys of options that take `key=value`. */
+const KEYS: Readonly<Record<string, () => Promise<Candidate[]>>> = {
+  "network create --opt": async () => NETWORK_OPTIONS.map((key) => ({ text: `${key}=` })),
+  "daemon --set": async () => (await import("../../config/schema.ts")).SETTINGS.map(({ path }) => ({ text: `${path}=` })),
+};
 
 /**
  * Values of arguments and options that are always the same. The help of each option lists them too. "node --availability" is this option of
@@ -51,6 +92,7 @@ export const VALUES: Readonly<Record<string, readonly string[]>> = {
   "--availability": ["active", "drain"],
   "node --availability": ["active", "pause", "drain"],
   "--role": ["worker", "manager"],
+  "--wake-by": ["all", "none"],
   "--esp-transport": ["udp", "raw"],
   "--log-level": ["trace", "debug", "info", "warn", "error", "fatal", "silent"],
   "--log-format": ["json", "text"],
@@ -183,7 +225,12 @@ export async function complete(
     const values = filterValues(path, key);
     return print(typeof values === "function" ? await ask([values]) : values.map((text) => ({ text })), `${before}${key}=`);
   }
-  const fixed = VALUES[`${command.parent?.name()} ${option?.long}`] ?? VALUES[option?.long ?? value] ?? [];
-  const finds = (option === undefined ? SOME_OBJECTS[path] : undefined) ?? OBJECTS[value] ?? [];
+  const spot = option === undefined ? path : `${path} ${option.long}`;
+  if (Object.hasOwn(KEYS, spot)) return print(await KEYS[spot]!(), before);
+  const fixed =
+    VALUES[`${command.parent?.name()} ${option?.long}`] ??
+    VALUES[option?.long ?? value] ??
+    (/^\w+(\|\w+)+$/.test(value) ? value.split("|") : []);
+  const finds = SOME_OBJECTS[spot] ?? OBJECTS[value] ?? [];
   return print([...fixed.map((text) => ({ text })), ...(finds.length === 0 ? [] : await ask(finds))], before);
 }

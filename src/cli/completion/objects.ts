@@ -37,5 +37,27 @@ export const policies: Find = async (client) =>
     text: name,
     about: `policy of network ${network}`,
   }));
+export const machines: Find = async (client) =>
+  (await client.call("sandbox", "List", { filters: [] }, GREETING_MS)).sandboxes.flatMap(({ name, machine }) =>
+    machine === null ? [] : { text: name, about: "virtual machine" },
+  );
+export const faults: Find = async (client) =>
+  (await client.call("fault", "List", {}, GREETING_MS)).faults.map(({ id, from, to }) => ({ text: id, about: `from ${from} to ${to}` }));
+/** `withPaths`: as `--domain-rm` takes them. */
+const domainsBy =
+  (withPaths: boolean): Find =>
+  async (client) => {
+    const { services: all } = await client.call("service", "List", { filters: [], brief: true }, GREETING_MS);
+    const owners = new Map(all.flatMap((one) => one.domains.map(({ name, path }) => [withPaths ? name + path : name, one.name] as const)));
+    return Array.from(owners, ([text, service]) => ({ text, about: `domain of service ${service}` }));
+  };
+export const domains = domainsBy(true);
+export const domainNames = domainsBy(false);
+export const certificates: Find = async (client) =>
+  (await client.call("domain", "ListCertificates", {}, GREETING_MS)).certificates.flatMap(({ names }) =>
+    names.map((text) => ({ text, about: "certificate" })),
+  );
+export const routes: Find = async (client) =>
+  (await client.call("route", "List", {}, GREETING_MS)).routes.map(({ subnet }) => ({ text: subnet, about: "route" }));
 export const tokens: Find = async (client) =>
   (await client.call("cluster", "ListTokens", {}, GREETING_MS)).tokens.map(({ id, role }) => ({ text: id, about: `for a ${role}` }));

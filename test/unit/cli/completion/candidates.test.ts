@@ -2,10 +2,15 @@
 import { createServer } from "node:net";
 import { join } from "node:path";
 import type { Command } from "commander";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { nameOf, VALUES } from "../../../../src/cli/completion/candidates.ts";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { NETWORK_OPTIONS, nameOf, VALUES } from "../../../../src/cli/completion/candidates.ts";
 import { FILTERS } from "../../../../src/cli/completion/filters.ts";
 import { type CliRun, programFor } from "../../../../src/cli/index.ts";
+import { readBridgeOptions } from "../../../../src/drivers/bridge/options.ts";
+import { readIpvlanOptions } from "../../../../src/drivers/ipvlan/options.ts";
+import { readMacvlanOptions } from "../../../../src/drivers/macvlan/options.ts";
+import { readOverlayOptions } from "../../../../src/drivers/overlay/options.ts";
+import { readRoutedOptions } from "../../../../src/drivers/routed/options.ts";
 import { type ServedApi, serveApi } from "../../../support/api.ts";
 import { cli } from "../../../support/cli.ts";
 
@@ -17,6 +22,7 @@ beforeAll(async () => {
     "network create -d overlay prod",
     "sandbox create web",
     "service create --network lab shop",
+    "policy allow -y --network lab --from app=a --to shop:80 --name visits",
     "peer add 192.0.2.7",
     "cluster init",
   ]) {
@@ -66,6 +72,14 @@ describe("completion", () => {
     ["ps -f st", ["status="]],
     ["network ls --filter nosuch=", []],
     ["rename web ", []],
+    ["policy explain ", ["web", "shop"]],
+    ["policy allow --from ", ["web", "shop"]],
+    ["policy rm ", ["visits"]],
+    ["fault partition web s", ["shop"]],
+    ["fault add --to w", ["web"]],
+    ["node update --door ", ["on", "off"]],
+    ["network create -o weft.dh", ["weft.dhcp="]],
+    ["daemon --set faults.a", ["faults.allowed="]],
     ["completion ", ["bash", "zsh", "fish"]],
     ["nosuch ", []],
     ["cluster token ", ["worker", "manager", "ls", "rm", "help"]],
@@ -92,6 +106,28 @@ describe("completion", () => {
   it("offers the ids of tokens", async () => {
     expect(await candidates("cluster token rm ")).toEqual([...api.cluster.tokenRows.keys()]);
     expect(await candidates("cluster join --token ")).toEqual([]);
+  });
+
+  it("offers domains", async () => {
+    const domains = [{ name: "shop.internal", path: "/api", port: 80, protocol: "http", redirect: null }] as const;
+    const [shop] = api.controller.services.summarize();
+    vi.spyOn(api.controller.services, "summarize").mockReturnValue([{ ...shop!, service: { ...shop!.service, domains } }]);
+    expect([await candidates("domain renew "), await candidates("service update --domain-rm ")]).toEqual([
+      ["shop.internal"],
+      ["shop.internal/api"],
+    ]);
+  });
+
+  it("offers only options of networks that a driver has", () => {
+    const readers = [readBridgeOptions, readIpvlanOptions, readMacvlanOptions, readOverlayOptions, readRoutedOptions];
+    const knows = (read: (typeof readers)[number], key: string): boolean => {
+      try {
+        return Boolean(read({ [key]: "" }));
+      } catch (error) {
+        return !(error as Error).message.startsWith("unknown option");
+      }
+    };
+    expect([...NETWORK_OPTIONS, "nosuch"].filter((key) => !readers.some((read) => knows(read, key)))).toEqual(["nosuch"]);
   });
 
   it("asks the daemon of the line", async () => {
