@@ -29,9 +29,9 @@ export const NOT_RUN: readonly NotRun[] = [
       "apt-get install protobuf-compiler",
       "go install tool",
       "go generate && go build && ./weft-client",
-      "grpcurl -plaintext -unix /run/weft/weft.sock grpc.health.v1.Health/Check",
-      "grpcurl -plaintext -unix /run/weft/weft.sock describe weft.v1.NetworkService",
-      `grpcurl -plaintext -unix -d '{"network": "bridge"}' /run/weft/weft.sock weft.v1.NetworkService/Inspect`,
+      "grpcurl -plaintext unix:///run/weft/weft.sock grpc.health.v1.Health/Check",
+      "grpcurl -plaintext unix:///run/weft/weft.sock describe weft.v1.NetworkService",
+      `grpcurl -plaintext -d '{"network": "bridge"}' unix:///run/weft/weft.sock weft.v1.NetworkService/Inspect`,
     ],
   },
   {

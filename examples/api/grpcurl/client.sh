@@ -4,7 +4,7 @@ set -eu
 socket=${1:-/run/weft/weft.sock}
 
 call() {
-  grpcurl -plaintext -unix -max-time 30 -d "$2" "$socket" "weft.v1.$1"
+  grpcurl -plaintext -max-time 30 -d "$2" "unix://$socket" "weft.v1.$1"
 }
 
 networks=$(call NetworkService/List '{}')
