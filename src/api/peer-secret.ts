@@ -5,7 +5,7 @@ import { z } from "zod";
 import { ESP_UDP_PORT, SPI_MIN } from "../../wasm/shared/protocol.ts";
 import { invalidArgument } from "../base/errors.ts";
 import { documentPath } from "../base/paths.ts";
-import { decodeText, parseJson, TextInputError } from "../base/text-input.ts";
+import { decodeText, parseUniqueJson, TextInputError } from "../base/text-input.ts";
 import type { EspAlgorithm } from "../datapath/declarations.ts";
 import { ALGORITHMS, keyBytes, SALT_BYTES } from "../datapath/esp-algorithms.ts";
 import { KeyMaterial } from "../datapath/key-material.ts";
@@ -127,7 +127,7 @@ type AssociationFile = z.output<typeof association>;
 const SEE = `see the example in ${documentPath("peers.md")}`;
 
 function byHand(file: Uint8Array): PeerSecret {
-  const value = fromFile("the file of security associations", file, SEE, parseJson);
+  const value = fromFile("the file of security associations", file, SEE, parseUniqueJson);
   const result = saFileSchema.safeParse(value);
   if (!result.success) throw invalidArgument(`the file of security associations: ${explain(result.error.issues[0]!)}; ${SEE}`);
   const [out, into] = [manualAssociation("out", result.data.out), manualAssociation("in", result.data.in)];

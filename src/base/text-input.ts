@@ -1,7 +1,7 @@
 // Text files of users: settings, keys, security associations, plugin descriptions, variables. Editors save them with or without a byte
 // order mark, in UTF-8 or UTF-16, and with different line endings. All of these can be read. Errors name the line but never quote it,
 // because it may contain a secret.
-import { type ParseError, type ParseErrorCode, parse } from "jsonc-parser";
+import { type ParseError, type ParseErrorCode, parse, visit } from "jsonc-parser";
 
 const UTF8_MARK = "\ufeff";
 const LINE_END = /\r\n?|\n/;
@@ -74,6 +74,29 @@ export function parseJson(text: string): unknown {
   } catch {
     throw new TextInputError(jsonMistake(text));
   }
+}
+
+/** Describes the names that a valid JSON text has twice, of which parsers only keep the last. "a.b" is the same as "b" within "a". */
+export function repeatedNames(text: string): string[] {
+  const lines = new Map<string, number>();
+  const found: string[] = [];
+  visit(text, {
+    onObjectProperty(name, _offset, _length, line, _column, parents) {
+      const path = [...parents(), name].join(".");
+      const before = lines.get(path);
+      if (before !== undefined) found.push(`line ${line + 1} has ${JSON.stringify(path)} again, after line ${before + 1}`);
+      lines.set(path, line);
+    },
+  });
+  return found;
+}
+
+/** Like `parseJson`, but refuses a name that occurs twice. */
+export function parseUniqueJson(text: string): unknown {
+  const value = parseJson(text);
+  const [repeated] = repeatedNames(text);
+  if (repeated !== undefined) throw new TextInputError(`${repeated}: remove one of them`);
+  return value;
 }
 
 function jsonMistake(text: string): string {

@@ -14,11 +14,11 @@ const NAMED_MAX = 3;
 export const someOf = (all: readonly string[]): string =>
   all.length <= NAMED_MAX ? all.join(", ") : `${all.slice(0, NAMED_MAX).join(", ")} and ${all.length - NAMED_MAX} others`;
 
-/** The words of a text that is a list: "web, db", or one on each line. A list on several lines can have commas at their ends. */
+/** The words of a list: "web, db", or one on each line. Lines can have commas at their ends, and comments that start with #. */
 export function listWords(text: string): string[] {
   const lines = text
     .split(/[\r\n]+/)
-    .map((line) => line.trim())
+    .map((line) => line.replace(/(^|\s)#.*/, "").trim())
     .filter((line) => line !== "");
   const plain = lines.length > 1 ? lines.map((line) => line.replace(/,$/, "")) : lines;
   return plain

@@ -64,7 +64,9 @@ export function register(program: Command, host: CliRun): void {
       const daemon = { ...(config === undefined ? {} : { config }), settings };
       if (flags.settings) {
         const [{ describeSettings }, { loadConfig }] = await Promise.all([import("../config/schema.ts"), import("../config/load.ts")]);
-        return session.print(describeSettings(loadConfig(config, settings, session.host.env)));
+        const loaded = loadConfig(config, settings, session.host.env);
+        session.reportWarnings(loaded.warnings);
+        return session.print(describeSettings(loaded));
       }
       if (flags.purge) return purge(session, host, daemon, flags.yes);
       session.host.exitCode = await host.runDaemon(flags.replace ? { ...daemon, replace: true } : daemon);

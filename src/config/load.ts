@@ -4,7 +4,7 @@ import { hostname } from "node:os";
 import { resolve } from "node:path";
 import type { z } from "zod";
 import { nearest } from "../base/nearest.ts";
-import { decodeText, parseJson, TextInputError } from "../base/text-input.ts";
+import { decodeText, parseJson, repeatedNames, TextInputError } from "../base/text-input.ts";
 import { canonicalAddress } from "../net/address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { ConfigError, SOCKET_VARIABLE, STATE_VARIABLE, socketPath } from "./defaults.ts";
@@ -13,6 +13,8 @@ import { type Config as SchemaConfig, SETTINGS, schema } from "./schema.ts";
 export interface Config extends SchemaConfig {
   /** The file that the settings come from; null: none was read. */
   readonly file: string | null;
+  /** Mistakes in that file with which earlier versions have started, so that this one has to. */
+  readonly warnings: readonly string[];
 }
 
 type Plain = Record<string, unknown>;
@@ -107,16 +109,19 @@ function parse(input: Plain, source: string): SchemaConfig {
   return result.data;
 }
 
-function readFile(path: string): Plain {
+function readFile(path: string): { readonly content: Plain; readonly warnings: readonly string[] } {
+  let text: string;
   let value: unknown;
   try {
-    value = parseJson(decodeText(readFileSync(path)));
+    text = decodeText(readFileSync(path));
+    value = parseJson(text);
   } catch (error) {
     if (error instanceof TextInputError) throw refused(`the configuration ${path} isn't valid JSON: ${error.message}`);
     throw refused(`cannot read the configuration ${path}: ${(error as Error).message}`);
   }
   if (typeof value !== "object" || value === null || Array.isArray(value)) throw refused(`the configuration ${path} must be a JSON object`);
-  return nested(value as Plain);
+  const warnings = repeatedNames(text).map((what) => `in the configuration ${path}, ${what}, and only one of them counts: write it once`);
+  return { content: nested(value as Plain), warnings };
 }
 
 /** Converts a flag's text to a JSON value: numbers, true, false, null and lists are parsed, everything else is a string. */
@@ -148,9 +153,9 @@ export function loadConfig(
 ): Config {
   const merged: Plain = {};
   let source: string = COMMAND_LINE;
+  const { content, warnings } = file === undefined ? { content: {}, warnings: [] } : readFile(file);
   if (file !== undefined) {
     source = file;
-    const content = readFile(file);
     parse(content, file);
     Object.assign(merged, content);
   }
@@ -185,5 +190,6 @@ export function loadConfig(
     stateDir: resolve(config.stateDir),
     socket: resolve(socketPath(config.socket, {})),
     file: file === undefined ? null : resolve(file),
+    warnings,
   });
 }

@@ -103,6 +103,7 @@ export async function serve({
     },
     reconciled: () => controller.reconciled,
     warnings: () => [
+      ...config.warnings,
       ...vethWarnings,
       ...hiddenSandboxes(controller),
       ...(underlay.warning === null ? [] : [underlay.warning]),

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { peerSecret } from "../../../src/api/peer-secret.ts";
-import { decodeText, parseJson } from "../../../src/base/text-input.ts";
+import { decodeText, parseJson, parseUniqueJson } from "../../../src/base/text-input.ts";
 import { parseEnvFile } from "../../../src/cli/environment.ts";
 import { loadConfig } from "../../../src/config/load.ts";
 import { findPlugin } from "../../../src/plugins/discovery.ts";
@@ -88,4 +88,9 @@ describe("JSON", () => {
   });
 
   it("is what Node makes of it", () => expect(parseJson(decodeText(Buffer.from('{"a":[1,null]}')))).toEqual({ a: [1, null] }));
+});
+
+it("refuses a name that one object has twice, but not one that several have", () => {
+  expect(parseUniqueJson('[{ "spi": 1 }, { "spi": 2 }]')).toEqual([{ spi: 1 }, { spi: 2 }]);
+  expect(() => parseUniqueJson('[{ "spi": 1,\n "spi": 2 }]')).toThrow('line 2 has "0.spi" again, after line 1: remove one of them');
 });

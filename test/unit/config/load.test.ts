@@ -18,6 +18,14 @@ function file(content: unknown): string {
 }
 
 describe("configuration", () => {
+  it.each([
+    ['{ "cluster": { "port": 7956 },\n "cluster": { "managers": ["db-1"] } }', 'line 2 has "cluster" again, after line 1'],
+    ['{ "cluster": { "port": 7956 },\n\n "cluster.port": 7957 }', 'line 3 has "cluster.port" again, after line 1'],
+  ])("warns of a name that occurs twice in %j", (text, warning) => {
+    expect(loadConfig(file(text), {}).warnings).toEqual([expect.stringContaining(warning)]);
+    expect(loadConfig(file({ cluster: { port: 7956 }, "cluster.managers": ["db-1"] }), {}).warnings).toEqual([]);
+  });
+
   it("has a default for everything", () => {
     expect(loadConfig(undefined, {})).toMatchObject({
       stateDir: "/var/lib/weft",

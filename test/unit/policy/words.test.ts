@@ -10,6 +10,7 @@ describe("a list in one text", () => {
     ["github.com, pypi.org", ["github.com", "pypi.org"]],
     ["github.com\npypi.org\n", ["github.com", "pypi.org"]],
     ["\r\n github.com,\r\n\r\n pypi.org,\r\n", ["github.com", "pypi.org"]],
+    ["# code, and packages\ngithub.com, # and its API\npypi.org", ["github.com", "pypi.org"]],
     ["", [""]],
     ["a,,b", ["a", "", "b"]],
   ])("%j", (text, words) => {
