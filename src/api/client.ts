@@ -137,6 +137,10 @@ export class ApiClient {
 
 /** Explains why no daemon answered, based on gRPC's details. */
 function unreachable(socketPath: string, details: string): WeftError {
+  if (/^\w+:\/\//.test(socketPath))
+    return unavailable(
+      `cannot reach the weft daemon at ${socketPath}: it only has a Unix socket; run weft on its host, for example over ssh`,
+    );
   const at = `unix://${socketPath}`;
   if (/EACCES|EPERM/.test(details)) {
     return new WeftError("PERMISSION_DENIED", `no permission to talk to the weft daemon at ${at}: run as root`);

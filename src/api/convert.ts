@@ -201,7 +201,7 @@ export function sandboxMessage(
 export function attachRequest(message: Attachment__Output): AttachRequest {
   return {
     network: message.network,
-    ...present({ ipv4: message.ipv4, ipv6: message.ipv6, mac: message.mac }),
+    ...present({ ipv4: message.ipv4.toLowerCase(), ipv6: message.ipv6, mac: message.mac }),
     ...(message.linkLocalIps.length > 0 ? { linkLocalIps: message.linkLocalIps } : {}),
     ...(message.aliases.length > 0 ? { aliases: message.aliases } : {}),
     ...(message.links.length > 0 ? { links: message.links.map(({ target, alias }) => ({ sandbox: target, ...present({ alias }) })) } : {}),

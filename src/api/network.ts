@@ -3,8 +3,9 @@
 import { invalidArgument } from "../base/errors.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { CreateNetworkRequest } from "../controller/types.ts";
+import { idleLabels } from "../records/idle-labels.ts";
 import type { NetworkRecord } from "../records/records.ts";
-import { policyOf } from "../records/roles.ts";
+import { checkDockerLabel, policyOf } from "../records/roles.ts";
 import { networkEndpointMessage, networkMessage, present } from "./convert.ts";
 import type { CreateNetworkRequest__Output } from "./generated/weft/v1/CreateNetworkRequest.ts";
 import type { IpamConfig__Output } from "./generated/weft/v1/IpamConfig.ts";
@@ -57,8 +58,12 @@ function matchers(controller: Controller): Matchers<NetworkRecord> {
 export function networkHandlers(controller: Controller): AllHandlers["network"] {
   return {
     async Create(request) {
+      checkDockerLabel(request.labels);
       const network = await controller.networks.create(createRequest(request));
-      return { network: networkMessage(network), warnings: [...controller.networks.inspect(network.id).warnings] };
+      return {
+        network: networkMessage(network),
+        warnings: [...controller.networks.inspect(network.id).warnings, ...idleLabels("network", request.labels)],
+      };
     },
     async List(request) {
       const networks = filtered(controller.networks.list(), request.filters, matchers(controller));

@@ -23,7 +23,24 @@ const PROGRAM_OPTIONS =
 /** Commands that start a program in a sandbox, and those that create one for it. */
 const STARTS = /^(run|create|exec|sandbox (create|exec))$/;
 
+/** Options of `create` that `update` has as a pair, with their short forms. */
+const PAIRS = { domain: "", password: "", publish: "|-p", network: "", alias: "", label: "|-l" };
+
 const REMEDIES: readonly Remedy[] = [
+  ...Object.entries(PAIRS).map(([name, short]) => ({
+    at: name === "publish" ? /^((service|sandbox) )?update$/ : /^service update$/,
+    word: new RegExp(`^(--${name}${short})(=|$)`),
+    remedy: `use --${name}-add or --${name}-rm`,
+  })),
+  { at: /^domain$/, word: /^(add|create)$/, remedy: "domains belong to services: `weft service update --domain-add NAME SERVICE`" },
+  { at: /^domain$/, word: /^(rm|remove|delete)$/, remedy: "domains belong to services: `weft service update --domain-rm NAME SERVICE`" },
+  {
+    at: /^(run|create|update|sandbox (create|update))$/,
+    word: /^--(domain|sleep|wake-by|wake-timeout|password|auth)(=|$)/,
+    remedy: "only services have it: give it to `weft service create NAME`, and add members with `weft run -d --service NAME -- PROGRAM`",
+  },
+  { at: /^(service)?$/, word: /^sleep$/, remedy: "`weft service update --sleep 10m NAME` lets the members of a service sleep when idle" },
+  { at: /^(service)?$/, word: /^wake$/, remedy: "any client wakes a service, and `weft service update --no-sleep NAME` keeps it awake" },
   { at: STARTS, word: /^(-v|--(volume|mount|tmpfs|read-only|device|shm-size|storage-opt).*)$/, remedy: HOSTS_FILES },
   { at: STARTS, word: /^(--(entrypoint|pull|platform|disable-content-trust).*)$/, remedy: NO_IMAGES },
   {
@@ -81,9 +98,10 @@ const REMEDIES: readonly Remedy[] = [
   },
   { at: /^service (create|update)$/, word: PROGRAM_OPTIONS, remedy: NO_PROGRAMS },
   { at: /^service inspect$/, word: /^--pretty$/, remedy: "`weft service ls` and `weft service ps NAME` print tables" },
+  { at: /^fault( add)?$/, word: /^--(rate|bandwidth)$/, remedy: "`weft sandbox update --bandwidth 5mbit SANDBOX` limits a sandbox's rate" },
   {
     at: /^fault( add)?$/,
-    word: /^--(jitter|rate|bandwidth|limit|reorder|duplicate|corrupt|distribution|gap|slot)$/,
+    word: /^--(jitter|limit|reorder|duplicate|corrupt|distribution|gap|slot)$/,
     remedy: "a fault can only cut traffic, drop a share of it, or delay it by a fixed time: --loss 2% --delay 200ms",
   },
   { at: /^node$/, word: /^ps$/, remedy: "`weft service ps NAME` lists the members of a service with their hosts" },

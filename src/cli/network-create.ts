@@ -143,7 +143,7 @@ export function registerCreate(parent: Command, host: CliRun): void {
       "weft network create -d overlay --docker shop                       # across hosts, and for Docker's containers",
       "weft network create -d routed --subnet 10.244.0.0/16 pods          # across hosts; each host gets its own 10.244.N.0/24",
       "weft network create -d routed --encapsulate never --subnet 10.245.0.0/16 plain    # the same, without VXLAN",
-      "weft network create --ipam-driver dhcp --ipam-opt if=eth0 lan     # addresses from the plugin dhcp",
+      "weft network create -d macvlan -o parent=eth0 -o weft.dhcp=true lan    # addresses from the LAN's DHCP server",
       "",
       "# on VLAN 100 of eth0, and on Wi-Fi with the MAC of wlan0: choose an --ip-range that the DHCP server doesn't assign",
       "weft network create -d macvlan -o parent=eth0.100 --subnet 10.4.0.0/24 --ip-range 10.4.0.224/27 vlan100",

@@ -19,7 +19,7 @@ import {
   sleepOptions,
   sleepRequest,
   sleepText,
-  wakeWarnings,
+  sleepWarnings,
 } from "./sleep-flags.ts";
 import { textMap } from "./template/values.ts";
 import { figure } from "./text.ts";
@@ -242,7 +242,7 @@ function registerCreate(parent: Command, host: CliRun): void {
         auth: flags.auth ?? "",
         sleep: sleepRequest(flags),
       });
-      session.reportWarnings([...service!.warnings, ...wakeWarnings(service!, flags, false)]);
+      session.reportWarnings([...service!.warnings, ...sleepWarnings(service!, flags, false)]);
       session.print(`${service!.id}\n`);
       announceDomains(session, added);
     },
@@ -429,7 +429,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
         sleep: sleepRequest(flags),
         noSleep: flags.sleep === false,
       });
-      session.reportWarnings([...service!.warnings, ...wakeWarnings(service!, flags, flags.publishAdd !== undefined)]);
+      session.reportWarnings([...service!.warnings, ...sleepWarnings(service!, flags, flags.publishAdd !== undefined)]);
       session.print(`${service!.name}\n`);
       announceDomains(session, added);
     },

@@ -26,6 +26,10 @@ export const sleepOptions = (command: Command): Command =>
 export function sleepRequest({ sleep, wakeTimeout, wakeBy }: SleepFlags): Sleep | null {
   if (!sleep && sleep !== "" && wakeTimeout === undefined && wakeBy === undefined) return null;
   if (sleep === false) throw new UsageError("with --no-sleep, nothing has to wake the service: leave out --wake-timeout and --wake-by");
+  if (/^(off|no|none|never|false|0)$/i.test(sleep ?? ""))
+    throw new UsageError(
+      `invalid --sleep "${sleep}": use at least 1s, or keep a service awake with \`weft service update --no-sleep NAME\``,
+    );
   if (wakeBy?.length === 0) throw new UsageError("--wake-by is empty: write addresses, subnets, all or none");
   return {
     ...(sleep !== undefined && parsed(sleep, (text) => parseSleep("--sleep", text))),
@@ -54,8 +58,14 @@ export function sleepText({ asleepSince, wokenBy, keptAwakeBy, refusedClient }: 
   return parts.filter(Boolean).join(", ");
 }
 
-/** For a command that lets a service sleep or publishes its ports, unless the user has decided with `--wake-by`. */
-export function wakeWarnings({ name, sleep, ports }: Service__Output, flags: SleepFlags, publishes: boolean): string[] {
+/** What a command that creates or changes the service may not have meant. `publishes`: it adds ports to an existing service. */
+export function sleepWarnings(service: Service__Output, flags: SleepFlags, publishes: boolean): string[] {
+  const [, number] = /^(\d+)(,|$)/.exec(flags.sleep || "") ?? [];
+  const unit = number === undefined ? [] : [`--sleep ${number} means ${number} seconds: for minutes write ${number}m`];
+  return [...unit, ...closedPorts(service, flags, publishes)];
+}
+
+function closedPorts({ name, sleep, ports }: Service__Output, flags: SleepFlags, publishes: boolean): string[] {
   if (sleep === null || sleep.wakeBy.length > 0 || flags.wakeBy !== undefined || !(publishes || flags.sleep)) return [];
   const port = ports.find(({ hostMode, hostAddress }) => !hostMode && !/^(127\.|::1$)/.test(hostAddress));
   if (port === undefined) return [];

@@ -45,13 +45,10 @@ export const durationMs = (text: string): number => parsed(text, parseDurationMs
 export const seconds = (option: string, text: string): number =>
   /^[+-]?\d+$/.test(text) ? wholeNumber(option, text) : Math.ceil(durationMs(text) / 1000);
 
-const DAY_S = 86_400;
-
-/** Parses how long something is valid: a duration, a number of days ("7d"), or "never". Returns seconds; null: forever. */
+/** Parses how long something is valid: a duration, or "never". Returns seconds; null: forever. */
 export function lifetimeS(option: string, text: string): number | null {
   if (text === "never") return null;
-  const days = /^(\d+)d$/.exec(text)?.[1];
-  const length = days !== undefined ? Number(days) * DAY_S : Math.ceil((tryDurationMs(text) ?? 0) / 1000);
+  const length = Math.ceil((tryDurationMs(text) ?? 0) / 1000);
   if (length < 1) throw new UsageError(`invalid ${option} "${text}": write 24h, 7d or never`);
   return length;
 }

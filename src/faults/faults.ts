@@ -129,7 +129,7 @@ export class Faults {
     const isConcerned = home !== null || hits.nodes.size === 0 || hits.names.size > 0;
     if (isConcerned && !this.#isAllowed())
       throw forbidden(
-        "faults are disabled on this host, as on all hosts of a cluster: to enable them, start its daemon with `faults.allowed=true`",
+        'faults are disabled on this host, as on all hosts of a cluster: add "faults.allowed": true to its weft.json and restart its daemon, or start that with --set faults.allowed=true',
       );
     const startedAtMs = Date.now();
     const endsAtMs = startedAtMs + (durationMs ?? LONGEST_MS);

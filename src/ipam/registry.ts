@@ -44,6 +44,8 @@ export class IpamRegistry implements Ipam {
   async driver(name: string): Promise<IpamDriver> {
     const driver = this.#builtin.get(name || DEFAULT_IPAM) ?? (await this.#plugins?.find(name));
     if (driver) return driver;
+    if (name === "dhcp")
+      throw notFound('plugin "dhcp" not found: leave out --ipam-driver, and create a macvlan or ipvlan network with -o weft.dhcp=true');
     throw notFound(
       `plugin "${name}" not found: there is no IPAM driver with this name. ${[...this.#builtin.keys()].join(" and ")} are built in; a plugin must be running and have its socket in /run/docker/plugins`,
     );

@@ -1,4 +1,5 @@
 // The roles of networks, and the policy of each role. Callers ask for the policy of a network and never compare names.
+import { invalidArgument } from "../base/errors.ts";
 import type { NetworkRecord, NetworkRole } from "./records.ts";
 
 export interface RolePolicy {
@@ -64,6 +65,12 @@ export const isEgress = ({ role }: Pick<NetworkRecord, "role">): boolean => role
 export const DOCKER_NETWORK_LABEL = "com.docker.network.id";
 /** Of `weft network create --docker`. */
 export const DOCKER_LABEL = "weft.docker";
+
+/** Throws INVALID_ARGUMENT if that label has an invalid value. */
+export function checkDockerLabel(labels: Readonly<Record<string, string>>): void {
+  const value = labels[DOCKER_LABEL] ?? "";
+  if (!["", "true", "false"].includes(value)) throw invalidArgument(`invalid value "${value}" for ${DOCKER_LABEL}: use true or false`);
+}
 
 /** Reports whether each host's Docker gets a network that leads to this one. */
 export const isSharedWithDocker = ({ labels }: Pick<NetworkRecord, "labels">): boolean =>

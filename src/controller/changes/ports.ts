@@ -22,6 +22,15 @@ export function discardedPorts({ publish = [] }: PublishRequest): string[] {
   return publish.length === 0 ? [] : ["Published ports are discarded when using host network mode"];
 }
 
+/** Warns of ports that a sandbox has got on a LAN, where nothing passes the host. */
+export function unpublishedPorts(ports: readonly PublishedPort[], networks: readonly SandboxNetwork[]): string[] {
+  const lan = networks.find(({ driver, network }) => driver.parentOf?.(network));
+  const isReached = gatewayMode(networks, "ipv4") !== null || gatewayMode(networks, "ipv6") !== null;
+  if (ports.length === 0 || lan === undefined || isReached) return [];
+  const { driver, name } = lan.network;
+  return [`ports aren't published on ${driver} network ${name}: leave them out, and connect to the sandbox's own address and ports`];
+}
+
 /** A network that the sandbox is on or is about to join. */
 export interface SandboxNetwork {
   readonly network: NetworkRecord;

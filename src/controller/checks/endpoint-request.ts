@@ -29,6 +29,8 @@ export function checkEndpoint(context: Pick<ViewContext, "state" | "pending">, p
   const links = endpointLinks(context, network, request.links ?? []);
   if (request.ipv4 && !network.enableIpv4)
     throw invalidArgument(`invalid address ${request.ipv4}: network ${network.name} has no IPv4 subnet`);
+  if (/^dhcp(v?6)?$/i.test(request.ipv6 ?? ""))
+    throw invalidArgument(`invalid address ${request.ipv6}: Weft has no DHCPv6 client: leave out --ip6, or give an address`);
   if (request.ipv6 && hasAdvertisedIpv6(network)) {
     throw invalidArgument(
       `invalid address ${request.ipv6}: the LAN's routers assign the IPv6 addresses of network ${network.name}: leave it out, or create the network with an IPv6 --subnet`,

@@ -61,11 +61,11 @@ function readMode(text: string): Mode {
   );
 }
 
-/** `interfaces`: those of the host. If one of them is itself named NAME.VLAN, the text means that interface. */
-export function readParent(text: string, interfaces: readonly string[], driver = "macvlan"): Parent {
+/** `interfaces`: those of the host. If one of them is itself named NAME.VLAN, the text means that interface. `own`: Weft's. */
+export function readParent(text: string, interfaces: readonly string[], driver = "macvlan", own: readonly string[] = []): Parent {
   if (text === "lo") throw invalidArgument(`loopback interface is not a valid ${driver} parent link`);
   if (interfaces.includes(text)) return { interfaceName: text, vid: 0 };
-  const others = interfaces.filter((name) => name !== "lo").join(", ");
+  const others = interfaces.filter((name) => name !== "lo" && !own.includes(name)).join(", ");
   if (!text.includes(".")) {
     throw invalidArgument(`-o parent interface was not found on the host: ${text}; use one of ${others}, or NAME.VLAN for a VLAN on one`);
   }

@@ -16,6 +16,9 @@ export interface ChosenParent {
   readonly others: readonly NetworkRecord[];
 }
 
+/** The host's ends of Weft's cables and of containers' interfaces. */
+const CABLE = /^wf(cable\d+|trunk|[0-9a-f]{12})$/;
+
 export async function chooseParent(
   draft: NetworkDraft,
   options: { readonly parent: string; readonly mtuBytes: number | null; readonly dhcp: boolean },
@@ -23,7 +26,9 @@ export async function chooseParent(
 ): Promise<ChosenParent> {
   const links = await host.links();
   const names = links.map(({ name }) => name);
-  const parent = options.parent === "" ? null : readParent(options.parent, names, draft.driver);
+  const gateways = host.networks.flatMap(({ driverState }) => Object.values(driverState ?? {}));
+  const own = names.filter((name) => gateways.includes(name) || CABLE.test(name));
+  const parent = options.parent === "" ? null : readParent(options.parent, names, draft.driver, own);
   if (parent === null && options.dhcp) throw invalidArgument(`${DHCP_KEY} needs a network with a DHCP server: add -o parent=`);
   const link = links.find(({ name }) => name === parent?.interfaceName);
   const mtuBytes = options.mtuBytes ?? link?.mtuBytes ?? ETHERNET_MTU_BYTES;

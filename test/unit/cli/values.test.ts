@@ -84,7 +84,7 @@ describe("values", () => {
     ["1h0.5m200ms", 3_630_200],
   ])("duration %s is %d ms", (text, ms) => expect(durationMs(text)).toBe(ms));
 
-  it.each(["", "s", "-1s", "1d", "10 s", "1s2", "1m30", "597h", "99999999999999999999"])("duration %j is refused", (text) =>
+  it.each(["", "s", "-1s", "1w", "25d", "10 s", "1s2", "1m30", "597h", "99999999999999999999"])("duration %j is refused", (text) =>
     expect(() => durationMs(text)).toThrow("invalid duration"),
   );
 

@@ -27,7 +27,7 @@ import { withHost } from "../endpoints/host.ts";
 import { withRanges } from "../endpoints/ranges.ts";
 import { releaseAddresses, reserveEndpoints, storeEndpoints } from "../endpoints/reserve.ts";
 import { ensureDefaultNetwork } from "../networks/predefined.ts";
-import { choosePorts, discardedPorts } from "../ports.ts";
+import { choosePorts, discardedPorts, unpublishedPorts } from "../ports.ts";
 import { removeWhenEnded } from "./transient.ts";
 
 export async function createSandbox(context: Context, request: CreateSandboxRequest): Promise<SandboxView> {
@@ -129,7 +129,8 @@ async function createHeld(
     remedy: "remove it when the store is writable again",
   });
   context.log("info", "sandbox created", { name, id: shortId(id), networks: endpoints.map(({ network }) => network.name) });
-  const discarded = [...(draft.stack.kind === "host" ? discardedPorts(request) : []), ...unknownNames(context, sandbox)];
+  const ofPorts = draft.stack.kind === "host" ? discardedPorts(request) : unpublishedPorts(sandbox.ports, endpoints);
+  const discarded = [...ofPorts, ...unknownNames(context, sandbox)];
   return { ...viewSandbox(context, sandbox), discarded };
 }
 

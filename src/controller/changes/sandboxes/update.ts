@@ -23,7 +23,7 @@ import type { SandboxView, UpdateSandboxRequest } from "../../types.ts";
 import { changedMembership } from "../../views/membership.ts";
 import { findSandbox, findShownSandbox, heldSandbox, refuseTakenName, viewSandbox } from "../../views/sandboxes.ts";
 import { findService } from "../../views/services.ts";
-import { choosePorts, withoutPorts } from "../ports.ts";
+import { choosePorts, unpublishedPorts, withoutPorts } from "../ports.ts";
 
 /** Changes published ports and membership in one step. Connections through unchanged ports aren't interrupted. */
 export async function updateSandbox(context: Context, reference: string, request: UpdateSandboxRequest): Promise<SandboxView> {
@@ -84,7 +84,8 @@ async function updateHeld(context: Context, sandbox: SandboxRecord, request: Upd
   followMember(context, changed);
   await settleRest(context);
   context.log("info", "sandbox updated", { name, added: added.length, ports: changed.ports.length });
-  return { ...viewSandbox(context, changed), discarded: changesLists ? unknownNames(context, changed) : [] };
+  const discarded = [...unpublishedPorts(added, endpoints), ...(changesLists ? unknownNames(context, changed) : [])];
+  return { ...viewSandbox(context, changed), discarded };
 }
 
 /** Other labels can't be changed, because they may give a sandbox access. */

@@ -1,0 +1,35 @@
+// Labels that start with "weft." but have no effect where a user has put them. For containers, see views/label-warnings.ts.
+import { nearest } from "../base/nearest.ts";
+import { DOCKER_LABEL } from "./roles.ts";
+import { SETTING_LABELS } from "./settings.ts";
+
+export type Labelled = "sandbox" | "service" | "network";
+
+const EFFECTIVE: Readonly<Record<Labelled, readonly string[]>> = {
+  sandbox: SETTING_LABELS,
+  service: SETTING_LABELS,
+  network: [DOCKER_LABEL],
+};
+
+/** Each is named after an option of services. */
+const OF_CONTAINERS = ["weft.domain", "weft.health", "weft.publish", "weft.sleep", "weft.wake-by", "weft.wake-timeout"];
+const LISTS = ["weft.egress", "weft.ingress"];
+
+function remedy(kind: Labelled, key: string): string {
+  const option = `--${key.slice("weft.".length)}`;
+  if (LISTS.includes(key))
+    return kind === "network" ? `use -o ${key}=LIST` : `use ${option}${kind === "service" ? " for its members" : ""}`;
+  if (SETTING_LABELS.some((one) => one === key)) return `use ${option} for a sandbox or a service`;
+  if (key === "weft.service") return "use --service for a sandbox";
+  if (key === DOCKER_LABEL) return "use --docker for a network";
+  if (OF_CONTAINERS.includes(key)) return `use ${option}${kind === "service" ? "" : " for a service"}`;
+  if (kind === "network") return "pass a network's options with -o";
+  const meant = nearest(key, EFFECTIVE[kind], key.length / 4);
+  return `use ${meant ?? `one of ${EFFECTIVE[kind].join(", ")}`}`;
+}
+
+/** Returns a warning for each. */
+export const idleLabels = (kind: Labelled, labels: Readonly<Record<string, string>>): string[] =>
+  Object.keys(labels)
+    .filter((key) => key.startsWith("weft.") && !EFFECTIVE[kind].includes(key))
+    .map((key) => `the label ${key} has no effect on a ${kind}: ${remedy(kind, key)}`);

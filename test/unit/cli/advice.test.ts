@@ -1,0 +1,72 @@
+// What a first user types by mistake, and whether the answer leads to what works.
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { type ServedApi, serveApi } from "../../support/api.ts";
+import { cli } from "../../support/cli.ts";
+
+let api: ServedApi;
+const weft = (line: string) => cli(line.split(" "), { socketPath: api.socketPath });
+
+beforeAll(async () => {
+  api = await serveApi();
+  for (const line of [
+    "network create shop",
+    "network create -d ipvlan -o parent=eth0 --subnet 192.0.2.0/24 --gateway 192.0.2.254 --ip-range 192.0.2.128/26 lan",
+    "service create --network shop web",
+    "sandbox create --network shop api",
+    "sandbox create --network lan nas",
+  ])
+    expect(await weft(line)).toMatchObject({ code: 0 });
+});
+afterAll(() => api.close());
+
+it.each([
+  ["network create -d macvlan -o parent=eth0.7 --ipam-driver dhcp office", "with -o weft.dhcp=true"],
+  ["network create -d macvlan -o parent=wlan9 office", "use one of eth0, or NAME.VLAN"],
+  ["network create --label weft.docker=yes office", 'invalid value "yes" for weft.docker: use true or false'],
+  ["service update --domain shop.internal web", "use --domain-add or --domain-rm"],
+  ["service update -p 8080:80 web", "use --publish-add or --publish-rm"],
+  ["sandbox update --publish=8080:80 api", "use --publish-add or --publish-rm"],
+  ["domain add shop.internal web", "weft service update --domain-add NAME SERVICE"],
+  ["domain rm shop.internal", "weft service update --domain-rm NAME SERVICE"],
+  ["run --domain shop.internal -- true", "only services have it"],
+  ["sandbox create --network shop --ip DHCP pc", "network shop has no DHCP server"],
+  ["sandbox create --network lan --ip6 dhcp pc", "Weft has no DHCPv6 client"],
+  ["service update --sleep off web", "--no-sleep"],
+  ["--socket ssh://db-1 ps", "it only has a Unix socket"],
+])("refuses weft %s", async (line, advice) => {
+  const { code, stderr } = await weft(line);
+  expect(stderr).toContain(advice);
+  expect(code).not.toBe(0);
+});
+
+it.each([
+  ["fault add --rate 5mbit", "weft sandbox update --bandwidth 5mbit api"],
+  ["service sleep web", "weft service update --sleep 10m web"],
+  ["service create --network shop --sleep 1h -p 8087:80 docs", "weft service update --wake-by 192.168.0.0/16 docs"],
+  ["service wake web", "weft service update --no-sleep web"],
+])("answers weft %s with a command that works", async (line, expected) => {
+  const [, advised = ""] = /`(.*?)`/.exec((await weft(line)).stderr) ?? [];
+  expect(advised.replace("SANDBOX", "api").replace("NAME", "web")).toBe(expected);
+  expect(await weft(expected.slice("weft ".length))).toMatchObject({ code: 0 });
+});
+
+it.each([
+  ["service update --sleep 10 web", "--sleep 10 means 10 seconds: for minutes write 10m"],
+  ["service create --network shop --sleep 1d -p 8080:80 wiki", "port 8080 refuses other machines"],
+  ["service update --publish-add 8081:80 wiki", "refuses other machines"],
+  ["sandbox create --network lan -p 8082:80", "ports aren't published on ipvlan network lan"],
+  ["sandbox update --publish-add 8083:80 nas", "ports aren't published on ipvlan network lan"],
+  ["network create --label weft.bandwidth=5mbit one", "use --bandwidth for a sandbox or a service"],
+  ["network create --label weft.egress=none two", "use -o weft.egress=LIST"],
+])("warns of weft %s", async (line, warning) => {
+  expect(await weft(line)).toMatchObject({ code: 0, stderr: expect.stringContaining(warning) });
+});
+
+it.each([
+  "service create --network shop --sleep 1h --wake-by none -p 8084:80 quiet",
+  "service create --network shop --sleep 1h -p 127.0.0.1:8085:80 local",
+  "sandbox create --network lan --network shop -p 8086:80 -l weft.bandwidth=5mbit -l team=a",
+  "network create --docker three",
+])("doesn't warn of weft %s", async (line) => {
+  expect(await weft(line)).toMatchObject({ code: 0, stderr: "" });
+});
