@@ -96,8 +96,8 @@ export function selected(jobs, words) {
   return jobs.filter((job) => words.length === 0 || words.some((word) => selects(word, job)));
 }
 
-/** These start dozens of daemons, or keep up a rate of packets. Beside other tests, they and the others would miss their deadlines. */
-const ALONE = ["acknowledged", "cluster-fifty", "known-flows", "relay-change"];
+/** These start dozens of daemons or many clients, or keep up a rate of packets. Beside other tests, all would miss their deadlines. */
+const ALONE = ["acknowledged", "cluster-fifty", "known-flows", "mesh-faults", "relay-change", "sleep-protocols"];
 
 /** Reports whether a job needs the machine for itself. @param {Job} job */
 export const runsAlone = ({ file }) => ALONE.includes(shortName(file));

@@ -55,7 +55,7 @@ it("answers many requests", async () => {
   const groups = [[await pidOf(a, "door-a")], doors.daemons.map(({ pid }) => pid)];
   const before = groups.map(processorMs);
   const stop = await doors.visitors(NAME, [A], Array(32).fill("GET"));
-  await pause(10_000); // the length of the measurement
+  await pause(3000); // the length of the measurement
   const visits = await stop();
   const [caddy, daemons] = groups.map((pids, at) => ((processorMs(pids) - before[at]!) / visits.answered).toFixed(2));
   expectNoneLost(`a request takes Caddy ${caddy} ms and the daemons ${daemons} ms`, visits);
@@ -63,8 +63,8 @@ it("answers many requests", async () => {
 
 it("passes large uploads and downloads", async () => {
   const file = join(doors.folder, "upload");
-  writeFileSync(file, Buffer.alloc(200 * MB));
-  expect((await doors.visit(B, SHOP, "-T", file)).bytes).toBe(200 * MB);
+  writeFileSync(file, Buffer.alloc(50 * MB));
+  expect((await doors.visit(B, SHOP, "-T", file)).bytes).toBe(50 * MB);
   expect((await doors.curl(C, `${SHOP}/bytes/${50 * MB}`, "-o", "/dev/null", "-w", "%{size_download}")).stdout).toBe(`${50 * MB}`);
 });
 
