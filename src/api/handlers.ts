@@ -37,7 +37,7 @@ export function allHandlers(
     service: serviceHandlers(controller, doors),
     domain: domainHandlers(doors),
     event: eventHandlers(controller),
-    node: nodeHandlers(controller, datapath, keys, cluster, faults, doors, facts),
+    node: nodeHandlers(controller, datapath, keys, cluster, faults, facts),
     route: routeHandlers(controller, facts),
     policy: policyHandlers(controller),
     fault: faultHandlers(faults),

@@ -4,7 +4,6 @@ import { arch, release } from "node:os";
 import type { ClusterAdmin } from "../cluster/admin.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { DatapathService, DatapathStats } from "../datapath/datapath-api.ts";
-import type { DoorAdmin } from "../doors/doors.ts";
 import type { Faults } from "../faults/faults.ts";
 import type { KeyService, RelayedPair } from "../keys/key-service.ts";
 import { clusterStatusMessage } from "./cluster.ts";
@@ -55,7 +54,6 @@ export function nodeHandlers(
   keys: KeyService,
   cluster: ClusterAdmin,
   faults: Faults,
-  doors: Pick<DoorAdmin, "warningsAbout">,
   facts: NodeFacts,
 ): AllHandlers["node"] {
   const statusMessage = async (): Promise<StatusResponse> => {
@@ -74,7 +72,7 @@ export function nodeHandlers(
       startedAt: facts.startedAt,
       ...controller.sizes(),
       staticPeers: controller.peers.list().length,
-      warnings: allWarnings(ofHost, inspectAll(controller, cluster.status().state === "alone" ? null : cluster, doors)),
+      warnings: allWarnings(ofHost, inspectAll(controller, cluster.status().state === "alone" ? null : cluster)),
       notes: [...controller.notes(), ...cluster.status().notes, ...(await faultNotes(faults))],
       reconciledAt: facts.reconciled().lastAt,
       addressesReclaimed: facts.reconciled().reclaimed,

@@ -72,9 +72,15 @@ export const policyHandlers = (controller: Controller): AllHandlers["policy"] =>
     if (port > PORT_MAX) throw invalidArgument(`port ${port} is too high: the last port is ${PORT_MAX}`);
     const wanted = port === 0 ? null : { protocol: parseProtocol(protocol || "tcp"), number: port };
     const request = { from, to, port: wanted, ...(network && { network }) };
-    const explained = await controller.withAllEndpoints(network, () => controller.policies.explain(request));
+    const [explained, failure] = await controller.withAllEndpoints(network, () => {
+      const found = controller.policies.explain(request);
+      return [found, controller.policies.explainFailure(request, found.network)] as const;
+    });
+    const diagnosis = await failure;
+    const isOnTheWay = diagnosis?.cause === "no common network" || diagnosis?.cause === "isolated";
     return {
-      allowed: explained.isAllowed,
+      allowed: explained.isAllowed && !isOnTheWay,
+      diagnosis: explained.isAllowed || isOnTheWay ? diagnosis : null,
       network: explained.network.name,
       steps: explained.steps.map(({ isAllowed, ...step }) => ({ ...step, allowed: isAllowed })),
     };

@@ -149,17 +149,16 @@ const domainChanges = ({ domainAdd, domainRemove, passwordAdd, passwordRemove, a
   ...(typeof auth === "string" && { auth: auth || null }),
 });
 
-export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "keeper" | "warningsAbout">): AllHandlers["service"] {
+export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "keeper">): AllHandlers["service"] {
   const message = (view: ServiceView): Service => ({
     ...serviceMessage(view.service, { ...view, members: view.members.map(memberMessage) }),
     refusedClient: controller.sleep.refusedClient(view.service) ?? "",
   });
-  const inspected = (view: ServiceView): Service => message({ ...view, warnings: [...view.warnings, ...doors.warningsAbout(view)] });
   /** Waits for this host's door, so a new password is in force there, and warnings know where the door is. */
   const changed = async (view: ServiceView, concernsDoors: boolean): Promise<Service> => {
     if (!concernsDoors) return message(view);
     await doors.keeper.follow();
-    return inspected(await controller.services.inspect(view.service.id).catch(() => view));
+    return message(await controller.services.inspect(view.service.id).catch(() => view));
   };
   const briefMessage = (view: ServiceSummary): Service =>
     serviceMessage(view.service, {
@@ -190,7 +189,7 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
     },
     async Inspect({ service, memberFilters }) {
       const view = await controller.services.inspect(service);
-      return { service: inspected({ ...view, members: filtered(view.members, memberFilters, MEMBER_MATCHERS) }) };
+      return { service: message({ ...view, members: filtered(view.members, memberFilters, MEMBER_MATCHERS) }) };
     },
     async Update(request) {
       const { service, networkRemove, aliasAdd, aliasRemove, affinity, prefer, health, noHealth, drainMs, labelAdd, labelRemove } = request;

@@ -3,7 +3,6 @@
 import { someOf } from "../base/text.ts";
 import type { ClusterAdmin } from "../cluster/admin.ts";
 import type { Controller } from "../controller/controller.ts";
-import type { DoorAdmin } from "../doors/doors.ts";
 
 const INSPECT = { host: "weft node inspect", network: "weft network inspect", service: "weft service inspect", sandbox: "weft inspect" };
 
@@ -20,17 +19,11 @@ const ALIKE_MAX = 5;
 export function inspectAll(
   { networks, sandboxes, services }: Pick<Controller, "networks" | "sandboxes" | "services">,
   cluster: Pick<ClusterAdmin, "nodes"> | null,
-  doors: Pick<DoorAdmin, "warningsAbout">,
 ): Inspected[] {
   return [
     ...(cluster?.nodes() ?? []).map(({ node, warnings }) => inspected("host", node.name, () => warnings)),
     ...networks.list().map(({ id, name }) => inspected("network", name, () => networks.inspect(id).warnings)),
-    ...services.summarize().map(({ service }) =>
-      inspected("service", service.name, () => {
-        const view = services.withoutTraffic(service);
-        return [...view.warnings, ...doors.warningsAbout(view)];
-      }),
-    ),
+    ...services.summarize().map(({ service }) => inspected("service", service.name, () => services.withoutTraffic(service).warnings)),
     ...sandboxes.list().map(({ sandbox }) => inspected("sandbox", sandbox.name, () => sandboxes.warnings(sandbox))),
   ];
 }
@@ -50,14 +43,15 @@ const wordsOf = (text: string): string[] => text.split(/[\s`,:;()]+/);
 export function allWarnings(ofHost: readonly string[], objects: readonly Inspected[]): string[] {
   const names = new Set(objects.map(({ name }) => name));
   // A service repeats warnings of its members, and a sandbox those of its networks.
-  const said = new Set(ofHost);
+  const [said, ofServices] = [new Set(ofHost), new Set<string>()];
   const alike = new Map<string, { readonly kind: Inspected["kind"]; readonly lines: string[]; readonly others: string[] }>();
   for (const { kind, name, warnings } of objects) {
     for (const text of warnings) {
       const words = wordsOf(text);
       const line = words.includes(name) ? text : `${kind} ${name}: ${text}`;
-      if (said.has(text) || said.has(line)) continue;
+      if (said.has(text) || said.has(line) || (kind === "sandbox" && ofServices.has(text))) continue;
       said.add(line);
+      if (kind === "service") ofServices.add(text);
       const key = [kind, ...words.filter((word) => !names.has(word))].join(" ");
       const group = alike.get(key) ?? { kind, lines: [], others: [] };
       alike.set(key, group);

@@ -282,7 +282,7 @@ export function sandboxRow(sandbox: Sandbox__Output, nowMs: number) {
     Command: JSON.stringify(sandbox.program?.argv.join(" ") ?? ""),
     State: stateOf(sandbox),
     Engine: sandbox.engine,
-    Status: statusText(sandbox, nowMs),
+    Status: `${statusText(sandbox, nowMs)}${sandbox.diagnosis ? ` (${sandbox.diagnosis.cause})` : ""}`,
     RunningFor: ago(sandbox.createdAt, nowMs),
     Namespace: sandbox.namespacePath,
     Labels: labelText(sandbox.labels),

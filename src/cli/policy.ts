@@ -163,9 +163,12 @@ export function register(program: Command, host: CliRun): void {
         if (Direction === "egress") return `  ${Sandbox} ${Allowed ? "may" : "may not"} send to ${to} (${By})\n`;
         return `  ${Sandbox} ${Allowed ? "accepts" : "refuses"} ${from} (${By})\n`;
       };
-      session.printObject({ Allowed: answer.allowed, Network: answer.network, Steps: steps }, () => {
+      const { cause = "", text = "" } = answer.diagnosis ?? {};
+      session.printObject({ Allowed: answer.allowed, Network: answer.network, Steps: steps, Cause: cause, Diagnosis: text }, () => {
+        const lines = steps.map(line).join("");
+        if (cause !== "") return `${answer.allowed ? "fails" : "refused"} on network ${answer.network}: ${cause}\n${lines}  ${text}\n`;
         const why = steps.length === 0 ? ": nothing limits either of them" : "";
-        return `${answer.allowed ? "allowed" : "refused"} on network ${answer.network}${why}\n${steps.map(line).join("")}`;
+        return `${answer.allowed ? "allowed" : "refused"} on network ${answer.network}${why}\n${lines}`;
       });
       if (!answer.allowed) session.host.exitCode = 1;
     },

@@ -105,7 +105,9 @@ import { NOTHING_RECONCILED, openPools, type ReconcileFigures, type ReconcileRep
 import { createRangeRoutes } from "./upkeep/ranges.ts";
 import { auditHost, configureAgain } from "./upkeep/repair.ts";
 import { type RestoreReport, restore } from "./upkeep/restore.ts";
+import { missedPorts } from "./views/closed-ports.ts";
 import { type EngineTask, hasContainerEnded, refuseContainer } from "./views/containers.ts";
+import { diagnose, diagnoseCounted } from "./views/diagnosis.ts";
 import { discoveringNetworks } from "./views/discovery.ts";
 import {
   addressesOfService,
@@ -113,12 +115,13 @@ import {
   doorSandboxes,
   doorService,
   isDoorInUse,
-  runningMembers,
   serviceNamed,
   servicesWithDomains,
+  whyUnanswered,
 } from "./views/doors.ts";
 import { endsOfSandbox, judge, listEnds, openConnections, outsideName } from "./views/ends.ts";
 import { explain } from "./views/explain.ts";
+import { explainFailure } from "./views/explain-failure.ts";
 import { firewallBefore } from "./views/firewalls.ts";
 import { allLabelWarnings } from "./views/label-warnings.ts";
 import { inspectNetwork, listNetworks, withAllEndpoints } from "./views/networks.ts";
@@ -180,6 +183,8 @@ const NETWORKS = {
   /** The addresses of one sandbox on this host. */
   endsOf: endsOfSandbox,
   openConnections,
+  diagnose,
+  diagnoseCounted,
   /** The name of an end that has none there. */
   outsideName,
 };
@@ -201,6 +206,7 @@ const SANDBOXES = {
   inspect: inspectSandbox,
   addressElsewhere,
   warnings: sandboxWarnings,
+  missedPorts,
   fastPathObstacle,
   vethWarnings,
   stackOwner,
@@ -268,6 +274,7 @@ const POLICIES = {
   remove: removePolicies,
   list: listPolicies,
   explain,
+  explainFailure,
 };
 
 /** What sandboxes with `--egress` can reach, and who can connect to those with `--ingress`. */
@@ -308,7 +315,7 @@ const DOORS = {
   },
   sandboxes: doorSandboxes,
   attached: attachedHere,
-  runningMembers,
+  whyUnanswered,
   whileHeld,
   checkService: checkDoorService,
   openService: openDoorService,

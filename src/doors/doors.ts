@@ -10,8 +10,7 @@ import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
 import { forbidden, invalidArgument, unavailable, WeftError } from "../base/errors.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import type { NodeRow } from "../cluster/rows.ts";
-import type { DoorHost, ServiceView } from "../controller/types.ts";
-import { hasDomains } from "../records/domains.ts";
+import type { DoorHost } from "../controller/types.ts";
 import { DOOR, DOOR_LABEL, isDoor, mayBeDoor } from "../records/doors.ts";
 import type { NetworkRecord, ServiceRecord } from "../records/records.ts";
 import { INITIAL_CONFIG, isUsable, objection } from "./caddy.ts";
@@ -19,7 +18,6 @@ import type { Held, Pair } from "./certificates.ts";
 import { siteAuthority } from "./clerk.ts";
 import { clerkOf, clusterHosts, installCaddy, lackOfCaddy } from "./hosts.ts";
 import { Keeper, type KeeperOptions } from "./keeper.ts";
-import { listenerWarnings } from "./listeners.ts";
 import { checkOwnCertificate } from "./own-certificate.ts";
 import { removeOwn, renew, storeOwn } from "./requests.ts";
 import { type DomainView, domainWarnings, viewDomains } from "./states.ts";
@@ -97,7 +95,7 @@ export class Doors implements DoorHost {
     return viewDomains({
       ...{
         services,
-        serving: new Set(summaries.map(({ service }) => service.name)),
+        whyUnanswered: controller.doors.whyUnanswered,
         certificates: keeper.certificates(),
         nowMs: Date.now(),
       },
@@ -184,15 +182,6 @@ export class Doors implements DoorHost {
     ];
   }
 
-  /** For `weft service inspect`. */
-  warningsAbout({ service }: ServiceView): string[] {
-    return hasDomains(service) ? this.#listenerWarnings(service) : [];
-  }
-
-  #listenerWarnings(service: ServiceRecord): string[] {
-    return listenerWarnings(service, this.#options.controller.doors.runningMembers(service));
-  }
-
   /** What an administrator should know after changing a host. `after`: null if it was removed. */
   warningsAboutHost(before: NodeRow, after: NodeRow | null): string[] {
     const hasKeys = (node: NodeRow | null): boolean => node !== null && (node.role === "manager" || mayBeDoor(node));
@@ -211,5 +200,5 @@ export class Doors implements DoorHost {
 
 export type DoorAdmin = Pick<
   Doors,
-  "list" | "certificates" | "store" | "remove" | "renew" | "authority" | "warnings" | "warningsAbout" | "warningsAboutHost"
+  "list" | "certificates" | "store" | "remove" | "renew" | "authority" | "warnings" | "warningsAboutHost"
 > & { readonly keeper: Pick<Keeper, "follow"> };

@@ -25,8 +25,8 @@ export interface DomainView {
 
 export interface Situation {
   readonly services: readonly ServiceRecord[];
-  /** The names of the services that have a member that serves or sleeps. */
-  readonly serving: ReadonlySet<string>;
+  /** Why a door gets no answer from the service at this port. Null: it gets one. */
+  readonly whyUnanswered: (service: ServiceRecord, port: number) => string | null;
   readonly certificates: Certificates;
   /** Null: a door serves, and visitors reach it. */
   readonly whyNoDoor: string | null;
@@ -36,13 +36,13 @@ export interface Situation {
 }
 
 export function viewDomains(situation: Situation): DomainView[] {
-  const { services, serving, certificates, whyNoDoor, nowMs } = situation;
+  const { services, whyUnanswered, certificates, whyNoDoor, nowMs } = situation;
   const views = services.flatMap((service) =>
     (service.domains ?? []).map((domain): DomainView => {
       const certificate = certificates.forName(domain.name) ?? null;
       const isCertified = certificate !== null && Date.parse(certificate.notAfter) > nowMs;
       const lack = certificateProblem(domain.name, certificate, situation);
-      const idle = domain.redirect !== null || serving.has(service.name) ? null : `service ${service.name} has no member that serves`;
+      const idle = domain.redirect === null ? whyUnanswered(service, portOf(service, domain)) : null;
       const closed = whyNoDoor ?? (isCertified ? idle : (lack ?? "its certificate is on the way"));
       return {
         ...{ domain: { ...domain, port: domain.redirect === null ? portOf(service, domain) : null }, service: service.name, certificate },

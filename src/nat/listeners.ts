@@ -1,7 +1,7 @@
 // The sockets at which programs wait for clients, from the kernel's lists in /proc/net.
-import { readFileSync } from "node:fs";
+import { closeSync, openSync, readFileSync, readSync } from "node:fs";
 import { open } from "node:fs/promises";
-import { formatAddress } from "../net/address.ts";
+import { formatAddress, unmapped } from "../net/address.ts";
 import type { Protocol } from "../net/port-spec.ts";
 import type { ListeningPort } from "./types.ts";
 
@@ -49,6 +49,9 @@ export function sockets(file: string, protocol: Protocol, process = "self"): Lis
 const PAGE_BYTES = 4096;
 const LINE_BYTES_MAX = 256;
 
+const endsListeners = (chunk: string, protocol: Protocol): boolean =>
+  chunk.length < PAGE_BYTES - LINE_BYTES_MAX || (protocol === "tcp" && /^ *\d+: \S+ \S+ 0[^A] /m.test(chunk));
+
 /**
  * TCP's list starts with the listening sockets. The connections after them, of which a server has very many, aren't read. Nor is a list
  * read again after its end, because the kernel would search the connections of all namespaces a second time.
@@ -62,12 +65,46 @@ async function readListeners(file: string, protocol: Protocol, process = "self")
     for (let isLast = false; !isLast; ) {
       const chunk = page.toString("latin1", 0, (await list.read(page, 0, PAGE_BYTES, null)).bytesRead);
       text += chunk;
-      isLast = chunk.length < PAGE_BYTES - LINE_BYTES_MAX || (protocol === "tcp" && /^ *\d+: \S+ \S+ 0[^A] /m.test(chunk));
+      isLast = endsListeners(chunk, protocol);
     }
   } finally {
     await list.close();
   }
   return listenersIn(text, protocol);
+}
+
+export interface Listening {
+  readonly address: string;
+  readonly port: number;
+}
+
+/** Where programs wait in a process's network namespace, read as by `readListeners`. Null: the process has ended. */
+export function listeningAt(pid: number, protocol: "tcp" | "udp"): Listening[] | null {
+  const page = Buffer.alloc(PAGE_BYTES);
+  const read = (file: string): Listener[] | null => {
+    let list: number | undefined;
+    try {
+      list = openSync(`/proc/${pid}/net/${file}`, "r");
+      for (let text = ""; ; ) {
+        const chunk = page.toString("latin1", 0, readSync(list, page, 0, PAGE_BYTES, null));
+        text += chunk;
+        if (endsListeners(chunk, protocol)) return listenersIn(text, protocol);
+      }
+    } catch {
+      return null;
+    } finally {
+      if (list !== undefined) closeSync(list);
+    }
+  };
+  // The kernel may have no IPv6.
+  return (
+    read(protocol)
+      ?.concat(read(`${protocol}6`) ?? [])
+      .map(({ address, port }) => ({
+        address: formatAddress(unmapped({ family: address.length === 8 ? 4 : 6, value: BigInt(`0x${address}`) })),
+        port,
+      })) ?? null
+  );
 }
 
 /** The ports at which programs wait in a process's network namespace: "80/tcp". */

@@ -90,6 +90,17 @@ test.concurrent("a connection of two sandboxes is there with its traffic until i
   await watcher.end();
 });
 
+test.concurrent("a closed port has the same diagnosis in the list and in `policy explain`", async () => {
+  const watcher = await watch({ sandboxes: ["page"] });
+  await daemon.must("run", "-qd", "--name", "idle", "--network", "shop,ip=10.86.0.77", "--", "sleep", "600");
+  expect(await (await daemon.enter("page")).must(["python3", "-c", CLIENT, "10.86.0.77:81"])).toContain("refused");
+  const failed = await watcher.until(() => [...watcher.connections.values()].find((one) => one.serverPort === 81 && one.ended));
+  const diagnosis = { cause: "port closed", text: "no program in sandbox idle listens at port 81" };
+  expect(failed).toMatchObject({ verdict: "failed", diagnosis });
+  expect(await daemon.must("policy", "explain", "page", "idle:81")).toBe(`fails on network shop: port closed\n  ${diagnosis.text}`);
+  await watcher.end();
+});
+
 test.concurrent("what a policy refuses is there with the reason", async () => {
   const watcher = await watch({ networks: ["shop"] });
   const places = FAMILIES.map((family) => `${DB[family]}:5432`);

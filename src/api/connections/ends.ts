@@ -99,7 +99,8 @@ export class Ends {
     const views = addresses.map((address): EndView => {
       const known = this.#byKey.get(keyOf(network, address))?.view ?? this.#byAddress.get(address);
       const outside = { kind: "outside", id: "", name: "", host: "", services: [] } as const;
-      return { ...(known ?? { ...outside, name: this.#nameOf(address) }), network, address };
+      const home = known?.network && known.network.id !== network.id && { home: known.network };
+      return { ...(known ?? { ...outside, name: this.#nameOf(address) }), ...home, network, address };
     });
     if (!views.some(this.#isSelected)) return null;
     return views.map((view) => {
@@ -150,9 +151,10 @@ const keyOf = (network: Network, address: string): string => `${network.id} ${ad
 const mapKeyOf = ({ network, address, id, host }: EndView): string =>
   address === "" ? `${host} ${id} ${network?.id}` : keyOf(network!, address);
 
-const endMessage = ({ number, view: { kind, id, name, network, address, host, services } }: NumberedEnd): ConnectionEnd => ({
+const endMessage = ({ number, view: { kind, id, name, network, home, address, host, services } }: NumberedEnd): ConnectionEnd => ({
   ...{ number, kind, id, name, address, host },
   networkId: network?.id ?? "",
   networkName: network?.name ?? "",
+  homeNetworkName: home?.name ?? "",
   services: [...services],
 });

@@ -4,6 +4,7 @@
 // Each host has its own numbers and its own clock. The list has new numbers and this host's times.
 import { setImmediate as turn } from "node:timers/promises";
 import { invalidArgument } from "../../base/errors.ts";
+import { diagnosePackets } from "../../net/diagnosis.ts";
 import type { Connection, Connection__Output } from "../generated/weft/v1/Connection.ts";
 import type { ConnectionDrop } from "../generated/weft/v1/ConnectionDrop.ts";
 import type { ConnectionEnd__Output } from "../generated/weft/v1/ConnectionEnd.ts";
@@ -41,6 +42,8 @@ interface Part {
   readonly client: End;
   readonly server: End;
   readonly service: End | undefined;
+  /** Whether the server is on the host that reports this. */
+  readonly isServerHere: boolean;
 }
 
 interface Call {
@@ -102,6 +105,15 @@ function sentIn(part: Part, place: string): [number, number, number, number] {
 function shifted(time: string, { skewMs }: Feed): string {
   const ms = Date.parse(time) + skewMs;
   return skewMs === 0 || Number.isNaN(ms) ? time : new Date(ms).toISOString();
+}
+
+/** The server's host knows the cause best. Hosts with earlier versions only report the packets. */
+function diagnosisOf({ one }: Part, all: readonly Part[]): Connection__Output["diagnosis"] {
+  if (one.serverBytes !== "0") return null;
+  const reported = all.find((part) => part.one.diagnosis && part.isServerHere)?.one.diagnosis ?? one.diagnosis;
+  if (reported || one.protocol !== "tcp" || one.older) return reported ?? null;
+  const [clientPackets, serverPackets, clientBytes] = [Number(one.clientPackets), Number(one.serverPackets), Number(one.clientBytes)];
+  return diagnosePackets({ clientPackets, serverPackets, clientBytes, serverBytes: 0, hasEnded: one.ended });
 }
 
 export class Merger {
@@ -288,7 +300,7 @@ export class Merger {
   #takeConnection(feed: Feed, one: Connection__Output): void {
     const [client, server] = [feed.ends.get(one.client), feed.ends.get(one.server)];
     if (client === undefined || server === undefined) return; // the message is malformed
-    const part = { one, client, server, service: feed.ends.get(one.service) };
+    const part = { one, client, server, service: feed.ends.get(one.service), isServerHere: server.views.get(feed)?.host === "" };
     const call = feed.calls.get(one.number) ?? this.#callOf(feed, part);
     const before = call.parts.get(feed);
     call.parts.set(feed, part);
@@ -369,6 +381,7 @@ export class Merger {
     // Another client may have been watching the host for a long time.
     const knownMs = call.isTold ? 0 : Math.round(source.readMs - Date.parse(own.one.beganAt));
     call.isTold = true;
+    const diagnosis = refusal === undefined ? diagnosisOf(own, all) : null;
     // One literal, because there may be thousands: with spreads, V8 takes much longer.
     return {
       number: String(call.number),
@@ -386,7 +399,8 @@ export class Merger {
       serverPackets: String(sent[server + 1]),
       beganAt: shifted(own.one.beganAt, source),
       older: own.one.older,
-      verdict: refusal?.one.verdict ?? own.one.verdict,
+      verdict: refusal?.one.verdict ?? (diagnosis === null ? own.one.verdict : "failed"),
+      diagnosis,
       rule: refusal?.one.rule ?? [...new Set(rules)].join(", "),
       ended: call.endedIn !== undefined,
       intervalMs: Math.max(source.intervalMs, knownMs),

@@ -3,8 +3,10 @@
 
 import { setImmediate as turn } from "node:timers/promises";
 import type { Controller } from "../../controller/controller.ts";
+import type { Call, Party } from "../../controller/views/diagnosis.ts";
 import type { EndView } from "../../controller/views/ends.ts";
 import type { DatapathService, WatchedChanges, WatchedConnection, WatchedDrop } from "../../datapath/datapath-api.ts";
+import { type Diagnosis, diagnosePackets } from "../../net/diagnosis.ts";
 import { PROTOCOL_NAMES } from "../../net/port-spec.ts";
 import type { Connection } from "../generated/weft/v1/Connection.ts";
 import type { ConnectionDrop } from "../generated/weft/v1/ConnectionDrop.ts";
@@ -38,6 +40,16 @@ interface Live {
 
 const ALLOWED: Verdict = { by: "", isAllowed: true };
 
+/** Drop reasons that have a cause behind them. */
+const DIAGNOSED = new Set(["isolated", "vip-without-members", "vip-refused", "wake-denied", "wake-timeout"]);
+
+const partyOf = ({ view }: NumberedEnd): Party => ({ ...view, network: view.home ?? view.network });
+
+const callOf = (client: NumberedEnd, server: NumberedEnd, protocol: number, port: number): Call => ({
+  ...{ client: partyOf(client), server: partyOf(server) },
+  ...{ protocol: protocolName(protocol), port },
+});
+
 /** What one client receives. */
 class Reporter {
   readonly #controller: Controller;
@@ -49,6 +61,8 @@ class Reporter {
   #networks: ReadonlyMap<string, Network> = new Map();
   #verdicts = new Map<string, Verdict>();
   #judgedMs = 0;
+  /** Of the current reading. Thousands of connections may fail in the same way. */
+  #diagnoses = new Map<string, Diagnosis | null>();
 
   constructor(controller: Controller, isSelected: (end: EndView) => boolean) {
     this.#controller = controller;
@@ -67,6 +81,7 @@ class Reporter {
     const { atMs, connections, drops, goneDrops = [], missedConnections, missedDrops } = changes;
     const networks = this.#controller.networks.list();
     this.#networks = new Map(networks.map((network) => [network.id, network]));
+    this.#diagnoses = new Map();
     if (atMs - this.#judgedMs > VERDICT_MS) {
       this.#verdicts = new Map();
       this.#judgedMs = atMs;
@@ -116,6 +131,10 @@ class Reporter {
     const hasEnded = one.hasEnded || this.#ends.hasLeft(client) || this.#ends.hasLeft(server);
     const called = service?.view.address ?? one.server.address;
     const verdict = this.#judge(client.view, server.view, called, one.protocol, one.server.port);
+    const found = this.#diagnose(live, one);
+    // The server's policy doesn't see a client that can't get to it.
+    const isApart = found?.cause === "no common network";
+    const diagnosis = verdict.isAllowed || isApart ? found : null;
     live.message = {
       number: String(one.number),
       protocol: protocolName(one.protocol),
@@ -132,13 +151,25 @@ class Reporter {
       serverPackets: String(one.serverPackets),
       beganAt: new Date(one.beganMs).toISOString(),
       older: one.isOlder,
-      verdict: verdict.isAllowed ? "allowed" : "refused",
-      rule: verdict.by,
+      verdict: diagnosis !== null ? "failed" : verdict.isAllowed ? "allowed" : "refused",
+      rule: isApart ? "" : verdict.by,
+      diagnosis,
       ended: hasEnded,
     };
     if (hasEnded) this.#release(one.number, live);
     if (hasEnded && !one.hasEnded) this.#cut.add(one.number);
     return live.message;
+  }
+
+  #diagnose({ client, server, service }: Live, one: WatchedConnection): Diagnosis | null {
+    if (one.serverBytes > 0 || one.isOlder) return null;
+    const progress = `${diagnosePackets(one)?.cause} ${one.serverPackets > 0}`;
+    const key = `${client.number} ${server.number} ${service?.number} ${one.protocol} ${one.server.port} ${progress}`;
+    if (!this.#diagnoses.has(key)) {
+      const call = callOf(client, service ?? server, one.protocol, one.server.port);
+      this.#diagnoses.set(key, this.#controller.networks.diagnoseCounted(call, service && partyOf(server), one));
+    }
+    return this.#diagnoses.get(key)!;
   }
 
   #begin(one: WatchedConnection): Live | null {
@@ -173,6 +204,9 @@ class Reporter {
       packets: String(one.packets),
       lastAt: new Date(one.lastMs).toISOString(),
       answers: one.isAnswer,
+      diagnosis: DIAGNOSED.has(one.reason)
+        ? this.#controller.networks.diagnose(callOf(client, server, one.protocol, one.serverPort))
+        : null,
     };
   }
 

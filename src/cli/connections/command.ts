@@ -99,7 +99,7 @@ export function register(program: Command, host: CliRun): void {
       "weft connections -f web db              # of two sandboxes, until ctrl-c",
       "weft connections shop                   # on a network, or of a service's members",
       "weft connections --cluster              # on all hosts; works only on a manager",
-      "weft connections --format json | jq '.[] | select(.Verdict == \"dropped\")'",
+      "weft connections --format json | jq '.[] | select(.Verdict != \"allowed\")'",
       "weft connections -f --format '{{.At}} {{.Client}} -> {{.Server}}:{{.Port}} {{.Verdict}}'",
     ],
     run: (session, names, { follow: goesOn = false, cluster = false }) => (goesOn ? follow : list)(session, { names: [...names], cluster }),

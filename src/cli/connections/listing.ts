@@ -33,11 +33,15 @@ export interface Row {
   /** It started before that time. */
   readonly Older: boolean;
   readonly Ended: boolean;
-  /** allowed, refused or dropped. */
+  /** allowed, refused, failed or dropped. */
   readonly Verdict: string;
   readonly Rule: string;
   readonly Reason: string;
   readonly Dropped: number | string;
+  /** Why it fails: "port closed". */
+  readonly Cause: string;
+  /** The same as a sentence, with the remedy. */
+  readonly Diagnosis: string;
 }
 
 /** What client and server had sent by a reading. */
@@ -124,10 +128,12 @@ export class Listing {
       Ended: one.ended,
       Verdict: one.verdict,
       Rule: one.rule,
+      Cause: one.diagnosis?.cause ?? "",
+      Diagnosis: one.diagnosis?.text ?? "",
     });
   }
 
-  #drop({ from, to, answers, port, protocol, rule, reason, packets }: ConnectionDrop__Output): Row {
+  #drop({ from, to, answers, port, protocol, rule, reason, packets, diagnosis }: ConnectionDrop__Output): Row {
     const [client, server] = answers ? [to, from] : [from, to];
     return this.#row(client, server, {
       Port: port,
@@ -136,6 +142,8 @@ export class Listing {
       Rule: rule,
       Reason: reason,
       Dropped: figure(packets),
+      Cause: diagnosis?.cause ?? "",
+      Diagnosis: diagnosis?.text ?? "",
     });
   }
 
@@ -165,6 +173,8 @@ export class Listing {
       Rule: one.Rule ?? "",
       Reason: one.Reason ?? "",
       Dropped: one.Dropped ?? 0,
+      Cause: one.Cause ?? "",
+      Diagnosis: one.Diagnosis ?? "",
     };
   }
 }

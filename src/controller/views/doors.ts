@@ -10,8 +10,8 @@ import { isEncrypted } from "../plan/peers.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import type { ServiceAddress } from "../types.ts";
+import { diagnoseService, noMemberText } from "./diagnosis.ts";
 import { refusedBy } from "./explain.ts";
-import { kindOf } from "./sleep.ts";
 
 type Records = Pick<ViewContext, "state" | "pending">;
 
@@ -59,12 +59,21 @@ export function addressesOfService({ state, cluster }: Pick<ViewContext, "state"
     .sort((a, b) => byName(a.network, b.network));
 }
 
-/** The service's members on this host that are awake, each with a process in its namespace. */
-export const runningMembers = ({ state, members, sleepers }: ViewContext, { id, health }: ServiceRecord): [SandboxRecord, pid: number][] =>
-  state.membersOfService(id).flatMap((sandbox): [SandboxRecord, number][] => {
-    const pid = sandbox.program?.process?.pid ?? sleepers.get(kindOf(sandbox))?.containers?.pidOf(sandbox);
-    return pid === undefined || ["ended", "asleep"].includes(members.state(sandbox, health)) ? [] : [[sandbox, pid]];
-  });
+/** Why the door gets no answer from the service at this port. Null: it does, as far as this host knows. */
+export function whyUnanswered(context: ViewContext, service: ServiceRecord, port: number): string | null {
+  const vips = addressesOfService(context, service.id).toSorted((a, b) => b.members - a.members);
+  const [vip] = vips;
+  if (vip === undefined) return null;
+  const failure = diagnoseService(context, service, { protocol: "tcp", port }, vip);
+  if (failure !== null) return failure.cause === "no member" ? noMemberText(service) : failure.text;
+  const everywhere = (reasons: readonly (string | null)[]): string | null => (reasons.includes(null) ? null : (reasons[0] ?? null));
+  const members = context.cluster?.membersOf(service.id).length ? [] : context.state.membersOfService(service.id);
+  return (
+    missingJudge(context, service)[0] ??
+    everywhere(vips.map(({ network }) => closedNetwork(network, port))) ??
+    everywhere(members.map((member) => closedMember(context, member, port)))
+  );
+}
 
 /** `members`: those on this host. */
 export function domainWarnings(context: ViewContext, service: ServiceRecord, members: readonly SandboxRecord[]): string[] {

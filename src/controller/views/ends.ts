@@ -19,6 +19,8 @@ export interface EndView {
   readonly name: string;
   /** Null: the sandbox is on no network. */
   readonly network: Pick<NetworkRecord, "id" | "name"> | null;
+  /** The network on which it has its address, if that is another one. */
+  readonly home?: Pick<NetworkRecord, "id" | "name">;
   /** Empty: it has none there. */
   readonly address: string;
   /** The name of its host. Empty: this host. */

@@ -137,7 +137,7 @@ function commonNetwork(context: ViewContext, from: string, to: string): NetworkR
   throw notFound(
     names.length === 0
       ? `neither ${from} nor ${to} is the name of a sandbox: use one, or add --network`
-      : `${names.join(" and ")} share no network, so they only reach each other at published ports: use the client's address, and --network`,
+      : `${names.join(" and ")} have no common network, so they only reach each other at published ports: use the client's address, and --network`,
   );
 }
 

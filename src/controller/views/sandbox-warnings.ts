@@ -5,6 +5,7 @@ import { missedEntrance } from "../plan/entrance.ts";
 import { roamingObstacles, sharedNames } from "../plan/other-hosts.ts";
 import { publishWarnings } from "../plan/publications.ts";
 import type { ViewContext } from "../state/context.ts";
+import { missedPorts } from "./closed-ports.ts";
 import { firewallWarnings } from "./firewalls.ts";
 import { labelWarnings } from "./label-warnings.ts";
 import { unseenProgram } from "./membership.ts";
@@ -18,6 +19,7 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
   const ofMember = service === null ? [] : [unseenProgram(service, sandbox), missedEntrance(context, service, sandbox)];
   return [
     ...[warning, ...ofMember].filter((text) => text !== null),
+    ...missedPorts(context, sandbox).map(({ text }) => text),
     ...publishWarnings(context, sandbox),
     ...firewallWarnings(context, networks),
     ...sharedNames(context, sandbox),

@@ -11,6 +11,7 @@ import type { ViewContext } from "../state/context.ts";
 import { exclusive, type LockRequest } from "../state/locks.ts";
 import { byName, resolve } from "../state/names.ts";
 import type { ServiceMemberView, ServiceSummary, ServiceView } from "../types.ts";
+import { missedPorts } from "./closed-ports.ts";
 import { domainWarnings } from "./doors.ts";
 import { unaskedWarning } from "./networks.ts";
 import { sleepWarnings } from "./sleep.ts";
@@ -141,6 +142,7 @@ export function viewService(context: ViewContext, service: ServiceRecord, figure
       ),
       ...entranceWarnings(context, service, members),
       ...domainWarnings(context, service, members),
+      ...members.flatMap((sandbox) => missedPorts(context, sandbox).map(({ text }) => text)),
       ...sleepWarnings(context, service, members),
       ...[
         unaskedWarning(

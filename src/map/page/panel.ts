@@ -21,7 +21,9 @@ function boxView(shown: Shown, box: Box): HTMLElement {
       make("h3", {}, title),
       make("ul", {}, ...own.slice(0, ROWS_MAX).map((link) => linkRow(shown, link, make("b", {}, other(link).name)))),
     );
-  const facts = [...new Set(box.ends.map(({ address, networkName }) => [address, networkName].filter((one) => one !== "").join(" on ")))];
+  const facts = [
+    ...new Set(box.ends.map((end) => [end.address, end.homeNetworkName || end.networkName].filter((one) => one !== "").join(" on "))),
+  ];
   const services = [...new Set(box.ends.flatMap((end) => end.services))];
   const drops = links.filter((link) => link.drops.length > 0 && (link.from === box || link.to === box));
   const calls = links.filter((link) => link.from === box);
@@ -113,12 +115,14 @@ function groupView(shown: Shown, group: Group): HTMLElement {
 }
 
 function flowRow({ traffic }: Shown, { connection, up, down, bytes }: Flow): HTMLElement {
-  const { beganAt, clientPort, ended, older, protocol, rule, serverPort, verdict } = connection;
+  const { beganAt, clientPort, ended, older, protocol, rule, serverPort, verdict, diagnosis } = connection;
   const age = `${older ? "over " : ""}${ageText(traffic.atMs - Date.parse(beganAt))} old`;
-  const notes = [bytesText(bytes), age, ended && "ended", rule !== "" && `${verdict} by ${rule}`].filter((note) => note !== false);
+  const notes = [bytesText(bytes), age, ended && "ended", diagnosis?.cause ?? (rule !== "" && `${verdict} by ${rule}`)].filter(
+    (note) => note !== false,
+  );
   return make(
     "li",
-    { class: verdict === "refused" ? "bad" : undefined },
+    { class: verdict === "allowed" ? undefined : "bad" },
     make("b", {}, `${clientPort === 0 ? "" : `${clientPort} → `}${portText(protocol, serverPort)}`),
     make("span", { class: "number" }, up + down < 1 ? "idle" : rateText(up + down)),
     make("span", { class: "soft" }, notes.join(" · ")),

@@ -59,7 +59,14 @@ export class Traffic {
       this.unanswered.take(one, atMs);
     }
     for (const one of reading.drops)
-      this.drops.set(one.number, { ...one, count: Number(one.packets), unit: "packet", lastMs: Date.parse(one.lastAt) });
+      this.drops.set(one.number, {
+        ...one,
+        reason: one.diagnosis?.cause ?? one.reason,
+        text: one.diagnosis?.text ?? one.text,
+        count: Number(one.packets),
+        unit: "packet",
+        lastMs: Date.parse(one.lastAt),
+      });
     if (reading.more) return false;
     this.#finish(reading);
     return true;

@@ -14,16 +14,18 @@ const [a, b, c] = ["a", "b", "c"].map((name) => ({ id: `id-${name}`, name })) as
 const end = (number: number, name: string, more: Partial<ConnectionEnd__Output> = {}): ConnectionEnd__Output => ({
   ...{ number, kind: "sandbox", id: `id-${name}`, name, networkId: "shop", networkName: "shop", address: `10.0.0.${name}`, host: "" },
   services: [],
+  homeNetworkName: "",
   ...more,
 });
 const connection = (number: number, client: number, server: number, more: Partial<Connection__Output> = {}): Connection__Output => ({
   ...{ number: String(number), protocol: "tcp", client, clientPort: 40000, server, serverPort: 5432, service: 0, servicePort: 0 },
   ...{ publishedPort: 0, clientBytes: "0", clientPackets: "1", serverBytes: "0", serverPackets: "1", beganAt: at(0), older: false },
-  ...{ verdict: "allowed", rule: "", ended: false, intervalMs: 0 },
+  ...{ verdict: "allowed", rule: "", ended: false, intervalMs: 0, diagnosis: null },
   ...more,
 });
 const drop = (number: number, from: number, to: number): ConnectionDrop__Output => ({
   ...{ number, from, to, protocol: "tcp", port: 5432, reason: "isolated", text: "", rule: "", packets: "3", lastAt: at(0), answers: false },
+  diagnosis: null,
 });
 const reading = (ms: number, more: Partial<WatchConnectionsResponse__Output>): WatchConnectionsResponse__Output => ({
   ...{ at: at(ms), ends: [], goneEnds: [], connections: [], drops: [], goneDrops: [], missingHosts: [], more: false },
@@ -104,6 +106,28 @@ describe("a connection between two hosts", () => {
     client.hear(a, 0, { ends: onA, connections: [connection(1, 1, 2, { rule: "policy x" })] });
     client.hear(b, 0, { ends: onB, connections: [connection(5, 7, 8, { verdict: "refused", rule: "--ingress" })] });
     expect(await client.list(0)).toMatchObject([{ verdict: "refused", rule: "--ingress" }]);
+  });
+
+  it("has the diagnosis of the server's host, which sees where the server listens", async () => {
+    const client = new Client();
+    const failed = (text: string) => ({ verdict: "failed", ended: true, diagnosis: { cause: "port closed", text } });
+    client.hear(a, 0, { ends: onA, connections: [connection(1, 1, 2, failed("it refuses"))] });
+    client.hear(b, 0, { ends: onB, connections: [connection(5, 7, 8, failed("it listens at port 80"))] });
+    expect(await client.list(0)).toMatchObject([failed("it listens at port 80")]);
+  });
+
+  it.each([
+    ["port closed", { ended: true }],
+    ["no answer", { clientPackets: "2", serverPackets: "0" }],
+    [undefined, { clientPackets: "1", serverPackets: "0" }],
+    [undefined, { clientPackets: "3", serverPackets: "2", ended: true }],
+    [undefined, { clientPackets: "2", serverPackets: "0", older: true }],
+    [undefined, { clientPackets: "2", serverPackets: "0", protocol: "udp" }],
+  ])("has the cause %s if a host with an earlier version reports %j", async (cause, counted) => {
+    const client = new Client();
+    client.hear(b, 0, { ends: onB, connections: [connection(5, 7, 8, counted)] });
+    const [one] = await client.list(0);
+    expect([one!.verdict, one!.diagnosis?.cause]).toEqual([cause === undefined ? "allowed" : "failed", cause]);
   });
 
   it("has the time between the readings of the host that counts", async () => {

@@ -10,6 +10,8 @@ import { type Scene, sceneOf } from "../../../../src/map/page/scene.ts";
 import { Traffic } from "../../../../src/map/page/traffic.ts";
 import { crowd, MapScene, shop, shopOnHosts, sites } from "../../../support/map-scenes.ts";
 
+const UNANSWERED = { verdict: "failed", diagnosis: { cause: "no answer", text: "why" } };
+
 function graphOf(scene: MapScene, seconds = 2): Graph {
   const traffic = new Traffic();
   traffic.here = scene.isCluster ? "db-1" : "";
@@ -167,7 +169,7 @@ describe("traffic", () => {
   it("has one line for a fault, and no cross for what it drops in either direction", () => {
     const scene = new MapScene();
     const [a, b] = [scene.end("sandbox", "a", "lab"), scene.end("sandbox", "b", "lab")];
-    scene.talk(b, a, 80, 0, 0, { clientPackets: "3" });
+    scene.talk(b, a, 80, 0, 0, UNANSWERED);
     scene.drop(a, b, 80, "fault-cut");
     scene.drop(b, a, 80, "fault-cut");
     const linesWith = (faults: MapScene["faults"]): string[] => {
@@ -186,7 +188,7 @@ describe("traffic", () => {
     const scene = new MapScene();
     const [a, outside] = [scene.end("sandbox", "a", "lab"), scene.end("outside", "example.com")];
     scene.end("gateway", "", "lab");
-    scene.talk(a, outside, 443, 0, 0, { clientPackets: "3" });
+    scene.talk(a, outside, 443, 0, 0, UNANSWERED);
     scene.cut("a", "host");
     const traffic = new Traffic();
     traffic.faults = scene.faults;
@@ -220,7 +222,7 @@ describe("traffic", () => {
     const a = scene.end("sandbox", "a", "lab");
     const [named, other] = ["192.0.2.9", "192.0.2.10"].map((address) => scene.end("outside", `${address}.example`, "", { address }));
     scene.end("gateway", "", "lab");
-    for (const end of [named!, other!]) scene.talk(a, end, 443, 0, 0, { clientPackets: "3" });
+    for (const end of [named!, other!]) scene.talk(a, end, 443, 0, 0, UNANSWERED);
     scene.drop(a, named!, 443, "fault-cut");
     for (const to of ["192.0.2.9", "192.0.2.77", "gone"]) scene.cut("a", to);
     const traffic = new Traffic();
@@ -263,9 +265,10 @@ describe("traffic", () => {
       return link!.drops.map(({ reason, count }) => [reason, count]);
     };
     expect(troubles(0, { clientPackets: "1" })).toEqual([]);
-    expect(troubles(1, { clientPackets: "2" })).toEqual([["no answer", 1]]);
-    expect(troubles(3, { clientPackets: "3" })).toEqual([["no answer", 1]]);
-    expect(troubles(4, { number: "2", clientPackets: "1", serverPackets: "1", ended: true })).toEqual([["port closed", 2]]);
+    const [silent, closed] = ["no answer", "port closed"].map((cause) => ({ verdict: "failed", diagnosis: { cause, text: "why" } }));
+    expect(troubles(1, { clientPackets: "2", ...silent })).toEqual([["no answer", 1]]);
+    expect(troubles(3, { clientPackets: "3", ...silent })).toEqual([["no answer", 1]]);
+    expect(troubles(4, { number: "2", clientPackets: "1", serverPackets: "1", ended: true, ...closed })).toEqual([["port closed", 2]]);
     expect(troubles(5, { number: "3", clientPackets: "2", serverPackets: "1" })).toEqual([["port closed", 2]]);
     expect(troubles(6, { number: "3", clientPackets: "3", serverPackets: "2" })).toEqual([]);
   });

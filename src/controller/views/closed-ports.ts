@@ -1,0 +1,145 @@
+// Whether a sandbox's programs listen where connections arrive, according to its kernel, and what to do if they don't.
+import { statSync } from "node:fs";
+import { someOf } from "../../base/text.ts";
+import { type Listening, listeningAt } from "../../nat/listeners.ts";
+import type { Diagnosis } from "../../net/diagnosis.ts";
+import { type Domain, domainSpec } from "../../net/domain.ts";
+import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { portOf } from "../../records/domains.ts";
+import { isDoor } from "../../records/doors.ts";
+import type { PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import { asleepSince, programState } from "../plan/programs.ts";
+import type { ViewContext } from "../state/context.ts";
+import { DOMAIN_LABEL, labelledDomains } from "./domain-labels.ts";
+import { kindOf } from "./sleep.ts";
+
+export interface Arrival {
+  readonly protocol: "tcp" | "udp";
+  readonly port: number;
+  /** The sandbox's address that the client uses. Absent: any. */
+  readonly address?: string;
+  /** Whether the client has called the sandbox's service. */
+  readonly isByService?: boolean;
+  /** A process in the sandbox, for one whose program isn't running. Null: there is none. Absent: nobody has looked. */
+  readonly pid?: number | null;
+}
+
+/** Weft's and Docker's resolvers listen in sandboxes, too. */
+const RESOLVER = /^127\.0\.0\.1[12]$/;
+const isLoopback = ({ address }: Listening): boolean => address.startsWith("127.") || address === "::1";
+
+/**
+ * For each list, the kernel searches the sockets of all namespaces, and the main thread has to answer DNS. So one turn of the event loop
+ * reads at most this many, each once. Nothing is known about further sandboxes in that turn.
+ */
+const READS_MAX = 200;
+const readInTurn = new Map<string, readonly Listening[] | null>();
+
+/** Null: unknown. */
+function socketsOf(
+  context: ViewContext,
+  sandbox: SandboxRecord,
+  { protocol, pid: found }: Omit<Arrival, "port">,
+): readonly Listening[] | null {
+  if (sandbox.machine !== undefined || !["own", "given"].includes(sandbox.stack.kind)) return null;
+  const own = programState(context, sandbox).state === "running" ? sandbox.program?.process?.pid : undefined;
+  const pid = own ?? context.sleepers.get(kindOf(sandbox))?.containers?.pidOf(sandbox) ?? found ?? null;
+  if (pid === null) return null;
+  const key = `${pid} ${protocol}`;
+  if (!readInTurn.has(key) && readInTurn.size < READS_MAX) {
+    if (readInTurn.size === 0) setImmediate(() => readInTurn.clear());
+    const sockets = isElsewhere(pid, context.namespaces.inode(sandbox.namespacePath)) ? null : listeningAt(pid, protocol);
+    readInTurn.set(key, sockets?.filter(({ address }) => !RESOLVER.test(address)) ?? null);
+  }
+  return readInTurn.get(key) ?? null;
+}
+
+/** Reports whether the process is known to be in another namespace. Only those who may trace a process see its namespace. */
+function isElsewhere(pid: number, inode: number | null): boolean {
+  try {
+    return statSync(`/proc/${pid}/ns/net`).ino !== inode;
+  } catch {
+    return false;
+  }
+}
+
+/** A socket on [::] usually accepts IPv4 as well, which the kernel's list doesn't show. */
+const accepts = (socket: Listening, address: string | undefined): boolean =>
+  address === undefined ? !isLoopback(socket) : [address, "::", ...(isIpv6(address) ? [] : ["0.0.0.0"])].includes(socket.address);
+
+const serviceOf = ({ state }: ViewContext, { service }: SandboxRecord): ServiceRecord | undefined => state.services.get(service?.id ?? "");
+
+const domainsOf = (service: ServiceRecord | undefined): Domain[] => (service?.domains ?? []).filter(({ redirect }) => redirect === null);
+
+const isAmong = (ports: readonly PublishedPort[], wanted: number): boolean =>
+  ports.some(({ protocol, port, count }) => protocol === "tcp" && port <= wanted && wanted < port + count);
+
+/** Null: a program listens there, or nothing is known. */
+export function closedPort(context: ViewContext, sandbox: SandboxRecord, arrival: Arrival): Diagnosis | null {
+  const { port, address, protocol, isByService = false } = arrival;
+  const name = `sandbox ${sandbox.name}`;
+  const sockets = socketsOf(context, sandbox, arrival);
+  if (sockets === null) {
+    const isEmpty = arrival.pid === null && programState(context, sandbox).state === "exited";
+    return isEmpty ? { cause: "port closed", text: `the program of ${name} has ended` } : null;
+  }
+  const there = sockets.filter((one) => one.port === port);
+  if (there.some((one) => accepts(one, address))) return null;
+  const open = [...new Set(sockets.filter((one) => !isLoopback(one)).map((one) => one.port))].sort((a, b) => a - b);
+  const wanted = protocol === "tcp" ? `${port}` : `${port}/${protocol}`;
+  if (there.length + open.length === 0) return { cause: "port closed", text: `no program in ${name} listens at port ${wanted}` };
+  const service = serviceOf(context, sandbox);
+  const isOfService =
+    service !== undefined &&
+    (isByService ||
+      service.health?.port === port ||
+      isAmong(service.ports, port) ||
+      domainsOf(service).some((one) => portOf(service, one) === port));
+  const cause = isOfService ? "member listens elsewhere" : "port closed";
+  if (there.length === 0) {
+    const ports = `${open.length === 1 ? "port" : "ports"} ${someOf(open.map(String))}`;
+    return { cause, text: `${name} listens at ${ports}, and not at ${wanted}: ${remedyOf(sandbox, service, port, open[0]!)}` };
+  }
+  const where = there.every(isLoopback)
+    ? "on its loopback interface"
+    : there.some((one) => one.address === "0.0.0.0")
+      ? "over IPv4"
+      : `at ${someOf(there.map((one) => one.address))}`;
+  return { cause, text: `${name} listens at port ${wanted} only ${where}: make it listen on all addresses` };
+}
+
+function remedyOf({ labels }: SandboxRecord, service: ServiceRecord | undefined, port: number, open: number): string {
+  const domain = domainsOf(service).find((one) => portOf(service!, one) === port);
+  if (service === undefined || domain === undefined) return "change the port on one side";
+  const option = domainSpec({ ...domain, port: open });
+  return labels[DOMAIN_LABEL] && labelledDomains(service).includes(domain)
+    ? `write ${option} in its label ${DOMAIN_LABEL}`
+    : `run \`weft service update --domain-add ${option} ${service.name}\``;
+}
+
+/**
+ * The ports to which Weft leads clients or health checks, but at which the sandbox's program doesn't listen. A program that listens nowhere
+ * may still be starting, and images publish more ports than they use, so neither counts.
+ */
+export function missedPorts(context: ViewContext, sandbox: SandboxRecord): Diagnosis[] {
+  const service = serviceOf(context, sandbox);
+  const published = [...sandbox.ports, ...(service?.ports ?? [])].filter(({ protocol }) => protocol === "tcp");
+  const isFailing = service?.health && ["starting", "unhealthy"].includes(context.members.state(sandbox, service.health));
+  const needed = [...domainsOf(service).map((one) => portOf(service!, one)), ...(isFailing ? [service.health!.port] : [])];
+  if (published.length + needed.length === 0 || isDoor(sandbox) || asleepSince(context, sandbox) !== null) return [];
+  const sockets = socketsOf(context, sandbox, { protocol: "tcp" }) ?? [];
+  const open = sockets.filter((one) => !isLoopback(one));
+  const inside = sockets.filter(({ port }) => isAmong(published, port)).map(({ port }) => port);
+  const ports = new Set([...needed, ...(inside.length > 0 ? inside : published.slice(0, 1).map(({ port }) => port))]);
+  return [...ports].flatMap((port) => {
+    const isStarting = open.length === 0 && !sockets.some((one) => one.port === port);
+    return isStarting ? [] : (closedPort(context, sandbox, { protocol: "tcp", port }) ?? []);
+  });
+}
+
+/** The member's address on the network, in the family of `like`. */
+export function addressOn({ state }: ViewContext, { id }: SandboxRecord, network: string, like: string): string | undefined {
+  const endpoint = state.endpointsOfSandbox(id).find(({ networkId }) => networkId === network);
+  const text = isIpv6(like) ? endpoint?.ipv6 : endpoint?.ipv4;
+  return text ? bareAddress(text) : undefined;
+}
