@@ -414,6 +414,7 @@ export type Controller = Pick<
   | "routes"
   | "policies"
   | "limits"
+  | "sleep"
   | "events"
   | "warnings"
   | "notes"
