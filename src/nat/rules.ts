@@ -60,6 +60,7 @@ export function rulesOf(plan: NatPlan, opened: Opened, linux = LINUX): Rules | n
       ...guardSets(networks, plan),
       ...sharedSets(networks, plan.own),
       ...exposedSets(networks),
+      ...backSets(networks),
       ...transits(networks),
       ...(spansRanges(plan) ? nearSets(plan.near ?? []) : []),
       ...guarded(opened),
@@ -125,6 +126,19 @@ function sets(networks: readonly NatNetwork[]): Collection[] {
     );
   }
   return all;
+}
+
+/** The networks into which the host routes back, and their own subnets, which that doesn't include. */
+function backSets(networks: readonly NatNetwork[]): Collection[] {
+  const all = networks.filter(({ routesBack }) => routesBack).map((network) => ({ network, name: quoted(network.interfaceName) }));
+  const pairs = all.map(({ name }) => `${name} . ${name}`);
+  return [
+    collection("set", "back", "ifname . ifname", pairs),
+    ...PROTOCOLS.map(([, family, digit]) => {
+      const subnets = all.flatMap(({ network, name }) => (network[family] === null ? [] : [[network[family].subnet, name] as const]));
+      return prefixSet(`direct${digit}`, `${family}_addr . ifname`, subnets);
+    }),
+  ];
 }
 
 const departureMaps = ({ departures }: NatPlan): Collection[] =>
@@ -334,7 +348,8 @@ function chains(plan: NatPlan, closesIpv6: boolean, linux: number): string[] {
 /**
  * Networks are closed to each other and to the outside, except for published ports and answers. `ct status dnat` matches packets that came
  * to a published port. All other packets to a network are dropped, even from the same network: if a network's sandboxes may not reach each
- * other, they must not do so through the gateway.
+ * other, they must not do so through the gateway. The exception is a subnet to which the host has a route through a sandbox. Packets from
+ * there reach the network directly, so connection tracking only sees one direction.
  *
  * Other programs' traffic passes, except what the host only forwards because of us: new connections that arrive on an interface opened for
  * our networks, and go elsewhere.
@@ -392,6 +407,7 @@ function forwardChains(closesIpv6: boolean, plan: Pick<NatPlan, "networks" | "ne
         "oifname @internal drop",
         // If an uplink has a smaller MTU than the network, and ICMP is filtered, large segments would never arrive.
         CLAMP,
+        ...PROTOCOLS.map(([ip, , digit]) => `iifname . oifname @back ${ip} daddr . oifname != @direct${digit} accept`),
         ...parentRules(plan),
         "ct state established,related accept",
         // Connection tracking doesn't translate these, so they would leave with the sandbox's address.

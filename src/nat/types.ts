@@ -33,6 +33,8 @@ export interface NatNetwork {
   readonly parent?: string;
   /** Whether its sandboxes reach each other through the host, so that clients of translated ports keep their address. */
   readonly keepsCallers?: boolean;
+  /** Whether the host forwards its packets back into it, if they are for a subnet behind one of its sandboxes. */
+  readonly routesBack?: boolean;
   /** Nothing is forwarded to or from it. */
   readonly internal: boolean;
   /** Whether other hosts are on it too. They only know this host by its own addresses. */

@@ -39,6 +39,7 @@ export function bridgeTranslation(network: NetworkRecord): NatNetwork {
   return {
     interfaceName: stateOf(network).interfaceName,
     internal: network.internal,
+    ...(options.enableIcc ? { routesBack: true } : {}),
     ipv4: family(pair?.ipv4, options.gatewayModeIpv4, options.hostIpv4),
     ipv6: family(pair?.ipv6, options.gatewayModeIpv6, options.hostIpv6),
   };
