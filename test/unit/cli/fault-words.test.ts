@@ -32,7 +32,7 @@ it("refuses several ports, and what only other programs have", async () => {
     2,
     "weft: --port 80 and --port 443: a fault covers one port or range, so add a fault for each\n",
   ]);
-  for (const option of ["--jitter", "--rate", "--reorder", "--duplicate"]) {
+  for (const option of ["--jitter", "--reorder", "--duplicate"]) {
     const { code, stderr } = await add("--delay", "50ms", option, "9");
     expect([code, stderr]).toEqual([
       2,

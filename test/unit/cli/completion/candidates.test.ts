@@ -16,6 +16,8 @@ import { cli } from "../../../support/cli.ts";
 
 let api: ServedApi;
 beforeAll(async () => {
+  // Completion ends its process if the daemon is slow, and here that is the test's.
+  vi.spyOn(process, "exit").mockImplementation(() => undefined as never);
   api = await serveApi();
   for (const line of [
     "network create lab",
