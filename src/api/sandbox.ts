@@ -4,6 +4,7 @@ import { invalidArgument } from "../base/errors.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { SandboxView } from "../controller/types.ts";
 import type { DatapathService } from "../datapath/datapath-api.ts";
+import { idleLabels } from "../records/idle-labels.ts";
 import type { SandboxRecord, ServiceRecord } from "../records/records.ts";
 import { attachRequest, exposedPorts, filePaths, portSpec, present, processId, programMessage, sandboxMessage } from "./convert.ts";
 import type { VirtualMachine__Output } from "./generated/weft/v1/VirtualMachine.ts";
@@ -98,7 +99,7 @@ export function sandboxHandlers(
         ...(request.ingress.length === 0 ? {} : { ingress: request.ingress }),
         ...(request.supervisor === null ? {} : { program: { argv: request.argv, supervisor: processId(request.supervisor) } }),
       });
-      return { sandbox: message(view) };
+      return { sandbox: message({ ...view, discarded: [...(view.discarded ?? []), ...idleLabels("sandbox", request.labels)] }) };
     },
     async List(request) {
       const views = filtered(controller.sandboxes.list(), request.filters, matchers(controller));

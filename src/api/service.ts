@@ -14,6 +14,7 @@ import type {
 } from "../controller/types.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
 import { bareAddress } from "../net/text.ts";
+import { idleLabels } from "../records/idle-labels.ts";
 import { type ForwardAuth, type HealthCheck, MEMBER_STATES as OWN_STATES } from "../records/records.ts";
 import { networkMessage, portSpec, present } from "./convert.ts";
 import { domainMessage, domainOf } from "./domain.ts";
@@ -126,6 +127,11 @@ function serviceMessage(
   };
 }
 
+const withIdleLabels = (service: Service, labels: Readonly<Record<string, string>>): Service => ({
+  ...service,
+  warnings: [...(service.warnings ?? []), ...idleLabels("service", labels)],
+});
+
 /** The controller has the defaults. */
 function healthRequest({ protocol, port, ...rest }: HealthCheck__Output): HealthRequest {
   const given = Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== 0 && value !== ""));
@@ -181,7 +187,7 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
         ...present({ auth: request.auth }),
         ...(request.sleep !== null && { sleep: sleepRequest(request.sleep) }),
       };
-      return { service: await changed(await controller.services.create(wanted), request.domains.length > 0) };
+      return { service: withIdleLabels(await changed(await controller.services.create(wanted), request.domains.length > 0), labels) };
     },
     async List({ filters, brief }) {
       if (brief) return { services: selected(controller.services.summarize(), filters).map(briefMessage) };
@@ -206,7 +212,7 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
         ...((sleep !== null || noSleep) && { sleep: sleep && sleepRequest(sleep) }),
       };
       const view = await controller.services.update(service, changes);
-      return { service: await changed(view, Object.keys(domainChanges(request)).length > 0) };
+      return { service: withIdleLabels(await changed(view, Object.keys(domainChanges(request)).length > 0), labelAdd) };
     },
     async Remove({ service }) {
       const removed = await controller.services.remove(service);

@@ -56,6 +56,12 @@ it.each([
   ["service update --publish-add 8081:80 wiki", "refuses other machines"],
   ["sandbox create --network lan -p 8082:80", "ports aren't published on ipvlan network lan"],
   ["sandbox update --publish-add 8083:80 nas", "ports aren't published on ipvlan network lan"],
+  ["sandbox create -l weft.service=web --network shop", "the label weft.service has no effect on a sandbox: use --service"],
+  ["sandbox create -l weft.domain=shop.internal --network shop", "use --domain for a service"],
+  ["sandbox create -l weft.bandwith=5mbit --network shop", "use weft.bandwidth"],
+  ["sandbox create -l weft.egress=none --network shop", "use --egress"],
+  ["service create --network shop -l weft.sleep=10m blog", "the label weft.sleep has no effect on a service: use --sleep"],
+  ["service update --label-add weft.advertize=true web", "use weft.advertise"],
   ["network create --label weft.bandwidth=5mbit one", "use --bandwidth for a sandbox or a service"],
   ["network create --label weft.egress=none two", "use -o weft.egress=LIST"],
 ])("warns of weft %s", async (line, warning) => {
