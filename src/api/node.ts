@@ -25,6 +25,8 @@ export interface NodeFacts {
   readonly socketPath: string;
   /** The file that the settings come from; null: none. */
   readonly configFile: string | null;
+  /** What clients need to examine the host as the daemon sees it. */
+  readonly host?: { readonly bootId: string; readonly resolvConf: string; readonly dockerApi: string; readonly dockerPlugin: string };
   /** "host:port"; null: metrics are disabled. */
   readonly metrics: string | null;
   readonly startedAt: string;
@@ -110,6 +112,7 @@ export function nodeHandlers(
         stateDir: facts.stateDir,
         socket: facts.socketPath,
         configFile: facts.configFile ?? "",
+        ...facts.host,
         metrics: facts.metrics ?? "",
         underlay: info.underlay.map(({ address, port, sourcePorts }) => ({ address, port, sourcePorts: [...sourcePorts] })),
         vxlanPort: info.vxlanPort,

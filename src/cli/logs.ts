@@ -6,6 +6,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { Command } from "commander";
 import { notFound } from "../base/errors.ts";
 import { addCommand, integer } from "./command.ts";
+import { requireDaemonsHost } from "./daemons-host.ts";
 import type { CliRun, CliSession } from "./session.ts";
 
 const NEWLINE = 10;
@@ -30,6 +31,7 @@ function lastLines(bytes: Buffer, lines: number): Buffer {
 async function logs(session: CliSession, reference: string, { follow = false, tail }: LogFlags): Promise<void> {
   const { sandbox } = await session.client.call("sandbox", "Inspect", { sandbox: reference });
   const { id, name, logPath, exitPath } = sandbox!;
+  await requireDaemonsHost(session, "logs", logPath);
   const file = await open(logPath).catch(() => null);
   if (file === null) throw notFound(`sandbox ${name} has no log: only programs started with \`weft run -d\` have one`);
   const hasEnded = async (turn: number): Promise<boolean> => {

@@ -10,6 +10,7 @@ import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import { WeftError } from "../base/errors.ts";
 import { processOf } from "../netns/process.ts";
 import { addCommand, collect } from "./command.ts";
+import { requireDaemonsHost } from "./daemons-host.ts";
 import { startDetached } from "./detached.ts";
 import { UsageError } from "./errors.ts";
 import { isLimited, type Privileges, privilegesOf, runInSandbox } from "./process.ts";
@@ -49,6 +50,10 @@ async function create(session: CliSession, argv: readonly string[], flags: RunFl
     removeOnExit: flags.rm ?? false,
     supervisor: processOf(process.pid),
     argv: [...argv],
+  });
+  await requireDaemonsHost(session, "run", sandbox!.hostsPath || sandbox!.namespacePath).catch(async (error: Error) => {
+    await remove(session, sandbox!);
+    throw error;
   });
   session.reportWarnings(sandbox!.warnings);
   return sandbox!;

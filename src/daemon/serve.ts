@@ -1,4 +1,5 @@
 // Starts the API and the metrics, once the daemon forwards packets.
+import { resolve } from "node:path";
 import { allHandlers } from "../api/handlers.ts";
 import type { NodeFacts } from "../api/node.ts";
 import { type ApiServer, startApi } from "../api/server.ts";
@@ -14,7 +15,7 @@ import type { DoorAdmin } from "../doors/doors.ts";
 import type { Faults } from "../faults/faults.ts";
 import type { Keys } from "../keys/service.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
-import { isHiddenFromHost, sharesMountsWithHost } from "../netns/host.ts";
+import { bootId, isHiddenFromHost, sharesMountsWithHost } from "../netns/host.ts";
 import type { Teardown } from "./teardown.ts";
 import type { HostUnderlay } from "./underlay.ts";
 
@@ -96,6 +97,12 @@ export async function serve({
     stateDir: config.stateDir,
     socketPath: config.socket,
     configFile: config.file,
+    host: {
+      bootId: bootId(),
+      resolvConf: resolve(config.resolvConf),
+      dockerApi: config.docker.api,
+      dockerPlugin: config.docker.plugin ?? "",
+    },
     metrics: config.metrics,
     ...facts,
     async refreshWarnings() {

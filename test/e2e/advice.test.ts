@@ -1,7 +1,8 @@
 // Errors and warnings suggest commands. Here these are taken from what the program prints, and run as they stand there: whatever was refused
 // works afterwards. test/unit/repository/advice.test.ts says which commands need such a test.
+import { linkSync, rmSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Daemon } from "../support/daemon.ts";
+import { Daemon, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 
 const lab = new Lab();
@@ -70,6 +71,31 @@ it("lets Weft check a member without a program, as the warning suggests", async 
   expect(command, stderr).toEqual(["service", "update", "--health", "tcp:80", "api"]);
   await daemon.must(...command!);
   expect((await daemon.cli(["sandbox", "create", "--service", "api", "api-2"])).stderr).toBe("");
+});
+
+it("sends a client that has only the socket to the daemon's host, and leaves no sandbox behind", async () => {
+  await daemon.must("run", "-d", "--name", "far", "--", "sleep", "600");
+  const socket = `${daemon.stateDir}.sock`;
+  linkSync(daemon.socket, socket);
+  lab.defer(() => rmSync(socket));
+  const hidden = 'mount -t tmpfs none "$0" && exec "$@"';
+  for (const words of ["logs far", "exec far -- true", "run -d --name farther -- true"]) {
+    const { stderr } = await host.execute([
+      "unshare",
+      "-m",
+      "sh",
+      "-c",
+      hidden,
+      daemon.stateDir,
+      WEFT,
+      "--socket",
+      socket,
+      ...words.split(" "),
+    ]);
+    expect(stderr).toContain("only works on the daemon's host");
+  }
+  expect(await daemon.must("ps")).not.toContain("farther");
+  await daemon.must("rm", "-f", "far");
 });
 
 it("says what can be changed, where an update names nothing", async () => {

@@ -84,6 +84,11 @@ describe("weft doctor", () => {
     expect(await look()).toBe(before);
   });
 
+  it("checks the DNS servers that the daemon has got by --set", async () => {
+    const { stdout } = await hostA!.execute([WEFT, "--socket", a.socket, "doctor", "--format", "json"]);
+    expect((JSON.parse(stdout) as Row[]).find(({ Check }) => Check === "DNS servers")!.Finding).toContain("test/support/resolv.conf");
+  });
+
   it("says where to run it, and leaves the network out, in another namespace than the daemon's", async () => {
     const { code, stdout } = await hostB!.execute([WEFT, "--socket", a.socket, "doctor", "--config", config, "--format", "json"]);
     const rows = JSON.parse(stdout) as Row[];

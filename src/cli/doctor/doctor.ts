@@ -55,9 +55,14 @@ async function examine(session: CliSession, flags: Flags): Promise<Examined> {
     const daemon = await ask(client, settings.socket);
     const host = thisHost();
     if (daemon instanceof WeftError) return { settings, settingsError, unreadFile: null, daemon, host };
-    const { stateDir, underlay, vxlanPort, configFile } = daemon.info;
+    const { stateDir, underlay, vxlanPort, configFile, resolvConf, dockerApi, dockerPlugin } = daemon.info;
     const isUnread = flags.config === undefined && file !== undefined && configFile !== undefined && configFile !== file;
-    const inForce = { ...settings, stateDir, vxlanPort, underlayAddresses: underlay.map(({ address }) => address) };
+    // Earlier daemons don't tell these, and --config asks for a check of the file's.
+    const told =
+      resolvConf === "" || flags.config !== undefined
+        ? {}
+        : { resolvConf, docker: { ...settings.docker, api: dockerApi, plugin: dockerPlugin || null } };
+    const inForce = { ...settings, ...told, stateDir, vxlanPort, underlayAddresses: underlay.map(({ address }) => address) };
     return { settings: inForce, settingsError: isUnread ? null : settingsError, unreadFile: isUnread ? file : null, daemon, host };
   } finally {
     client.close();
