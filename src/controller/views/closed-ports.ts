@@ -97,8 +97,7 @@ export function closedPort(context: ViewContext, sandbox: SandboxRecord, arrival
       domainsOf(service).some((one) => portOf(service, one) === port));
   const cause = isOfService ? "member listens elsewhere" : "port closed";
   if (there.length === 0) {
-    const ports = `${open.length === 1 ? "port" : "ports"} ${someOf(open.map(String))}`;
-    return { cause, text: `${name} listens at ${ports}, and not at ${wanted}: ${remedyOf(sandbox, service, port, open[0]!)}` };
+    return { cause, text: `${name} listens at port ${open[0]}, and not at ${wanted}: ${remedyOf(sandbox, service, port, open[0]!)}` };
   }
   const where = there.every(isLoopback)
     ? "on its loopback interface"
