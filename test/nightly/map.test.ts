@@ -3,7 +3,7 @@ import axe from "axe-core";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { openMap, serveScene, startBrowser } from "../support/map-browser.ts";
-import { crowd, MapScene, shop, shopOnHosts, sites } from "../support/map-scenes.ts";
+import { company, crowd, MapScene, shop, shopOnHosts, sites } from "../support/map-scenes.ts";
 
 const SCENES: Readonly<Record<string, () => MapScene>> = {
   nothing: () => new MapScene(),
@@ -50,6 +50,57 @@ describe.each(Object.entries(SCENES))("a map of %s", (_, scene) => {
     await page.close();
     await server.close();
   });
+});
+
+/** Ten boxes with more failures than their lines have room for. */
+function troubles(): MapScene {
+  const scene = new MapScene();
+  const ends = [..."abcdefghij"].map((name) => scene.end("sandbox", name, "a-network-with-a-long-name"));
+  for (const [n, one] of ends.slice(0, 4).entries()) {
+    scene.talk(one, ends[9 - n]!, 5432, 100, 100);
+    for (const other of ends.slice(5)) scene.drop(one, other, 80, "policy-refused", "", n % 2 === 0 ? "policy MEMBERS-WWW" : "port closed");
+  }
+  return scene;
+}
+
+/** Returns the rectangles of boxes, buttons and titles, and of the texts that the canvas gets in the next redraw. */
+const TEXTS = `new Promise((done) => {
+  const canvas = document.querySelector(".world canvas");
+  const context = canvas.getContext("2d");
+  const { x: left, y: top } = canvas.getBoundingClientRect();
+  let drawn = [];
+  const { clearRect, fillText } = CanvasRenderingContext2D.prototype;
+  context.clearRect = (...all) => {
+    drawn = [];
+    clearRect.apply(context, all);
+    setTimeout(() => {
+      const parts = [...document.querySelectorAll(".world .box, .world .mark, .frame p, .around .title")];
+      done([...drawn, ...parts.map((one) => ({ text: one.textContent, ...one.getBoundingClientRect().toJSON() }))]);
+    });
+  };
+  context.fillText = (text, x, y) => {
+    const { width } = context.measureText(text);
+    drawn.push({ text, left: left + x - width / 2, right: left + x + width / 2, top: top + y - 6, bottom: top + y + 6 });
+    fillText.call(context, text, x, y);
+  };
+})`;
+
+it.each(Object.entries({ shop, sites, company, troubles }))("has no text that overlaps another, in the scene %s", async (_, scene) => {
+  const server = await serveScene(scene);
+  const page = await openMap(browser, server.url, { width: 1440, height: 900 }, errors);
+  await page.emulateMedia({ reducedMotion: "reduce" });
+  await page.reload();
+  await page.locator(".box").first().waitFor();
+  const texts = (await page.evaluate(TEXTS)) as { text: string; left: number; right: number; top: number; bottom: number }[];
+  const overlaps = texts.flatMap((a, n) =>
+    texts
+      .slice(n + 1)
+      .flatMap((b) => (a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom ? `${a.text} | ${b.text}` : [])),
+  );
+  expect(texts.length).toBeGreaterThan(15);
+  expect([...overlaps, ...errors]).toEqual([]);
+  await page.close();
+  await server.close();
 });
 
 /** A busy machine has fewer frames a second, whatever the page does. What the page needs for one stays the same. */

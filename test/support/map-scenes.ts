@@ -248,3 +248,27 @@ export function crowd(boxes: number, connections: number, drops: number, seed = 
   }
   return scene;
 }
+
+const TIERS = {
+  edge: "gateway ingress storefront mobile partners admin assets webhooks",
+  apps: `accounts cart catalog checkout coupons delivery fraud images invoices loyalty mailer orders payments pricing profiles ratings
+    refunds reports returns reviews search sessions shipping stock taxes wishlist`,
+  data: "archive blobs cache events geo graph index kafka ledger memcached mongo mysql postgres queue redis replica vault warehouse",
+  ops: "alerts backup cron dashboards deploy logs metrics traces",
+};
+
+/** 60 sandboxes and 83 connections on four networks. Traffic starts at the smallest: edge calls apps, and apps and ops call data. */
+export function company(seed = 1): MapScene {
+  const { below, pick } = random(seed);
+  const scene = new MapScene();
+  const on = (network: keyof typeof TIERS): number[] => TIERS[network].split(/\s+/).map((name) => scene.end("container", name, network));
+  const [edge, apps, data, ops] = [on("edge"), on("apps"), on("data"), on("ops")];
+  const talk = (client: number, server: number, port: number): void => scene.talk(client, server, port, 2_000, 10 ** (3 + below(4)));
+  for (let n = 0; n < 20; n++) talk(edge[n % edge.length]!, apps[n]!, 8080);
+  for (let n = 0; n < 18; n++) talk(apps[below(20)]!, apps[20 + (n % 6)]!, 8080);
+  for (let n = 0; n < 36; n++) talk(pick(apps), data[n % data.length]!, 5432);
+  for (let n = 0; n < 5; n++) talk(ops[n]!, ops[5 + (n % 3)]!, 9090);
+  for (let n = 0; n < 4; n++) talk(ops[n]!, pick(data), 9100);
+  for (let n = 0; n < 3; n++) scene.drop(pick(edge), pick(data), 5432);
+  return scene;
+}

@@ -33,7 +33,6 @@ export class Keeper {
   /** Units by key. */
   readonly places: Map<string, Rect>;
   readonly frames: Map<string, Rect>;
-  readonly ways: Map<string, readonly Rect[]>;
   /** How far everything has moved down because of new clients above. */
   lift = 0;
   readonly #wanted: Wanted;
@@ -41,16 +40,11 @@ export class Keeper {
   readonly #frameOf: ReadonlyMap<string, string>;
 
   /** `places`: where units are, or where their predecessors were. */
-  constructor(
-    places: ReadonlyMap<string, Rect>,
-    frames: ReadonlyMap<string, Rect>,
-    ways: ReadonlyMap<string, readonly Rect[]>,
-    wanted: Wanted,
-  ) {
+  constructor(places: ReadonlyMap<string, Rect>, frames: ReadonlyMap<string, Rect>, wanted: Wanted) {
     this.#wanted = wanted;
     this.#frameOf = new Map(wanted.frames.flatMap(({ key, units }) => units.map((unit) => [unit.key, key])));
     const isThere = new Set(wanted.frames.map(({ key }) => key));
-    [this.places, this.ways] = [new Map(places), new Map(ways)];
+    this.places = new Map(places);
     this.frames = new Map([...frames].filter(([key]) => isThere.has(key)));
   }
 
@@ -75,7 +69,6 @@ export class Keeper {
   #insertSpace(y: number, height: number): void {
     const moved = (rect: Rect): Rect => (rect.y >= y - EPSILON ? { ...rect, y: rect.y + height } : rect);
     for (const [key, rect] of this.places) this.places.set(key, moved(rect));
-    for (const [key, all] of this.ways) this.ways.set(key, all.map(moved));
     for (const [key, rect] of this.frames) {
       const isAround = rect.y < y - EPSILON && bottomOf(rect) > y + EPSILON;
       this.frames.set(key, isAround ? { ...rect, height: rect.height + height } : moved(rect));

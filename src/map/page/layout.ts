@@ -1,15 +1,18 @@
 // Computes where everything is. Each network is a frame with clients above their servers, so lines lead down. Outside clients are above all
 // frames, and outside servers below them. The front door is between these clients and the other frames. Units are boxes or groups of them.
 //
-// Force-directed layout libraries aren't used: they draw the same network differently each time, with arrows in all directions.
+// Layout libraries aren't used. Force-directed ones draw the same network differently each time, with arrows in all directions. ELK is 20
+// times as large as this page, makes 60 boxes three windows wide, and only draws lines for places that it has chosen itself.
 import { byName } from "./text.ts";
-import { arrange, type Edge, keepWithin, type Placed, rowsOf, settle, type Unit, wayOf } from "./tiers.ts";
+import { arrange, type Edge, keepWithin, type Placed, rowsOf, settle, type Unit } from "./tiers.ts";
 
 export interface Frame {
   readonly key: string;
   readonly units: readonly Unit[];
   /** Whether it is the front door's. */
   readonly isDoor?: boolean;
+  /** The keys of the frames with its clients. It is never beside one of them. */
+  readonly callers?: ReadonlySet<string | undefined>;
 }
 
 export interface Rect {
@@ -29,8 +32,6 @@ export interface Spacing {
 export interface Layout {
   readonly places: ReadonlyMap<string, Rect>;
   readonly frames: ReadonlyMap<string, Rect>;
-  /** The free spaces that a line across several floors passes through, by `wayOf` without the number. */
-  ways(edge: Edge): readonly Rect[];
   readonly height: number;
 }
 
@@ -49,8 +50,9 @@ function stack(
     for (const row of rows) {
       const height = Math.max(...row.map((unit) => unit.height));
       for (const unit of row) {
-        const own = unit.height || height;
-        places.set(unit.key, { x: unit.x - unit.width / 2, y: y + (height - own) / 2, width: unit.width, height: own });
+        // Units without height only keep a gap open for a line.
+        if (unit.height > 0)
+          places.set(unit.key, { x: unit.x - unit.width / 2, y: y + (height - unit.height) / 2, width: unit.width, height: unit.height });
         left = Math.min(left, unit.x - unit.width / 2);
         right = Math.max(right, unit.x + unit.width / 2);
       }
@@ -86,11 +88,11 @@ export function layOut(
 ): Layout {
   const door = frames.find(({ isDoor }) => isDoor);
   const above = new Set([...callers, ...(door?.units ?? [])].map(({ key }) => key));
+  /** How far the units of earlier frames are from their frame's middle. */
+  const anchors = new Map<string, number>();
   const blocks = frames.map(({ key, units }): Block => {
     const own = new Set(units.map((unit) => unit.key));
-    const other = new Set([...above, ...called.map((unit) => unit.key)]);
-    const has = (key: string): boolean => own.has(key) || other.has(key);
-    const near = edges.filter(({ from, to }) => (own.has(from) || own.has(to)) && has(from) && has(to));
+    const near = edges.filter(({ from, to }) => own.has(from) || own.has(to));
     // The front door would leave an empty frame.
     const beside = units.filter((unit) => hubs.has(unit.key) && key !== door?.key);
     const rest = units.filter((unit) => !beside.includes(unit));
@@ -102,11 +104,13 @@ export function layOut(
     const rows = rowsOf(still, Math.min(inner, Math.max(480, 1.6 * Math.sqrt(still.length * 8000))), spacing.gap);
     for (const row of rows) settle(row, () => 0, spacing.gap);
     const { left, right, bottom } = stack(
-      [...(busy.length > 0 ? arrange(busy, near, above, inner, spacing.gap) : []), ...(still.length > 0 ? [rows] : [])],
+      [...(busy.length > 0 ? arrange(busy, near, above, anchors, inner, spacing.gap) : []), ...(still.length > 0 ? [rows] : [])],
       places,
       TITLE_HEIGHT + PADDING,
       spacing,
     );
+    for (const one of own) above.add(one);
+    for (const [one, rect] of places) anchors.set(one, rect.x + (rect.width - left - right) / 2);
     const moved = new Map([...places].map(([key, rect]) => [key, { ...rect, x: rect.x - left + PADDING }]));
     const frame = { width: right - left + 2 * PADDING, height: rest.length === 0 ? 0 : bottom + PADDING };
     let y = 0;
@@ -164,7 +168,10 @@ export function layOut(
     y += spacing.gap;
   }
   for (const block of blocks.filter(({ key }) => key !== door?.key)) {
-    if (shelf.length > 0 && shelf.reduce((sum, one) => sum + one.width + spacing.gap, block.width) > width) put();
+    const isCalled = shelf.some(({ key }) => frames.find((frame) => frame.key === block.key)!.callers?.has(key));
+    if (isCalled || (shelf.length > 0 && shelf.reduce((sum, one) => sum + one.width + spacing.gap, block.width) > width)) put();
+    // Room for the lines between the frames.
+    if (isCalled) y += spacing.floor - 2 * spacing.gap;
     shelf.push(block);
   }
   if (shelf.length > 0) put();
@@ -173,10 +180,5 @@ export function layOut(
   const bottom = y;
   y = top;
   strip(callers);
-  const ways = (edge: Edge): Rect[] => {
-    const passed: Rect[] = [];
-    for (let rect = places.get(wayOf(edge, 0)); rect !== undefined; rect = places.get(wayOf(edge, passed.length))) passed.push(rect);
-    return passed;
-  };
-  return { places, frames: found, ways, height: bottom };
+  return { places, frames: found, height: bottom };
 }

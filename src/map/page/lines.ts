@@ -1,9 +1,8 @@
-// Turns links between boxes into the lines of the picture, and their curves. Members of a group share lines. Only lines with drops start
-// and end at the individual boxes, because there it matters which box it is.
+// Turns links between boxes into the lines of the picture, and finds points on them. Members of a group share lines. Only lines with drops
+// start and end at the individual boxes, because there it matters which box it is.
 import type { MapDomain } from "../line.ts";
 import { domainsOf, serviceKeys } from "./door.ts";
 import type { Box, Graph, Link } from "./graph.ts";
-import type { Rect } from "./layout.ts";
 
 export interface Line {
   readonly key: string;
@@ -94,101 +93,6 @@ function addDomains(graph: Graph, lines: Map<string, Line>): void {
 
 /** Consecutive cubic Bézier curves: a point, then two handles and a point for each. */
 export type Curve = readonly number[];
-
-type Side = "top" | "bottom" | "left" | "right";
-const NEAR = 220;
-const PORT_GAP = 16;
-/** The distance between lines of different kinds on the same path. */
-const ASIDE = { traffic: 0, drops: 9, fault: -9 };
-
-/** Returns the sides where a line leaves and arrives. */
-function sidesOf(from: Rect, to: Rect): [Side, Side] {
-  if (from.y + from.height <= to.y) return ["bottom", "top"];
-  if (to.y + to.height <= from.y) return ["top", "bottom"];
-  const isRight = from.x < to.x;
-  const apart = isRight ? to.x - from.x - from.width : from.x - to.x - to.width;
-  if (apart >= 0 && apart < NEAR) return isRight ? ["right", "left"] : ["left", "right"];
-  return ["bottom", "bottom"];
-}
-
-interface Tip {
-  readonly rect: Rect;
-  readonly side: Side;
-  /** Where the line leads, along this side. */
-  readonly toward: number;
-  x: number;
-  y: number;
-}
-
-const isLevel = (side: Side): boolean => side === "left" || side === "right";
-
-/** Places the ends of lines next to each other on one side of a box, in the order of their directions. */
-function spread(tips: Tip[]): void {
-  tips.sort((a, b) => a.toward - b.toward);
-  const [{ rect, side }] = tips as [Tip];
-  const step = Math.min(PORT_GAP, ((isLevel(side) ? rect.height : rect.width) * 0.7) / tips.length);
-  tips.forEach((tip, n) => {
-    const shift = (n - (tips.length - 1) / 2) * step;
-    tip.x = isLevel(side) ? rect.x + (side === "right" ? rect.width : 0) : rect.x + rect.width / 2 + shift;
-    tip.y = isLevel(side) ? rect.y + rect.height / 2 + shift : rect.y + (side === "bottom" ? rect.height : 0);
-  });
-}
-
-/** Returns the handle of a tip. */
-function handle({ side, x, y }: Tip, reach: number): [number, number] {
-  if (isLevel(side)) return [x + (side === "right" ? reach : -reach), y];
-  return [x, y + (side === "bottom" ? reach : -reach)];
-}
-
-function curveOf(from: Tip, to: Tip, ways: readonly Rect[], aside: number): Curve {
-  if (ways.length === 0) {
-    const distance = isLevel(from.side) ? Math.abs(to.x - from.x) : Math.abs(to.y - from.y);
-    const reach = from.side === to.side ? 44 : Math.max(isLevel(from.side) ? 10 : 22, distance * 0.45);
-    return [from.x, from.y, ...handle(from, reach), ...handle(to, reach), to.x, to.y];
-  }
-  const isDown = from.side === "bottom";
-  const points: [number, number][] = ways.flatMap(({ x, y, width, height }) => {
-    const middle = x + width / 2 + aside;
-    const ends: [number, number][] = [
-      [middle, y],
-      [middle, y + height],
-    ];
-    return isDown ? ends : ends.reverse();
-  });
-  const curve = [from.x, from.y];
-  for (const [x, y] of [...points, [to.x, to.y] as const]) {
-    const [px, py] = curve.slice(-2) as [number, number];
-    const reach = (y - py) * 0.45;
-    curve.push(px, py + reach, x, y - reach, x, y);
-  }
-  return curve;
-}
-
-/** Returns each line's curve. */
-export function curvesOf(
-  lines: Iterable<Line>,
-  places: ReadonlyMap<string, Rect>,
-  ways: ReadonlyMap<string, readonly Rect[]>,
-): Map<string, Curve> {
-  const sides = new Map<string, Tip[]>();
-  const pairs: [Line, Tip, Tip, readonly Rect[]][] = [];
-  const tipAt = (key: string, side: Side, rect: Rect, next: Rect): Tip => {
-    const tip = { rect, side, toward: isLevel(side) ? next.y + next.height / 2 : next.x + next.width / 2, x: 0, y: 0 };
-    const others = sides.get(`${side} ${key}`);
-    if (others === undefined) sides.set(`${side} ${key}`, [tip]);
-    else others.push(tip);
-    return tip;
-  };
-  for (const line of lines) {
-    const [from, to] = [places.get(line.from), places.get(line.to)];
-    if (from === undefined || to === undefined) continue;
-    const passed = ways.get(line.key) ?? [];
-    const [out, into] = sidesOf(from, to);
-    pairs.push([line, tipAt(line.from, out, from, passed[0] ?? to), tipAt(line.to, into, to, passed.at(-1) ?? from), passed]);
-  }
-  for (const tips of sides.values()) spread(tips);
-  return new Map(pairs.map(([line, from, to, passed]) => [line.key, curveOf(from, to, passed, ASIDE[line.kind])]));
-}
 
 /** Returns the point of a curve at 0 <= t <= 1. */
 export function pointOf(curve: Curve, t: number): readonly [x: number, y: number] {

@@ -5,6 +5,7 @@ import { type Hubs, hubsOf } from "./hubs.ts";
 import { Keeper, type Wanted } from "./keep.ts";
 import { type Frame, layOut, PADDING, type Rect } from "./layout.ts";
 import { type Line, nodeOf } from "./lines.ts";
+import { clientsFirst } from "./order.ts";
 import { byKey, byName } from "./text.ts";
 import type { Unit } from "./tiers.ts";
 
@@ -14,8 +15,6 @@ export interface Scene {
   readonly places: ReadonlyMap<string, Rect>;
   /** Networks by id. */
   readonly frames: ReadonlyMap<string, Rect>;
-  /** What a line passes through, by its key. */
-  readonly ways: ReadonlyMap<string, readonly Rect[]>;
   readonly height: number;
   readonly isDense: boolean;
   readonly hubs: Hubs;
@@ -39,7 +38,7 @@ const SIZES = {
   roomy: { width: 150, height: 46, gap: 20, floor: 60, row: 26 },
   // With the names of hosts.
   placed: { width: 174, height: 46, gap: 20, floor: 60, row: 26 },
-  dense: { width: 124, height: 28, gap: 12, floor: 48, row: 16 },
+  dense: { width: 124, height: 28, gap: 18, floor: 56, row: 26 },
 };
 const OUTSIDE_MORE = 24;
 const GROUP_TITLE = 24;
@@ -98,6 +97,10 @@ export function sceneOf(graph: Graph, given: ReadonlyMap<string, Line>, width: n
     ),
   );
   const edges = [...pairs.values()];
+  // A connection that is refused says nothing about who should come first.
+  const traffic = lines.flatMap(({ key, kind, from, to }) =>
+    kind === "traffic" && !hubs.aside.has(key) ? { from: unit(from), to: unit(to) } : [],
+  );
   const calls = new Set(lines.map(({ from }) => unit(from)));
   const wantedWith = (former: ReadonlyMap<string, Rect>): Wanted => {
     const frames = new Map<string, Map<string, Unit>>();
@@ -112,10 +115,11 @@ export function sceneOf(graph: Graph, given: ReadonlyMap<string, Line>, width: n
     frames.delete("");
     const names = new Map(boxes.map((box) => [box.network, box.networkName]));
     const door = boxes.find(({ isDoor }) => isDoor)?.network;
+    const bySize = [...frames]
+      .map(([key, own]): Frame => ({ key, units: [...own.values()], isDoor: key === door }))
+      .sort((a, b) => b.units.length - a.units.length || byName(names.get(a.key)!, names.get(b.key)!) || byKey(a.key, b.key));
     return {
-      frames: [...frames]
-        .map(([key, own]): Frame => ({ key, units: [...own.values()], isDoor: key === door }))
-        .sort((a, b) => b.units.length - a.units.length || byName(names.get(a.key)!, names.get(b.key)!) || byKey(a.key, b.key)),
+      frames: clientsFirst(bySize, traffic),
       callers: outside.filter(({ key }) => calls.has(key)),
       called: outside.filter(({ key }) => !calls.has(key)),
       ...{ edges, width, spacing: size },
@@ -138,21 +142,20 @@ export function sceneOf(graph: Graph, given: ReadonlyMap<string, Line>, width: n
 
   const count = new Set(units.values()).size;
   const kept = before?.width === width && before.size === size && count <= 2 * before.arranged ? formerPlaces(before, units) : undefined;
-  const keeper = kept && before && new Keeper(kept, before.frames, before.ways, wantedWith(kept));
+  const keeper = kept && before && new Keeper(kept, before.frames, wantedWith(kept));
   const isKept = keeper?.add((frame) => arrange({ frames: [frame], callers: [], called: [] })) === true;
   const picture = { lines: given, hubs, isDense, size, units, width };
   if (keeper !== undefined && isKept) {
     const places = keeper.places;
     for (const group of sorted(graph.groups.values())) placeMembers(group, shown(group), places, size, before);
-    const { frames, ways, height, lift } = keeper;
-    return { ...picture, places, frames, ways, height, lift, isKept, arranged: before!.arranged };
+    const { frames, height, lift } = keeper;
+    return { ...picture, places, frames, height, lift, isKept, arranged: before!.arranged };
   }
   const wanted = wantedWith(new Map());
   const layout = arrange(wanted);
-  const places = new Map([...layout.places].filter(([key]) => !key.includes("\n")));
-  const ways = new Map(lines.map(({ key, from, to }) => [key, layout.ways({ from: unit(from), to: unit(to) })]));
+  const places = new Map(layout.places);
   for (const group of sorted(graph.groups.values())) placeMembers(group, shown(group), places, size);
-  return { ...picture, places, frames: layout.frames, ways, height: layout.height, lift: 0, isKept: false, arranged: count };
+  return { ...picture, places, frames: layout.frames, height: layout.height, lift: 0, isKept: false, arranged: count };
 }
 
 /** Returns the previous places of units. A new group gets a member's place, and members of a former group get its place. */

@@ -1,51 +1,78 @@
 // Where texts next to lines are placed: on the line, near its middle, and where they hide neither a box nor other texts.
 import type { Rect } from "./layout.ts";
 import { type Curve, pointOf } from "./lines.ts";
+import type { Scene } from "./scene.ts";
+import { clamp } from "./space.ts";
 
 export type Spots = Map<string, { readonly x: number; readonly y: number }>;
 
-const TRIES = [0.5, 0.42, 0.58, 0.34, 0.66, 0.26, 0.74, 0.18, 0.82];
+/** From the middle of a line towards both ends. */
+const TRIES = Array.from({ length: 23 }, (_, n) => 0.5 + Math.ceil(n / 2) * (n % 2 === 0 ? 0.04 : -0.04));
 const ABOVE_TIP = [15, 35];
 const LETTER = 6.6;
-const HEIGHT = 20;
+const BOLD_LETTER = 7.4;
+const HEIGHTS = { mark: 24, label: 16 };
+/** How far down the title of a frame or an open group reaches. */
+const TITLE = 26;
+/** How far a button moves away from its line in each attempt, if the line has no room for it. */
+const ASIDE = 8;
+const DIRECTIONS = [
+  [1, 0],
+  [-1, 0],
+  [0, 1],
+  [0, -1],
+] as const;
 /** The edges and the icon of a button on a line. */
 const MARK = 34;
 
 /**
- * `marks`: the texts of buttons on lines, which always get a place. `labels`: the texts of other lines. `named`: the lines whose text is
- * a domain. It belongs right above the arrow, because the front door's lines are too close together further up.
+ * Returns what texts mustn't hide: boxes, and the titles of frames and open groups. `places`: where the boxes are at the moment. `titles`:
+ * those of the frames.
+ */
+export function textsOf({ frames, units }: Scene, places: ReadonlyMap<string, Rect>, titles: ReadonlyMap<string, string>): Rect[] {
+  const open = new Set([...places.keys()].map((key) => (units.get(key) === key ? undefined : units.get(key))));
+  return [
+    ...[...places].map(([key, rect]) => (open.has(key) ? { ...rect, height: TITLE } : rect)),
+    ...[...frames].map(([key, rect]) => ({ ...rect, width: (titles.get(key) ?? "").length * BOLD_LETTER + MARK, height: TITLE })),
+  ];
+}
+
+/**
+ * `marks`: the texts of buttons on lines, which always get a place, if need be beside their line. `labels`: the texts of other lines.
+ * `named`: the lines whose text is a domain. It belongs right above the arrow, because the front door's lines are too close together
+ * further up.
  */
 export function spotsFor(
   curves: ReadonlyMap<string, Curve>,
-  places: ReadonlyMap<string, Rect>,
+  texts: readonly Rect[],
+  mapWidth: number,
   marks: ReadonlyMap<string, string>,
   labels: ReadonlyMap<string, string>,
   named: ReadonlySet<string>,
 ): Spots {
   const spots: Spots = new Map();
-  const taken: Rect[] = [];
-  const overlap = (a: Rect, b: Rect): number =>
-    Math.max(0, Math.min(a.x + a.width, b.x + b.width) - Math.max(a.x, b.x)) *
-    Math.max(0, Math.min(a.y + a.height, b.y + b.height) - Math.max(a.y, b.y));
-  const place = (key: string, width: number, isNeeded: boolean): void => {
+  const taken = [...texts];
+  const place = (key: string, width: number, height: number, isNeeded: boolean): void => {
     const curve = curves.get(key);
     if (curve === undefined) return;
-    let [best, least]: [Rect | undefined, number] = [undefined, Number.POSITIVE_INFINITY];
     const [tipX, tipY] = pointOf(curve, 1);
     const above = named.has(key) ? ABOVE_TIP.map((up) => [tipX, tipY - up] as const) : [];
-    for (const [x, y] of [...above, ...TRIES.map((t) => pointOf(curve, t))]) {
-      const rect = { x: x - width / 2, y: y - HEIGHT / 2, width, height: HEIGHT };
-      let hidden = 0;
-      for (const other of taken) hidden += 3 * overlap(rect, other);
-      for (const other of places.values()) if (other.height < 60) hidden += overlap(rect, other);
-      if (hidden < least) [best, least] = [rect, hidden];
-      if (hidden === 0) break;
+    const points = [...above, ...TRIES.map((t) => pointOf(curve, t))];
+    // This ends, because there is room below the picture.
+    for (let away = 0; away === 0 || isNeeded; away += ASIDE) {
+      for (const [dx, dy] of away === 0 ? DIRECTIONS.slice(0, 1) : DIRECTIONS) {
+        for (const point of points) {
+          const x = clamp(point[0] + dx * away - width / 2, 0, mapWidth - width);
+          const y = Math.max(0, point[1] + dy * away - height / 2);
+          if (taken.some((one) => x < one.x + one.width && one.x < x + width && y < one.y + one.height && one.y < y + height)) continue;
+          taken.push({ x, y, width, height });
+          spots.set(key, { x: x + width / 2, y: y + height / 2 });
+          return;
+        }
+      }
     }
-    if (best === undefined || (least > 0 && !isNeeded)) return;
-    taken.push(best);
-    spots.set(key, { x: best.x + width / 2, y: best.y + HEIGHT / 2 });
   };
-  for (const [key, text] of marks) place(key, text.length * LETTER + MARK, true);
-  for (const [key, text] of labels) place(key, text.length * LETTER + 8, false);
+  for (const [key, text] of marks) place(key, text === "" ? HEIGHTS.mark : text.length * BOLD_LETTER + MARK, HEIGHTS.mark, true);
+  for (const [key, text] of labels) place(key, text.length * LETTER + 8, HEIGHTS.label, false);
   return spots;
 }

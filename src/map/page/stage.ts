@@ -1,16 +1,17 @@
 // The map itself: buttons for boxes and for crosses, so keyboards and screen readers reach them, in front of a canvas with the lines.
 import { type Colours, draw } from "./canvas.ts";
+import { curvesOf, shifted } from "./curves.ts";
 import { icon, make, setText } from "./dom.ts";
 import { domainLabel } from "./door.ts";
 import { type Graph, iconOf } from "./graph.ts";
 import { signOf } from "./hubs.ts";
 import type { Rect } from "./layout.ts";
-import { type Curve, curvesOf, type Line, lineAt } from "./lines.ts";
+import { type Curve, type Line, lineAt } from "./lines.ts";
 import { Marks } from "./marks.ts";
 import { type ShownNames, shownNames } from "./names.ts";
 import { type Scene, sceneOf, shapeOf } from "./scene.ts";
-import { type Spots, spotsFor } from "./spots.ts";
-import { byName, portName, rateText } from "./text.ts";
+import { type Spots, spotsFor, textsOf } from "./spots.ts";
+import { byKey, byName, portName, rateText } from "./text.ts";
 
 interface StageEvents {
   /** The key of a box, a group or a line; undefined: nothing. */
@@ -60,6 +61,8 @@ export class Stage {
   #room = 0;
   #places = new Map<string, Rect>();
   #curves = new Map<string, Curve>();
+  /** The curves when all boxes are at their places. Undefined: they have to be found again. */
+  #final: Map<string, Curve> | undefined;
   #spots: Spots = new Map();
   /** Whether everything is where the scene has it. */
   #isSettled = false;
@@ -112,6 +115,7 @@ export class Stage {
     this.#scene = scene;
     if (!isSame) {
       this.#isSettled = false;
+      this.#final = undefined;
       this.#shape = shape;
       this.#move = isFirst || this.#calm.matches ? undefined : { from: this.#places, since: performance.now() };
       this.#world.style.height = `${scene.height}px`;
@@ -143,6 +147,7 @@ export class Stage {
   choose(key: string | undefined): void {
     this.#chosen = key;
     // Some lines are only drawn now.
+    if (this.#scene?.hubs.aside.size !== 0) this.#final = undefined;
     this.#isSettled = false;
     this.#redraw();
   }
@@ -323,12 +328,22 @@ export class Stage {
       style.width = `${to.width}px`;
       style.height = `${to.height}px`;
     }
-    const { aside } = scene.hubs;
-    const own = this.#chosen === undefined ? new Set<string>() : this.#linesOf(scene, this.#chosen);
-    const drawn = [...scene.lines.values()].filter(({ key }) => !aside.has(key) || own.has(key));
-    this.#curves = curvesOf(drawn, this.#places, scene.ways);
+    this.#final ??= curvesOf(this.#drawnLines(scene), scene);
+    const away = (key: string): number[] =>
+      (["x", "y"] as const).map((axis) => this.#places.get(key)![axis] - scene.places.get(key)![axis]);
+    this.#curves = new Map(
+      [...this.#final].map(([key, curve]) => [key, shifted(curve, away(scene.lines.get(key)!.from), away(scene.lines.get(key)!.to))]),
+    );
     this.#isSettled = done === 1;
     if (done === 1) this.#move = undefined;
+  }
+
+  /** The order doesn't depend on the readings. A selected hub's lines come last, so the others keep their ways. */
+  #drawnLines(scene: Scene): Line[] {
+    const { aside } = scene.hubs;
+    const own = this.#chosen === undefined ? new Set<string>() : this.#linesOf(scene, this.#chosen);
+    const all = [...scene.lines.values()].sort((a, b) => byKey(a.key, b.key));
+    return [...all.filter(({ key }) => !aside.has(key)), ...all.filter(({ key }) => aside.has(key) && own.has(key))];
   }
 
   #draw(now: number): void {
@@ -339,7 +354,8 @@ export class Stage {
     this.#light(scene, lit);
     const labels = this.#labels(scene, lit);
     const named = new Set([...labels.keys()].filter((key) => scene.lines.get(key)!.domains.length > 0));
-    this.#spots = spotsFor(this.#curves, this.#places, this.#marks.words, labels, named);
+    const titles = new Map([...this.#frames].map(([key, element]) => [key, element.textContent ?? ""]));
+    this.#spots = spotsFor(this.#curves, textsOf(scene, this.#places, titles), scene.width, this.#marks.words, labels, named);
     this.#marks.place(this.#spots, lit);
     draw(
       this.#canvas,

@@ -124,7 +124,7 @@ export function keepWithin(row: readonly Placed[], width: number, gap: number): 
 }
 
 /** The names of a line's passages, starting from its client. */
-export const wayOf = ({ from, to }: Edge, n: number): string => `${n}\n${from}\n${to}`;
+const wayOf = ({ from, to }: Edge, n: number): string => `${n}\n${from}\n${to}`;
 
 /** Returns what is next to what, after adding the passages of lines across several floors to `levels`. */
 function connect(
@@ -144,13 +144,13 @@ function connect(
   for (const edge of edges) {
     const [first, last] = span(edge);
     const step = Math.sign(last - first);
-    const keys = floors.has(edge.from) ? [edge.from] : [];
+    const keys = [edge.from];
     for (let floor = first + step, n = 0; count <= WAYS_MAX && step !== 0 && floor !== last; floor += step, n++) {
       const key = wayOf(edge, n);
       levels[floor]!.push({ key, name: key, width: WAY_WIDTH, height: 0, x: 0 });
       keys.push(key);
     }
-    if (floors.has(edge.to)) keys.push(edge.to);
+    keys.push(edge.to);
     for (let n = 1; n < keys.length; n++) join(keys[n - 1]!, keys[n]!);
   }
   return around;
@@ -158,12 +158,13 @@ function connect(
 
 /**
  * Returns the rows of a frame, from top to bottom, by floor. `edges`: including those that lead out of the frame. `above`: what is above
- * the frame; everything else outside it is below.
+ * the frame; everything else outside it is below. `anchors`: the places of units in other frames, as far as they are known.
  */
 export function arrange(
   units: readonly Unit[],
   edges: readonly Edge[],
   above: ReadonlySet<string>,
+  anchors: ReadonlyMap<string, number>,
   width: number,
   gap: number,
 ): Placed[][][] {
@@ -179,8 +180,8 @@ export function arrange(
   const around = connect(edges, floors, above, levels);
   const placed = new Map(levels.flat().map((unit) => [unit.key, unit]));
   const wish = (unit: Placed): number => {
-    const others = around.get(unit.key) ?? [];
-    return others.length === 0 ? unit.x : others.reduce((sum, key) => sum + placed.get(key)!.x, 0) / others.length;
+    const others = (around.get(unit.key) ?? []).flatMap((key) => placed.get(key)?.x ?? anchors.get(key) ?? []);
+    return others.length === 0 ? unit.x : others.reduce((sum, x) => sum + x, 0) / others.length;
   };
   let rows: Placed[][][] = [];
   for (const level of levels) {

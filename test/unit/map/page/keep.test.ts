@@ -66,7 +66,7 @@ describe("a picture", () => {
         const [one, two] = [reading, shuffled(reading, (n) => (n * 7919 * other) % 10_007)].map(graphOf) as [Graph, Graph];
         expect(shapeOf(two, linesOf(two), WIDTH)).toBe(shapeOf(one, linesOf(one), WIDTH));
         const [first, second] = [drawn(one), drawn(two)];
-        const parts = ({ places, frames, ways }: Scene) => [places, frames, ways].map((part) => new Map<string, unknown>(part));
+        const parts = ({ places, frames }: Scene) => [places, frames].map((part) => new Map<string, unknown>(part));
         expect(parts(second)).toEqual(parts(first));
       }),
       { numRuns: 60 },
