@@ -11,8 +11,10 @@ import { ROOT } from "./steps.mjs";
 /**
  * @typedef {import("./licenses.mjs").Package} Package
  * @typedef {{ alg: "SHA-256" | "SHA-512", content: string }} Hash
- * @typedef {{ kind: "npm" | "cargo", name: string, version: string, license: string, hashes: Hash[] }} Part
+ * @typedef {{ kind: "npm" | "cargo" | "golang", name: string, version: string, license: string, hashes: Hash[] }} Part
  */
+
+const FORMAT = { $schema: "http://cyclonedx.org/schema/bom-1.6.schema.json", bomFormat: "CycloneDX", specVersion: "1.6", version: 1 };
 
 /** Adds the hashes from package-lock.json. @param {Package[]} packages @returns {Part[]} */
 function npmParts(packages) {
@@ -48,7 +50,7 @@ function crates(target = []) {
 /** @param {Part} part */
 function component({ kind, name, version, license, hashes }) {
   const purl = `pkg:${kind}/${name.split("/").map(encodeURIComponent).join("/")}@${encodeURIComponent(version)}`;
-  const [short = name, group] = name.split("/").reverse();
+  const [short = name, group] = kind === "npm" ? name.split("/").reverse() : [];
   return {
     type: "library",
     "bom-ref": purl,
@@ -67,10 +69,7 @@ export function billOfMaterials(bundled) {
   // Several packages may contain a copy of the same package.
   const components = new Map([...npmParts(bundled), ...crates()].map(component).map((one) => [one.purl, one]));
   return textOf({
-    $schema: "http://cyclonedx.org/schema/bom-1.6.schema.json",
-    bomFormat: "CycloneDX",
-    specVersion: "1.6",
-    version: 1,
+    ...FORMAT,
     metadata: { component: { type: "application", "bom-ref": name, name, version, licenses: [{ expression: license }] } },
     components: inOrder(components),
   });
@@ -108,6 +107,22 @@ export function billWithNode(text, folder) {
     purl,
   };
   return textOf({ ...list, components: inOrder(new Map([...list.components, node].map((one) => [one.purl, one]))) });
+}
+
+/** Returns the list of the package weft-caddy: Caddy, its Go modules, and Go's library. @param {string} folder that of `caddyFor` */
+export function billOfCaddy(folder) {
+  /** @type {{ name: string, version: string }[]} */
+  const modules = JSON.parse(readFileSync(join(folder, "modules.json"), "utf8"));
+  const parts = modules.map((one) => component({ ...one, kind: "golang", license: "", hashes: [] }));
+  const content = createHash("sha256")
+    .update(readFileSync(join(folder, "caddy")))
+    .digest("hex");
+  const caddy = { type: "application", "bom-ref": "caddy", name: "caddy", version: parts[0]?.version };
+  return textOf({
+    ...FORMAT,
+    metadata: { component: { ...caddy, hashes: [{ alg: "SHA-256", content }], licenses: [{ expression: "Apache-2.0" }] } },
+    components: inOrder(new Map(parts.map((one) => [one.purl, one]))),
+  });
 }
 
 /** @param {object} list */

@@ -2,7 +2,7 @@
 // what `files` in package.json lists. `npm run package -- deb` makes only the .deb and the tarball.
 //
 // The .deb brings its own Node, since Debian 12 and Ubuntu have none that is new enough. The first run fetches it; the others need no
-// network.
+// network. The Caddy for domains is a package of its own (package-caddy.mjs).
 //
 // `npm run release` makes the same packages for both architectures. Its tarball has the programs for arm64 in build/arm64.
 import {
@@ -23,7 +23,9 @@ import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { billWithNode } from "./bill-of-materials.mjs";
 import { build } from "./build.mjs";
+import { makeCaddyDeb } from "./package-caddy.mjs";
 import { makeImage } from "./package-image.mjs";
+import { caddyFor } from "./release/caddy.mjs";
 import { nodeFor } from "./release/inputs.mjs";
 import { setup } from "./setup.mjs";
 import { bold, elapsed, ROOT, report, run, StepError, step } from "./steps.mjs";
@@ -92,6 +94,7 @@ Section: net
 Priority: optional
 Installed-Size: ${kilobytes}
 Depends: ${needs}
+Recommends: weft-caddy
 Suggests: bash-completion, passt
 Description: ${description.split(":")[0]}
  Weft gives containers, virtual machines and plain programs networks as Docker
@@ -196,7 +199,7 @@ export async function makeDeb(tarball, architecture, node, output = OUTPUT, comp
   return name;
 }
 
-const KINDS = ["npm", "deb", "image"];
+const KINDS = ["npm", "deb", "image", "caddy"];
 
 /** @param {string[]} wanted */
 async function main(wanted) {
@@ -215,12 +218,16 @@ async function main(wanted) {
     await step("Debian package, with Node", () => (existsSync("/usr/bin/dpkg-deb") ? pack() : "needs dpkg-deb"));
   }
   if (wanted.includes("image")) await step("container image", () => packImage(tarball, debianArchitecture()));
+  if (wanted.includes("caddy")) {
+    const pack = async () => await makeCaddyDeb(debianArchitecture(), await caddyFor(debianArchitecture()), OUTPUT);
+    await step("Debian package of Caddy (Go)", () => (existsSync("/usr/bin/dpkg-deb") ? pack() : "needs dpkg-deb"));
+  }
   console.log(`\nAfter ${elapsed(started)}, ${OUTPUT} has:`);
   for (const name of readdirSync(OUTPUT).sort()) {
     const megabytes = (statSync(join(OUTPUT, name)).size / 1e6).toFixed(1);
     console.log(`${megabytes.padStart(6)} MB  ${name}`);
   }
-  if (wanted.includes("deb")) console.log(`\nInstall it as root: ${bold("apt install ./build/packages/weft_*.deb")}`);
+  if (wanted.includes("deb")) console.log(`\nInstall it as root: ${bold("apt install ./build/packages/weft*.deb")}`);
 }
 
 if (process.argv[1] === import.meta.filename) {

@@ -7,6 +7,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { caddyFor } from "./release/caddy.mjs";
 import { fetchPackages, MOUNTS, unpackInputs, writeLock } from "./release/inputs.mjs";
 import { debianPackages, onPath } from "./setup.mjs";
 import { ROOT, report, run, StepError, step } from "./steps.mjs";
@@ -43,7 +44,7 @@ while [ $# -gt 0 ]; do mount --rbind "$1" "$root$2"; shift 2; done
 exec chroot "$root" /usr/bin/env -i --chdir=${MOUNTS.source} PATH=/usr/local/bin:/usr/bin HOME=/tmp LANG=C.UTF-8 SOURCE_DATE_EPOCH="$epoch" \\
   node ${MOUNTS.source}/scripts/release/make.mjs "$commit"`;
 
-/** @param {string} source @param {string} commit @param {Awaited<ReturnType<typeof unpackInputs>>} inputs */
+/** @param {string} source @param {string} commit @param {Record<"root" | Exclude<keyof typeof MOUNTS, "source">, string>} inputs */
 async function make(source, commit, { root, ...inputs }) {
   const epoch = (await run(["git", "log", "-1", "--format=%ct", commit])).trim();
   mkdirSync(join(source, "node_modules"));
@@ -76,7 +77,8 @@ async function main(words) {
     await step("files of the commit", () => checkOut(source, commit));
     await step("packages with the locked hashes", fetchPackages);
     const inputs = await step("compilers, Node, crates and npm packages", () => unpackInputs(source));
-    await make(source, commit, inputs);
+    const caddys = await step("Caddy (Go)", async () => ({ caddyAmd64: await caddyFor("amd64"), caddyArm64: await caddyFor("arm64") }));
+    await make(source, commit, { ...inputs, ...caddys });
     rmSync(OUTPUT, { recursive: true, force: true });
     renameSync(join(source, "build/packages"), OUTPUT);
   } finally {

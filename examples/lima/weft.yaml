@@ -36,6 +36,8 @@ provision:
         sleep 1
       done
       apt-get install -y "${package:?{{.Param.packages}} has no package of Weft for $architecture}"
+      caddy=${package%/*}/weft-caddy_${package##*/weft_}
+      if [ -f "$caddy" ]; then apt-get install -y "$caddy"; fi
 
 probes:
   - description: Weft's daemon

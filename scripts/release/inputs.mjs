@@ -20,7 +20,7 @@ import { makeOnce } from "../make-once.mjs";
 import { ROOT, run, StepError } from "../steps.mjs";
 
 const LOCK = join(import.meta.dirname, "lock.json");
-const CACHE = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "weft-release");
+export const CACHE = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "weft-release");
 const FILES = join(CACHE, "files");
 
 /** What compiles and packs. Each group is what apt installs for its names on an empty machine. */
@@ -205,10 +205,20 @@ export async function nodeFor(architecture) {
 }
 
 /** Where the builder has what it gets from outside. */
-export const MOUNTS = { source: "/weft", crates: "/crates", modules: "/weft/node_modules", systems: "/systems" };
+export const MOUNTS = {
+  source: "/weft",
+  crates: "/crates",
+  modules: "/weft/node_modules",
+  systems: "/systems",
+  caddyAmd64: "/caddy-amd64",
+  caddyArm64: "/caddy-arm64",
+};
 
 /** Returns there what `nodeFor` returns elsewhere. @param {"amd64" | "arm64"} architecture */
 export const mountedNode = (architecture) => join(MOUNTS.systems, architecture, "node");
+
+/** The same for `caddyFor`. @param {"amd64" | "arm64"} architecture */
+export const mountedCaddy = (architecture) => (architecture === "amd64" ? MOUNTS.caddyAmd64 : MOUNTS.caddyArm64);
 
 /**
  * Unpacks all, unless that has been done, and returns the folders. `root`: a Debian with the compilers. `systems`: for each architecture,

@@ -7,9 +7,10 @@ import { join } from "node:path";
 import { billForArm64 } from "../bill-of-materials.mjs";
 import { build } from "../build.mjs";
 import { makeDeb, makeTarball, OUTPUT, packImage } from "../package.mjs";
+import { makeCaddyDeb } from "../package-caddy.mjs";
 import { ROOT, report, run, StepError, step } from "../steps.mjs";
 import { debianSystem } from "./debian-system.mjs";
-import { MOUNTS, mountedNode } from "./inputs.mjs";
+import { MOUNTS, mountedCaddy, mountedNode } from "./inputs.mjs";
 
 const ARM64 = join(ROOT, "build/arm64");
 const ARCHITECTURES = /** @type {const} */ (["amd64", "arm64"]);
@@ -67,6 +68,7 @@ try {
   const tarball = await step("npm tarball", makeTarball);
   for (const architecture of ARCHITECTURES) {
     await step(`Debian package for ${architecture}`, () => makeDeb(tarball, architecture, mountedNode(architecture)));
+    await step(`Caddy's package for ${architecture}`, () => makeCaddyDeb(architecture, mountedCaddy(architecture), OUTPUT));
     await step(`container image for ${architecture}`, () => packImage(tarball, architecture, debianSystem(architecture)));
   }
   await step("lists and hashes", writeLists);

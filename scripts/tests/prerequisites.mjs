@@ -46,6 +46,12 @@ const FIXED = [
     needsBuild: true,
     make: () => support("debian-package.ts", "debianPackage"),
   },
+  {
+    use: /\bcaddy(Package|For)\(/,
+    name: "the package weft-caddy (Go)",
+    seconds: 240,
+    make: () => support("installed-caddy.ts", "caddyPackage"),
+  },
   { use: /\bcniTool\(/, name: "cnitool (Go)", seconds: 20, make: cniTool },
   { use: /\bgvproxy\(\)/, name: "gvproxy (Go)", seconds: 90, make: gvproxy },
   { use: /\boldestCaddy\b/, name: "the oldest Caddy (Go)", seconds: 240, make: oldestCaddy },

@@ -25,6 +25,8 @@ export const ENGINE_RELEASE_PATH = join(ROOT, "build", "wasm", "engine.release.w
 export const COMPILED_ENGINE_PATH = join(ROOT, "build", "engine.cache");
 /** The page of `weft map`. */
 export const MAP_PAGE_PATH = join(ROOT, "build", "map.html");
+/** Where the package weft-caddy has its program. */
+export const PACKAGED_CADDY_PATH = join(ROOT, "bin", "caddy");
 export const PROTO_PATH = join(ROOT, "proto");
 /** The path of a page of docs/, for messages. All packages include these pages. */
 export const documentPath = (name: string): string => join(ROOT, "docs", name);

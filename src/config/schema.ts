@@ -254,6 +254,12 @@ export const schema = z.strictObject({
         .describe(
           "addresses and subnets that may visit private names at this host's door; local: private addresses, the hosts and their LANs",
         ),
+      caddy: z
+        .string()
+        .startsWith("/", { error: 'must be a whole path, such as "/opt/caddy/caddy"' })
+        .nullable()
+        .default(null)
+        .describe("path of the Caddy for domains; null: `caddy` in PATH if it is new enough, or else that of the package weft-caddy"),
       uid: z
         .int()
         .min(1)

@@ -1,21 +1,19 @@
-// The host's program caddy: where it is, whether it will do, how it runs, and the calls of its admin API, which listens on a Unix socket.
+// The host's program caddy: whether it will do, how it runs, and the calls of its admin API, which listens on a Unix socket.
 //
 // Caddy parses what strangers send, so it runs as a user of its own. That user can't enter the state directory. Caddy gets its folder there
 // as its working directory, and reaches it through /proc.
 import { execFile } from "node:child_process";
-import { chownSync, mkdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chownSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { unavailable } from "../base/errors.ts";
 import { makeFolders } from "../base/paths.ts";
-import { findProgram } from "../base/programs.ts";
 import type { Json } from "../store/store.ts";
 
 /** Older ones end all websockets at each change of their configuration. */
 const OLDEST = { major: 2, minor: 8 };
 export const NEEDED = `Caddy ${OLDEST.major}.${OLDEST.minor} or newer`;
-const VERSION_MS = 10_000;
 /** With hundreds of names and a busy machine, a change takes seconds. */
 const ANSWER_MS = 30_000;
 /** sun_path of unix(7), without the final zero. */
@@ -27,19 +25,6 @@ export interface Caddy {
   readonly version: string;
   /** Changes when the file is replaced. */
   readonly stamp: string;
-}
-
-/** Returns the host's Caddy, of any version, or null. `known`: the last result, which spares running the program again. */
-export async function findCaddy(known: Caddy | null): Promise<Caddy | null> {
-  const found = findProgram("caddy");
-  if (found === null) return null;
-  const path = realpathSync(found);
-  const { size, mtimeMs } = statSync(path);
-  const stamp = `${path} ${size} ${mtimeMs}`;
-  if (known?.stamp === stamp && known.version !== "unknown") return known;
-  const { stdout } = await promisify(execFile)(path, ["version"], { timeout: VERSION_MS }).catch(() => ({ stdout: "" }));
-  // "v2.11.4 h1:...", or "2.11.4" from Debian
-  return { path, stamp, version: /^v?(\d+\.\d+[\w.-]{0,20})/.exec(stdout)?.[1] ?? "unknown" };
 }
 
 export function isUsable(version = ""): boolean {

@@ -21,13 +21,14 @@ import { hasDomains } from "../records/domains.ts";
 import { isDoor } from "../records/doors.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { order } from "./acme.ts";
-import { type Caddy, findCaddy, isUsable, type User, userWith } from "./caddy.ts";
+import { type Caddy, isUsable, type User, userWith } from "./caddy.ts";
 import { Certificates, type Held, type Pair } from "./certificates.ts";
 import { Clerk, needsChallenge } from "./clerk.ts";
 import { doorConfig } from "./config.ts";
 import { Door, type WantedDoor } from "./door.ts";
+import { CaddyFinder } from "./find-caddy.ts";
 import type { HostRows } from "./host-rows.ts";
-import { clerkOf, clusterHosts, type DoorHostView, keeperOf, loneHost } from "./hosts.ts";
+import { clerkOf, clusterHosts, type DoorHostView, keeperOf, lackOfCaddy, loneHost } from "./hosts.ts";
 import { KeyCopies } from "./key-copies.ts";
 import { type Sites, sitesOf } from "./sites.ts";
 import { privateVisitors } from "./visitors.ts";
@@ -46,9 +47,10 @@ export interface KeeperOptions {
   readonly log: Logger;
 }
 
-type Part = "sharing" | "service" | "door" | "keys" | "clerk";
+type Part = "caddy" | "sharing" | "service" | "door" | "keys" | "clerk";
 
 const TROUBLES: Readonly<Record<Part, string>> = {
+  caddy: "this host can't run a front door",
   sharing: "this host's certificates can't be given to the cluster",
   service: "the front door can't be set up",
   door: "this host's front door has a problem",
@@ -61,6 +63,7 @@ export class Keeper {
   caddy: Caddy | null = null;
   readonly user: User;
   readonly #options: KeeperOptions;
+  readonly #finder: CaddyFinder;
   readonly #door: Door;
   readonly #clerk: Clerk;
   readonly #copies: KeyCopies;
@@ -77,6 +80,7 @@ export class Keeper {
     const { stateDir, socket, acme } = config;
     this.#options = options;
     this.user = userWith(config.door.uid);
+    this.#finder = new CaddyFinder(config.door.caddy);
     this.#door = new Door({ ...options, stateDir, socket, user: this.user, changed: () => void this.follow() });
     this.#copies = new KeyCopies(own, cluster.doorRows);
     const ordering = { ...acme, user: this.user, folder: join(stateDir, "clerk"), signal: this.#ending.signal };
@@ -122,8 +126,10 @@ export class Keeper {
     this.#clerk.lookAgain();
   }
 
+  /** Without the one that `lackOfCaddy` gives as the reason why domains are closed. */
   get troubles(): readonly string[] {
-    return [...this.#troubles.values()];
+    const lack = this.#troubles.has("caddy") && this.names().size > 0 ? lackOfCaddy(this.hosts()) : null;
+    return [...this.#troubles.values()].filter((text) => text !== lack);
   }
 
   /** Whether the front door is the cluster's. */
@@ -134,7 +140,8 @@ export class Keeper {
 
   hosts(): DoorHostView[] {
     const { cluster, config } = this.#options;
-    return this.isShared ? clusterHosts(cluster.nodes(), this.caddy?.version) : [loneHost(config.nodeName, this.caddy?.version)];
+    const hosts = this.isShared ? clusterHosts(cluster.nodes(), this.caddy?.version) : [loneHost(config.nodeName, this.caddy?.version)];
+    return hosts.map((host) => (host.isSelf ? { ...host, caddyTrouble: this.#troubles.get("caddy") } : host));
   }
 
   certificates(): Certificates {
@@ -147,7 +154,9 @@ export class Keeper {
 
   async lookForCaddy(): Promise<void> {
     const before = this.caddy?.version;
-    this.caddy = await findCaddy(this.caddy).catch(() => null);
+    const search = this.#finder.find();
+    await this.#attempt("caddy", async () => void (await search));
+    this.caddy = await search.catch(() => null);
     if (this.caddy?.version !== before) this.#options.cluster.hostChanged();
   }
 

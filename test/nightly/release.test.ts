@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { CADDY } from "../../scripts/release/caddy.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { unpackPartner } from "../support/partners.ts";
 import { releaseOf, VERSION } from "../support/release.ts";
@@ -26,6 +27,7 @@ it("makes the same bytes in another folder", () => {
   run("git", "clone", "--quiet", ROOT, clone);
   const sums = readFileSync(join(release, "SHA256SUMS"), "utf8");
   for (const ending of ["_amd64.deb", "_arm64.deb", ".tgz", "-amd64.tar.gz", "-arm64.tar.gz"]) expect(sums).toContain(`${ending}\n`);
+  for (const architecture of ["amd64", "arm64"]) expect(sums).toContain(`weft-caddy_${VERSION}_${architecture}.deb\n`);
   expect(readFileSync(join(releaseOf(clone), "SHA256SUMS"), "utf8")).toBe(sums);
 });
 
@@ -43,6 +45,8 @@ it("has all for arm64 in the image, and the same addons in the other packages", 
   const node = (...argv: readonly string[]): string => run(emulator, "-L", image, join(image, "usr/bin/node"), ...argv);
   expect(node(join(weft, "bin/start.cjs"), "--version")).toContain(VERSION);
   expect(node("-p", `process.arch + require("${weft}/build/weft.node").layoutConstants().length`)).toMatch(/^arm64\d\d/);
+  run("dpkg-deb", "-x", join(release, `weft-caddy_${VERSION}_arm64.deb`), deb);
+  expect(run(emulator, join(deb, "usr/lib/weft/bin/caddy"), "version")).toBe(`v${CADDY.version}\n`);
   const store = `const db = require("${weft}/build/lmdb.cjs").open({ path: "${folder}/store" });`;
   expect(node("-e", `${store} db.put("a", 1).then(() => { console.log(db.get("a")); return db.close(); })`)).toBe("1\n");
 

@@ -12,7 +12,7 @@ export const NOT_RUN: readonly NotRun[] = [
   {
     page: "README.md",
     reason: "test/nightly/installed.test.ts installs the package",
-    commands: ["npm run package && apt install ./build/packages/weft_*.deb"],
+    commands: ["npm run package && apt install ./build/packages/weft*.deb"],
   },
   {
     page: "README.md",
@@ -109,7 +109,7 @@ export const NOT_RUN: readonly NotRun[] = [
     reason: "test/nightly/installed.test.ts installs the packages, and demo.test.ts runs the demo",
     commands: [
       "npm run package",
-      "apt install ./build/packages/weft_*.deb",
+      "apt install ./build/packages/weft*.deb",
       "npm install --global build/packages/weft-*.tgz",
       "weft daemon",
       "npm run build",

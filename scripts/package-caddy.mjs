@@ -1,0 +1,46 @@
+// Makes weft-caddy, the Debian package with the Caddy for domains. It has no service and nothing in PATH, so it can be installed beside any
+// other Caddy. Weft's package only recommends it: hosts without a front door don't need it.
+import { copyFileSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { billOfCaddy } from "./bill-of-materials.mjs";
+import { CADDY } from "./release/caddy.mjs";
+import { ROOT, run } from "./steps.mjs";
+
+/** @type {{ version: string }} */
+const { version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
+
+const control = (/** @type {string} */ architecture, /** @type {number} */ kilobytes) => `Package: weft-caddy
+Version: ${version}
+Architecture: ${architecture}
+Maintainer: Weft maintainers <maintainers@weft.invalid>
+Section: net
+Priority: optional
+Installed-Size: ${kilobytes}
+Depends: weft
+Recommends: ca-certificates
+Description: Caddy ${CADDY.version} for the domains of Weft
+ Weft runs this unmodified Caddy in a sandbox, as the front door of services
+ that have a domain. It has no service of its own, and isn't in PATH.
+`;
+
+/**
+ * Returns the name of the package in `output`.
+ * @param {"amd64" | "arm64"} architecture @param {string} caddy the folder of `caddyFor` @param {string} output
+ */
+export async function makeCaddyDeb(architecture, caddy, output) {
+  const root = join(output, "root");
+  const [weft, documents] = [join(root, "usr/lib/weft"), join(root, "usr/share/doc/weft-caddy")];
+  for (const folder of [join(weft, "bin"), join(weft, "build"), documents, join(root, "DEBIAN")]) mkdirSync(folder, { recursive: true });
+  const program = join(weft, "bin/caddy");
+  copyFileSync(join(caddy, "caddy"), program);
+  writeFileSync(join(weft, "build/caddy.cdx.json"), billOfCaddy(caddy));
+  symlinkSync("../../../lib/weft/build/caddy.cdx.json", join(documents, "caddy.cdx.json"));
+  const introduction = "Caddy is licensed under the Apache License, Version 2.0. The program contains the following modules.";
+  writeFileSync(join(documents, "copyright"), `${introduction}\n\n${readFileSync(join(caddy, "LICENSES"), "utf8")}`);
+  writeFileSync(join(root, "DEBIAN/control"), control(architecture, Math.ceil(statSync(program).size / 1024)));
+  await run(["chmod", "-R", "u=rwX,go=rX", root]);
+  const name = `weft-caddy_${version}_${architecture}.deb`;
+  await run(["dpkg-deb", "--root-owner-group", "-Zxz", "-z1", "--build", root, join(output, name)]);
+  rmSync(root, { recursive: true });
+  return name;
+}

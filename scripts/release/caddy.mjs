@@ -1,0 +1,81 @@
+// Builds the Caddy of the package weft-caddy: its makers' source, unchanged, with the options of their releases.
+//
+// No registry of the build keeps a new enough program: Debian deletes those of testing and backports with the next upload. Go modules stay.
+// Two hashes fix every byte of the result: that of Caddy's module, whose go.sum names all others, and that of Go's compiler, which is a
+// module, too. The machine's Go only downloads these, so Debian 12's will do. The program is static, and needs no C library.
+import { createHash } from "node:crypto";
+import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { licenseTexts } from "../licenses.mjs";
+import { makeOnce } from "../make-once.mjs";
+import { debianPackages, onPath } from "../setup.mjs";
+import { run, StepError } from "../steps.mjs";
+import { CACHE } from "./inputs.mjs";
+
+/** `go mod download -json MODULE@VERSION` prints the hashes, as "Sum". */
+export const CADDY = {
+  module: "github.com/caddyserver/caddy/v2",
+  version: "2.11.9",
+  sum: "h1:bhZtcRKQOq0fuLvEgCdPYvUxXyGn9kzjG4lh2332DTE=",
+};
+const GO = {
+  version: "1.26.8",
+  sums: { amd64: "h1:ZOmGe1OnfREDMIdb1Qi4G9JSuDPBLGExZMQ4nis1RXM=", arm64: "h1:sYL/O6MqS68ML0kjsQ36WoYIpJqkw60TxizWUYUKQMc=" },
+};
+const OWN_ARCHITECTURE = process.arch === "arm64" ? "arm64" : "amd64";
+
+/** Downloads a module, and returns its folder. @param {string} module with its version @param {string} sum */
+async function download(module, sum) {
+  const output = await run(["go", "mod", "download", "-json", module], { cwd: "/", env: { GOFLAGS: "" } });
+  const { Dir, Sum } = JSON.parse(output.slice(output.indexOf("{")));
+  if (Sum !== sum) throw new StepError(`${module} has the hash ${Sum}, but scripts/release/caddy.mjs names ${sum}: check GOPROXY`);
+  return /** @type {string} */ (Dir);
+}
+
+/** Copies the compiler to `folder`. A module has no executable files and no inner go.mod, so this restores both. @param {string} folder */
+async function unpackGo(folder) {
+  const module = await download(`golang.org/toolchain@v0.0.1-go${GO.version}.linux-${OWN_ARCHITECTURE}`, GO.sums[OWN_ARCHITECTURE]);
+  await run(["cp", "-R", "--no-preserve=mode", module, folder]);
+  await run(["chmod", "-R", "+x", join(folder, "bin"), join(folder, "pkg/tool")]);
+  for (const path of readdirSync(folder, { recursive: true, encoding: "utf8" }))
+    if (path.endsWith("/_go.mod")) copyFileSync(join(folder, path), join(folder, dirname(path), "go.mod"));
+}
+
+/** @param {string} made @param {"amd64" | "arm64"} architecture */
+async function build(made, architecture) {
+  if (!onPath("go")) await debianPackages({ "golang-go": "go" });
+  const root = join(made, "go");
+  await unpackGo(root);
+  const source = await download(`${CADDY.module}@v${CADDY.version}`, CADDY.sum);
+  // The machine's settings of Go mustn't change the result.
+  const env = {
+    ...{ GOROOT: root, GOTOOLCHAIN: "local", GOWORK: "off", GOFLAGS: "-mod=readonly -trimpath -tags=nobadger,nomysql,nopgx" },
+    ...{ CGO_ENABLED: "0", GOOS: "linux", GOARCH: architecture, GOAMD64: "v1", GOARM64: "v8.0", GOEXPERIMENT: "", GOFIPS140: "off" },
+  };
+  const go = (/** @type {string[]} */ ...argv) => run([join(root, "bin/go"), ...argv], { cwd: source, env });
+  const linking = `-s -w -X ${CADDY.module}.CustomVersion=v${CADDY.version}`;
+  await go("build", "-buildvcs=false", "-ldflags", linking, "-o", join(made, "caddy"), "./cmd/caddy");
+
+  const format = "{{with .Module}}{{if not .Main}}module\t{{.Path}}\t{{.Version}}\t{{.Dir}}{{end}}{{end}}";
+  const lines = new Set((await go("list", "-buildvcs=false", "-deps", "-f", format, "./cmd/caddy")).match(/^module\t.*/gm));
+  const modules = [
+    { name: CADDY.module, version: `v${CADDY.version}`, folder: source },
+    { name: "stdlib", version: GO.version, folder: root },
+    ...[...lines].map((line) => line.split("\t")).map(([, name = "", version = "", folder = ""]) => ({ name, version, folder })),
+  ];
+  writeFileSync(join(made, "LICENSES"), licenseTexts(modules.map((one) => ({ ...one, license: "a Go module" }))));
+  writeFileSync(join(made, "modules.json"), JSON.stringify(modules.map(({ name, version }) => ({ name, version }))));
+  rmSync(root, { recursive: true });
+}
+
+/**
+ * Returns a folder with the program `caddy`, the LICENSES of all that it contains, and their list in modules.json. Builds it unless that
+ * was done.
+ * @param {"amd64" | "arm64"} architecture
+ */
+export function caddyFor(architecture) {
+  const recipe = createHash("sha256")
+    .update(readFileSync(import.meta.filename))
+    .digest("hex");
+  return makeOnce(join(CACHE, `caddy-${architecture}-${recipe.slice(0, 16)}`), (made) => build(made, architecture));
+}
