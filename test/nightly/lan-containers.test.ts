@@ -111,7 +111,7 @@ describe("podman", () => {
     await world?.end();
   });
 
-  it("gets addresses from the LAN's server on an ipvlan network, and gives them back", async () => {
+  it("gets addresses from the LAN's server on an ipvlan network, keeps them across restarts, and gives them back", async () => {
     const [host] = world.hosts;
     const server = new DhcpServer(lab, outsideOf(host));
     await server.start("192.0.2.100,192.0.2.120");
@@ -136,6 +136,11 @@ describe("podman", () => {
     await host.podman("exec", "nas", ...PING);
     const shown = await host.podman("inspect", "--format", "{{.NetworkSettings.Networks.lan.IPAddress}}", "nas");
     expect(server.leases()).toEqual({ nas: shown.trim() });
+    const card = (): Promise<string> =>
+      host.podman("inspect", "--format", "{{.NetworkSettings.Networks.lan.MacAddress}} {{.NetworkSettings.Networks.lan.IPAddress}}", "nas");
+    const before = await card();
+    await host.podman("restart", "nas");
+    expect(await card()).toBe(before);
     await host.podman("rm", "-f", "nas");
     await expect.poll(() => server.leases(), SOON).toEqual({});
   });
