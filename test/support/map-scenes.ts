@@ -4,11 +4,14 @@ import type { ConnectionDrop__Output } from "../../src/api/generated/weft/v1/Con
 import type { ConnectionEnd__Output } from "../../src/api/generated/weft/v1/ConnectionEnd.ts";
 import type { Fault__Output } from "../../src/api/generated/weft/v1/Fault.ts";
 import type { MapDomain, MapDoor, Reading } from "../../src/map/line.ts";
+import { diagnosePackets } from "../../src/net/diagnosis.ts";
 import { random } from "./random.ts";
 
 const BEGIN_MS = Date.parse("2026-01-31T12:00:00Z");
 
 const ISOLATED = "both ports are isolated (inter-container communication is off), and no link allows this traffic";
+
+const NO_ANSWER = diagnosePackets({ clientPackets: 3, serverPackets: 0, clientBytes: 0, serverBytes: 0, hasEnded: false });
 
 export class MapScene {
   readonly #ends: ConnectionEnd__Output[] = [];
@@ -37,6 +40,7 @@ export class MapScene {
       address,
       host: "",
       services: [],
+      homeNetworkName: "",
       ...more,
     });
     return number;
@@ -59,6 +63,7 @@ export class MapScene {
       ...{ publishedPort: 0, clientBytes: "0", clientPackets: "0", serverBytes: "0", serverPackets: "0" },
       ...{ beganAt: new Date(BEGIN_MS - 60_000).toISOString(), older: false, verdict: "allowed", rule: "", ended: false },
       intervalMs: 0,
+      diagnosis: null,
     };
     this.#connections.push({ one: { ...one, ...more }, up, down });
   }
@@ -80,6 +85,7 @@ export class MapScene {
       text,
       rule,
       answers: false,
+      diagnosis: null,
       packets: "0",
       lastAt: "",
     });
@@ -152,7 +158,7 @@ export function shop(): MapScene {
   scene.talk(api, payments, 443, 600, 900);
   scene.talk(worker, db, 5432, 400_000, 20_000);
   scene.talk(worker, cache, 6379);
-  scene.talk(worker, scene.end("outside", "mail.example"), 25, 0, 0, { clientPackets: "3" });
+  scene.talk(worker, scene.end("outside", "mail.example"), 25, 0, 0, { verdict: "failed", diagnosis: NO_ANSWER });
   scene.talk(notebook, reports, 8888, 2_000, 30_000);
   scene.drop(web2, db, 5432, "policy-refused", "a policy of the network refuses the connection", "policy only-api");
   scene.drop(notebook, db, 5432);
