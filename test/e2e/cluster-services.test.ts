@@ -158,7 +158,7 @@ describe("a service of the cluster", () => {
     await a!.must("node", "rm", "--force", "c");
     await c!.start();
     await eventually("host c knows", async () => (await c!.must("status")).includes("was removed from the cluster"));
-    await eventually("the service is gone", async () => !(await c!.must("service", "ls")).includes("plain-web"));
+    await eventually("the services are gone", async () => (await c!.must("service", "ls", "-q")) === "");
     expect(await c!.must("status")).not.toMatch(/warning +service/);
   });
 });
