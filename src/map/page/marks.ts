@@ -28,19 +28,19 @@ export function reasonOf(line: Line, atMs: number): string {
 export class Marks {
   readonly #world: HTMLElement;
   readonly #buttons = new Map<string, HTMLElement>();
-  /** The text of each button, by its line. */
-  readonly words = new Map<string, string>();
+  /** The width of each button, by its line. */
+  readonly widths = new Map<string, number>();
 
   constructor(world: HTMLElement) {
     this.#world = world;
   }
 
-  fill(graph: Graph, lines: ReadonlyMap<string, Line>, isDense: boolean, atMs: number): void {
+  fill(graph: Graph, lines: ReadonlyMap<string, Line>, atMs: number): void {
     for (const [key, button] of this.#buttons) {
       if (lines.has(key)) continue;
       button.remove();
       this.#buttons.delete(key);
-      this.words.delete(key);
+      this.widths.delete(key);
     }
     for (const line of lines.values()) {
       if (line.kind === "traffic") continue;
@@ -54,12 +54,11 @@ export class Marks {
         this.#world.append(button);
       }
       const [, reason, ends] = button.children as unknown as [Element, Element, Element];
-      const text = reasonOf(line, atMs);
-      // If boxes are small, only the icon is shown.
-      this.words.set(line.key, isDense ? "" : text);
-      setText(reason, text);
+      setText(reason, reasonOf(line, atMs));
       setText(ends, `: ${endNames(graph, line).join(" to ")}`);
     }
+    // After all changes, so the browser computes its layout only once.
+    for (const [key, button] of this.#buttons) this.widths.set(key, button.offsetWidth);
   }
 
   /** `lit`: the highlighted lines. Undefined: all are equal. */

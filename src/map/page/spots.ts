@@ -22,8 +22,8 @@ const DIRECTIONS = [
   [0, 1],
   [0, -1],
 ] as const;
-/** The edges and the icon of a button on a line. */
-const MARK = 34;
+/** The space before and within a frame's title. */
+const TITLE_SPACE = 34;
 
 /**
  * Returns what texts mustn't hide: boxes, and the titles of frames and open groups. `places`: where the boxes are at the moment. `titles`:
@@ -33,12 +33,12 @@ export function textsOf({ frames, units }: Scene, places: ReadonlyMap<string, Re
   const open = new Set([...places.keys()].map((key) => (units.get(key) === key ? undefined : units.get(key))));
   return [
     ...[...places].map(([key, rect]) => (open.has(key) ? { ...rect, height: TITLE } : rect)),
-    ...[...frames].map(([key, rect]) => ({ ...rect, width: (titles.get(key) ?? "").length * BOLD_LETTER + MARK, height: TITLE })),
+    ...[...frames].map(([key, rect]) => ({ ...rect, width: (titles.get(key) ?? "").length * BOLD_LETTER + TITLE_SPACE, height: TITLE })),
   ];
 }
 
 /**
- * `marks`: the texts of buttons on lines, which always get a place, if need be beside their line. `labels`: the texts of other lines.
+ * `marks`: the widths of buttons on lines, which always get a place, if need be beside their line. `labels`: the texts of other lines.
  * `named`: the lines whose text is a domain. It belongs right above the arrow, because the front door's lines are too close together
  * further up.
  */
@@ -46,7 +46,7 @@ export function spotsFor(
   curves: ReadonlyMap<string, Curve>,
   texts: readonly Rect[],
   mapWidth: number,
-  marks: ReadonlyMap<string, string>,
+  marks: ReadonlyMap<string, number>,
   labels: ReadonlyMap<string, string>,
   named: ReadonlySet<string>,
 ): Spots {
@@ -72,7 +72,7 @@ export function spotsFor(
       }
     }
   };
-  for (const [key, text] of marks) place(key, text === "" ? HEIGHTS.mark : text.length * BOLD_LETTER + MARK, HEIGHTS.mark, true);
+  for (const [key, width] of marks) place(key, width + 2, HEIGHTS.mark, true);
   for (const [key, text] of labels) place(key, text.length * LETTER + 8, HEIGHTS.label, false);
   return spots;
 }

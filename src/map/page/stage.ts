@@ -127,7 +127,7 @@ export class Stage {
     }
     this.#center(scene);
     this.#fill(graph, scene);
-    this.#marks.fill(graph, scene.lines, scene.isDense, atMs);
+    this.#marks.fill(graph, scene.lines, atMs);
     this.#redraw();
   }
 
@@ -355,7 +355,7 @@ export class Stage {
     const labels = this.#labels(scene, lit);
     const named = new Set([...labels.keys()].filter((key) => scene.lines.get(key)!.domains.length > 0));
     const titles = new Map([...this.#frames].map(([key, element]) => [key, element.textContent ?? ""]));
-    this.#spots = spotsFor(this.#curves, textsOf(scene, this.#places, titles), scene.width, this.#marks.words, labels, named);
+    this.#spots = spotsFor(this.#curves, textsOf(scene, this.#places, titles), scene.width, this.#marks.widths, labels, named);
     this.#marks.place(this.#spots, lit);
     draw(
       this.#canvas,

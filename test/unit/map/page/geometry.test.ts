@@ -121,10 +121,9 @@ it("gives each cross a place, even if the lines have no room for all", () => {
   const ends = [..."abcdefghij"].map((name) => scene.end("sandbox", name, "lab"));
   for (const one of ends.slice(0, 5)) for (const other of ends.slice(5)) scene.drop(one, other, 80);
   const picture = drawn(scene.next());
-  const marks = new Map([...picture.lines.keys()].map((key) => [key, "port closed"]));
+  const marks = new Map([...picture.lines.keys()].map((key) => [key, 106]));
   const texts = textsOf(picture, picture.places, new Map());
   const spots = [...spotsFor(curvesOf([...picture.lines.values()], picture), texts, WIDTH, marks, new Map(), new Set()).values()];
-  // Such a button has this size in Chromium.
   const buttons = spots.map(({ x, y }) => ({ x: x - 53, y: y - 11, width: 106, height: 22 }));
   const overlap = (a: Rect, b: Rect): boolean => a.x < b.x + b.width && b.x < a.x + a.width && a.y < b.y + b.height && b.y < a.y + a.height;
   expect(buttons).toHaveLength(25);
