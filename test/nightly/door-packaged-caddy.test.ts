@@ -1,9 +1,34 @@
-// The door with the Caddy of the package weft-caddy.
+// The door and the orders of certificates with the Caddy of the package weft-caddy.
 import { join } from "node:path";
+import { afterAll, describe, expect, it } from "vitest";
 import { debianArchitecture } from "../../scripts/package.mjs";
 import { caddyFor } from "../../scripts/release/caddy.mjs";
+import { addressOf } from "../support/cluster-hosts.ts";
 import { testGuards } from "../support/door-guards.ts";
+import { DoorHosts, domainRow, startMember } from "../support/door-hosts.ts";
+import { Lab } from "../support/hosts.ts";
 
 const caddy = join(await caddyFor(debianArchitecture()), "caddy");
 
-testGuards(async () => caddy);
+describe("the door", () => testGuards(async () => caddy));
+
+describe("a public name", () => {
+  const lab = new Lab();
+  afterAll(() => lab.dispose());
+
+  it("gets a certificate by ACME, and another on request", async () => {
+    const doors = await DoorHosts.start(lab, 1, { withCaddy: [] });
+    const a = doors.daemons[0]!;
+    doors.installCaddy(0, caddy);
+    await doors.point("shop.example.com", addressOf(0));
+    await a.must("network", "create", "shop");
+    await a.must("service", "create", "--network", "shop", "--health", "http:5000/", "--domain", "shop.example.com", "web");
+    await startMember(a, "web-1", "web");
+    expect(await doors.opened(addressOf(0), "https://shop.example.com/")).toMatchObject({ member: "web-1" });
+    const serial = async (): Promise<string | undefined> => (await domainRow(a, "shop.example.com"))?.Serial;
+    const first = await serial();
+    await a.must("domain", "renew", "shop.example.com");
+    await expect.poll(serial).not.toBe(first);
+    expect(doors.orders).toBe(2);
+  });
+});
