@@ -11,6 +11,7 @@ import { KnownFlows } from "./known-flows.ts";
 import { ParentFilters } from "./macvlan-parents.ts";
 import type { PortHandover } from "./messages.ts";
 import { handoverOf, LOST, type OpenPort, OpenPorts } from "./open-ports.ts";
+import { ParentLinks } from "./parent-links.ts";
 import { firstWorkerDomains, handoversFor, mayMoveDomains, rowsFor } from "./placement.ts";
 import type { ShardClient } from "./shard-client.ts";
 import { EngineRows } from "./sync/engine-rows.ts";
@@ -69,6 +70,7 @@ export class DatapathState {
     vtep: (index) => this.rows.indexes.of(HOST_INDEXES).nameOf(index),
     backend: (index) => this.rows.indexes.of(BACKEND_INDEXES).nameOf(index),
   };
+  readonly parentLinks = new ParentLinks(this);
   readonly #parentFilters = new ParentFilters();
   readonly #queue = new SerialQueue();
 
@@ -187,9 +189,15 @@ export class DatapathState {
     for (const [port, worker] of due) openPorts.set({ ...port, worker });
   }
 
-  /** Sets which frames packet sockets accept, after a change in the declared or open ports. */
+  /** Call this after a change in the declared or open ports. */
   updateParentFilters(): void {
-    this.#parentFilters.update(this.desired.all(ports), this.openPorts.all, this.log);
+    this.setParentFilters();
+    this.parentLinks.follow();
+  }
+
+  /** Sets which frames packet sockets accept. */
+  setParentFilters(): void {
+    this.#parentFilters.update(this.desired.all(ports), this.openPorts.all, this.log, this.parentLinks.macs);
   }
 
   portIndex(port: string): number {

@@ -204,7 +204,8 @@ export class WeftDatapath implements DatapathService {
 
   /** Call this when interfaces of the host have changed. Another program may have deleted or switched off those of known flows. */
   async linksChanged(): Promise<void> {
-    const { openPorts, log } = this.#state;
+    const { openPorts, parentLinks, log } = this.#state;
+    parentLinks.follow();
     await this.#state.serially(() => openPorts.checkGateways(log));
     await this.#reconnectUplinks();
   }

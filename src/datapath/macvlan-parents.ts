@@ -25,25 +25,31 @@ export function missingText(port: OpenPortDeclaration): string {
 /** Reports whether the port is a packet socket whose interface is missing. */
 export const isWithoutParent = ({ port, fd }: OpenPort): boolean => port.kind === "packet" && (fd === LOST || !hasInterface(fd));
 
-interface Accepted {
+export interface Accepted {
   readonly macs: Set<string>;
   readonly tails: Set<number>;
+  /** The untagged MACs. Null: some untagged stations must not reach others directly, or the parent is passed through. */
+  siblings: Set<string> | null;
   everything: boolean;
   vlans: boolean;
 }
 
 /** What the sockets of these ports have to accept, by the packet port's id. */
-function acceptedBy(declared: Iterable<PortDeclaration>): Map<string, Accepted> {
+export function acceptedBy(declared: Iterable<PortDeclaration>): Map<string, Accepted> {
   const all = [...declared];
   const parentOf = new Map<string, string>();
+  const untagged = new Set<string>();
   const accepted = new Map<string, Accepted>();
   for (const port of all)
-    if (port.kind === "packet") accepted.set(port.id, { macs: new Set(), tails: new Set(), everything: false, vlans: false });
+    if (port.kind === "packet")
+      accepted.set(port.id, { macs: new Set(), tails: new Set(), siblings: new Set(), everything: false, vlans: false });
   for (const port of all) {
     if (port.kind !== "uplink") continue;
     parentOf.set(port.domain, port.parent);
     const parent = accepted.get(port.parent);
     if (parent === undefined) continue;
+    if (port.vid === 0) untagged.add(port.domain);
+    if (port.passthru) parent.siblings = null;
     parent.everything ||= port.passthru;
     parent.vlans ||= port.vid !== 0;
   }
@@ -51,8 +57,15 @@ function acceptedBy(declared: Iterable<PortDeclaration>): Map<string, Accepted> 
     const isStation = port.kind === "machine" || (port.kind === "tap" && !port.isService);
     const parent = isStation ? accepted.get(parentOf.get(port.domain) ?? "") : undefined;
     if (!isStation || parent === undefined) continue;
-    if (port.addresses === undefined) parent.macs.add(port.mac);
-    else for (const tail of [...port.addresses.map(tailOf), derivedTail(port.mac)]) parent.tails.add(tail);
+    if (port.addresses !== undefined) {
+      for (const tail of [...port.addresses.map(tailOf), derivedTail(port.mac)]) parent.tails.add(tail);
+      continue;
+    }
+    const macs = [port.mac, ...((port.kind === "tap" && port.furtherMacs) || [])];
+    for (const mac of macs) parent.macs.add(mac);
+    if (!untagged.has(port.domain)) continue;
+    if (port.macvlan !== "bridge") parent.siblings = null;
+    for (const mac of macs) parent.siblings?.add(mac);
   }
   return accepted;
 }
@@ -65,17 +78,18 @@ export class ParentFilters {
   /** The filter of each socket, by the number of its opening. */
   readonly #current = new Map<number, Listening>();
 
-  /** Sets the filters of all open packet sockets. If a socket's interface is missing, repair.ts handles it. */
-  update(declared: Iterable<PortDeclaration>, open: readonly OpenPort[], log: DatapathLog): void {
+  /** Sets the filters of all open packet sockets. If a socket's interface is missing, repair.ts handles it. `macs`: the parents' own. */
+  update(declared: Iterable<PortDeclaration>, open: readonly OpenPort[], log: DatapathLog, macs?: ReadonlyMap<string, string>): void {
     const sockets = open.filter(({ port, fd }) => port.kind === "packet" && fd !== LOST);
     if (sockets.length === 0 && this.#current.size === 0) return;
     const openings = new Set(sockets.map(({ opening }) => opening));
     for (const opening of this.#current.keys()) if (!openings.has(opening)) this.#current.delete(opening);
     const accepted = acceptedBy(declared);
-    for (const { port, fd, opening } of sockets) {
+    for (const { port, fd, sender, opening } of sockets) {
       const current = this.#current.get(opening) ?? DEAF;
       const found = accepted.get(port.id);
-      const desired = found === undefined ? DEAF : listeningOf(found, fd);
+      const siblingsOf = sender === undefined || !found?.siblings ? undefined : macs?.get(port.id);
+      const desired = found === undefined ? DEAF : { ...listeningOf(found, fd), siblingsOf };
       if (isSame(current, desired)) continue;
       try {
         listenPacketPort(fd, current, desired);
@@ -94,6 +108,7 @@ function listeningOf({ macs, tails, everything, vlans }: Accepted, fd: number): 
 function isSame(a: Listening, b: Listening): boolean {
   return (
     a.everything === b.everything &&
+    a.siblingsOf === b.siblingsOf &&
     a.promiscuous === b.promiscuous &&
     [...a.tails].join() === [...b.tails].join() &&
     a.macs.size === b.macs.size &&

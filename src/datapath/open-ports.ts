@@ -27,6 +27,8 @@ export interface OpenPort {
   readonly port: OpenPortDeclaration;
   /** LOST if the interface is missing and couldn't be recreated. */
   readonly fd: number;
+  /** A parent's socket for untagged frames (parent-links.ts). */
+  readonly sender?: number | undefined;
   /** The index of the cable to its sandbox, or 0. */
   readonly cable: number;
   /** Why a gateway has no cable although it should. */
@@ -287,12 +289,19 @@ export class OpenPorts {
 }
 
 /** What the poller needs to poll the port. */
-export function handoverOf({ port, fd, cable, worker }: OpenPort, indexes: Indexes): PortHandover {
+export function handoverOf({ port, fd, sender, cable, worker }: OpenPort, indexes: Indexes): PortHandover {
   const kind = port.kind === "machine" && port.tap !== undefined ? "packet" : port.kind;
-  return { port: indexes.ensure(port.id), kind, fds: [fd], worker, ...(cable === 0 ? {} : { cable }) };
+  return {
+    port: indexes.ensure(port.id),
+    kind,
+    fds: sender === undefined ? [fd] : [fd, sender],
+    worker,
+    ...(cable === 0 ? {} : { cable }),
+  };
 }
 
-export const descriptorsOf = (open: readonly OpenPort[]): number[] => open.map(({ fd }) => fd).filter((fd) => fd !== LOST);
+export const descriptorsOf = (open: readonly OpenPort[]): number[] =>
+  open.flatMap(({ fd, sender }) => (fd === LOST ? [] : sender === undefined ? [fd] : [fd, sender]));
 
 /** Closes descriptors, and deletes TAPs unless they are kept. Failures are only logged, because nothing depends on them. */
 export async function closePorts(open: readonly OpenPort[], keepInterfaces: boolean, log: DatapathLog): Promise<void> {

@@ -33,7 +33,7 @@ export interface NetworkNamespaces {
   /** Reports whether the daemon's own namespace has an interface with this name. */
   hasHostLink(name: string): boolean;
   /** The interfaces of the daemon's own namespace. */
-  hostLinks(): Promise<readonly Pick<LinkInfo, "index" | "name" | "mac" | "mtuBytes" | "kind" | "up" | "running">[]>;
+  hostLinks(): Promise<readonly Pick<LinkInfo, "index" | "name" | "mac" | "mtuBytes" | "kind" | "up" | "running" | "parent">[]>;
   /** Deletes an interface in the daemon's own namespace. A missing interface isn't an error. */
   deleteHostLink(name: string): Promise<void>;
   /** Rules and routes of the daemon's own namespace. */

@@ -109,6 +109,7 @@ export interface MachineOptions {
 export interface PacketListening {
   macs: string[];
   tails?: number[];
+  siblingsOf?: string;
   add: string[];
   remove: string[];
   everything: boolean;
@@ -339,6 +340,15 @@ export interface Native {
    * Opens a raw packet socket on the interface. It receives multicast frames, but no unicast frames. ENODEV: the interface doesn't exist.
    */
   openPacket(options: PacketOptions): Promise<number>;
+  /**
+   * Opens a socket whose frames reach the kernel's macvlan interfaces on the parent, and its network. EOPNOTSUPP: the kernel has no
+   * macvlan. EBUSY: the parent can't have such interfaces.
+   */
+  openSiblings(parent: string, sendBufferBytes: number): Promise<number>;
+  /** Lets those interfaces reach exactly these MACs, through the parent's packet socket. Returns the MACs that another interface has. */
+  setSiblings(parent: string, sender: number, macs: string[]): Promise<string[]>;
+  /** Needs Linux 5.0. */
+  setTapCarrier(fd: number, isOn: boolean): Promise<void>;
   /** Opens the unix socket that carries a virtual machine's frames. */
   openMachine(options: MachineOptions): Promise<number>;
   /** Creates a TAP for a virtual machine, unless one with this name exists, and opens a packet socket on it. */
@@ -370,6 +380,8 @@ export interface Native {
   openRequests(namespace: string | null, interfaceName: string, onRequest: () => void, answersOn?: number): Promise<number>;
   /** Opens a socket like `openRequests` on an interface of the host, for ARP and neighbour advertisements on this VLAN. */
   openNeighbors(interfaceName: string, onFrame: () => void, vid: number): Promise<number>;
+  /** Opens a socket like `openRequests` for netlink's messages about a namespace's interfaces and addresses. Some may be lost. */
+  openChanges(namespace: string, onChange: () => void): Promise<number>;
   /** Opens a UDP socket that only receives from one interface of the host. Other programs may use its port too, unless that is 0. */
   openDiscovery(interfaceIndex: number, address: string, port: number): number;
   /** Returns the next frame; null: none is waiting. */

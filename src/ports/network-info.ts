@@ -13,6 +13,8 @@ export interface LinkInfo {
   kind: string;
   /** Index of the bridge, bond or VRF that the link belongs to. */
   master?: number;
+  /** For macvlan and macvtap: the index of the parent, if that is in the same namespace. */
+  parent?: number;
 }
 
 export interface AddressInfo {

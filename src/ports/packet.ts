@@ -6,7 +6,7 @@
 // kernel knows which groups it listens to. The card is made promiscuous on request in passthru mode, and for networks on a VLAN if the card
 // filters VLANs, because registering a VLAN would need a device for it. All of these settings belong to the socket and end with it, even
 // after kill -9.
-import { native } from "./native.ts";
+import { type LinkInfo, native } from "./native.ts";
 import { portError } from "./port.ts";
 
 /** Large enough for a burst of super-frames. The kernel doubles it for its own bookkeeping. */
@@ -22,6 +22,8 @@ export interface Listening {
   readonly macs: ReadonlySet<string>;
   /** Frames to the interface's own MAC are received if they are ARP, or if their IP destination ends with one of these four bytes. */
   readonly tails: ReadonlySet<number>;
+  /** The interface's own MAC, if the socket also receives the multicast that the kernel's macvlan interfaces send by it. */
+  readonly siblingsOf?: string | undefined;
   /** All frames, whatever their destination. */
   readonly everything: boolean;
   /** Whether the card passes on all frames. */
@@ -43,6 +45,16 @@ export async function openPacketPort(interfaceName: string): Promise<number> {
   }
 }
 
+/** Opens the socket by which untagged frames also reach the kernel's macvlan interfaces on the parent. */
+export const openSiblings = (interfaceName: string): Promise<number> => native().openSiblings(interfaceName, BUFFER_BYTES);
+
+/** Lets those interfaces reach exactly these MACs. Returns the MACs that another interface has. */
+export const setSiblings = (interfaceName: string, sender: number, macs: ReadonlySet<string>): Promise<string[]> =>
+  native().setSiblings(interfaceName, sender, [...macs]);
+
+/** The interfaces that can be parents. */
+export const hostLinks = (): Promise<LinkInfo[]> => native().links(null);
+
 /** Changes which frames a socket receives, from `now` to `wanted`. */
 export function listenPacketPort(fd: number, now: Listening, wanted: Listening): void {
   native().listenPacket(fd, {
@@ -50,6 +62,7 @@ export function listenPacketPort(fd: number, now: Listening, wanted: Listening):
     tails: [...wanted.tails],
     add: [...wanted.macs].filter((mac) => !now.macs.has(mac)),
     remove: [...now.macs].filter((mac) => !wanted.macs.has(mac)),
+    ...(wanted.siblingsOf === undefined ? {} : { siblingsOf: wanted.siblingsOf }),
     everything: wanted.everything,
     promiscuous: wanted.promiscuous,
     wasPromiscuous: now.promiscuous,

@@ -51,8 +51,8 @@ export interface Poller {
   addTap(port: number, fd: number): void;
   /** Says by which cable (`openCable`) the port reaches its sandbox. The kernel forwards known flows between such ports. */
   setCable(port: number, cable: number): void;
-  /** As `addTap`, for a socket from openPacket. */
-  addPacket(port: number, fd: number): void;
+  /** As `addTap`, for a socket from openPacket. `sender`, from openSiblings, sends its untagged frames. */
+  addPacket(port: number, fd: number, sender?: number): void;
   /**
    * The same for a virtual machine's socket, from openMachine. Also opens the socket next to it, where the machine may connect a stream.
    */
@@ -65,7 +65,7 @@ export interface Poller {
   /** Adds a socket that rarely receives anything. It is only read when epoll reports it, and costs the other ports nothing. */
   addQuiet(port: number, fd: number): void;
   /** Adds a port for sending only, because another worker's poller reads it: a TAP, a packet socket, or the second end of openHandover. */
-  addSender(port: number, fd: number, isSocket: boolean): void;
+  addSender(port: number, fd: number, isSocket: boolean, sender?: number): void;
   /**
    * Receives what other pollers send through the second end of openHandover. The frames appear as those of the ports that received them.
    */

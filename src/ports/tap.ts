@@ -169,3 +169,6 @@ export async function deleteTapPort(namespacePath: string | null, interfaceName:
     await closeFds(fds);
   }
 }
+
+/** Rejects before Linux 5.0. */
+export const setTapCarrier = (fd: number, isOn: boolean): Promise<void> => native().setTapCarrier(fd, isOn);

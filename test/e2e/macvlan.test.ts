@@ -158,6 +158,26 @@ test("the host and its sandboxes are strangers, both ways", async () => {
   expect(await Promise.all([answered(host, "10.70.0.5"), answered(plain, "10.70.0.9")])).toEqual([0, 0]);
 });
 
+test("the host reaches them through a macvlan interface of its own, as docs/macvlan.md says", async () => {
+  await host.ip("link add shim link eth0 type macvlan mode bridge\naddress add 10.70.0.8/32 dev shim\nlink set shim up");
+  await host.ip("route add 10.70.0.4/30 dev shim\naddress add fd70::8/128 dev shim nodad\nroute add fd70::4/126 dev shim");
+  for (const address of ["10.70.0.5", "fd70::5"]) await eventually(`${address} answers`, async () => (await answered(host, address)) === 1);
+  expect(await inside.get("plain")!.reaches("10.70.0.8")).toBe(true);
+  await host.ip("link del shim");
+});
+
+test("while the parent has no carrier, sandboxes have none, and the status says so", async () => {
+  const seen = async (): Promise<boolean[]> => [
+    (await inside.get("red")!.must(["ip", "link", "show", "eth0"])).includes("NO-CARRIER"),
+    (await daemon.must("status")).includes("parent interface eth0 has no carrier"),
+  ];
+  await host.ip("link set eth0 mode dormant\nlink set eth0 state dormant");
+  await eventually("both tell", async () => (await seen()).every(Boolean));
+  await host.ip("link set eth0 mode default\nlink set eth0 state up");
+  await eventually("neither tells", async () => !(await seen()).some(Boolean));
+  await eventually("the peer answers", async () => (await answered(inside.get("red")!, "10.71.0.1")) === 1);
+});
+
 test("bridge: sandboxes on one VLAN reach each other, also of another network; private: nobody but the world", async () => {
   await createNetwork("more", 73, { parent: "eth0.100" });
   const more = await createSandbox("more", "more1", 73, 6);
@@ -197,7 +217,7 @@ test("after a kill -9 the next daemon goes on, and the kernel takes back what th
   // A veth doesn't filter by MAC addresses, so the kernel makes it promiscuous while it has any.
   expect(await promiscuity("eth0")).toBeGreaterThan(0);
   await daemon.kill9();
-  expect(await promiscuity("eth0")).toBe(0);
+  await eventually("the parent is let go", async () => (await promiscuity("eth0")) === 0);
   await daemon.start();
   expect(await promiscuity("eth0")).toBeGreaterThan(0);
   for (const { net, octet } of PEERS) expect(await inside.get(net)!.reaches(`fd${octet}::1`)).toBe(true);

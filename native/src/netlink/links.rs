@@ -40,6 +40,8 @@ pub struct LinkInfo {
     pub kind: String,
     /// Index of the bridge, bond or VRF that the interface belongs to.
     pub master: Option<u32>,
+    /// For macvlan and macvtap: the index of the parent, if that is in the same namespace.
+    pub parent: Option<u32>,
 }
 
 #[napi(catch_unwind)]
@@ -203,13 +205,17 @@ fn parse(entry: &Entry) -> Option<LinkInfo> {
         running: flags & libc::IFF_RUNNING != 0,
         kind: String::new(),
         master: None,
+        parent: None,
     };
+    let mut is_parent_elsewhere = false;
     for (kind, value) in attributes(&entry.body, BODY_BYTES) {
         match kind {
             libc::IFLA_IFNAME => link.name = text_of(value),
             libc::IFLA_ADDRESS => link.mac = mac_text(value),
             libc::IFLA_MTU => link.mtu_bytes = u32_at(value, 0)?,
             libc::IFLA_MASTER => link.master = u32_at(value, 0),
+            libc::IFLA_LINK => link.parent = u32_at(value, 0),
+            libc::IFLA_LINK_NETNSID => is_parent_elsewhere = true,
             libc::IFLA_TXQLEN => link.tx_queue_length = u32_at(value, 0)?,
             // The flag lags by up to a second.
             libc::IFLA_CARRIER => link.running &= value.first().is_some_and(|carrier| *carrier != 0),
@@ -220,6 +226,7 @@ fn parse(entry: &Entry) -> Option<LinkInfo> {
             _ => {}
         }
     }
+    link.parent = link.parent.filter(|_| !is_parent_elsewhere && matches!(&*link.kind, "macvlan" | "macvtap"));
     Some(link)
 }
 

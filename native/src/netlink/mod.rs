@@ -17,6 +17,7 @@
 //   nftables   redirects ports of a loopback address
 //   rule_watch reports changes that other programs make to a table of rules
 //   host_watch reports changes of interfaces, addresses, routes and rules
+//   sandbox_watch  reports changes of interfaces and addresses in a sandbox
 
 mod addresses;
 pub mod cables;
@@ -25,13 +26,14 @@ pub mod filters;
 mod flows;
 mod host_watch;
 pub mod ipsec;
-mod links;
+pub mod links;
 pub mod lookup;
 pub mod nftables;
 mod return_routes;
 mod routes;
 mod routing;
 pub mod rule_watch;
+mod sandbox_watch;
 pub mod socket;
 mod unanswered;
 pub mod wire;

@@ -1,6 +1,7 @@
 // Network namespaces, and what is configured in them besides interfaces (netlink/).
 //
 //   netns         creates and deletes namespaces        tap          TAP devices
+//   siblings      the kernel's macvlan interfaces on a parent
 //   sysctl        /proc/sys in a namespace              announce     tells neighbours the MAC of addresses
 //   libnftables   rules in nft's own language           loopback     services at a loopback address
 //   adopt         TAPs of the daemon that this one replaces
@@ -20,6 +21,7 @@ mod loopback;
 mod machine_tap;
 mod netns;
 mod rate_limit;
+mod siblings;
 pub mod sysctl;
 pub mod tap;
 mod tcp_table;

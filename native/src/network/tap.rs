@@ -13,9 +13,10 @@ use napi::bindgen_prelude::Object;
 use napi_derive::napi;
 
 use crate::netlink::{self, LinkSettings, interface_request};
-use crate::node::descriptor::hand_out;
+use crate::node::descriptor::{duplicate, hand_out};
 use crate::node::error::{SystemError, SystemResult, check};
 use crate::node::layout::VNET_HEADER_LENGTH;
+use crate::node::promise::on_thread;
 use crate::node::visit::{Place, in_namespace, in_namespaces};
 use crate::sockets::{self, ethtool};
 
@@ -26,6 +27,7 @@ const TUNSETPERSIST: libc::Ioctl = 0x4004_54cb;
 const TUNSETOWNER: libc::Ioctl = 0x4004_54cc;
 const TUNSETOFFLOAD: libc::Ioctl = 0x4004_54d0;
 const TUNSETVNETHDRSZ: libc::Ioctl = 0x4004_54d8;
+const TUNSETCARRIER: libc::Ioctl = 0x4004_54e2;
 const TUN_F_CSUM: libc::c_ulong = 0x01;
 const TUN_F_TSO4: libc::c_ulong = 0x02;
 const TUN_F_TSO6: libc::c_ulong = 0x04;
@@ -136,6 +138,19 @@ fn settle_carrier(name: ethtool::InterfaceName) {
     if let Ok(socket) = sockets::open(libc::AF_INET, libc::SOCK_DGRAM, 0, "") {
         ethtool::settle_link(socket.as_raw_fd(), name);
     }
+}
+
+/// Turns the carrier of an open TAP on or off. Needs Linux 5.0.
+#[napi(catch_unwind)]
+pub fn set_tap_carrier(env: &Env, fd: i32, is_on: bool) -> napi::Result<Object<'_>> {
+    // The caller may close its descriptor in the meantime.
+    let tap = duplicate(fd);
+    on_thread(env, move || {
+        let (tap, value) = (tap?, libc::c_int::from(is_on));
+        // SAFETY: the kernel reads one int from the pointer.
+        let result = unsafe { libc::ioctl(tap.as_raw_fd(), TUNSETCARRIER, &value) };
+        check(result, "TUNSETCARRIER", &format!("descriptor {fd}")).map(|_| ())
+    })
 }
 
 fn set_offloads(raw: libc::c_int, wanted: bool, object: &str) -> SystemResult<()> {

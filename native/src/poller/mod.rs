@@ -109,10 +109,11 @@ impl Poller {
         self.scheduler.borrow_mut().set_cable(port, cable);
     }
 
-    /// Receives this packet socket's frames as `port`.
+    /// Receives this packet socket's frames as `port`. `sender`: from `open_siblings`.
     #[napi(catch_unwind)]
-    pub fn add_packet(&self, env: &Env, port: u32, fd: i32) -> napi::Result<()> {
-        let added = self.scheduler.borrow_mut().add(port, &[fd], Reading::EachTurn, |_| Ok(Kind::Packet));
+    pub fn add_packet(&self, env: &Env, port: u32, fd: i32, sender: Option<i32>) -> napi::Result<()> {
+        let fds: Vec<i32> = [fd].into_iter().chain(sender).collect();
+        let added = self.scheduler.borrow_mut().add(port, &fds, Reading::EachTurn, |_| Ok(Kind::Packet));
         added.map_err(|error| error.into_js(env))
     }
 
@@ -142,9 +143,10 @@ impl Poller {
     /// Sends frames to this TAP or, if `is_socket`, through this packet socket or the sending end of `openHandover`. Another poller reads
     /// from it.
     #[napi(catch_unwind)]
-    pub fn add_sender(&self, env: &Env, port: u32, fd: i32, is_socket: bool) -> napi::Result<()> {
+    pub fn add_sender(&self, env: &Env, port: u32, fd: i32, is_socket: bool, sender: Option<i32>) -> napi::Result<()> {
         let kind = |_: &[OwnedFd]| Ok(if is_socket { Kind::Packet } else { Kind::Tap });
-        let added = self.scheduler.borrow_mut().add(port, &[fd], Reading::Never, kind);
+        let fds: Vec<i32> = [fd].into_iter().chain(sender).collect();
+        let added = self.scheduler.borrow_mut().add(port, &fds, Reading::Never, kind);
         added.map_err(|error| error.into_js(env))
     }
 

@@ -23,11 +23,12 @@ use super::refused_trains::RefusedTrains;
 use super::stats::Stats;
 use crate::node::layout::{
     IOVEC_BYTES, IOVEC_LENGTH, IOVEC_OFFSET, TX_DELAY_MS, TX_DESCRIPTOR_LENGTH, TX_DESTINATION, TX_DESTINATION_PORT,
-    TX_ERRNO, TX_IOVEC, TX_IOVECS, TX_PORT, TX_SEGMENT, TX_SOCKET, TX_TOS,
+    TX_ERRNO, TX_IOVEC, TX_IOVECS, TX_PORT, TX_SEGMENT, TX_SOCKET, TX_TOS, VNET_HEADER_LENGTH,
 };
 use crate::node::memory::Memory;
 use crate::sockets::address::Peer;
 use crate::sockets::departures::{self, Sent};
+use crate::sockets::packet::SENDER_INDEX;
 
 const MESSAGES: usize = 64;
 const IOVECS: usize = 4096;
@@ -288,7 +289,14 @@ impl Transmitter {
         count: u32,
         batch: &mut Batch,
     ) -> Result<(), Errno> {
-        let fd = if ipv6.is_some() { port.sender(batch.field(descriptor, TX_SOCKET)?) } else { port.receiver() };
+        // A parent's second socket sends its untagged frames (network/siblings.rs).
+        let has_sender = ipv6.is_none() && port.fds.len() > 1;
+        let untagged = if has_sender { untagged_type(first, count, batch)? } else { None };
+        let fd = match (ipv6, untagged) {
+            (Some(_), _) => port.sender(batch.field(descriptor, TX_SOCKET)?),
+            (None, Some(_)) => port.sender(0),
+            (None, None) => port.receiver(),
+        };
         let is_full = self.run.messages == MESSAGES || self.run.iovecs + count as usize > IOVECS;
         if self.run.messages > 0 && (is_full || self.run.fd != fd) {
             self.send_run(batch);
@@ -304,6 +312,9 @@ impl Transmitter {
             let address = batch.memory.read(batch.field(descriptor, TX_DESTINATION)?).ok_or(Errno::EFAULT)?;
             let udp_port = batch.field(descriptor, TX_DESTINATION_PORT)?;
             (self.peers[at], header.msg_namelen) = Peer::to(address, udp_port, ipv6).ok_or(Errno::EAFNOSUPPORT)?;
+            header.msg_name = (&raw mut self.peers[at]).cast();
+        } else if let Some(ethertype) = untagged {
+            (self.peers[at], header.msg_namelen) = Peer::link(SENDER_INDEX, ethertype);
             header.msg_name = (&raw mut self.peers[at]).cast();
         } else {
             // A packet socket is bound to its interface.
@@ -384,6 +395,25 @@ impl Transmitter {
             at += refused;
         }
     }
+}
+
+/// The type of the frame in `count` iovecs of the engine. None: it has a VLAN tag, or a length instead of a type.
+#[inline]
+fn untagged_type(first: u32, count: u32, batch: &Batch) -> Result<Option<u16>, Errno> {
+    let mut at = VNET_HEADER_LENGTH as u32 + 12;
+    for index in first..first + count {
+        let entry = batch.layout.iovecs + index * IOVEC_LENGTH as u32;
+        let length: u32 = batch.field(entry, IOVEC_BYTES)?;
+        if at < length {
+            let start: u32 = batch.field(entry, IOVEC_OFFSET)?;
+            let kind = start.checked_add(at).and_then(|offset| batch.memory.read(offset)).ok_or(Errno::EFAULT)?;
+            let kind = u16::from_be(kind);
+            let is_tag = matches!(i32::from(kind), libc::ETH_P_8021Q | libc::ETH_P_8021AD);
+            return Ok((!is_tag && i32::from(kind) >= libc::ETH_P_802_3_MIN).then_some(kind));
+        }
+        at -= length;
+    }
+    Ok(None)
 }
 
 #[inline]

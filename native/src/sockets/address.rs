@@ -14,6 +14,7 @@ pub union Peer {
     any: libc::sa_family_t,
     v4: libc::sockaddr_in,
     v6: libc::sockaddr_in6,
+    link: libc::sockaddr_ll,
 }
 
 impl Peer {
@@ -42,6 +43,22 @@ impl Peer {
             (false, true) => Some(Self::ipv4(u32::from_ne_bytes([a, b, c, d]), port)),
             _ => None,
         }
+    }
+
+    /// The destination of a frame, for a packet socket that isn't bound.
+    #[inline]
+    pub fn link(index: u32, ethertype: u16) -> (Self, libc::socklen_t) {
+        let mut peer = Self::empty();
+        peer.link = libc::sockaddr_ll {
+            sll_family: libc::AF_PACKET as u16,
+            sll_protocol: ethertype.to_be(),
+            sll_ifindex: index as libc::c_int,
+            sll_hatype: 0,
+            sll_pkttype: 0,
+            sll_halen: 0,
+            sll_addr: [0; 8],
+        };
+        (peer, size_of::<libc::sockaddr_ll>() as libc::socklen_t)
     }
 
     #[inline]

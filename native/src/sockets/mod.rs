@@ -23,7 +23,7 @@ pub mod packet;
 mod path_mtu;
 mod pings;
 mod raw;
-mod requests;
+pub mod requests;
 mod udp;
 mod workers;
 

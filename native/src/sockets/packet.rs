@@ -2,8 +2,8 @@
 //
 // They are bound to all protocols, because a socket for one protocol never gets tagged frames of it. Frames have virtio-net headers, so
 // super-frames and unfinished checksums pass in both directions, and auxiliary data, where the kernel leaves the VLAN tag that it removes.
-// Frames that the host itself sends by the interface are ignored: as with the kernel's macvlan, host and sandboxes on the parent can't
-// reach each other.
+// Frames that leave by the interface are ignored, so the host doesn't reach sandboxes through the parent itself, as with the kernel's
+// macvlan. The exception is multicast of the kernel's macvlan interfaces on it (network/siblings.rs).
 //
 // What the socket demands of the interface (MACs to listen to, all multicast, promiscuity) is a membership of the socket. The kernel
 // ends it with the socket, however this process ends. Each MAC is a membership of its own. An interface that can't filter by so many
@@ -22,7 +22,9 @@ use napi_derive::napi;
 use nix::errno::Errno;
 
 use super::ethtool::has_feature;
-use super::filter::{ACCEPT, DROP, attach, if_any_bit, if_equal, jump, statement, unless_equal};
+use super::filter::{
+    ACCEPT, DROP, SKF_AD_VLAN_TAG_PRESENT, attach, if_any_bit, if_equal, jump, statement, unless_equal,
+};
 use super::{bind_name, set_buffers, set_option};
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult};
@@ -41,6 +43,13 @@ const FILTERED_TAILS: usize = 3 * FILTERED_MACS;
 const SKF_AD_PKTTYPE: u32 = (-0x1000_i32 + 4) as u32;
 /// ... and the type of frames to the interface's own MAC (linux/if_packet.h).
 const PACKET_HOST: u32 = 0;
+const PACKET_OUTGOING: u32 = 4;
+/// Where a filter reads the mark of a frame.
+const SKF_AD_MARK: u32 = (-0x1000_i32 + 20) as u32;
+/// Marks the frames of `open_sender`, which the parent's socket must not receive again.
+const SENDER_MARK: u32 = 0x57;
+/// The index of the interface through which such a socket sends. The kernel gives lower ones to the tunnels of a new namespace.
+pub const SENDER_INDEX: u32 = 1000;
 
 #[napi(object, use_nullable = true)]
 pub struct PacketOptions {
@@ -67,9 +76,20 @@ fn open(place: &Place, options: &PacketOptions) -> SystemResult<OwnedFd> {
     enable(libc::PACKET_AUXDATA, "PACKET_AUXDATA")?;
     enable(PACKET_IGNORE_OUTGOING, "PACKET_IGNORE_OUTGOING")?;
     set_buffers(fd, options.receive_buffer_bytes, options.send_buffer_bytes, &object)?;
-    filter(fd, &[], &[], &object)?;
+    filter(fd, &[], &[], &[], &object)?;
     membership(fd, libc::PACKET_ADD_MEMBERSHIP, index, PACKET_MR_ALLMULTI, None, &object)?;
     bind_to_interface(fd, index, &object)?;
+    Ok(socket)
+}
+
+/// Opens a socket that receives nothing. Each message names the interface and the frame's type, because macvlan interfaces of older kernels
+/// don't read the type from the frame.
+pub fn open_sender(send_buffer_bytes: u32, object: &str) -> SystemResult<OwnedFd> {
+    let socket = super::open(libc::AF_PACKET, libc::SOCK_RAW | libc::SOCK_NONBLOCK, 0, object)?;
+    let fd = socket.as_raw_fd();
+    set_option(fd, libc::SOL_PACKET, PACKET_VNET_HDR, &1, "PACKET_VNET_HDR", object)?;
+    set_option(fd, libc::SOL_SOCKET, libc::SO_MARK, &SENDER_MARK, "SO_MARK", object)?;
+    set_buffers(fd, 0, send_buffer_bytes, object)?;
     Ok(socket)
 }
 
@@ -103,6 +123,8 @@ pub struct PacketListening {
     pub add: Vec<String>,
     /// MACs that the interface must stop listening to.
     pub remove: Vec<String>,
+    /// The interface's own MAC, if untagged multicast is accepted that leaves by the interface with another source.
+    pub siblings_of: Option<String>,
     /// Whether the filter accepts all frames.
     pub everything: bool,
     /// Whether the interface receives all frames.
@@ -129,11 +151,19 @@ fn listen(fd: RawFd, wanted: &PacketListening) -> SystemResult<()> {
     if wanted.promiscuous && !wanted.was_promiscuous {
         change(libc::PACKET_ADD_MEMBERSHIP, libc::PACKET_MR_PROMISC, None)?;
     }
+    let ignore_outgoing = |ignores: bool| {
+        let value = libc::c_int::from(ignores);
+        set_option(fd, libc::SOL_PACKET, PACKET_IGNORE_OUTGOING, &value, "PACKET_IGNORE_OUTGOING", &object)
+    };
+    // The socket may have no filter for a moment.
+    ignore_outgoing(true)?;
     if wanted.everything {
         attach(fd, &[ACCEPT], &object)?;
     } else {
         let macs: SystemResult<Vec<[u8; 6]>> = wanted.macs.iter().map(|mac| parse(mac)).collect();
-        filter_or_coarse(fd, &macs?, wanted.tails.as_deref().unwrap_or(&[]), &object)?;
+        let start = wanted.siblings_of.as_deref().map(parse).transpose()?.map_or_else(Vec::new, outgoing_filter);
+        filter_or_coarse(fd, &start, &macs?, wanted.tails.as_deref().unwrap_or(&[]), &object)?;
+        ignore_outgoing(start.is_empty())?;
     }
     if wanted.was_promiscuous && !wanted.promiscuous {
         change(libc::PACKET_DROP_MEMBERSHIP, libc::PACKET_MR_PROMISC, None)?;
@@ -188,9 +218,15 @@ pub fn pass_vlans(fd: RawFd, index: u32, object: &str) -> SystemResult<()> {
 
 /// Attaches a filter with all MACs and addresses. If that would be too long, attaches a filter that only drops frames to the interface
 /// itself, or none if stations share its MAC.
-fn filter_or_coarse(fd: RawFd, macs: &[[u8; 6]], tails: &[u32], object: &str) -> SystemResult<()> {
+fn filter_or_coarse(
+    fd: RawFd,
+    start: &[libc::sock_filter],
+    macs: &[[u8; 6]],
+    tails: &[u32],
+    object: &str,
+) -> SystemResult<()> {
     if macs.len() <= FILTERED_MACS && tails.len() <= FILTERED_TAILS {
-        match filter(fd, macs, tails, object) {
+        match filter(fd, start, macs, tails, object) {
             Err(error) if error.errno == Errno::ENOMEM => {}
             answer => return answer,
         }
@@ -198,7 +234,21 @@ fn filter_or_coarse(fd: RawFd, macs: &[[u8; 6]], tails: &[u32], object: &str) ->
     // The current filter would count towards the limit until it is replaced.
     let _ = set_option(fd, libc::SOL_SOCKET, libc::SO_DETACH_FILTER, &0, "SO_DETACH_FILTER", object);
     let own = if tails.is_empty() { DROP } else { ACCEPT };
-    attach(fd, &[word(SKF_AD_PKTTYPE), if_equal(PACKET_HOST), own, ACCEPT], object)
+    attach(fd, &[start, &[word(SKF_AD_PKTTYPE), if_equal(PACKET_HOST), own, ACCEPT]].concat(), object)
+}
+
+/// The start of a filter, which decides about frames that leave: it accepts untagged multicast of others than the host and this daemon.
+fn outgoing_filter([_, _, a, b, c, d]: [u8; 6]) -> Vec<libc::sock_filter> {
+    let leaving = [
+        &[statement(libc::BPF_LD | libc::BPF_B | libc::BPF_ABS, 0), if_any_bit(1), jump(1), DROP][..],
+        &[word(SKF_AD_MARK), if_equal(SENDER_MARK), DROP],
+        &[word(8), if_equal(u32::from_be_bytes([a, b, c, d])), DROP],
+        &[word(SKF_AD_VLAN_TAG_PRESENT), unless_equal(0), DROP],
+        &[statement(libc::BPF_LD | libc::BPF_H | libc::BPF_ABS, 12)],
+        &[if_equal(libc::ETH_P_8021Q as u32), DROP, if_equal(libc::ETH_P_8021AD as u32), DROP, ACCEPT],
+    ]
+    .concat();
+    [&[word(SKF_AD_PKTTYPE), unless_equal(PACKET_OUTGOING), jump(leaving.len() as u32)][..], &leaving].concat()
 }
 
 const fn word(at: u32) -> libc::sock_filter {
@@ -206,18 +256,18 @@ const fn word(at: u32) -> libc::sock_filter {
 }
 
 /// Accepts multicast, and unicast to these MACs or addresses. The filter compares their last four bytes, and the engine all of them.
-fn filter(fd: RawFd, macs: &[[u8; 6]], tails: &[u32], object: &str) -> SystemResult<()> {
-    let mut code = vec![statement(libc::BPF_LD | libc::BPF_B | libc::BPF_ABS, 0), if_any_bit(1), ACCEPT, word(2)];
+fn filter(fd: RawFd, start: &[libc::sock_filter], macs: &[[u8; 6]], tails: &[u32], object: &str) -> SystemResult<()> {
+    let mut code = start.to_vec();
+    code.extend([statement(libc::BPF_LD | libc::BPF_B | libc::BPF_ABS, 0), if_any_bit(1), ACCEPT, word(2)]);
     for [_, _, a, b, c, d] in macs {
         code.extend([if_equal(u32::from_be_bytes([*a, *b, *c, *d])), ACCEPT]);
     }
     if !tails.is_empty() {
-        code.extend([word(SKF_AD_PKTTYPE), unless_equal(PACKET_HOST), DROP]);
-        code.extend([
-            statement(libc::BPF_LD | libc::BPF_H | libc::BPF_ABS, 12),
-            if_equal(libc::ETH_P_ARP as u32),
-            ACCEPT,
-        ]);
+        // Only ARP is selected by the kernel's type of the frame. On a bridge, the host's rules may have changed that of IP packets.
+        let arp = [word(SKF_AD_PKTTYPE), if_equal(PACKET_HOST), ACCEPT, DROP];
+        code.push(statement(libc::BPF_LD | libc::BPF_H | libc::BPF_ABS, 12));
+        code.extend([unless_equal(libc::ETH_P_ARP as u32), jump(arp.len() as u32)]);
+        code.extend(arp);
         // The end of the destination address, in IPv4 or IPv6.
         code.extend([if_equal(libc::ETH_P_IPV6 as u32), jump(2), word(14 + 16), jump(1), word(14 + 36)]);
         code.extend(tails.iter().flat_map(|tail| [if_equal(*tail), ACCEPT]));

@@ -1,6 +1,6 @@
 // Requests of a virtual machine for its addresses: DHCPv4, DHCPv6 and router solicitations, as whole frames. src/machines composes the
 // answers, which are whole frames too. src/dhcp uses such a socket the other way round, for the answers of a LAN's DHCP server, and
-// src/ipam/probe for those of its other stations.
+// src/ipam/probe for those of its other stations. The same thread reports when the interfaces or addresses of a sandbox change.
 //
 // A packet socket needs no address and no route of the interface, and answers can have a router's address that the host doesn't have. A
 // socket filter drops all other frames before they are copied.
@@ -42,7 +42,7 @@ const DHCPV6_SERVER: u32 = 547;
 const ROUTER_SOLICITATION: u32 = 133;
 const NEIGHBOR_ADVERTISEMENT: u32 = 136;
 
-type Ready = ThreadsafeFunction<(), (), (), Status, false, true>;
+pub type Ready = ThreadsafeFunction<(), (), (), Status, false, true>;
 
 struct Requests {
     epoll: Epoll,
@@ -81,6 +81,11 @@ pub fn open_neighbors<'env>(
     in_namespace(env, None, move |place| {
         running()?.add(open(place, &name, &neighbor_filter(vid), Some(vid))?, ready, &place.object(&name))
     })
+}
+
+/// Serves a socket of another kind in the same way.
+pub fn watch(socket: OwnedFd, ready: Ready, object: &str) -> SystemResult<i32> {
+    running()?.add(socket, ready, object)
 }
 
 /// The next frame. None: there is none, and `on_request` will be called for the next.
@@ -267,14 +272,16 @@ impl Requests {
         let mut frame = [0u8; FRAME_BYTES_MAX];
         loop {
             // SAFETY: the kernel writes at most the buffer's length. With MSG_TRUNC it returns the frame's whole length.
-            let got = unsafe { libc::recv(fd, frame.as_mut_ptr().cast(), frame.len(), libc::MSG_TRUNC) };
+            let got =
+                unsafe { libc::recv(fd, frame.as_mut_ptr().cast(), frame.len(), libc::MSG_TRUNC | libc::MSG_DONTWAIT) };
             match usize::try_from(got) {
                 Ok(length) if length <= FRAME_BYTES_MAX => return Ok(Some(frame[..length].to_vec())),
                 Ok(_) => {}
                 Err(_) => match Errno::last() {
                     Errno::EAGAIN => break,
                     // ENETDOWN is reported once when the interface goes down. The socket works again when it comes back up.
-                    Errno::EINTR | Errno::ENETDOWN => {}
+                    // So is ENOBUFS, after netlink has lost messages.
+                    Errno::EINTR | Errno::ENETDOWN | Errno::ENOBUFS => {}
                     errno => return Err(SystemError::new("recv", format!("descriptor {fd}"), errno)),
                 },
             }

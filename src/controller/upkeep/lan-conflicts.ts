@@ -11,6 +11,7 @@ import type { EndpointRecord, Id, NetworkRecord } from "../../records/records.ts
 import { warnOfGateways } from "../apply/lan-gateways.ts";
 import { type HostAddresses, interfaceWith, LAN_WARNINGS, lanWarningKey, macsOnLans, parentOf, probeOf } from "../plan/lan.ts";
 import type { Context } from "../state/context.ts";
+import { warnOfParent } from "./lan-parents.ts";
 
 /** More probes at a time might not fit into the socket's buffer. */
 const BATCH = 128;
@@ -55,7 +56,10 @@ export class ConflictWatch {
     for (const id of this.#known.keys()) if (!state.networks.has(id)) this.#known.delete(id);
     for (const key of warnings.keys()) {
       const [network = "", subject = ""] = key.slice(LAN_WARNINGS.length).split(" ");
-      if (key.startsWith(LAN_WARNINGS) && !(subject === "gateway" ? state.networks.has(network) : state.endpoints.has(subject)))
+      if (
+        key.startsWith(LAN_WARNINGS) &&
+        !(["gateway", "parent"].includes(subject) ? state.networks.has(network) : state.endpoints.has(subject))
+      )
         warnings.delete(key);
     }
     const networks = [...state.networks.values()].filter((network) => parentOf(this.#context, network) !== null);
@@ -64,6 +68,7 @@ export class ConflictWatch {
     const checks = networks.map((network) => {
       const parent = parentOf(this.#context, network)!;
       const link = links.find(({ name }) => name === parent.interfaceName);
+      warnOfParent(this.#context, network, parent, links);
       const circumstances = `${link?.index} ${link?.running}`;
       if (this.#known.get(network.id)?.circumstances !== circumstances)
         this.#known.set(network.id, { circumstances, holders: new Map(), doubted: new Set(), gatewayFor: null });

@@ -46,10 +46,10 @@ export class ShardPorts {
 
   #add(handover: PortHandover): void {
     const { port, kind, fds, cable, sendsOnly } = handover;
-    if (sendsOnly === true) this.#poller.addSender(port, fds[0]!, kind !== "tap");
+    if (sendsOnly === true) this.#poller.addSender(port, fds[0]!, kind !== "tap", fds[1]);
     else if (kind === "handover") this.#poller.addHandover(port, fds[0]!);
     else if (kind === "tap") this.#poller.addTap(port, fds[0]!);
-    else if (kind === "packet") this.#poller.addPacket(port, fds[0]!);
+    else if (kind === "packet") this.#poller.addPacket(port, fds[0]!, fds[1]);
     else if (kind === "machine") this.#poller.addMachine(port, fds[0]!);
     else if (kind === "icmp") this.#poller.addQuiet(port, fds[0]!);
     else this.#poller.addUdp(port, [...fds]);

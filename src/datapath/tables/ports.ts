@@ -73,6 +73,8 @@ export interface TapPortDeclaration {
   readonly isLast?: true;
   /** Set for a station of a macvlan network: the mode determines which neighbours it reaches, and through which switch. */
   readonly macvlan?: MacvlanMode;
+  /** Its other MACs there, for which the parent's socket accepts frames too. */
+  readonly furtherMacs?: readonly string[];
   /** Set for a station of an ipvlan network: the addresses for which the parent's socket accepts frames. */
   readonly addresses?: readonly string[];
   /**

@@ -1,0 +1,39 @@
+// Warns of a parent that is down, and of a macvlan interface of the host that the sandboxes' modes cut off (datapath/parent-links.ts).
+// The data path reports a parent that is missing.
+import type { Parent } from "../../drivers/driver.ts";
+import type { NetworkRecord } from "../../records/records.ts";
+import { lanWarningKey, parentOf } from "../plan/lan.ts";
+import type { Context } from "../state/context.ts";
+
+type Links = Awaited<ReturnType<Context["namespaces"]["hostLinks"]>>;
+
+/** Sets or removes the network's warning. */
+export function warnOfParent(context: Context, network: NetworkRecord, parent: Parent, links: Links): void {
+  const { warnings, log } = context;
+  const key = lanWarningKey(network.id, "parent");
+  const text = troubleOf(context, network, parent, links);
+  if (text !== null && warnings.get(key) !== text) log("warn", text);
+  if (text === null) warnings.delete(key);
+  else warnings.set(key, text);
+}
+
+const modeOf = ({ options }: NetworkRecord): string => options.macvlan_mode || "bridge";
+
+function troubleOf(context: Context, network: NetworkRecord, { interfaceName: name, vid }: Parent, links: Links): string | null {
+  const link = links.find((one) => one.name === name);
+  if (link === undefined) return null;
+  if (!link.running) {
+    const [state, remedy] = link.up ? ["has no carrier", "check its cable or Wi-Fi"] : ["is down", "bring it up"];
+    return `parent interface ${name} ${state}, so the sandboxes of network ${network.name} have no link: ${remedy}`;
+  }
+  const shim = links.find((one) => one.parent === link.index);
+  if (shim === undefined || vid !== 0 || modeOf(network) !== "bridge") return null;
+  const other = [...context.state.networks.values()].find((one) => {
+    const theirs = parentOf(context, one);
+    return (
+      theirs?.interfaceName === name && theirs.vid === 0 && modeOf(one) !== "bridge" && context.state.endpointsOfNetwork(one.id).length > 0
+    );
+  });
+  if (other === undefined) return null;
+  return `${shim.name} doesn't reach the sandboxes of network ${network.name}, because network ${other.name} has mode ${modeOf(other)} on ${name}: put that on a VLAN, or use mode bridge`;
+}
