@@ -1,7 +1,8 @@
 // The host's rules for ipvlan networks.
 //
 //   stations   prerouting. The host's kernel also receives the frames for sandboxes that share its MAC. If it forwards, it would send them
-//              on, and answer their senders with redirects and errors. The engine's socket has them before they are dropped here
+//              on, and answer their senders with redirects and errors. So they are marked as another host's. They
+//              can't be dropped: with br_netfilter, this hook comes before the engine's socket on a bridge
 //   forward    a network in mode l3 exchanges all packets with its parent and with other networks on it, and none with anything else
 import { isIpv6 } from "../net/text.ts";
 import { type Collection, chain, collection, quoted } from "./table.ts";
@@ -19,7 +20,7 @@ export const stationChains = ({ stations }: NatPlan): string[] =>
     ? []
     : chain(
         "stations",
-        ["iifname . ip daddr @stations4 drop", "iifname . ip6 daddr @stations6 drop"],
+        ["ip daddr @stations4", "ip6 daddr @stations6"].map((key) => `iifname . ${key} meta pkttype set other notrack`),
         "type filter hook prerouting priority -300",
       );
 
