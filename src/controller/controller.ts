@@ -99,6 +99,7 @@ import { yieldsToOthers } from "./upkeep/cluster/host-drain.ts";
 import { renewLeases } from "./upkeep/dhcp.ts";
 import { discardNetwork, discardPeer, discardSandbox, discardService, storedSandboxIds } from "./upkeep/discard.ts";
 import { EventLog } from "./upkeep/events.ts";
+import { followFurther } from "./upkeep/further.ts";
 import { probeWith } from "./upkeep/lan-conflicts.ts";
 import { followMtu } from "./upkeep/link-mtu.ts";
 import { NOTHING_RECONCILED, openPools, type ReconcileFigures, type ReconcileReport, reconcile } from "./upkeep/pools.ts";
@@ -327,6 +328,7 @@ const DOORS = {
 const LAN = {
   renewLeases,
   probeWith,
+  followFurther,
   followBandwidths,
   discoveringNetworks,
   /** Replaces the warnings of discovery in `weft status`. */

@@ -61,6 +61,7 @@ import type { Store } from "../store/store.ts";
 import { removeAbandoned, removeOldLogs } from "./abandoned.ts";
 import { createCluster, managerPlaces } from "./cluster.ts";
 import { sandboxesOf } from "./fault-hosts.ts";
+import { startFurther } from "./further.ts";
 import type { OpenNode } from "./kubernetes.ts";
 import { startLan } from "./lan.ts";
 import { outside, ROOTLESS } from "./outside.ts";
@@ -164,6 +165,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   await startUpkeep(startup, controller, nat, host);
   teardown.push("sleeping services", startSleep(config.stateDir, log, store, controller, datapath));
   teardown.push("leases, discovery and bandwidths", startLan(log, store, host, controller));
+  teardown.push("further MACs and addresses", startFurther(log, store, controller));
   await addition?.({ controller, names, datapath }, startup);
 
   const [{ serve }, { createDoors }] = await lateModules();

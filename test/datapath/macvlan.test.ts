@@ -62,6 +62,16 @@ describe.each(BUILDS)("uplinks (%s)", (build) => {
     expect(engine.lawDifference()).toBe(0);
   }
 
+  it("a shared MAC gets its frames, and others may send with it", () => {
+    const engine = network();
+    const virtual = "00:00:5e:00:01:33";
+    expect(engine.exports.fdbSet(0, 0, 0x5e000133, 1, 0, 1)).toBe(0);
+    expect(ports(engine.run([arrives(frame(virtual, BROADCAST))]))).toEqual([1, 2]);
+    expect(ports(engine.run([leaves(2, frame(virtual, BROADCAST))]))).toEqual([1, PARENT]);
+    expect(ports(engine.run([arrives(frame(OUTSIDE, virtual))]))).toEqual([1]);
+    check(engine);
+  });
+
   // ── tags ──
 
   it.each([

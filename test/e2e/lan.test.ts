@@ -40,6 +40,11 @@ test("the sandbox has the server's MTU, DNS server and search domains", async ()
   expect(shown).toMatch(/^1400\n10\.70\.0\.7 .*scanner\.lab\.office\.test/);
 });
 
+test("the LAN reaches an address that a program in the sandbox adds", async () => {
+  await (await daemon.enter("speaker")).ip("address add 10.70.0.50/32 dev eth0");
+  await expect.poll(() => router.reaches("10.70.0.50", ["-w", "1"], 1), SOON).toBe(true);
+});
+
 test("a multicast group only reaches its members", async () => {
   const stations = new Stations();
   for (const name of ["printer", "speaker"]) await stations.add(lab, name, await daemon.enter(name));

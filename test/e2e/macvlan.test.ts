@@ -166,6 +166,14 @@ test("the host reaches them through a macvlan interface of its own, as docs/macv
   await host.ip("link del shim");
 });
 
+test("the LAN reaches a MAC that a program in the sandbox adds", async () => {
+  const red = inside.get("red")!;
+  await red.ip("link add vrrp link eth0 address 00:00:5e:00:01:33 type macvlan\naddress add 10.71.0.50/32 dev vrrp\nlink set vrrp up");
+  await wire.ip("neigh replace 10.71.0.50 lladdr 00:00:5e:00:01:33 dev v100");
+  await eventually("it answers", async () => (await answered(wire, "10.71.0.50")) === 1);
+  await red.ip("link del vrrp");
+});
+
 test("while the parent has no carrier, sandboxes have none, and the status says so", async () => {
   const seen = async (): Promise<boolean[]> => [
     (await inside.get("red")!.must(["ip", "link", "show", "eth0"])).includes("NO-CARRIER"),

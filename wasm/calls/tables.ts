@@ -202,12 +202,12 @@ export function memberDelete(domain: u32, vtep: u32): void {
   return mac != 0 && ((mac >> 40) & 1) == 0;
 }
 
-export function fdbSet(domain: u32, macHigh: u32, macLow: u32, port: u32, vtep: u32): u32 {
+export function fdbSet(domain: u32, macHigh: u32, macLow: u32, port: u32, vtep: u32, shared: u32): u32 {
   const mac = macOf(macHigh, macLow);
   if (!isHostMac(mac)) return REFUSED_RANGE;
   if (!domains.isSet(domain)) return REFUSED_UNKNOWN;
   if (vtep != 0 ? !vteps.isSet(vtep) : !ports.isSet(port)) return REFUSED_UNKNOWN;
-  return fdb.pin(fdb.keyOf(domain, mac), port, vtep) ? DONE : REFUSED_FULL;
+  return fdb.pin(fdb.keyOf(domain, mac), port, vtep, shared != 0) ? DONE : REFUSED_FULL;
 }
 
 export function fdbDelete(domain: u32, macHigh: u32, macLow: u32): void {

@@ -365,6 +365,8 @@ export const FDB_AGE_S = 14;
 export const FDB_FLAG_STATIC = 1;
 /** Another worker learned the entry. The high byte of the flags is the second, modulo 256, of the last announcement between workers. */
 export const FDB_FLAG_HEARD = 2;
+/** With FDB_FLAG_STATIC: other stations may send with the MAC too, as VRRP's routers do while they agree on a master. */
+export const FDB_FLAG_SHARED = 4;
 export const NEIGHBOR_ENTRY_LENGTH = 32;
 export const NEIGHBOR_ADDRESS = 0;
 export const NEIGHBOR_KEY = 16;

@@ -19,7 +19,9 @@
 // entries, and those still in use from time to time, so the others don't forget them. The host passes these on (core/news) before the batch
 // is sent. So when the answer arrives, the entry has arrived as well.
 //
-import { FDB_AGE_S, FDB_ENTRY_LENGTH, FDB_FLAG_HEARD, FDB_FLAG_STATIC, FDB_PORT, FDB_VTEP, PORT_NONE } from "../shared/abi";
+import {
+  FDB_AGE_S, FDB_ENTRY_LENGTH, FDB_FLAG_HEARD, FDB_FLAG_SHARED, FDB_FLAG_STATIC, FDB_PORT, FDB_VTEP, PORT_NONE,
+} from "../shared/abi";
 import { COUNTER_FDB_AGED, COUNTER_FDB_LEARNED, COUNTER_FDB_MOVED, COUNTER_FDB_REFUSED } from "../shared/counters";
 import { FDB, FDB_LENGTH, REMOTE_PINS, REMOTE_PINS_LENGTH } from "../shared/layout";
 import { DOMAIN_MAX, FDB_SLOTS_DEFAULT, FDB_SLOTS_MAX, SLOTS_PER_CALL, VTEP_MAX } from "../shared/limits";
@@ -37,7 +39,7 @@ import * as vteps from "./vtep";
 @unmanaged export class FdbEntry {
   key: u64;
   vtep: u16;
-  flags: u16; // FDB_FLAG_STATIC: pinned, never ages, never moves; FDB_FLAG_HEARD
+  flags: u16; // FDB_FLAG_STATIC: pinned, never ages, never moves; FDB_FLAG_HEARD, FDB_FLAG_SHARED
   port: u16;
   seen: u16;
 
@@ -144,7 +146,7 @@ export function learn(key: u64, port: u32, vtep: u32, learning: bool): u32 {
   const entry = search(key);
   if (entry.isFree) return learning ? insert(entry, key, port, vtep, now) : KNOWN;
   const same = entry.vtep == <u16>vtep && (vtep != 0 || entry.port == <u16>port);
-  if (entry.flags & FDB_FLAG_STATIC) return same ? KNOWN : PINNED;
+  if (entry.flags & FDB_FLAG_STATIC) return same || (entry.flags & FDB_FLAG_SHARED) != 0 ? KNOWN : PINNED;
   if (same) {
     // Written once a second instead of for each frame, to keep the cache line clean.
     if (entry.seen != now) {
@@ -266,7 +268,7 @@ export function knowsStations(domain: u32, vtep: u32): bool {
 }
 
 /** Pins `key` to `port`, or to `vtep` if that isn't 0. Reports false if the table is full. */
-export function pin(key: u64, port: u32, vtep: u32): bool {
+export function pin(key: u64, port: u32, vtep: u32, isShared: bool): bool {
   const entry = search(key);
   if (entry.isFree) {
     if (used >= usedMax) return false;
@@ -277,7 +279,7 @@ export function pin(key: u64, port: u32, vtep: u32): bool {
   }
   entry.vtep = <u16>vtep;
   entry.port = vtep != 0 ? 0 : <u16>port;
-  entry.flags = <u16>FDB_FLAG_STATIC;
+  entry.flags = <u16>(isShared ? FDB_FLAG_STATIC | FDB_FLAG_SHARED : FDB_FLAG_STATIC);
   entry.seen = 0;
   account(entry, 1);
   return true;

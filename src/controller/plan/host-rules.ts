@@ -6,9 +6,10 @@ import type { NodeRow } from "../../cluster/rows.ts";
 import type { Departure, NatPlan, OwnAddress, Place, Publication, RelayedPorts, Station } from "../../nat/types.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { ApplyContext, ViewContext } from "../state/context.ts";
 import { viewEndpoint } from "./endpoints.ts";
 import { entranceTargets, judgesClients, vipTargets } from "./entrance.ts";
+import { furtherOf } from "./further.ts";
 import { mayLeaveByHost } from "./host-endpoints.ts";
 import { lentPorts, lentVip, withoutReturned } from "./lent-ports.ts";
 import { isGuarded } from "./limits.ts";
@@ -19,7 +20,7 @@ import { returningAddresses } from "./return-routes.ts";
 import { departuresOf } from "./settings.ts";
 import { relayedWakers } from "./wakers.ts";
 
-type PartContext = Pick<ViewContext, "state" | "drivers" | "members" | "openPorts" | "cluster">;
+type PartContext = Pick<ViewContext, "state" | "drivers" | "members" | "openPorts" | "cluster"> & Pick<ApplyContext, "declared">;
 type PlanContext = Pick<ViewContext, "attached" | "cluster" | "state" | "drivers" | "ranges" | "underlay">;
 
 /** What the plan contains because of one sandbox or service. */
@@ -120,7 +121,7 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
     stations: endpoints.flatMap(({ driver, network, endpoint }) => {
       const parent = driver.parentOf?.(network);
       return parent?.sharesMac && parent.vid === 0
-        ? addressesOf(endpoint).map((address) => ({ parent: parent.interfaceName, address }))
+        ? [...addressesOf(endpoint), ...furtherOf(context, endpoint).granted].map((address) => ({ parent: parent.interfaceName, address }))
         : [];
     }),
     departures: departuresOf(context, sandbox, endpoints),

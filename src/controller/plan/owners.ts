@@ -15,6 +15,7 @@ import { serviceDeclaration } from "./backends.ts";
 import { doorResetDeclaration } from "./door-resets.ts";
 import { viewEndpoint } from "./endpoints.ts";
 import { placedStations } from "./faults.ts";
+import { withFurther } from "./further.ts";
 import { callerRules, endpointDeclaration, isLimited, nameRules } from "./limits.ts";
 import { linkDeclaration } from "./link-ports.ts";
 import { neighbourDeclaration } from "./neighbours.ts";
@@ -49,9 +50,10 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
   endpoint: {
     of: ENDPOINT_PREFIX,
-    declare: ofEndpoint((context, endpoint, sandbox) =>
-      withSafeInterfaces(context, sandbox, endpoint, endpointDeclaration(context, sandbox, viewEndpoint(context, endpoint))),
-    ),
+    declare: ofEndpoint((context, endpoint, sandbox) => {
+      const declared = endpointDeclaration(context, sandbox, viewEndpoint(context, endpoint));
+      return withFurther(context, endpoint, withSafeInterfaces(context, sandbox, endpoint, declared));
+    }),
   },
   // The addresses of sandboxes that the endpoint's lists of clients name, and of this host.
   callers: {

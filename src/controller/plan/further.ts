@@ -1,0 +1,77 @@
+// Further MACs of sandboxes on macvlan networks, and further addresses on ipvlan networks: those that their programs have added
+// (upkeep/further.ts). Nothing is stored, because the sandbox's kernel has them.
+//
+// The engine's firewall trusts the station that has a MAC or an address. So no sandbox gets further ones on a link where any has rules.
+import type { Declaration } from "../../datapath/declarations.ts";
+import { bareAddress } from "../../net/text.ts";
+import type { EndpointRecord, Id } from "../../records/records.ts";
+import type { PlanContext } from "../state/context.ts";
+import { viewEndpoint } from "./endpoints.ts";
+import { isGuarded, isLimited } from "./limits.ts";
+import { addressesOf } from "./policies.ts";
+
+type FurtherContext = Pick<PlanContext, "declared" | "drivers" | "state">;
+
+/** By endpoint: MACs on macvlan, addresses on ipvlan. Of two that claim the same, the earlier one gets it. */
+export type Claims = Map<Id, readonly string[]>;
+
+const claims = new WeakMap<FurtherContext["declared"], Claims>();
+
+/** Whoever changes them must make the owners of all these endpoints due. */
+export function claimsOf({ declared }: Pick<FurtherContext, "declared">): Claims {
+  if (!claims.has(declared)) claims.set(declared, new Map());
+  return claims.get(declared)!;
+}
+
+export interface Further {
+  readonly granted: readonly string[];
+  /** The first claim that isn't granted. */
+  readonly refused?: { readonly claim: string; readonly reason: string };
+}
+
+export function furtherOf(context: FurtherContext, endpoint: EndpointRecord): Further {
+  const { state, drivers } = context;
+  const all = claimsOf(context);
+  const own = all.get(endpoint.id);
+  if (own === undefined) return { granted: [] };
+  const { driver, network } = viewEndpoint(context, endpoint);
+  const isOnLink = (other: typeof network): boolean =>
+    !other.configOnly && drivers.get(other.driver).linkOf?.(other) === driver.linkOf?.(network);
+  const networks = [...state.networks.values()].filter(isOnLink);
+  const neighbours = new Map(networks.flatMap(({ id }) => state.endpointsOfNetwork(id)).map((one) => [one.id, one]));
+
+  for (const { sandboxId } of neighbours.values()) {
+    const sandbox = state.sandboxes.get(sandboxId ?? "");
+    if (sandbox === undefined || !(isLimited(context, sandbox) || isGuarded(context, sandbox))) continue;
+    const reason = `it could get around the rules of ${sandbox.name}: put one of the two on another parent or VLAN`;
+    return { granted: [], refused: { claim: own[0]!, reason } };
+  }
+
+  const holders = new Map<string, string>();
+  for (const [id, claimed] of [...all].reverse())
+    for (const claim of neighbours.has(id) ? claimed : []) holders.set(claim, id === endpoint.id ? "" : neighbours.get(id)!.name);
+  for (const other of neighbours.values())
+    for (const held of [other.mac ?? "", ...addressesOf(other), ...other.requested.linkLocal]) holders.set(held, other.name);
+  for (const { gateway } of networks.flatMap(({ ipam }) => ipam)) if (gateway) holders.set(bareAddress(gateway), "the gateway");
+  const taken = own.find((claim) => holders.get(claim));
+  return {
+    granted: own.filter((claim) => !holders.get(claim)),
+    ...(taken === undefined ? {} : { refused: { claim: taken, reason: `${holders.get(taken)} has it: choose another` } }),
+  };
+}
+
+/** Adds them to the endpoint's declaration. */
+export function withFurther(context: FurtherContext, endpoint: EndpointRecord, declared: Declaration): Declaration {
+  const { granted } = furtherOf(context, endpoint);
+  const own = declared.ports?.find(({ id }) => id === endpoint.id);
+  if (granted.length === 0 || own?.kind !== "tap") return declared;
+  const { id, domain, mac, addresses } = own;
+  const changed = addresses === undefined ? { ...own, furtherMacs: granted } : { ...own, addresses: [...addresses, ...granted] };
+  return {
+    ...declared,
+    ports: declared.ports!.map((port) => (port === own ? changed : port)),
+    ...(addresses === undefined
+      ? { fdb: [...declared.fdb!, ...granted.map((further) => ({ domain, mac: further, to: { port: id }, isShared: true as const }))] }
+      : { neighbors: [...declared.neighbors!, ...granted.map((address) => ({ domain, address, mac }))] }),
+  };
+}

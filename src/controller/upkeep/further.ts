@@ -1,0 +1,108 @@
+// Follows the MACs and addresses that programs add in sandboxes on macvlan and ipvlan networks. Those that could take the host's own
+// traffic are refused here, and plan/further.ts decides about the rest. Each refusal is a warning.
+import type { Parent } from "../../drivers/driver.ts";
+import { parseAddress } from "../../net/address.ts";
+import { containsAddress, parseInterfaceAddress } from "../../net/prefix.ts";
+import type { Station, StationReader, WatchedInterface } from "../../netns/stations.ts";
+import type { AddressInfo, LinkInfo, Native } from "../../ports/native.ts";
+import type { EndpointRecord, Id } from "../../records/records.ts";
+import { settleRest } from "../apply/settle.ts";
+import { viewEndpoint } from "../plan/endpoints.ts";
+import { claimsOf, type Further, furtherOf } from "../plan/further.ts";
+import { LAN_WARNINGS, lanWarningKey, parentOf } from "../plan/lan.ts";
+import { addressesOf } from "../plan/policies.ts";
+import type { Context } from "../state/context.ts";
+import { endpointOwner } from "../state/declared.ts";
+import { HOST_PART } from "../state/inputs.ts";
+
+/** For each endpoint. */
+const CLAIMS_MAX = 64;
+const SUBJECT = " further";
+
+/** Call this when endpoints, networks, the host's addresses or the reader's interfaces have changed. Calls must not overlap. */
+export async function followFurther(context: Context, reader: StationReader, host: Pick<Native, "links" | "addresses">): Promise<void> {
+  const { state, inputs, warnings, log } = context;
+  const stations = await reader.read(watchedInterfaces(context));
+  const added = [...stations].map(([id, station]) => [id, addedBy(context, state.endpoints.get(id), station)] as const);
+  const [links, addresses] = added.some(([, all]) => all.length > 0) ? await Promise.all([host.links(null), host.addresses(null)]) : [];
+
+  const claims = claimsOf(context);
+  const concerned = new Set(claims.keys());
+  const refusals = new Map<Id, Further["refused"]>();
+  const allowed = new Map<Id, string[]>();
+  for (const [id, all] of added) {
+    const endpoint = state.endpoints.get(id);
+    if (endpoint === undefined || all.length === 0) continue;
+    const parent = parentOf(context, state.networks.get(endpoint.networkId)!)!;
+    const own: string[] = [];
+    for (const claim of all) {
+      const reason =
+        own.length === CLAIMS_MAX
+          ? `an interface can have ${CLAIMS_MAX} more: remove some`
+          : objection(claim, endpoint, parent, links!, addresses!);
+      if (reason === null) own.push(claim);
+      else refusals.set(id, { claim, reason });
+    }
+    if (own.length > 0) allowed.set(id, own);
+  }
+  for (const id of concerned) if (!allowed.has(id)) claims.delete(id);
+  for (const [id, own] of allowed) claims.set(id, own);
+
+  const texts = new Map<string, string>();
+  for (const id of new Set([...concerned, ...claims.keys(), ...refusals.keys()])) {
+    const endpoint = state.endpoints.get(id);
+    if (endpoint === undefined) continue;
+    // Even if its claims are the same: a new policy of another sandbox doesn't make it due.
+    inputs.due.add(endpointOwner(id)).add(HOST_PART + endpoint.sandboxId);
+    const refused = refusals.get(id) ?? furtherOf(context, endpoint).refused;
+    const { network } = viewEndpoint(context, endpoint);
+    const text =
+      refused && `the LAN doesn't reach ${refused.claim} of ${endpoint.name} on network ${network.name}, because ${refused.reason}`;
+    if (text !== undefined) texts.set(lanWarningKey(network.id, id + SUBJECT), text);
+  }
+  if (concerned.size + claims.size > 0) await settleRest(context);
+
+  for (const key of warnings.keys()) if (key.startsWith(LAN_WARNINGS) && key.endsWith(SUBJECT) && !texts.has(key)) warnings.delete(key);
+  for (const [key, text] of texts) {
+    if (warnings.get(key) !== text) log("warn", text);
+    warnings.set(key, text);
+  }
+}
+
+/** Virtual machines have no interface in their namespace, and a sandbox in mode passthru gets all frames anyway. */
+function watchedInterfaces(context: Context): Map<Id, WatchedInterface> {
+  const { state, declared } = context;
+  const networks = [...state.networks.values()].filter((network) => parentOf(context, network) !== null);
+  const watched = new Map<Id, WatchedInterface>();
+  for (const { id } of networks.flatMap((network) => state.endpointsOfNetwork(network.id))) {
+    const port = declared.get(endpointOwner(id))?.declaration.ports?.find((one) => one.id === id);
+    if (port?.kind === "tap" && port.namespacePath !== null && port.macvlan !== "passthru")
+      watched.set(id, { namespacePath: port.namespacePath, interfaceName: port.interfaceName, mac: port.mac });
+  }
+  return watched;
+}
+
+/** What the station has that the engine doesn't know from the endpoint. It knows the IPv6 addresses that follow from the MAC. */
+function addedBy(context: Context, endpoint: EndpointRecord | undefined, { macs, addresses }: Station): string[] {
+  if (endpoint === undefined) return [];
+  const { driver, network } = viewEndpoint(context, endpoint);
+  if (!driver.parentOf?.(network)?.sharesMac) return [...new Set(macs)].filter((mac) => mac !== endpoint.mac);
+  const mac = BigInt(`0x${endpoint.mac!.replaceAll(":", "")}`) ^ 0x020000000000n;
+  const identifier = ((mac >> 24n) << 40n) | (0xfffen << 24n) | (mac & 0xffffffn);
+  const known = [...addressesOf(endpoint), ...endpoint.requested.linkLocal];
+  return [...new Set(addresses)].filter((text) => !known.includes(text) && BigInt.asUintN(64, parseAddress(text).value) !== identifier);
+}
+
+/** Null: the claim takes nothing from the host. On ipvlan, the packets that the host is asked to route have the sandboxes' MAC too. */
+function objection(claim: string, endpoint: EndpointRecord, parent: Parent, links: LinkInfo[], addresses: AddressInfo[]): string | null {
+  const holder = links.find(({ mac }) => mac === claim)?.name ?? addresses.find(({ address }) => address === claim)?.interfaceName;
+  if (holder !== undefined) return `this host has it on ${holder}: choose another`;
+  if (parent.vid !== 0 || /^(\w\w:){5}\w\w$/.test(claim)) return null;
+  const ofParent = addresses.flatMap((one) => (one.interfaceName === parent.interfaceName ? `${one.address}/${one.prefixLength}` : []));
+  const subnets = [endpoint.ipv4 ?? [], endpoint.ipv6 ?? [], "fe80::1/64", ofParent]
+    .flat()
+    .map((text) => parseInterfaceAddress(text).prefix);
+  return subnets.some((subnet) => containsAddress(subnet, parseAddress(claim)))
+    ? null
+    : `it is outside the subnets of the sandbox and of ${parent.interfaceName}: choose one in them, or use a macvlan network`;
+}
