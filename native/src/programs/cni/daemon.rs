@@ -5,8 +5,8 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-/// No command takes this long. If the daemon hangs, the runtime must not hang too.
-const ANSWER_MAX: Duration = Duration::from_secs(60);
+/// No command takes this long, even if it waits for a DHCP server. If the daemon hangs, the runtime must not hang too.
+const ANSWER_MAX: Duration = Duration::from_secs(110);
 
 pub struct Answer {
     /// The HTTP status.
