@@ -40,7 +40,7 @@ export function startLan(log: Logger, store: Store, host: ChangingHost, { lan }:
   const discovery = host.follow(["links", "addresses", "routes"], "the interfaces for mDNS and SSDP", reflect, PAUSE_MS);
 
   const stops = [
-    ...[SANDBOX_PREFIX, SERVICE_PREFIX].map((prefix) => store.watch(prefix, () => bandwidths.cause())),
+    ...[SANDBOX_PREFIX, ENDPOINT_PREFIX, SERVICE_PREFIX].map((prefix) => store.watch(prefix, () => bandwidths.cause())),
     store.watch(NETWORK_PREFIX, () => discovery.cause()),
     ...[NETWORK_PREFIX, ENDPOINT_PREFIX].map((prefix) => store.watch(prefix, () => conflicts.cause())),
     // Most hosts never have such a network.

@@ -64,8 +64,8 @@ export interface NetworkNamespaces {
   enableIpv6(path: string | null, interfaceName: string, enabled: boolean): Promise<void>;
   /** The TCP connections of the namespace. `onlyOpen`: without those that one side has ended, or that haven't been answered yet. */
   tcpConnections(path: string, onlyOpen?: boolean): Promise<readonly TcpConnection[]>;
-  /** Replaces the limits on what the namespace receives and sends. */
-  limitRate(path: string, limit: RateLimit): Promise<void>;
+  /** Replaces the limits on what the namespace receives and sends through these interfaces together. "eth*" is a prefix. */
+  limitRate(path: string, limit: RateLimit, interfaces: readonly string[]): Promise<void>;
   /** Replaces the rules that send packets from an address back by its own interface. */
   setReturnRoutes(path: string, routes: readonly ReturnRoute[]): Promise<void>;
   /** Counts the packets of connections that others have opened to the namespace, since the first call. */

@@ -140,8 +140,8 @@ export class NativeNamespaces implements NetworkNamespaces {
     return readTcpTable(await this.#native.tcpTable(path), onlyOpen);
   }
 
-  limitRate(path: string, limit: RateLimit): Promise<void> {
-    return explained(`limit the rate of ${path}`, this.#native.limitRate(path, limit));
+  limitRate(path: string, limit: RateLimit, interfaces: readonly string[]): Promise<void> {
+    return explained(`limit the rate of ${path}`, this.#native.limitRate(path, limit, interfaces));
   }
 
   setReturnRoutes(path: string, routes: readonly ReturnRoute[]): Promise<void> {

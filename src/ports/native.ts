@@ -402,8 +402,8 @@ export interface Native {
    * Gives a virtual machine the addresses of an interface: packets to them reach the machine, and the machine's packets leave with them.
    */
   translateMachine(wanted: MachineTranslation): Promise<void>;
-  /** Replaces the limits on what a namespace receives and sends on all interfaces except `lo`. Traffic above the average is dropped. */
-  limitRate(namespace: string, limit: RateLimit): Promise<void>;
+  /** Replaces the limits that a namespace's `interfaces` share; "eth*" is a prefix. Traffic above the average is dropped. */
+  limitRate(namespace: string, limit: RateLimit, interfaces: readonly string[]): Promise<void>;
   /** Replaces the namespace's return routes. */
   setReturnRoutes(namespace: string, routes: ReturnRoute[]): Promise<void>;
   /** Returns the counts since the first call for this namespace, on all interfaces except `lo`. */

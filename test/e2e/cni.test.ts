@@ -76,7 +76,7 @@ test("makes the network that the list describes, and gives a pod an interface, a
   for (const from of [host, web]) await from.must(["curl", "-sfo", "/dev/null", "-m", "5", "http://192.0.2.1:8080/"]);
   expect(await daemon.must("ps")).toMatch(/web\.default .*In cni/);
   expect(await web.must(["nft", "list", "table", "inet", "weft_limit"])).toMatch(
-    /iifname != "lo" limit rate over 10000000 bytes\/second.* drop/,
+    /chain in \{\s+limit rate over 10000000 bytes\/second.* drop[\s\S]*hook input[^}]*iifname "eth\*" jump in/,
   );
   // podman keeps the port by a socket of its own, which it opens last.
   await host.must(["python3", "-c", "import socket; socket.create_server(('', 8080))"]);

@@ -54,6 +54,26 @@ test("a second network shares the limit", async () => {
   expect(await transfer(host, "10.81.0.50", 8)).toBeLessThan(0.035);
 });
 
+test("so does an interface with another name", async () => {
+  await daemon.must("network", "create", "--subnet", "10.82.0.0/24", "-o", "com.docker.network.container_iface_prefix=san", "storage");
+  await daemon.must("network", "connect", "--ip", "10.82.0.50", "storage", "slow");
+  await expect.poll(async () => (await daemon.enter("slow")).must(["nft", "list", "ruleset"]), SOON).toContain("san0");
+  expect(await transfer(host, "10.82.0.50", 8)).toBeLessThan(0.035);
+});
+
+test("what a sandbox forwards counts, and what stays inside it doesn't", async () => {
+  const [slow, inner] = [await daemon.enter("slow"), await lab.host("inner")];
+  await lab.wire([slow, "docker0", "10.83.0.1/24"], [inner, "eth0", "10.83.0.2/24"], 1500);
+  await inner.ip("route add default via 10.83.0.1");
+  await slow.must(["sysctl", "-w", "net.ipv4.ip_forward=1"]);
+  await slow.must(["nft", 'table ip inner { chain out { type nat hook postrouting priority 100; oifname "eth*" masquerade; }; }']);
+  await host.ip("route add 10.83.0.0/24 via 10.81.0.50");
+  await servers(lab, inner);
+  expect(await transfer(inner, "10.70.0.1", 8)).toBeLessThan(0.035);
+  expect(await transfer(host, "10.83.0.2", 8)).toBeLessThan(0.035);
+  expect(await transfer(inner, "10.83.0.1", 32)).toBeGreaterThan(0.07);
+});
+
 test("--egress-address is what others see", async () => {
   await daemon.must("sandbox", "create", "--network", "shop", "--egress-address", "10.70.0.10,fd70::10", "mail");
   expect(await sourcesOf("mail")).toEqual(["10.70.0.10", "fd70::10"]);

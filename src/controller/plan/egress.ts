@@ -38,7 +38,7 @@ export function needsEgress(
 }
 
 /** For containers, whose engine chooses the names of the other interfaces. */
-const INTERFACE_OF_CONTAINERS = "weft-egress";
+export const INTERFACE_OF_CONTAINERS = "weft-egress";
 
 /** Higher than that of their other endpoints. */
 const CONTAINER_PRIORITY = 1;

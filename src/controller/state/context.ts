@@ -271,7 +271,7 @@ export interface ApplyContext extends ViewContext {
   readonly ranges: RangeRouter;
   readonly attached: { subnets: readonly Prefix[]; addresses: readonly string[]; macs: ReadonlyMap<string, string> };
   /** The limits of `--bandwidth` that this daemon has applied, by sandbox. */
-  readonly bandwidths: Map<Id, number>;
+  readonly bandwidths: Map<Id, string>;
   /** The same for return routes, as JSON. Empty: they are unknown. */
   readonly returnRoutes: Map<Id, string>;
   readonly warnings: Map<string, string>;

@@ -1,7 +1,6 @@
 // Keeps the limits of `--bandwidth` in line with the labels of containers and services, which may change at any time and on other hosts.
 import { BANDWIDTH_LABEL } from "../../records/settings.ts";
-import { applyBandwidth } from "../apply/bandwidth.ts";
-import { bandwidthOf } from "../plan/settings.ts";
+import { applyBandwidth, isBandwidthDue } from "../apply/bandwidth.ts";
 import { attempt } from "../state/commit.ts";
 import type { Context } from "../state/context.ts";
 import { exclusive, sandboxLock } from "../state/locks.ts";
@@ -14,7 +13,7 @@ export async function followBandwidths(context: Context, isFirst = false): Promi
     const { id, name, service, engine, labels, doubtful } = found;
     if (service === null && labels[BANDWIDTH_LABEL] === undefined && doubtful === undefined && !bandwidths.has(id)) continue;
     const isUnknown = isFirst && engine !== "cni" && state.services.get(service?.id ?? "")?.cluster === true;
-    if (!isUnknown && bandwidthOf(context, found) === (bandwidths.get(id) ?? null)) continue;
+    if (!isUnknown && !isBandwidthDue(context, found)) continue;
     await locks.run([exclusive(sandboxLock({ id }))], async () => {
       const sandbox = state.sandboxes.get(id);
       if (sandbox !== undefined)

@@ -4,6 +4,7 @@ import { unavailable } from "../../../base/errors.ts";
 import type { PortSpec } from "../../../net/port-spec.ts";
 import type { RateLimit } from "../../../netns/namespaces.ts";
 import type { Engine, Id, SandboxRecord } from "../../../records/records.ts";
+import { limitedInterfaces } from "../../apply/bandwidth.ts";
 import { withHostRoutes } from "../../apply/host-routes.ts";
 import type { Context } from "../../state/context.ts";
 import type { AttachRequest, CreateSandboxRequest, SandboxView } from "../../types.ts";
@@ -67,7 +68,8 @@ export const isContainerGone = (context: Context, sandbox: SandboxRecord): boole
 
 /** Replaces the limits of what the container receives and sends. The kernel keeps them as long as the namespace exists. */
 export async function limitContainer(context: Context, sandbox: SandboxRecord, limit: RateLimit): Promise<void> {
-  if (stackInode(context, sandbox) !== null) await context.namespaces.limitRate(sandbox.namespacePath, limit);
+  if (stackInode(context, sandbox) !== null)
+    await context.namespaces.limitRate(sandbox.namespacePath, limit, limitedInterfaces(context, sandbox));
 }
 
 /** The addresses that the container's interfaces have, with prefix lengths. */
