@@ -38,6 +38,8 @@ export const MDNS: Protocol = {
   port: PORT,
   groups: { 4: "224.0.0.251", 6: "ff02::fb" },
   ttl: 255,
+  // Section 11.
+  acceptsRemoteAnswers: false,
 
   kindOf(datagram, sourcePort) {
     if (datagram.length < HEADER_BYTES || datagram.length > MESSAGE_BYTES_MAX || datagram.readUInt16BE(2) & CODES) return null;

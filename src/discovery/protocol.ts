@@ -20,6 +20,8 @@ export interface Protocol {
   readonly port: number;
   readonly groups: Readonly<Record<Family, string>>;
   readonly ttl: number;
+  /** Whether clients accept a unicast answer whose source address isn't on their link. */
+  readonly acceptsRemoteAnswers: boolean;
   /**
    * What a datagram is. A question is answered to the group, a search to its sender, and anything else is an announcement or an answer.
    * Null: it is invalid.

@@ -1,10 +1,11 @@
 // Lets programs on a network with `weft.discover` and devices on the host's LAN find each other. Both use groups that no router passes on.
 //
-//   network ─> LAN   questions and searches of all sandboxes; announcements of advertised ones, with the host's address and published ports
-//   LAN ─> network   announcements; questions and searches only if a sandbox is advertised
+//   network ─> LAN       questions and searches of all sandboxes; announcements of advertised ones, with the host's address and ports
+//   LAN ─> network       announcements; questions and searches only if a sandbox is advertised
+//   network ─> network   what would go to a LAN that both have, and from there to the other network
 //
-// A search is repeated from a socket of its own, which passes the answers back for some seconds. Nothing passes between two networks, and
-// nothing that this host has sent, so there are no loops.
+// A search is repeated from a socket of its own, which passes the answers back for some seconds. Announcements and answers enter a network
+// with their sender's address on the LAN, because clients connect to it. Nothing that this host has sent passes, so there are no loops.
 import type { RemoteInfo, Socket } from "node:dgram";
 import { systemClock } from "../base/clock.ts";
 import type { DiscoveringNetwork, DiscoveringSandbox } from "../controller/views/discovery.ts";
@@ -14,7 +15,7 @@ import { ANYWHERE } from "../net/text.ts";
 import type { Native } from "../ports/native.ts";
 import { MDNS } from "./mdns.ts";
 import type { Protocol, Translation } from "./protocol.ts";
-import { addressesOf, groupOn, openSocket, type Side } from "./sides.ts";
+import { addressesOf, groupOn, type OpenSocket, openSocket, type Side } from "./sides.ts";
 import { SSDP } from "./ssdp.ts";
 
 /** What one sandbox, or one device of the LAN, may have passed on in a second. */
@@ -28,19 +29,28 @@ const HOLD_MS = 1000;
 /** UPnP's devices may wait five seconds before they answer. */
 const SEARCH_MS = 6000;
 const SEARCHES_PER_SENDER = 16;
-const SEARCHES_PER_SIDE = 128;
+const SEARCHES_PER_PASSAGE = 128;
 const ANSWERS_MAX = 500;
 
 /** One protocol and family on one interface. */
-interface Ear {
+interface Ear extends OpenSocket {
   readonly side: Side;
   readonly protocol: Protocol;
   readonly family: Family;
-  readonly socket: Socket;
 }
 
+/** A way from one side to another. */
+interface Passage {
+  readonly from: Ear;
+  readonly to: Ear;
+  /** The LAN whose view of advertised sandboxes applies. */
+  readonly lan: Side;
+}
+
+type Sockets = Pick<Native, "openDiscovery" | "sendDiscovery">;
+
 interface Search {
-  readonly side: string;
+  readonly sides: string;
   readonly sender: string;
   socket?: Socket;
 }
@@ -49,7 +59,7 @@ const keyOf = ({ name, index, addresses }: Side, protocol: Protocol, family: Fam
   `${name} ${index} ${addresses.join()} ${protocol.name} ${family}`;
 
 export class Reflector {
-  readonly #native: Pick<Native, "openDiscovery">;
+  readonly #native: Sockets;
   /** Of advertised sandboxes, by their MACs. */
   readonly #instances = new Map<string, Translation["instances"]>();
   readonly #ears = new Map<string, Ear>();
@@ -59,7 +69,7 @@ export class Reflector {
   #sides: readonly Side[] = [];
   #networks: readonly DiscoveringNetwork[] = [];
 
-  constructor(native: Pick<Native, "openDiscovery">) {
+  constructor(native: Sockets) {
     this.#native = native;
   }
 
@@ -72,7 +82,7 @@ export class Reflector {
       const remedy = "connect the host to one, or name another interface in weft.discover";
       return this.#lansOf(network).length > 0 ? [] : `network ${network.name} finds nothing, because the host is on no LAN: ${remedy}`;
     });
-    const wanted = new Map<string, Omit<Ear, "socket">>();
+    const wanted = new Map<string, Omit<Ear, keyof OpenSocket>>();
     for (const network of networks) {
       const gateway = sides.find(({ name }) => name === network.interfaceName);
       for (const side of gateway === undefined ? [] : [gateway, ...this.#lansOf(network)]) {
@@ -88,8 +98,8 @@ export class Reflector {
     for (const [key, { side, protocol, family }] of wanted) {
       if (this.#ears.has(key)) continue;
       try {
-        const socket = await openSocket(this.#native, side, protocol, family, true, (datagram, from) => this.#heard(key, datagram, from));
-        this.#ears.set(key, { side, protocol, family, socket });
+        const opened = await openSocket(this.#native, side, protocol, family, true, (datagram, from) => this.#heard(key, datagram, from));
+        this.#ears.set(key, { side, protocol, family, ...opened });
       } catch (error) {
         const { code, message } = error as NodeJS.ErrnoException;
         const reason =
@@ -111,7 +121,7 @@ export class Reflector {
     return this.#sides.filter((side) => (lans.includes(side.name) || (lans.includes("lan") && side.isDefault)) && !isGateway(side));
   }
 
-  #earOn(name: string, { protocol, family }: Ear): Ear | undefined {
+  #earOn(name: string, { protocol, family }: Pick<Ear, "protocol" | "family">): Ear | undefined {
     const side = this.#sides.find((one) => one.name === name);
     return side && this.#ears.get(keyOf(side, protocol, family));
   }
@@ -121,68 +131,101 @@ export class Reflector {
     const kind = ear?.protocol.kindOf(datagram, from.port) ?? null;
     const sender = ear === undefined ? null : this.#neighbor(ear.side, from);
     if (ear === undefined || kind === null || sender === null) return;
-    const network = this.#networks.find(({ interfaceName }) => interfaceName === ear.side.name);
+    const network = this.#networkOn(ear.side);
     const sandbox = network?.sandboxes.find((one) => owns(one, sender));
     if (network !== undefined && sandbox === undefined) return;
     if (!this.#allows(sandbox?.mac ?? from.address, PER_SENDER) || (network === undefined && !this.#allows(ear.side.name, PER_LAN))) return;
-    const behind = this.#networks.filter(
-      (one) =>
-        this.#lansOf(one).some(({ name }) => name === ear.side.name) && (kind === "announcement" || one.sandboxes.some(isAdvertised)),
-    );
-    const names = network === undefined ? behind.map(({ interfaceName }) => interfaceName) : this.#lansOf(network).map(({ name }) => name);
-    const question = kind === "announcement" || names.length === 0 ? null : safely(() => ear.protocol.question(datagram));
-    for (const other of names.flatMap((name) => this.#earOn(name, ear) ?? [])) {
-      const send = (passed: Buffer): void => this.#sendToGroup(other, passed);
-      if (kind === "announcement") this.#announce(datagram, from, ear, other, send, "heard");
-      else if (question !== null && kind === "search") this.#search(question, from, ear, other).catch(() => {});
-      else if (question !== null) send(question);
+    const passages = this.#passagesFrom(ear, sandbox, kind !== "announcement");
+    const question = kind === "announcement" || passages.length === 0 ? null : safely(() => ear.protocol.question(datagram));
+    for (const passage of passages) {
+      const { to } = passage;
+      if (kind === "announcement") this.#announce(datagram, from, passage, (passed, source) => this.#send(to, passed, source), "heard");
+      else if (question !== null && kind === "search") this.#search(question, from, passage).catch(() => {});
+      else if (question !== null) this.#send(to, question, null);
     }
   }
 
-  /** The ear may have been closed or replaced in the meantime. */
-  #sendToGroup(ear: Ear, datagram: Buffer): void {
-    const { side, protocol, family } = ear;
-    this.#earOn(side.name, ear)?.socket.send(datagram, protocol.port, groupOn(side, protocol, family));
+  /** Where a message goes. `sandbox`: its sender, unless that is on a LAN. */
+  #passagesFrom(from: Ear, sandbox: DiscoveringSandbox | undefined, isAsking: boolean): Passage[] {
+    const own = this.#networkOn(from.side);
+    const lans = own === undefined ? [from.side] : this.#lansOf(own);
+    const passage = (name: string, lan: Side): Passage[] => {
+      const to = this.#earOn(name, from);
+      return to === undefined ? [] : [{ from, to, lan }];
+    };
+    const toNetworks = this.#networks.flatMap((network) => {
+      const lan = this.#lansOf(network).find((one) => lans.some(({ name }) => name === one.name));
+      // A sandbox on both networks would take its own translated announcement for another machine with its name.
+      const hasSender = network.sandboxes.some(({ id }) => id === sandbox?.id);
+      return lan === undefined || hasSender || (isAsking && !network.sandboxes.some(isAdvertised))
+        ? []
+        : passage(network.interfaceName, lan);
+    });
+    return own === undefined ? toNetworks : [...lans.flatMap((lan) => passage(lan.name, lan)), ...toNetworks];
   }
 
-  /** Sends an announcement, or an answer to a search, from one side as the other gets it. */
+  /** Undefined: the side is a LAN. */
+  #networkOn({ name }: Side): DiscoveringNetwork | undefined {
+    return this.#networks.find(({ interfaceName }) => interfaceName === name);
+  }
+
+  /** Sends to the group, or to `asker`. `source` null: the interface's own address. The ear may have been closed or replaced. */
+  #send({ side, ...wanted }: Ear, datagram: Buffer, source: string | null, asker?: RemoteInfo): void {
+    const ear = this.#earOn(side.name, wanted);
+    if (ear === undefined) return;
+    const { protocol, family } = ear;
+    const { address, port } = asker ?? { address: groupOn(side, protocol, family), port: protocol.port };
+    if (source === null || this.#networkOn(side) === undefined || (asker !== undefined && !protocol.acceptsRemoteAnswers)) {
+      ear.socket.send(datagram, port, address);
+      return;
+    }
+    try {
+      this.#native.sendDiscovery(ear.fd, datagram, source, address.replace(/%.*/, ""), port);
+    } catch {
+      // As with other datagrams: both protocols repeat theirs.
+    }
+  }
+
+  /**
+   * Sends an announcement, or an answer to a search, from one side as the other gets it. `send` also gets the address at which the other
+   * side reaches the sender.
+   */
   #announce(
     datagram: Buffer,
     from: RemoteInfo,
-    ear: Ear,
-    to: Ear,
-    send: (passed: Buffer) => void,
+    passage: Passage,
+    send: (passed: Buffer, source: string | null) => void,
     kind: "heard" | "answer" | "held",
   ): void {
+    const { from: ear, lan } = passage;
     const sender = this.#neighbor(ear.side, from);
     if (sender === null) return;
-    const network = this.#networks.find(({ interfaceName }) => interfaceName === ear.side.name);
+    const network = this.#networkOn(ear.side);
     // The network of a held announcement may be gone.
-    if (network === undefined && kind !== "held") send(datagram);
+    if (network === undefined && kind !== "held") send(datagram, addressRange(sender) === "linkLocal" ? null : formatAddress(sender));
     const sandbox = network?.sandboxes.find((one) => isAdvertised(one) && owns(one, sender));
     if (sandbox === undefined || (kind === "answer" && !this.#allows(`answers of ${sandbox.mac}`, ANSWERS_PER_SANDBOX))) return;
     const instances: Translation["instances"] = this.#instances.get(sandbox.mac) ?? new Map();
     this.#instances.set(sandbox.mac, instances);
     const hold: Translation["hold"] = (held, question) => {
-      this.#sendToGroup(ear, question);
-      setTimeout(() => this.#announce(held, from, ear, to, send, "held"), HOLD_MS).unref();
+      this.#send(ear, question, null);
+      setTimeout(() => this.#announce(held, from, passage, send, "held"), HOLD_MS).unref();
     };
-    const translation = { ...translationOf(sandbox, to.side), instances, hold };
+    const translation = { ...translationOf(sandbox, lan), instances, hold };
     const passed = safely(() => ear.protocol.advertised(datagram, translation, kind === "held"));
-    if (passed !== null) send(passed);
+    if (passed !== null) send(passed, translation.address(ear.family) ?? null);
   }
 
-  async #search(question: Buffer, asker: RemoteInfo, ear: Ear, other: Ear): Promise<void> {
-    const search: Search = { side: ear.side.name, sender: asker.address };
-    const open = [...this.#searches].filter(({ side }) => side === search.side);
-    if (open.length >= SEARCHES_PER_SIDE || open.filter(({ sender }) => sender === search.sender).length >= SEARCHES_PER_SENDER) return;
+  async #search(question: Buffer, asker: RemoteInfo, { from: ear, to: other, lan }: Passage): Promise<void> {
+    const search: Search = { sides: `${ear.side.name} ${other.side.name}`, sender: asker.address };
+    const open = [...this.#searches].filter(({ sides }) => sides === search.sides);
+    if (open.length >= SEARCHES_PER_PASSAGE || open.filter(({ sender }) => sender === search.sender).length >= SEARCHES_PER_SENDER) return;
     this.#searches.add(search);
     setTimeout(() => this.#searches.delete(search) && search.socket?.close(), SEARCH_MS).unref();
     let answers = 0;
-    const socket = await openSocket(this.#native, other.side, other.protocol, other.family, false, (datagram, from) => {
-      const isAnswer = other.protocol.kindOf(datagram, from.port) === "announcement" && answers++ < ANSWERS_MAX;
-      const send = (passed: Buffer): void => this.#earOn(ear.side.name, ear)?.socket.send(passed, asker.port, asker.address);
-      if (isAnswer) this.#announce(datagram, from, other, ear, send, "answer");
+    const { socket } = await openSocket(this.#native, other.side, other.protocol, other.family, false, (datagram, from) => {
+      if (other.protocol.kindOf(datagram, from.port) !== "announcement" || answers++ >= ANSWERS_MAX) return;
+      this.#announce(datagram, from, { from: other, to: ear, lan }, (passed, source) => this.#send(ear, passed, source, asker), "answer");
     });
     if (!this.#searches.has(search)) return void socket.close();
     search.socket = socket;

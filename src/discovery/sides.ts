@@ -36,6 +36,12 @@ export async function readSides(native: Pick<Native, "links" | "addresses" | "ro
 export const addressesOf = ({ addresses }: Side, family: Family): ReturnType<typeof parseInterfaceAddress>[] =>
   addresses.filter((text) => isIpv6(text) === (family === 6)).map((text) => parseInterfaceAddress(text));
 
+export interface OpenSocket {
+  readonly socket: Socket;
+  /** Valid until the socket is closed. */
+  readonly fd: number;
+}
+
 export type Heard = (datagram: Buffer, from: RemoteInfo) => void;
 
 /**
@@ -50,7 +56,7 @@ export async function openSocket(
   family: Family,
   isMember: boolean,
   heard: Heard,
-): Promise<Socket> {
+): Promise<OpenSocket> {
   const own = family === 4 ? side.addresses.find((text) => !isIpv6(text))!.replace(/\/.*/, "") : `::%${side.name}`;
   const fd = native.openDiscovery(side.index, isMember ? protocol.groups[family] : family === 4 ? own : "::", isMember ? protocol.port : 0);
   const socket = createSocket(`udp${family}`);
@@ -66,7 +72,7 @@ export async function openSocket(
     socket.setTTL(protocol.ttl);
     socket.setMulticastLoopback(false);
     if (isMember) socket.addMembership(protocol.groups[family], own);
-    return socket.on("message", heard).unref();
+    return { socket: socket.on("message", heard).unref(), fd };
   } catch (error) {
     socket.close();
     throw error;

@@ -17,6 +17,7 @@ export const SSDP: Protocol = {
   port: 1900,
   groups: { 4: "239.255.255.250", 6: "ff02::c" },
   ttl: 2,
+  acceptsRemoteAnswers: true,
 
   kindOf(datagram) {
     if (datagram.length > MESSAGE_BYTES_MAX) return null;

@@ -384,6 +384,8 @@ export interface Native {
   openChanges(namespace: string, onChange: () => void): Promise<number>;
   /** Opens a UDP socket that only receives from one interface of the host. Other programs may use its port too, unless that is 0. */
   openDiscovery(interfaceIndex: number, address: string, port: number): number;
+  /** Sends through such a socket, with a source address that the host needn't have. Addresses have no zone. */
+  sendDiscovery(socket: number, datagram: Uint8Array, source: string, destination: string, port: number): void;
   /** Returns the next frame; null: none is waiting. */
   takeRequest(socket: number): Buffer | null;
   /** Sends a whole frame through the socket's interface. Throws ENETDOWN, EMSGSIZE and others. */

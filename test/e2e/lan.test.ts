@@ -1,10 +1,12 @@
-// Sandboxes on the host's LAN, in short: ipvlan, DHCP and multicast. test/nightly/lan-*.test.ts have the details.
+// Sandboxes on the host's LAN, in short: ipvlan, DHCP, multicast and discovery. test/nightly/lan-*.test.ts have the details.
+import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { Stations } from "../support/groups.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { DhcpServer, hostOnLan, LAN, LAN6 } from "../support/lan.ts";
 
+const SSDP = ["/usr/bin/python3", fileURLToPath(new URL("../support/ssdp.py", import.meta.url))];
 const SOON = { timeout: 20_000, interval: 200 };
 const lab = new Lab();
 let host: Host;
@@ -52,6 +54,18 @@ test("a multicast group only reaches its members", async () => {
   await stations.tell("speaker", "join", ...groups);
   await expect.poll(() => stations.reached(router, groups, "lan0"), SOON).toEqual({ printer: [], speaker: groups });
   expect(await daemon.must("fdb", "lan")).toMatch(/01:00:5e:01:02:03 +speaker\S* .*group 239\.1\.2\.3/);
+});
+
+test("SSDP finds a device and an advertised sandbox of another network, at the addresses that they have on the LAN", async () => {
+  for (const at of [80, 81]) await daemon.must("network", "create", "-o", "weft.discover=lan", "--subnet", `10.${at}.0.0/24`, `home${at}`);
+  await daemon.must("sandbox", "create", "--network", "home80,ip=10.80.0.5", "-p", "8080:80", "--advertise", "player");
+  await daemon.must("sandbox", "create", "--network", "home81,ip=10.81.0.5", "remote");
+  const [player, remote] = (await daemon.enterAll("player", "remote")) as [Host, Host];
+  await lab.background(router, [...SSDP, "device", "10.70.0.1", "http://10.70.0.1/tv.xml"]).until(/ready/);
+  await lab.background(player, [...SSDP, "device", "10.80.0.5", "http://10.80.0.5/player.xml"]).until(/ready/);
+  await expect
+    .poll(async () => (await remote.must([...SSDP, "senders", "10.81.0.5"])).trim().split("\n").sort(), SOON)
+    .toEqual(["http://10.70.0.1/tv.xml from 10.70.0.1", "http://10.70.0.9:8080/player.xml from 10.70.0.9"]);
 });
 
 test("the server gets the address back, and knows the next sandbox with that name", async () => {

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Background, type Host, Lab, must } from "../support/hosts.ts";
 import { hostOnLan } from "../support/lan.ts";
+import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
 import { EDITION, withPartner } from "../support/partners.ts";
 
 const SSDP = ["/usr/bin/python3", fileURLToPath(new URL("../support/ssdp.py", import.meta.url))];
@@ -80,6 +81,30 @@ test("with --advertise, the LAN finds the published ports at the host's address"
     expect(row).toMatch(/ (10\.70\.0\.9|fd70::9) 8080$/);
   expect(await search(router, "10.70.0.1")).toBe("http://10.70.0.9:8080/player.xml");
   for (const program of avahis.values()) expect(program.stderr).not.toMatch(/conflict/i);
+});
+
+test("another such network sees what the LAN sees, and reaches it there", async () => {
+  await daemon.must("network", "create", "-o", "weft.discover=lan", "--subnet", "10.82.0.0/24", "--ipv6", "garden");
+  await daemon.must("sandbox", "create", "--network", "garden,ip=10.82.0.5", "hub");
+  const [player, hub] = (await daemon.enterAll("player", "hub")) as [Host, Host];
+  const capture = await LinkCapture.start(lab, hub, "eth0");
+  await avahi("hub", hub, 83);
+  await expect.poll(() => namesFoundBy("hub"), SOON).toEqual(expect.arrayContaining(["player-80", "printer-631"]));
+  expect(await namesFoundBy("hub")).not.toContain("player-82");
+  expect(await namesFoundBy("player")).not.toContain("hub-83");
+  const senders = await fieldsOf(await capture.stop(), "mdns && dns.flags.response==1", ["ip.src", "ipv6.src"]);
+  expect(senders.map((row) => row.join(""))).toEqual(expect.arrayContaining(["10.70.0.1", "10.70.0.9", "fd70::1", "fd70::9"]));
+  lab.background(player, ["python3", "-m", "http.server", "--directory", "/usr/share/doc", "80"]);
+  await expect.poll(async () => (await hub.execute(["curl", "-sfo", "/dev/null", "-m", "2", "http://10.70.0.9:8080/"])).code, SOON).toBe(0);
+});
+
+test("a sandbox on two such networks doesn't hear itself", async () => {
+  await daemon.must("network", "connect", "--ip", "10.82.0.6", "garden", "player");
+  const player = await daemon.enter("player");
+  await expect.poll(() => search(player, "10.82.0.6"), SOON).toBe("http://10.70.0.1:49000/tv.xml");
+  await expect.poll(() => foundBy("hub"), SOON).toContainEqual(expect.stringMatching(/^player-82 /));
+  for (const program of avahis.values()) expect(program.stderr).not.toMatch(/conflict/i);
+  await daemon.must("network", "disconnect", "garden", "player");
 });
 
 test("discovery goes on after a restart, and follows the host's address", async () => {

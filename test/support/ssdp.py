@@ -2,6 +2,7 @@
 
 ssdp.py device ADDRESS LOCATION    answers searches that arrive at the interface with this address
 ssdp.py search ADDRESS             prints the locations of the devices that answer within a second
+ssdp.py senders ADDRESS            the same, each with the source address of its answer
 """
 
 import re
@@ -27,6 +28,7 @@ udp.settimeout(1)
 udp.sendto(b'M-SEARCH * HTTP/1.1\r\nHOST: 239.255.255.250:1900\r\nMAN: "ssdp:discover"\r\nMX: 1\r\nST: ssdp:all\r\n\r\n', GROUP)
 try:
     while True:
-        print(*re.findall(r"LOCATION: (\S+)", udp.recv(2048).decode()))
+        datagram, (sender, _) = udp.recvfrom(2048)
+        print(*re.findall(r"LOCATION: (\S+)", datagram.decode()), *(["from", sender] if sys.argv[1] == "senders" else []))
 except TimeoutError:
     pass

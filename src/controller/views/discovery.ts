@@ -1,5 +1,5 @@
 // What src/discovery needs to know: the networks with `weft.discover`, and their sandboxes.
-import type { NetworkRecord, PublishedPort } from "../../records/records.ts";
+import type { Id, NetworkRecord, PublishedPort } from "../../records/records.ts";
 import { ADVERTISE_LABEL } from "../../records/settings.ts";
 import { openPortsOf } from "../plan/open-ports.ts";
 import { addressesOf } from "../plan/policies.ts";
@@ -7,6 +7,7 @@ import { settingOfSandbox } from "../plan/settings.ts";
 import type { ViewContext } from "../state/context.ts";
 
 export interface DiscoveringSandbox {
+  readonly id: Id;
   readonly mac: string;
   readonly addresses: readonly string[];
   /** The ports at which the LAN reaches it. Null: it isn't advertised. */
@@ -36,6 +37,7 @@ export function discoveringNetworks(context: ViewContext): DiscoveringNetwork[] 
       const service = state.services.get(sandbox.service?.id ?? "");
       const ports = [...sandbox.ports, ...(service === undefined ? [] : openPortsOf(context, service))];
       return {
+        id: sandbox.id,
         mac: endpoint.mac,
         addresses: addressesOf(endpoint),
         advertised: settingOfSandbox(context, sandbox, ADVERTISE_LABEL) ? ports : null,
