@@ -165,7 +165,7 @@ describe("in a cluster", () => {
     await b.must("cluster", "join", "--token", await a.must("cluster", "token", "worker", "-q"), A);
     expect((await doors.opened(B, WIKI, "--cacert", root)).member).toBe("web-1");
     expect((await doors.visit("fd79::2", SHOP)).headers["x-forwarded-for"]).toBe("fd79::100");
-    expect([doors.orders, await a.must("status")]).toEqual([orders, expect.not.stringContaining("warning")]);
+    expect([doors.orders, (await a.json("status")).Warnings]).toEqual([orders, [expect.stringContaining("between hosts unencrypted")]]);
     expect((await a.cli(["service", "create", "--domain", "local.internal", "local"])).stderr).toContain(
       "the front door belongs to the cluster",
     );
