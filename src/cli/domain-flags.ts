@@ -4,7 +4,7 @@ import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import { WeftError } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import { decodeText, textLines } from "../base/text-input.ts";
-import { domainText, isPrivateName, parseDomains } from "../net/domain.ts";
+import { domainText, FIRST_PRIVATE_ENDINGS, hasEnding, isPrivateName, parseDomains } from "../net/domain.ts";
 import { UsageError } from "./errors.ts";
 import { readSecretFile } from "./secret-file.ts";
 import type { CliSession } from "./session.ts";
@@ -53,6 +53,8 @@ export function announceDomains(session: CliSession, added: readonly Domain[]): 
   session.report(
     `only visitors that the setting door.private allows reach ${someOf([...new Set(hidden)])}: by default, those with local addresses`,
   );
+  if (hidden.every((name) => hasEnding(name, FIRST_PRIVATE_ENDINGS))) return;
+  session.report("browsers need the root that `weft domain ca` prints now: replace one that is only valid for .internal and .localhost");
 }
 
 /** For `service inspect`. */

@@ -130,7 +130,7 @@ function registerRenew(parent: Command, host: CliRun): void {
 function registerAuthority(parent: Command, host: CliRun): void {
   addCommand(parent, host, {
     usage: "ca",
-    summary: "Print the root certificate for names that end with .internal or .localhost",
+    summary: "Print the root certificate for private names, such as those that end with .internal or .lan",
     examples: ["weft domain ca > weft.crt"],
     async run(session) {
       const { certificate } = await session.client.call("domain", "Authority", {});

@@ -4,6 +4,7 @@ import { hostname } from "node:os";
 import { z } from "zod";
 import { FDB_SLOTS_DEFAULT, FDB_SLOTS_MAX, MTU_MAX, MTU_MIN } from "../../wasm/shared/limits.ts";
 import { VNI_MAX, VXLAN_PORT } from "../../wasm/shared/protocol.ts";
+import { LATER_PRIVATE_ENDINGS } from "../net/domain.ts";
 import {
   BRIDGE_MTU_BYTES,
   CLUSTER_PORT,
@@ -266,7 +267,14 @@ export const schema = z.strictObject({
         .max(2 ** 31 - 1)
         .default(DOOR_UID)
         .describe("number of the user and the group that Caddy runs as; nothing else on this host may use it"),
+      httpPort: port.default(80).describe("the hosts' port for the door's HTTP; the same on all managers"),
+      httpsPort: port.default(443).describe("the hosts' port for the door's HTTPS; the same on all managers"),
+      addresses: z
+        .array(address)
+        .default([])
+        .describe("the hosts' addresses that have the door's ports; empty: all; the same on all managers"),
     })
+    .refine(({ httpPort, httpsPort }) => httpPort !== httpsPort, { path: ["httpsPort"], error: "must differ from door.httpPort" })
     .prefault({}),
   acme: z
     .strictObject({
@@ -281,6 +289,10 @@ export const schema = z.strictObject({
         .nullable()
         .default(null)
         .describe("PEM file with the root that the directory's own certificate is from; null: the roots that this host trusts"),
+      endings: z
+        .array(z.enum(LATER_PRIVATE_ENDINGS, { error: `must be one of ${LATER_PRIVATE_ENDINGS.join(", ")}` }))
+        .default([])
+        .describe("private endings, such as corp, that this authority certifies instead of Weft's own; the same on all managers"),
       check: z.boolean().default(true).describe("whether Weft checks DNS and port 80 of a domain before it asks for a certificate"),
     })
     .prefault({}),

@@ -277,6 +277,8 @@ export interface DoorHost {
   release(network: NetworkRecord): Promise<void>;
   /** Runs `work`, whose steps this host's door doesn't follow before all are done. */
   unchangedDuring<T>(work: () => Promise<T>): Promise<T>;
+  /** Says that the member speaks HTTPS at this port although its domain doesn't, or the reverse. Null: it isn't known to. */
+  mismatch?(service: ServiceRecord, member: Id, port: number): string | null;
 }
 
 /** A network of a service, with the VIP that the user chose for it. */

@@ -17,7 +17,7 @@ const OF_KUBERNETES = "this host is a node of Kubernetes, where Weft has no doma
 /** Its keeper isn't started yet. */
 export async function createDoors(config: Config, log: Logger, store: Store, controller: CnmController, cluster: Cluster): Promise<Doors> {
   const doors = new Doors({
-    ...{ config, log, controller, cluster, programs: new Programs(native(), config.stateDir) },
+    ...{ config, log, controller, cluster, native: native(), programs: new Programs(native(), config.stateDir) },
     own: await HostRows.open(partOf(store, DOORS_PREFIX)),
     nameServers: () => hostNameServers(config.resolvConf),
     obstacle: config.kubernetes.config === null ? null : OF_KUBERNETES,

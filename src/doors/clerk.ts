@@ -5,12 +5,12 @@
 //                                 if not: note why, and look again                                 if refused: note why, and wait
 //
 // The note fails if the row has changed, so two hosts that both take themselves for the clerk ask only once.
-import type { Logger } from "../base/log.ts";
-import { isPrivateName, isWildcard } from "../net/domain.ts";
+import { FIRST_PRIVATE_ENDINGS, hasEnding, isPrivateName, isWildcard } from "../net/domain.ts";
 import { createNodeKey } from "../trust/authority.ts";
-import { createSiteAuthority, issueForSite } from "../trust/site-authority.ts";
+import { createSiteAuthority, issueForSite, permits, widened } from "../trust/site-authority.ts";
 import { ORDER_MS, ORDERS_AT_ONCE, type Outcome, thumbprintOf } from "./acme.ts";
-import { type Certificates, describe, type Held, type Order } from "./certificates.ts";
+import { Advice, type AdviceOptions } from "./advice.ts";
+import { type Certificates, describe, type Held, type Order, type Pair } from "./certificates.ts";
 
 const MINUTE_MS = 60_000;
 /** A new name is looked at again soon, because the doors are still learning of it. */
@@ -23,25 +23,26 @@ const RETRY_FACTOR = 4;
 const RETRY_LAST_MS = 360 * MINUTE_MS;
 const LOOKS_AT_ONCE = 50;
 
-export interface ClerkOptions {
+export interface ClerkOptions extends AdviceOptions {
   /** Returns the rows as they are. */
   readonly certificates: () => Certificates;
   readonly directory: string;
-  readonly nowMs: () => number;
+  /** The private endings that the directory certifies. */
+  readonly endings: readonly string[];
   readonly findObstacle: (name: string, thumbprint: string) => Promise<string | null>;
   readonly order: (names: readonly string[], accountKey: string, take: (name: string, outcome: Outcome) => void) => Promise<void>;
-  readonly log: Logger;
 }
 
-/** Reports whether the name gets its certificate by ACME. */
+/** Reports whether the name may get its certificate by ACME. For a private one, the clerk's settings decide that. */
 export const needsChallenge = (name: string, held: Held | undefined): boolean =>
-  held?.source !== "own" && !isPrivateName(name) && !isWildcard(name);
+  held?.source !== "own" && !isWildcard(name) && !hasEnding(name, FIRST_PRIVATE_ENDINGS);
 
-/** Returns the authority for private names, and creates it if there is none. */
-export async function siteAuthority(certificates: Certificates, nowMs: number): Promise<{ certificate: string; key: string }> {
+/** Returns the authority for private names, and creates it if there is none. A root that isn't valid for `names` is widened. */
+export async function siteAuthority(certificates: Certificates, names: readonly string[], nowMs: number): Promise<Pair> {
   const [certificate, key] = [certificates.publicPart("authority"), certificates.keyOf("authority")];
-  if (certificate !== null && key !== null) return { certificate, key };
-  const created = createSiteAuthority(nowMs);
+  const known = certificate === null || key === null ? null : { certificate, key };
+  if (known !== null && permits(known.certificate, names)) return known;
+  const created = known === null ? createSiteAuthority(nowMs) : widened(known, nowMs);
   await certificates.commit(certificates.putSingle("authority", created.certificate, created.key));
   return created;
 }
@@ -52,8 +53,10 @@ export class Clerk {
   readonly #blocked = new Map<string, { readonly sinceMs: number; readonly atMs: number }>();
   /** Outcomes that aren't in the rows yet. */
   readonly #unstored = new Map<string, Outcome>();
+  readonly #advice: Advice;
 
   constructor(options: ClerkOptions) {
+    this.#advice = new Advice(options);
     this.#options = options;
   }
 
@@ -66,11 +69,12 @@ export class Clerk {
   async work(names: ReadonlySet<string>): Promise<number> {
     const { certificates, nowMs } = this.#options;
     await this.#store();
+    await this.#seekAdvice(names);
     await this.#tidy(names);
     const rows = certificates();
     const due = [...names].filter((name) => this.#isDue(rows, name));
-    await this.#sign(due.filter(isPrivateName));
-    const wanted = due.filter((name) => needsChallenge(name, undefined) && !isWaiting(rows.orderOf(name), nowMs()));
+    await this.#sign(due.filter((name) => this.#signs(rows, name)));
+    const wanted = due.filter((name) => !isWildcard(name) && !this.#signs(rows, name) && !isWaiting(rows.orderOf(name), nowMs()));
     for (const name of this.#blocked.keys()) if (!wanted.includes(name)) this.#blocked.delete(name);
     const nextMs = (name: string): number => this.#blocked.get(name)?.atMs ?? 0;
     const now = wanted.filter((name) => nextMs(name) <= nowMs()).sort((a, b) => nextMs(a) - nextMs(b));
@@ -78,7 +82,19 @@ export class Clerk {
     return Math.max(0, Math.min(...wanted.map(nextMs)) - nowMs());
   }
 
-  /** A certificate is renewed when a third of its time is left: Let's Encrypt's advice for clients that don't ask it when (ARI). */
+  /** Reports whether Weft's own authority certifies the name. One that the directory has certified stays with that. */
+  #signs(rows: Certificates, name: string): boolean {
+    const { endings, directory } = this.#options;
+    return isPrivateName(name) && (isWildcard(name) || !(hasEnding(name, endings) || rows.forName(name)?.source === directory));
+  }
+
+  #seekAdvice(names: ReadonlySet<string>): Promise<void> {
+    const rows = this.#options.certificates();
+    const held = [...names].flatMap((name) => rows.forName(name) ?? []).filter(({ source }) => source === this.#options.directory);
+    return this.#advice.follow(held, rows);
+  }
+
+  /** A certificate is renewed when a third of its time is left, as Let's Encrypt recommends, or earlier if its authority says so. */
   #isDue(rows: Certificates, name: string): boolean {
     const held = rows.forName(name);
     if (held === undefined) return true;
@@ -87,8 +103,8 @@ export class Clerk {
     const [nowMs, thirdMs] = [this.#options.nowMs(), (untilMs - fromMs) / 3];
     // If this host's clock is ahead, each new certificate looks old.
     const isOld = nowMs > untilMs - thirdMs && Math.abs(nowMs - Date.parse(held.storedAt)) > thirdMs;
-    const isOfOther = !isPrivateName(name) && held.source !== this.#options.directory;
-    return isOld || isOfOther || rows.orderOf(name).isWanted || rows.pairOf(held) === null;
+    const isOfOther = held.source !== (this.#signs(rows, name) ? "private" : this.#options.directory);
+    return isOld || this.#advice.isDue(held) || isOfOther || rows.orderOf(name).isWanted || rows.pairOf(held) === null;
   }
 
   /** A certificate without a domain stays until it expires: the domain may return, and authorities limit how often a name gets one. */
@@ -103,7 +119,7 @@ export class Clerk {
   async #sign(names: readonly string[]): Promise<void> {
     if (names.length === 0) return;
     const nowMs = this.#options.nowMs();
-    const authority = await siteAuthority(this.#options.certificates(), nowMs);
+    const authority = await siteAuthority(this.#options.certificates(), names, nowMs);
     const rows = this.#options.certificates();
     await rows.commit(
       names.flatMap((name) => {

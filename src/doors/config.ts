@@ -4,27 +4,26 @@
 // One server has both ports. A request passes its routes in order: challenges, the site that it belongs to, who may visit that,
 // redirects, the checks of its path, the service's guard, and a proxy. Sites share the proxies, unless their members speak HTTPS.
 import { isPrivateName, isWildcard } from "../net/domain.ts";
-import { byPrecedence } from "../records/domains.ts";
+import { byPrecedence, HTTPS_PORT } from "../records/domains.ts";
 import type { Json } from "../store/store.ts";
 import { depthOf, judgedRoutes, pathRoutes } from "./ambiguous.ts";
 import { INITIAL_CONFIG } from "./caddy.ts";
-import type { Pair } from "./certificates.ts";
 import { guardRoute } from "./guards.ts";
+import { connectionPolicies, type Handshakes, loadedCertificates } from "./handshakes.ts";
 import { FORWARDED, UNFORGED } from "./headers.ts";
 import { answer, type Route } from "./routes.ts";
 import type { Site, Sites } from "./sites.ts";
 import { enclosureRoute, privateRoute } from "./visitors.ts";
 
-export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosures"> {
-  readonly certificates: readonly Pair[];
+export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosures">, Handshakes {
   /** Names that have a certificate now. Others get 503 by HTTP and a TLS alert by HTTPS. */
   readonly ready: ReadonlySet<string>;
   /** The account's thumbprint, and the names that the clerk asks for: these answer challenges. Null: no clerk. */
   readonly challenge: { readonly thumbprint: string; readonly names: readonly string[] } | null;
   /** Whether the hosts pass on its port. */
   readonly hasHttp3: boolean;
-  /** Proxies in front whose X-Forwarded-For counts: prefixes. */
-  readonly trust: readonly string[];
+  /** The hosts' ports for HTTP and HTTPS. Absent: 80 and 443. */
+  readonly ports?: readonly [http: number, https: number];
   /** Who may visit private names: prefixes. */
   readonly insiders: readonly string[];
 }
@@ -71,10 +70,19 @@ const LEAVING: Route = {
 const PLAIN = { protocol: "http", not: [{ header: { "X-Forwarded-Proto": ["https"] } }] };
 
 const REDIRECTS: readonly Route[] = [
-  { match: [{ vars: { protocol: ["redirect"] } }], handle: [redirectTo("https://{http.vars.redirect}{http.request.uri}")] },
-  { match: [{ ...PLAIN, vars: { ready: ["true"] } }], handle: [redirectTo("https://{http.request.host}{http.request.uri}")] },
+  { match: [{ vars: { protocol: ["redirect"] } }], handle: [redirectTo("https://{http.vars.redirect}{http.vars.port}{http.request.uri}")] },
+  {
+    match: [{ ...PLAIN, vars: { ready: ["true"] } }],
+    handle: [redirectTo("https://{http.request.host}{http.vars.port}{http.request.uri}")],
+  },
   { match: [{ ...PLAIN, vars: { ready: ["false"] } }], handle: [answer(503, "{http.request.host} has no certificate yet")] },
 ];
+
+/** A visitor who names one of the door's ports is redirected to its port for HTTPS. Others come through a proxy or router, at 443. */
+const portRoutes = ([http, https]: NonNullable<DoorSettings["ports"]>): Route[] =>
+  https === HTTPS_PORT
+    ? []
+    : [{ match: [{ vars: { "{http.request.port}": [String(http), String(https)] } }], handle: [{ handler: "vars", port: `:${https}` }] }];
 
 const REPEATABLE = ["GET", "HEAD", "OPTIONS"];
 
@@ -126,14 +134,14 @@ function tlsProxies({ name, service, wakeTimeoutMs }: Site): Route[] {
 
 /** What `POST /load` gets, and `GET /config/` answers. */
 export function doorConfig(settings: DoorSettings): Json {
-  const { sites, guards, enclosures, certificates, ready, challenge, hasHttp3, trust, insiders } = settings;
+  const { sites, guards, enclosures, ports, ready, challenge, hasHttp3, trust, insiders } = settings;
   const door = {
     listen: [":80", ":443"],
     protocols: ["h1", "h2", ...(hasHttp3 ? ["h3"] : [])],
     // The default from Caddy 2.9 on. Before that, a client that never ends its headers keeps its connection for ever.
     read_header_timeout: "1m",
     automatic_https: { disable: true },
-    tls_connection_policies: [{}],
+    tls_connection_policies: connectionPolicies(settings),
     ...(trust.length === 0 ? {} : { trusted_proxies: { source: "static", ranges: trust }, trusted_proxies_strict: 1 }),
     routes: [
       LEAVING,
@@ -141,6 +149,7 @@ export function doorConfig(settings: DoorSettings): Json {
       ...[...sites].sort(byPrecedence).map((site) => siteRoute(site, ready.has(site.name))),
       ...enclosures.map(enclosureRoute),
       ...(sites.some(({ name }) => isPrivateName(name)) ? [privateRoute(insiders)] : []),
+      ...(ports === undefined ? [] : portRoutes(ports)),
       ...REDIRECTS,
       ...pathRoutes(sites),
       ...judgedRoutes(guards.flatMap(({ service, auth }) => (auth === null ? [] : service))),
@@ -169,7 +178,7 @@ export function doorConfig(settings: DoorSettings): Json {
     apps: {
       http: { shutdown_delay: "3s", servers: { door } },
       // Caddy would ask the authority of each certificate whether it still holds, and wait for the answer at each change.
-      tls: { certificates: { load_pem: certificates }, disable_ocsp_stapling: true },
+      tls: { certificates: { load_pem: loadedCertificates(settings) }, disable_ocsp_stapling: true },
     },
   };
 }

@@ -11,16 +11,20 @@ import { forbidden, invalidArgument, unavailable, WeftError } from "../base/erro
 import { SerialQueue } from "../base/serial-queue.ts";
 import type { NodeRow } from "../cluster/rows.ts";
 import type { DoorHost } from "../controller/types.ts";
+import { isPrivateName } from "../net/domain.ts";
 import { DOOR, DOOR_LABEL, isDoor, mayBeDoor } from "../records/doors.ts";
-import type { NetworkRecord, ServiceRecord } from "../records/records.ts";
+import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
+import { permits } from "../trust/site-authority.ts";
+import { apartText, servicesApart } from "./apart.ts";
 import { INITIAL_CONFIG, isUsable, objection } from "./caddy.ts";
 import type { Held, Pair } from "./certificates.ts";
 import { siteAuthority } from "./clerk.ts";
-import { clerkOf, clusterHosts, installCaddy, lackOfCaddy } from "./hosts.ts";
+import { clerkOf, clusterHosts, installCaddy, keeperOf, lackOfCaddy } from "./hosts.ts";
 import { Keeper, type KeeperOptions } from "./keeper.ts";
 import { checkOwnCertificate } from "./own-certificate.ts";
 import { removeOwn, renew, storeOwn } from "./requests.ts";
 import { type DomainView, domainWarnings, viewDomains } from "./states.ts";
+import { trustsLoopback } from "./visitors.ts";
 
 /** How long the removal of a network waits for the doors of other hosts to leave it. */
 const LEAVE_MS = 3000;
@@ -28,6 +32,9 @@ const LEAVE_MS = 3000;
 const PACKAGE_SERVICE = "/sys/fs/cgroup/system.slice/caddy.service";
 const STOP_PACKAGE =
   "Caddy's package runs a server of its own, which Weft doesn't use: unless it has sites of yours, run `systemctl disable --now caddy`";
+
+const RELAYED =
+  "the loopback address in the setting door.trust has no effect, because relayed visitors reach the door from the same address: set door.addresses to 127.0.0.1, or let the proxy connect to another address of this host and list that";
 
 export interface DoorsOptions extends KeeperOptions {
   /** Why this host can't have domains. Null: it can. */
@@ -59,7 +66,7 @@ export class Doors implements DoorHost {
     await keeper.lookForCaddy();
     const lack = lackOfCaddy(keeper.hosts());
     if (lack !== null) throw forbidden(lack);
-    await controller.doors.checkService(keeper.isShared).catch((error: Error) => {
+    await controller.doors.checkService(keeper.isShared, this.#options.config.door).catch((error: Error) => {
       const isOfPackage = error instanceof WeftError && error.code === "ADDRESS_IN_USE" && existsSync(PACKAGE_SERVICE);
       throw isOfPackage ? new WeftError(error.code, `${error.message}. ${STOP_PACKAGE}`) : error;
     });
@@ -78,6 +85,10 @@ export class Doors implements DoorHost {
 
   unchangedDuring<T>(work: () => Promise<T>): Promise<T> {
     return this.keeper.between(work);
+  }
+
+  mismatch(service: ServiceRecord, member: Id, port: number): string | null {
+    return this.keeper.tlsMembers.mismatch(service, member, port);
   }
 
   // ── for the API ──
@@ -101,9 +112,29 @@ export class Doors implements DoorHost {
       },
       whyNoDoor: isServed
         ? controller.doors.firewall()
-        : (lack ?? keeper.troubles[0] ?? `no door serves yet: \`weft service ps ${DOOR}\` shows them`),
+        : (lack ?? keeper.troubles[0] ?? this.#whyApart() ?? `no door serves yet: \`weft service ps ${DOOR}\` shows them`),
       whyNoClerk: hasClerk ? null : (lack ?? "no manager with Caddy can change the cluster: see `weft cluster status`"),
     });
+  }
+
+  /** Why only one host of the cluster answers for domains. Null: that isn't so. */
+  #whyApart(): string | null {
+    const { controller, cluster } = this.#options;
+    const { doors } = controller;
+    if (cluster.self === null || cluster.nodes().length < 2) return null;
+    const own = doors.servicesWithDomains().filter((service) => !service.cluster);
+    if (own.length > 0) {
+      const networks = doors.addressesOfService(own[0]!.id).flatMap(({ network }) => (network.cluster ? [] : network.name));
+      return apartText(
+        null,
+        own.map(({ name }) => name),
+        networks,
+      );
+    }
+    const host = doors.service() === null ? keeperOf(this.keeper.hosts()) : undefined;
+    const row = host?.isSelf === false ? cluster.nodes().find(({ node }) => node.name === host.name) : undefined;
+    const services = row === undefined ? [] : servicesApart(cluster.doorRows, row.node.id);
+    return services.length === 0 ? null : apartText(host!.name, services);
   }
 
   certificates(): readonly Held[] {
@@ -152,9 +183,11 @@ export class Doors implements DoorHost {
   /** The root for private names, as PEM. */
   async authority(): Promise<string> {
     const known = (): string | null => this.keeper.certificates().publicPart("authority");
-    const create = async (): Promise<string> => (await siteAuthority(this.keeper.certificates(), Date.now())).certificate;
+    const names = [...this.keeper.names()].filter(isPrivateName);
+    if (known() !== null && permits(known()!, names)) return known()!;
+    const create = async (): Promise<string> => (await siteAuthority(this.keeper.certificates(), names, Date.now())).certificate;
     // The clerk may have created it at the same time.
-    return known() ?? (await this.#change(create).catch((error: Error) => known() ?? Promise.reject(error)));
+    return await this.#change(create).catch((error: Error) => known() ?? Promise.reject(error));
   }
 
   /** Resolves when this host's door has the change. */
@@ -178,6 +211,8 @@ export class Doors implements DoorHost {
     const isBesidePackage = existsSync(PACKAGE_SERVICE) && controller.warnings().some((text) => text.includes(`of service ${DOOR} can't`));
     return [
       ...[...keeper.troubles, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : [])],
+      ...[this.#whyApart() ?? []].flat(),
+      ...(trustsLoopback(this.#options.config.door.trust) && controller.doors.attached().atDoor === null ? [RELAYED] : []),
       ...domainWarnings(domains),
     ];
   }

@@ -16,22 +16,26 @@ import { CERTIFICATE_PREFIX, SECRET_PREFIX } from "../cluster/rows.ts";
 import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { ControllerEvent } from "../controller/types.ts";
+import type { Connector } from "../netns/health-probe.ts";
 import type { ProgramHost } from "../netns/programs.ts";
-import { hasDomains } from "../records/domains.ts";
+import { HTTP_PORT, HTTPS_PORT, hasDomains } from "../records/domains.ts";
 import { isDoor } from "../records/doors.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { order } from "./acme.ts";
+import { noteApart } from "./apart.ts";
 import { type Caddy, isUsable, type User, userWith } from "./caddy.ts";
 import { Certificates, type Held, type Pair } from "./certificates.ts";
 import { Clerk, needsChallenge } from "./clerk.ts";
 import { doorConfig } from "./config.ts";
 import { Door, type WantedDoor } from "./door.ts";
 import { CaddyFinder } from "./find-caddy.ts";
+import { standInOf } from "./handshakes.ts";
 import type { HostRows } from "./host-rows.ts";
 import { clerkOf, clusterHosts, type DoorHostView, keeperOf, lackOfCaddy, loneHost } from "./hosts.ts";
 import { KeyCopies } from "./key-copies.ts";
 import { type Sites, sitesOf } from "./sites.ts";
-import { privateVisitors } from "./visitors.ts";
+import { type Asked, TlsMembers } from "./tls-members.ts";
+import { privateVisitors, trustsLoopback } from "./visitors.ts";
 
 /** For what has no event: a new Caddy, the end of a certificate, something to try again. */
 const ROUND_MS = 5000;
@@ -42,6 +46,7 @@ export interface KeeperOptions {
   readonly controller: Pick<CnmController, "doors" | "sandboxes" | "services" | "events" | "warnings">;
   readonly cluster: Pick<Cluster, "self" | "nodes" | "doorRows" | "hostChanged" | "endpointsOf" | "services" | "isConnected">;
   readonly programs: Pick<ProgramHost, "kill">;
+  readonly native: Connector;
   readonly own: HostRows;
   readonly nameServers: () => readonly string[];
   readonly log: Logger;
@@ -62,6 +67,7 @@ export class Keeper {
   /** Null: this host has none. */
   caddy: Caddy | null = null;
   readonly user: User;
+  readonly tlsMembers: TlsMembers;
   readonly #options: KeeperOptions;
   readonly #finder: CaddyFinder;
   readonly #door: Door;
@@ -82,16 +88,18 @@ export class Keeper {
     this.user = userWith(config.door.uid);
     this.#finder = new CaddyFinder(config.door.caddy);
     this.#door = new Door({ ...options, stateDir, socket, user: this.user, changed: () => void this.follow() });
+    this.tlsMembers = new TlsMembers(options.native);
     this.#copies = new KeyCopies(own, cluster.doorRows);
     const ordering = { ...acme, user: this.user, folder: join(stateDir, "clerk"), signal: this.#ending.signal };
     this.#clerk = new Clerk({
-      ...{ log, directory: acme.directory, nowMs: Date.now, certificates: () => this.certificates() },
+      ...{ log, directory: acme.directory, endings: acme.endings, nowMs: Date.now, certificates: () => this.certificates() },
       findObstacle: async (name, thumbprint) => {
         // Node's modules for DNS and HTTPS would delay each start.
         const { findObstacle } = await import("./reach.ts");
         const hosts = this.hosts().map((host) => (host.isSelf ? { ...host, firewall: options.controller.doors.firewall() } : host));
         return acme.check ? await findObstacle(name, thumbprint, { nameServers: nameServers(), hosts }) : null;
       },
+      askWindow: async (certificate) => await (await import("./renewal-info.ts")).askWindow(certificate, ordering),
       order: (names, accountKey, take) => order(names, { ...ordering, caddy: this.caddy!, accountKey }, take),
     });
   }
@@ -202,14 +210,30 @@ export class Keeper {
     if (!wasInUse && !this.#isInUse && this.#troubles.size === 0) return;
     await this.#attempt("service", () => this.#keepService());
     void this.#clerkRounds.next();
+    this.#askMembers();
     await this.#attempt("door", async () => await this.#door.keep(await this.#wantedDoor()));
     // The network can only be removed when the doors have left it.
     if (this.names().size === 0) await this.#attempt("service", () => this.#keepService());
   }
 
+  #askMembers(): void {
+    const { doors, services, sandboxes } = this.#options.controller;
+    const membersOf = (service: ServiceRecord): Asked[] =>
+      services
+        .withoutTraffic(service)
+        .members.filter(({ isHere }) => isHere)
+        .map(({ sandbox: { id, name }, state, addresses: [first = ""] }) => ({
+          ...{ id, name, namespacePath: sandboxes.inspect(id).sandbox.namespacePath, isServing: state === "serving" },
+          address: state === "asleep" || state === "ended" ? "" : first,
+        }));
+    this.tlsMembers.follow(doors.servicesWithDomains().map((service) => [service, membersOf(service)]));
+  }
+
   /** A host that founds a cluster keeps its certificates, and the authority that browsers already trust. */
   async #shareRows(): Promise<void> {
-    const { own, cluster } = this.#options;
+    const { own, cluster, controller } = this.#options;
+    const apart = controller.doors.servicesWithDomains().flatMap((service) => (service.cluster ? [] : service.name));
+    if (cluster.self !== null && cluster.isConnected) await noteApart(cluster.doorRows, cluster.self.id, apart);
     if (own.list(CERTIFICATE_PREFIX).size === 0 || !this.isShared || !cluster.doorRows.mayChange) return;
     const shared = this.certificates();
     await shared.commit(shared.adopt(new Certificates(own)));
@@ -218,7 +242,7 @@ export class Keeper {
   }
 
   async #keepService(): Promise<void> {
-    const { controller, cluster } = this.#options;
+    const { controller, cluster, config } = this.#options;
     const { doors } = controller;
     const { isShared } = this;
     const isWanted = this.names().size > 0;
@@ -233,7 +257,7 @@ export class Keeper {
     // A host that comes back takes the cluster's services one by one, and may have the door before any domain.
     const isWantedElsewhere = isShared && (cluster.services()?.some(({ service }) => hasDomains(service)) ?? true);
     if (!isWanted && !isWantedElsewhere) await doors.closeService(isShared);
-    else if (doors.service() === null && (isWantedElsewhere || !isShared)) await doors.openService(isShared);
+    else if (isWantedElsewhere || !isShared) await doors.openService(isShared, config.door);
   }
 
   async #wantedDoor(): Promise<WantedDoor | null> {
@@ -247,13 +271,23 @@ export class Keeper {
       return null;
     }
     const rows = this.certificates();
-    const pairs = await this.#pairsOf([...new Set(names.flatMap((name) => rows.forName(name) ?? []))], rows, self);
+    const held = [...new Set(names.flatMap((name) => rows.forName(name) ?? []))];
+    const pairs = await this.#pairsOf(held, rows, self);
     // A new door would take visitors from others that have certificates for them.
     if (pairs.size === 0 && this.#troubles.has("keys") && controller.doors.sandboxes().length === 0) return null;
     const sites = sitesOf(controller.doors, this.#door.joined);
     const thumbprint = rows.publicPart("account");
+    const shown = new Map<string, string[]>();
+    for (const name of names) shown.set(rows.forName(name)?.id ?? "", [...(shown.get(rows.forName(name)?.id ?? "") ?? []), name]);
+    const certificates = held.flatMap(({ id, names }) => (pairs.has(id) ? { ...pairs.get(id)!, id, names, shownFor: shown.get(id)! } : []));
+    const atDoor = trustsLoopback(config.door.trust) ? controller.doors.attached().atDoor : null;
+    // In a cluster, the host's programs get its own address, because the door may be on another host.
+    const trust = [...config.door.trust, ...(atDoor === null ? [] : [...atDoor, ...(this.isShared ? self.addresses : [])])];
+    const hostPort = (port: number): number => service.ports.find((one) => one.protocol === "tcp" && one.port === port)?.hostPort ?? port;
     const settings = {
-      ...{ ...sites, certificates: [...pairs.values()], trust: config.door.trust, insiders: this.#insiders(service, sites) },
+      ...(trust.length > 0 && { standIn: await standInOf(this.#options.own) }),
+      ports: [hostPort(HTTP_PORT), hostPort(HTTPS_PORT)] as const,
+      ...{ ...sites, certificates, trust, insiders: this.#insiders(service, sites) },
       hasHttp3: service.ports.some(({ protocol }) => protocol === "udp"),
       ready: new Set(names.filter((name) => pairs.has(rows.forName(name)?.id ?? ""))),
       challenge: thumbprint === null ? null : { thumbprint, names: names.filter((name) => needsChallenge(name, rows.forName(name))) },

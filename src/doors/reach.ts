@@ -22,8 +22,10 @@ export interface KnownHost {
   readonly firewall?: string | null;
 }
 
-/** What an address says about a challenge. "early": a door that doesn't know the name yet. */
-export type Reply = { readonly kind: "door" | "early" | "refused" | "silent" } | { readonly kind: "other"; readonly server: string };
+/** What an address says about a challenge. "early": a door that doesn't know the name yet. "redirect": to HTTPS, where no door answers. */
+export type Reply =
+  | { readonly kind: "door" | "early" | "redirect" | "refused" | "silent" }
+  | { readonly kind: "other"; readonly server: string };
 
 const isPublic = (address: string): boolean => ipaddr.parse(address).range() === "unicast";
 
@@ -44,13 +46,15 @@ export function obstacleIn(asked: string, replies: ReadonlyMap<string, Reply>, h
     if (firewall !== null && (host !== undefined || reply.kind === "door" || mayBeRouter(address, hosts))) return firewall;
     if (reply.kind === "door") continue;
     if (reply.kind === "early") return `the door at ${address} doesn't know ${name} yet, or belongs to another cluster`;
+    if (reply.kind === "redirect")
+      return `${bracketed(address)}:80 redirects the challenge for ${name} to HTTPS, where it reaches no door. If that is your proxy, let it pass on /.well-known/acme-challenge/ by HTTP, or list it in the setting door.trust and let it accept any certificate. Otherwise ${pointIt}`;
     if (host === undefined) {
       if (reply.kind === "silent" && mayBeRouter(address, hosts)) continue;
       return `${name} leads to ${address}, which isn't ${ourHosts} and has no door at port 80: ${pointIt}`;
     }
     const place = `${bracketed(address)}:80 (host ${host.name})`;
     if (reply.kind === "other")
-      return `${place} answers for ${name} with ${reply.server || "another program"} instead of a door: stop that, or remove the address from DNS`;
+      return `${place} answers for ${name} with ${reply.server || "another program"} instead of a door: stop that, let it pass the name on to the door, or remove the address from DNS`;
     if (host.isDown)
       return `host ${host.name} is down, and ${address} is still in the DNS of ${name}: start it, or remove the address there`;
     return `${place} ${reply.kind === "silent" ? "doesn't answer" : "refuses connections"}: open port 80 in its firewall`;
@@ -91,8 +95,10 @@ async function ask(name: string, address: string, thumbprint: string, isSecure =
     if (body.trim() === NOTHING_HERE || body.trim().endsWith(" has no certificate yet")) return { kind: "early" };
     const other = { kind: "other", server: /^[\w./-]{1,40}/.exec(String(answer.headers.server ?? ""))?.[0] ?? "" } as const;
     // A proxy in front may lead everything to HTTPS.
-    const isRedirected = !isSecure && answer.headers.location === `https://${name}${path}`;
-    return isRedirected && (await ask(name, address, thumbprint, true)).kind === "door" ? { kind: "door" } : other;
+    const isRedirected = !isSecure && [name, `${name}:443`].some((place) => answer.headers.location === `https://${place}${path}`);
+    if (!isRedirected) return other;
+    const secure = await ask(name, address, thumbprint, true);
+    return secure.kind === "door" || secure.kind === "early" ? secure : { kind: "redirect" };
   } catch (error) {
     const { code = "" } = error as NodeJS.ErrnoException;
     if (code === "ECONNREFUSED") return { kind: "refused" };

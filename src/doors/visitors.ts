@@ -42,6 +42,12 @@ export function privateVisitors(words: readonly string[], { attached, own }: Sur
   return kept.map(formatPrefix).sort();
 }
 
+const LOOPBACK = { 4: parsePrefix("127.0.0.1/32"), 6: parsePrefix("::1/128") };
+
+/** Reports whether the setting `door.trust` has a loopback address. */
+export const trustsLoopback = (words: readonly string[]): boolean =>
+  words.flatMap(read).some((prefix) => addressRange(prefix) === "loopback" || containsPrefix(prefix, LOOPBACK[prefix.family]));
+
 const NOT_PRIVATE =
   "This is a private name, and your address {http.vars.client_ip} isn't allowed to visit it. " +
   "The operator can add the address to Weft's setting door.private.";

@@ -32,10 +32,15 @@ const PATH = /^(?:\/(?!\.\.?(?:\/|$))[^\p{C}\s/?#%*,\\{}]+)*$/u;
 const PATH_MAX = 1024;
 const FORM = "write NAME[/PATH][,port=PORT][,h2c|https] or NAME,redirect=NAME";
 
-/** No public authority certifies names with these endings (ICANN, RFC 6761), so Weft's own does. */
-export const PRIVATE_ENDINGS = ["internal", "localhost"];
+/** The only private endings that roots of earlier versions are valid for. */
+export const FIRST_PRIVATE_ENDINGS = ["internal", "localhost"];
+/** Earlier versions order these by ACME, which a company's authority may grant. */
+export const LATER_PRIVATE_ENDINGS = ["lan", "local", "home", "home.arpa", "corp", "intranet", "private", "localdomain", "test", "example"];
+/** No public authority certifies names with these endings (ICANN, RFC 6761, 6762 and 8375), so Weft's own does. */
+export const PRIVATE_ENDINGS = [...FIRST_PRIVATE_ENDINGS, ...LATER_PRIVATE_ENDINGS];
 
-export const isPrivateName = (name: string): boolean => PRIVATE_ENDINGS.includes(name.split(".").at(-1)!);
+export const hasEnding = (name: string, endings: readonly string[]): boolean => endings.some((one) => `.${name}`.endsWith(`.${one}`));
+export const isPrivateName = (name: string): boolean => hasEnding(name, PRIVATE_ENDINGS);
 export const isWildcard = (name: string): boolean => name.startsWith("*.");
 
 /** Reports whether a certificate for `certified` is good for the name. A wildcard stands for one label (RFC 6125, 6.4.3). */
@@ -59,7 +64,7 @@ export function checkDomainName(given: string): string {
     throw invalidArgument(`invalid domain ${JSON.stringify(given)}: ${why}`);
   };
   const [, bare, port] = /^([^:]*):(\d+)$/.exec(given) ?? [];
-  if (port !== undefined) refuse(`visitors always use ports 80 and 443; for the members' port, write ${bare},port=${port}`);
+  if (port !== undefined) refuse(`the setting door.httpsPort has the visitors' port; for the members' port, write ${bare},port=${port}`);
   if (/^[\d.]+$|:.*:/.test(given)) refuse("use a name instead of an address, or publish a port with -p");
   const plain = given.replace(/^\*\./, "").replace(/\.$/, "");
   // The conversion would silently drop what can't be part of a URL's host.

@@ -2,7 +2,7 @@
 // program that only listens on loopback counts as unhealthy, because no client can reach it.
 //
 // A service with a domain is asked as the door would ask it, because Django and Rails refuse other names, and many programs redirect plain
-// requests before they are ready. After a status of 4xx, it is asked by address too, so a new domain can't take its members from other clients.
+// requests before they are ready. After a status of 4xx, it is asked by address too, so a new domain can't make members unhealthy.
 import { request } from "node:http";
 import { Socket } from "node:net";
 import { bracketed } from "../net/text.ts";
@@ -12,11 +12,14 @@ import type { MemberCheck } from "../records/domains.ts";
 /** Rejects with the reason if the member is unhealthy. */
 export type HealthProbe = (namespacePath: string, address: string, check: MemberCheck) => Promise<void>;
 
+/** Connects from within a namespace. */
+export type Connector = Pick<Native, "connectTcp">;
+
 type Headers = Readonly<Record<string, string>>;
 
 const isGood = (status: number): boolean => status >= 200 && status < 400;
 
-export function healthProbe(native: Pick<Native, "connectTcp">): HealthProbe {
+export function healthProbe(native: Connector): HealthProbe {
   return async (namespacePath, address, check) => {
     const { protocol, port, site, timeoutMs } = check;
     const endMs = performance.now() + timeoutMs;

@@ -1,6 +1,6 @@
 // The objects that Weft creates for domains: the service `door`, which publishes the ports of HTTP and HTTPS, its network, and its members.
 // They are marked by a label, because hosts of earlier versions refuse networks with a role that they don't know.
-import type { SandboxRecord } from "./records.ts";
+import type { PublishedPort, SandboxRecord } from "./records.ts";
 
 export const DOOR_LABEL = "weft.door";
 /** The labels of what Weft has created, and so removes again. */
@@ -10,6 +10,19 @@ export const DOOR = "door";
 export const DOOR_NETWORK = "doors";
 /** In the setting `door.private`: private addresses, the hosts and their LANs. */
 export const LOCAL_VISITORS = "local";
+
+/** Where hosts publish the door's ports, from the settings. */
+export interface DoorPlace {
+  /** Empty: all. */
+  readonly addresses: readonly string[];
+  readonly httpPort: number;
+  readonly httpsPort: number;
+}
+
+export const USUAL_PLACE: DoorPlace = { addresses: [], httpPort: 80, httpsPort: 443 };
+
+/** Reports whether only the host's own programs reach the port. */
+export const isAtLoopback = ({ hostAddress }: PublishedPort): boolean => hostAddress === "::1" || hostAddress?.startsWith("127.") === true;
 
 /** Reports whether the sandbox, service or network is the front door's. A container's labels may come from its image, and don't count. */
 export const isDoor = ({ labels, engine }: Pick<SandboxRecord, "labels" | "engine">): boolean =>

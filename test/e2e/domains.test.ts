@@ -175,6 +175,15 @@ it("renews with a new key on request, and starts a Caddy again that has died", a
   expect(await b.must("logs", "door-b")).not.toContain('"error"');
 });
 
+it("renews when the authority asks for it, and moves to the port in the settings", async () => {
+  const { Serial } = (await domainRow(a, "shop.example.com"))!;
+  await doors.demandRenewal(A, SHOP);
+  await a.sigterm();
+  await a.start(["--set", "door.httpsPort=8443"]);
+  await expect.poll(async () => (await domainRow(a, "shop.example.com"))?.Serial).not.toBe(Serial);
+  for (const address of [A, B]) await doors.opened(address, `${SHOP}:8443/`);
+});
+
 it("ends with the last domain, and leaves the networks at once", async () => {
   expect((await a.cli(["service", "rm", "door"])).stderr).toContain("is the front door, which Weft removes with the last domain");
   await Promise.all([a.must("rm", "-f", "api-1"), b.must("rm", "-f", "web-1")]);
@@ -184,6 +193,6 @@ it("ends with the last domain, and leaves the networks at once", async () => {
     await expect.poll(() => daemon.must("network", "ls", "--format", "{{.Name}}")).not.toMatch(/^doors$/m);
     expect(await daemon.must("sandbox", "ls", "-aq")).toBe("");
   }
-  expect((await doors.curl(A, SHOP)).code).toBe(7);
+  expect((await doors.curl(A, `${SHOP}:8443/`)).code).toBe(7);
   expect(await a.must("domain", "cert", "--format", "{{.Names}}")).toBe("*.example.org\nshop.example.com");
 });

@@ -1,30 +1,49 @@
 // Domains in set-ups that differ from the usual one: members that are picky or speak HTTPS, proxies in front, and other ports.
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { addressOf } from "../support/cluster-hosts.ts";
-import type { Daemon } from "../support/daemon.ts";
-import { DoorHosts, selfSigned, serving, startPicky } from "../support/door-hosts.ts";
+import { bracketed } from "../../src/net/text.ts";
+import { addressOf, join as joinCluster } from "../support/cluster-hosts.ts";
+import { type Daemon, eventually } from "../support/daemon.ts";
+import { DoorHosts, domainRow, SITE, selfSigned, serving, startMember, startPicky, visitorAddress } from "../support/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
 
-const [A] = [0, 1].map(addressOf) as [string, string];
+const [A, B] = [0, 1].map(addressOf) as [string, string];
 
 const lab = new Lab();
 let doors: DoorHosts;
-let [a] = [] as unknown as [Daemon, Daemon];
+let [a, b] = [] as unknown as [Daemon, Daemon];
 
 beforeAll(async () => {
   doors = await DoorHosts.start(lab, 2, { withCaddy: [0] });
-  [a] = doors.daemons as [Daemon, Daemon];
+  [a, b] = doors.daemons as [Daemon, Daemon];
   await a.must("network", "create", "shop");
   await a.must("service", "create", "--network", "shop", "--domain", "first.internal,port=5000", "web");
+  await startMember(a, "web-1", "web");
 });
 afterAll(() => lab.dispose());
+
+async function restart(settings: Readonly<Record<string, unknown>>): Promise<void> {
+  await a.sigterm();
+  await a.start(Object.entries(settings).flatMap(([name, value]) => ["--set", `${name}=${JSON.stringify(value)}`]));
+}
+
+const addDomain = (names: string): Promise<string> =>
+  a.must("service", "update", "--domain-add", names.replace(/\S+/g, "$&,port=5000"), "web");
+
+/** The client that the member is told of, if a program on host a claims one. */
+async function claimedAt(place: string): Promise<string | undefined> {
+  const headers = ["Host: first.internal", "X-Forwarded-Proto: https", "X-Forwarded-For: 10.7.7.7"].flatMap((one) => ["-H", one]);
+  const { code, stdout } = await a.host.execute(["curl", "-sf", "-m", "5", "--noproxy", "*", ...headers, `http://${place}/`]);
+  return code === 0 ? JSON.parse(stdout).headers["x-forwarded-for"] : undefined;
+}
 
 describe("members", () => {
   const create = (...words: string[]): Promise<string> => a.must("service", "create", "--network", "shop", ...words);
   const members = (service: string): Promise<string> => a.must("service", "ps", "--no-trunc", service);
   afterAll(async () => {
-    await a.must("rm", "-f", "app-1", "box-1");
-    await a.must("service", "rm", "app", "box");
+    await a.must("rm", "-f", "app-1", "box-1", "nas-1");
+    await a.must("service", "rm", "app", "box", "nas");
   });
 
   it("are checked with the domain's name from the moment that they have one", async () => {
@@ -47,6 +66,23 @@ describe("members", () => {
     await serving(a, "app", "app-1");
   });
 
+  it("that speak HTTPS without the option cause a warning, whose command helps", async () => {
+    await create("--domain", "nas.internal,port=8443", "nas");
+    await startPicky(a, "nas", "nas.internal", "8443", ...(await selfSigned(doors.folder, "nas", "DNS:nas")));
+    const warning = "sandbox nas-1 speaks HTTPS at port 8443: run `weft service update --domain-add nas.internal,port=8443,https nas`";
+    await expect.poll(() => domainRow(a, "nas.internal")).toMatchObject({ Open: false, Problem: warning });
+    expect([(await a.json("service", "inspect", "nas"))[0].Warnings, await doors.status(A, "https://nas.internal/", "-k")]).toEqual([
+      [warning],
+      "502 nas has no member that answers",
+    ]);
+    await a.must("service", "update", "--domain-add", "nas.internal,port=8443,https", "nas");
+    await doors.opened(A, "https://nas.internal/", "-k");
+    expect((await domainRow(a, "nas.internal"))?.Open).toBe(true);
+    await a.must("service", "update", "--domain-add", "first.internal,port=5000,https", "web");
+    await expect.poll(() => a.must("service", "inspect", "web")).toContain("web-1 speaks plain HTTP at port 5000");
+    await addDomain("first.internal");
+  });
+
   it("that speak HTTPS get each name in handshake and request, also for uploads and websockets", async () => {
     await create("--domain", "box.internal,https other.internal,https *.box.internal,https", "box");
     await startPicky(a, "box", "box.internal", "443", ...(await selfSigned(doors.folder, "box", "DNS:unifi")));
@@ -56,5 +92,127 @@ describe("members", () => {
         expect(await doors.opened(A, `https://${host}/`, "-k", ...more)).toMatchObject({ servername: host, headers: { host } });
       expect(await doors.status(A, `https://${host}/`, "-k", ...upgrade)).toBe("101");
     }
+  });
+});
+
+describe("certificates", () => {
+  it("for reserved endings come from Weft's authority, unless the settings name the ending", async () => {
+    await addDomain("nas.lan nas.home.arpa *.dev.test");
+    const root = join(doors.folder, "weft.crt");
+    writeFileSync(root, await a.must("domain", "ca"));
+    for (const name of ["nas.lan", "nas.home.arpa", "a.dev.test"]) await doors.opened(A, `https://${name}/`, "--cacert", root);
+    expect(doors.orders).toBe(0);
+    await doors.point("nas.lan", A);
+    await restart({ "acme.endings": ["lan"] });
+    await doors.opened(A, "https://nas.lan/");
+  });
+
+  it("that overlap are shown as `domain ls` says", async () => {
+    const names = ["app.own.org", "other.org", "*.own.org", "exact.own.org"];
+    await addDomain(names.join(" "));
+    const shown = async (name: string): Promise<string | undefined> =>
+      /Issuer:.*?O ?= ?(\w+)/.exec((await doors.curl(A, `https://${name}/`, "-ko", "/dev/null", "-w", "%{certs}")).stdout)?.[1];
+    for (const [file, ...has] of [
+      ["old", "app.own.org", "any.own.org", "other.org"],
+      ["wide", "*.own.org"],
+      ["last", "exact.own.org"],
+    ]) {
+      const [cert, key] = await selfSigned(doors.folder, file!, ...has.map((name) => `DNS:${name}`));
+      await a.must("domain", "cert", "--cert", cert, "--key", key);
+    }
+    const listed = await Promise.all(names.map(async (name) => (await domainRow(a, name))?.Issuer));
+    expect(listed).toEqual(["wide", "old", "wide", "last"]);
+    expect(await Promise.all(names.map((name) => shown(name.replace("*", "any"))))).toEqual(listed);
+  });
+});
+
+describe("a proxy in front", () => {
+  it("that leads everything to HTTPS is named as the obstacle, and passes on the challenge once it is trusted", async () => {
+    const [cert, key] = await selfSigned(doors.folder, "cdn", "DNS:cdn.example.com");
+    const file = join(doors.folder, "Caddyfile");
+    const transport = "transport http {\ntls_insecure_skip_verify\ntls_server_name cdn.example.com\n}";
+    const secure = `tls ${cert} ${key}\nreverse_proxy https://${bracketed(A)} {\nheader_up Host {host}\n${transport}\n}`;
+    const plain = "redir https://{host}{uri} 301";
+    writeFileSync(
+      file,
+      `{\nadmin off\nauto_https off\n}\nhttp://cdn.example.com {\n${plain}\n}\nhttps://cdn.example.com {\n${secure}\n}\n`,
+    );
+    const env = { XDG_DATA_HOME: doors.folder, XDG_CONFIG_HOME: doors.folder, no_proxy: "*", NO_PROXY: "*" };
+    const proxy = lab.background(doors.cluster.link, [join(doors.programs, "caddy"), "run", "--config", file], env);
+    await doors.point("cdn.example.com", visitorAddress());
+    await addDomain("cdn.example.com");
+    const problem = async (): Promise<string | undefined> => (await domainRow(a, "cdn.example.com"))?.Problem;
+    await expect.poll(problem).toContain("redirects the challenge for cdn.example.com to HTTPS");
+    await restart({ "door.trust": [visitorAddress()] });
+    await doors.opened(A, "https://cdn.example.com/");
+    await proxy.end();
+  });
+
+  it("needs no name in its handshake if it is trusted, and others get no certificate without one", async () => {
+    const url = [`https://${bracketed(A)}/`, "-k", "-H", "Host: first.internal"] as const;
+    expect((await doors.visit(A, ...url)).member).toBe("web-1");
+    expect((await a.host.execute(["curl", "-sS", "--noproxy", "*", ...url])).stderr).toContain("alert");
+  });
+
+  it("on the host itself is believed if the list has a loopback address, and visitors aren't", async () => {
+    expect(await claimedAt("127.0.0.1")).toMatch(/^(?!10\.7\.7\.7)./);
+    await restart({ "door.trust": ["127.0.0.1", "::1"] });
+    await expect.poll(() => claimedAt("127.0.0.1")).toBe("10.7.7.7");
+    expect(await claimedAt("[::1]")).toBe("10.7.7.7");
+    const { headers } = await doors.visit(A, "https://first.internal/", "-k", "-H", "X-Forwarded-For: 10.7.7.7");
+    expect(headers["x-forwarded-for"]).toBe(visitorAddress());
+  });
+});
+
+describe("the door's ports", () => {
+  const OTHER = { "door.httpPort": 8080, "door.httpsPort": 8443 };
+
+  it("move with the settings, and leave the usual ones to another server", async () => {
+    await restart(OTHER);
+    await doors.opened(A, "https://first.internal:8443/", "-k");
+    const other = lab.background(a.host, [process.execPath, SITE, "other", "80"]);
+    expect((await doors.opened(A, "http://first.internal/")).member).toBe("other");
+    expect(await doors.status(A, "http://first.internal:8080/a")).toBe("308 https://first.internal:8443/a");
+    expect(await doors.status(A, "http://first.internal:8080/a", "-H", "Host: first.internal")).toBe("308 https://first.internal/a");
+    await restart({});
+    await expect.poll(() => a.must("status")).toMatch(/front door can't be set up: .*already in use/);
+    await other.end();
+    await doors.opened(A, "https://first.internal/", "-k");
+  });
+
+  it("can be at loopback only", async () => {
+    await restart({ ...OTHER, "door.addresses": ["127.0.0.1"], "door.trust": ["127.0.0.1"] });
+    await expect.poll(() => claimedAt("127.0.0.1:8080")).toBe("10.7.7.7");
+    for (const port of [443, 8443]) expect((await doors.curl(A, `https://first.internal:${port}/`, "-k")).code).not.toBe(0);
+  });
+
+  it("stay if the address isn't the host's", async () => {
+    await restart({ "door.addresses": [B] });
+    await expect.poll(() => a.must("status")).toContain(`the setting door.addresses has ${B}: use addresses of this host`);
+    expect(await claimedAt("127.0.0.1:8080")).toBeDefined();
+    await restart({ "door.trust": ["127.0.0.1"] });
+    await doors.opened(A, "https://first.internal/", "-k");
+  });
+});
+
+describe("a second server", () => {
+  it("says why only the first one answers, until the service has moved", async () => {
+    await joinCluster(doors.cluster);
+    await a.must("network", "create", "-d", "overlay", "wide");
+    await a.must("service", "create", "--network", "wide", "--domain", "blog.internal", "blog");
+    const reason = "only host a answers for domains, because its service web isn't the cluster's";
+    await expect.poll(async () => (await domainRow(b, "blog.internal"))?.Problem).toContain(reason);
+    expect(await b.must("status")).toContain(reason);
+    expect((await a.must("status")).replace(/\s+/g, " ")).toContain("`weft service update --network-add OVERLAY --network-rm shop web`");
+    await a.must("service", "update", "--network-add", "wide", "--network-rm", "shop", "web");
+    await a.must("network", "connect", "wide", "web-1");
+    await doors.opened(B, "https://first.internal/", "-k");
+    for (const daemon of [a, b]) await eventually("it is silent", async () => !(await daemon.must("status")).includes("the cluster's"));
+  });
+
+  it("changes nothing for a tunnel on the first", async () => {
+    await expect.poll(() => claimedAt("127.0.0.1")).toBe("10.7.7.7");
+    const { headers } = await doors.visit(B, "https://first.internal/", "-k", "-H", "X-Forwarded-For: 10.7.7.7");
+    expect(headers["x-forwarded-for"]).toBe(visitorAddress());
   });
 });

@@ -77,7 +77,12 @@ async function closedDoors(controller: DoorsOptions["controller"], stateDir: str
   const cluster = { self: null, nodes: () => [], hostChanged() {} } as unknown as DoorsOptions["cluster"];
   const doors = new Doors({
     ...{ controller, cluster, log, config: loadConfig(undefined, { stateDir }), programs: { async kill() {} } },
-    ...{ own: await HostRows.open(new MemoryStore()), nameServers: () => [], obstacle: null },
+    ...{
+      own: await HostRows.open(new MemoryStore()),
+      nameServers: () => [],
+      native: { connectTcp: () => Promise.reject(new Error("no namespaces")) },
+      obstacle: null,
+    },
   });
   await doors.keeper.end();
   return doors;

@@ -161,6 +161,24 @@ export class DoorHosts {
     }
   }
 
+  /** Makes pebble answer that the certificate, which the URL shows at `address`, should have been renewed by now. */
+  async demandRenewal(address: string, url: string): Promise<void> {
+    const { stdout } = await this.curl(address, url, "-o", "/dev/null", "-w", "%{certs}");
+    const [Certificate] = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/.exec(stdout)!;
+    const ARIResponse = JSON.stringify({ suggestedWindow: { start: "2020-01-01T00:00:00Z", end: "2020-01-02T00:00:00Z" } });
+    const curl = [
+      "curl",
+      "-sSf",
+      "--noproxy",
+      "*",
+      "--cacert",
+      join(this.folder, "acme.pem"),
+      "-d",
+      JSON.stringify({ Certificate, ARIResponse }),
+    ];
+    await this.cluster.link.must([...curl, `https://${bracketed(addressOf(INTERNET))}:15000/set-renewal-info/`]);
+  }
+
   /** Runs curl on the internet, with the URL's name leading to `address`. It trusts pebble, unless `more` names another root. */
   curl(address: string, url: string, ...more: readonly string[]): Promise<Outcome> {
     const to = ["--connect-to", `::${bracketed(address)}:`, "--noproxy", "*"];

@@ -7,13 +7,15 @@ import { gapsAmong, hasDomains, portOf } from "../../records/domains.ts";
 import { DOOR, DOOR_LABEL, DOOR_LABELS, DOOR_NETWORK, isDoor } from "../../records/doors.ts";
 import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isEncrypted } from "../plan/peers.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { Context, ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import type { ServiceAddress } from "../types.ts";
 import { diagnoseService, noMemberText } from "./diagnosis.ts";
+import { loopbackAtDoor } from "./door-entrance.ts";
 import { refusedBy } from "./explain.ts";
 
 type Records = Pick<ViewContext, "state" | "pending">;
+type WithDoor = ViewContext & Partial<Pick<Context, "door">>;
 
 export const servicesWithDomains = ({ state, pending }: Records): ServiceRecord[] =>
   [...state.services.values()].filter((service) => hasDomains(service) && !pending.has(service.id)).sort(byName);
@@ -40,10 +42,13 @@ export const doorSandboxes = ({ state, pending }: Records): SandboxRecord[] =>
     .filter((one) => isDoor(one) && one.labels[DOOR_LABEL] === DOOR_LABELS[DOOR_LABEL] && !pending.has(one.id))
     .sort((a, b) => (a.createdAt < b.createdAt ? -1 : 1));
 
-/** This host's addresses and subnets, apart from Weft's networks. */
-export const attachedHere = ({ attached }: Pick<ViewContext, "attached">): Record<"subnets" | "addresses", readonly string[]> => ({
-  subnets: attached.subnets.map(formatPrefix),
-  addresses: attached.addresses,
+/** This host's addresses and subnets, apart from Weft's networks. `atDoor`: as `loopbackAtDoor`. */
+export const attachedHere = (
+  context: ViewContext,
+): Record<"subnets" | "addresses", readonly string[]> & { readonly atDoor: readonly string[] | null } => ({
+  subnets: context.attached.subnets.map(formatPrefix),
+  addresses: context.attached.addresses,
+  atDoor: loopbackAtDoor(context, doorService(context)),
 });
 
 /** One VIP for each of the service's networks, by the network's name. */
@@ -60,7 +65,7 @@ export function addressesOfService({ state, cluster }: Pick<ViewContext, "state"
 }
 
 /** Why the door gets no answer from the service at this port. Null: it does, as far as this host knows. */
-export function whyUnanswered(context: ViewContext, service: ServiceRecord, port: number): string | null {
+export function whyUnanswered(context: WithDoor, service: ServiceRecord, port: number): string | null {
   const vips = addressesOfService(context, service.id).toSorted((a, b) => b.members - a.members);
   const [vip] = vips;
   if (vip === undefined) return null;
@@ -71,19 +76,23 @@ export function whyUnanswered(context: ViewContext, service: ServiceRecord, port
   return (
     missingJudge(context, service)[0] ??
     everywhere(vips.map(({ network }) => closedNetwork(network, port))) ??
-    everywhere(members.map((member) => closedMember(context, member, port)))
+    everywhere(
+      members.map((member) => closedMember(context, member, port) ?? context.door?.host?.mismatch?.(service, member.id, port) ?? null),
+    )
   );
 }
 
 /** `members`: those on this host. */
-export function domainWarnings(context: ViewContext, service: ServiceRecord, members: readonly SandboxRecord[]): string[] {
+export function domainWarnings(context: WithDoor, service: ServiceRecord, members: readonly SandboxRecord[]): string[] {
   const ports = [...new Set((service.domains ?? []).flatMap((domain) => (domain.redirect === null ? portOf(service, domain) : [])))];
   if (ports.length === 0) return [];
   const networks = addressesOfService(context, service.id).map(({ network }) => network);
   return [
     ...networks.flatMap((network) => plainNetwork(context, service, network) ?? []),
     ...networks.flatMap((network) => closedNetwork(network, ports[0]!) ?? []),
-    ...members.flatMap((member) => ports.flatMap((port) => closedMember(context, member, port) ?? [])),
+    ...members.flatMap((member) =>
+      ports.flatMap((port) => closedMember(context, member, port) ?? context.door?.host?.mismatch?.(service, member.id, port) ?? []),
+    ),
     ...missingJudge(context, service),
     ...gapsOf(context, service),
     ...openToAll(service),

@@ -1,5 +1,6 @@
 // Other programs' firewalls may drop what the host forwards for a network, as ufw does. Users who create the network, or a sandbox on it,
 // get a warning.
+import { isAtLoopback } from "../../records/doors.ts";
 import type { NetworkRecord, ServiceRecord } from "../../records/records.ts";
 import { entranceTargets } from "../plan/entrance.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -21,6 +22,7 @@ export function firewallWarnings({ drivers, nat }: Pick<ViewContext, "drivers" |
 /** The warning about a firewall on this host that keeps clients from the service's TCP ports. Null: there is none. */
 export function firewallBefore(context: Pick<ViewContext, "drivers" | "nat" | "state">, service: ServiceRecord): string | null {
   const [target] = entranceTargets(context, service);
-  const ports = service.ports.map(({ hostPort }) => hostPort);
+  const ports = service.ports.filter((port) => !isAtLoopback(port)).map(({ hostPort }) => hostPort);
+  if (ports.length === 0) return null;
   return (target && context.nat?.obstacleTo?.(target.interfaceName, ports)) ?? null;
 }

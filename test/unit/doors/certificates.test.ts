@@ -7,8 +7,10 @@ import { afterAll, describe, expect, it } from "vitest";
 import { Certificates, type Pair } from "../../../src/doors/certificates.ts";
 import { HostRows } from "../../../src/doors/host-rows.ts";
 import { checkOwnCertificate } from "../../../src/doors/own-certificate.ts";
+import { certificateId, readWindow } from "../../../src/doors/renewal-info.ts";
 import { removeOwn, renew, storeOwn } from "../../../src/doors/requests.ts";
-import { createSiteAuthority, issueForSite } from "../../../src/trust/site-authority.ts";
+import { FIRST_PRIVATE_ENDINGS, PRIVATE_ENDINGS } from "../../../src/net/domain.ts";
+import { createSiteAuthority, issueForSite, widened } from "../../../src/trust/site-authority.ts";
 import { MemoryStore } from "../../support/memory-store.ts";
 
 const DAY_MS = 86_400_000;
@@ -77,10 +79,10 @@ describe("a user's own certificate", () => {
 
 describe("the authority for private names", () => {
   const authority = createSiteAuthority(Date.now());
-  writeFileSync(join(folder, "root.pem"), authority.certificate);
-  const judged = (name: string, asked = name): string => {
+  const judged = (name: string, asked = name, signer = authority, trusted = signer): string => {
+    writeFileSync(join(folder, "root.pem"), trusted.certificate);
     const argv = ["verify", "-x509_strict", "-purpose", "sslserver", "-CAfile", "root.pem", "-verify_hostname", asked];
-    const { stdout, stderr } = spawnSync("openssl", argv, { cwd: folder, input: issueForSite(authority, name, Date.now()).certificate });
+    const { stdout, stderr } = spawnSync("openssl", argv, { cwd: folder, input: issueForSite(signer, name, Date.now()).certificate });
     return `${stdout}${stderr}`;
   };
 
@@ -89,7 +91,52 @@ describe("the authority for private names", () => {
     expect(outcomes).toEqual(outcomes.map(() => "stdin: OK\n"));
   });
 
+  it.each(PRIVATE_ENDINGS)("certifies names that end with %s", (ending) => {
+    expect(judged(`nas.${ending}`)).toBe("stdin: OK\n");
+  });
+
+  it("stays valid for those who have its root of an earlier version", () => {
+    const old = createSiteAuthority(Date.now(), FIRST_PRIVATE_ENDINGS);
+    const wide = widened(old, Date.now());
+    const outcome = (name: string, signer: Pair, trusted: Pair): boolean => judged(name, name, signer, trusted) === "stdin: OK\n";
+    expect([outcome("a.internal", wide, old), outcome("a.internal", old, wide), outcome("a.lan", wide, wide)]).toEqual([true, true, true]);
+    expect([outcome("a.lan", wide, old), outcome("a.example.com", wide, wide), outcome("a.arpa", wide, wide)]).toEqual([
+      false,
+      false,
+      false,
+    ]);
+  });
+
   it("is believed for no other name, even if its key is stolen", () => {
     for (const name of ["bank.example.com", "wiki.notinternal"]) expect(judged(name)).toContain("permitted subtree violation");
   });
+});
+
+describe("renewal information", () => {
+  it("is asked for by the identifier of the example in RFC 9773, 4.1", () => {
+    made("ari", "", `${P256} -addext subjectKeyIdentifier=69885B6B87464041E1B37B847BA0AE2CDE01C8D4`);
+    const { certificate } = made("renewed", "DNS:example.com", `${P256} -CA ari.pem -CAkey ari.key -set_serial 0x87654321`);
+    expect(certificateId(certificate)).toBe("aYhba4dGQEHhs3uEe6CuLN4ByNQ.AIdlQyE");
+  });
+
+  const [start, end] = ["2027-01-02T04:00:00Z", "2027-01-03T04:00:00.5+00:00"];
+
+  it.each([
+    ["21600", 21_600_000],
+    ["Thu, 01 Jan 1970 00:02:00 GMT", 120_000],
+    ["", null],
+  ])("is asked for again after %j", (header, askAfterMs) => {
+    expect(readWindow({ suggestedWindow: { start, end } }, header, 0)).toEqual({
+      startMs: Date.parse(start),
+      endMs: Date.parse(end),
+      askAfterMs,
+    });
+  });
+
+  it.each([null, {}, { start: end, end: start }, { start, end: start }, { start: "soon", end }])(
+    "doesn't count with the window %j",
+    (window) => {
+      expect(() => readWindow({ suggestedWindow: window }, "", 0)).toThrow("no valid suggestedWindow");
+    },
+  );
 });

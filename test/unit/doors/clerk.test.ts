@@ -2,12 +2,14 @@
 // has a real one.
 import { beforeEach, describe, expect, it } from "vitest";
 import { createLogger } from "../../../src/base/log.ts";
+import type { RenewalWindow } from "../../../src/doors/advice.ts";
 import { Certificates } from "../../../src/doors/certificates.ts";
 import { Clerk, type ClerkOptions } from "../../../src/doors/clerk.ts";
 import { HostRows } from "../../../src/doors/host-rows.ts";
 import { type KnownHost, obstacleIn, type Reply } from "../../../src/doors/reach.ts";
 import { renew } from "../../../src/doors/requests.ts";
-import { createSiteAuthority, issueForSite } from "../../../src/trust/site-authority.ts";
+import { FIRST_PRIVATE_ENDINGS } from "../../../src/net/domain.ts";
+import { createSiteAuthority, issueForSite, permits } from "../../../src/trust/site-authority.ts";
 import { MemoryStore } from "../../support/memory-store.ts";
 
 const NAME = "shop.example.com";
@@ -29,6 +31,7 @@ describe("the clerk", () => {
   const newClerk = (more: Partial<ClerkOptions> = {}): Clerk =>
     new Clerk({
       ...{ certificates, directory: "https://acme.example/dir", nowMs: () => nowMs, findObstacle: async () => obstacle },
+      ...{ endings: [], askWindow: async () => null },
       log: createLogger({ level: "silent", format: "json", to: { write() {} } }),
       async order(names, _key, take) {
         for (const name of names) {
@@ -129,6 +132,68 @@ describe("the clerk", () => {
     await pass(DAY_MS, DAY_MS, new Set(["wiki.internal", "*.apps.localhost", "*.example.com"]));
     expect([asked, certificates().held.map(({ id }) => id)]).toEqual([[], ["wiki.internal", "*.apps.localhost"]]);
   });
+
+  const sources = (...names: string[]): unknown[] => names.map((name) => certificates().forName(name)?.source);
+
+  it("signs for reserved endings, unless the directory is meant to or already has", async () => {
+    const names = ["nas.lan", "nas.home.arpa", "git.corp", "*.git.corp", "nas.plan", "nas.arpa"];
+    const directory = "https://acme.example/dir";
+    await newClerk({ endings: ["corp"] }).work(new Set(names));
+    expect(sources(...names)).toEqual(["private", "private", directory, "private", directory, directory]);
+    await pass(70 * DAY_MS, DAY_MS, new Set(["git.corp"]));
+    expect([asked.length, ...sources("git.corp")]).toEqual([4, directory]);
+    await newClerk({ endings: ["lan"] }).work(new Set(["nas.lan"]));
+    expect(sources("nas.lan")).toEqual([directory]);
+  });
+
+  it("widens the root of an earlier version only when a name needs that", async () => {
+    const { certificate, key } = createSiteAuthority(nowMs, FIRST_PRIVATE_ENDINGS);
+    await rows.change(certificates().putSingle("authority", certificate, key));
+    await newClerk().work(new Set(["wiki.internal"]));
+    expect(certificates().publicPart("authority")).toBe(certificate);
+    await newClerk().work(new Set(["wiki.internal", "nas.local"]));
+    expect([permits(certificates().publicPart("authority")!, ["nas.local"]), certificates().keyOf("authority")]).toEqual([true, key]);
+  });
+
+  describe("with an authority that says when to renew", () => {
+    const HOUR_MS = 60 * MINUTE_MS;
+    /** Returns the hours at which the authority was asked for advice. */
+    async function advised(hours: number, answer: (hour: number) => RenewalWindow): Promise<number[]> {
+      const at: number[] = [];
+      const clerk = newClerk({
+        async askWindow() {
+          at.push((nowMs - START_MS) / HOUR_MS);
+          return answer(at.at(-1)!);
+        },
+      });
+      for (; nowMs < START_MS + hours * HOUR_MS; nowMs += HOUR_MS) await clerk.work(NAMES);
+      return at;
+    }
+    const window = (from: number, to: number, askAfterMs: number | null = null): RenewalWindow => ({
+      ...{ startMs: START_MS + from * HOUR_MS, endMs: START_MS + to * HOUR_MS, askAfterMs },
+    });
+
+    it("renews within the window, even if the authority then fails", async () => {
+      const at = await advised(40, (hour) => {
+        if (hour > 1) throw new Error("status 500");
+        return window(20, 30, 2 * HOUR_MS);
+      });
+      expect([asked.length, asked[1]! / 60 >= 20 && asked[1]! / 60 <= 30, at.slice(0, 4)]).toEqual([2, true, [1, 3, 9, 15]]);
+    });
+
+    it("asks each day at least, and renews by itself if the window is late", async () => {
+      const at = await advised(61 * 24, () => window(9000, 9001, 365 * DAY_MS));
+      expect([at.slice(0, 3), asked.map((minutes) => Math.floor(minutes / 1440))]).toEqual([
+        [1, 25, 49],
+        [0, 60],
+      ]);
+    });
+
+    it("stays within five certificates a week if each is to be renewed at once", async () => {
+      await advised(7 * 24, () => window(-2, -1));
+      expect(asked.map((minutes) => minutes / 60)).toEqual([0, 1, 50, 99, 148]);
+    });
+  });
 });
 
 describe("what would make a challenge fail", () => {
@@ -147,6 +212,7 @@ describe("what would make a challenge fail", () => {
     ["10.0.0.1", "10.9.9.9", { kind: "silent" }, "leads to 10.9.9.9, which isn't a host of this cluster"],
     ["10.0.0.1", PUBLIC, { kind: "other", server: "" }, "which isn't a host of this cluster"],
     ["10.0.0.1", "10.0.0.1", { kind: "other", server: "nginx" }, "10.0.0.1:80 (host a) answers for shop.example.com with nginx"],
+    ["10.0.0.1", PUBLIC, { kind: "redirect" }, `${PUBLIC}:80 redirects the challenge for shop.example.com to HTTPS`],
     ["10.0.0.1", "10.0.0.1", { kind: "silent" }, "doesn't answer: open port 80 in its firewall"],
     ["10.0.0.1", "10.0.0.1", { kind: "refused" }, "refuses connections: open port 80"],
     ["10.0.0.1", "10.0.0.2", { kind: "silent" }, "host b is down, and 10.0.0.2 is still in the DNS of shop.example.com"],

@@ -2,41 +2,74 @@
 //
 // Unlike the ports of other services, its ports needn't be free on all hosts. A host on which another program has one leaves it to that
 // program, and warns about it (apply/service-ports.ts).
-import { addressInUse, alreadyExists, WeftError } from "../../../base/errors.ts";
+import { addressInUse, alreadyExists, invalidArgument, WeftError } from "../../../base/errors.ts";
 import { isOfHost } from "../../../cluster/rows.ts";
-import type { PortSpec, Protocol } from "../../../net/port-spec.ts";
-import { DOOR, DOOR_LABELS, DOOR_NETWORK, isDoor } from "../../../records/doors.ts";
-import type { NetworkRecord, PublishedPort } from "../../../records/records.ts";
+import { canonicalAddress } from "../../../net/address.ts";
+import type { PortRange, PortSpec, Protocol } from "../../../net/port-spec.ts";
+import { HTTP_PORT, HTTPS_PORT } from "../../../records/domains.ts";
+import { DOOR, DOOR_LABELS, DOOR_NETWORK, type DoorPlace, isDoor, USUAL_PLACE } from "../../../records/doors.ts";
+import { textOf } from "../../../records/published-ports.ts";
+import type { NetworkRecord, PublishedPort, ServiceRecord } from "../../../records/records.ts";
+import { isElsewhere } from "../../apply/service-ports.ts";
 import { isEncrypted } from "../../plan/peers.ts";
 import type { Context } from "../../state/context.ts";
 import { addressesOfService, doorService, servicesWithDomains } from "../../views/doors.ts";
 import { createNetwork } from "../networks/create.ts";
 import { removeNetwork } from "../networks/removal.ts";
 import { refusalsByHost } from "./agreed-ports.ts";
-import { createService, removeService } from "./change.ts";
+import { createService, removeService, updateService } from "./change.ts";
 
-const portAt = (port: number, protocol: Protocol): PublishedPort => ({ protocol, hostAddress: null, hostPort: port, port, count: 1 });
-const PORTS = [portAt(80, "tcp"), portAt(443, "tcp")];
-/** Visitors can do without it, and a VPN may have its port. */
-const HTTP3 = portAt(443, "udp");
+/** On the service, unless its place is the usual one. Its ports only move when the settings differ from this. */
+const PLACE_LABEL = "weft.door.place";
 
-const specOf = ({ protocol, port }: PublishedPort): PortSpec => {
-  const ports = { first: port, last: port };
-  return { protocol, hostAddress: null, hostPorts: ports, ports };
+const placeText = ({ addresses, httpPort, httpsPort }: DoorPlace): string => [...addresses, httpPort, httpsPort].join(" ");
+const placeLabel = (place: DoorPlace): Record<string, string> =>
+  placeText(place) === placeText(USUAL_PLACE) ? {} : { [PLACE_LABEL]: placeText(place) };
+
+const portsAt = ({ addresses }: DoorPlace, hostPort: number, port: number, protocol: Protocol): PublishedPort[] =>
+  (addresses.length === 0 ? [null] : addresses.map((one) => canonicalAddress(one))).map((hostAddress) => ({
+    ...{ protocol, hostAddress, hostPort, port, count: 1 },
+  }));
+
+const tcpPorts = (place: DoorPlace): PublishedPort[] => [
+  ...portsAt(place, place.httpPort, HTTP_PORT, "tcp"),
+  ...portsAt(place, place.httpsPort, HTTPS_PORT, "tcp"),
+];
+
+/** Visitors can do without HTTP/3, and a VPN may have its port. Caddy tells them 443, so no other will do. */
+const http3Ports = (place: DoorPlace): PublishedPort[] =>
+  place.httpsPort === HTTPS_PORT ? portsAt(place, HTTPS_PORT, HTTPS_PORT, "udp") : [];
+
+async function ifFree(context: Context, ports: readonly PublishedPort[], isShared: boolean): Promise<readonly PublishedPort[]> {
+  return isShared || ports.length === 0 || (await refusalsByHost(context, ports, false))[0]!.refused.length === 0 ? ports : [];
+}
+
+const specOf = ({ protocol, hostAddress, hostPort, port, count }: PublishedPort): PortSpec => {
+  const range = (first: number): PortRange => ({ first, last: first + count - 1 });
+  return { protocol, hostAddress, hostPorts: range(hostPort), ports: range(port) };
 };
 
 const GATEWAY = "br-weft-doors";
 
 /** Throws if the service doesn't exist and couldn't be created. `isShared`: it would belong to the cluster. */
-export async function checkDoorService(context: Context, isShared: boolean): Promise<void> {
+export async function checkDoorService(context: Context, isShared: boolean, place: DoorPlace = USUAL_PLACE): Promise<void> {
   const { state } = context;
   if (doorService(context) !== null) return;
   refuseTakenNames(context);
-  const refusals = await refusalsByHost(context, PORTS, isShared);
+  refuseOtherAddresses(place, isShared);
+  const refusals = await refusalsByHost(context, tcpPorts(place), isShared);
   // Another host may have created it in the meantime.
   if (state.serviceByName(DOOR) !== undefined || refusals.some(({ refused }) => refused.length === 0)) return;
   const reasons = refusals.map(({ host, refused }) => `${isShared ? `host ${host}: ` : ""}port ${refused[0]}`);
-  throw addressInUse(`domains need ports 80 and 443${isShared ? " on at least one host" : ""}: ${reasons.join("; ")}`);
+  throw addressInUse(
+    `domains need ports ${place.httpPort} and ${place.httpsPort}${isShared ? " on at least one host" : ""}: ${reasons.join("; ")}. The settings door.httpPort, door.httpsPort and door.addresses move the door`,
+  );
+}
+
+/** The cluster's door may have addresses of other hosts. */
+function refuseOtherAddresses(place: DoorPlace, isShared: boolean): void {
+  const other = isShared ? undefined : tcpPorts(place).find(isElsewhere);
+  if (other !== undefined) throw invalidArgument(`the setting door.addresses has ${other.hostAddress}: use addresses of this host`);
 }
 
 function refuseTakenNames({ state }: Context): void {
@@ -51,14 +84,31 @@ function refuseTakenNames({ state }: Context): void {
   }
 }
 
-export async function openDoorService(context: Context, isShared: boolean): Promise<void> {
-  await checkDoorService(context, isShared);
+/** Creates the service, or moves its ports if the settings have changed. */
+export async function openDoorService(context: Context, isShared: boolean, place: DoorPlace = USUAL_PLACE): Promise<void> {
+  const service = doorService(context);
+  if (service !== null) return await movePorts(context, service, place);
+  await checkDoorService(context, isShared, place);
   const network = context.state.networkByName(DOOR_NETWORK) ?? (await createDoorNetwork(context, isShared));
-  const hasHttp3 = isShared || (await refusalsByHost(context, [HTTP3], false))[0]!.refused.length === 0;
   await createService(context, {
-    ...{ name: DOOR, networks: [{ network: network.id }], labels: DOOR_LABELS, prefer: "near", health: { protocol: "tcp", port: 443 } },
-    publish: [...PORTS, ...(hasHttp3 ? [HTTP3] : [])].map(specOf),
+    ...{ name: DOOR, networks: [{ network: network.id }], prefer: "near", health: { protocol: "tcp", port: 443 } },
+    labels: { ...DOOR_LABELS, ...placeLabel(place) },
+    publish: [...tcpPorts(place), ...(await ifFree(context, http3Ports(place), isShared))].map(specOf),
   });
+}
+
+/** The old ports close first, because a new one may overlap with them. */
+async function movePorts(context: Context, { id, labels, ports, cluster }: ServiceRecord, place: DoorPlace): Promise<void> {
+  const labelAdd = placeLabel(place);
+  if (labels[PLACE_LABEL] === labelAdd[PLACE_LABEL]) return;
+  refuseOtherAddresses(place, cluster);
+  const without = (these: readonly PublishedPort[], those: readonly PublishedPort[]): PublishedPort[] =>
+    these.filter((one) => !those.some((other) => textOf(other) === textOf(one) && other.port === one.port));
+  const old = without(ports, [...tcpPorts(place), ...http3Ports(place)]);
+  // Until the second step, the label matches no settings, so any others are applied too.
+  if (old.length > 0) await updateService(context, id, { publishRemove: old.map(specOf), labelAdd: { [PLACE_LABEL]: "moving" } });
+  const added = [...without(tcpPorts(place), ports), ...(await ifFree(context, without(http3Ports(place), ports), cluster))];
+  await updateService(context, id, { publishAdd: added.map(specOf), labelAdd, labelRemove: PLACE_LABEL in labelAdd ? [] : [PLACE_LABEL] });
 }
 
 /** It is encrypted if a network behind it is, because the network `ingress` may be created after its example. */

@@ -1,0 +1,21 @@
+// The addresses with which this host's own programs, such as a tunnel, arrive at a door when they connect to a loopback address.
+import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { isAtLoopback } from "../../records/doors.ts";
+import type { ServiceRecord } from "../../records/records.ts";
+import { entranceTargets } from "../plan/entrance.ts";
+import { relaysOf } from "../plan/publications.ts";
+import type { ViewContext } from "../state/context.ts";
+
+/** Null: visitors from outside have these addresses too, because they are relayed. */
+export function loopbackAtDoor(context: ViewContext, service: ServiceRecord | null): string[] | null {
+  const { state, drivers, attached } = context;
+  const network = service && state.networks.get(state.endpointsOfService(service.id).find((one) => one.service?.entrance)?.networkId ?? "");
+  if (!service || !network) return [];
+  const outer = service.ports.filter((port) => !isAtLoopback(port));
+  const isRelayed = relaysOf(outer, entranceTargets(context, service)).length > 0 && attached.addresses.some(isIpv6);
+  if (isRelayed || (outer.length > 0 && process.env.WEFT_ROOTLESS !== undefined)) return null;
+  return drivers
+    .get(network.driver)
+    .hostInterfaces(network)
+    .flatMap(({ addresses = [] }) => addresses.map(bareAddress));
+}

@@ -1,0 +1,30 @@
+// A host that had domains on its own networks before it entered the cluster keeps its own door, and so doesn't open the cluster's. It notes
+// that in a row, so that the other hosts can say why they refuse visitors.
+//
+//   certificate/apart/<id>   the names of the host's services with domains that aren't the cluster's
+import { isDeepStrictEqual } from "node:util";
+import { z } from "zod";
+import { someOf } from "../base/text.ts";
+import type { DoorRows } from "../cluster/door-rows.ts";
+import { CERTIFICATE_PREFIX } from "../cluster/rows.ts";
+
+const APART = `${CERTIFICATE_PREFIX}apart/`;
+
+/** `services` is empty if the host doesn't keep its own door. */
+export async function noteApart(rows: DoorRows, hostId: string, services: readonly string[]): Promise<void> {
+  const key = APART + hostId;
+  const [before, after] = [rows.list(APART).get(key) ?? null, services.length === 0 ? null : [...services]];
+  if (rows.mayChange && !isDeepStrictEqual(before, after)) await rows.change([{ key, before, after }]);
+}
+
+/** What `noteApart` has noted. */
+export const servicesApart = (rows: DoorRows, hostId: string): string[] =>
+  z.array(z.string()).safeParse(rows.list(APART).get(APART + hostId)).data ?? [];
+
+/** `host`: null for this one. `networks`: those that the first service has to leave. */
+export function apartText(host: string | null, services: readonly string[], networks: readonly string[] = []): string {
+  const reason = `${services.length === 1 ? "service" : "services"} ${someOf(services)} ${services.length === 1 ? "isn't" : "aren't"} the cluster's`;
+  if (host !== null) return `only host ${host} answers for domains, because its ${reason}: \`weft status\` there says how to change that`;
+  const left = networks.map((name) => ` --network-rm ${name}`).join("");
+  return `this host keeps a front door of its own, which other hosts don't lead to, because its ${reason}: move ${services.length === 1 ? "it" : "them"} to an overlay, as with \`weft service update --network-add OVERLAY${left} ${services[0]}\`, and connect the members to that`;
+}
