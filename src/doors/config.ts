@@ -168,7 +168,7 @@ export function doorConfig(settings: DoorSettings): Json {
       routes: [
         {
           match: [{ vars: { "{http.error.status_code}": ["502", "504"] } }],
-          handle: [answer(502, "{http.vars.callee} has no member that answers")],
+          handle: [answer(502, "{http.vars.callee} has no member that answers: on its host, run `weft domain ls`")],
         },
       ],
     },

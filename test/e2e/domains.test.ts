@@ -119,7 +119,9 @@ it("says where a member listens if the domain leads elsewhere", async () => {
   expect(stderr).toContain(
     "api-1 listens at port 5000, and not at 80: run `weft service update --domain-add old.example.org,port=5000 api`",
   );
-  expect(await doors.status(A, "https://old.example.org/", "-k")).toBe("502 api has no member that answers");
+  expect(await doors.status(A, "https://old.example.org/", "-k")).toBe(
+    "502 api has no member that answers: on its host, run `weft domain ls`",
+  );
   await a.must("service", "update", "--domain-add", "old.example.org,port=5000", "api");
   expect((await doors.visit(A, "https://old.example.org/", "-k")).member).toBe("api-1");
 });
