@@ -184,6 +184,6 @@ export const NOT_RUN: readonly NotRun[] = [
   {
     page: "docs/upgrade.md",
     reason: "test/nightly/installed.test.ts installs the package over another",
-    commands: ["apt install ./weft_0.2.0_amd64.deb"],
+    commands: ["apt install ./weft*_0.2.0_amd64.deb"],
   },
 ];
