@@ -155,7 +155,10 @@ export class Changes {
         restorePlacement = () => {};
         rows.indexes.release(delta);
         openPorts.commit(plan, fresh);
-        if (delta.of(ports).size > 0) state.updateParentFilters();
+        if (delta.of(ports).size > 0) {
+          await state.parentLinks.isolate().catch((error: Error) => this.#log("warn", error.message));
+          state.updateParentFilters();
+        }
         await state.spread(gathered.before).catch((error: Error) => this.#log("warn", error.message));
         return { failures, closed: openPorts.close(plan.close, this.#log) };
       }

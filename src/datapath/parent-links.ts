@@ -4,7 +4,8 @@
 //   siblings   they reach the kernel's macvlan interfaces on the parent, such as the host's "shim" (native/src/network/siblings.rs). The
 //              parent's socket carries the frames of all modes, so that needs mode bridge for all untagged stations
 //
-// Both follow shortly after a change, because the kernel takes tens of milliseconds to delete an interface.
+// Both follow shortly after a change, because the kernel takes tens of milliseconds to delete an interface. Only the end of
+// access to siblings is part of the change that causes it.
 import { systemTimers } from "../base/clock.ts";
 import { hostLinks, openSiblings, setSiblings } from "../ports/packet.ts";
 import { closeFds } from "../ports/port.ts";
@@ -54,6 +55,14 @@ export class ParentLinks {
   follow(): void {
     this.#isDue = true;
     if (!this.#isRunning) void this.#run();
+  }
+
+  /** Stops sending to the siblings of parents that now have an isolated station. Call this within the change that declared it. */
+  async isolate(): Promise<void> {
+    const connected = this.#parents.filter(({ sender }) => sender !== undefined);
+    if (connected.length === 0) return;
+    const accepted = acceptedBy(this.#state.desired.all(ports));
+    for (const { port, opening } of connected) if (accepted.get(port.id)?.siblings === null) await this.#setSender(opening, undefined);
   }
 
   async #run(): Promise<void> {
@@ -114,7 +123,7 @@ export class ParentLinks {
     const macs = acceptedBy(this.#state.desired.all(ports)).get(port.id)?.siblings;
     if (!macs?.size) {
       this.#alone.delete(opening);
-      if (sender !== undefined) await this.#setSender(opening, undefined);
+      if (sender !== undefined) await this.#state.serially(() => this.#setSender(opening, undefined));
     } else if (sender !== undefined) {
       const taken = await setSiblings(name, sender, macs);
       return taken.length === 0;
@@ -123,26 +132,26 @@ export class ParentLinks {
         this.#alone.add(opening);
         this.#state.log("info", `sandboxes on ${name} can't reach the kernel's macvlan interfaces there: ${error.message}`);
       });
-      if (opened !== undefined) await this.#setSender(opening, opened);
+      if (opened !== undefined) await this.#state.serially(() => this.#setSender(opening, opened));
     }
     return true;
   }
 
-  /** Has the workers send by this socket, and closes the former one. */
+  /** Has the workers send by this socket, and closes the former one. No other change may run at the same time. */
   async #setSender(opening: number, sender: number | undefined): Promise<void> {
     const state = this.#state;
     let unused = sender;
     try {
-      await state.serially(async () => {
-        const current = this.#parents.find((one) => one.opening === opening && one.fd !== LOST);
-        if (current === undefined) return;
-        const handover = handoverOf({ ...current, sender }, state.rows.indexes.of(PORT_INDEXES));
-        await state.apply(new Map(), { release: [handover.port], attach: [handover] });
-        state.openPorts.set({ ...current, sender });
-        unused = current.sender;
-        state.setParentFilters();
-        this.follow();
-      });
+      const current = this.#parents.find((one) => one.opening === opening && one.fd !== LOST);
+      if (current === undefined) return;
+      // An isolated station may have come while the socket was being opened.
+      if (sender !== undefined && !acceptedBy(state.desired.all(ports)).get(current.port.id)?.siblings) return;
+      const handover = handoverOf({ ...current, sender }, state.rows.indexes.of(PORT_INDEXES));
+      await state.apply(new Map(), { release: [handover.port], attach: [handover] });
+      state.openPorts.set({ ...current, sender });
+      unused = current.sender;
+      state.setParentFilters();
+      this.follow();
     } finally {
       if (unused !== undefined) await closeFds([unused]);
     }

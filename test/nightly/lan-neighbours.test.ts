@@ -99,12 +99,12 @@ describe("macvlan", () => {
       "--subnet=10.71.0.0/24",
       "q",
     );
-    await daemon.must("sandbox", "create", "--network", "q,ip=10.71.0.5", "quiet");
     await sibling.ip("address add 10.71.0.20/24 dev k0");
+    await daemon.must("sandbox", "create", "--network", "q,ip=10.71.0.5", "quiet");
+    expect(await reaches(await daemon.enter("quiet"), "10.71.0.20")).toBe(false);
     await host.ip("link add shim link eth0 type macvlan mode bridge");
     await status().toContain("shim doesn't reach the sandboxes of network lan, because network q has mode private");
     await expect.poll(() => reaches(sibling, "10.70.0.5"), SOON).toBe(false);
-    expect(await reaches(await daemon.enter("quiet"), "10.71.0.20")).toBe(false);
     await daemon.must("rm", "-f", "quiet");
     await daemon.must("network", "rm", "q");
     await soon(sibling, "10.70.0.5");
@@ -201,6 +201,14 @@ describe("ipvlan on a bridge with br_netfilter", () => {
     await status().toContain("it could get around the rules of db");
     await daemon.must("rm", "-f", "db");
     await soon(router, "10.70.0.51");
+  });
+
+  test("a policy for a neighbour ends added addresses before its command returns", async () => {
+    const stations = (): Promise<string> => host.must(["nft", "list", "set", "inet", "weft", "stations4"]);
+    expect(await stations()).toContain("10.70.0.51");
+    await daemon.must("policy", "allow", "-y", "--network", "lan", "--to", "two", "--from", "10.70.0.51");
+    expect(await stations()).not.toContain("10.70.0.51");
+    expect(await one.reaches("10.70.0.50", ["-w", "1", "-I", "10.70.0.51"], 1)).toBe(false);
   });
 });
 

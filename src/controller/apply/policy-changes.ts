@@ -3,13 +3,14 @@
 
 import type { Id } from "../../records/records.ts";
 import { endpointKey, sandboxKey } from "../../store/keys.ts";
+import { claimsOf } from "../plan/further.ts";
 import { hasPolicies, sandboxesClosedBy } from "../plan/policies.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { FAULTS, groupOwner, serviceOwner } from "../state/declared.ts";
 import { noteRecord } from "../state/followed.ts";
 
 /** Marks the owners as due that depend on changed policies. */
-export function followPolicies(context: Pick<ApplyContext, "inputs" | "state">): void {
+export function followPolicies(context: Pick<ApplyContext, "declared" | "inputs" | "state">): void {
   const { inputs, state } = context;
   const concerned = new Set<Id>();
   for (const [id, before] of inputs.formerPolicies) {
@@ -27,6 +28,11 @@ export function followPolicies(context: Pick<ApplyContext, "inputs" | "state">):
   // The same goes for containers whose doubtful labels name a service.
   if ([...inputs.records].some((key) => key.startsWith(prefix))) {
     for (const one of state.sandboxes.values()) if (one.doubtful?.names.length && hasPolicies(context, one)) concerned.add(one.id);
+  }
+  // Addresses that programs have added on the LAN end as soon as a neighbour is closed.
+  for (const id of concerned.size === 0 ? [] : claimsOf(context).keys()) {
+    const sandboxId = state.endpoints.get(id)?.sandboxId;
+    if (sandboxId) concerned.add(sandboxId);
   }
   for (const id of concerned) {
     noteRecord(inputs, sandboxKey(id), state.sandboxes.get(id));

@@ -52,7 +52,7 @@ export async function followFurther(context: Context, reader: StationReader, hos
   for (const id of new Set([...concerned, ...claims.keys(), ...refusals.keys()])) {
     const endpoint = state.endpoints.get(id);
     if (endpoint === undefined) continue;
-    // Even if its claims are the same: a new policy of another sandbox doesn't make it due.
+    // Even if its claims are the same: the end of a neighbour's policy doesn't make it due.
     inputs.due.add(endpointOwner(id)).add(HOST_PART + endpoint.sandboxId);
     const refused = refusals.get(id) ?? furtherOf(context, endpoint).refused;
     const { network } = viewEndpoint(context, endpoint);
