@@ -132,7 +132,7 @@ import { listRanges, listRoutes } from "./views/routes.ts";
 import { sandboxWarnings } from "./views/sandbox-warnings.ts";
 import { addressElsewhere, countObjects, findShownSandbox, inspectSandbox, listSandboxes, stackOwner } from "./views/sandboxes.ts";
 import { inspectService, listServices, summarizeServices, viewWithoutTraffic } from "./views/services.ts";
-import { clientName, maySleep, mayWake, memberState, sleepyMembers, sleepyServiceAt, wakeTarget } from "./views/sleep.ts";
+import { clientName, maySleep, mayWake, memberState, sleepyMembers, sleepyServiceAt, visitingWakers, wakeTarget } from "./views/sleep.ts";
 import { fastPathObstacle, vethWarnings } from "./views/veths.ts";
 
 export type { ControllerLog, ControllerOptions } from "./state/context.ts";
@@ -317,6 +317,7 @@ const DOORS = {
   sandboxes: doorSandboxes,
   attached: attachedHere,
   whyUnanswered,
+  visitingWakers,
   whileHeld,
   checkService: checkDoorService,
   openService: openDoorService,

@@ -1,4 +1,5 @@
-// `--password` and `--auth` as routes of a door. Both tell members who the visitor is, in headers that visitors can't set themselves.
+// `--password`, `--auth` and `--wake-by` as routes of a door. The first two tell members who the visitor is, in headers that visitors can't
+// set themselves.
 import type { Json } from "../store/store.ts";
 import { ANONYMOUS, FORWARDED, IDENTITY } from "./headers.ts";
 import { answer, type Route } from "./routes.ts";
@@ -12,9 +13,20 @@ const [COST_LENGTH, HASH_LENGTH] = [7, 60];
 
 const base64 = (text: string): string => Buffer.from(text, "latin1").toString("base64");
 
-export const guardRoute = ({ service, passwords, auth }: Guard): Route => ({
-  match: [{ vars: { service: [service] } }],
-  handle: [ANONYMOUS, ...passwordHandlers(service, passwords), ...(auth === null ? [] : authHandlers(auth))],
+export function guardRoute({ service, passwords, auth, wakers }: Guard): Route {
+  const logins = [...passwordHandlers(service, passwords), ...(auth === null ? [] : authHandlers(auth))];
+  return {
+    match: [{ vars: { service: [service] } }],
+    handle: [...(wakers === undefined ? [] : [onlyWakers(wakers)]), ...(logins.length === 0 ? [] : [ANONYMOUS, ...logins])],
+  };
+}
+
+const ASLEEP = "This site is asleep, and your address {http.vars.client_ip} can't wake it. The operator can add the address to --wake-by.";
+
+/** The engine can't judge visitors, because its client is the door. */
+const onlyWakers = (ranges: readonly string[]): Json => ({
+  handler: "subroute",
+  routes: [{ match: [{ not: [{ client_ip: { ranges } }] }], handle: [answer(503, ASLEEP)] }],
 });
 
 /** A pattern for the base64 of all texts that begin with "USER:". Its last character may also have bits of the password. */

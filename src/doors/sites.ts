@@ -23,6 +23,8 @@ export interface Guard {
   readonly passwords: Readonly<Record<string, string>>;
   /** The service that is asked about each request. Without a `dial`, no request passes. */
   readonly auth: { readonly service: string; readonly dial: string | null; readonly path: string; readonly wakeTimeoutMs?: number } | null;
+  /** The subnets of the only visitors that may pass, because the service is asleep. Absent: all may. */
+  readonly wakers?: readonly string[];
 }
 
 /** An internal network that a door is on. */
@@ -42,7 +44,7 @@ export interface Sites {
   readonly egress: readonly string[];
 }
 
-type Services = Pick<CnmController["doors"], "servicesWithDomains" | "serviceNamed" | "addressesOfService">;
+type Services = Pick<CnmController["doors"], "servicesWithDomains" | "serviceNamed" | "addressesOfService" | "visitingWakers">;
 
 const waits = ({ sleep }: ServiceRecord): Pick<Site, "wakeTimeoutMs"> | undefined => sleep && { wakeTimeoutMs: sleep.wakeTimeoutMs };
 
@@ -72,7 +74,9 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>): Sites {
     const judge = auth === undefined ? null : services.serviceNamed(auth.service);
     const asked =
       auth === undefined ? null : { ...auth, ...(judge && waits(judge)), dial: judge && dial(judge, auth.port ?? httpPort(judge)) };
-    if (asked !== null || Object.keys(passwords).length > 0) guards.push({ service: name, passwords, auth: asked });
+    const wakers = services.visitingWakers(service) ?? undefined;
+    if (asked !== null || Object.keys(passwords).length > 0 || wakers !== undefined)
+      guards.push({ service: name, passwords, auth: asked, ...(wakers && { wakers }) });
   }
   const enclosures = [...networks.values()].filter(({ internal }) => internal).map((network) => enclosureOf(services, network));
   return { sites, guards, enclosures, networks: [...networks.values()], egress: dials.size === 0 ? ["none"] : [...dials].sort() };

@@ -45,6 +45,22 @@ it("wakes it at its published port only for clients in --wake-by", async () => {
   expect(await doors.visit(addressOf(0), url)).toMatchObject({ member: "wiki-1" });
 });
 
+it("lets only the visitors in --wake-by wake it by its domain, and serves all while it is awake", async () => {
+  const [a, b] = doors.daemons;
+  const text = async (): Promise<string> => (await doors.curl(addressOf(0), `https://${NAME}/`)).stdout;
+  await a!.must("service", "update", "--wake-by", "203.0.113.77", "wiki");
+  await fallenAsleep(b!, "wiki-1");
+  // Waits for the door.
+  await a!.must("service", "update", "--sleep", "1h", "--domain-add", "other.internal", "wiki");
+  expect(await text()).toContain(`your address ${visitorAddress()} can't wake it`);
+  expect(await b!.must("ps", "--format", "{{.Name}}", "-f", "status=asleep")).toBe("wiki-1");
+  await a!.must("run", "--rm", "--network", "shop", "--", "curl", "-sf", "--noproxy", "*", "http://wiki:5000/");
+  await expect.poll(text, { timeout: 30_000 }).toContain('"wiki-1"');
+  await a!.must("service", "update", "--sleep", "1s", "--wake-by", visitorAddress(), "wiki");
+  await fallenAsleep(b!, "wiki-1");
+  expect(await doors.visit(addressOf(0), `https://${NAME}/`)).toMatchObject({ member: "wiki-1" });
+});
+
 it("wakes it when another service's visitor has to be checked by it", async () => {
   const [a, b] = doors.daemons;
   await a!.must("service", "create", "--network", "shop", "--domain", "shop.example.com,port=5000", "web");
