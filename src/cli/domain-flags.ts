@@ -37,6 +37,8 @@ export async function passwords(session: CliSession, flag: string, texts: readon
       throw new UsageError(`${flag}: ${path} must have one line, with the password of ${user}`);
     if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX)
       throw new UsageError(`${flag}: the password of ${user} is too long: use at most ${PASSWORD_BYTES_MAX} bytes`);
+    if (password !== password.trim())
+      session.reportWarnings([`the password of ${user} starts or ends with a space, which visitors have to type too: check ${path}`]);
     const { hashSync } = await import("bcryptjs");
     hashes.set(user, hashSync(password, BCRYPT_COST));
   }

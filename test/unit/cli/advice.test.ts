@@ -1,4 +1,6 @@
 // What a first user types by mistake, and whether the answer leads to what works.
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type ServedApi, serveApi } from "../../support/api.ts";
 import { cli } from "../../support/cli.ts";
@@ -75,4 +77,12 @@ it.each([
   "network create --docker three",
 ])("doesn't warn of weft %s", async (line) => {
   expect(await weft(line)).toMatchObject({ code: 0, stderr: "" });
+});
+
+it("warns of a space at the end of a password", async () => {
+  const path = join(api.folder, "password");
+  writeFileSync(path, "secret \n", { mode: 0o600 });
+  expect((await weft(`service update --password-add ann=@${path} web`)).stderr).toContain(
+    "the password of ann starts or ends with a space",
+  );
 });
