@@ -113,14 +113,14 @@ export function sleepyServiceAt(context: ViewContext, domain: string, vip: strin
   return [...state.services.values()].find((service) => service.sleep !== undefined && hasVip(service));
 }
 
-/** Clients on Weft's networks and on its hosts may, including the front door (see `visitingWakers`). Others only may if `--wake-by` names them. */
+/** Clients on Weft's networks and on its hosts may, including the front door. Others only may if `--wake-by` names them. */
 export function mayWake(context: ViewContext, settings: SleepSettings, client: string): boolean {
   const address = parseAddress(client);
   const { subnets, hosts } = wakersOf(context, settings);
   return subnets.some((subnet) => containsAddress(parsePrefix(subnet), address)) || hosts.includes(client) || isOwnAddress(client);
 }
 
-/** The subnets of the only visitors that the front door may let through at the moment, because any would wake the service. Null: all. */
+/** The subnets of the only visitors that the front door may let through now, because any would wake the service. Null: all. */
 export function visitingWakers(context: ViewContext, { id, sleep }: ServiceRecord): string[] | null {
   if (sleep === undefined || sleep.wakeBy.length === 0 || ["0.0.0.0/0", "::/0"].every((all) => sleep.wakeBy.includes(all))) return null;
   const target = wakeTarget(context, id);
