@@ -300,7 +300,11 @@ it("has both ranges of a node that was made again with another one, until the ol
   // Pods are also reached by their addresses, so a ping doesn't show that the other node knows the range.
   for (const daemon of cluster.daemons)
     await eventually("it knows the new range", async () => (await daemon.must("route", "ls")).includes("10.244.9.0/24"));
-  const next = await startPod("a", "next");
+  // The route comes first. As the refusal says, kubelet tries again until the range is applied.
+  let attempts = 0;
+  const next = await eventually("a pod starts", () =>
+    startPod("a", `next-${attempts++}`).catch((error: Error) => void expect(error.message).toContain("hasn't applied the new range")),
+  );
   expect(next.addresses[0]).toMatch(/^10\.244\.9\./);
   await eventually("peer reaches next", async () => (await accepts(two, next)).every(Boolean));
   expect(await accepts(one, next)).toEqual([true, true]);

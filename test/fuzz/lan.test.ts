@@ -66,7 +66,9 @@ describe.each(BUILDS)("the engine (%s)", (build) => {
 
 it(`reads or ignores answers of DHCP servers, seed ${SEED}`, TIMEOUT, () => {
   const r = random(SEED);
-  const answer = requestFrame({ type: TYPE.REQUEST, id: 1, mac: OWN, from: OWN, vid: 0, hostname: "nas", server: "10.0.0.1" });
+  const request = requestFrame({ type: TYPE.REQUEST, id: 1, mac: OWN, from: OWN, vid: 0, hostname: "nas", server: "10.0.0.1" });
+  const answer = Buffer.concat([request, Buffer.alloc(32)]); // room for more options
+  for (const lengthAt of [16, 38]) answer.writeUInt16BE(answer.readUInt16BE(lengthAt) + 32, lengthAt); // IPv4 and UDP
   answer[42] = 2; // BOOTREPLY
   answer.set([121, 13, 0, 10, 0, 0, 1, 24, 10, 1, 0, 10, 0, 0, 2, 255], answer.lastIndexOf(255)); // classless routes
   answer.set([119, 9, 1, 97, 1, 98, 0, 1, 99, 0xc0, 2, 6, 4, 10, 0, 0, 1, 26, 2, 5, 120, 255], answer.lastIndexOf(255)); // names and MTU
