@@ -7,7 +7,7 @@ import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join, normalize, relative } from "node:path";
-import { buildOnly } from "./build.mjs";
+import { buildOnly, SENDER_STAGE, VECTORS_STAGE } from "./build.mjs";
 import { hostState, leftovers } from "./leftovers.mjs";
 import { onPath, provide, setup, TEST_PACKAGES } from "./setup.mjs";
 import { bold, green, ROOT, red, report, run, StepError, step } from "./steps.mjs";
@@ -156,11 +156,14 @@ async function prepareAll() {
   const downloaded = prepareAside("downloads", files);
   await buildOnly(new Set(["proto"]));
   const linted = lintTypeScriptAside();
-  await buildOnly(needsOf(files).stages).finally(downloaded);
+  const stages = [...needsOf(files).stages];
+  const isTool = (/** @type {string} */ key) => [SENDER_STAGE.key, VECTORS_STAGE.key].includes(key);
+  await buildOnly(new Set(stages.filter((key) => !isTool(key)))).finally(downloaded);
   await lintNative();
   await testAddon();
   // Earlier versions copy cargo's folder, which must be at rest.
-  await prepareAside("builds", files)();
+  const built = prepareAside("builds", files);
+  await buildOnly(new Set(stages.filter(isTool))).finally(built);
   await linted();
   await lintGo();
 }

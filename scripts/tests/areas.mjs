@@ -4,13 +4,13 @@ import { basename } from "node:path";
 /** @type {Readonly<Record<string, RegExp>>} */
 export const AREAS = {
   cluster: /cluster|etcd|^(address-returns|closed-ports|host-moves|keys|underlays)$/,
-  datapath: /^(known|flow|path|link)-|^(connections|kernel-vxlan|narrow-host|old-kernel|overlay-gateway)/,
+  datapath: /^(known|flow|path|link)-|^(connections|kernel-vxlan|narrow-host|old-kernel|overlay-gateway|whole-frames)/,
   dns: /dns|-names$/,
   docker: /docker|^lan-containers$/,
   domains: /domains|^door-/,
   encryption: /^(encrypted|esp)-|^keys$/,
   faults: /^fault/,
-  host: /^(callers|crowd|disk-trouble|host-|networkd|program-streams|scale|vpn-routes)|-crash\b/,
+  host: /^(callers|crowd|disk-trouble|host-|networkd|program-streams|rules-watch|scale|vpn-routes)|\bcrash\b/,
   kubernetes: /^kubernetes-|^upstream-policies$/,
   lan: /^lan-/,
   machines: /^(machine|gvproxy|laptop)/,

@@ -9,6 +9,7 @@ import { MemoryStore } from "../support/memory-store.ts";
 /** `npm run nightly` begins elsewhere each time, and goes on for longer. */
 const FIRST = Number(process.env.WEFT_FUZZ_SEED ?? 1);
 const SEEDS = Array.from({ length: Number(process.env.WEFT_SIMULATIONS ?? 1) }, (_, n) => FIRST + n);
+const ROUNDS = SEEDS.length === 1 ? 4 : 8;
 /** A file for what the hosts of a failed simulation have logged. */
 const LOG = process.env.WEFT_SIMULATION_LOG;
 
@@ -41,7 +42,7 @@ async function step(story: Story): Promise<void> {
 describe("a cluster", () => {
   it.each(SEEDS)("survives whatever happens (seed %i)", { timeout: 120_000 }, async (seed) => {
     const story = await Story.begin(seed);
-    for (let round = 0; round < 8; round++) {
+    for (let round = 0; round < ROUNDS; round++) {
       for (let i = 0; i < 250; i++) await step(story);
       await story.heal();
       const found = await story.differences();

@@ -1,0 +1,4 @@
+// Every event in the life of a host, on a manager without the fast path.
+import { hostEventTests } from "../support/host-events.ts";
+
+hostEventTests("manager", false);
