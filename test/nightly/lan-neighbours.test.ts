@@ -205,6 +205,7 @@ describe("ipvlan on a bridge with br_netfilter", () => {
 
   test("a policy for a neighbour ends added addresses before its command returns", async () => {
     const stations = (): Promise<string> => host.must(["nft", "list", "set", "inet", "weft", "stations4"]);
+    await one.ip("address flush dev eth0 to 10.70.0.50/32");
     expect(await stations()).toContain("10.70.0.51");
     await daemon.must("policy", "allow", "-y", "--network", "lan", "--to", "two", "--from", "10.70.0.51");
     expect(await stations()).not.toContain("10.70.0.51");
