@@ -154,8 +154,9 @@ test("the kernel forwards what a policy allows, until it doesn't", async () => {
   expect(kernel).toBeGreaterThan(1000);
   expect(engine).toBeLessThan(100);
   const stream = transfer(a, ADDRESSES.b[0], 100_000).catch((error: unknown) => error);
+  await kernelForwards(); // the stream is connected
   const datagrams = sequence(lab, a, ADDRESSES.b[1], 2);
-  await kernelForwards();
+  await datagrams.until(/\d+\n/);
   await daemon.must("policy", "allow", "--network", "lab", "--from", "other", "--to", "b", "--name", "closed", "-y");
   await daemon.must("policy", "rm", "open");
   const before = await byKernel();

@@ -53,17 +53,27 @@ export interface Figures {
   readonly mended: number;
 }
 
-/** The commands that can start a program, run until they are interrupted, or need this machine's files. */
-const OWN_PROCESS = /^(run|(sandbox )?exec|vm|map|capture|events|logs|doctor|daemon|gvproxy|completion|version|cluster store)\b/;
+const ASKS: ReadonlySet<string> = new Set([
+  "network",
+  "sandbox",
+  "service",
+  "domain",
+  "peer",
+  "port",
+  "connections",
+  "info",
+  "drops",
+  "fdb",
+  "neigh",
+  "vtep",
+  "audit",
+  "status",
+]);
 
 /** Reports whether a command starts no program and needs no terminal, signals or standard input. */
-function onlyAsks(args: readonly string[]): boolean {
-  const [group = "-", command = ""] = args;
-  if (group.startsWith("-") || OWN_PROCESS.test(`${group} ${command}`) || (group === "sandbox" && args.includes("exec"))) return false;
-  // Without --for, a fault lasts as long as its command.
-  return group !== "fault" || args.includes("--for") || command === "ls" || command === "rm";
-}
+const onlyAsks = ([group = "", ...rest]: readonly string[]): boolean => ASKS.has(group) && !(group === "sandbox" && rest.includes("exec"));
 
+/** How often to read state that has no events. */
 /** Looking takes CPU time from the daemons that the test waits for, so it gets rarer the longer the wait is. */
 const pauseAfter = (waitedMs: number): number => Math.min(10 + waitedMs / 8, 400);
 
