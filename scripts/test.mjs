@@ -46,7 +46,7 @@ function finish() {
   process.exit(failed === 0 && passed > 0 ? 0 : 1);
 }
 
-/** Starts a program that only gets the CPU time that others leave. Its failure waits for whoever asks. @param {string[]} argv */
+/** Starts a program at the lowest CPU priority. A failure is reported when the result is awaited. @param {string[]} argv */
 function inSpareTime(argv) {
   const done = run(["nice", "-n", "19", process.execPath, ...argv]);
   done.catch(() => {});

@@ -73,8 +73,7 @@ const ASKS: ReadonlySet<string> = new Set([
 /** Reports whether a command starts no program and needs no terminal, signals or standard input. */
 const onlyAsks = ([group = "", ...rest]: readonly string[]): boolean => ASKS.has(group) && !(group === "sandbox" && rest.includes("exec"));
 
-/** How often to read state that has no events. */
-/** Looking takes CPU time from the daemons that the test waits for, so it gets rarer the longer the wait is. */
+/** The polling interval grows with the wait, because polling takes CPU time from the daemons. */
 const pauseAfter = (waitedMs: number): number => Math.min(10 + waitedMs / 8, 400);
 
 /** Waits until `look` returns a true value. Rejects with `what` after `timeoutMs`, which is long enough for a busy machine. */
