@@ -79,7 +79,7 @@ export const policyHandlers = (controller: Controller): AllHandlers["policy"] =>
     const diagnosis = await failure;
     const isOnTheWay = diagnosis?.cause === "no common network" || diagnosis?.cause === "isolated";
     return {
-      allowed: explained.isAllowed && !isOnTheWay,
+      allowed: explained.isAllowed && !isOnTheWay && diagnosis?.cause !== "fault",
       diagnosis: explained.isAllowed || isOnTheWay ? diagnosis : null,
       network: explained.network.name,
       steps: explained.steps.map(({ isAllowed, ...step }) => ({ ...step, allowed: isAllowed })),

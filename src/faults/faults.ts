@@ -18,6 +18,7 @@ import type { Selector } from "../records/policies.ts";
 import { FaultElsewhere, type FaultOrder, findElsewhere, type OtherHosts } from "./across-hosts.ts";
 import { type Addresses, NO_ADDRESSES } from "./addresses.ts";
 import { checkEnds, notesOf } from "./check.ts";
+import { cuts, type Way } from "./cuts.ts";
 import { doTalk, type Hits, hitsOf, type PlacedStation, type Side, spelled, withHosts } from "./hits.ts";
 import { byLabels, checkLabels, type Found, foundHere, unlabelled, withNames } from "./labels.ts";
 import { checkEffect, type FaultRequest, LONGEST_MS } from "./request.ts";
@@ -98,6 +99,8 @@ export class Faults {
   readonly #active = new Map<string, Active>();
   #sandboxes: Sandboxes = { stations: () => [], follow: async () => {}, others: ALONE, addresses: () => NO_ADDRESSES };
   #next = 1;
+  /** Thousands of connections may be diagnosed in one turn of the event loop. */
+  #stationsInTurn: readonly PlacedStation[] | null = null;
 
   constructor(datapath: Pick<DatapathService, "stats">, isAllowed: () => boolean, log: FaultLog) {
     this.#datapath = datapath;
@@ -230,6 +233,18 @@ export class Faults {
       return { ...fault, hits: hitsOf(fault, stations), full: (await this.fullHere(fault.id)) + (far ?? 0n), notes: [] };
     });
     return await Promise.all(all);
+  }
+
+  /** The id of a fault that lets no such connection work. Null: there is none. */
+  cutting(way: Way): string | null {
+    if (this.#active.size === 0) return null;
+    if (this.#stationsInTurn === null) {
+      this.#stationsInTurn = this.#stations();
+      setImmediate(() => {
+        this.#stationsInTurn = null;
+      });
+    }
+    return [...this.#active.values()].find(({ fault }) => cuts(fault, way, this.#stationsInTurn!))?.fault.id ?? null;
   }
 
   #stations(all = this.#sandboxes.stations()): PlacedStation[] {

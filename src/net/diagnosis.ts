@@ -1,7 +1,15 @@
 // Why a connection fails, in the words that all views use. src/controller/views/diagnosis.ts finds the cause from what the host knows;
 // this file has what follows from a connection's packets alone.
 
-export type Cause = "no common network" | "isolated" | "asleep" | "no member" | "member listens elsewhere" | "port closed" | "no answer";
+export type Cause =
+  | "no common network"
+  | "isolated"
+  | "fault"
+  | "asleep"
+  | "no member"
+  | "member listens elsewhere"
+  | "port closed"
+  | "no answer";
 
 export interface Diagnosis {
   readonly cause: Cause;

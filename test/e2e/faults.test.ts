@@ -68,6 +68,9 @@ test("a partition cuts both directions, between those alone whom it names, until
   expect(await daemon.must("status")).toContain(`no traffic passes between a and b and c, because of ${origin}`);
   expect((await daemon.cli(["doctor"])).stdout).toContain(`because of ${origin}`);
   expect(await daemon.must("trace", "b", "a")).toContain(`(${origin})`);
+  const explained = await daemon.cli(["policy", "explain", "b", "a"]);
+  expect([explained.code, explained.stdout]).toEqual([1, expect.stringContaining("refused on network lab: fault")]);
+  expect(await daemon.must("policy", "explain", "b", "c")).toMatch(/^allowed/);
   command.child.stdin!.end();
   expect(await command.ended).toBe(0);
   expect(await listed()).toEqual([]);

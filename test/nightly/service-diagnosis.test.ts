@@ -49,6 +49,8 @@ interface Setup {
   readonly steps: readonly string[];
   /** Run in sandbox $ afterwards. */
   readonly inside?: string;
+  /** Options of `weft fault add`. $c is the client. */
+  readonly fault?: string;
   /** The sandbox or service that the client calls, and the network of that address. Default: $ on lab. */
   readonly address?: string;
   readonly network?: string;
@@ -78,6 +80,7 @@ const service = (flags = ""): string => `service create --network lab ${flags} $
 const member = (place: string): string => plain(place, "--service $s");
 const closed = { experienced: "refused", cause: "port closed" } as const;
 const apart = { experienced: "silent", cause: "no common network", network: "back" } as const;
+const cut = { experienced: "silent", cause: "fault", text: /^fault \d+ cuts this path/, remedy: "advice" } as const;
 const elsewhere = { address: "$s", experienced: "refused", cause: "member listens elsewhere", ps: "(member listens elsewhere)" } as const;
 
 const SETUPS: Readonly<Record<string, Setup>> = {
@@ -116,6 +119,10 @@ const SETUPS: Readonly<Record<string, Setup>> = {
       sendsNothing: true,
     },
   },
+  "a fault": { steps: [plain(":: 80")], ...cut, fault: "--from $c --to $ --cut" },
+  "a fault over IPv6, for one port": { steps: [plain(":: 80")], ...cut, isIpv6: true, fault: "--from $c --to $ --port 80 --cut" },
+  "a fault that loses all answers": { steps: [plain(":: 80")], ...cut, fault: "--from $ --to $c --loss 100%" },
+  "a fault before all members": { steps: [service(), member(":: 80")], ...cut, address: "$s", fault: "--from $c --to $s --cut" },
   "a firewall in the server": {
     steps: [plain(":: 80")],
     inside: "add table inet own; add chain inet own in { type filter hook input priority 0; }; add rule inet own in tcp dport 80 drop",
@@ -234,6 +241,7 @@ test.each(Object.entries(SETUPS).map(([title, setup], at) => [title, setup, `cas
   const caller = published === undefined ? `${name}c` : visitorAddress();
   if (published === undefined)
     await weft(`sandbox create ${(setup.clientOn ?? ["lab"]).map((one) => `--network ${one}`).join(" ")} ${caller}`);
+  if (setup.fault) await weft(named(`fault add --for 2m ${setup.fault}`));
   const client: Host = published === undefined ? await daemon.enter(caller) : doors.cluster.link;
   const address = await addressIn(named(setup.address ?? "$"), setup.network ?? "lab", setup.isIpv6 ?? false);
   const [number, protocol] = port.split("/") as [string, string];
@@ -253,13 +261,17 @@ test.each(Object.entries(SETUPS).map(([title, setup], at) => [title, setup, `cas
   expect(explained.Cause).toBe(setup.needsPackets ? "" : cause);
   if (!setup.needsPackets) sentences.add(explained.Diagnosis);
 
-  if (!setup.sendsNothing) {
-    const rows = () =>
-      printed
-        .split("\n")
-        .slice(0, -1)
-        .map((line) => JSON.parse(line))
-        .filter((one) => one.Client === caller && one.Server.startsWith(name));
+  const rows = () =>
+    printed
+      .split("\n")
+      .slice(0, -1)
+      .map((line) => JSON.parse(line))
+      .filter((one) => one.Client === caller && one.Server.startsWith(name));
+  if (setup.fault) {
+    // The map draws faults themselves.
+    await expect.poll(() => rows().findLast((one) => one.Verdict !== "dropped")).toMatchObject({ Diagnosis: explained.Diagnosis });
+    expect(explained.Allowed).toBe(false);
+  } else if (!setup.sendsNothing) {
     await eventually("weft connections has a cause", () => rows().some((one) => one.Cause !== ""), 10_000).catch(() =>
       expect.fail(printed),
     );
@@ -326,6 +338,26 @@ test("all views are content with what works, also with a published port that the
   );
   expect(await weft("ps -f name=fine --format {{.Status}}")).not.toContain("(");
   expect(await weft("status")).not.toContain("fine");
+});
+
+test("explain only names a fault that cuts every such connection", async () => {
+  await weft("service create --network lab twins");
+  for (const name of ["twin-1", "twin-2"]) await weft(`run -qd --name ${name} --service twins -- SERVE :: 80`);
+  await weft("sandbox create --network lab tester");
+  const isCut = async (server: string): Promise<boolean> => (await weft(`policy explain tester ${server}`)).includes(": fault");
+  for (const [fault, cutOff, open] of [
+    ["--from tester --to twin-1 --port 80/tcp --cut --reject", ["twin-1:80"], ["twin-1:81", "twin-1:80/udp", "twin-1", "twins:80"]],
+    ["--from twin-1 --to tester --cut", ["twin-1:80"], ["twin-1:80/udp", "twin-2:80"]],
+    ["--from twin-1 --to tester --port 80 --both --cut", [], ["twin-1:80"]],
+    ["--from tester --to twins --loss 50%", [], ["twins:80"]],
+    ["--from tester --to 192.0.2.7 --cut", ["192.0.2.7:80"], ["192.0.2.8:80", "twin-1:80"]],
+    ["--from tester --to host --cut", ["192.0.2.8:80", "example.com:443", "10.70.0.1:80"], ["twin-1:80"]],
+  ] as const) {
+    await weft(`fault add --for 1m ${fault}`);
+    for (const server of cutOff) expect(await isCut(server), `${fault}: ${server}`).toBe(true);
+    for (const server of open) expect(await isCut(server), `${fault}: ${server}`).toBe(false);
+    await weft("fault rm --all");
+  }
 });
 
 test("a paused member isn't reported, because it wakes for its own address, too", async () => {

@@ -66,6 +66,8 @@ export interface DefaultBridgeSettings {
 export interface FaultPlan {
   /** What the current faults need from the data path. Null: there are none. `placed`: whom they can affect. */
   declaration(placed: () => readonly PlacedStation[]): Declaration | null;
+  /** The id of a fault that lets no such connection work. `network`: the id of the one that has these addresses. */
+  cutting?(way: Readonly<Record<"network" | "client" | "server" | "protocol", string> & { port: number }>): string | null;
 }
 
 export interface ControllerOptions extends HasRights {

@@ -6,13 +6,13 @@ import { someOf } from "../../base/text.ts";
 import { parseAddress } from "../../net/address.ts";
 import { type Counted, type Diagnosis, diagnosePackets } from "../../net/diagnosis.ts";
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
-import { isIpv6 } from "../../net/text.ts";
+import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
 import { awayOn } from "../plan/host-paths.ts";
 import { membersElsewhere, statusHere } from "../plan/member-states.ts";
 import { asleepSince } from "../plan/programs.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { ControllerOptions, ViewContext } from "../state/context.ts";
 import { type Arrival, addressOn, closedPort, missedPorts } from "./closed-ports.ts";
 import type { EndView } from "./ends.ts";
 import { mayWake } from "./sleep.ts";
@@ -49,21 +49,49 @@ export function diagnoseCounted(context: ViewContext, call: Call, member: Party 
   const atServer = (pid?: null): Diagnosis | null =>
     (member && atTheServer(context, call)) ?? atTheServer(context, { ...arrived, ...(pid === null && { pid }) });
   // Something has answered for an unknown address, or no packet would have been sent to it.
-  const before = (): Diagnosis | null => (arrived.server.kind === "outside" ? null : onTheWay(context, arrived));
+  const before = (): Diagnosis | null => (arrived.server.kind === "outside" ? cutByFault(context, arrived) : onTheWay(context, arrived));
   if (call.protocol !== "tcp") {
     if (counted.serverPackets > 0) return null;
     return before() ?? (call.port < EPHEMERAL_FIRST ? atServer() : null);
   }
   const seen = diagnosePackets(counted);
   if (counted.serverPackets === 0) return before() ?? (member === null ? asleep(context, call.server) : null) ?? seen;
-  return seen && (atServer(null) ?? seen);
+  // The engine counts an answer before a fault drops it.
+  return cutByFault(context, arrived) ?? (seen && (atServer(null) ?? seen));
 }
 
 /** What keeps packets from the server. */
 function onTheWay(context: ViewContext, call: Call): Diagnosis | null {
   const network = context.state.networks.get(call.server.network?.id ?? "");
-  if (network === undefined) return null;
-  return apart(context, call, network) ?? isolated(context, call, network) ?? absent(context, call.server, network);
+  if (network === undefined) return cutByFault(context, call);
+  return (
+    apart(context, call, network) ?? isolated(context, call, network) ?? absent(context, call.server, network) ?? cutByFault(context, call)
+  );
+}
+
+/** A service is only cut off if all its members that take calls are. */
+export function cutByFault(
+  context: ViewContext & Pick<ControllerOptions, "faults">,
+  { client, server, protocol, port }: Call,
+): Diagnosis | null {
+  const network = (server.kind === "outside" ? client.network : (server.network ?? client.network))?.id ?? "";
+  const addresses = server.kind === "service" ? memberAddresses(context, server) : [server.address];
+  const ids = addresses.map((address) => context.faults?.cutting?.({ network, client: client.address, server: address, protocol, port }));
+  if (ids.length === 0 || !ids.every(Boolean)) return null;
+  return { cause: "fault", text: `fault ${ids[0]} cuts this path: remove it with \`weft fault rm ${ids[0]}\`` };
+}
+
+function memberAddresses(context: ViewContext, { id, network }: Party): string[] {
+  const { state, cluster } = context;
+  const service = state.services.get(id);
+  if (service === undefined) return [];
+  const takesCalls = (one?: { readonly state: string; readonly weight: number }): boolean =>
+    one !== undefined && one.weight > 0 && ["serving", "asleep"].includes(one.state);
+  const here = state.membersOfService(id).filter((sandbox) => takesCalls(statusHere(context, service, sandbox)));
+  const elsewhere = cluster?.membersOf(id).filter(({ member }) => takesCalls(member)) ?? [];
+  return [...here.flatMap((sandbox) => state.endpointsOfSandbox(sandbox.id)), ...elsewhere]
+    .filter(({ networkId }) => networkId === network?.id)
+    .map(({ ipv4, ipv6 }) => bareAddress(ipv4 ?? ipv6 ?? ""));
 }
 
 /** Reports whether only the network's own sandboxes, and its hosts, can reach its addresses. */

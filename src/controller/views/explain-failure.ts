@@ -7,7 +7,7 @@ import { stationNetwork } from "../plan/policies.ts";
 import { isRunning } from "../plan/programs.ts";
 import type { ViewContext } from "../state/context.ts";
 import { podReference } from "../state/names.ts";
-import { diagnose, type Party } from "./diagnosis.ts";
+import { cutByFault, diagnose, type Party } from "./diagnosis.ts";
 import { listEnds } from "./ends.ts";
 import type { ExplainRequest } from "./explain.ts";
 
@@ -35,13 +35,17 @@ export async function explainFailure(
   const [client] = partiesOf(from);
   const servers = partiesOf(to);
   if (client === undefined || servers.some(({ id }) => id !== "" && id === client.id)) return null;
+  const wanted = { protocol: port?.protocol ?? "", port: port?.number ?? 0 };
+  // A name on the internet.
+  if (servers.length === 0)
+    return cutByFault(context, { client, server: { kind: "outside", id: "", name: to, host: "", network, address: "" }, ...wanted });
   let first: Diagnosis | null = null;
   for (const server of servers) {
     const sandbox = context.state.sandboxes.get(server.id);
     // `weft exec` may have started its programs.
     const found = sandbox === undefined || isRunning(context, sandbox) ? undefined : await context.programs?.find(sandbox.id);
     const pid = found && { pid: found[0]?.pid ?? null };
-    const failure = diagnose(context, { client, server, protocol: port?.protocol ?? "", port: port?.number ?? 0, ...pid });
+    const failure = diagnose(context, { client, server, ...wanted, ...pid });
     // Clients try the next address.
     if (failure === null) return null;
     first ??= failure;
