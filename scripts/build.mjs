@@ -113,18 +113,9 @@ export const SENDER_STAGE = {
 export const VECTORS_STAGE = {
   key: "vectors",
   name: "test vectors (cargo)",
-  inputs: ["test/vectors/wycheproof"],
+  inputs: ["test/vectors/wycheproof", "scripts/build-vectors.mjs"],
   outputs: ["build/vectors/aead.json"],
-  command: [
-    "cargo",
-    "run",
-    "--quiet",
-    "--locked",
-    "--manifest-path",
-    "test/vectors/wycheproof/Cargo.toml",
-    "--target-dir",
-    "build/vectors",
-  ].concat(["--", "build/vectors/aead.json"]),
+  command: ["node", "scripts/build-vectors.mjs"],
 };
 
 /** Adds a file, or all files of a folder. @param {import("node:crypto").Hash} hash @param {string} path below ROOT */
