@@ -85,7 +85,7 @@ async function lintNative() {
  */
 async function testAddon() {
   const place = ["--manifest-path", "native/Cargo.toml", "--target-dir", "native/target"];
-  const flags = ["-C", "lto=off", "-C", "opt-level=0", "-C", "debug-assertions=on"];
+  const flags = ["-C", "opt-level=0", "-C", "debug-assertions=on"];
   const build = ["cargo", "rustc", "--quiet", "--locked", "--profile", "bench", "--lib", "--message-format", "json-render-diagnostics"];
   await check("tests of the addon's parts", async () => {
     const program = /"executable":"([^"]+)"/.exec(await run([...build, ...place, "--", ...flags]))?.[1];

@@ -15,13 +15,15 @@ import { MOUNTS, mountedCaddy, mountedNode } from "./inputs.mjs";
 const ARM64 = join(ROOT, "build/arm64");
 const ARCHITECTURES = /** @type {const} */ (["amd64", "arm64"]);
 
-/** Has cargo take crates from the folder, and from nowhere else. */
+/** Has cargo take crates from the folder, and from nowhere else. LTO makes the programs smaller. */
 const CARGO_SETTINGS = `[source.crates-io]
 replace-with = "folder"
 [source.folder]
 directory = "${MOUNTS.crates}"
 [net]
 offline = true
+[profile.release]
+lto = "thin"
 `;
 
 /** @type {{ version: string }} */
