@@ -4,6 +4,7 @@
 //
 // `npm test` without arguments leaves out test/nightly, so that it ends within 30 minutes. `npm run slow` runs those files.
 import { defineConfig } from "vitest/config";
+import { COMPILED, compiledSources } from "./test/support/compiled-sources.ts";
 import { LongestFirst } from "./test/support/longest-first.ts";
 
 const LONG_TESTS = ["test/nightly/**/*.test.ts"];
@@ -12,7 +13,9 @@ const HOST_TESTS = ["test/e2e/**/*.test.ts", "test/interop/**/*.test.ts", "test/
 const length = process.env.WEFT_TEST_LENGTH;
 
 export default defineConfig({
+  plugins: length === "short" ? [compiledSources(import.meta.dirname)] : [],
   test: {
+    server: { deps: { external: [COMPILED] } },
     globalSetup: ["test/global-setup.ts"],
     pool: "forks",
     // vitest's default of one second is too short on a busy machine.
@@ -26,6 +29,8 @@ export default defineConfig({
           name: "unit",
           // Files of one process share the modules that they import. Whatever a file changes for all of the process, it changes back.
           isolate: false,
+          // Simulations create many short-lived objects.
+          execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=32"],
           setupFiles: ["test/support/environment.ts", "test/support/equal-bytes.ts", "test/support/setup-unit.ts"],
           include: ["test/**/*.test.ts"],
           exclude: HOST_TESTS,

@@ -6,9 +6,15 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 /** The host tests that take a minute or more, the longest first. */
 const LONGEST = ["oldest-kernel", "host-events", "compose", "sleep", "docker", "debian-package", "earlier-release", "domains", "routed"];
 
-/** Unit tests come last, because most take less than a second, and in one piece, because they share processes. Simulations are longer. */
+/**
+ * Unit tests come last, because most take less than a second, and in one piece, because they share processes. The engine's are first among
+ * them: each new engine causes a full garbage collection, which is quick while little code is loaded. Simulations are the longest.
+ */
 function rankOf({ moduleId, project }: TestSpecification): number {
-  if (project.name === "unit") return LONGEST.length + (/\/test\/(sim|property)\//.test(moduleId) ? 1 : 2);
+  if (project.name === "unit") {
+    const hasEngines = /\/test\/(datapath|fuzz|unit\/wasm)\//.test(moduleId);
+    return LONGEST.length + (hasEngines ? 1 : /\/test\/(sim|property)\//.test(moduleId) ? 2 : 3);
+  }
   const at = LONGEST.indexOf(basename(moduleId, ".test.ts"));
   return at < 0 ? LONGEST.length : at;
 }

@@ -45,7 +45,7 @@ export function concat(...parts: readonly Uint8Array[]): Uint8Array {
 }
 
 export function mac(text: string): Uint8Array {
-  return Uint8Array.from(text.split(":"), (byte) => Number.parseInt(byte, 16));
+  return new Uint8Array(text.split(":").map((byte) => Number.parseInt(byte, 16)));
 }
 
 function macText(bytes: Uint8Array): string {
@@ -54,13 +54,13 @@ function macText(bytes: Uint8Array): string {
 
 /** "10.0.0.1" -> 4 bytes, "fd00::1" -> 16 bytes. */
 export function address(text: string): Uint8Array {
-  if (!text.includes(":")) return Uint8Array.from(text.split("."), Number);
+  if (!text.includes(":")) return new Uint8Array(text.split(".").map(Number));
   const [left = "", right] = text.split("::");
   const words = (part: string): number[] => (part === "" ? [] : part.split(":").map((word) => Number.parseInt(word, 16)));
   const head = words(left);
   const tail = right === undefined ? [] : words(right);
   const all = [...head, ...new Array<number>(8 - head.length - tail.length).fill(0), ...tail];
-  return Uint8Array.from(all.flatMap((word) => [word >> 8, word & 255]));
+  return new Uint8Array(16).map((_, at) => all[at >> 1]! >> (at % 2 === 0 ? 8 : 0));
 }
 
 /** Returns 16 bytes, for IPv4 ::ffff:a.b.c.d, as in the engine's tables. */
@@ -79,7 +79,7 @@ export function u32(value: number): Uint8Array {
 
 /** Returns a payload whose bytes depend on their position, which exposes a wrong order or lost bytes. */
 export function pattern(length: number, seed = 0): Uint8Array {
-  return Uint8Array.from({ length }, (_, i) => (i * 7 + (i >> 8) * 13 + seed * 31) & 255);
+  return new Uint8Array(length).map((_, i) => i * 7 + (i >> 8) * 13 + seed * 31);
 }
 
 /** Returns the one's complement sum of 16-bit big-endian words, folded (RFC 1071). */

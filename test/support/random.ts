@@ -23,6 +23,6 @@ export function random(seed: number): Random {
     below,
     pick: (from) => from[below(from.length)]!,
     chance: (probability) => next() / 0x100000000 < probability,
-    bytes: (length) => Uint8Array.from({ length }, () => next() & 255),
+    bytes: (length) => new Uint8Array(length).map(() => next() & 255),
   };
 }

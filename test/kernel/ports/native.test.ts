@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, Socket } from "node:net";
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { afterEach, describe, expect, it } from "vitest";
 import { ADDON_PATH } from "../../../src/base/paths.ts";
 import { NativeNamespaces } from "../../../src/netns/native-namespaces.ts";
 import type { TapOptions } from "../../../src/ports/native.ts";
@@ -41,8 +41,9 @@ it("says how to get it when it can't be loaded", async () => {
   const before = process.env.WEFT_NATIVE;
   process.env.WEFT_NATIVE = "/weft-t-none/weft.node";
   try {
-    vi.resetModules();
-    const fresh = await import("../../../src/ports/native.ts");
+    // With a query, this is a second instance of the module, which hasn't loaded the addon yet.
+    const path = "../../../src/ports/native.ts?second";
+    const fresh: { native: typeof native } = await import(path);
     expect(() => fresh.native()).toThrow(/cannot load the native addon .*weft-t-none\/weft\.node .*: build it with `npm run build`/);
   } finally {
     if (before === undefined) delete process.env.WEFT_NATIVE;
