@@ -28,7 +28,10 @@ export const isWithoutParent = ({ port, fd }: OpenPort): boolean => port.kind ==
 export interface Accepted {
   readonly macs: Set<string>;
   readonly tails: Set<number>;
-  /** The untagged MACs. Null: some untagged stations must not reach others directly, or the parent is passed through. */
+  /**
+   * The untagged stations' own MACs; netns/mac-holder.ts has the further ones. Null: some untagged stations must not reach others directly,
+   * or the parent is passed through.
+   */
   siblings: Set<string> | null;
   everything: boolean;
   vlans: boolean;
@@ -65,7 +68,7 @@ export function acceptedBy(declared: Iterable<PortDeclaration>): Map<string, Acc
     for (const mac of macs) parent.macs.add(mac);
     if (!untagged.has(port.domain)) continue;
     if (port.macvlan !== "bridge") parent.siblings = null;
-    for (const mac of macs) parent.siblings?.add(mac);
+    parent.siblings?.add(port.mac);
   }
   return accepted;
 }

@@ -345,8 +345,11 @@ export interface Native {
    * macvlan. EBUSY: the parent can't have such interfaces.
    */
   openSiblings(parent: string, sendBufferBytes: number): Promise<number>;
-  /** Lets those interfaces reach exactly these MACs, through the parent's packet socket. Returns the MACs that another interface has. */
-  setSiblings(parent: string, sender: number, macs: string[]): Promise<string[]>;
+  /**
+   * Holds exactly these MACs on the parent. If `isBridged`, those interfaces reach them, through the parent's packet socket. Returns the
+   * MACs that another interface has.
+   */
+  setSiblings(parent: string, sender: number, macs: string[], isBridged: boolean): Promise<string[]>;
   /** Needs Linux 5.0. */
   setTapCarrier(fd: number, isOn: boolean): Promise<void>;
   /** Opens the unix socket that carries a virtual machine's frames. */

@@ -15,6 +15,9 @@ export interface LinkInfo {
   master?: number;
   /** For macvlan and macvtap: the index of the parent, if that is in the same namespace. */
   parent?: number;
+  /** For VLAN interfaces: the same, and the VLAN. */
+  trunk?: number;
+  vid?: number;
 }
 
 export interface AddressInfo {

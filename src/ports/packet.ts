@@ -50,7 +50,7 @@ export const openSiblings = (interfaceName: string): Promise<number> => native()
 
 /** Lets those interfaces reach exactly these MACs. Returns the MACs that another interface has. */
 export const setSiblings = (interfaceName: string, sender: number, macs: ReadonlySet<string>): Promise<string[]> =>
-  native().setSiblings(interfaceName, sender, [...macs]);
+  native().setSiblings(interfaceName, sender, [...macs], true);
 
 /** The interfaces that can be parents. */
 export const hostLinks = (): Promise<LinkInfo[]> => native().links(null);

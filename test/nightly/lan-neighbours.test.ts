@@ -139,10 +139,37 @@ s.send(bytes.fromhex("01005e000012" "00005e000133" "88b5") + bytes(46))`;
     await expect.poll(holder, SOON).toBeUndefined();
   });
 
+  test.each(["bridge", "private"])("in mode %s, a sandbox only gets the MAC of the kernel's macvlan while that is down", async (mode) => {
+    const options = ["-o", "parent=eth0", "-o", `macvlan_mode=${mode}`, "--subnet=10.71.0.0/24"];
+    await daemon.must("network", "create", "-d", "macvlan", ...options, "q");
+    await daemon.must("sandbox", "create", "--network", "q,ip=10.71.0.5", "guest");
+    const guest = await daemon.enter("guest");
+    const { address } = await sibling.link("k0");
+    const fdb = (): Promise<string> => daemon.must("fdb", "q");
+    await guest.ip(`link add copy link eth0 address ${address} type macvlan\naddress add 10.71.0.6/32 dev copy\nlink set copy up`);
+    await expect.poll(async () => (await fdb()) + (await daemon.must("status")), SOON).toContain(address);
+    const capture = await LinkCapture.start(lab, guest, "eth0");
+    expect(await reaches(router, "10.70.0.20")).toBe(true);
+    expect(await fieldsOf(await capture.stop(), "icmp", ["ip.dst"])).toEqual([]);
+    await status().toContain(`${address} of guest on network q, because another macvlan interface on eth0 has it`);
+
+    await sibling.ip("link set k0 down");
+    await expect.poll(fdb, SOON).toContain(address);
+    await status().not.toContain(address);
+    await expect(sibling.ip("link set k0 up")).rejects.toThrow(/in use|busy/);
+    await daemon.replace();
+    await expect.poll(fdb, SOON).toContain(address);
+    await daemon.must("rm", "-f", "guest");
+    await daemon.must("network", "rm", "q");
+    await expect.poll(async () => (await sibling.execute(["ip", "link", "set", "k0", "up"])).code, SOON).toBe(0);
+  });
+
   test("a sandbox may change its MAC, but not to the host's", async () => {
     await one.ip("link set eth0 address 02:00:00:00:55:55");
     await router.ip("neighbour flush all");
     await soon(router, "10.70.0.5");
+    await sibling.ip("neighbour flush all");
+    await soon(sibling, "10.70.0.5");
     const { address } = await host.link("eth0");
     await one.ip(`link set eth0 address ${address}`);
     await status().toContain(`${address} of one on network lan, because this host has it on eth0`);

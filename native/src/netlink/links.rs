@@ -10,7 +10,7 @@ use napi_derive::napi;
 use nix::errno::Errno;
 
 use super::socket::{Entry, Netlink};
-use super::wire::{Request, attributes, text_of, u32_at};
+use super::wire::{Request, attributes, text_of, u16_at, u32_at};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::promise::on_thread;
 use crate::node::visit::{Place, enter, in_namespace};
@@ -19,6 +19,7 @@ pub const BODY_BYTES: usize = 16;
 pub const IFLA_INFO_KIND: u16 = 1;
 pub const IFLA_INFO_DATA: u16 = 2;
 /// linux/if_link.h
+const IFLA_VLAN_ID: u16 = 1;
 const IFLA_TUN_TYPE: u16 = 3;
 const IFLA_TUN_VNET_HDR: u16 = 5;
 const IFLA_TUN_PERSIST: u16 = 6;
@@ -42,6 +43,9 @@ pub struct LinkInfo {
     pub master: Option<u32>,
     /// For macvlan and macvtap: the index of the parent, if that is in the same namespace.
     pub parent: Option<u32>,
+    /// For VLAN interfaces: the same, and the VLAN.
+    pub trunk: Option<u32>,
+    pub vid: Option<u32>,
 }
 
 #[napi(catch_unwind)]
@@ -206,6 +210,8 @@ fn parse(entry: &Entry) -> Option<LinkInfo> {
         kind: String::new(),
         master: None,
         parent: None,
+        trunk: None,
+        vid: None,
     };
     let mut is_parent_elsewhere = false;
     for (kind, value) in attributes(&entry.body, BODY_BYTES) {
@@ -222,10 +228,14 @@ fn parse(entry: &Entry) -> Option<LinkInfo> {
             libc::IFLA_LINKINFO => {
                 let found = attributes(value, 0).find(|(kind, _)| *kind == IFLA_INFO_KIND);
                 link.kind = found.map(|(_, name)| text_of(name)).unwrap_or_default();
+                let data = attributes(value, 0).find(|(kind, _)| *kind == IFLA_INFO_DATA && link.kind == "vlan");
+                let id = data.and_then(|(_, data)| attributes(data, 0).find(|(kind, _)| *kind == IFLA_VLAN_ID));
+                link.vid = id.and_then(|(_, id)| u16_at(id, 0)).map(u32::from);
             }
             _ => {}
         }
     }
+    link.trunk = link.parent.filter(|_| !is_parent_elsewhere && link.vid.is_some());
     link.parent = link.parent.filter(|_| !is_parent_elsewhere && matches!(&*link.kind, "macvlan" | "macvtap"));
     Some(link)
 }

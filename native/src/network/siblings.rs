@@ -6,7 +6,7 @@
 //   wfMAC      one for each station. The kernel passes a sibling's frames for it back to the parent, whose socket receives them
 //
 // They are in a namespace without a name, which only the sending socket holds. So the host doesn't see them, and they end with the socket,
-// however this process ends.
+// however this process ends. src/netns/mac-holder.ts has namespaces of its own, for the MACs that programs add.
 
 use std::fs::File;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
@@ -30,6 +30,7 @@ const SENDER: &str = "wfsender";
 const OWN_NAMESPACE: &str = "/proc/thread-self/ns/net";
 /// linux/if_link.h
 const IFLA_MACVLAN_MODE: u16 = 1;
+const MACVLAN_MODE_VEPA: u32 = 2;
 const MACVLAN_MODE_BRIDGE: u32 = 4;
 /// linux/sockios.h: opens a socket's namespace.
 const SIOCGSKNS: libc::Ioctl = 0x894c;
@@ -44,14 +45,21 @@ pub fn open_siblings(env: &Env, parent: String, send_buffer_bytes: u32) -> napi:
         // Otherwise the interfaces would get addresses, and answer for the stations.
         disable_ipv6("default")?;
         let namespace = File::open(OWN_NAMESPACE).map_err(|error| SystemError::io("open", OWN_NAMESPACE, &error))?;
-        host.change(macvlan(&link, namespace.as_raw_fd(), SENDER, SENDER_INDEX), "RTM_NEWLINK", &parent)?;
+        host.change(macvlan(&link, namespace.as_raw_fd(), SENDER, SENDER_INDEX, true), "RTM_NEWLINK", &parent)?;
         open_sender(send_buffer_bytes, &parent).map(hand_out)
     })
 }
 
 /// Leaves an interface for exactly these MACs, and gives the sender the parent's MTU. Returns the MACs that another interface still has.
+/// Unless `is_bridged`, the interfaces only hold their MACs, and get nothing from siblings directly.
 #[napi(catch_unwind)]
-pub fn set_siblings(env: &Env, parent: String, sender: i32, macs: Vec<String>) -> napi::Result<Object<'_>> {
+pub fn set_siblings(
+    env: &Env,
+    parent: String,
+    sender: i32,
+    macs: Vec<String>,
+    is_bridged: bool,
+) -> napi::Result<Object<'_>> {
     // The caller may close its descriptor in the meantime.
     let sender = duplicate(sender);
     on_thread(env, move || {
@@ -65,7 +73,7 @@ pub fn set_siblings(env: &Env, parent: String, sender: i32, macs: Vec<String>) -
         let mut taken = Vec::new();
         for mac in macs.iter().filter(|mac| !present.iter().any(|one| one.mac == **mac)) {
             let bytes = links::mac_bytes(mac).ok_or_else(|| SystemError::new("MAC", mac, Errno::EINVAL))?;
-            let request = macvlan(&link, namespace.as_raw_fd(), &format!("wf{}", mac.replace(':', "")), 0);
+            let request = macvlan(&link, namespace.as_raw_fd(), &format!("wf{}", mac.replace(':', "")), 0, is_bridged);
             match host.change(request.attribute(libc::IFLA_ADDRESS, &bytes), "RTM_NEWLINK", &parent) {
                 Err(error) if matches!(error.errno, Errno::EADDRINUSE | Errno::EBUSY) => taken.push(mac.clone()),
                 created => created?,
@@ -85,8 +93,9 @@ pub fn set_siblings(env: &Env, parent: String, sender: i32, macs: Vec<String>) -
 }
 
 /// The request for an interface that is up. `index` 0: the kernel chooses.
-fn macvlan(parent: &LinkInfo, namespace: RawFd, name: &str, index: u32) -> Request {
-    let mode = nested(IFLA_INFO_DATA, &[attribute(IFLA_MACVLAN_MODE, &MACVLAN_MODE_BRIDGE.to_ne_bytes())]);
+fn macvlan(parent: &LinkInfo, namespace: RawFd, name: &str, index: u32, is_bridged: bool) -> Request {
+    let mode = if is_bridged { MACVLAN_MODE_BRIDGE } else { MACVLAN_MODE_VEPA };
+    let mode = nested(IFLA_INFO_DATA, &[attribute(IFLA_MACVLAN_MODE, &mode.to_ne_bytes())]);
     let (flags, up) = (libc::NLM_F_ACK | libc::NLM_F_CREATE | libc::NLM_F_EXCL, libc::IFF_UP as u32);
     Request::new(libc::RTM_NEWLINK, flags, &links::body(index, up, up))
         .text(libc::IFLA_IFNAME, name)

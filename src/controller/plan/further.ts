@@ -2,6 +2,7 @@
 // (upkeep/further.ts). Nothing is stored, because the sandbox's kernel has them.
 //
 // The engine's firewall trusts the station that has a MAC or an address. So no sandbox gets further ones on a link where any has rules.
+// A MAC is only granted while Weft holds it on the parent, because the kernel's macvlan interfaces there could have it.
 import type { Declaration } from "../../datapath/declarations.ts";
 import { bareAddress } from "../../net/text.ts";
 import type { EndpointRecord, Id } from "../../records/records.ts";
@@ -23,12 +24,21 @@ export function claimsOf({ declared }: Pick<FurtherContext, "declared">): Claims
   return claims.get(declared)!;
 }
 
+const held = new WeakMap<FurtherContext["declared"], Claims>();
+
+/** The claimed MACs that netns/mac-holder.ts holds. They are changed as the claims are. */
+export function heldOf({ declared }: Pick<FurtherContext, "declared">): Claims {
+  if (!held.has(declared)) held.set(declared, new Map());
+  return held.get(declared)!;
+}
+
 export interface Further {
   readonly granted: readonly string[];
   /** The first claim that isn't granted. */
   readonly refused?: { readonly claim: string; readonly reason: string };
 }
 
+/** Decides among Weft's own sandboxes. */
 export function furtherOf(context: FurtherContext, endpoint: EndpointRecord): Further {
   const { state, drivers } = context;
   const all = claimsOf(context);
@@ -62,10 +72,12 @@ export function furtherOf(context: FurtherContext, endpoint: EndpointRecord): Fu
 
 /** Adds them to the endpoint's declaration. */
 export function withFurther(context: FurtherContext, endpoint: EndpointRecord, declared: Declaration): Declaration {
-  const { granted } = furtherOf(context, endpoint);
   const own = declared.ports?.find(({ id }) => id === endpoint.id);
-  if (granted.length === 0 || own?.kind !== "tap") return declared;
+  if (own?.kind !== "tap") return declared;
   const { id, domain, mac, addresses } = own;
+  const isHeld = (claim: string): boolean => heldOf(context).get(id)?.includes(claim) === true;
+  const granted = furtherOf(context, endpoint).granted.filter((claim) => addresses !== undefined || isHeld(claim));
+  if (granted.length === 0) return declared;
   const changed = addresses === undefined ? { ...own, furtherMacs: granted } : { ...own, addresses: [...addresses, ...granted] };
   return {
     ...declared,

@@ -1,14 +1,17 @@
 // Follows the MACs and addresses that programs add in sandboxes on macvlan and ipvlan networks. Those that could take the host's own
-// traffic are refused here, and plan/further.ts decides about the rest. Each refusal is a warning.
+// traffic are refused here, and plan/further.ts decides about the rest. A MAC then has to be held on the parent. Each refusal is a
+// warning.
+import { isDeepStrictEqual } from "node:util";
 import type { Parent } from "../../drivers/driver.ts";
 import { parseAddress } from "../../net/address.ts";
 import { containsAddress, parseInterfaceAddress } from "../../net/prefix.ts";
+import type { Hold, MacHolder } from "../../netns/mac-holder.ts";
 import type { Station, StationReader, WatchedInterface } from "../../netns/stations.ts";
 import type { AddressInfo, LinkInfo, Native } from "../../ports/native.ts";
 import type { EndpointRecord, Id } from "../../records/records.ts";
 import { settleRest } from "../apply/settle.ts";
 import { viewEndpoint } from "../plan/endpoints.ts";
-import { claimsOf, type Further, furtherOf } from "../plan/further.ts";
+import { claimsOf, type Further, furtherOf, heldOf } from "../plan/further.ts";
 import { LAN_WARNINGS, lanWarningKey, parentOf } from "../plan/lan.ts";
 import { addressesOf } from "../plan/policies.ts";
 import type { Context } from "../state/context.ts";
@@ -20,8 +23,13 @@ const CLAIMS_MAX = 64;
 const SUBJECT = " further";
 
 /** Call this when endpoints, networks, the host's addresses or the reader's interfaces have changed. Calls must not overlap. */
-export async function followFurther(context: Context, reader: StationReader, host: Pick<Native, "links" | "addresses">): Promise<void> {
-  const { state, inputs, warnings, log } = context;
+export async function followFurther(
+  context: Context,
+  reader: StationReader,
+  holder: Pick<MacHolder, "hold">,
+  host: Pick<Native, "links" | "addresses">,
+): Promise<void> {
+  const { state, warnings, log } = context;
   const stations = await reader.read(watchedInterfaces(context));
   const added = [...stations].map(([id, station]) => [id, addedBy(context, state.endpoints.get(id), station)] as const);
   const [links, addresses] = added.some(([, all]) => all.length > 0) ? await Promise.all([host.links(null), host.addresses(null)]) : [];
@@ -48,25 +56,73 @@ export async function followFurther(context: Context, reader: StationReader, hos
   for (const id of concerned) if (!allowed.has(id)) claims.delete(id);
   for (const [id, own] of allowed) claims.set(id, own);
 
+  // Even if their claims are the same: the end of a neighbour's policy doesn't make them due.
+  await settleEndpoints(context, [...concerned, ...claims.keys()]);
+  for (const [id, refused] of await holdMacs(context, holder, links ?? [])) refusals.set(id, refused);
+
   const texts = new Map<string, string>();
-  for (const id of new Set([...concerned, ...claims.keys(), ...refusals.keys()])) {
+  for (const id of new Set([...claims.keys(), ...refusals.keys()])) {
     const endpoint = state.endpoints.get(id);
     if (endpoint === undefined) continue;
-    // Even if its claims are the same: the end of a neighbour's policy doesn't make it due.
-    inputs.due.add(endpointOwner(id)).add(HOST_PART + endpoint.sandboxId);
     const refused = refusals.get(id) ?? furtherOf(context, endpoint).refused;
     const { network } = viewEndpoint(context, endpoint);
     const text =
       refused && `the LAN doesn't reach ${refused.claim} of ${endpoint.name} on network ${network.name}, because ${refused.reason}`;
     if (text !== undefined) texts.set(lanWarningKey(network.id, id + SUBJECT), text);
   }
-  if (concerned.size + claims.size > 0) await settleRest(context);
 
   for (const key of warnings.keys()) if (key.startsWith(LAN_WARNINGS) && key.endsWith(SUBJECT) && !texts.has(key)) warnings.delete(key);
   for (const [key, text] of texts) {
     if (warnings.get(key) !== text) log("warn", text);
     warnings.set(key, text);
   }
+}
+
+async function settleEndpoints(context: Context, ids: readonly Id[]): Promise<void> {
+  for (const id of ids) {
+    const endpoint = context.state.endpoints.get(id);
+    if (endpoint !== undefined) context.inputs.due.add(endpointOwner(id)).add(HOST_PART + endpoint.sandboxId);
+  }
+  if (ids.length > 0) await settleRest(context);
+}
+
+/** Holds the MACs that nothing else speaks against, and grants them. The others must have been withdrawn. Returns the refusals. */
+async function holdMacs(
+  context: Context,
+  holder: Pick<MacHolder, "hold">,
+  links: readonly LinkInfo[],
+): Promise<Map<Id, Further["refused"]>> {
+  const wanted = [...claimsOf(context).keys()].flatMap((id) => {
+    const endpoint = context.state.endpoints.get(id);
+    const port = context.declared.get(endpointOwner(id))?.declaration.ports?.find((one) => one.id === id);
+    if (endpoint === undefined || port?.kind !== "tap" || port.addresses !== undefined) return [];
+    const parent = parentOf(context, viewEndpoint(context, endpoint).network)!;
+    const isBridged = port.macvlan === "bridge" && parent.vid === 0;
+    return furtherOf(context, endpoint).granted.map((mac) => ({
+      ...{ id, mac },
+      holds: placesOf(parent, links).map((interfaceName): Hold => ({ interfaceName, mac, isBridged })),
+    }));
+  });
+  const held = heldOf(context);
+  const keep = (kept: typeof wanted): void => {
+    held.clear();
+    for (const { id, mac } of kept) held.set(id, [...(held.get(id) ?? []), mac]);
+  };
+  // Another change must not grant a MAC while it is being released.
+  keep(wanted.filter(({ id, mac }) => held.get(id)?.includes(mac)));
+  const before = new Map(held);
+  const reasons = await holder.hold(wanted.flatMap(({ holds }) => holds));
+  const outcomes = wanted.map((one) => ({ ...one, reason: one.holds.flatMap((hold) => reasons.get(hold) ?? [])[0] }));
+  keep(outcomes.filter(({ reason }) => reason === undefined));
+  await settleEndpoints(context, isDeepStrictEqual(before, held) ? [] : [...before.keys(), ...held.keys()]);
+  return new Map(outcomes.flatMap(({ id, mac, reason }) => (reason === undefined ? [] : [[id, { claim: mac, reason }]])));
+}
+
+/** The host's interfaces whose macvlan interfaces get the same frames as the parent's stations. */
+export function placesOf({ interfaceName, vid }: Pick<Parent, "interfaceName" | "vid">, links: readonly LinkInfo[]): string[] {
+  if (vid === 0) return [interfaceName];
+  const trunk = links.find(({ name }) => name === interfaceName);
+  return links.filter((link) => link.vid === vid && link.trunk === trunk?.index).map(({ name }) => name);
 }
 
 /** Virtual machines have no interface in their namespace, and a sandbox in mode passthru gets all frames anyway. */
