@@ -9,7 +9,8 @@ export function endpointHandlers(controller: Controller): AllHandlers["endpoint"
   return {
     async Connect(request) {
       if (request.attachment === null) throw invalidArgument("the attachment is missing: set `attachment.network`");
-      return { endpoint: endpointMessage(await controller.sandboxes.connect(request.sandbox, attachRequest(request.attachment))) };
+      const endpoint = await controller.sandboxes.connect(request.sandbox, attachRequest(request.attachment));
+      return { endpoint: endpointMessage(endpoint), warnings: controller.sandboxes.discoveryWarnings(endpoint.sandboxId) };
     },
     async Disconnect(request) {
       await controller.sandboxes.disconnect(request.sandbox, request.network, request.force);

@@ -109,7 +109,7 @@ import { type RestoreReport, restore } from "./upkeep/restore.ts";
 import { missedPorts } from "./views/closed-ports.ts";
 import { type EngineTask, hasContainerEnded, refuseContainer } from "./views/containers.ts";
 import { diagnose, diagnoseCounted } from "./views/diagnosis.ts";
-import { discoveringNetworks } from "./views/discovery.ts";
+import { discoveringNetworks, discoveryWarnings } from "./views/discovery.ts";
 import {
   addressesOfService,
   attachedHere,
@@ -207,6 +207,10 @@ const SANDBOXES = {
   inspect: inspectSandbox,
   addressElsewhere,
   warnings: sandboxWarnings,
+  discoveryWarnings(context: Context, id: string | null): string[] {
+    const sandbox = context.state.sandboxes.get(id ?? "");
+    return sandbox === undefined ? [] : discoveryWarnings(context, sandbox);
+  },
   missedPorts,
   fastPathObstacle,
   vethWarnings,

@@ -98,6 +98,32 @@ test("another such network sees what the LAN sees, and reaches it there", async 
   await expect.poll(async () => (await hub.execute(["curl", "-sfo", "/dev/null", "-m", "2", "http://10.70.0.9:8080/"])).code, SOON).toBe(0);
 });
 
+test("--ingress leaves only SSDP's searches, if it allows the LAN, and the user is warned", async () => {
+  const warning = "mDNS and SSDP don't work for closed on network home, because --ingress keeps all multicast from it";
+  const created = await daemon.cli(["sandbox", "create", "--network", "home,ip=10.80.0.7", "--ingress", "10.70.0.0/24", "closed"]);
+  expect(created.stderr).toContain(warning);
+  const closed = await daemon.enter("closed");
+  const capture = await LinkCapture.start(lab, closed, "eth0");
+  await avahi("closed", closed);
+  expect(await namesFoundBy("closed")).toEqual([]);
+  expect(await search(closed, "10.80.0.7")).toBe("http://10.70.0.1:49000/tv.xml");
+  expect(await fieldsOf(await capture.stop(), "mdns && ip.src==10.70.0.1", ["frame.number"])).toEqual([]);
+
+  expect(await daemon.must("status")).toContain(warning);
+  expect((await daemon.cli(["sandbox", "update", "--ingress", "player", "closed"])).stderr).toContain(warning);
+  expect(await search(closed, "10.80.0.7")).toBe("http://10.80.0.5/player.xml");
+
+  expect((await daemon.cli(["sandbox", "update", "--no-ingress", "closed"])).stderr).not.toContain("mDNS");
+  await expect.poll(() => namesFoundBy("closed"), SOON).toContain("printer-631");
+  expect(await daemon.must("status")).not.toContain(warning);
+  expect((await daemon.cli(["sandbox", "update", "--egress", "10.70.0.0/24", "closed"])).stderr).toContain("from sending multicast");
+  expect(await search(closed, "10.80.0.7")).toBe("");
+  await daemon.must("network", "disconnect", "home", "closed");
+  expect((await daemon.cli(["network", "connect", "home", "closed"])).stderr).toContain("from sending multicast");
+  await avahis.get("closed")!.end("SIGKILL");
+  await daemon.must("rm", "-f", "closed");
+});
+
 test("a sandbox on two such networks doesn't hear itself", async () => {
   await daemon.must("network", "connect", "--ip", "10.82.0.6", "garden", "player");
   const player = await daemon.enter("player");

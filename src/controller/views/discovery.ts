@@ -1,8 +1,10 @@
-// What src/discovery needs to know: the networks with `weft.discover`, and their sandboxes.
-import type { Id, NetworkRecord, PublishedPort } from "../../records/records.ts";
+// What src/discovery needs to know: the networks with `weft.discover`, and their sandboxes. Also warns of rules that defeat it.
+import type { Id, NetworkRecord, PublishedPort, SandboxRecord } from "../../records/records.ts";
 import { ADVERTISE_LABEL } from "../../records/settings.ts";
+import { viewEndpoints } from "../plan/endpoints.ts";
+import { namedLists } from "../plan/limits.ts";
 import { openPortsOf } from "../plan/open-ports.ts";
-import { addressesOf } from "../plan/policies.ts";
+import { addressesOf, closingPolicies } from "../plan/policies.ts";
 import { settingOfSandbox } from "../plan/settings.ts";
 import type { ViewContext } from "../state/context.ts";
 
@@ -25,6 +27,23 @@ export interface DiscoveringNetwork {
 
 export const discoversOn = ({ drivers }: Pick<ViewContext, "drivers">, network: NetworkRecord): readonly string[] | null =>
   network.configOnly ? null : (drivers.get(network.driver).discoversOn?.(network) ?? null);
+
+/** The engine passes no multicast to a sandbox with rules about callers, and none from one with rules about destinations. */
+export function discoveryWarnings(context: Pick<ViewContext, "drivers" | "state">, sandbox: SandboxRecord): string[] {
+  const { name } = sandbox;
+  const views = viewEndpoints(context, sandbox).filter(({ network }) => discoversOn(context, network) !== null);
+  return views.flatMap((view) =>
+    (["ingress", "egress"] as const).flatMap((direction) => {
+      const hasPolicy = closingPolicies(context, sandbox, view, direction).length > 0;
+      const by = namedLists(context, sandbox, view, direction)[0]?.by ?? (hasPolicy ? "a policy" : null);
+      if (by === null) return [];
+      const start = `mDNS and SSDP don't work for ${name} on network ${view.network.name}, because ${by}`;
+      return direction === "egress"
+        ? `${start} keeps it from sending multicast: remove that, or use a network without weft.discover`
+        : `${start} keeps all multicast from it: remove that, or use a network without weft.discover. Its own SSDP searches work if it allows the LAN's subnet`;
+    }),
+  );
+}
 
 export function discoveringNetworks(context: ViewContext): DiscoveringNetwork[] {
   const { state, drivers } = context;

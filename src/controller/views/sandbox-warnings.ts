@@ -6,6 +6,7 @@ import { roamingObstacles, sharedNames } from "../plan/other-hosts.ts";
 import { publishWarnings } from "../plan/publications.ts";
 import type { ViewContext } from "../state/context.ts";
 import { missedPorts } from "./closed-ports.ts";
+import { discoveryWarnings } from "./discovery.ts";
 import { firewallWarnings } from "./firewalls.ts";
 import { labelWarnings } from "./label-warnings.ts";
 import { unseenProgram } from "./membership.ts";
@@ -25,6 +26,7 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
     ...sharedNames(context, sandbox),
     ...roamingObstacles(context, sandbox),
     ...settingWarnings(context, sandbox),
+    ...discoveryWarnings(context, sandbox),
     ...labelWarnings(context, sandbox),
   ];
 }
