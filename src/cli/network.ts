@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import { pruneMatcher } from "../api/lists.ts";
 import { notFound, WeftError } from "../base/errors.ts";
 import { addCommand, addGroup, collect, collectList } from "./command.ts";
+import { withDhcpNotice } from "./dhcp-wait.ts";
 import { networkDocument, networkRow } from "./documents.ts";
 import { ReportedError } from "./errors.ts";
 import { registerCreate } from "./network-create.ts";
@@ -160,7 +161,9 @@ function registerConnect(parent: Command, host: CliRun): void {
         gwPriority: flags.gwPriority === undefined ? 0 : wholeNumber("--gw-priority", flags.gwPriority),
       };
       await inOrder(session, "connect", network!, sandbox!, async () => {
-        const { endpoint } = await session.client.call("endpoint", "Connect", { sandbox: sandbox!, attachment });
+        const call = session.client.call("endpoint", "Connect", { sandbox: sandbox!, attachment });
+        const { endpoint, warnings } = await withDhcpNotice(session, [attachment], call);
+        session.reportWarnings(warnings);
         if (session.format !== "table") session.printObject(endpoint!, () => "");
       });
     },

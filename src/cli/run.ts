@@ -12,6 +12,7 @@ import { processOf } from "../netns/process.ts";
 import { addCommand, collect } from "./command.ts";
 import { requireDaemonsHost } from "./daemons-host.ts";
 import { startDetached } from "./detached.ts";
+import { withDhcpNotice } from "./dhcp-wait.ts";
 import { UsageError } from "./errors.ts";
 import { isLimited, type Privileges, privilegesOf, runInSandbox } from "./process.ts";
 import { proxyExceptions } from "./proxy.ts";
@@ -45,12 +46,14 @@ function privileges(session: CliSession, user: User | undefined, sandbox: Sandbo
 }
 
 async function create(session: CliSession, argv: readonly string[], flags: RunFlags): Promise<Sandbox__Output> {
-  const { sandbox } = await session.client.call("sandbox", "Create", {
-    ...createRequest(flags.name, flags, session.host.env),
+  const request = createRequest(flags.name, flags, session.host.env);
+  const call = session.client.call("sandbox", "Create", {
+    ...request,
     removeOnExit: flags.rm ?? false,
     supervisor: processOf(process.pid),
     argv: [...argv],
   });
+  const { sandbox } = await withDhcpNotice(session, request.attachments, call);
   await requireDaemonsHost(session, "run", sandbox!.hostsPath || sandbox!.namespacePath).catch(async (error: Error) => {
     await remove(session, sandbox!);
     throw error;

@@ -3,6 +3,7 @@ import { type Command, Option } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import { WeftError } from "../base/errors.ts";
 import { addCommand, addGroup, collect, integer } from "./command.ts";
+import { withDhcpNotice } from "./dhcp-wait.ts";
 import { sandboxDocument, sandboxRow } from "./documents.ts";
 import { type EnvironmentFlags, environment, environmentOptions } from "./environment.ts";
 import { UsageError } from "./errors.ts";
@@ -44,7 +45,7 @@ function registerCreate(parent: Command, host: CliRun): void {
         throw new UsageError(`the sandbox is named twice, ${given} and ${flags.name}: leave out --name`);
       }
       const request = createRequest(given ?? flags.name, flags, session.host.env);
-      const { sandbox } = await session.client.call("sandbox", "Create", request);
+      const { sandbox } = await withDhcpNotice(session, request.attachments, session.client.call("sandbox", "Create", request));
       session.reportWarnings(sandbox!.warnings);
       session.print(`${sandbox!.id}\n`);
     },

@@ -5,6 +5,7 @@ import type { SandboxEndpoint__Output } from "../api/generated/weft/v1/SandboxEn
 import { monitorWords } from "../net/machine-sockets.ts";
 import { bareAddress } from "../net/text.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
+import { withDhcpNotice } from "./dhcp-wait.ts";
 import { sandboxRow } from "./documents.ts";
 import { UsageError } from "./errors.ts";
 import {
@@ -48,7 +49,8 @@ function registerCreate(parent: Command, host: CliRun): void {
     async run(session, [given], flags) {
       const request = createRequest(given ?? flags.name, flags, {});
       const machine = { ownerUid: ownerOf(flags.owner, session.host.env), mtuBytes: flags.mtu ?? 0, taps: flags.tap ?? false };
-      const { sandbox } = await session.client.call("sandbox", "Create", { ...request, machine });
+      const call = session.client.call("sandbox", "Create", { ...request, machine });
+      const { sandbox } = await withDhcpNotice(session, request.attachments, call);
       session.reportWarnings(sandbox!.warnings);
       if (session.quiet) session.print(`${sandbox!.id}\n`);
       else session.printObject(document(sandbox!), () => words(sandbox!));

@@ -1,6 +1,6 @@
 // What sandboxes take from dnsmasq besides an address, and how they keep their addresses: MAC, MTU, DNS and router advertisements.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { Daemon } from "../support/daemon.ts";
+import { Daemon, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { DhcpServer, hostOnLan } from "../support/lan.ts";
 
@@ -45,6 +45,28 @@ test("a sandbox waits for its parent, and for a server that is later than one ro
   await server.start(RANGE, 6, "1h", ["26,1400", "15,office.test", SCANNER]);
   await created;
   expect([await mtuOf("nas"), await scannerFor("nas")]).toEqual(["1400", "10.70.0.7"]);
+}, 120_000);
+
+test("while a sandbox waits for a server, its command says so, and others can publish ports", async () => {
+  await daemon.must("network", "create", "side");
+  await router.ip("link set lan0 down");
+  const flags = ["--network", "lan", "--network", "side,gw-priority=1", "-p", "8080:80"];
+  const waiting = lab.background(host, [WEFT, "--socket", daemon.socket, "sandbox", "create", ...flags, "late"]);
+  await waiting.until(/waiting for a DHCP server on network lan/);
+  const twin = daemon.cli(["sandbox", "create", "--network", "side", "-p", "8082:80", "late"]);
+  await create("--network", "side", "-p", "8081:80", "early");
+  expect(waiting.child.exitCode).toBeNull();
+  await router.ip("link set lan0 up\naddress replace fd70::1/64 dev lan0 nodad");
+  expect((await twin).stderr).toContain("already in use");
+  expect(await daemon.must("port", "late")).toContain(":8080");
+
+  const refused = await daemon.cli(["sandbox", "create", "--network", "lan", "--network", "side", "-p", "8081:80", "third"]);
+  expect(refused.stderr).toContain("already allocated by sandbox early");
+  await expect.poll(() => Object.keys(server.leases()), SOON).not.toContain("third");
+  const unreached = await daemon.cli(["sandbox", "create", "--network", "lan", "--network", "side", "-p", "8083:80", "third"]);
+  expect(unreached.stderr).toContain("its default route is on macvlan network lan: give network side a higher gw-priority");
+  expect(await daemon.must("port", "third")).toBe("");
+  await daemon.must("rm", "late", "early", "third");
 }, 120_000);
 
 test("what the user has chosen comes first, and so does a network with the default route", async () => {

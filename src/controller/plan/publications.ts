@@ -184,6 +184,14 @@ const hostPlace = ({ hostAddress, hostPort }: HostPort): PortPlace => ({ address
 export function publishWarnings(context: Records, sandbox: SandboxRecord): string[] {
   if (sandbox.ports.length === 0) return [];
   const targets = publishTargets(context, sandbox);
+  const views = targets.length === 0 ? viewEndpoints(context, sandbox) : [];
+  const lan = views.find(({ driver, network }) => !network.internal && driver.parentOf?.(network));
+  const routed = views.find(({ network }) => translationOf(context, network)?.internal === false);
+  if (lan !== undefined && routed !== undefined) {
+    return [
+      `its ports aren't published, because its default route is on ${lan.network.driver} network ${lan.network.name}: give network ${routed.network.name} a higher gw-priority`,
+    ];
+  }
   const withoutIpv4 =
     targets[0]?.family === 6 ? sandbox.ports.filter(({ hostAddress }) => hostAddress !== null && !isIpv6(hostAddress)) : [];
   const withoutIpv6 = portsWithoutIpv6(sandbox.ports, targets);

@@ -78,7 +78,11 @@ function enter(lock: Lock, mode: LockRequest["mode"]): void {
   else lock.exclusive = true;
 }
 
-export const PORTS_LOCK = "published-ports";
+/**
+ * Sorts after all other keys. So nothing waits for another lock while it holds this one, and the holder of others may take it later. They
+ * can be held for a minute, by a sandbox that waits for a DHCP server.
+ */
+export const PORTS_LOCK = "~published-ports";
 
 /** Held by operations that add or remove a network, or that change what all networks declare. */
 export const NETWORKS_LOCK = "networks";

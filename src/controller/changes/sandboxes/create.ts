@@ -1,4 +1,4 @@
-// Creates sandboxes: checks the request, chooses ports, reserves endpoints, stores everything in one commit and applies it. A failure
+// Creates sandboxes: checks the request, reserves endpoints, chooses ports, stores everything in one commit and applies it. A failure
 // undoes the steps before it.
 
 import { shortId } from "../../../base/text.ts";
@@ -25,7 +25,7 @@ import { heldService } from "../../views/services.ts";
 import { withEgress } from "../endpoints/egress.ts";
 import { withHost } from "../endpoints/host.ts";
 import { withRanges } from "../endpoints/ranges.ts";
-import { releaseAddresses, reserveEndpoints, storeEndpoints } from "../endpoints/reserve.ts";
+import { type ReservedEndpoint, releaseAddresses, reserveEndpoints, storeEndpoints } from "../endpoints/reserve.ts";
 import { ensureDefaultNetwork } from "../networks/predefined.ts";
 import { choosePorts, discardedPorts, unpublishedPorts } from "../ports.ts";
 import { removeWhenEnded } from "./transient.ts";
@@ -51,12 +51,7 @@ async function createPlanned(
     const all =
       egressNetwork === null ? planned : [...planned, planEndpoint(context, egressRequest(egressNetwork, checked.draft, planned))];
     const draft: PlannedSandbox = { ...checked, planned: all };
-    try {
-      return await context.locks.run(locksFor(draft), () => createHeld(context, request, draft));
-    } catch (error) {
-      if (checked.publishesPorts) await releasePorts(context);
-      throw error;
-    }
+    return await context.locks.run(locksFor(draft), () => createHeld(context, request, draft));
   };
   const view = await withEgress(context, planned, create, checked.draft);
   const { sandbox } = view;
@@ -74,14 +69,13 @@ async function planDefaultEndpoint(context: Context): Promise<readonly PlannedEn
 
 type PlannedSandbox = CheckedSandbox & { readonly planned: readonly PlannedEndpoint[] };
 
-function locksFor({ draft, owner, givenInode, planned, publishesPorts }: PlannedSandbox): LockRequest[] {
+function locksFor({ draft, owner, givenInode, planned }: PlannedSandbox): LockRequest[] {
   return [
     exclusive(`sandbox-name/${draft.name}`),
     exclusive(sandboxLock(draft)),
     ...planned.map(({ network }) => shared(networkLock(network))),
     ...(givenInode === null ? [] : [exclusive(`namespace/${givenInode}`)]),
     ...(owner === null ? [] : [shared(sandboxLock(owner))]),
-    ...(publishesPorts ? [exclusive(PORTS_LOCK)] : []),
     ...(draft.service === null ? [] : [shared(serviceLock(draft.service))]),
   ];
 }
@@ -93,16 +87,37 @@ async function createHeld(
   { draft, owner, givenInode, planned, publishesPorts }: PlannedSandbox,
 ): Promise<SandboxView> {
   const { namespaces } = context;
-  const { id, name } = draft;
-  refuseTakenName(context, name);
+  refuseTakenName(context, draft.name);
   if (owner !== null) checkOwner(context, owner);
   if (draft.service !== null) heldService(context, draft.service.id, request.service!);
   if (givenInode !== null) refuseUsedNamespace(context, draft.namespacePath, givenInode);
   const interfaceNames = new Set(givenInode === null ? [] : await namespaces.linkNames(draft.namespacePath));
   const networks = planned.map(({ request: { gwPriority = 0 }, network, driver }) => ({ network, driver, endpoint: { gwPriority } }));
-  const ports = publishesPorts ? await choosePorts(context, request, networks) : [];
-  const sandbox: SandboxRecord = { ...draft, ports };
-  const reserved = await reserveEndpoints(context, sandbox, planned, interfaceNames);
+  const reserved = await reserveEndpoints(context, { ...draft, ports: [] }, planned, interfaceNames);
+  if (!publishesPorts) return await storeAndApply(context, request, { ...draft, ports: [] }, reserved);
+  // Only now, because an address can take a minute.
+  return await context.locks.run([exclusive(PORTS_LOCK)], async () => {
+    try {
+      const ports = await choosePorts(context, request, networks).catch(async (error: Error) => {
+        for (const { release } of reserved) await release();
+        throw error;
+      });
+      return await storeAndApply(context, request, { ...draft, ports }, reserved);
+    } catch (error) {
+      await releasePorts(context);
+      throw error;
+    }
+  });
+}
+
+async function storeAndApply(
+  context: Context,
+  request: CreateSandboxRequest,
+  sandbox: SandboxRecord,
+  reserved: readonly ReservedEndpoint[],
+): Promise<SandboxView> {
+  const { namespaces } = context;
+  const { id, name, ports } = sandbox;
   const endpoints = reserved.map(({ view }) => view);
   await commitThenApply(context, {
     what: `sandbox ${name}`,
@@ -129,7 +144,7 @@ async function createHeld(
     remedy: "remove it when the store is writable again",
   });
   context.log("info", "sandbox created", { name, id: shortId(id), networks: endpoints.map(({ network }) => network.name) });
-  const ofPorts = draft.stack.kind === "host" ? discardedPorts(request) : unpublishedPorts(sandbox.ports, endpoints);
+  const ofPorts = sandbox.stack.kind === "host" ? discardedPorts(request) : unpublishedPorts(sandbox.ports, endpoints);
   const discarded = [...ofPorts, ...unknownNames(context, sandbox)];
   return { ...viewSandbox(context, sandbox), discarded };
 }
