@@ -34,10 +34,14 @@ export class DockerWarnings {
     }
   }
 
-  ofContainer({ id, name, engine, namespacePath }: SandboxRecord): string[] {
+  ofContainer({ id, name, engine, labels, namespacePath }: SandboxRecord): string[] {
     if (engine !== "docker") return [];
     const { records, networkName } = this.#options;
-    const closed = records.endpointsIn(namespacePath).filter(([, { hasIdlePorts }]) => hasIdlePorts);
+    const endpoints = records.endpointsIn(namespacePath);
+    const closed = endpoints.filter(([, { hasIdlePorts }]) => hasIdlePorts);
+    const address = labels[EGRESS_ADDRESS_LABEL];
+    // Docker only tells of labels once the program runs.
+    const isLate = address !== undefined && !this.#bypassing.has(id) && endpoints.every(([, one]) => one.egressAddress === undefined);
     const remedy = `create that network with -o ${GATEWAY_OPTION}=true, and connect the container to no other network with a gateway`;
     return [
       ...closed.map(
@@ -46,7 +50,12 @@ export class DockerWarnings {
       ),
       ...(this.#bypassing.has(id)
         ? [
-            `${EGRESS_ADDRESS_LABEL} has no effect on container ${name}, because it leaves through Docker's bridge and not Weft's network: ${remedy}`,
+            `${EGRESS_ADDRESS_LABEL} has no effect on container ${name}, because it leaves through Docker's bridge and not Weft's network${address === undefined ? "" : `, so not as ${address}`}: ${remedy}`,
+          ]
+        : []),
+      ...(isLate
+        ? [
+            `the first connections of container ${name} after each start may not leave as ${address}: give ${EGRESS_ADDRESS_LABEL} as a driver option of the container's network (driver_opts, or driver-opt in --network), not as a label`,
           ]
         : []),
     ];
