@@ -73,7 +73,7 @@ it.each([
 it.each([
   "service create --network shop --sleep 1h --wake-by none -p 8084:80 quiet",
   "service create --network shop --sleep 1h -p 127.0.0.1:8085:80 local",
-  "sandbox create --network lan --network shop -p 8086:80 -l weft.bandwidth=5mbit -l team=a",
+  "sandbox create --network lan --network shop,gw-priority=1 -p 8086:80 -l weft.bandwidth=5mbit -l team=a",
   "network create --docker three",
 ])("doesn't warn of weft %s", async (line) => {
   expect(await weft(line)).toMatchObject({ code: 0, stderr: "" });
