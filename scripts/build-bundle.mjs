@@ -15,6 +15,7 @@
 import { execFileSync } from "node:child_process";
 import { copyFileSync, cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
+import { compileFunction } from "node:vm";
 import { rolldown } from "rolldown";
 import { billOfMaterials } from "./bill-of-materials.mjs";
 import { licenseTexts } from "./licenses.mjs";
@@ -73,10 +74,10 @@ const clientsOnly = {
 
 /**
  * Removes the second pair of parentheses around module functions. With them, V8 compiles these functions immediately and stores them all in
- * its compiled form, although a command needs only a small part.
+ * its compiled form, although a command needs only a small part. A function ends at the first brace that isn't indented.
  * @param {string} code
  */
-const lateModules = (code) => code.replaceAll(/(__commonJSMin\()\((\([\w$, ]*\) => \{\n[\s\S]*?\n\})\)\);$/gm, "$1$2);");
+const lateModules = (code) => code.replaceAll(/(__commonJSMin\()\((\([\w$, ]*\) => \{\n(?:(?!\})[^\n]*\n)*\})\)\);$/gm, "$1$2);");
 
 /** V8 reads an ASCII file in half the time. @param {string} code */
 const toAscii = (code) => code.replaceAll(/[^\0-\x7f]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
@@ -104,7 +105,9 @@ async function bundle() {
       paths: { lmdb: "./lmdb.cjs" },
     });
     for (const id of output[0].moduleIds) files.add(id);
-    writeFileSync(join(OUTPUT, file), toAscii(lateModules(output[0].code)));
+    const code = toAscii(lateModules(output[0].code));
+    compileFunction(code.replace(/^#!.*/, ""), [], { filename: file }); // throws if the replacements have broken the syntax
+    writeFileSync(join(OUTPUT, file), code);
   }
   return files;
 }
