@@ -1,10 +1,9 @@
 // Applies what Docker knows about a container (records/engine-names.ts), so that its names mean the same as with Docker's own resolver.
+import { memo } from "../base/memo.ts";
 import type { EngineView, Neighbour } from "../records/engine-names.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { isResolver } from "./upstream.ts";
 import { type Host, type Member, type NetworkNames, networkNames, withLinks } from "./zone.ts";
-
-const cached = new WeakMap<EngineView, readonly NetworkNames[]>();
 
 const memberOf = ({ id, hostname, ...endpoint }: Neighbour): Member => ({
   endpoint: { ...endpoint, interfaceName: null },
@@ -38,11 +37,9 @@ export function withEngineNames(view: EngineView | undefined, networks: readonly
   return [{ network: "", hosts: { get }, addresses: new Map() }, ...zones, ...networks.map(withoutOthers)];
 }
 
-function zonesOf(view: EngineView): readonly NetworkNames[] {
-  const found = cached.get(view) ?? view.networks.map((one) => withLinks(networkNames(one, one.neighbours.map(memberOf)), one.links));
-  cached.set(view, found);
-  return found;
-}
+const zonesOf = memo((view: EngineView): readonly NetworkNames[] =>
+  view.networks.map((one) => withLinks(networkNames(one, one.neighbours.map(memberOf)), one.links)),
+);
 
 /** The sandbox with the container's `--dns`. `--dns 127.0.0.12` means Weft, which asks the host's servers. */
 export function withEngineDns(sandbox: SandboxRecord, view: EngineView | undefined): SandboxRecord {

@@ -10,6 +10,7 @@ import {
   MTU_MIN_IPV6,
 } from "../../wasm/shared/limits.ts";
 import { invalidArgument } from "../base/errors.ts";
+import { memo } from "../base/memo.ts";
 import { nearest } from "../base/nearest.ts";
 import { documentPath } from "../base/paths.ts";
 import { type Allowed, readEgress, readIngress } from "../policy/words.ts";
@@ -38,7 +39,9 @@ export const ENABLE_IPV6 = "com.docker.network.enable_ipv6";
 const FAMILY_OPTIONS: readonly string[] = [ENABLE_IPV4, ENABLE_IPV6];
 
 /** Parsed options, by schema and original texts, because a network's options are read for each of its endpoints and changes. */
-const parsed = new WeakMap<OptionSchema, WeakMap<Readonly<Record<string, string>>, unknown>>();
+const parserOf = memo((schema: OptionSchema) =>
+  memo((given: Readonly<Record<string, string>>, driver: string, refused: RefusedOptions) => parse(driver, schema, given, refused)),
+);
 
 /** Parses the options from a user. The caller must not change `given` later, because the result is cached. */
 export function readOptions<S extends OptionSchema>(
@@ -47,11 +50,7 @@ export function readOptions<S extends OptionSchema>(
   given: Readonly<Record<string, string>>,
   refused: RefusedOptions = {},
 ): OptionValues<S> {
-  const ofSchema = parsed.get(schema) ?? new WeakMap();
-  parsed.set(schema, ofSchema);
-  const values = (ofSchema.get(given) as OptionValues<S> | undefined) ?? parse(driver, schema, given, refused);
-  ofSchema.set(given, values);
-  return values;
+  return parserOf(schema)(given, driver, refused) as OptionValues<S>;
 }
 
 function parse<S extends OptionSchema>(

@@ -10,6 +10,7 @@
 // except those that contain a node's address.
 //
 // The API server sets the creation times, and doesn't let a kubelet delete its node.
+import { memo } from "../base/memo.ts";
 import { compareText, someOf } from "../base/text.ts";
 import { parseAddress } from "../net/address.ts";
 import { comparePrefixes, containsAddress, containsPrefix, type Prefix, parsePrefix, prefixesOverlap } from "../net/prefix.ts";
@@ -47,7 +48,7 @@ export class AddressClaims {
   /** The last nodes, and the result for them. */
   #given: readonly NodeObject[] = [];
   #nodes: Omit<Checked, "pods"> = { nodes: new Map(), problems: [] };
-  readonly #ranges = new WeakMap<NodeObject, readonly Prefix[]>();
+  readonly #ranges = memo((node: NodeObject): readonly Prefix[] => node.podCidrs.map((text) => parsePrefix(text)));
   /** A pod's addresses that aren't in these ranges of its node. */
   readonly #outside = new WeakMap<PodObject, { readonly ranges: readonly Prefix[] | undefined; readonly addresses: readonly string[] }>();
   readonly #reduced = new WeakMap<object, { readonly to: string; readonly object: object }>();
@@ -143,10 +144,7 @@ export class AddressClaims {
   }
 
   #rangesOf(node: NodeObject | undefined): readonly Prefix[] | undefined {
-    if (node === undefined) return undefined;
-    const known = this.#ranges.get(node) ?? node.podCidrs.map((text) => parsePrefix(text));
-    this.#ranges.set(node, known);
-    return known;
+    return node && this.#ranges(node);
   }
 
   #outsideOf(pod: PodObject): readonly string[] {

@@ -1,6 +1,7 @@
 // Reads a cluster's NetworkPolicy. Anything that can't be read allows nothing, because a later version of Kubernetes may restrict with it
 // more than we see.
 import { z } from "zod";
+import { memo } from "../base/memo.ts";
 import { withoutLeadingZeros } from "../net/address.ts";
 import type { Protocol } from "../net/port-spec.ts";
 import { formatPrefix, tryParseInterfaceAddress } from "../net/prefix.ts";
@@ -41,13 +42,7 @@ export interface ReadPolicy {
   readonly problems: readonly string[];
 }
 
-const known = new WeakMap<PolicyObject, ReadPolicy>();
-
-export function readPolicySpec(policy: PolicyObject): ReadPolicy {
-  const found = known.get(policy) ?? new Reader(policy).read();
-  known.set(policy, found);
-  return found;
-}
+export const readPolicySpec = memo((policy: PolicyObject): ReadPolicy => new Reader(policy).read());
 
 type List = readonly unknown[];
 const list = z.array(z.unknown()).nullish();

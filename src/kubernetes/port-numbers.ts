@@ -1,4 +1,5 @@
 // Which numbers a cluster's pods have for port names.
+import { memo } from "../base/memo.ts";
 import { addressBits, formatAddress, parseAddress } from "../net/address.ts";
 import { containsAddress, parsePrefix } from "../net/prefix.ts";
 import type { PolicyPeer, PolicyPorts } from "../records/policies.ts";
@@ -13,13 +14,7 @@ export interface PortNumber {
   readonly ports: readonly PolicyPorts[];
 }
 
-const labelsOf = new WeakMap<PodObject, readonly (readonly [string, string])[]>();
-
-function labelsOnce(pod: PodObject): readonly (readonly [string, string])[] {
-  const known = labelsOf.get(pod) ?? Object.entries(portLabels(pod));
-  labelsOf.set(pod, known);
-  return known;
-}
+const labelsOnce = memo((pod: PodObject): readonly (readonly [string, string])[] => Object.entries(portLabels(pod)));
 
 export class PortNumbers {
   readonly #pods: KubernetesObjects["pods"];

@@ -1,6 +1,7 @@
 // Translates the API server's objects into those of a Weft cluster: nodes are hosts, their pod ranges are ranges of one routed network, and
 // pods are endpoints. Everything follows from names and addresses, so nodes reach each other without exchanging anything.
 import { createHash } from "node:crypto";
+import { memo } from "../base/memo.ts";
 import { shortId } from "../base/text.ts";
 import { DIRECT } from "../cluster/features.ts";
 import type { EndpointRow, NodeId, NodeRow, RangeRow } from "../cluster/rows.ts";
@@ -112,12 +113,9 @@ interface Place {
 type Strays = { readonly own: Place | undefined; readonly ranges: readonly [string, RangeRow][] };
 
 // Each change of a pod needs the ranges of all others.
-const places = new WeakMap<NodeObject, Place>();
 const strays = new WeakMap<EndpointRow, Strays>();
 
-function placeOf(node: NodeObject): Place {
-  const known = places.get(node);
-  if (known !== undefined) return known;
+const placeOf = memo((node: NodeObject): Place => {
   const id = nodeId(node.name);
   const prefixes = node.podCidrs.map((cidr) => parsePrefix(cidr));
   const isApart = isOfFlannel(node) && flannelOf(node)?.type === "vxlan";
@@ -125,10 +123,8 @@ function placeOf(node: NodeObject): Place {
     const holder = isApart && prefix.family === 6 ? nodeId(byIpv6(node.name)) : id;
     return [formatAddress(firstAddress(prefix)), { node: holder, length: prefix.length }];
   });
-  const place = { id, prefixes, ranges };
-  places.set(node, place);
-  return place;
-}
+  return { id, prefixes, ranges };
+});
 
 /** The ranges of a node, by their first addresses. `isOwn`: as in `nodeRows`. */
 export function rangeRows(node: NodeObject, isOwn: boolean): readonly [string, RangeRow][] {

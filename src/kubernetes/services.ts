@@ -3,6 +3,7 @@
 //
 // A packet can't be checked after kube-proxy if it leaves for another node directly. `externalIPs` aren't allowed, because anyone who may
 // create a service can choose them, and until kube-proxy has its rules, packets would reach any machine with such an address.
+import { memo } from "../base/memo.ts";
 import { addressBits, parseAddress } from "../net/address.ts";
 import type { Protocol } from "../net/port-spec.ts";
 import { containsAddress, containsPrefix, formatPrefix, type Prefix, parsePrefix, prefixOf } from "../net/prefix.ts";
@@ -62,7 +63,9 @@ export class ServiceRules {
   #known = new Map<string, { readonly from: readonly unknown[]; readonly service: Balanced }>();
   /** Load balancers, by address. */
   #shared = new Map<string, Balanced & { readonly from: readonly Balanced[] }>();
-  readonly #verdicts = new WeakMap<PolicyRecord, WeakMap<Balanced, Verdict>>();
+  readonly #verdicts = memo((_policy: PolicyRecord, egress: readonly PolicyRule[]) =>
+    memo((service: Balanced) => verdictOf(egress, service)),
+  );
   readonly #completed = new WeakMap<PolicyRecord, { readonly from: string; readonly policy: PolicyRecord }>();
 
   /**
@@ -115,11 +118,7 @@ export class ServiceRules {
   }
 
   #verdictOf(policy: PolicyRecord, egress: readonly PolicyRule[], service: Balanced): Verdict {
-    const ofPolicy = this.#verdicts.get(policy) ?? new WeakMap<Balanced, Verdict>();
-    this.#verdicts.set(policy, ofPolicy);
-    const verdict = ofPolicy.get(service) ?? verdictOf(egress, service);
-    ofPolicy.set(service, verdict);
-    return verdict;
+    return this.#verdicts(policy, egress)(service);
   }
 
   /** Each address of load balancers as a service. Several services can share one, with different ports. */

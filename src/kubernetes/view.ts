@@ -1,6 +1,7 @@
 // The nodes and pods of Kubernetes as the cluster that the controller sees. Only the API server changes them, so nothing here writes.
 import { isDeepStrictEqual } from "node:util";
 import { exhausted, forbidden, unavailable, type WeftError } from "../base/errors.ts";
+import { memo } from "../base/memo.ts";
 import type { ReplicaChanges } from "../cluster/replica.ts";
 import type { EndpointRow, NodeId, NodeRow, RangeRow } from "../cluster/rows.ts";
 import type { ClusterView, Self } from "../cluster/view.ts";
@@ -59,7 +60,9 @@ export class KubernetesView implements ClusterView {
   #given: readonly PolicyRecord[] = [];
   /** The labels that policies use. */
   #keys: readonly string[] = [];
-  readonly #nodeRows = new WeakMap<NodeObject, readonly NodeRow[]>();
+  readonly #nodeRowsOf = memo((node: NodeObject): readonly NodeRow[] =>
+    nodeRows(node, this.#options.settings, node.name === this.#options.nodeName),
+  );
 
   constructor(options: KubernetesViewOptions) {
     this.#options = options;
@@ -99,16 +102,6 @@ export class KubernetesView implements ClusterView {
     if (changes.nodes.size + changes.networks.size + changes.endpoints.length > 0) this.generation++;
     [this.#nodes, this.#ranges, this.#endpoints] = [nodes, ranges, endpoints];
     return changes;
-  }
-
-  #nodeRowsOf(node: NodeObject): readonly NodeRow[] {
-    const { settings, nodeName } = this.#options;
-    let rows = this.#nodeRows.get(node);
-    if (rows === undefined) {
-      rows = nodeRows(node, settings, node.name === nodeName);
-      this.#nodeRows.set(node, rows);
-    }
-    return rows;
   }
 
   #endpointRow(pod: PodObject, namespace: NamespaceObject | undefined): EndpointRow | null {

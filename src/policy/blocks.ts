@@ -1,5 +1,6 @@
 // Blocks of addresses in policies, parsed once: a policy may have thousands, and they are looked up for each sandbox, packet and DNS
 // question.
+import { memo } from "../base/memo.ts";
 import type { Address } from "../net/address.ts";
 import { containsAddress, formatPrefix, type Prefix, parsePrefix, prefixWithout } from "../net/prefix.ts";
 import type { PolicyPeer } from "../records/policies.ts";
@@ -13,17 +14,11 @@ interface Parsed {
   readonly parts: readonly string[];
 }
 
-const known = new WeakMap<Block, Parsed>();
-
-function parsed(block: Block): Parsed {
-  const found = known.get(block);
-  if (found !== undefined) return found;
+const parsed = memo((block: Block): Parsed => {
   const whole = parsePrefix(block.prefix);
   const holes = block.except.map((text) => parsePrefix(text));
-  const made = { whole, holes, parts: prefixWithout(whole, holes).map(formatPrefix) };
-  known.set(block, made);
-  return made;
-}
+  return { whole, holes, parts: prefixWithout(whole, holes).map(formatPrefix) };
+});
 
 export const partsOf = (block: Block): readonly string[] => parsed(block).parts;
 

@@ -1,5 +1,6 @@
 // What policies say about one sandbox and one peer, for users who ask. The engine decides the same by the rules of policies.ts;
 // test/property/policies.test.ts compares the two.
+import { memo } from "../base/memo.ts";
 import { type Address, parseAddress } from "../net/address.ts";
 import type { Protocol } from "../net/port-spec.ts";
 import type { PolicyPeer, PolicyPorts, PolicyRecord } from "../records/policies.ts";
@@ -48,14 +49,8 @@ export function decide(
   return { closing, allowing: allowing ?? null };
 }
 
-const known = new WeakMap<readonly string[], readonly Address[]>();
-
 /** A sandbox's addresses, parsed once because each block of a policy is compared with them. */
-function parsedOf(addresses: readonly string[]): readonly Address[] {
-  const parsed = known.get(addresses) ?? addresses.map((text) => parseAddress(text));
-  known.set(addresses, parsed);
-  return parsed;
-}
+const parsedOf = memo((addresses: readonly string[]): readonly Address[] => addresses.map((text) => parseAddress(text)));
 
 /** Reports whether a rule's peer matches this one. */
 export function isMeant(wanted: PolicyPeer, { station, network, addresses }: Peer, own: StationNetwork): boolean {

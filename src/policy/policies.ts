@@ -3,6 +3,7 @@
 // Peers that are sandboxes become groups of addresses, which all sandboxes of the network share, so each selector is evaluated once. With a
 // rule for each pair of sandboxes, about 200 sandboxes would fill the table. Numbering the kinds of sandboxes instead would require the
 // hosts to agree on the numbers.
+import { memo } from "../base/memo.ts";
 import type { Declaration, RuleDeclaration } from "../datapath/declarations.ts";
 import { addressBits, parseAddress } from "../net/address.ts";
 import type { PolicyPeer, PolicyPorts, PolicyRecord, PolicyRule } from "../records/policies.ts";
@@ -19,31 +20,20 @@ const EVERYBODY = ["0.0.0.0/0", "::/0"];
 // What follows from policies and one sandbox is cached, because each new sandbox needs that of all others. Both are replaced as a whole
 // when they change.
 type Policies = readonly PolicyRecord[];
-const closing = new WeakMap<Policies, WeakMap<Station, Readonly<Record<Direction, Policies>>>>();
-const subjects = new WeakMap<Policies, Selection<PolicyRecord>>();
-const selections = new WeakMap<readonly Group[], Selection<Group>>();
-const groupsOf = new WeakMap<Policies, readonly Group[]>();
-const chosen = new WeakMap<readonly Group[], WeakMap<Station, readonly string[]>>();
 
-function kept<K extends object, V>(map: WeakMap<K, V>, key: K, make: () => V): V {
-  const known = map.get(key);
-  if (known !== undefined) return known;
-  const value = make();
-  map.set(key, value);
-  return value;
-}
-
-/** The policies that close the sandbox in this direction. Empty: it is open. */
-export function policiesOn(policies: Policies, direction: Direction, station: Station): Policies {
-  const byStation = kept(closing, policies, () => new WeakMap());
-  return kept(byStation, station, () => {
+const closingOf = memo((policies: Policies) => {
+  const subjects = new Selection(policies, ({ subject }) => subject);
+  return memo((station: Station): Readonly<Record<Direction, Policies>> => {
     if (station.doubtful !== undefined)
       return { ingress: closingInDoubt(policies, "ingress", station), egress: closingInDoubt(policies, "egress", station) };
-    const selecting = kept(subjects, policies, () => new Selection(policies, ({ subject }) => subject)).of(station);
+    const selecting = subjects.of(station);
     const of = (one: Direction): Policies => selecting.filter((policy) => policy[one] !== undefined);
     return { ingress: of("ingress"), egress: of("egress") };
-  })[direction];
-}
+  });
+});
+
+/** The policies that close the sandbox in this direction. Empty: it is open. */
+export const policiesOn = (policies: Policies, direction: Direction, station: Station): Policies => closingOf(policies)(station)[direction];
 
 /** Sandboxes that policies name. */
 interface Group {
@@ -58,21 +48,26 @@ const member = (group: string, address: string): RuleDeclaration => ({
   ...{ ...ANY_PORT, outside: false },
 });
 
+/** The groups that a network's policies name, and the ids of those that select a sandbox, among the groups meant for its network. */
+const groupsOf = memo((policies: Policies, network: string) => {
+  const rules = policies.flatMap(({ ingress = [], egress = [] }) => [...ingress, ...egress]);
+  const peers = rules.flatMap((rule) => rule.peers.filter((peer) => peer.kind === "sandboxes"));
+  const groups = [...new Map(peers.map((peer) => [groupOf(network, peer), peer])).entries()].map(([id, peer]): Group => ({ id, peer }));
+  const selection = new Selection(groups, ({ peer }) => peer.selector);
+  const idsOf = memo((station: Station, meant: ReadonlySet<Group>) =>
+    selection.of(station).flatMap((group) => (meant.has(group) ? group.id : [])),
+  );
+  return { groups, idsOf };
+});
+
 /** All groups that the network's policies need. */
 export function policyGroups(network: StationNetwork, policies: Policies, networks: () => readonly StationNetwork[]): Declaration {
-  const groups = kept(groupsOf, policies, () => {
-    const rules = policies.flatMap(({ ingress = [], egress = [] }) => [...ingress, ...egress]);
-    const peers = rules.flatMap((rule) => rule.peers.filter((peer) => peer.kind === "sandboxes"));
-    return [...new Map(peers.map((peer) => [groupOf(network.id, peer), peer])).entries()].map(([id, peer]) => ({ id, peer }));
-  });
+  const { groups, idsOf } = groupsOf(policies, network.id);
   const members = new Map(groups.map(({ id }) => [id, new Set<string>()]));
-  const byStation = kept(chosen, groups, () => new WeakMap());
-  const selection = kept(selections, groups, () => new Selection(groups, ({ peer }) => peer.selector));
   for (const other of groups.some(({ peer }) => peer.networks !== undefined) ? networks() : [network]) {
     const here = new Set(groups.filter(({ peer }) => isMeantNetwork(peer, other, network)));
     for (const station of here.size === 0 ? [] : other.stations()) {
-      const ids = kept(byStation, station, () => selection.of(station).flatMap((group) => (here.has(group) ? group.id : [])));
-      for (const id of ids) for (const address of station.addresses) members.get(id)!.add(address);
+      for (const id of idsOf(station, here)) for (const address of station.addresses) members.get(id)!.add(address);
     }
   }
   return {

@@ -4,6 +4,7 @@
 // While everything fits, each namespace has what it needs. Otherwise the one that needs most goes without, so its policies allow nothing on
 // this host.
 import { GROUP_MAX, RULE_MAX } from "../../wasm/shared/limits.ts";
+import { memo } from "../base/memo.ts";
 import type { Declaration } from "../datapath/declarations.ts";
 import type { PolicyRecord, PolicyRule } from "../records/policies.ts";
 import { type Direction, groupOf, policiesOn } from "./policies.ts";
@@ -30,13 +31,9 @@ export const rulesNeeded = ({ peers, ports }: PolicyRule): number => Math.max(pe
 
 type Policies = readonly PolicyRecord[];
 type Users = ReadonlyMap<string, ReadonlySet<string>>;
-// Needed for each new pod.
-const usersOf = new WeakMap<Policies, Users>();
 
-/** The namespaces that name each group. */
-function groupUsers(network: string, policies: Policies): Users {
-  const known = usersOf.get(policies);
-  if (known !== undefined) return known;
+/** The namespaces that name each group. Needed for each new pod. */
+const groupUsers = memo((policies: Policies, network: string): Users => {
   const users = new Map<string, Set<string>>();
   for (const policy of policies) {
     const namespace = namespaceOf(policy);
@@ -47,9 +44,8 @@ function groupUsers(network: string, policies: Policies): Users {
       users.set(id, (users.get(id) ?? new Set()).add(namespace));
     }
   }
-  usersOf.set(policies, users);
   return users;
-}
+});
 
 /** `declared`: the groups of all policies. `own`: this host's sandboxes. */
 export function needsOf(network: string, policies: Policies, declared: Declaration, own: Iterable<Station>): Need[] {
@@ -62,7 +58,7 @@ export function needsOf(network: string, policies: Policies, declared: Declarati
   };
   const members = new Map<string, number>();
   for (const { group = "" } of declared.rules ?? []) members.set(group, (members.get(group) ?? 0) + 1);
-  for (const [id, namespaces] of groupUsers(network, policies)) {
+  for (const [id, namespaces] of groupUsers(policies, network)) {
     const { size } = namespaces;
     for (const namespace of namespaces) add(namespace, 1 / size, (members.get(id) ?? 0) / size);
   }

@@ -1,4 +1,5 @@
 // The sandboxes that selectors of policies select.
+import { memo } from "../base/memo.ts";
 import type { Doubtful } from "../records/doubtful.ts";
 import { type LabelExpression, labelKeys, negatedKeys, type PolicyPeer, type PolicyRecord, type Selector } from "../records/policies.ts";
 
@@ -92,7 +93,7 @@ export function stationsOf(peer: SandboxPeer, own: StationNetwork, networks: () 
   return searched.flatMap(({ stations }) => stations().filter((station) => isSelected(peer.selector, station)));
 }
 
-const keysOfPolicies = new WeakMap<readonly PolicyRecord[], { readonly used: readonly string[]; readonly negated: readonly string[] }>();
+const keysOf = memo((policies: readonly PolicyRecord[]) => ({ used: labelKeys(policies), negated: negatedKeys(policies) }));
 
 /**
  * The labels that the sandbox's host tells others: only those that the network's policies use, because people keep passwords in labels.
@@ -103,8 +104,7 @@ export function toldLabels(
   policies: readonly PolicyRecord[],
   labels: Readonly<Record<string, string>>,
 ): Readonly<Record<string, string | null>> | undefined {
-  if (!keysOfPolicies.has(policies)) keysOfPolicies.set(policies, { used: labelKeys(policies), negated: negatedKeys(policies) });
-  const { used, negated } = keysOfPolicies.get(policies)!;
+  const { used, negated } = keysOf(policies);
   const told = used.flatMap((key) => (Object.hasOwn(labels, key) ? [[key, labels[key]!]] : negated.includes(key) ? [[key, null]] : []));
   return told.length === 0 ? undefined : Object.fromEntries(told);
 }

@@ -1,6 +1,7 @@
 // Networks on which each host of the cluster has a part of the subnet to itself, a *range*. The cluster's row names the subnets, and each
 // host stores the network with its own ranges in their place, so everything that looks at subnets sees only those from which this host
 // assigns addresses.
+import { memo } from "../base/memo.ts";
 import { type Prefix, parsePrefix, tryParsePrefix } from "../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import type { IpamConfig, NetworkRecord } from "./records.ts";
@@ -12,22 +13,18 @@ export interface Division {
 }
 
 /** Read from `driverState`, which managers have as well. */
-const parsed = new WeakMap<object, readonly Division[]>();
-
-/** The subnets that hosts have ranges of, IPv4 first. Empty: all hosts assign addresses from the whole subnets. */
-export function divisionsOf({ driverState }: Pick<NetworkRecord, "driverState">): readonly Division[] {
-  const known = parsed.get(driverState);
-  if (known !== undefined) return known;
+const divisionsIn = memo((driverState: NetworkRecord["driverState"]): readonly Division[] => {
   const stored = Array.isArray(driverState.divisions)
     ? (driverState.divisions as { readonly subnet: string; readonly length: number }[])
     : [];
-  const divisions = stored.flatMap(({ subnet, length }) => {
+  return stored.flatMap(({ subnet, length }) => {
     const prefix = tryParsePrefix(String(subnet));
     return prefix === null || !Number.isInteger(length) ? [] : [{ prefix, length }];
   });
-  parsed.set(driverState, divisions);
-  return divisions;
-}
+});
+
+/** The subnets that hosts have ranges of, IPv4 first. Empty: all hosts assign addresses from the whole subnets. */
+export const divisionsOf = ({ driverState }: Pick<NetworkRecord, "driverState">): readonly Division[] => divisionsIn(driverState);
 
 /** The network's subnets across all hosts. */
 export function wholeSubnets(network: Pick<NetworkRecord, "driverState" | "ipam">): readonly Prefix[] {

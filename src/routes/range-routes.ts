@@ -1,5 +1,6 @@
 // Computes the host's routes to the ranges of other hosts. The next hop of encapsulated packets is the first address of a range, as with
 // flannel, which no sandbox gets. The same address of this host is the source of its own packets, so answers take the path to its range.
+import { memo } from "../base/memo.ts";
 import { addressBits, formatAddress } from "../net/address.ts";
 import { parsePrefix } from "../net/prefix.ts";
 import { isRefused, type Trial } from "./trial.ts";
@@ -35,16 +36,10 @@ interface Side {
 }
 
 /** Formatting the addresses of a thousand ranges takes longer than everything else here. A changed range is a new object. */
-const known = new WeakMap<Range, Side>();
-
-function sideOf(range: Range): Side {
-  const found = known.get(range);
-  if (found !== undefined) return found;
+const sideOf = memo((range: Range): Side => {
   const { family, value } = parsePrefix(range.subnet);
-  const side = { range, family, first: formatAddress({ family, value }), gateway: formatAddress({ family, value: value + 1n }) };
-  known.set(range, side);
-  return side;
-}
+  return { range, family, first: formatAddress({ family, value }), gateway: formatAddress({ family, value: value + 1n }) };
+});
 
 /** Another host's range, with this host's first range in the same family, and the other host's address on the link. */
 interface Target {

@@ -1,26 +1,18 @@
 // The services that hosts of a cluster offer each other, and who may call them. They are only on the cluster's port, where the services for
 // this host's clients never are. A method that isn't in the table is refused.
 
+import { memo } from "../../base/memo.ts";
 import type { EnrolmentServiceDefinition } from "../generated/weft/v1/EnrolmentService.ts";
 import type { ManagerServiceDefinition } from "../generated/weft/v1/ManagerService.ts";
 import type { PeerServiceDefinition } from "../generated/weft/v1/PeerService.ts";
 import { service } from "../proto.ts";
 
-/** For an object that is sent to many hosts: encodes it only once. It mustn't change. */
-function encodedOnce<T extends object>(serialize: (value: T) => Buffer): (value: T) => Buffer {
-  const known = new WeakMap<T, Buffer>();
-  return (value) => {
-    const bytes = known.get(value) ?? serialize(value);
-    known.set(value, bytes);
-    return bytes;
-  };
-}
-
 const manager = service<ManagerServiceDefinition>("ManagerService");
 
 export const BETWEEN = {
   enrolment: service<EnrolmentServiceDefinition>("EnrolmentService"),
-  manager: { ...manager, Follow: { ...manager.Follow, responseSerialize: encodedOnce(manager.Follow.responseSerialize) } },
+  // A batch that is sent to many hosts is encoded only once.
+  manager: { ...manager, Follow: { ...manager.Follow, responseSerialize: memo(manager.Follow.responseSerialize) } },
   peer: service<PeerServiceDefinition>("PeerService"),
 } as const;
 

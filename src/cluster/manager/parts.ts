@@ -6,6 +6,7 @@
 //
 // The manager finds the part in the rows, so a host gets a network's endpoints as soon as it has claimed its first address there.
 import { isDeepStrictEqual } from "node:util";
+import { memo } from "../../base/memo.ts";
 import type { PolicyRecord } from "../../records/policies.ts";
 import type { Id } from "../../records/records.ts";
 import type { Json } from "../../store/store.ts";
@@ -66,8 +67,7 @@ export class Parts {
   readonly #hosts = new HostPages();
   /** How many rows each host has on each network. */
   readonly #rowsOn = new Map<NodeId, Map<Id, number>>();
-  /** The results of `selectsNetworks` for a network's policies. */
-  readonly #selecting = new WeakMap<readonly PolicyRecord[], boolean>();
+  readonly #anySelectsNetworks = memo((policies: readonly PolicyRecord[]) => policies.some(selectsNetworks));
 
   constructor(ledger: Ledger) {
     this.#ledger = ledger;
@@ -105,9 +105,7 @@ export class Parts {
 
   #selectsNetworks(id: Id): boolean {
     const policies = this.#ledger.replica.networks.get(id)?.policies;
-    if (policies === undefined) return false;
-    if (!this.#selecting.has(policies)) this.#selecting.set(policies, policies.some(selectsNetworks));
-    return this.#selecting.get(policies)!;
+    return policies !== undefined && this.#anySelectsNetworks(policies);
   }
 
   /** All rows of a worker with this part. */

@@ -2,6 +2,7 @@
 import { MEMBER_DOMAIN, MEMBER_ENTRY_LENGTH, MEMBER_VTEP } from "../../../wasm/shared/abi.ts";
 import { MEMBER_MAX } from "../../../wasm/shared/limits.ts";
 import { invalidArgument } from "../../base/errors.ts";
+import { memo } from "../../base/memo.ts";
 import { DOMAIN_INDEXES, domains } from "./domains.ts";
 import { HOST_INDEXES, type Host, hosts } from "./hosts.ts";
 import type { EngineTable, Table } from "./table.ts";
@@ -40,16 +41,7 @@ const engineTable: EngineTable<MemberCalls> = {
 };
 
 /** Overlays declare the same objects again with each change of their peers, so the hosts are cached. */
-const hostsOf = new WeakMap<VtepDeclaration, Host>();
-
-function hostOf(vtep: VtepDeclaration): Host {
-  let host = hostsOf.get(vtep);
-  if (host === undefined) {
-    host = { address: vtep.address, port: vtep.port };
-    hostsOf.set(vtep, host);
-  }
-  return host;
-}
+const hostOf = memo(({ address, port }: VtepDeclaration): Host => ({ address, port }));
 
 /** The key of the VTEP with this address in this domain. */
 export const vtepKey = (domain: string, address: string): string => `${address} of bridge domain ${domain}`;

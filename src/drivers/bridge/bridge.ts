@@ -5,6 +5,7 @@
 // and firewall rules for Docker's bridges apply to it. src/nat derives the host's rules from `translation`.
 
 import { addressInUse, invalidArgument } from "../../base/errors.ts";
+import { memo } from "../../base/memo.ts";
 import { shortId } from "../../base/text.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import type { GatewaySkips } from "../../ipam/ipam.ts";
@@ -38,6 +39,17 @@ import {
 } from "./declarations.ts";
 import { readBridgeOptions } from "./options.ts";
 
+/** A start needs this several times for each endpoint. A changed network gets a new record. */
+const joinOf = memo((network: NetworkRecord): Join => {
+  const options = readBridgeOptions(network.options);
+  return {
+    interfacePrefix: options.interfacePrefix,
+    mtuBytes: bridgeMtu(network.options),
+    announcing: announcing(options),
+    ...bridgeGateways(network),
+  };
+});
+
 export class BridgeDriver implements Driver {
   readonly name = "bridge";
   readonly stateSchema = bridgeState;
@@ -46,8 +58,6 @@ export class BridgeDriver implements Driver {
   readonly addressSpace = "local";
   readonly joinsHost = (): boolean => true;
   readonly hasPeers = false;
-  /** A start needs this several times for each endpoint. A changed network gets a new record. */
-  readonly #joins = new WeakMap<NetworkRecord, Join>();
 
   /** As in Docker: the host has no address on an isolated network, nor on an internal one with inhibit_ipv4. */
   skipsGateway({ options, internal }: Pick<NetworkRecord, "options" | "internal">): GatewaySkips {
@@ -124,18 +134,7 @@ export class BridgeDriver implements Driver {
   }
 
   join(network: NetworkRecord): Join {
-    let join = this.#joins.get(network);
-    if (join === undefined) {
-      const options = readBridgeOptions(network.options);
-      join = {
-        interfacePrefix: options.interfacePrefix,
-        mtuBytes: bridgeMtu(network.options),
-        announcing: announcing(options),
-        ...bridgeGateways(network),
-      };
-      this.#joins.set(network, join);
-    }
-    return join;
+    return joinOf(network);
   }
 
   declareEndpoint(network: NetworkRecord, endpoint: EndpointRecord, namespacePath: string): Declaration {

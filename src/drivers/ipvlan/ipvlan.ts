@@ -7,6 +7,7 @@
 // other networks.
 import { z } from "zod";
 import { addressInUse, invalidArgument } from "../../base/errors.ts";
+import { memo } from "../../base/memo.ts";
 import { shortId } from "../../base/text.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import { subnetPairs } from "../../ipam/pairs.ts";
@@ -172,24 +173,18 @@ function checkRouted(draft: NetworkDraft, { parent }: ChosenParent): void {
     throw invalidArgument(`${dhcp ? DHCP_KEY : "ipvlan_flag=vepa"} needs mode l2: leave it out, or use that mode`);
 }
 
-const bridges = new WeakMap<NetworkRecord, NetworkRecord>();
-
 /** The bridge network that does the work of a network in mode l3. */
-function asBridge(network: NetworkRecord): NetworkRecord {
-  const known = bridges.get(network);
-  if (known !== undefined) return known;
+const asBridge = memo((network: NetworkRecord): NetworkRecord => {
   const { parent, mode, mtuBytes } = macvlanState(network);
   const { enableIcc, gatewayModeIpv4, gatewayModeIpv6 } = BRIDGE_OPTIONS;
   const options = {
     ...{ [MTU_KEY]: String(mtuBytes), [enableIcc.key]: String(mode !== "private") },
     ...{ [gatewayModeIpv4.key]: "routed", [gatewayModeIpv6.key]: "routed" },
   };
-  const bridge = {
+  return {
     ...network,
     options,
     internal: network.internal || parent === null,
     driverState: network.driverState.bridge as DriverState,
   };
-  bridges.set(network, bridge);
-  return bridge;
-}
+});

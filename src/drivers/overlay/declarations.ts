@@ -7,6 +7,7 @@
 import { z } from "zod";
 import { MTU_MIN_IPV6 } from "../../../wasm/shared/limits.ts";
 import { VNI_MAX } from "../../../wasm/shared/protocol.ts";
+import { memo } from "../../base/memo.ts";
 import type { Declaration, VtepDeclaration } from "../../datapath/declarations.ts";
 import type { EndpointRecord, NetworkRecord, PeerRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
@@ -41,18 +42,14 @@ function effectivePeers(network: NetworkRecord, peers: readonly PeerRecord[]): P
 }
 
 /** For each network, the VTEPs of its domains by address and port. */
-const vtepCache = new WeakMap<NetworkRecord, Map<string, readonly VtepDeclaration[]>>();
+const vtepsByHost = memo((_network: NetworkRecord) => new Map<string, readonly VtepDeclaration[]>());
 
 /**
  * Returns the same objects for the same host. A network declares all its peers whenever one is added, and the data path recognises
  * identical objects without comparing their fields. Thousands of endpoints on one host share them.
  */
 function vtepsOf(network: NetworkRecord, { address, port }: Pick<PeerRecord, "address" | "port">): readonly VtepDeclaration[] {
-  let byHost = vtepCache.get(network);
-  if (byHost === undefined) {
-    byHost = new Map();
-    vtepCache.set(network, byHost);
-  }
+  const byHost = vtepsByHost(network);
   const host = `${address} ${port}`;
   let vteps = byHost.get(host);
   if (vteps === undefined) {
@@ -63,7 +60,7 @@ function vtepsOf(network: NetworkRecord, { address, port }: Pick<PeerRecord, "ad
 }
 
 /** What the declarations of all endpoints behind a VTEP share. */
-const behindVtep = new WeakMap<VtepDeclaration, Pick<Required<Declaration>, "vteps"> & { readonly to: { readonly vtep: string } }>();
+const behindVtep = memo((vtep: VtepDeclaration) => ({ vteps: [vtep], to: { vtep: vtep.address } }));
 
 export function overlayNetwork(network: NetworkRecord, peers: readonly PeerRecord[]): Declaration {
   const { fdbAgeS, fdbLimit, snooping } = readOverlayOptions(network.options);
@@ -113,8 +110,7 @@ export function overlayRemote(network: NetworkRecord, endpoint: RemoteEndpoint):
   const { mac, ipv4, ipv6, linkLocal } = endpoint;
   const vtep = vtepsOf(network, endpoint.vtep)[pairIndex(network, endpoint)]!;
   const { domain } = vtep;
-  const { vteps, to } = behindVtep.get(vtep) ?? { vteps: [vtep], to: { vtep: vtep.address } };
-  behindVtep.set(vtep, { vteps, to });
+  const { vteps, to } = behindVtep(vtep);
   return {
     vteps,
     fdb: [{ domain, mac, to }],
