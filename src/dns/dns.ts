@@ -1,47 +1,31 @@
-// The embedded DNS: a resolver at 127.0.0.11 in each sandbox's namespace, over UDP and TCP, and the files that refer to it.
-//
-// Answers are computed from records when a query arrives. The names of a network are cached until any record changes, so the commit that
-// removes a sandbox also removes its names.
-import { randomInt } from "node:crypto";
 import { setImmediate as turn } from "node:timers/promises";
 import type { Clock } from "../base/clock.ts";
 import { WeftError } from "../base/errors.ts";
-import { OWN_NAMESPACE } from "../base/paths.ts";
 import type { Repeated } from "../base/repeat.ts";
-import { descriptorLimit } from "../config/defaults.ts";
 import type { ChangingHost } from "../host/host-watch.ts";
-import { SERVICE_IPV4, SERVICE_RESOLVER_IPV6 } from "../net/service-addresses.ts";
-import { bareAddress, isIpv6 } from "../net/text.ts";
-import type { LoopbackService, Native } from "../ports/native.ts";
+import { isIpv6 } from "../net/text.ts";
+import type { Native } from "../ports/native.ts";
 import { isNetfilterError } from "../ports/port.ts";
 import type { EngineNames, EngineView } from "../records/engine-names.ts";
 import { ipv6Of } from "../records/ipv6.ts";
 import { ownFiles } from "../records/own-files.ts";
-import { type EndpointRecord, type ExtraHost, type Id, isServedByEngine, type SandboxRecord } from "../records/records.ts";
+import { type ExtraHost, type Id, isServedByEngine, type SandboxRecord } from "../records/records.ts";
 import { afterNeighbours, beforeDocker } from "./before-docker.ts";
-import { AnswerCache } from "./cache.ts";
 import type { DockerResolver } from "./docker-resolver.ts";
-import { withEngineDns, withEngineNames } from "./engine-view.ts";
 import { hostResolvConf, plainResolvConf, resolvedHosts, SandboxFiles, sandboxHosts, sandboxResolvConf } from "./files.ts";
 import { type FrontKind, type FrontNative, Fronts } from "./fronts.ts";
 import { addressText } from "./limited.ts";
-import { LookedUpNames } from "./looked-up.ts";
+import { DNS_TABLE, Listeners, type Service, SILENT } from "./listeners.ts";
 import { TYPE } from "./message.ts";
 import { HOST_GATEWAY, type LookupLimits, type NameRecords, type NameService, type WhereTo } from "./names.ts";
-import { SharedLimit } from "./query-limits.ts";
-import { HostConf, patienceMs } from "./resolv-conf.ts";
-import { Resolver, type ResolverOptions, type View } from "./resolver.ts";
-import { type Answering, ResolverServer } from "./server.ts";
+import { HostConf } from "./resolv-conf.ts";
+import { ownAddresses, Resolvers } from "./resolvers.ts";
+import type { Answering } from "./server.ts";
 import { StandIn } from "./stand-in.ts";
 import { type Connect, type SocketSource, socketExchange } from "./transport.ts";
-import { GUEST_RESOLVER_ADDRESS, RESOLVER_ADDRESS, type Server, upstreamServers } from "./upstream.ts";
-import { IO_TIMEOUT_MS, UpstreamQueries } from "./upstream-queries.ts";
 import { answerTo, whereTo } from "./where-to.ts";
-import { addressesOf, findHosts, type NetworkNames, networkNames, seenFrom, withLinks } from "./zone.ts";
+import { addressesOf, findHosts, type NetworkNames } from "./zone.ts";
 
-const DNS_PORT = 53;
-/** The nftables table in the sandbox's namespace. */
-export const DNS_TABLE = "weft_dns";
 /** Unused addresses, for the host's default routes: a server on its loopback may query any other server. */
 const ANYWHERE = ["203.0.113.1", "2001:db8::1"];
 /** After writing the files of this many sandboxes, other work gets a turn. */
@@ -65,53 +49,23 @@ export interface EmbeddedDnsOptions {
   readonly warn?: (message: string, fields: Readonly<Record<string, unknown>>) => void;
 }
 
-/** What listens at the resolver's address in a sandbox. */
-interface Service {
-  readonly answers: boolean;
-  /** Whether the loopback interface has ::1; null: not read yet. */
-  readonly ipv6: boolean | null;
-}
-
-const placeIn = ({ namespacePath: namespace }: SandboxRecord, address: string) => ({
-  namespace,
-  address,
-  port: DNS_PORT,
-  table: DNS_TABLE,
-});
-
 const LEAK =
   "the kernel refuses the rules that close Docker's resolver, which can look up any name: start the container with --dns 127.0.0.12";
 const NO_FRONT =
   "the container can't resolve services and other hosts' containers, because redirecting its DNS needs Linux 5.12 and nf_tables: start it with --dns 127.0.0.12";
 
-const SILENT: Service = { answers: false, ipv6: null };
-
 export class EmbeddedDns implements NameService {
   readonly #options: EmbeddedDnsOptions;
   readonly #files: SandboxFiles;
-  readonly #cache: AnswerCache;
-  readonly #lookedUp = new LookedUpNames();
-  readonly #upstream: UpstreamQueries;
+  readonly #resolvers: Resolvers;
+  readonly #listeners: Listeners;
   readonly #hostConf: HostConf;
-  /** A query in progress needs one socket, or up to three if servers are silent. */
-  readonly #upstreamLimit = new SharedLimit(Math.floor(descriptorLimit() / 4), IO_TIMEOUT_MS);
-  readonly #servers = new Map<Id, readonly ResolverServer[]>();
-  /** The sockets that `prepare` opened, until `open` uses them. */
-  readonly #prepared = new Map<Id, LoopbackService>();
-  /** Resolvers at other addresses, by the sandbox that they answer for. */
-  readonly #elsewhere = new Map<Id, ResolverServer>();
-  readonly #zones = new Map<Id, NetworkNames>();
-  /** Names visible to all sandboxes, looked up before those of their networks. */
-  readonly #added: NetworkNames[] = [];
   readonly #standIn: StandIn | null;
   readonly #fronts: Fronts;
   #engine: EngineNames | null = null;
   #limits: (id: Id) => LookupLimits | null = () => null;
-  /** What doesn't work, by sandbox. */
-  readonly #warnings = new Map<Id, string>();
   /** Warnings about containers in which the kernel has refused the rules of fronts.ts. */
   readonly #frontWarnings = new Map<Id, string>();
-  #zonesGeneration = -1;
   #records: NameRecords | undefined;
   /** The host settings that the sandboxes' files were written with. */
   #hostText = "";
@@ -125,14 +79,24 @@ export class EmbeddedDns implements NameService {
   constructor(options: EmbeddedDnsOptions) {
     this.#options = options;
     this.#files = new SandboxFiles(options.stateDir, options.native, (message) => options.warn?.(message, {}));
-    this.#cache = new AnswerCache(options.clock);
     const { outside = null } = options;
     this.#hostConf = new HostConf(options.resolvConfPath, { standIn: outside?.standIn ?? null });
-    this.#upstream = new UpstreamQueries({
-      exchange: socketExchange(options.native, outside?.connect),
-      clock: options.clock,
-      random: (bound) => randomInt(bound),
-      ...(options.warn === undefined ? {} : { warn: options.warn }),
+    const { native, clock, warn } = options;
+    this.#resolvers = new Resolvers({
+      exchange: socketExchange(native, outside?.connect),
+      clock,
+      warn,
+      hostConf: this.#hostConf,
+      hostAddresses: () => this.#hostAddresses,
+      records: () => this.#followed,
+      limits: (id) => this.#limits(id),
+      engineView: (id) => this.#engineView(id),
+    });
+    this.#listeners = new Listeners({
+      native,
+      warn,
+      resolverOf: (id) => this.#resolvers.of(id),
+      attachments: (id) => this.#followed.attachments(id),
     });
     this.#fronts = new Fronts(options.native, (id, docker) =>
       afterNeighbours(docker === null ? this.#frontResolver(id) : this.#beforeDocker(id, docker), () => {
@@ -140,8 +104,8 @@ export class EmbeddedDns implements NameService {
         return (sandbox && this.#engine?.awaitNeighbours(sandbox)) ?? null;
       }),
     );
-    const open = (address: string) => this.#openHere(address);
-    this.#standIn = outside === null ? null : new StandIn({ resolver: this.#hostResolver(), open, address: outside.standIn });
+    const open = (address: string) => this.#listeners.openHere(address);
+    this.#standIn = outside === null ? null : new StandIn({ resolver: this.#resolvers.ofHost(), open, address: outside.standIn });
   }
 
   /** Call this before the first `open`. */
@@ -186,12 +150,12 @@ export class EmbeddedDns implements NameService {
 
   /** The addresses that a name leads to in the sandbox, if it is one of Weft's. */
   addressesOf(id: Id, name: string): string[] {
-    const found = this.#followed.sandbox(id) === undefined ? null : findHosts(this.#view(id).networks, name);
+    const found = this.#followed.sandbox(id) === undefined ? null : findHosts(this.#resolvers.view(id).networks, name);
     return (["ipv4", "ipv6"] as const).flatMap((family) => (found === null ? [] : addressesOf(found, family).map(addressText)));
   }
 
   async lookUp(id: Id, names: readonly string[]): Promise<void> {
-    const resolver = this.#resolver(id);
+    const resolver = this.#resolvers.of(id);
     await Promise.all(names.flatMap((name) => [TYPE.A, TYPE.AAAA].map((type) => answerTo(resolver, name, type))));
   }
 
@@ -199,34 +163,27 @@ export class EmbeddedDns implements NameService {
     await this.#learn(id);
     if (this.#followed.sandbox(id) === undefined) return null;
     // Answers from these open nothing, and keep nothing open.
-    if (this.#upstreamServers(id).some(({ isForgeable }) => isForgeable)) return { addresses: [], ttlS: 0 };
-    return await whereTo(this.#resolver(id, null), question);
+    if (this.#resolvers.upstreamServers(id).some(({ isForgeable }) => isForgeable)) return { addresses: [], ttlS: 0 };
+    return await whereTo(this.#resolvers.of(id, null), question);
   }
 
   namesOf(address: string): readonly string[] {
-    return this.#lookedUp.of(address);
+    return this.#resolvers.lookedUp.of(address);
   }
 
   /** Adds names that are visible to all sandboxes. */
   addNames(names: NetworkNames): void {
-    this.#added.push(names);
+    this.#resolvers.addNames(names);
   }
 
   /** Answers at an address in the daemon's own namespace as if in the sandbox, until the sandbox is removed. */
   async answerAt(address: string, sandbox: Id): Promise<void> {
-    this.#elsewhere.set(sandbox, await ResolverServer.start(this.#resolver(sandbox), await this.#openHere(address)));
-  }
-
-  #openHere(address: string): Promise<LoopbackService> {
-    const place = { namespace: OWN_NAMESPACE, address, port: DNS_PORT, table: DNS_TABLE, direct: true };
-    return this.#options.native.openLoopbackService(place);
+    await this.#listeners.answerAt(address, sandbox);
   }
 
   /** Clears the cache of answers, and returns how many there were. */
   flush(): number {
-    const count = this.#cache.size;
-    this.#cache.clear();
-    this.#upstream.forget();
+    const count = this.#resolvers.flush();
     this.#onFlush();
     return count;
   }
@@ -242,9 +199,9 @@ export class EmbeddedDns implements NameService {
       // The sandbox may have been removed since the last step.
       const sandbox = this.#followed.sandbox(id);
       if (sandbox === undefined || !ownFiles(sandbox).resolvConf || !this.#files.has(id)) continue;
-      const [answers, served] = [this.#answersFor(sandbox), this.#servers.has(id)];
+      const [answers, served] = [this.#answersFor(sandbox), this.#listeners.has(id)];
       // If it should have a resolver but has none, `open` is in progress, and reads the new settings.
-      if (answers && !served && !this.#warnings.has(id)) continue;
+      if (answers && !served && this.#listeners.warning(id) === null) continue;
       await this.#files.write(id, { resolvConf: this.#resolvConf(sandbox, served), hosts: null, hostname: null });
       if (++written % SANDBOXES_AT_ONCE === 0) await turn();
     }
@@ -306,20 +263,14 @@ export class EmbeddedDns implements NameService {
   #beforeDocker(id: Id, docker: DockerResolver): Answering {
     const sandbox = (): SandboxRecord | undefined => this.#followed.sandbox(id);
     const known = (): EngineView | undefined => sandbox() && this.#engine?.known(sandbox()!);
-    const local = (view: () => View): Resolver => new Resolver({ ...this.#common(id), view, servers: () => [], patienceMs: () => 0 });
     return beforeDocker({
-      ...{ docker, own: local(() => this.#view(id)), informed: local(() => this.#view(id, known())) },
-      networks: () => (sandbox() === undefined ? null : this.#view(id).networks),
+      ...{ docker, own: this.#resolvers.local(id), informed: this.#resolvers.local(id, known) },
+      networks: () => (sandbox() === undefined ? null : this.#resolvers.view(id).networks),
       learn: async () => {
         await this.#engine?.learn(sandbox()!);
         return known() !== undefined;
       },
     });
-  }
-
-  /** With the DNS settings that its engine has for it. */
-  #sandbox(id: Id): SandboxRecord {
-    return withEngineDns(this.#followed.sandbox(id)!, this.#engineView(id));
   }
 
   #frontResolver(id: Id): Answering {
@@ -328,7 +279,7 @@ export class EmbeddedDns implements NameService {
       const own = this.#limits(id);
       return own !== null && this.#engineView(id)?.hasOtherWayOut ? { ...own, mayAsk: () => true } : own;
     };
-    const resolver = this.#resolver(id, limits);
+    const resolver = this.#resolvers.of(id, limits);
     return {
       answer: (bytes, overTcp) => {
         // The container may have ended in the meantime.
@@ -340,25 +291,22 @@ export class EmbeddedDns implements NameService {
 
   async open(sandbox: SandboxRecord): Promise<void> {
     await this.#followFront(sandbox);
-    await this.#writeFiles(sandbox, this.#answersFor(sandbox) ? await this.#serve(sandbox) : SILENT);
+    await this.#writeFiles(sandbox, this.#answersFor(sandbox) ? await this.#listeners.serve(sandbox) : SILENT);
   }
 
   async prepare(sandboxes: readonly SandboxRecord[]): Promise<void> {
-    const served = sandboxes.filter((sandbox) => sandbox.machine === undefined && this.#answersFor(sandbox));
-    const places = served.map((sandbox) => placeIn(sandbox, this.#resolverAddresses(sandbox)[0]!));
-    const opened = await this.#options.native.openLoopbackServices(places);
-    for (const [i, { id }] of served.entries()) if (opened[i]) this.#prepared.set(id, opened[i]);
+    await this.#listeners.prepare(sandboxes.filter((sandbox) => sandbox.machine === undefined && this.#answersFor(sandbox)));
   }
 
   async refresh(sandbox: SandboxRecord): Promise<void> {
     await this.#followFront(sandbox);
     const answers = this.#answersFor(sandbox);
     // A virtual machine's resolver addresses depend on its networks.
-    const stays = this.#servers.has(sandbox.id) && sandbox.machine === undefined;
+    const stays = this.#listeners.has(sandbox.id) && sandbox.machine === undefined;
     // resolv.conf must not refer to a resolver that isn't running.
-    const service = !answers ? SILENT : stays ? { answers, ipv6: null } : await this.#serve(sandbox);
+    const service = !answers ? SILENT : stays ? { answers, ipv6: null } : await this.#listeners.serve(sandbox);
     await this.#writeFiles(sandbox, service);
-    if (!answers && this.#servers.has(sandbox.id)) await this.#endServing(sandbox);
+    if (!answers && this.#listeners.has(sandbox.id)) await this.#listeners.endServing(sandbox);
   }
 
   /**
@@ -373,83 +321,8 @@ export class EmbeddedDns implements NameService {
     return attachments.length === 0 || attachments.some(({ named }) => named);
   }
 
-  async #serve(sandbox: SandboxRecord): Promise<Service> {
-    try {
-      const ipv6 = await this.#listen(sandbox, false);
-      this.#warnings.delete(sandbox.id);
-      return { answers: true, ipv6 };
-    } catch (error) {
-      if (!isNetfilterError(error)) {
-        throw new WeftError("UNAVAILABLE", `cannot serve DNS in sandbox ${sandbox.name}: ${(error as Error).message}`, { cause: error });
-      }
-      return await this.#serveWithoutRules(sandbox, (error as Error).message);
-    }
-  }
-
-  /**
-   * For kernels without nf_tables: binds port 53 itself, which keeps programs from binding 0.0.0.0:53. If another program uses the port,
-   * the sandbox has no resolver.
-   */
-  async #serveWithoutRules(sandbox: SandboxRecord, reason: string): Promise<Service> {
-    this.#stopServing(sandbox.id);
-    let warning = "this kernel has no nf_tables: programs in the sandbox can't bind port 53 on all addresses";
-    let service: Service = SILENT;
-    try {
-      service = { answers: true, ipv6: await this.#listen(sandbox, true) };
-      // If a kernel refuses these rules to users without root, there is no remedy, and few programs miss the port.
-      if (process.env.WEFT_ROOTLESS !== undefined) return service;
-    } catch (error) {
-      warning = `this kernel has no nf_tables, and port 53 is in use (${(error as Error).message}): there is no DNS here`;
-    }
-    if (this.#warnings.get(sandbox.id) !== warning) this.#options.warn?.(warning, { sandbox: sandbox.name, reason });
-    this.#warnings.set(sandbox.id, warning);
-    return service;
-  }
-
-  /** Returns what it found out about IPv6, as in Service. */
-  async #listen(sandbox: SandboxRecord, direct: boolean): Promise<boolean | null> {
-    const resolver = this.#resolver(sandbox.id);
-    let ipv6: boolean | null = null;
-    const servers: ResolverServer[] = [];
-    // The port can't be bound twice.
-    if (sandbox.machine !== undefined) this.#stopServing(sandbox.id);
-    try {
-      for (const address of this.#resolverAddresses(sandbox)) {
-        const options = { ...placeIn(sandbox, address), direct: direct || sandbox.machine !== undefined };
-        const service = this.#prepared.get(sandbox.id) ?? (await this.#options.native.openLoopbackService(options));
-        this.#prepared.delete(sandbox.id);
-        ipv6 = service.ipv6;
-        servers.push(await ResolverServer.start(resolver, service, isIpv6(address) ? 6 : 4));
-      }
-    } catch (error) {
-      for (const server of servers) server.close();
-      throw error;
-    }
-    this.#stopServing(sandbox.id);
-    this.#servers.set(sandbox.id, servers);
-    return ipv6;
-  }
-
-  /** A virtual machine asks through the interface that serves it, where no program needs the port. */
-  #resolverAddresses(sandbox: SandboxRecord): string[] {
-    if (sandbox.machine === undefined) return [isServedByEngine(sandbox) ? GUEST_RESOLVER_ADDRESS : RESOLVER_ADDRESS];
-    const endpoints = this.#followed.attachments(sandbox.id).map(({ endpoint }) => endpoint);
-    const addresses = endpoints.some(({ ipv4 }) => ipv4 !== null) ? [SERVICE_IPV4] : [];
-    return endpoints.some(({ ipv6 }) => ipv6 !== null) ? [...addresses, SERVICE_RESOLVER_IPV6] : addresses;
-  }
-
-  #stopServing(id: Id): void {
-    for (const server of this.#servers.get(id) ?? []) server.close();
-    this.#servers.delete(id);
-  }
-
   warning(id: Id): string | null {
-    return this.#frontWarnings.get(id) ?? this.#warnings.get(id) ?? null;
-  }
-
-  async #endServing(sandbox: SandboxRecord): Promise<void> {
-    this.#stopServing(sandbox.id);
-    await this.#options.native.removeLoopbackService(sandbox.namespacePath, DNS_TABLE);
+    return this.#frontWarnings.get(id) ?? this.#listeners.warning(id);
   }
 
   async #writeFiles(sandbox: SandboxRecord, { answers, ipv6: known }: Service): Promise<void> {
@@ -492,17 +365,13 @@ export class EmbeddedDns implements NameService {
   #hosts(sandbox: SandboxRecord, ipv6: boolean): string {
     const { id, hostname, domainname } = sandbox;
     const extra = this.extraHosts(sandbox);
-    return sandboxHosts(hostname, this.#addresses(sandbox), this.#followed.links(id), { domainname, extra, ipv6 });
-  }
-
-  #addresses(sandbox: SandboxRecord): Pick<EndpointRecord, "ipv4" | "ipv6">[] {
-    return this.#followed.attachments(sandbox.id).map(({ endpoint }) => ({ ipv4: endpoint.ipv4, ipv6: ipv6Of(sandbox, endpoint) }));
+    return sandboxHosts(hostname, ownAddresses(this.#followed, sandbox), this.#followed.links(id), { domainname, extra, ipv6 });
   }
 
   extraHosts(sandbox: SandboxRecord): readonly ExtraHost[] {
     const { id, extraHosts } = sandbox;
     if (extraHosts.length === 0) return [];
-    const hasIpv6 = this.#addresses(sandbox).some((one) => one.ipv6 !== null);
+    const hasIpv6 = ownAddresses(this.#followed, sandbox).some((one) => one.ipv6 !== null);
     const ofHost = this.#options.hostAddresses?.().filter((address) => hasIpv6 || !isIpv6(address));
     const given = extraHosts.flatMap((one) =>
       one.address === HOST_GATEWAY && ofHost !== undefined ? ofHost.map((address) => ({ ...one, address })) : [one],
@@ -512,10 +381,7 @@ export class EmbeddedDns implements NameService {
   }
 
   async close(sandbox: SandboxRecord, namespaceStays: boolean): Promise<void> {
-    this.#stopServing(sandbox.id);
-    this.#elsewhere.get(sandbox.id)?.close();
-    this.#elsewhere.delete(sandbox.id);
-    this.#warnings.delete(sandbox.id);
+    this.#listeners.close(sandbox.id);
     this.#frontWarnings.delete(sandbox.id);
     if (isServedByEngine(sandbox)) await this.#fronts.close(sandbox, namespaceStays);
     await this.#files.remove(sandbox.id);
@@ -533,8 +399,7 @@ export class EmbeddedDns implements NameService {
   /** Stops all resolvers with the daemon. Files and rules remain for the next daemon. */
   stop(): void {
     for (const checks of this.#checks) void checks.end();
-    for (const id of [...this.#servers.keys()]) this.#stopServing(id);
-    for (const server of this.#elsewhere.values()) server.close();
+    this.#listeners.stop();
     this.#fronts.stop();
     this.#standIn?.close();
   }
@@ -542,63 +407,5 @@ export class EmbeddedDns implements NameService {
   get #followed(): NameRecords {
     if (this.#records === undefined) throw new Error("the name service has no records yet");
     return this.#records;
-  }
-
-  /** `limits` null: it can look up everything, and opens nothing. */
-  #resolver(id: Id, limits: (() => LookupLimits | null) | null = () => this.#limits(id)): Resolver {
-    const servers = (): Server[] => this.#upstreamServers(id);
-    const limited = limits === null ? {} : { limits };
-    return new Resolver({ ...this.#common(id), view: () => this.#view(id), servers, ...limited, patienceMs: () => this.#patienceMs(id) });
-  }
-
-  /** Doesn't know any of Weft's names. */
-  #hostResolver(): Resolver {
-    const view: View = { sandbox: { dns: { servers: [], search: [], options: [] } }, networks: [] };
-    const servers = (): Server[] => this.#hostConf.current.servers.map((address) => ({ address, namespacePath: null }));
-    return new Resolver({ ...this.#common(""), view: () => view, servers, patienceMs: () => patienceMs(this.#hostConf.current.options) });
-  }
-
-  #common(id: Id): Pick<ResolverOptions, "upstream" | "cache" | "lookedUp" | "shared" | "random"> {
-    const random = (bound: number): number => randomInt(bound);
-    return { upstream: this.#upstream, cache: this.#cache, lookedUp: this.#lookedUp, shared: this.#upstreamLimit.of(id), random };
-  }
-
-  #view(id: Id, engine = this.#engineView(id)): View {
-    const records = this.#followed;
-    if (this.#zonesGeneration !== records.generation) {
-      this.#zones.clear();
-      this.#zonesGeneration = records.generation;
-    }
-    const named = records.attachments(id).filter((attachment) => attachment.named);
-    const networks = named.map(({ network, endpoint }) => {
-      let names = this.#zones.get(network.id);
-      if (names === undefined) {
-        names = networkNames(network, records.members(network.id), records.services?.(network.id));
-        this.#zones.set(network.id, names);
-      }
-      return withLinks(seenFrom(names, endpoint), endpoint.links);
-    });
-    return {
-      sandbox: this.#sandbox(id),
-      networks: withEngineNames(engine, [...this.#added, ...networks]),
-      isClosed: this.#isClosed(id),
-    };
-  }
-
-  #upstreamServers(id: Id): Server[] {
-    const endpoints = this.#addresses(this.#followed.sandbox(id)!);
-    const addresses = endpoints.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].flatMap((text) => (text === null ? [] : bareAddress(text))));
-    const asker = { isClosed: this.#isClosed(id), isLimited: this.#limits(id) !== null, addresses };
-    const lan = { leased: this.#followed.lease?.(id)?.dnsServers ?? [], hostAddresses: this.#hostAddresses };
-    return upstreamServers(this.#sandbox(id), { ...asker, ...lan }, this.#hostConf.current.servers);
-  }
-
-  #isClosed(id: Id): boolean {
-    return this.#followed.attachments(id).every(({ network }) => network.internal) && !this.#engineView(id)?.hasOtherWayOut;
-  }
-
-  #patienceMs(id: Id): number {
-    const { options } = this.#sandbox(id).dns;
-    return patienceMs(options.length > 0 ? options : this.#hostConf.current.options);
   }
 }

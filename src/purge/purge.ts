@@ -21,8 +21,8 @@ import {
   openNamesPath,
   waitingPath,
 } from "../config/defaults.ts";
-import { DNS_TABLE } from "../dns/dns.ts";
 import { FRONT_TABLE } from "../dns/fronts.ts";
+import { DNS_TABLE } from "../dns/listeners.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { CHAIN, removeDockerChains } from "../nat/docker-chain.ts";
 import { Forwarding } from "../nat/forwarding.ts";

@@ -1,0 +1,149 @@
+// Creates the resolver of each sandbox: which names it sees, and which servers it asks for others. All resolvers share one cache.
+//
+// Answers are computed from records when a query arrives. The names of a network are cached until any record changes, so the commit that
+// removes a sandbox also removes its names.
+import { randomInt } from "node:crypto";
+import type { Clock } from "../base/clock.ts";
+import { descriptorLimit } from "../config/defaults.ts";
+import { bareAddress } from "../net/text.ts";
+import type { EngineView } from "../records/engine-names.ts";
+import { ipv6Of } from "../records/ipv6.ts";
+import type { EndpointRecord, Id, SandboxRecord } from "../records/records.ts";
+import { AnswerCache } from "./cache.ts";
+import { withEngineDns, withEngineNames } from "./engine-view.ts";
+import { LookedUpNames } from "./looked-up.ts";
+import type { LookupLimits, NameRecords } from "./names.ts";
+import { SharedLimit } from "./query-limits.ts";
+import { type HostConf, patienceMs } from "./resolv-conf.ts";
+import { Resolver, type ResolverOptions, type View } from "./resolver.ts";
+import type { socketExchange } from "./transport.ts";
+import { type Server, upstreamServers } from "./upstream.ts";
+import { IO_TIMEOUT_MS, UpstreamQueries } from "./upstream-queries.ts";
+import { type NetworkNames, networkNames, seenFrom, withLinks } from "./zone.ts";
+
+export interface ResolversOptions {
+  readonly exchange: ReturnType<typeof socketExchange>;
+  readonly clock: Clock;
+  readonly warn: ((message: string, fields: Readonly<Record<string, unknown>>) => void) | undefined;
+  readonly hostConf: HostConf;
+  readonly hostAddresses: () => readonly string[];
+  readonly records: () => NameRecords;
+  /** What a sandbox can look up; null: everything. */
+  readonly limits: (id: Id) => LookupLimits | null;
+  /** What Docker knows about a container in which Weft answers instead. */
+  readonly engineView: (id: Id) => EngineView | undefined;
+}
+
+/** The sandbox's addresses on each of its networks. */
+export const ownAddresses = (records: NameRecords, sandbox: SandboxRecord): Pick<EndpointRecord, "ipv4" | "ipv6">[] =>
+  records.attachments(sandbox.id).map(({ endpoint }) => ({ ipv4: endpoint.ipv4, ipv6: ipv6Of(sandbox, endpoint) }));
+
+export class Resolvers {
+  readonly lookedUp = new LookedUpNames();
+  readonly #options: ResolversOptions;
+  readonly #cache: AnswerCache;
+  readonly #upstream: UpstreamQueries;
+  /** A query in progress needs one socket, or up to three if servers are silent. */
+  readonly #upstreamLimit = new SharedLimit(Math.floor(descriptorLimit() / 4), IO_TIMEOUT_MS);
+  readonly #zones = new Map<Id, NetworkNames>();
+  #zonesGeneration = -1;
+  /** Names visible to all sandboxes, looked up before those of their networks. */
+  readonly #added: NetworkNames[] = [];
+
+  constructor(options: ResolversOptions) {
+    const { exchange, clock, warn } = options;
+    this.#options = options;
+    this.#cache = new AnswerCache(clock);
+    this.#upstream = new UpstreamQueries({ exchange, clock, random: (bound) => randomInt(bound), ...(warn === undefined ? {} : { warn }) });
+  }
+
+  addNames(names: NetworkNames): void {
+    this.#added.push(names);
+  }
+
+  /** Clears the cache of answers, and returns how many there were. */
+  flush(): number {
+    const count = this.#cache.size;
+    this.#cache.clear();
+    this.#upstream.forget();
+    return count;
+  }
+
+  /** `limits` null: it can look up everything, and opens nothing. */
+  of(id: Id, limits: (() => LookupLimits | null) | null = () => this.#options.limits(id)): Resolver {
+    const servers = (): Server[] => this.upstreamServers(id);
+    const limited = limits === null ? {} : { limits };
+    return new Resolver({ ...this.#common(id), view: () => this.view(id), servers, ...limited, patienceMs: () => this.#patienceMs(id) });
+  }
+
+  /** Only knows Weft's names, and those in `engine`. It asks no server. */
+  local(id: Id, engine?: () => EngineView | undefined): Resolver {
+    return new Resolver({ ...this.#common(id), view: () => this.view(id, engine?.()), servers: () => [], patienceMs: () => 0 });
+  }
+
+  /** Doesn't know any of Weft's names. */
+  ofHost(): Resolver {
+    const view: View = { sandbox: { dns: { servers: [], search: [], options: [] } }, networks: [] };
+    const servers = (): Server[] => this.#options.hostConf.current.servers.map((address) => ({ address, namespacePath: null }));
+    return new Resolver({
+      ...this.#common(""),
+      view: () => view,
+      servers,
+      patienceMs: () => patienceMs(this.#options.hostConf.current.options),
+    });
+  }
+
+  #common(id: Id): Pick<ResolverOptions, "upstream" | "cache" | "lookedUp" | "shared" | "random"> {
+    const random = (bound: number): number => randomInt(bound);
+    return { upstream: this.#upstream, cache: this.#cache, lookedUp: this.lookedUp, shared: this.#upstreamLimit.of(id), random };
+  }
+
+  view(id: Id, engine = this.#options.engineView(id)): View {
+    const records = this.#options.records();
+    if (this.#zonesGeneration !== records.generation) {
+      this.#zones.clear();
+      this.#zonesGeneration = records.generation;
+    }
+    const named = records.attachments(id).filter((attachment) => attachment.named);
+    const networks = named.map(({ network, endpoint }) => {
+      let names = this.#zones.get(network.id);
+      if (names === undefined) {
+        names = networkNames(network, records.members(network.id), records.services?.(network.id));
+        this.#zones.set(network.id, names);
+      }
+      return withLinks(seenFrom(names, endpoint), endpoint.links);
+    });
+    return {
+      sandbox: this.#sandbox(id),
+      networks: withEngineNames(engine, [...this.#added, ...networks]),
+      isClosed: this.#isClosed(id),
+    };
+  }
+
+  upstreamServers(id: Id): Server[] {
+    const endpoints = ownAddresses(this.#options.records(), this.#options.records().sandbox(id)!);
+    const addresses = endpoints.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].flatMap((text) => (text === null ? [] : bareAddress(text))));
+    const asker = { isClosed: this.#isClosed(id), isLimited: this.#options.limits(id) !== null, addresses };
+    const lan = { leased: this.#options.records().lease?.(id)?.dnsServers ?? [], hostAddresses: this.#options.hostAddresses() };
+    return upstreamServers(this.#sandbox(id), { ...asker, ...lan }, this.#options.hostConf.current.servers);
+  }
+
+  #isClosed(id: Id): boolean {
+    return (
+      this.#options
+        .records()
+        .attachments(id)
+        .every(({ network }) => network.internal) && !this.#options.engineView(id)?.hasOtherWayOut
+    );
+  }
+
+  #patienceMs(id: Id): number {
+    const { options } = this.#sandbox(id).dns;
+    return patienceMs(options.length > 0 ? options : this.#options.hostConf.current.options);
+  }
+
+  /** With the DNS settings that its engine has for it. */
+  #sandbox(id: Id): SandboxRecord {
+    return withEngineDns(this.#options.records().sandbox(id)!, this.#options.engineView(id));
+  }
+}
