@@ -1,0 +1,25 @@
+import type { Logger } from "../base/log.ts";
+import type { Config } from "../config/load.ts";
+import type { DatapathLog } from "../datapath/datapath-api.ts";
+import type { InheritedSockets } from "./systemd.ts";
+import type { Teardown } from "./teardown.ts";
+
+/** What every step needs. */
+export interface Startup {
+  readonly config: Config;
+  readonly log: Logger;
+  readonly teardown: Teardown;
+  /** Whether the daemon replaces a running one. */
+  readonly replace: boolean;
+  readonly inherited: InheritedSockets;
+  /** Reports whether a signal has arrived. */
+  readonly stopping: () => boolean;
+}
+
+export const logTo =
+  (log: Logger): DatapathLog =>
+  (level, message, fields) =>
+    log[level](fields ?? {}, message);
+
+/** What isn't needed to forward packets is loaded while the main thread would only wait. */
+export const lateModules = () => Promise.all([import("./serve.ts"), import("./doors.ts")]);

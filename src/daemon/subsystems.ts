@@ -1,0 +1,104 @@
+// The steps of bring-up.ts that start what the controller builds on: the watch of the host, DNS, the host's rules, and keys.
+import { randomBytes } from "node:crypto";
+import { systemClock } from "../base/clock.ts";
+import { repeat } from "../base/repeat.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { WeftDatapath } from "../datapath/datapath.ts";
+import { EmbeddedDns } from "../dns/dns.ts";
+import { resolverFiles } from "../dns/resolv-conf.ts";
+import { HostWatch } from "../host/host-watch.ts";
+import { Keys } from "../keys/service.ts";
+import { HostClaim } from "../nat/claim.ts";
+import { KernelNat } from "../nat/host-nat.ts";
+import { hostIptables } from "../nat/iptables.ts";
+import { native } from "../ports/native.ts";
+import { EGRESS_NETWORK } from "../records/roles.ts";
+import type { Store } from "../store/store.ts";
+import { outside, ROOTLESS } from "./outside.ts";
+import { hasPasta, hostAddresses } from "./rootless.ts";
+import { logTo, type Startup } from "./startup.ts";
+import type { HostUnderlay } from "./underlay.ts";
+
+const KEY_TICK_MS = 1000;
+
+export function watchHost({ config, log, teardown }: Startup): HostWatch {
+  const host = new HostWatch({
+    native: native(),
+    resolverFiles: resolverFiles(config.resolvConf),
+    warn: (message, fields) => log.warn(fields, message),
+  });
+  teardown.push("watch of the host", () => host.end());
+  return host;
+}
+
+export function openNames({ config, log, teardown }: Startup): EmbeddedDns {
+  const path = outside();
+  const isRootless = path !== null && process.env.WEFT_ROOTLESS !== undefined;
+  const standIn = isRootless ? ROOTLESS.resolver : null;
+  const names = new EmbeddedDns({
+    native: native(),
+    stateDir: config.stateDir,
+    resolvConfPath: config.resolvConf,
+    clock: systemClock,
+    outside: path === null ? null : { connect: (...peer) => native().connectOutside(path, ...peer), standIn },
+    ...(isRootless ? { hostAddresses: () => hostAddresses(path) } : {}),
+    warn: (message, fields) => log.warn(fields, message),
+  });
+  teardown.push("DNS", () => names.stop());
+  return names;
+}
+
+export async function openNat({ config, log, teardown }: Startup): Promise<KernelNat> {
+  const claim = new HostClaim(native(), config.nodeName);
+  const awaitedGateway = config.egress ? EGRESS_NETWORK : null;
+  const { WEFT_ROOTLESS: outer, WEFT_HELPER: helper = "" } = process.env;
+  const nat = new KernelNat({
+    native: native(),
+    stateDir: config.stateDir,
+    clock: systemClock,
+    log: logTo(log),
+    claim,
+    awaitedGateway,
+    outside: outer === undefined ? undefined : { process: outer, hasPasta: () => hasPasta(helper) },
+    portsAreOutside: process.env.WEFT_OUTSIDE !== undefined,
+    iptables: { programs: hostIptables, opensDocker: config.docker.firewall },
+  });
+  teardown.push("held ports", () => nat.close());
+  await nat.open();
+  return nat;
+}
+
+export async function startKeys(
+  { config, log, teardown }: Startup,
+  store: Store,
+  datapath: WeftDatapath,
+  underlay: HostUnderlay,
+  cluster: Pick<Cluster, "relayMbit">,
+): Promise<Keys> {
+  const options = {
+    store,
+    datapath,
+    clock: systemClock,
+    randomBytes: (count: number) => randomBytes(count),
+    underlayAddresses: underlay.addresses,
+    limits: config.keys,
+    relay: {
+      avoid: config.relay.avoid,
+      // A promoted host relays immediately.
+      get mbit() {
+        return cluster.relayMbit;
+      },
+    },
+    log: logTo(log),
+  };
+  const keys = new Keys(options);
+  await keys.start();
+  teardown.push("keys", () => keys.stop());
+  const ticks = repeat(
+    () => keys.tick(),
+    KEY_TICK_MS,
+    (error) => log.error({ err: error }, "cannot renew keys"),
+  );
+  teardown.push("renewal of keys", () => ticks.end());
+  return keys;
+}

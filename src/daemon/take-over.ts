@@ -1,0 +1,96 @@
+import { closeSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { checkSocketPath } from "../api/socket-path.ts";
+import { makeFolders } from "../base/paths.ts";
+import { flowsPath, RELAY_MBIT_MANAGER } from "../config/defaults.ts";
+import { parseEntryAhead } from "../controller/state/state.ts";
+import { WeftDatapath } from "../datapath/datapath.ts";
+import type { DatapathOptions } from "../datapath/datapath-api.ts";
+import { checkPrivileges, checkTun, underlayMtu } from "../netns/host.ts";
+import { native } from "../ports/native.ts";
+import { removeOrphanedGateways } from "../purge/purge.ts";
+import { openLmdbStore, readAhead, STORE_FILE, type StoreAhead } from "../store/lmdb.ts";
+import { markClosed } from "../store/lmdb-probe.ts";
+import type { Store } from "../store/store.ts";
+import { lateModules, logTo, type Startup } from "./startup.ts";
+import { lockStateDir, makeStateDir, takeStateDir } from "./state-dir.ts";
+
+const SOCKET_FOLDER_MODE = 0o755;
+
+/** Returns the MTU of the underlay. */
+export async function checkHost({ config, replace, inherited }: Startup): Promise<number> {
+  checkPrivileges();
+  checkTun();
+  if (!replace && inherited.api === null) await checkSocketPath(config.socket);
+  return await underlayMtu(config.underlayAddresses);
+}
+
+interface Locked {
+  readonly datapath: WeftDatapath;
+  readonly options: DatapathOptions;
+  /** What was read from the store while the replaced daemon was still running. */
+  readonly ahead: StoreAhead | null;
+}
+
+/**
+ * Locks the state directory, and prepares the data path. Sandboxes have no traffic from the moment when a replaced daemon releases the
+ * lock, so everything possible is done before that.
+ */
+export async function lock({ config, log, teardown, replace, inherited }: Startup): Promise<Locked> {
+  const { stateDir, underlayAddresses, vxlanPort } = config;
+  const { fdbSlots, spinUs, workers, wholeFrames, kernel, crypto, auditIntervalS } = config.datapath;
+  makeStateDir(stateDir);
+  makeFolders(dirname(resolve(config.socket)), SOCKET_FOLDER_MODE);
+  const flows = flowsPath(resolve(config.socket));
+  const datapath = new WeftDatapath();
+  const options = {
+    underlayAddresses,
+    vxlanPort,
+    fdbSlots,
+    spinUs,
+    workers,
+    wholeFrames,
+    kernel,
+    crypto,
+    auditIntervalS,
+    // The key service decides whether anything is relayed at all, because the role may change.
+    relayMbit: config.relay.mbit ?? RELAY_MBIT_MANAGER,
+    delayedMib: config.faults.mib,
+    stateDir,
+    flowsPath: flows,
+    log: logTo(log),
+  };
+  teardown.push("prepared datapath", () => datapath.stop({ keepInterfaces: true }));
+  if (!replace) {
+    const fd = await lockStateDir(stateDir, log);
+    teardown.push("lock", () => closeSync(fd));
+    datapath.prepare(options).catch(() => {}); // `start` reports the failure
+    return { datapath, options, ahead: null };
+  }
+  await Promise.all([datapath.prepare(options), lateModules()]);
+  let ahead: StoreAhead | null = null;
+  let isReplacing = false;
+  const fd = await takeStateDir(stateDir, log, async (pid) => {
+    isReplacing = true;
+    ahead = await readAhead(join(stateDir, STORE_FILE));
+    for (const { key, value } of ahead?.survey.entries ?? []) parseEntryAhead(key, value);
+    await datapath.adopt(pid);
+  });
+  teardown.push("lock", () => closeSync(fd));
+  // A daemon that serves there has a different state directory, and stays.
+  if (!isReplacing && inherited.api === null) await checkSocketPath(config.socket);
+  return { datapath, options, ahead };
+}
+
+export async function openStore({ config, log, teardown }: Startup, ahead: StoreAhead | null): Promise<Store> {
+  const removed = await removeOrphanedGateways(config.stateDir, native());
+  if (removed.length > 0) log.warn({ interfaces: removed }, "the store is gone: removed the interfaces of its networks");
+  const path = join(config.stateDir, STORE_FILE);
+  // The main thread would only wait for the store's thread. Loading the API's modules takes about as long.
+  const [store] = await Promise.all([openLmdbStore(path, { ahead }), lateModules()]);
+  teardown.push("store", async () => {
+    await store.close();
+    markClosed(path);
+  });
+  return store;
+}
