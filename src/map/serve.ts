@@ -6,7 +6,7 @@
 // websites are refused, based on `Origin` and `Sec-Fetch-Site`.
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { addressInUse, forbidden, unavailable } from "../base/errors.ts";
 import { isOfUser } from "./browser.ts";
@@ -86,6 +86,39 @@ function refusalOf({ method, url, headers }: IncomingMessage): Answer | undefine
   return method === "GET" || method === "HEAD" ? undefined : { status: 405, text: "the map is read-only\n", more: { Allow: "GET, HEAD" } };
 }
 
+async function closeAll(servers: readonly Server[]): Promise<void> {
+  for (const server of servers) server.closeAllConnections();
+  await Promise.all(servers.map((server) => new Promise((done) => server.close(done))));
+}
+
+/** Returns a server for each loopback address of the host, at least one, all on the same port. */
+async function listenOnLoopback(port: number, handle: RequestListener): Promise<Server[]> {
+  const servers: Server[] = [];
+  let bound = port;
+  for (const address of ADDRESSES) {
+    const server = createServer(handle);
+    try {
+      server.listen(bound, address);
+      await once(server, "listening");
+    } catch (error) {
+      const { code = "", message } = error as NodeJS.ErrnoException;
+      if (NO_ADDRESS.includes(code)) continue;
+      await closeAll(servers);
+      if (code === "EADDRINUSE")
+        throw addressInUse(
+          `port ${bound} on ${address} is already in use, maybe by another \`weft map\`: choose another with --port, or any free port with --port 0`,
+        );
+      if (code === "EACCES") throw forbidden(`only root can use port ${bound}: choose one above 1023 with --port`);
+      throw unavailable(`cannot listen on port ${bound} of ${address}: ${message}`);
+    }
+    servers.push(server);
+    bound = (server.address() as AddressInfo).port;
+  }
+  if (servers.length === 0)
+    throw unavailable("this host has neither 127.0.0.1 nor ::1: bring up its loopback interface with `ip link set lo up`");
+  return servers;
+}
+
 export async function serveMap({ port, page, lines }: MapServerOptions): Promise<MapServer> {
   const secret = randomBytes(SECRET_BYTES).toString("base64url");
   const expected = sha256(`Bearer ${secret}`);
@@ -139,36 +172,8 @@ export async function serveMap({ port, page, lines }: MapServerOptions): Promise
     response.writeHead(status, { ...headers, ...type, ...more }).end(text);
   };
 
-  const servers: Server[] = [];
-  const close = async (): Promise<void> => {
-    closing.abort();
-    for (const server of servers) server.closeAllConnections();
-    await Promise.all(servers.map((server) => new Promise((done) => server.close(done))));
-  };
-  let bound = port;
-  for (const address of ADDRESSES) {
-    const server = createServer(handle);
-    try {
-      server.listen(bound, address);
-      await once(server, "listening");
-    } catch (error) {
-      const { code = "", message } = error as NodeJS.ErrnoException;
-      if (NO_ADDRESS.includes(code)) continue;
-      await close();
-      if (code === "EADDRINUSE")
-        throw addressInUse(
-          `port ${bound} on ${address} is already in use, maybe by another \`weft map\`: choose another with --port, or any free port with --port 0`,
-        );
-      if (code === "EACCES") throw forbidden(`only root can use port ${bound}: choose one above 1023 with --port`);
-      throw unavailable(`cannot listen on port ${bound} of ${address}: ${message}`);
-    }
-    servers.push(server);
-    bound = (server.address() as AddressInfo).port;
-  }
-  const [first] = servers;
-  if (first === undefined)
-    throw unavailable("this host has neither 127.0.0.1 nor ::1: bring up its loopback interface with `ip link set lo up`");
-  const { family, address } = first.address() as AddressInfo;
+  const servers = await listenOnLoopback(port, handle);
+  const { family, address, port: bound } = servers[0]!.address() as AddressInfo;
   const origin = `http://${family === "IPv6" ? `[${address}]` : address}:${bound}`;
   return {
     port: bound,
@@ -178,6 +183,9 @@ export async function serveMap({ port, page, lines }: MapServerOptions): Promise
       links.set(path, uid);
       return `${origin}${path}`;
     },
-    close,
+    async close() {
+      closing.abort();
+      await closeAll(servers);
+    },
   };
 }

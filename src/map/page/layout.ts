@@ -72,6 +72,82 @@ interface Block {
   readonly height: number;
 }
 
+/** The arguments of `layOut` that hold for all frames. */
+interface Setting {
+  readonly edges: readonly Edge[];
+  readonly quiet: ReadonlySet<string>;
+  readonly hubs: ReadonlySet<string>;
+  readonly width: number;
+  readonly spacing: Spacing;
+}
+
+/**
+ * Arranges one frame, and adds its units to the last two arguments. `above`: the units of earlier frames. `anchors`: how far these are from
+ * their frame's middle.
+ */
+function blockOf(
+  { key, units, isDoor }: Frame,
+  { edges, quiet, hubs, width, spacing }: Setting,
+  above: Set<string>,
+  anchors: Map<string, number>,
+): Block {
+  const own = new Set(units.map((unit) => unit.key));
+  const near = edges.filter(({ from, to }) => own.has(from) || own.has(to));
+  // The front door would leave an empty frame.
+  const beside = units.filter((unit) => hubs.has(unit.key) && !isDoor);
+  const rest = units.filter((unit) => !beside.includes(unit));
+  const busy = rest.filter((unit) => !quiet.has(unit.key));
+  const still = rest.filter((unit) => quiet.has(unit.key)).map((unit) => ({ ...unit, x: 0 }));
+  const asideWidth = beside.length === 0 ? 0 : Math.max(...beside.map((unit) => unit.width)) + 2 * spacing.gap;
+  const inner = width - 2 * PADDING - asideWidth;
+  const places = new Map<string, Rect>();
+  const rows = rowsOf(still, Math.min(inner, Math.max(480, 1.6 * Math.sqrt(still.length * 8000))), spacing.gap);
+  for (const row of rows) settle(row, () => 0, spacing.gap);
+  const { left, right, bottom } = stack(
+    [...(busy.length > 0 ? arrange(busy, near, above, anchors, inner, spacing.gap) : []), ...(still.length > 0 ? [rows] : [])],
+    places,
+    TITLE_HEIGHT + PADDING,
+    spacing,
+  );
+  for (const one of own) above.add(one);
+  for (const [one, rect] of places) anchors.set(one, rect.x + (rect.width - left - right) / 2);
+  const moved = new Map([...places].map(([key, rect]) => [key, { ...rect, x: rect.x - left + PADDING }]));
+  const frame = { width: right - left + 2 * PADDING, height: rest.length === 0 ? 0 : bottom + PADDING };
+  let y = 0;
+  for (const { key: hub, ...size } of beside) {
+    moved.set(hub, { ...size, x: frame.width + 2 * spacing.gap, y });
+    y += size.height + spacing.row;
+  }
+  return { key, places: moved, frame, width: frame.width + asideWidth, height: Math.max(frame.height, y - spacing.row) };
+}
+
+/** Adds outside units to `places`, each near those that it is connected to. Returns the bottom of their rows. */
+function placeStrip(
+  units: readonly Unit[],
+  top: number,
+  places: Map<string, Rect>,
+  { edges, width, spacing }: Pick<Setting, "edges" | "width" | "spacing">,
+): number {
+  const middle = (unit: Placed): number => {
+    const others = edges
+      .flatMap(({ from, to }) => (from === unit.key ? [to] : to === unit.key ? [from] : []))
+      .flatMap((key) => places.get(key) ?? []);
+    return others.length === 0 ? 0 : others.reduce((sum, rect) => sum + rect.x + rect.width / 2, 0) / others.length - width / 2;
+  };
+  const wishes = new Map(units.map((unit) => [unit.key, middle({ ...unit, x: 0 })]));
+  const sorted = units.map((unit) => ({ ...unit, x: 0 })).sort((a, b) => wishes.get(a.key)! - wishes.get(b.key)! || byName(a.name, b.name));
+  const inner = width - 2 * PADDING;
+  const rows = rowsOf(sorted, inner, spacing.gap);
+  for (const row of rows) {
+    settle(row, ({ key }) => wishes.get(key)!, spacing.gap);
+    keepWithin(row, inner, spacing.gap);
+  }
+  const own = new Map<string, Rect>();
+  const { bottom } = stack([rows], own, top, spacing);
+  for (const [key, rect] of own) places.set(key, { ...rect, x: rect.x + width / 2 });
+  return bottom;
+}
+
 /**
  * `callers` and `called` are outside. `quiet`: the keys of units without a connection, which are at the bottom of their frame. `hubs`:
  * units next to it.
@@ -88,64 +164,14 @@ export function layOut(
 ): Layout {
   const door = frames.find(({ isDoor }) => isDoor);
   const above = new Set([...callers, ...(door?.units ?? [])].map(({ key }) => key));
-  /** How far the units of earlier frames are from their frame's middle. */
   const anchors = new Map<string, number>();
-  const blocks = frames.map(({ key, units }): Block => {
-    const own = new Set(units.map((unit) => unit.key));
-    const near = edges.filter(({ from, to }) => own.has(from) || own.has(to));
-    // The front door would leave an empty frame.
-    const beside = units.filter((unit) => hubs.has(unit.key) && key !== door?.key);
-    const rest = units.filter((unit) => !beside.includes(unit));
-    const busy = rest.filter((unit) => !quiet.has(unit.key));
-    const still = rest.filter((unit) => quiet.has(unit.key)).map((unit) => ({ ...unit, x: 0 }));
-    const asideWidth = beside.length === 0 ? 0 : Math.max(...beside.map((unit) => unit.width)) + 2 * spacing.gap;
-    const inner = width - 2 * PADDING - asideWidth;
-    const places = new Map<string, Rect>();
-    const rows = rowsOf(still, Math.min(inner, Math.max(480, 1.6 * Math.sqrt(still.length * 8000))), spacing.gap);
-    for (const row of rows) settle(row, () => 0, spacing.gap);
-    const { left, right, bottom } = stack(
-      [...(busy.length > 0 ? arrange(busy, near, above, anchors, inner, spacing.gap) : []), ...(still.length > 0 ? [rows] : [])],
-      places,
-      TITLE_HEIGHT + PADDING,
-      spacing,
-    );
-    for (const one of own) above.add(one);
-    for (const [one, rect] of places) anchors.set(one, rect.x + (rect.width - left - right) / 2);
-    const moved = new Map([...places].map(([key, rect]) => [key, { ...rect, x: rect.x - left + PADDING }]));
-    const frame = { width: right - left + 2 * PADDING, height: rest.length === 0 ? 0 : bottom + PADDING };
-    let y = 0;
-    for (const { key: hub, ...size } of beside) {
-      moved.set(hub, { ...size, x: frame.width + 2 * spacing.gap, y });
-      y += size.height + spacing.row;
-    }
-    return { key, places: moved, frame, width: frame.width + asideWidth, height: Math.max(frame.height, y - spacing.row) };
-  });
+  const blocks = frames.map((frame) => blockOf(frame, { edges, quiet, hubs, width, spacing }, above, anchors));
 
   const places = new Map<string, Rect>();
   const found = new Map<string, Rect>();
   let y = 0;
   const strip = (units: readonly Unit[]): void => {
-    if (units.length === 0) return;
-    const middle = (unit: Placed): number => {
-      const others = edges
-        .flatMap(({ from, to }) => (from === unit.key ? [to] : to === unit.key ? [from] : []))
-        .flatMap((key) => places.get(key) ?? []);
-      return others.length === 0 ? 0 : others.reduce((sum, rect) => sum + rect.x + rect.width / 2, 0) / others.length - width / 2;
-    };
-    const wishes = new Map(units.map((unit) => [unit.key, middle({ ...unit, x: 0 })]));
-    const sorted = units
-      .map((unit) => ({ ...unit, x: 0 }))
-      .sort((a, b) => wishes.get(a.key)! - wishes.get(b.key)! || byName(a.name, b.name));
-    const inner = width - 2 * PADDING;
-    const rows = rowsOf(sorted, inner, spacing.gap);
-    for (const row of rows) {
-      settle(row, ({ key }) => wishes.get(key)!, spacing.gap);
-      keepWithin(row, inner, spacing.gap);
-    }
-    const own = new Map<string, Rect>();
-    const { bottom } = stack([rows], own, y, spacing);
-    for (const [key, rect] of own) places.set(key, { ...rect, x: rect.x + width / 2 });
-    y = bottom + spacing.floor;
+    if (units.length > 0) y = placeStrip(units, y, places, { edges, width, spacing }) + spacing.floor;
   };
   // Clients are placed according to their servers, whose places aren't known yet. So room is left for them.
   const top = y;

@@ -59,34 +59,36 @@ export const shapeOf = ({ boxes, groups }: Graph, lines: ReadonlyMap<string, Lin
     [...lines.keys()].sort(byKey),
   ]);
 
+const shown = (group: Group): readonly Box[] => group.members.filter(({ kind }) => kind !== "service");
+
+/** The size of a box or group in a window of this width. `rect`: where the group was before. */
+function unitOf(key: string, one: Box | Group, size: Scene["size"], width: number, rect?: Rect): Unit {
+  // External addresses and names are long.
+  const own = "ends" in one && one.kind === "outside" ? size.width + OUTSIDE_MORE : size.width;
+  if (!("members" in one) || !one.open) return { key, name: one.name, width: own, height: size.height };
+  const most = Math.max(1, Math.floor((width - 2 * (PADDING + GROUP_PADDING) + GROUP_GAP) / (size.width + GROUP_GAP)));
+  // If others have to keep their places, a group only grows by rows.
+  const columns =
+    rect === undefined
+      ? columnsOf(shown(one).length, most)
+      : Math.max(1, Math.floor((rect.width - 2 * GROUP_PADDING + GROUP_GAP + 1) / (size.width + GROUP_GAP)));
+  const rows = Math.ceil(shown(one).length / columns);
+  const height = rows * (size.height + GROUP_GAP) - GROUP_GAP + GROUP_PADDING + GROUP_TITLE;
+  return {
+    key,
+    name: one.name,
+    width: columns * (size.width + GROUP_GAP) - GROUP_GAP + 2 * GROUP_PADDING,
+    height: Math.max(height, rect?.height ?? 0),
+  };
+}
+
 /** `before`: the picture whose places are kept. */
 export function sceneOf(graph: Graph, given: ReadonlyMap<string, Line>, width: number, before?: Scene): Scene {
   const [boxes, lines] = [sorted(graph.boxes.values()), sorted(given.values())];
   const visible = new Set(boxes.map((box) => nodeOf(graph, box)));
   const isDense = visible.size > (before?.isDense ? ROOMY_AGAIN : ROOMY_MAX);
   const size = isDense ? SIZES.dense : boxes.some(({ host }) => host !== "") ? SIZES.placed : SIZES.roomy;
-  const most = Math.max(1, Math.floor((width - 2 * (PADDING + GROUP_PADDING) + GROUP_GAP) / (size.width + GROUP_GAP)));
   const hubs = hubsOf(given, visible.size, before?.hubs.sides);
-  const shown = (group: Group): readonly Box[] => group.members.filter(({ kind }) => kind !== "service");
-  // If others have to keep their places, a group only grows by rows.
-  const columnsIn = (group: Group, rect: Rect | undefined): number =>
-    rect === undefined
-      ? columnsOf(shown(group).length, most)
-      : Math.max(1, Math.floor((rect.width - 2 * GROUP_PADDING + GROUP_GAP + 1) / (size.width + GROUP_GAP)));
-  const unitOf = (key: string, one: Box | Group, rect?: Rect): Unit => {
-    // External addresses and names are long.
-    const own = "ends" in one && one.kind === "outside" ? size.width + OUTSIDE_MORE : size.width;
-    if (!("members" in one) || !one.open) return { key, name: one.name, width: own, height: size.height };
-    const columns = columnsIn(one, rect);
-    const rows = Math.ceil(shown(one).length / columns);
-    const height = rows * (size.height + GROUP_GAP) - GROUP_GAP + GROUP_PADDING + GROUP_TITLE;
-    return {
-      key,
-      name: one.name,
-      width: columns * (size.width + GROUP_GAP) - GROUP_GAP + 2 * GROUP_PADDING,
-      height: Math.max(height, rect?.height ?? 0),
-    };
-  };
 
   // Lines of members become those of their group.
   const units = new Map(boxes.map((box) => [box.key, graph.groups.has(box.group) ? box.group : box.key]));
@@ -109,7 +111,7 @@ export function sceneOf(graph: Graph, given: ReadonlyMap<string, Line>, width: n
       const group = graph.groups.get(key);
       const rect = former.get(key);
       const frame = frames.get(box.network) ?? new Map<string, Unit>();
-      frames.set(box.network, frame.set(key, unitOf(key, group ?? box, rect?.height === size.height ? undefined : rect)));
+      frames.set(box.network, frame.set(key, unitOf(key, group ?? box, size, width, rect?.height === size.height ? undefined : rect)));
     }
     const outside = [...(frames.get("")?.values() ?? [])];
     frames.delete("");
