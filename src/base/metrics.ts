@@ -82,20 +82,37 @@ const MEMBER_FIGURES = {
   from_bytes: "fromBytes",
 } as const;
 
-/** Creates a registry that reads `source` at each request. */
-export function metricsRegistry(source: MetricsSource): Registry {
-  const registers = [new Registry()];
-  const [registry] = registers as [Registry];
-  const counter = (name: string, help: string, labelNames: string[] = []) =>
-    new Counter({ name: `weft_${name}`, help, labelNames, registers });
-  const gauge = (name: string, help: string, labelNames: string[] = []) => new Gauge({ name: `weft_${name}`, help, labelNames, registers });
+/** Creates metrics in one registry. */
+interface Factory {
+  counter(name: string, help: string, labelNames?: string[]): Counter;
+  gauge(name: string, help: string, labelNames?: string[]): Gauge;
+}
 
+// Each of the following functions creates a group of metrics, and returns the function that sets them. They are reset before that.
+
+function engineMetrics({ counter, gauge }: Factory): (stats: MetricsFigures) => void {
   const engine = counter("engine_total", "Counters of the engine, in packets unless the name says otherwise", ["counter"]);
   const drops = counter("drops_total", "Packets dropped, by reason", ["reason"]);
   const ports = Object.entries(PORT_FIGURES).map(
     ([name, key]) =>
       [key, counter(`port_${name}_total`, `${name.replace("_", " ")} of a port, from the engine's view`, ["port", "interface"])] as const,
   );
+  const rebuilds = counter("engine_rebuilds_total", "How often the engine was rebuilt after a trap");
+  const mended = counter("audit_mended_total", "Table entries that audits repaired");
+  const law = gauge("law_difference", "Packets received minus those accounted for: anything but 0 is a bug");
+  return (stats) => {
+    for (const { name, value } of stats.counters) engine.inc({ counter: name }, Number(value));
+    for (const { name, value } of stats.drops) drops.inc({ reason: name }, Number(value));
+    for (const port of stats.ports) {
+      for (const [key, metric] of ports) metric.inc({ port: port.port, interface: port.interfaceName }, Number(port[key]));
+    }
+    rebuilds.inc(stats.rebuilds);
+    mended.inc(stats.mended);
+    law.set(Number(stats.lawDifference));
+  };
+}
+
+function serviceMetrics({ counter, gauge }: Factory): (services: readonly ServiceFigures[]) => void {
   const members = Object.entries(MEMBER_FIGURES).map(
     ([name, key]) =>
       [key, counter(`service_${name}_total`, `${name.replace("_", " ")} of a service's member`, ["service", "member", "host"])] as const,
@@ -104,44 +121,7 @@ export function metricsRegistry(source: MetricsSource): Registry {
   const serving = gauge("service_serving", "Whether a service's member receives new connections", ["service", "member", "host"]);
   const servingMembers = gauge("service_members_serving", "How many members of a service receive new connections", ["service"]);
   const sleepingMembers = gauge("service_members_asleep", "How many members of a service sleep until a client calls", ["service"]);
-  const refused = counter("refused_total", "Connections and names refused, by the list or policy that refused them", ["by"]);
-  const rebuilds = counter("engine_rebuilds_total", "How often the engine was rebuilt after a trap");
-  const mended = counter("audit_mended_total", "Table entries that audits repaired");
-  const law = gauge("law_difference", "Packets received minus those accounted for: anything but 0 is a bug");
-  const networks = gauge("networks", "Number of networks");
-  const sandboxes = gauge("sandboxes", "Number of sandboxes");
-  const nodes = gauge("cluster_nodes", "Hosts of the cluster, by their state as seen from this host", ["state"]);
-  const revision = gauge("cluster_revision", "Revision of the cluster's store that this host has");
-  const behind = gauge("cluster_behind_seconds", "Seconds since a manager confirmed that revision");
-  const reclaimed = counter("ipam_reclaimed_total", "Leaked addresses and pools that reconciliations released");
-  const waiting = gauge("ipam_waiting", "Addresses and pools waiting to be released, because their IPAM plugins don't answer");
-  collectDefaultMetrics({ register: registry, prefix: "weft_" });
-
-  const collect = async (): Promise<void> => {
-    const stats = await source.stats();
-    const sizes = source.sizes();
-    const services = await source.services();
-    const absolute = [
-      engine,
-      drops,
-      refused,
-      rebuilds,
-      mended,
-      reclaimed,
-      openFlows,
-      serving,
-      servingMembers,
-      sleepingMembers,
-      nodes,
-      ...[...ports, ...members].map(([, metric]) => metric),
-    ];
-    for (const metric of absolute) metric.reset();
-    for (const { name, value } of stats.counters) engine.inc({ counter: name }, Number(value));
-    for (const { name, value } of stats.drops) drops.inc({ reason: name }, Number(value));
-    for (const [by, count] of source.refused?.() ?? []) refused.inc({ by }, count);
-    for (const port of stats.ports) {
-      for (const [key, metric] of ports) metric.inc({ port: port.port, interface: port.interfaceName }, Number(port[key]));
-    }
+  return (services) => {
     for (const { service, members: figures } of services) {
       servingMembers.set({ service }, figures.filter(({ serves }) => serves).length);
       sleepingMembers.set({ service }, figures.filter(({ sleeps }) => sleeps).length);
@@ -152,21 +132,63 @@ export function metricsRegistry(source: MetricsSource): Registry {
         serving.set(labels, Number(one.serves));
       }
     }
-    const cluster = source.cluster?.() ?? null;
-    for (const [state, count] of Object.entries(cluster?.nodes ?? {})) nodes.set({ state }, count);
-    revision.set(cluster?.revision ?? 0);
-    behind.set(cluster?.behindS ?? 0);
-    rebuilds.inc(stats.rebuilds);
-    mended.inc(stats.mended);
-    law.set(Number(stats.lawDifference));
+  };
+}
+
+function hostMetrics({ counter, gauge }: Factory): (source: MetricsSource) => void {
+  const refused = counter("refused_total", "Connections and names refused, by the list or policy that refused them", ["by"]);
+  const networks = gauge("networks", "Number of networks");
+  const sandboxes = gauge("sandboxes", "Number of sandboxes");
+  const reclaimed = counter("ipam_reclaimed_total", "Leaked addresses and pools that reconciliations released");
+  const waiting = gauge("ipam_waiting", "Addresses and pools waiting to be released, because their IPAM plugins don't answer");
+  return (source) => {
+    for (const [by, count] of source.refused?.() ?? []) refused.inc({ by }, count);
+    const sizes = source.sizes();
     networks.set(sizes.networks);
     sandboxes.set(sizes.sandboxes);
     reclaimed.inc(sizes.reclaimed);
     waiting.set(sizes.waiting);
   };
+}
+
+function clusterMetrics({ gauge }: Factory): (cluster: ClusterFigures | null) => void {
+  const nodes = gauge("cluster_nodes", "Hosts of the cluster, by their state as seen from this host", ["state"]);
+  const revision = gauge("cluster_revision", "Revision of the cluster's store that this host has");
+  const behind = gauge("cluster_behind_seconds", "Seconds since a manager confirmed that revision");
+  return (cluster) => {
+    for (const [state, count] of Object.entries(cluster?.nodes ?? {})) nodes.set({ state }, count);
+    revision.set(cluster?.revision ?? 0);
+    behind.set(cluster?.behindS ?? 0);
+  };
+}
+
+/** Creates a registry that reads `source` at each request. */
+export function metricsRegistry(source: MetricsSource): Registry {
+  const registry = new Registry();
+  const own: (Counter | Gauge)[] = [];
+  const add = <Metric extends Counter | Gauge>(metric: Metric): Metric => {
+    own.push(metric);
+    return metric;
+  };
+  const factory: Factory = {
+    counter: (name, help, labelNames = []) => add(new Counter({ name: `weft_${name}`, help, labelNames, registers: [registry] })),
+    gauge: (name, help, labelNames = []) => add(new Gauge({ name: `weft_${name}`, help, labelNames, registers: [registry] })),
+  };
+  const setEngine = engineMetrics(factory);
+  const setServices = serviceMetrics(factory);
+  const setHost = hostMetrics(factory);
+  const setCluster = clusterMetrics(factory);
+  collectDefaultMetrics({ register: registry, prefix: "weft_" });
+
   const metrics = registry.metrics.bind(registry);
   registry.metrics = async () => {
-    await collect();
+    const stats = await source.stats();
+    const services = await source.services();
+    for (const metric of own) metric.reset();
+    setEngine(stats);
+    setServices(services);
+    setHost(source);
+    setCluster(source.cluster?.() ?? null);
     return metrics();
   };
   return registry;
