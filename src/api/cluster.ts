@@ -154,9 +154,38 @@ const choiceAdvice = (chosen: readonly string[], others: readonly string[]): str
         `other hosts must be able to reach this one at ${chosen.join(" and ")}. If they reach it at ${others.join(" or ")} instead, set underlayAddresses to that address, and restart the daemon`,
       ];
 
+/** The methods behind `weft node`. */
+function hostHandlers(
+  cluster: ClusterAdmin,
+  doors: Pick<DoorAdmin, "warningsAboutHost">,
+): Pick<AllHandlers["cluster"], "ListNodes" | "InspectNode" | "UpdateNode" | "RemoveNode"> {
+  const find = (reference: string): NodeView => findNode(cluster.nodes(), reference);
+  return {
+    async ListNodes({ filters }) {
+      return { nodes: filtered(await cluster.countedNodes(), filters, MATCHERS).map(nodeMessage) };
+    },
+    async InspectNode({ node }) {
+      return { node: nodeMessage(findNode(await cluster.countedNodes(), node)) };
+    },
+    async UpdateNode({ node, role, availability, labelsAdd, labelsRemove }) {
+      const update = {
+        ...(role === "" ? {} : { role: oneOf("role", ROLES, role) }),
+        ...(availability === "" ? {} : { availability: oneOf("availability", AVAILABILITIES, availability) }),
+        ...{ labelsAdd, labelsRemove },
+      };
+      const before = find(node).node;
+      const changed = await cluster.updateNode(before.id, update);
+      return { node: nodeMessage(changed.node), warnings: [...changed.warnings, ...doors.warningsAboutHost(before, changed.node.node)] };
+    },
+    async RemoveNode({ node, force }) {
+      const removed = await cluster.removeNode(find(node).node.id, force);
+      return { node: nodeMessage(removed), warnings: doors.warningsAboutHost(removed.node, null) };
+    },
+  };
+}
+
 export function clusterHandlers(cluster: ClusterAdmin, doors: Pick<DoorAdmin, "warningsAboutHost">): AllHandlers["cluster"] {
   const status = (): ClusterStatusResponse => clusterStatusMessage(cluster.status());
-  const find = (reference: string): NodeView => findNode(cluster.nodes(), reference);
   return {
     async Init({ advertiseAddress, store }) {
       const token = await cluster.init({ advertiseAddress, ...(store === null ? {} : { store }) });
@@ -221,25 +250,6 @@ export function clusterHandlers(cluster: ClusterAdmin, doors: Pick<DoorAdmin, "w
     async RemoveToken({ token }) {
       return { info: tokenMessage(await cluster.removeToken(token)) };
     },
-    async ListNodes({ filters }) {
-      return { nodes: filtered(await cluster.countedNodes(), filters, MATCHERS).map(nodeMessage) };
-    },
-    async InspectNode({ node }) {
-      return { node: nodeMessage(findNode(await cluster.countedNodes(), node)) };
-    },
-    async UpdateNode({ node, role, availability, labelsAdd, labelsRemove }) {
-      const update = {
-        ...(role === "" ? {} : { role: oneOf("role", ROLES, role) }),
-        ...(availability === "" ? {} : { availability: oneOf("availability", AVAILABILITIES, availability) }),
-        ...{ labelsAdd, labelsRemove },
-      };
-      const before = find(node).node;
-      const changed = await cluster.updateNode(before.id, update);
-      return { node: nodeMessage(changed.node), warnings: [...changed.warnings, ...doors.warningsAboutHost(before, changed.node.node)] };
-    },
-    async RemoveNode({ node, force }) {
-      const removed = await cluster.removeNode(find(node).node.id, force);
-      return { node: nodeMessage(removed), warnings: doors.warningsAboutHost(removed.node, null) };
-    },
+    ...hostHandlers(cluster, doors),
   };
 }

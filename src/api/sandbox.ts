@@ -2,11 +2,12 @@
 
 import { invalidArgument } from "../base/errors.ts";
 import type { Controller } from "../controller/controller.ts";
-import type { SandboxView } from "../controller/types.ts";
+import type { CreateSandboxRequest, SandboxView } from "../controller/types.ts";
 import type { DatapathService } from "../datapath/datapath-api.ts";
 import { idleLabels } from "../records/idle-labels.ts";
 import type { SandboxRecord, ServiceRecord } from "../records/records.ts";
 import { attachRequest, exposedPorts, filePaths, portSpec, present, processId, programMessage, sandboxMessage } from "./convert.ts";
+import type { CreateSandboxRequest__Output } from "./generated/weft/v1/CreateSandboxRequest.ts";
 import type { VirtualMachine__Output } from "./generated/weft/v1/VirtualMachine.ts";
 import { filtered, hasLabel, inNaturalOrder, type Matchers, matching } from "./lists.ts";
 import type { AllHandlers } from "./server.ts";
@@ -59,6 +60,26 @@ function changedList<Name extends "egress" | "ingress">(
   return isRemoved || words.length > 0 ? changed : {};
 }
 
+const createRequest = (request: CreateSandboxRequest__Output): CreateSandboxRequest => ({
+  ...present({ name: request.name, namespacePath: request.namespacePath, hostname: request.hostname }),
+  ...(request.attachments.length === 0 ? {} : { networks: request.attachments.map(attachRequest) }),
+  labels: request.labels,
+  removeOnExit: request.removeOnExit,
+  ...(request.dns === null ? {} : { dns: request.dns }),
+  ...(request.publish.length === 0 ? {} : { publish: request.publish.map(portSpec) }),
+  ...(request.expose.length === 0 ? {} : { expose: request.expose.map(exposedPorts) }),
+  ...(request.publishAll ? { publishAll: true } : {}),
+  ...present({ domainname: request.domainname }),
+  ...(request.extraHosts.length === 0 ? {} : { extraHosts: request.extraHosts.map(({ name, address }) => ({ name, address })) }),
+  ...(Object.keys(request.sysctls).length === 0 ? {} : { sysctls: request.sysctls }),
+  ...(request.environment.length === 0 ? {} : { environment: request.environment }),
+  ...present({ service: request.service, serviceWeight: request.serviceWeight }),
+  ...(request.machine === null ? {} : { machine: machineRequest(request.machine) }),
+  ...(request.egress.length === 0 ? {} : { egress: request.egress }),
+  ...(request.ingress.length === 0 ? {} : { ingress: request.ingress }),
+  ...(request.supervisor === null ? {} : { program: { argv: request.argv, supervisor: processId(request.supervisor) } }),
+});
+
 /** `stateDir`: the folder with the sandboxes' files and the output of background programs. */
 export function sandboxHandlers(
   controller: Controller,
@@ -80,25 +101,7 @@ export function sandboxHandlers(
     });
   return {
     async Create(request) {
-      const view = await controller.sandboxes.create({
-        ...present({ name: request.name, namespacePath: request.namespacePath, hostname: request.hostname }),
-        ...(request.attachments.length === 0 ? {} : { networks: request.attachments.map(attachRequest) }),
-        labels: request.labels,
-        removeOnExit: request.removeOnExit,
-        ...(request.dns === null ? {} : { dns: request.dns }),
-        ...(request.publish.length === 0 ? {} : { publish: request.publish.map(portSpec) }),
-        ...(request.expose.length === 0 ? {} : { expose: request.expose.map(exposedPorts) }),
-        ...(request.publishAll ? { publishAll: true } : {}),
-        ...present({ domainname: request.domainname }),
-        ...(request.extraHosts.length === 0 ? {} : { extraHosts: request.extraHosts.map(({ name, address }) => ({ name, address })) }),
-        ...(Object.keys(request.sysctls).length === 0 ? {} : { sysctls: request.sysctls }),
-        ...(request.environment.length === 0 ? {} : { environment: request.environment }),
-        ...present({ service: request.service, serviceWeight: request.serviceWeight }),
-        ...(request.machine === null ? {} : { machine: machineRequest(request.machine) }),
-        ...(request.egress.length === 0 ? {} : { egress: request.egress }),
-        ...(request.ingress.length === 0 ? {} : { ingress: request.ingress }),
-        ...(request.supervisor === null ? {} : { program: { argv: request.argv, supervisor: processId(request.supervisor) } }),
-      });
+      const view = await controller.sandboxes.create(createRequest(request));
       return { sandbox: message({ ...view, discarded: [...(view.discarded ?? []), ...idleLabels("sandbox", request.labels)] }) };
     },
     async List(request) {

@@ -5,7 +5,14 @@ import { Client, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { callWithin } from "../../base/grpc-time-limit.ts";
 import { overlayAddress } from "../../cluster/node-places.ts";
-import { type Admission, ConnectionLost, type JoinRequest, type ManagerLink, type Standing } from "../../cluster/protocol.ts";
+import {
+  type Admission,
+  ConnectionLost,
+  type FollowRequest,
+  type JoinRequest,
+  type ManagerLink,
+  type Standing,
+} from "../../cluster/protocol.ts";
 import type { EndpointRow } from "../../cluster/rows.ts";
 import type { PortsRequest, Reach, ReachRequest, UseLink } from "../../cluster/wire.ts";
 import type { FaultLink } from "../../faults/across-hosts.ts";
@@ -236,6 +243,16 @@ class Claims {
   }
 }
 
+const followMessage = (request: FollowRequest) => ({
+  ...request,
+  addresses: [...request.addresses],
+  starts: [...request.starts],
+  attached: [...(request.attached ?? [])],
+  missing: [...(request.missing ?? [])],
+  features: [...(request.features ?? [])],
+  part: partMessage(request.part),
+});
+
 export interface ManagerConnection extends ManagerLink {
   close(): void;
 }
@@ -251,18 +268,7 @@ export function connectManager(address: string, identity: () => Identity, sessio
   let revision = 0;
   return {
     async *follow(request, signal) {
-      const messages = caller.stream(
-        "manager",
-        "Follow",
-        {
-          ...request,
-          ...{ addresses: [...request.addresses], starts: [...request.starts] },
-          ...{ attached: [...(request.attached ?? [])], missing: [...(request.missing ?? [])] },
-          features: [...(request.features ?? [])],
-          part: partMessage(request.part),
-        },
-        signal,
-      );
+      const messages = caller.stream("manager", "Follow", followMessage(request), signal);
       for await (const batch of batchesOf(messages)) {
         ({ revision } = batch);
         yield batch;

@@ -21,6 +21,40 @@ import {
 } from "./messages.ts";
 import { BETWEEN, SESSION_METADATA } from "./services.ts";
 
+/** The changes that the link only accepts from other managers. */
+const changeHandlers = (linkOf: (context: CallContext) => ManagerLink) =>
+  ({
+    async CreateNetwork({ network }, context) {
+      await linkOf(context).createNetwork(networkOf(network));
+      return {};
+    },
+    async ChangeNetwork({ before, after }, context) {
+      await linkOf(context).changeNetwork({ before: networkOf(before), after: networkOf(after) });
+      return {};
+    },
+    async RemoveNetwork({ networkId }, context) {
+      await linkOf(context).removeNetwork(networkId);
+      return {};
+    },
+    async ChangeService({ before, after }, context) {
+      await linkOf(context).changeService({ before: serviceRowOf(before), after: serviceRowOf(after) });
+      return {};
+    },
+    async ChangeRows({ changes }, context) {
+      await linkOf(context).changeRows(changes.map(rowChangeOf));
+      return {};
+    },
+    async CreateToken({ token }, context) {
+      const { secret, row } = await linkOf(context).createToken(tokenRequestOf(token));
+      return { secret, row: JSON.stringify(row) };
+    },
+    RemoveToken: async ({ reference }, context) => ({ row: JSON.stringify(await linkOf(context).removeToken(reference)) }),
+    UpdateNode: async ({ node, update }, context) => ({
+      row: JSON.stringify(await linkOf(context).updateNode(node, updateOf(update))),
+    }),
+    RemoveNode: async ({ node }, context) => ({ row: JSON.stringify(await linkOf(context).removeNode(node)) }),
+  }) satisfies Partial<Handlers<typeof BETWEEN.manager>>;
+
 export function managerHandlers(manager: () => Manager | null, log: Logger): Handlers<typeof BETWEEN.manager> {
   const linkOf = ({ connection }: CallContext): ManagerLink => {
     const [session = ""] = connection.metadata.get(SESSION_METADATA);
@@ -80,26 +114,7 @@ export function managerHandlers(manager: () => Manager | null, log: Logger): Han
       await linkOf(context).leave();
       return {};
     },
-    async CreateNetwork({ network }, context) {
-      await linkOf(context).createNetwork(networkOf(network));
-      return {};
-    },
-    async ChangeNetwork({ before, after }, context) {
-      await linkOf(context).changeNetwork({ before: networkOf(before), after: networkOf(after) });
-      return {};
-    },
-    async RemoveNetwork({ networkId }, context) {
-      await linkOf(context).removeNetwork(networkId);
-      return {};
-    },
-    async ChangeService({ before, after }, context) {
-      await linkOf(context).changeService({ before: serviceRowOf(before), after: serviceRowOf(after) });
-      return {};
-    },
-    async ChangeRows({ changes }, context) {
-      await linkOf(context).changeRows(changes.map(rowChangeOf));
-      return {};
-    },
+    ...changeHandlers(linkOf),
     async DoorKeys({ keys }, context) {
       return { rows: (await linkOf(context).doorKeys(keys)).map((row) => JSON.stringify(row)) };
     },
@@ -107,14 +122,5 @@ export function managerHandlers(manager: () => Manager | null, log: Logger): Han
       const { certificate, managerSecrets } = await linkOf(context).renew(fingerprint, callerOf(context.connection) ?? undefined);
       return { certificate, authorityKey: managerSecrets?.authorityKey ?? "" };
     },
-    async CreateToken({ token }, context) {
-      const { secret, row } = await linkOf(context).createToken(tokenRequestOf(token));
-      return { secret, row: JSON.stringify(row) };
-    },
-    RemoveToken: async ({ reference }, context) => ({ row: JSON.stringify(await linkOf(context).removeToken(reference)) }),
-    UpdateNode: async ({ node, update }, context) => ({
-      row: JSON.stringify(await linkOf(context).updateNode(node, updateOf(update))),
-    }),
-    RemoveNode: async ({ node }, context) => ({ row: JSON.stringify(await linkOf(context).removeNode(node)) }),
   };
 }

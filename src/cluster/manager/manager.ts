@@ -79,6 +79,15 @@ const OPENING_BYTES = 8;
 /** How often a host is asked whether it is at an address that another host had: immediately, then less and less often. */
 const PROOF_MS = { first: 250, last: 30_000 } as const;
 
+/** A host that follows the store, with the arguments of `linkFor`. */
+interface Following {
+  readonly id: NodeId;
+  readonly session: string | null;
+  readonly shown: string | null;
+  /** Returns its row. Throws if it may no longer follow. */
+  readonly member: () => NodeRow;
+}
+
 export class Manager {
   /** Follows the store. The manager's own host uses it directly. */
   readonly replica: Replica;
@@ -157,11 +166,7 @@ export class Manager {
    * the call arrived on; null for the manager's own host. `shown`: the fingerprint of the certificate used there.
    */
   linkFor(id: NodeId, session: string | null = null, shown: string | null = null): ManagerLink {
-    const [ledger, addresses, followers, nodes, sessions] = [this.#ledger, this.#addresses, this.#followers, this.#nodes, this.#sessions];
-    const { log } = this.#options;
-    const prove = (facts: HostFacts, disputed: readonly string[], over: AbortSignal): Promise<void> =>
-      this.#prove(id, facts, disputed, over).catch((error: Error) => log.warn({ err: error, node: id }, "cannot correct the host's row"));
-    const begin = (current: string, starts: readonly string[]): Promise<AbortSignal> => this.#begin(id, current, starts);
+    const [ledger, addresses, nodes, sessions] = [this.#ledger, this.#addresses, this.#nodes, this.#sessions];
     const member = (): NodeRow => {
       if (this.#closed) throw stopping();
       const node = nodes.member(id);
@@ -175,31 +180,11 @@ export class Manager {
         if (role !== "manager") throw forbidden(`host ${name} is a worker, and ${what} only on managers: ${this.#whereManagersAre()}`);
         return await call(...rest);
       };
-    const refuseOlder = (copy: FollowRequest): void => this.#refuseOlder(copy);
     const refuseIfSetBack = (): void => {
       if (this.#isSetBack) throw unavailable(`this manager can't assign addresses, because they may be in use: ${BEHIND}`);
     };
     const link: ManagerLink = {
-      async *follow(request, signal) {
-        const ended = session === null ? signal : AbortSignal.any([signal, await begin(session, request.starts)]);
-        const over = new AbortController();
-        try {
-          member();
-          refuseOlder(request);
-          // A manager that can't write for a while still answers reads.
-          const disputed = await nodes.describe(id, request, [], shown).catch((error: Error) => {
-            log.warn({ err: error, node: id }, "cannot correct the host's row");
-            return [];
-          });
-          if (disputed.length > 0) void prove(request, disputed, over.signal);
-          const lack = refuseLacking(`host ${member().name}`, ledger.replica.needs, request.features ?? []);
-          if (lack !== null) throw lack;
-          yield* followers.follow(request, member, ended);
-        } finally {
-          over.abort();
-          if (session !== null) sessions.end(id, session);
-        }
-      },
+      follow: (request, signal) => this.#follow({ id, session, shown, member }, request, signal),
       // No other host answers at the addresses of the manager's own host. Other hosts prove theirs when they follow.
       describe: async (host) => {
         const disputed = await nodes.describe(member().id, host, session === null ? ownAddresses(host.addresses) : []);
@@ -241,6 +226,32 @@ export class Manager {
       removeNode: onManagers("hosts are removed", (node) => this.removeNode(node)),
     };
     return session === null ? link : explaining(link, (error) => this.#explained(error));
+  }
+
+  async *#follow(
+    { id, session, shown, member }: Following,
+    request: FollowRequest,
+    signal: AbortSignal,
+  ): ReturnType<ManagerLink["follow"]> {
+    const warn = (error: Error): void => this.#options.log.warn({ err: error, node: id }, "cannot correct the host's row");
+    const ended = session === null ? signal : AbortSignal.any([signal, await this.#begin(id, session, request.starts)]);
+    const over = new AbortController();
+    try {
+      member();
+      this.#refuseOlder(request);
+      // A manager that can't write for a while still answers reads.
+      const disputed = await this.#nodes.describe(id, request, [], shown).catch((error: Error) => {
+        warn(error);
+        return [];
+      });
+      if (disputed.length > 0) void this.#prove(id, request, disputed, over.signal).catch(warn);
+      const lack = refuseLacking(`host ${member().name}`, this.#ledger.replica.needs, request.features ?? []);
+      if (lack !== null) throw lack;
+      yield* this.#followers.follow(request, member, ended);
+    } finally {
+      over.abort();
+      if (session !== null) this.#sessions.end(id, session);
+    }
   }
 
   #explained(error: unknown): unknown {
