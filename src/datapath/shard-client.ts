@@ -7,25 +7,12 @@ import { threadsOriginMs } from "../base/clock.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
 import { DATAPATH_WORKER_PATH } from "../base/paths.ts";
 import { wakePoller } from "../ports/port.ts";
-import type { CipherInfo, CryptoChoice, FromWorker, Kind, Notice, Protocol, Request, ToWorker, WorkerStart } from "./messages.ts";
+import type { CipherInfo, FromWorker, Kind, Notice, Protocol, Request, ToWorker, WorkerStart } from "./messages.ts";
 
 /** The worker creates little garbage, and there may be many workers. */
 const YOUNG_MB = 4;
 
-export interface ClientOptions {
-  readonly module: WebAssembly.Module;
-  readonly fdbSlots: number;
-  readonly spinUs: number;
-  readonly delayedBytes: number;
-  readonly wholeFrames: boolean;
-  readonly knownFlows: boolean;
-  readonly relayMbit: number;
-  readonly crypto: CryptoChoice;
-  readonly trapsFolder: string;
-  readonly flowsPath: string | null;
-  readonly number: number;
-  readonly workers: number;
-  readonly learned: SharedArrayBuffer | null;
+export interface ClientOptions extends Omit<WorkerStart, "clockOriginMs" | "bell"> {
   readonly onNotice: (notice: Notice) => void;
   /** The worker ended without being asked to stop. */
   readonly onDeath: (error: WeftError) => void;
@@ -54,23 +41,8 @@ export class ShardClient {
     this.#options = options;
     const { port1, port2 } = new MessageChannel();
     const bell = new SharedArrayBuffer(4);
-    const start: WorkerStart = {
-      module: options.module,
-      fdbSlots: options.fdbSlots,
-      spinUs: options.spinUs,
-      delayedBytes: options.delayedBytes,
-      wholeFrames: options.wholeFrames,
-      knownFlows: options.knownFlows,
-      relayMbit: options.relayMbit,
-      crypto: options.crypto,
-      trapsFolder: options.trapsFolder,
-      flowsPath: options.flowsPath,
-      number: options.number,
-      workers: options.workers,
-      learned: options.learned,
-      clockOriginMs: threadsOriginMs(),
-      bell,
-    };
+    const { onNotice: _onNotice, onDeath: _onDeath, ...settings } = options;
+    const start: WorkerStart = { ...settings, clockOriginMs: threadsOriginMs(), bell };
     this.#port = port1;
     this.#bell = new Int32Array(bell);
     this.#worker = new Worker(DATAPATH_WORKER_PATH, {
