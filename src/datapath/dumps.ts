@@ -1,32 +1,6 @@
 // The engine's tables, with the names of declarations. If an entry's port, domain or VTEP was removed while the table was read, the entry
 // has no name and is left out.
-import {
-  BACKEND_FLOWS,
-  BACKEND_FROM_BYTES,
-  BACKEND_FROM_PACKETS,
-  BACKEND_IS_SPARE,
-  BACKEND_LENGTH,
-  BACKEND_OPEN,
-  BACKEND_TO_BYTES,
-  BACKEND_TO_PACKETS,
-  BACKEND_WEIGHT,
-  FDB_ENTRY_LENGTH,
-  NEIGHBOR_ENTRY_LENGTH,
-  SA_BYTES,
-  SA_FLAG_OUTBOUND,
-  SA_FLAGS,
-  SA_FORGED,
-  SA_LATE,
-  SA_LENGTH,
-  SA_MALFORMED,
-  SA_PACKETS,
-  SA_REPLAYED,
-  SA_SEQUENCE,
-  SA_USED,
-  SA_VTEP,
-  VTEP_LENGTH,
-  VTEP_PATH_MTU,
-} from "../../wasm/shared/abi.ts";
+import * as abi from "../../wasm/shared/abi.ts";
 import { compareText } from "../base/text.ts";
 import { addressText, macText } from "./address-codec.ts";
 import type { AssociationEntry, AssociationFigures, BackendEntry, FdbEntry, NeighborEntry, RelayEntry, VtepEntry } from "./datapath-api.ts";
@@ -48,7 +22,7 @@ export async function dumpFdb({ shards, names }: DatapathState, only: string | u
   const entries = new Map<string, FdbEntry>();
   for (const shard of shards) {
     for await (const part of dump(shard.client, fdbTable, false)) {
-      for (const [at] of entriesOf(part.entries, FDB_ENTRY_LENGTH)) {
+      for (const [at] of entriesOf(part.entries, abi.FDB_ENTRY_LENGTH)) {
         const entry = readFdbEntry(part.entries, at);
         const domain = names.domain(entry.domain);
         if (domain === undefined || (only !== undefined && domain !== only)) continue;
@@ -67,7 +41,7 @@ export async function dumpFdb({ shards, names }: DatapathState, only: string | u
 export async function dumpNeighbors({ firstShard, names }: DatapathState, only: string | undefined): Promise<NeighborEntry[]> {
   const entries: NeighborEntry[] = [];
   for await (const part of dump(firstShard.client, neighborTable, false)) {
-    for (const [at] of entriesOf(part.entries, NEIGHBOR_ENTRY_LENGTH)) {
+    for (const [at] of entriesOf(part.entries, abi.NEIGHBOR_ENTRY_LENGTH)) {
       const entry = readNeighbor(part.entries, at);
       const domain = names.domain(entry.domain);
       if (domain === undefined || (only !== undefined && domain !== only)) continue;
@@ -114,20 +88,20 @@ export async function dumpBackends({ firstShard, rows, desired, knownFlows }: Da
   const members = declared.map((backend) => rows.indexes.of(BACKEND_INDEXES).indexOf(backends.key(backend)) ?? 0);
   const byKernel = knownFlows.memberCounts(members);
   return declared.flatMap((backend, i): BackendEntry[] => {
-    const at = members[i]! * BACKEND_LENGTH;
+    const at = members[i]! * abi.BACKEND_LENGTH;
     if (at === 0 || at >= entries.byteLength) return []; // it was declared in the meantime
     const count = (field: number): bigint => entries.getBigUint64(at + field, true);
     const both = (field: number, counter: number): bigint => count(field) + byKernel[i * KERNEL_COUNTERS + counter]!;
-    const isSpare = backend.isSpare === true || entries.getUint8(at + BACKEND_IS_SPARE) !== 0;
+    const isSpare = backend.isSpare === true || entries.getUint8(at + abi.BACKEND_IS_SPARE) !== 0;
     return [
       {
-        takesNew: isSpare || backend.weight > 0 || entries.getUint16(at + BACKEND_WEIGHT, true) > 0,
-        open: entries.getUint32(at + BACKEND_OPEN, true),
-        flows: count(BACKEND_FLOWS),
-        toPackets: both(BACKEND_TO_PACKETS, 0),
-        toBytes: both(BACKEND_TO_BYTES, 1),
-        fromPackets: both(BACKEND_FROM_PACKETS, 2),
-        fromBytes: both(BACKEND_FROM_BYTES, 3),
+        takesNew: isSpare || backend.weight > 0 || entries.getUint16(at + abi.BACKEND_WEIGHT, true) > 0,
+        open: entries.getUint32(at + abi.BACKEND_OPEN, true),
+        flows: count(abi.BACKEND_FLOWS),
+        toPackets: both(abi.BACKEND_TO_PACKETS, 0),
+        toBytes: both(abi.BACKEND_TO_BYTES, 1),
+        fromPackets: both(abi.BACKEND_FROM_PACKETS, 2),
+        fromBytes: both(abi.BACKEND_FROM_BYTES, 3),
         // At the end: in Node 20, an object that gets fields after a spread has its own hidden class, which makes it slow.
         ...backend,
       },
@@ -137,21 +111,21 @@ export async function dumpBackends({ firstShard, rows, desired, knownFlows }: Da
 
 /** Reads what the engine counts for each association, from ASSOCIATION_REGION and HOST_REGION. */
 export function* associationFigures(sad: DataView, hosts: DataView): Generator<AssociationFigures & { readonly index: number }> {
-  for (const [at, index] of entriesOf(sad, SA_LENGTH)) {
-    if (sad.getUint32(at + SA_USED, true) === 0) continue;
+  for (const [at, index] of entriesOf(sad, abi.SA_LENGTH)) {
+    if (sad.getUint32(at + abi.SA_USED, true) === 0) continue;
     const word = (field: number): bigint => sad.getBigUint64(at + field, true);
-    const isOutbound = (sad.getUint32(at + SA_FLAGS, true) & SA_FLAG_OUTBOUND) !== 0;
-    const path = isOutbound ? hosts.getUint32(sad.getUint16(at + SA_VTEP, true) * VTEP_LENGTH + VTEP_PATH_MTU, true) : 0;
+    const isOutbound = (sad.getUint32(at + abi.SA_FLAGS, true) & abi.SA_FLAG_OUTBOUND) !== 0;
+    const path = isOutbound ? hosts.getUint32(sad.getUint16(at + abi.SA_VTEP, true) * abi.VTEP_LENGTH + abi.VTEP_PATH_MTU, true) : 0;
     yield {
       index,
       pathMtuBytes: path === 0 ? null : path,
-      sequence: word(SA_SEQUENCE),
-      packets: word(SA_PACKETS),
-      bytes: word(SA_BYTES),
-      replayed: word(SA_REPLAYED),
-      late: word(SA_LATE),
-      forged: word(SA_FORGED),
-      malformed: word(SA_MALFORMED),
+      sequence: word(abi.SA_SEQUENCE),
+      packets: word(abi.SA_PACKETS),
+      bytes: word(abi.SA_BYTES),
+      replayed: word(abi.SA_REPLAYED),
+      late: word(abi.SA_LATE),
+      forged: word(abi.SA_FORGED),
+      malformed: word(abi.SA_MALFORMED),
     };
   }
 }

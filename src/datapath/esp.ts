@@ -3,25 +3,7 @@
 //
 // The keys end with a worker, whether it dies or is replaced, and so does the record of how far each was used: sending with one of them
 // again could repeat a nonce. So its associations are dropped, encrypted networks stop, and the listener has to derive new keys.
-import {
-  ESP_EVENT_BYTES,
-  ESP_EVENT_FIRST_USE,
-  ESP_EVENT_HEADER_LENGTH,
-  ESP_EVENT_KIND,
-  ESP_EVENT_LOCAL,
-  ESP_EVENT_MOVED,
-  ESP_EVENT_NEARLY_EXHAUSTED,
-  ESP_EVENT_PATH_MTU,
-  ESP_EVENT_PLAIN_PATH_MTU,
-  ESP_EVENT_PORT,
-  ESP_EVENT_SA,
-  ESP_EVENT_SENDER,
-  ESP_EVENT_SPI,
-  ESP_EVENT_TOLD,
-  ESP_EVENT_UNKNOWN_SPI,
-  PROBE_DUMMY,
-  PROBE_KEEPALIVE,
-} from "../../wasm/shared/abi.ts";
+import * as abi from "../../wasm/shared/abi.ts";
 import { NOTE_BYTES_MAX } from "../../wasm/shared/limits.ts";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import { unavailable } from "../base/errors.ts";
@@ -144,9 +126,9 @@ export class Esp {
   /** Reports the events that the engine has collected in ESP_EVENTS. */
   takeEvents(events: Uint8Array): void {
     const view = new DataView(events.buffer, events.byteOffset, events.byteLength);
-    for (let at = 8; at + ESP_EVENT_HEADER_LENGTH <= events.length; ) {
-      const length = view.getUint32(at + ESP_EVENT_BYTES, true);
-      const start = at + ESP_EVENT_HEADER_LENGTH;
+    for (let at = 8; at + abi.ESP_EVENT_HEADER_LENGTH <= events.length; ) {
+      const length = view.getUint32(at + abi.ESP_EVENT_BYTES, true);
+      const start = at + abi.ESP_EVENT_HEADER_LENGTH;
       const event = this.#eventAt(view, at, events.slice(start, start + length));
       if (event !== null) this.report(event);
       at = start + ((length + 7) & ~7);
@@ -157,19 +139,19 @@ export class Esp {
   #eventAt(view: DataView, at: number, bytes: Uint8Array): EspEvent | null {
     const { desired, rows, log } = this.#state;
     const address = (field: number): string => addressText(readAddress(view, at + field));
-    const sender = { sender: address(ESP_EVENT_SENDER), senderPort: view.getUint16(at + ESP_EVENT_PORT, true) };
-    const kind = view.getUint32(at + ESP_EVENT_KIND, true);
-    if (kind === ESP_EVENT_UNKNOWN_SPI) {
+    const sender = { sender: address(abi.ESP_EVENT_SENDER), senderPort: view.getUint16(at + abi.ESP_EVENT_PORT, true) };
+    const kind = view.getUint32(at + abi.ESP_EVENT_KIND, true);
+    if (kind === abi.ESP_EVENT_UNKNOWN_SPI) {
       return {
         kind: "unknown-spi",
-        spi: view.getUint32(at + ESP_EVENT_SPI, true),
+        spi: view.getUint32(at + abi.ESP_EVENT_SPI, true),
         ...sender,
-        local: address(ESP_EVENT_LOCAL),
+        local: address(abi.ESP_EVENT_LOCAL),
         datagram: bytes,
       };
     }
-    const index = view.getUint16(at + ESP_EVENT_SA, true);
-    if (kind === ESP_EVENT_PLAIN_PATH_MTU) {
+    const index = view.getUint16(at + abi.ESP_EVENT_SA, true);
+    if (kind === abi.ESP_EVENT_PLAIN_PATH_MTU) {
       // The only event about unencrypted traffic: it concerns a VTEP.
       const peer = rows.indexes.of(HOST_INDEXES).nameOf(index);
       const bytes = sender.senderPort;
@@ -180,17 +162,17 @@ export class Esp {
       return null;
     }
     const association = desired.get(associations, rows.indexes.of(ASSOCIATION_INDEXES).nameOf(index) ?? "");
-    if (association === undefined || association.spi !== view.getUint32(at + ESP_EVENT_SPI, true)) return null;
+    if (association === undefined || association.spi !== view.getUint32(at + abi.ESP_EVENT_SPI, true)) return null;
     switch (kind) {
-      case ESP_EVENT_FIRST_USE:
+      case abi.ESP_EVENT_FIRST_USE:
         return { kind: "first-use", association: association.id };
-      case ESP_EVENT_NEARLY_EXHAUSTED:
+      case abi.ESP_EVENT_NEARLY_EXHAUSTED:
         return { kind: "nearly-exhausted", association: association.id };
-      case ESP_EVENT_MOVED:
+      case abi.ESP_EVENT_MOVED:
         return { kind: "moved", association: association.id, ...sender };
-      case ESP_EVENT_TOLD:
+      case abi.ESP_EVENT_TOLD:
         return { kind: "told", association: association.id, text: bytes, ...sender };
-      case ESP_EVENT_PATH_MTU:
+      case abi.ESP_EVENT_PATH_MTU:
         return { kind: "path-mtu", association: association.id, router: sender.sender, bytes: sender.senderPort };
       default:
         return null;
@@ -202,7 +184,7 @@ export class Esp {
     const vtep = this.#state.rows.indexes.of(HOST_INDEXES).indexOf(peer);
     if (vtep === undefined) return false;
     const { client } = this.#state.firstShard;
-    const { sent } = await client.request({ kind: "probe", vtep, what: what === "dummy" ? PROBE_DUMMY : PROBE_KEEPALIVE });
+    const { sent } = await client.request({ kind: "probe", vtep, what: what === "dummy" ? abi.PROBE_DUMMY : abi.PROBE_KEEPALIVE });
     return sent > 0;
   }
 

@@ -1,23 +1,6 @@
 // Records of the engine's capture ring; wasm/shared/abi.ts has their layout. The engine has no clock: the worker writes the time at
 // which the batch arrived into the records of its frames.
-import {
-  CAPTURE_DATAGRAM,
-  CAPTURE_DATAGRAM_HEADER_LENGTH,
-  CAPTURE_DIRECTION,
-  CAPTURE_DOMAIN,
-  CAPTURE_HEADER_LENGTH,
-  CAPTURE_KIND,
-  CAPTURE_LENGTH,
-  CAPTURE_LOCAL_ADDRESS,
-  CAPTURE_ORIGINAL,
-  CAPTURE_PORT,
-  CAPTURE_RECORD,
-  CAPTURE_REMOTE_ADDRESS,
-  CAPTURE_REMOTE_PORT,
-  CAPTURE_SOCKET,
-  CAPTURE_SUM,
-  CAPTURE_TIME_NS,
-} from "../../../wasm/shared/abi.ts";
+import * as abi from "../../../wasm/shared/abi.ts";
 import { swap16 } from "../../net/internet-checksum.ts";
 
 export interface CaptureRecord {
@@ -48,21 +31,21 @@ export interface DatagramRecord {
 /** Finds the records. Stops at one with inconsistent lengths, because the length leads to the next record. */
 function* offsets(view: DataView): Generator<number> {
   let at = 0;
-  while (at + CAPTURE_HEADER_LENGTH <= view.byteLength) {
-    const record = view.getUint32(at + CAPTURE_RECORD, true);
-    const headers = isDatagram(view, at) ? CAPTURE_DATAGRAM_HEADER_LENGTH : CAPTURE_HEADER_LENGTH;
-    if (at + record > view.byteLength || headers + view.getUint32(at + CAPTURE_LENGTH, true) > record) return;
+  while (at + abi.CAPTURE_HEADER_LENGTH <= view.byteLength) {
+    const record = view.getUint32(at + abi.CAPTURE_RECORD, true);
+    const headers = isDatagram(view, at) ? abi.CAPTURE_DATAGRAM_HEADER_LENGTH : abi.CAPTURE_HEADER_LENGTH;
+    if (at + record > view.byteLength || headers + view.getUint32(at + abi.CAPTURE_LENGTH, true) > record) return;
     yield at;
     at += record;
   }
 }
 
-const isDatagram = (view: DataView, at: number): boolean => view.getUint32(at + CAPTURE_KIND, true) === CAPTURE_DATAGRAM;
+const isDatagram = (view: DataView, at: number): boolean => view.getUint32(at + abi.CAPTURE_KIND, true) === abi.CAPTURE_DATAGRAM;
 
 /** Writes the time into the records of a batch. */
 export function stampCapture(records: Uint8Array<ArrayBuffer>, timeNs: bigint): void {
   const view = new DataView(records.buffer, records.byteOffset, records.byteLength);
-  for (const at of offsets(view)) view.setBigUint64(at + CAPTURE_TIME_NS, timeNs, true);
+  for (const at of offsets(view)) view.setBigUint64(at + abi.CAPTURE_TIME_NS, timeNs, true);
 }
 
 export function* captureRecords(records: Uint8Array): Generator<CaptureRecord> {
@@ -71,22 +54,22 @@ export function* captureRecords(records: Uint8Array): Generator<CaptureRecord> {
   for (const at of offsets(view)) {
     const datagram = isDatagram(view, at)
       ? {
-          remoteAddress: address(at + CAPTURE_REMOTE_ADDRESS),
-          remotePort: view.getUint16(at + CAPTURE_REMOTE_PORT, true),
-          localAddress: address(at + CAPTURE_LOCAL_ADDRESS),
-          socket: view.getUint16(at + CAPTURE_SOCKET, true),
-          sum: swap16(view.getUint16(at + CAPTURE_SUM, true)),
+          remoteAddress: address(at + abi.CAPTURE_REMOTE_ADDRESS),
+          remotePort: view.getUint16(at + abi.CAPTURE_REMOTE_PORT, true),
+          localAddress: address(at + abi.CAPTURE_LOCAL_ADDRESS),
+          socket: view.getUint16(at + abi.CAPTURE_SOCKET, true),
+          sum: swap16(view.getUint16(at + abi.CAPTURE_SUM, true)),
         }
       : null;
-    const from = at + (datagram === null ? CAPTURE_HEADER_LENGTH : CAPTURE_DATAGRAM_HEADER_LENGTH);
+    const from = at + (datagram === null ? abi.CAPTURE_HEADER_LENGTH : abi.CAPTURE_DATAGRAM_HEADER_LENGTH);
     yield {
-      port: view.getUint16(at + CAPTURE_PORT, true),
-      direction: view.getUint16(at + CAPTURE_DIRECTION, true),
-      domain: view.getUint32(at + CAPTURE_DOMAIN, true),
-      timeNs: view.getBigUint64(at + CAPTURE_TIME_NS, true),
+      port: view.getUint16(at + abi.CAPTURE_PORT, true),
+      direction: view.getUint16(at + abi.CAPTURE_DIRECTION, true),
+      domain: view.getUint32(at + abi.CAPTURE_DOMAIN, true),
+      timeNs: view.getBigUint64(at + abi.CAPTURE_TIME_NS, true),
       datagram,
-      bytes: records.subarray(from, from + view.getUint32(at + CAPTURE_LENGTH, true)),
-      originalLength: view.getUint32(at + CAPTURE_ORIGINAL, true),
+      bytes: records.subarray(from, from + view.getUint32(at + abi.CAPTURE_LENGTH, true)),
+      originalLength: view.getUint32(at + abi.CAPTURE_ORIGINAL, true),
     };
   }
 }

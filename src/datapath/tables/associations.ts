@@ -1,26 +1,6 @@
 // Security associations of ESP (RFC 4303): how one direction of the traffic with a peer is protected. A peer's current association is also
 // the engine's security policy for it: everything sent to the peer uses that association.
-import {
-  SA_BYTE_LIMIT,
-  SA_FIRST,
-  SA_FLAG_CHECKSUM,
-  SA_FLAG_ESN,
-  SA_FLAG_MARKS,
-  SA_FLAG_NOTIFY,
-  SA_FLAG_OUTBOUND,
-  SA_FLAGS,
-  SA_ICV_BYTES,
-  SA_LENGTH,
-  SA_PACKET_LIMIT,
-  SA_PSEUDO,
-  SA_REMOTE,
-  SA_SPI,
-  SA_UDP_PORT,
-  SA_USED,
-  SA_VTEP,
-  SPD_ENTRY_LENGTH,
-  SPD_SA,
-} from "../../../wasm/shared/abi.ts";
+import * as abi from "../../../wasm/shared/abi.ts";
 import { SAD, SPD } from "../../../wasm/shared/layout.ts";
 import { SA_MAX } from "../../../wasm/shared/limits.ts";
 import { SPI_MIN } from "../../../wasm/shared/protocol.ts";
@@ -43,7 +23,7 @@ const SPD_DELETE = 18;
 const SPI_MAX = 2 ** 32 - 1;
 
 export const ASSOCIATION_INDEXES: IndexRange = { plural: "security associations", limit: SA_MAX };
-export const ASSOCIATION_REGION: Region = { start: SAD, entryBytes: SA_LENGTH, indexes: ASSOCIATION_INDEXES };
+export const ASSOCIATION_REGION: Region = { start: SAD, entryBytes: abi.SA_LENGTH, indexes: ASSOCIATION_INDEXES };
 
 /** A withdrawn outbound association must never be declared again: the engine forgets how far its key was used, and could repeat a nonce. */
 export interface AssociationDeclaration {
@@ -108,19 +88,19 @@ const saTable: EngineTable<AssociationCalls> = {
   readBack: {
     regions: [ASSOCIATION_REGION],
     *rowsIn(associations): Generator<Row> {
-      for (const [at, index] of entriesOf(associations!, SA_LENGTH)) {
+      for (const [at, index] of entriesOf(associations!, abi.SA_LENGTH)) {
         const word = (field: number): number => associations!.getUint32(at + field, true);
-        if (word(SA_USED) === 0) continue;
+        if (word(abi.SA_USED) === 0) continue;
         const numbers = [
           index,
-          word(SA_SPI),
-          word(SA_FLAGS) | (associations!.getUint8(at + SA_ICV_BYTES) << 16),
-          word(SA_VTEP), // its upper half is SA_PORT
-          (associations!.getUint16(at + SA_UDP_PORT, true) | (word(SA_PSEUDO) << 16)) >>> 0,
-          word(SA_FIRST),
+          word(abi.SA_SPI),
+          word(abi.SA_FLAGS) | (associations!.getUint8(at + abi.SA_ICV_BYTES) << 16),
+          word(abi.SA_VTEP), // its upper half is SA_PORT
+          (associations!.getUint16(at + abi.SA_UDP_PORT, true) | (word(abi.SA_PSEUDO) << 16)) >>> 0,
+          word(abi.SA_FIRST),
         ];
-        const limits = [SA_PACKET_LIMIT, SA_BYTE_LIMIT].flatMap((field) => [word(field + 4), word(field)]);
-        yield addressRow(SA_SET, numbers, [...limits, word(SA_FIRST + 4)]);
+        const limits = [abi.SA_PACKET_LIMIT, abi.SA_BYTE_LIMIT].flatMap((field) => [word(field + 4), word(field)]);
+        yield addressRow(SA_SET, numbers, [...limits, word(abi.SA_FIRST + 4)]);
       }
     },
   },
@@ -134,12 +114,12 @@ const policyTable: EngineTable<AssociationCalls> = {
   set: (engine, a, b) => engine.spdSet(a, b),
   delete: (engine, a) => engine.spdDelete(a),
   readBack: {
-    regions: [{ start: SPD, entryBytes: SPD_ENTRY_LENGTH, indexes: HOST_INDEXES }, ASSOCIATION_REGION],
+    regions: [{ start: SPD, entryBytes: abi.SPD_ENTRY_LENGTH, indexes: HOST_INDEXES }, ASSOCIATION_REGION],
     *rowsIn(policies, associations): Generator<Row> {
-      for (const [at, vtep] of entriesOf(policies!, SPD_ENTRY_LENGTH)) {
-        const association = policies!.getUint16(at + SPD_SA, true);
+      for (const [at, vtep] of entriesOf(policies!, abi.SPD_ENTRY_LENGTH)) {
+        const association = policies!.getUint16(at + abi.SPD_SA, true);
         if (association === 0) continue;
-        yield addressRow(SPD_SET, [vtep, association], readAddress(associations!, association * SA_LENGTH + SA_REMOTE));
+        yield addressRow(SPD_SET, [vtep, association], readAddress(associations!, association * abi.SA_LENGTH + abi.SA_REMOTE));
       }
     },
   },
@@ -200,11 +180,11 @@ function associationRow(association: AssociationDeclaration, { index, espPort }:
   const { id, direction, peer, remote = peer, spi, icvBytes, esn, udpPort, innerChecksum, marksChecksums, notify } = association;
   const port = espPort(remote, udpPort === null ? "raw" : "udp");
   const flags =
-    (direction === "out" ? SA_FLAG_OUTBOUND : 0) |
-    (esn ? SA_FLAG_ESN : 0) |
-    (innerChecksum ? SA_FLAG_CHECKSUM : 0) |
-    (notify ? SA_FLAG_NOTIFY : 0) |
-    (marksChecksums ? SA_FLAG_MARKS : 0);
+    (direction === "out" ? abi.SA_FLAG_OUTBOUND : 0) |
+    (esn ? abi.SA_FLAG_ESN : 0) |
+    (innerChecksum ? abi.SA_FLAG_CHECKSUM : 0) |
+    (notify ? abi.SA_FLAG_NOTIFY : 0) |
+    (marksChecksums ? abi.SA_FLAG_MARKS : 0);
   const pseudo = innerChecksum && port !== undefined ? addressSum(port.address, peer) : 0;
   const [firstHigh, firstLow] = words64(association.firstSequence);
   const numbers = [

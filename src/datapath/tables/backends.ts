@@ -2,20 +2,7 @@
 //
 // A VIP that all hosts of a cluster have in one domain (a routing mesh) has two more kinds: endpoints of this host in other domains, and
 // hosts that have such endpoints. A host receives packets for its members at its gateway, and chooses among them.
-import {
-  BACKEND_ADDRESS,
-  BACKEND_IN_VIP_DOMAIN,
-  BACKEND_IS_SPARE,
-  BACKEND_LENGTH,
-  BACKEND_MAC,
-  BACKEND_ON_HOST,
-  BACKEND_PLACE,
-  BACKEND_VIP,
-  BACKEND_WEIGHT,
-  GATEWAY_MAC_HIGH,
-  GATEWAY_MAC_LOW,
-  WEIGHT_OF_SPARE,
-} from "../../../wasm/shared/abi.ts";
+import * as abi from "../../../wasm/shared/abi.ts";
 import { BACKENDS } from "../../../wasm/shared/layout.ts";
 import { BACKEND_MAX } from "../../../wasm/shared/limits.ts";
 import { invalidArgument } from "../../base/errors.ts";
@@ -32,7 +19,7 @@ export const BACKEND_DELETE = 24;
 export const WEIGHT_MAX = 65535;
 
 export const BACKEND_INDEXES: IndexRange = { plural: "members of VIPs", limit: BACKEND_MAX };
-export const BACKEND_REGION: Region = { start: BACKENDS, entryBytes: BACKEND_LENGTH, indexes: BACKEND_INDEXES };
+export const BACKEND_REGION: Region = { start: BACKENDS, entryBytes: abi.BACKEND_LENGTH, indexes: BACKEND_INDEXES };
 
 export interface BackendDeclaration {
   readonly domain: string;
@@ -51,7 +38,7 @@ export interface BackendDeclaration {
 }
 
 /** The MAC of a host's gateway: its port in a domain whose VIPs exist on all hosts of the cluster. */
-export const gatewayMac = (host: number): string => macText(GATEWAY_MAC_HIGH, GATEWAY_MAC_LOW + (host & 0xffff));
+export const gatewayMac = (host: number): string => macText(abi.GATEWAY_MAC_HIGH, abi.GATEWAY_MAC_LOW + (host & 0xffff));
 
 /**
  * The declaration of a backend that represents another host's members. The address only distinguishes it from others: it is in a range that
@@ -83,21 +70,22 @@ const engineTable: EngineTable<BackendCalls> = {
   readBack: {
     regions: [BACKEND_REGION],
     *rowsIn(backends): Generator<Row> {
-      for (const [at, index] of entriesOf(backends!, BACKEND_LENGTH)) {
-        const vip = backends!.getUint16(at + BACKEND_VIP, true);
+      for (const [at, index] of entriesOf(backends!, abi.BACKEND_LENGTH)) {
+        const vip = backends!.getUint16(at + abi.BACKEND_VIP, true);
         if (vip === 0) continue;
-        const mac = [backends!.getUint16(at + BACKEND_MAC + 4, true), backends!.getUint32(at + BACKEND_MAC, true)];
-        const weight = backends!.getUint8(at + BACKEND_IS_SPARE) === 0 ? backends!.getUint16(at + BACKEND_WEIGHT, true) : WEIGHT_OF_SPARE;
-        const numbers = [index, vip, ...mac, weight, backends!.getUint16(at + BACKEND_PLACE, true)];
-        yield addressRow(BACKEND_SET, numbers, readAddress(backends!, at + BACKEND_ADDRESS));
+        const mac = [backends!.getUint16(at + abi.BACKEND_MAC + 4, true), backends!.getUint32(at + abi.BACKEND_MAC, true)];
+        const weight =
+          backends!.getUint8(at + abi.BACKEND_IS_SPARE) === 0 ? backends!.getUint16(at + abi.BACKEND_WEIGHT, true) : abi.WEIGHT_OF_SPARE;
+        const numbers = [index, vip, ...mac, weight, backends!.getUint16(at + abi.BACKEND_PLACE, true)];
+        yield addressRow(BACKEND_SET, numbers, readAddress(backends!, at + abi.BACKEND_ADDRESS));
       }
     },
   },
 };
 
 function placeOf({ memberDomain, host }: BackendDeclaration, index: RowContext["index"]): number {
-  if (host !== undefined) return BACKEND_ON_HOST;
-  return memberDomain === undefined ? BACKEND_IN_VIP_DOMAIN : index(DOMAIN_INDEXES, memberDomain);
+  if (host !== undefined) return abi.BACKEND_ON_HOST;
+  return memberDomain === undefined ? abi.BACKEND_IN_VIP_DOMAIN : index(DOMAIN_INDEXES, memberDomain);
 }
 
 export const backends: Table<"backends", BackendDeclaration, BackendCalls> = {
@@ -128,7 +116,7 @@ export const backends: Table<"backends", BackendDeclaration, BackendCalls> = {
         index(BACKEND_INDEXES, backends.key(backend)),
         index(VIP_INDEXES, vipKey(backend.domain, backend.vip)),
         ...macWords(backend.mac),
-        backend.isSpare ? WEIGHT_OF_SPARE : backend.weight,
+        backend.isSpare ? abi.WEIGHT_OF_SPARE : backend.weight,
         placeOf(backend, index),
       ],
       addressWords(backend.address),

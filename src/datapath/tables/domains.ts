@@ -1,25 +1,5 @@
 // Bridge domains: the broadcast domains of this host. Ports, VTEPs, FDB entries and neighbours belong to one.
-import {
-  DOMAIN_FDB_AGE_S,
-  DOMAIN_FDB_LIMIT,
-  DOMAIN_FLAG_CAPTURE,
-  DOMAIN_FLAG_CLAMP_MSS,
-  DOMAIN_FLAG_ENCRYPTED,
-  DOMAIN_FLAG_FIRST_WORKER,
-  DOMAIN_FLAG_FLOOD_GROUPS,
-  DOMAIN_FLAG_HAS_VNI,
-  DOMAIN_FLAG_HOST_LISTENS,
-  DOMAIN_FLAG_LEARNING,
-  DOMAIN_FLAG_OWN_SOURCES,
-  DOMAIN_FLAG_PROXY_NEIGHBORS,
-  DOMAIN_FLAGS,
-  DOMAIN_GENERATION,
-  DOMAIN_LENGTH,
-  DOMAIN_MTU,
-  DOMAIN_USED,
-  DOMAIN_VNI,
-  VNI_NONE,
-} from "../../../wasm/shared/abi.ts";
+import * as abi from "../../../wasm/shared/abi.ts";
 import { DOMAINS } from "../../../wasm/shared/layout.ts";
 import { DOMAIN_MAX, FDB_AGE_S_MAX, FDB_SLOTS_MAX, MTU_MAX, MTU_MIN } from "../../../wasm/shared/limits.ts";
 import { VNI_MAX } from "../../../wasm/shared/protocol.ts";
@@ -67,7 +47,7 @@ export interface DomainCalls {
   domainGenerationSet(domain: number, generation: number): number;
 }
 
-const REGION: Region = { start: DOMAINS, entryBytes: DOMAIN_LENGTH, indexes: DOMAIN_INDEXES };
+const REGION: Region = { start: DOMAINS, entryBytes: abi.DOMAIN_LENGTH, indexes: DOMAIN_INDEXES };
 
 const domainTable: EngineTable<DomainCalls> = {
   name: "domain",
@@ -78,15 +58,15 @@ const domainTable: EngineTable<DomainCalls> = {
   delete: (engine, a) => engine.domainDelete(a),
   /** The engine refuses a VNI that is in use, so domains that exchange VNIs first release theirs. */
   release([code, index, vni, flags, ...rest], next) {
-    if (vni === next[2] || (flags! & DOMAIN_FLAG_HAS_VNI) === 0) return null;
-    return [code!, index!, VNI_NONE, flags! & ~DOMAIN_FLAG_HAS_VNI, ...rest];
+    if (vni === next[2] || (flags! & abi.DOMAIN_FLAG_HAS_VNI) === 0) return null;
+    return [code!, index!, abi.VNI_NONE, flags! & ~abi.DOMAIN_FLAG_HAS_VNI, ...rest];
   },
   readBack: {
     regions: [REGION],
     *rowsIn(domains): Generator<Row> {
-      for (const [at, index] of entriesOf(domains!, DOMAIN_LENGTH)) {
-        if (domains!.getUint32(at + DOMAIN_USED, true) === 0) continue;
-        const fields = [DOMAIN_VNI, DOMAIN_FLAGS, DOMAIN_MTU, DOMAIN_FDB_LIMIT, DOMAIN_FDB_AGE_S];
+      for (const [at, index] of entriesOf(domains!, abi.DOMAIN_LENGTH)) {
+        if (domains!.getUint32(at + abi.DOMAIN_USED, true) === 0) continue;
+        const fields = [abi.DOMAIN_VNI, abi.DOMAIN_FLAGS, abi.DOMAIN_MTU, abi.DOMAIN_FDB_LIMIT, abi.DOMAIN_FDB_AGE_S];
         yield [DOMAIN_SET, index, ...fields.map((field) => domains!.getUint32(at + field, true))];
       }
     },
@@ -102,9 +82,9 @@ const generationTable: EngineTable<DomainCalls> = {
   readBack: {
     regions: [REGION],
     *rowsIn(domains): Generator<Row> {
-      for (const [at, index] of entriesOf(domains!, DOMAIN_LENGTH)) {
-        const generation = domains!.getUint32(at + DOMAIN_GENERATION, true);
-        if (generation !== 0 && domains!.getUint32(at + DOMAIN_USED, true) !== 0) yield generationRow(index, generation);
+      for (const [at, index] of entriesOf(domains!, abi.DOMAIN_LENGTH)) {
+        const generation = domains!.getUint32(at + abi.DOMAIN_GENERATION, true);
+        if (generation !== 0 && domains!.getUint32(at + abi.DOMAIN_USED, true) !== 0) yield generationRow(index, generation);
       }
     },
   },
@@ -134,18 +114,18 @@ export const domains: Table<"domains", DomainDeclaration, DomainCalls> = {
   rows(domain, { index, captured, firstWorkerOnly, generations }) {
     const { id, vni, mtuBytes, fdbLimit, fdbAgeS } = domain;
     const flags =
-      (domain.learning ? DOMAIN_FLAG_LEARNING : 0) |
-      (domain.proxyNeighbors ? DOMAIN_FLAG_PROXY_NEIGHBORS : 0) |
-      (vni === null ? 0 : DOMAIN_FLAG_HAS_VNI) |
-      (domain.clampMss ? DOMAIN_FLAG_CLAMP_MSS : 0) |
-      (domain.encrypted === true ? DOMAIN_FLAG_ENCRYPTED : 0) |
-      (domain.ownSources === true ? DOMAIN_FLAG_OWN_SOURCES : 0) |
-      (domain.hostListens === true ? DOMAIN_FLAG_HOST_LISTENS : 0) |
-      (domain.floodGroups === true ? DOMAIN_FLAG_FLOOD_GROUPS : 0) |
-      (firstWorkerOnly.has(id) ? DOMAIN_FLAG_FIRST_WORKER : 0) |
-      (captured.domains.has(id) ? DOMAIN_FLAG_CAPTURE : 0);
+      (domain.learning ? abi.DOMAIN_FLAG_LEARNING : 0) |
+      (domain.proxyNeighbors ? abi.DOMAIN_FLAG_PROXY_NEIGHBORS : 0) |
+      (vni === null ? 0 : abi.DOMAIN_FLAG_HAS_VNI) |
+      (domain.clampMss ? abi.DOMAIN_FLAG_CLAMP_MSS : 0) |
+      (domain.encrypted === true ? abi.DOMAIN_FLAG_ENCRYPTED : 0) |
+      (domain.ownSources === true ? abi.DOMAIN_FLAG_OWN_SOURCES : 0) |
+      (domain.hostListens === true ? abi.DOMAIN_FLAG_HOST_LISTENS : 0) |
+      (domain.floodGroups === true ? abi.DOMAIN_FLAG_FLOOD_GROUPS : 0) |
+      (firstWorkerOnly.has(id) ? abi.DOMAIN_FLAG_FIRST_WORKER : 0) |
+      (captured.domains.has(id) ? abi.DOMAIN_FLAG_CAPTURE : 0);
     const number = index(DOMAIN_INDEXES, id);
-    const row: Row = [DOMAIN_SET, number, vni ?? VNI_NONE, flags, mtuBytes, fdbLimit, fdbAgeS];
+    const row: Row = [DOMAIN_SET, number, vni ?? abi.VNI_NONE, flags, mtuBytes, fdbLimit, fdbAgeS];
     const generation = generations.get(id);
     return generation === undefined ? [row] : [row, generationRow(number, generation)];
   },

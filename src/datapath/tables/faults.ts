@@ -1,24 +1,6 @@
 // Faults between sandboxes, to test what runs in them, and the sandboxes that each fault affects. They are never stored, and end by
 // themselves.
-import {
-  FAULT_DELAY_MS,
-  FAULT_ENDS_AT_MS,
-  FAULT_FLAG_BOTH,
-  FAULT_FLAG_CUT,
-  FAULT_FLAG_REJECT,
-  FAULT_FLAG_SET,
-  FAULT_KIND,
-  FAULT_LENGTH,
-  FAULT_LOSS,
-  FAULT_NAME,
-  FAULT_RANGE,
-  FAULT_RECEIVES,
-  FAULT_SEED,
-  FAULT_SENDS,
-  FAULT_SIDE_RECEIVES,
-  FAULT_SIDE_SENDS,
-  FAULT_SIDES_LENGTH,
-} from "../../../wasm/shared/abi.ts";
+import * as abi from "../../../wasm/shared/abi.ts";
 import { FAULT_SIDES, FAULTS } from "../../../wasm/shared/layout.ts";
 import { FAULT_DELAY_MAX_MS, FAULT_MAX } from "../../../wasm/shared/limits.ts";
 import { IP_PROTOCOL_SCTP, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../../../wasm/shared/protocol.ts";
@@ -91,7 +73,7 @@ export interface FaultSideCalls {
   faultSideDelete(port: number, fault: number): void;
 }
 
-const FIELDS = [FAULT_KIND, FAULT_RANGE, FAULT_ENDS_AT_MS, FAULT_LOSS, FAULT_DELAY_MS, FAULT_SEED] as const;
+const FIELDS = [abi.FAULT_KIND, abi.FAULT_RANGE, abi.FAULT_ENDS_AT_MS, abi.FAULT_LOSS, abi.FAULT_DELAY_MS, abi.FAULT_SEED] as const;
 
 /** `fields`: the values of FIELDS. */
 function faultRow(index: number, fields: readonly number[]): Row {
@@ -110,9 +92,9 @@ const faultTable: EngineTable<FaultCalls> = {
   set: (engine, a, b, c, d, e, f, g) => engine.faultSet(a, b, c, d, e, f, g),
   delete: (engine, a) => engine.faultDelete(a),
   readBack: {
-    regions: [{ start: FAULTS, entryBytes: FAULT_LENGTH, indexes: FAULT_INDEXES }],
+    regions: [{ start: FAULTS, entryBytes: abi.FAULT_LENGTH, indexes: FAULT_INDEXES }],
     *rowsIn(faults): Generator<Row> {
-      for (const [at, index] of entriesOf(faults!, FAULT_LENGTH)) {
+      for (const [at, index] of entriesOf(faults!, abi.FAULT_LENGTH)) {
         const fields = FIELDS.map((field) => faults!.getUint32(at + field, true));
         if (fields[0] !== 0) yield faultRow(index, fields);
       }
@@ -132,8 +114,8 @@ export const faults: Table<"faults", FaultDeclaration, FaultCalls> = {
   },
   key: ({ id }) => id,
   rows({ id, both, cut, reject, protocol, first, last, endsAtMs, loss, delayMs, seed }, { index }) {
-    const flags = (both ? FAULT_FLAG_BOTH : 0) | (cut ? FAULT_FLAG_CUT : 0) | (reject ? FAULT_FLAG_REJECT : 0);
-    const kind = FAULT_FLAG_SET | flags | (PROTOCOLS[protocol] << 8);
+    const flags = (both ? abi.FAULT_FLAG_BOTH : 0) | (cut ? abi.FAULT_FLAG_CUT : 0) | (reject ? abi.FAULT_FLAG_REJECT : 0);
+    const kind = abi.FAULT_FLAG_SET | flags | (PROTOCOLS[protocol] << 8);
     const lost = Math.min(LOSS_ALL - 1, Math.round(loss * LOSS_ALL));
     return [faultRow(index(FAULT_INDEXES, id), [kind, ((first << 16) | last) >>> 0, endsAtMs, lost, delayMs, seed])];
   },
@@ -148,14 +130,14 @@ const sideTable: EngineTable<FaultSideCalls> = {
   set: (engine, a, b, c, d) => engine.faultSideSet(a, b, c, d),
   delete: (engine, a, b) => engine.faultSideDelete(a, b),
   readBack: {
-    regions: [{ start: FAULT_SIDES, entryBytes: FAULT_SIDES_LENGTH, indexes: PORT_INDEXES }],
+    regions: [{ start: FAULT_SIDES, entryBytes: abi.FAULT_SIDES_LENGTH, indexes: PORT_INDEXES }],
     *rowsIn(sides): Generator<Row> {
-      for (const [at, port] of entriesOf(sides!, FAULT_SIDES_LENGTH)) {
-        const [sends, receives] = [sides!.getBigUint64(at + FAULT_SENDS, true), sides!.getBigUint64(at + FAULT_RECEIVES, true)];
+      for (const [at, port] of entriesOf(sides!, abi.FAULT_SIDES_LENGTH)) {
+        const [sends, receives] = [sides!.getBigUint64(at + abi.FAULT_SENDS, true), sides!.getBigUint64(at + abi.FAULT_RECEIVES, true)];
         for (let fault = 0; (sends | receives) >> BigInt(fault) !== 0n; fault++) {
           const has = (word: bigint, side: number): number => ((word >> BigInt(fault)) & 1n ? side : 0);
-          const which = has(sends, FAULT_SIDE_SENDS) | has(receives, FAULT_SIDE_RECEIVES);
-          if (which !== 0) yield [FAULT_SIDE_SET, port, fault, which, sides!.getUint32(at + FAULT_NAME, true)];
+          const which = has(sends, abi.FAULT_SIDE_SENDS) | has(receives, abi.FAULT_SIDE_RECEIVES);
+          if (which !== 0) yield [FAULT_SIDE_SET, port, fault, which, sides!.getUint32(at + abi.FAULT_NAME, true)];
         }
       }
     },
@@ -172,7 +154,7 @@ export const faultSides: Table<"faultSides", FaultSideDeclaration, FaultSideCall
     [ports, port],
   ],
   rows({ fault, port, sends, receives, name }, { index }) {
-    const sides = (sends ? FAULT_SIDE_SENDS : 0) | (receives ? FAULT_SIDE_RECEIVES : 0);
+    const sides = (sends ? abi.FAULT_SIDE_SENDS : 0) | (receives ? abi.FAULT_SIDE_RECEIVES : 0);
     return [[FAULT_SIDE_SET, index(PORT_INDEXES, port), index(FAULT_INDEXES, fault), sides, name]];
   },
   engineTables: [sideTable],

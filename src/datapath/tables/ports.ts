@@ -1,35 +1,7 @@
 // Ports: where frames enter and leave the engine. Owners declare TAPs of sandboxes and gateways, network cards of virtual machines, and for
 // macvlan networks parent interfaces with one uplink for each VLAN. The host's own ports (host-ports.ts) have rows here as well.
 import { release } from "node:os";
-import {
-  PORT_DOMAIN,
-  PORT_ESP,
-  PORT_FLAG_CAPTURE,
-  PORT_FLAG_HOST,
-  PORT_FLAG_ISOLATED,
-  PORT_FLAG_NO_FLOOD,
-  PORT_FLAG_NO_UDP_GSO,
-  PORT_FLAG_PASSTHRU,
-  PORT_FLAG_PRIVATE,
-  PORT_FLAG_VEPA,
-  PORT_FLAGS,
-  PORT_KIND,
-  PORT_LENGTH,
-  PORT_MACHINE,
-  PORT_MTU,
-  PORT_NONE,
-  PORT_PACKET,
-  PORT_PARENT,
-  PORT_SERVES,
-  PORT_SERVICE,
-  PORT_SHARED_MAC,
-  PORT_SOCKETS,
-  PORT_TAP,
-  PORT_UDP_PORT,
-  PORT_UNDERLAY,
-  PORT_UPLINK,
-  PORT_VID,
-} from "../../../wasm/shared/abi.ts";
+import * as abi from "../../../wasm/shared/abi.ts";
 import { PORTS } from "../../../wasm/shared/layout.ts";
 import { MTU_MAX, MTU_MIN, PORT_MAX } from "../../../wasm/shared/limits.ts";
 import { VID_MAX } from "../../../wasm/shared/protocol.ts";
@@ -193,21 +165,21 @@ const [HOST_TAKES_UDP_GSO, SANDBOXES_TAKE_UDP_GSO] = [takesUdpGso(KERNEL, true),
 
 /** All MACs of a macvlan's stations are declared, except in passthru mode, whose only station receives all unknown MACs. */
 const MACVLAN_FLAGS: Readonly<Record<MacvlanMode, number>> = {
-  bridge: PORT_FLAG_NO_FLOOD,
-  vepa: PORT_FLAG_NO_FLOOD | PORT_FLAG_VEPA,
-  private: PORT_FLAG_NO_FLOOD | PORT_FLAG_PRIVATE,
+  bridge: abi.PORT_FLAG_NO_FLOOD,
+  vepa: abi.PORT_FLAG_NO_FLOOD | abi.PORT_FLAG_VEPA,
+  private: abi.PORT_FLAG_NO_FLOOD | abi.PORT_FLAG_PRIVATE,
   passthru: 0,
 };
 
 function flagsOf(port: PortDeclaration): number {
   if (port.kind === "packet") return 0;
-  if (port.kind === "uplink") return port.passthru ? PORT_FLAG_PASSTHRU : 0;
+  if (port.kind === "uplink") return port.passthru ? abi.PORT_FLAG_PASSTHRU : 0;
   const isHost = port.kind === "tap" && port.isHost === true;
   return (
-    (port.isolated ? PORT_FLAG_ISOLATED : 0) |
-    (isHost ? PORT_FLAG_HOST : 0) |
+    (port.isolated ? abi.PORT_FLAG_ISOLATED : 0) |
+    (isHost ? abi.PORT_FLAG_HOST : 0) |
     (port.macvlan === undefined ? 0 : MACVLAN_FLAGS[port.macvlan]) |
-    ((isHost ? HOST_TAKES_UDP_GSO : SANDBOXES_TAKE_UDP_GSO) ? 0 : PORT_FLAG_NO_UDP_GSO)
+    ((isHost ? HOST_TAKES_UDP_GSO : SANDBOXES_TAKE_UDP_GSO) ? 0 : abi.PORT_FLAG_NO_UDP_GSO)
   );
 }
 
@@ -228,7 +200,7 @@ export interface PortCalls {
   machineSet(port: number, service: number, mtuBytes: number): number;
 }
 
-const REGION: Region = { start: PORTS, entryBytes: PORT_LENGTH, indexes: PORT_INDEXES };
+const REGION: Region = { start: PORTS, entryBytes: abi.PORT_LENGTH, indexes: PORT_INDEXES };
 
 const portTable: EngineTable<PortCalls> = {
   name: "port",
@@ -240,9 +212,10 @@ const portTable: EngineTable<PortCalls> = {
   readBack: {
     regions: [REGION],
     *rowsIn(ports): Generator<Row> {
-      for (const [at, index] of entriesOf(ports!, PORT_LENGTH)) {
-        const kind = ports!.getUint8(at + PORT_KIND);
-        if (kind !== PORT_NONE) yield [PORT_SET, index, kind, ports!.getUint16(at + PORT_DOMAIN, true), ports!.getUint8(at + PORT_FLAGS)];
+      for (const [at, index] of entriesOf(ports!, abi.PORT_LENGTH)) {
+        const kind = ports!.getUint8(at + abi.PORT_KIND);
+        if (kind !== abi.PORT_NONE)
+          yield [PORT_SET, index, kind, ports!.getUint16(at + abi.PORT_DOMAIN, true), ports!.getUint8(at + abi.PORT_FLAGS)];
       }
     },
   },
@@ -257,10 +230,10 @@ const underlayTable: EngineTable<PortCalls> = {
   readBack: {
     regions: [REGION],
     *rowsIn(ports): Generator<Row> {
-      for (const [at, index] of entriesOf(ports!, PORT_LENGTH)) {
-        const kind = ports!.getUint8(at + PORT_KIND);
-        if (kind !== PORT_UNDERLAY && kind !== PORT_ESP) continue;
-        yield [UNDERLAY_SET, index, ports!.getUint16(at + PORT_UDP_PORT, true), ports!.getUint16(at + PORT_SOCKETS, true)];
+      for (const [at, index] of entriesOf(ports!, abi.PORT_LENGTH)) {
+        const kind = ports!.getUint8(at + abi.PORT_KIND);
+        if (kind !== abi.PORT_UNDERLAY && kind !== abi.PORT_ESP) continue;
+        yield [UNDERLAY_SET, index, ports!.getUint16(at + abi.PORT_UDP_PORT, true), ports!.getUint16(at + abi.PORT_SOCKETS, true)];
       }
     },
   },
@@ -275,9 +248,9 @@ const uplinkTable: EngineTable<PortCalls> = {
   readBack: {
     regions: [REGION],
     *rowsIn(ports): Generator<Row> {
-      for (const [at, index] of entriesOf(ports!, PORT_LENGTH)) {
-        if (ports!.getUint8(at + PORT_KIND) !== PORT_UPLINK) continue;
-        yield [UPLINK_SET, index, ports!.getUint16(at + PORT_PARENT, true), ports!.getUint16(at + PORT_VID, true)];
+      for (const [at, index] of entriesOf(ports!, abi.PORT_LENGTH)) {
+        if (ports!.getUint8(at + abi.PORT_KIND) !== abi.PORT_UPLINK) continue;
+        yield [UPLINK_SET, index, ports!.getUint16(at + abi.PORT_PARENT, true), ports!.getUint16(at + abi.PORT_VID, true)];
       }
     },
   },
@@ -292,9 +265,9 @@ const sharedMacTable: EngineTable<PortCalls> = {
   readBack: {
     regions: [REGION],
     *rowsIn(ports): Generator<Row> {
-      for (const [at, index] of entriesOf(ports!, PORT_LENGTH)) {
-        const [low, high] = [ports!.getUint32(at + PORT_SHARED_MAC, true), ports!.getUint32(at + PORT_SHARED_MAC + 4, true)];
-        if (ports!.getUint8(at + PORT_KIND) === PORT_UPLINK && low + high !== 0) yield [SHARED_MAC_SET, index, high, low];
+      for (const [at, index] of entriesOf(ports!, abi.PORT_LENGTH)) {
+        const [low, high] = [ports!.getUint32(at + abi.PORT_SHARED_MAC, true), ports!.getUint32(at + abi.PORT_SHARED_MAC + 4, true)];
+        if (ports!.getUint8(at + abi.PORT_KIND) === abi.PORT_UPLINK && low + high !== 0) yield [SHARED_MAC_SET, index, high, low];
       }
     },
   },
@@ -309,10 +282,10 @@ const machineTable: EngineTable<PortCalls> = {
   readBack: {
     regions: [REGION],
     *rowsIn(ports): Generator<Row> {
-      for (const [at, index] of entriesOf(ports!, PORT_LENGTH)) {
-        const serves = ports!.getUint16(at + PORT_SERVES, true);
-        if (serves === 0 || ports!.getUint8(at + PORT_KIND) === PORT_SERVICE) continue;
-        yield [MACHINE_SET, index, serves - 1, ports!.getUint16(at + PORT_MTU, true)];
+      for (const [at, index] of entriesOf(ports!, abi.PORT_LENGTH)) {
+        const serves = ports!.getUint16(at + abi.PORT_SERVES, true);
+        if (serves === 0 || ports!.getUint8(at + abi.PORT_KIND) === abi.PORT_SERVICE) continue;
+        yield [MACHINE_SET, index, serves - 1, ports!.getUint16(at + abi.PORT_MTU, true)];
       }
     },
   },
@@ -356,16 +329,16 @@ export const ports: Table<"ports", PortDeclaration, PortCalls> = {
   ],
   rows(port, { index, captured }) {
     const number = index(PORT_INDEXES, port.id);
-    const flags = flagsOf(port) | (captured.ports.has(port.id) ? PORT_FLAG_CAPTURE : 0);
-    if (port.kind === "packet") return [[PORT_SET, number, PORT_PACKET, 0, flags]];
+    const flags = flagsOf(port) | (captured.ports.has(port.id) ? abi.PORT_FLAG_CAPTURE : 0);
+    if (port.kind === "packet") return [[PORT_SET, number, abi.PORT_PACKET, 0, flags]];
     const domain = index(DOMAIN_INDEXES, port.domain);
-    if (port.kind === "tap") return [[PORT_SET, number, port.isService ? PORT_SERVICE : PORT_TAP, domain, flags]];
+    if (port.kind === "tap") return [[PORT_SET, number, port.isService ? abi.PORT_SERVICE : abi.PORT_TAP, domain, flags]];
     if (port.kind === "machine") {
-      const set: Row = [PORT_SET, number, port.tap === undefined ? PORT_MACHINE : PORT_TAP, domain, flags];
+      const set: Row = [PORT_SET, number, port.tap === undefined ? abi.PORT_MACHINE : abi.PORT_TAP, domain, flags];
       return [set, [MACHINE_SET, number, index(PORT_INDEXES, port.service), port.mtuBytes]];
     }
     return [
-      [PORT_SET, number, PORT_UPLINK, domain, flags],
+      [PORT_SET, number, abi.PORT_UPLINK, domain, flags],
       [UPLINK_SET, number, index(PORT_INDEXES, port.parent), port.vid],
       ...(port.sharedMac === undefined ? [] : [[SHARED_MAC_SET, number, ...macWords(port.sharedMac)]]),
     ];

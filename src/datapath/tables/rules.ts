@@ -1,22 +1,6 @@
 // Rules: to which addresses and ports sandboxes with limits (limits.ts) may send, and who may connect to them. Links between isolated ports
 // are rules, too, but need no limits.
-import {
-  RULE_ADDRESS,
-  RULE_ENTRY_LENGTH,
-  RULE_FIRST,
-  RULE_FLAG_OUTSIDE,
-  RULE_FLAGS,
-  RULE_LAST,
-  RULE_LENGTH,
-  RULE_LENGTH_GROUP,
-  RULE_LENGTH_PORT,
-  RULE_LIST,
-  RULE_LIST_UNREACHABLE,
-  RULE_PORT,
-  RULE_PORT_GROUPS,
-  RULE_PORT_INSIDE,
-  RULE_PROTOCOL,
-} from "../../../wasm/shared/abi.ts";
+import * as abi from "../../../wasm/shared/abi.ts";
 import { RULE_MAX } from "../../../wasm/shared/limits.ts";
 import { IP_PROTOCOL_SCTP, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../../../wasm/shared/protocol.ts";
 import { exhausted } from "../../base/errors.ts";
@@ -84,13 +68,17 @@ const engineTable: EngineTable<RuleCalls> = {
   set: (engine, a, b, c, d) => engine.ruleSet(a, b, c, d),
   delete: (engine, a, b, c, d) => engine.ruleDelete(a, b, c, d),
   readBack: {
-    entryBytes: RULE_ENTRY_LENGTH,
+    entryBytes: abi.RULE_ENTRY_LENGTH,
     next: (engine, cursor) => engine.ruleDump(cursor),
     rowAt(entries, at) {
-      const place = entries.getUint8(at + RULE_LIST) | (entries.getUint8(at + RULE_LENGTH) << 8);
-      const kind = entries.getUint8(at + RULE_PROTOCOL) | (entries.getUint8(at + RULE_FLAGS) << 8);
-      const range = pair(entries.getUint16(at + RULE_FIRST, true), entries.getUint16(at + RULE_LAST, true));
-      return addressRow(RULE_SET, [entries.getUint16(at + RULE_PORT, true), place, kind, range], readAddress(entries, at + RULE_ADDRESS));
+      const place = entries.getUint8(at + abi.RULE_LIST) | (entries.getUint8(at + abi.RULE_LENGTH) << 8);
+      const kind = entries.getUint8(at + abi.RULE_PROTOCOL) | (entries.getUint8(at + abi.RULE_FLAGS) << 8);
+      const range = pair(entries.getUint16(at + abi.RULE_FIRST, true), entries.getUint16(at + abi.RULE_LAST, true));
+      return addressRow(
+        RULE_SET,
+        [entries.getUint16(at + abi.RULE_PORT, true), place, kind, range],
+        readAddress(entries, at + abi.RULE_ADDRESS),
+      );
     },
   },
 };
@@ -104,7 +92,7 @@ export const rules: Table<"rules", RuleDeclaration, RuleCalls> = {
       addressBytes(prefix.slice(0, prefix.indexOf("/")));
       parsePrefix(prefix, "prefix");
     }
-    checkRange(list, 0, RULE_LIST_UNREACHABLE, "list");
+    checkRange(list, 0, abi.RULE_LIST_UNREACHABLE, "list");
     checkRange(first, 0, PORT_MAX, "port");
     checkRange(last, first, PORT_MAX, "last port");
   },
@@ -118,9 +106,10 @@ export const rules: Table<"rules", RuleDeclaration, RuleCalls> = {
     ...(group === undefined ? [] : ([[groups, group]] as const)),
   ],
   rows({ port, group, client, list, prefix, protocol, first, last, outside }, { index }) {
-    const groupNumber = group === undefined ? RULE_PORT_INSIDE : RULE_PORT_GROUPS + index(GROUP_INDEXES, group);
+    const groupNumber = group === undefined ? abi.RULE_PORT_INSIDE : abi.RULE_PORT_GROUPS + index(GROUP_INDEXES, group);
     if (port !== null && (group ?? client) !== undefined) {
-      const [length, number] = client === undefined ? [RULE_LENGTH_GROUP, groupNumber] : [RULE_LENGTH_PORT, index(PORT_INDEXES, client)];
+      const [length, number] =
+        client === undefined ? [abi.RULE_LENGTH_GROUP, groupNumber] : [abi.RULE_LENGTH_PORT, index(PORT_INDEXES, client)];
       return [
         addressRow(RULE_SET, [index(PORT_INDEXES, port), list | (length << 8), PROTOCOLS[protocol], pair(first, last)], [number, 0, 0, 0]),
       ];
@@ -128,7 +117,7 @@ export const rules: Table<"rules", RuleDeclaration, RuleCalls> = {
     const [address = "", length] = prefix.split("/");
     const bits = Number(length) + (address.includes(":") ? 0 : IPV4_MAPPED_BITS);
     const owner = port === null ? groupNumber : index(PORT_INDEXES, port);
-    const kind = PROTOCOLS[protocol] | (outside ? RULE_FLAG_OUTSIDE << 8 : 0);
+    const kind = PROTOCOLS[protocol] | (outside ? abi.RULE_FLAG_OUTSIDE << 8 : 0);
     return [addressRow(RULE_SET, [owner, list | (bits << 8), kind, pair(first, last)], addressWords(address))];
   },
   engineTables: [engineTable],

@@ -1,47 +1,11 @@
 // Decodes the trace ring: turns what the engine wrote about single packets into text, with the names of declarations.
-import {
-  BALANCED_AFTER_REFUSAL,
-  BALANCED_AFTER_SILENCE,
-  BALANCED_BY_FLOW,
-  EVENT_ANSWERED,
-  EVENT_BALANCED,
-  EVENT_CLAMPED,
-  EVENT_CLONED,
-  EVENT_COALESCED,
-  EVENT_DROP,
-  EVENT_ENTER,
-  EVENT_FDB_HIT,
-  EVENT_FDB_MISS,
-  EVENT_FROM_BACKEND,
-  EVENT_FROM_HOST,
-  EVENT_FROM_VTEP,
-  EVENT_LEARNED,
-  EVENT_NEXT,
-  EVENT_OPENED,
-  EVENT_PATH_MTU,
-  EVENT_RELAYED,
-  EVENT_SEALED,
-  EVENT_SEGMENTED,
-  EVENT_SENT,
-  EVENT_TO_PORT,
-  EVENT_TO_VTEP,
-  EVENT_TOO_BIG,
-  TRACE_A,
-  TRACE_B,
-  TRACE_C,
-  TRACE_DOMAIN,
-  TRACE_ENTRY_LENGTH,
-  TRACE_EVENT,
-  TRACE_LENGTH,
-  TRACE_NODE,
-  TRACE_PACKET,
-} from "../../../wasm/shared/abi.ts";
+import * as abi from "../../../wasm/shared/abi.ts";
 import { TRACE_RING_LENGTH } from "../../../wasm/shared/layout.ts";
 import { DROP_NAMES, DROP_TEXTS, NODE_NAMES } from "../../../wasm/shared/names.ts";
 import { macText } from "../address-codec.ts";
 import type { TraceLine } from "../datapath-api.ts";
 
-const RING_ENTRIES = TRACE_RING_LENGTH / TRACE_ENTRY_LENGTH;
+const RING_ENTRIES = TRACE_RING_LENGTH / abi.TRACE_ENTRY_LENGTH;
 
 /** Names of the entries that the engine identifies by index; undefined: the index is free. */
 export interface EngineNames {
@@ -67,17 +31,17 @@ export function decodeTrace(ring: Uint8Array, from: number, to: number, names: E
   const numbers = new Map<number, number>();
   const lines: TraceLine[] = [];
   for (let i = written - kept; i < written; i++) {
-    const at = (((from + i) >>> 0) % RING_ENTRIES) * TRACE_ENTRY_LENGTH;
-    const id = view.getUint32(at + TRACE_PACKET, true);
+    const at = (((from + i) >>> 0) % RING_ENTRIES) * abi.TRACE_ENTRY_LENGTH;
+    const id = view.getUint32(at + abi.TRACE_PACKET, true);
     let packet = numbers.get(id);
     if (packet === undefined) {
       packet = numbers.size + 1;
       numbers.set(id, packet);
     }
-    const domain = view.getUint32(at + TRACE_DOMAIN, true);
+    const domain = view.getUint32(at + abi.TRACE_DOMAIN, true);
     lines.push({
       packet,
-      node: NODE_NAMES[view.getUint16(at + TRACE_NODE, true)] ?? `node ${view.getUint16(at + TRACE_NODE, true)}`,
+      node: NODE_NAMES[view.getUint16(at + abi.TRACE_NODE, true)] ?? `node ${view.getUint16(at + abi.TRACE_NODE, true)}`,
       ...textOf(view, at, names),
       domain: names.domain(domain) ?? "",
     });
@@ -87,19 +51,19 @@ export function decodeTrace(ring: Uint8Array, from: number, to: number, names: E
 
 /** Why a packet goes to a member, if the flow's hash didn't decide. */
 const REASONS = new Map([
-  [BALANCED_BY_FLOW, "which has this flow"],
-  [BALANCED_AFTER_SILENCE, "because another member didn't answer"],
-  [BALANCED_AFTER_REFUSAL, "because another member refused the connection"],
+  [abi.BALANCED_BY_FLOW, "which has this flow"],
+  [abi.BALANCED_AFTER_SILENCE, "because another member didn't answer"],
+  [abi.BALANCED_AFTER_REFUSAL, "because another member refused the connection"],
 ]);
 
 const datagrams = (count: number): string => `${count} datagram${count === 1 ? "" : "s"}`;
 
 function textOf(view: DataView, at: number, names: EngineNames): { event: string; text: string } {
-  const event = view.getUint16(at + TRACE_EVENT, true);
-  const a = view.getUint32(at + TRACE_A, true);
-  const b = view.getUint32(at + TRACE_B, true);
-  const length = view.getUint32(at + TRACE_LENGTH, true);
-  const c = view.getBigUint64(at + TRACE_C, true);
+  const event = view.getUint16(at + abi.TRACE_EVENT, true);
+  const a = view.getUint32(at + abi.TRACE_A, true);
+  const b = view.getUint32(at + abi.TRACE_B, true);
+  const length = view.getUint32(at + abi.TRACE_LENGTH, true);
+  const c = view.getBigUint64(at + abi.TRACE_C, true);
   const port = (index: number): string => `port ${names.port(index) ?? `#${index}`}`;
   const vtep = (index: number): string => `VTEP ${names.vtep(index) ?? `#${index}`}`;
   const domain = (index: number): string => `bridge domain ${names.domain(index) ?? `#${index}`}`;
@@ -107,55 +71,55 @@ function textOf(view: DataView, at: number, names: EngineNames): { event: string
   const place = b === 0 ? port(a) : vtep(b);
   const mac = macText(Number((c >> 32n) & 0xffffn), Number(c & 0xffffffffn));
   switch (event) {
-    case EVENT_ENTER:
+    case abi.EVENT_ENTER:
       return { event: "enter", text: `${length} bytes from ${port(a)}` };
-    case EVENT_NEXT:
+    case abi.EVENT_NEXT:
       return { event: "next", text: `to ${NODE_NAMES[a] ?? `node ${a}`}` };
-    case EVENT_DROP:
+    case abi.EVENT_DROP:
       return { event: "drop", text: `${DROP_NAMES[a] ?? `reason ${a}`}: ${DROP_TEXTS[a] ?? "unknown reason"}` };
-    case EVENT_TO_PORT:
+    case abi.EVENT_TO_PORT:
       return { event: "to-port", text: `to ${port(a)}` };
-    case EVENT_TO_VTEP:
+    case abi.EVENT_TO_VTEP:
       return { event: "to-vtep", text: `to ${vtep(a)} with VNI ${b}` };
-    case EVENT_FDB_HIT:
+    case abi.EVENT_FDB_HIT:
       return { event: "fdb-hit", text: `${mac} is behind ${place}` };
-    case EVENT_FDB_MISS:
+    case abi.EVENT_FDB_MISS:
       return { event: "fdb-miss", text: `${mac} is unknown` };
-    case EVENT_LEARNED:
+    case abi.EVENT_LEARNED:
       return { event: "learned", text: `${mac} is behind ${place}` };
-    case EVENT_CLONED:
+    case abi.EVENT_CLONED:
       return { event: "cloned", text: `a copy for ${place}` };
-    case EVENT_SEGMENTED:
+    case abi.EVENT_SEGMENTED:
       return { event: "segmented", text: `into ${a} segments of ${b} bytes` };
-    case EVENT_COALESCED:
+    case abi.EVENT_COALESCED:
       return { event: "coalesced", text: `segment ${a} of a super-frame` };
-    case EVENT_ANSWERED:
+    case abi.EVENT_ANSWERED:
       return { event: "answered", text: `answered here: the address is at ${mac}` };
-    case EVENT_CLAMPED:
+    case abi.EVENT_CLAMPED:
       return { event: "clamped", text: `TCP MSS from ${a} to ${b}` };
-    case EVENT_TOO_BIG:
+    case abi.EVENT_TOO_BIG:
       return { event: "too-big", text: `the sender gets an error with MTU ${a}` };
-    case EVENT_FROM_VTEP:
+    case abi.EVENT_FROM_VTEP:
       return { event: "from-vtep", text: `from ${vtep(a)} with VNI ${b}` };
-    case EVENT_SENT:
+    case abi.EVENT_SENT:
       return { event: "sent", text: `${datagrams(b)} through ${port(a)}` };
-    case EVENT_SEALED:
+    case abi.EVENT_SEALED:
       return { event: "sealed", text: `${datagrams(b)} with security association ${a}, up to sequence number ${c}` };
-    case EVENT_OPENED:
+    case abi.EVENT_OPENED:
       return { event: "opened", text: `with security association ${a} of ${vtep(b)}, sequence number ${c}` };
-    case EVENT_PATH_MTU:
+    case abi.EVENT_PATH_MTU:
       return { event: "path-mtu", text: `the path to ${vtep(a)} carries ${b} bytes` };
-    case EVENT_BALANCED: {
+    case abi.EVENT_BALANCED: {
       const [target, place] = c > 0xffffn ? ["the members of", ""] : ["member", c === 0n ? "" : ` in ${domain(Number(c))}`];
       return { event: "balanced", text: `to ${target} ${backend(a)}${place}, ${REASONS.get(b) ?? "chosen by the flow's hash"}` };
     }
-    case EVENT_FROM_BACKEND: {
+    case abi.EVENT_FROM_BACKEND: {
       const way = c === 0n ? "" : `, and goes to the gateway of host ${c & 0xffffn}`;
       return { event: "from-backend", text: `the reply from member ${backend(a)} gets the VIP's address${way}` };
     }
-    case EVENT_FROM_HOST:
+    case abi.EVENT_FROM_HOST:
       return { event: "from-host", text: `the reply from a member of ${backend(a)}` };
-    case EVENT_RELAYED:
+    case abi.EVENT_RELAYED:
       return { event: "relayed", text: `from ${vtep(a)} to ${vtep(b)}, unchanged` };
     default:
       return { event: `event-${event}`, text: `a ${a}, b ${b}, c ${c}` };

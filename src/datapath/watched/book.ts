@@ -10,36 +10,7 @@
 //
 // The kernel only reports what known flows have added since the last reading (known-flows.ts). Where a connection begins and ends is known
 // from the engines, which get the first packets of each flow, and all that open or close TCP connections.
-import {
-  DROP_RECORD_DOMAIN,
-  DROP_RECORD_FROM,
-  DROP_RECORD_IS_ANSWER,
-  DROP_RECORD_LENGTH,
-  DROP_RECORD_PACKETS,
-  DROP_RECORD_PORT,
-  DROP_RECORD_PROTOCOL,
-  DROP_RECORD_REASON,
-  DROP_RECORD_RECEIVER,
-  DROP_RECORD_SOURCE,
-  WATCHED_BEGAN,
-  WATCHED_BY_SECOND,
-  WATCHED_DOMAIN,
-  WATCHED_FIRST,
-  WATCHED_FIRST_BYTES,
-  WATCHED_FIRST_FINISHED,
-  WATCHED_FIRST_PACKETS,
-  WATCHED_LENGTH_EACH,
-  WATCHED_PORTS,
-  WATCHED_PROTOCOL,
-  WATCHED_RESET,
-  WATCHED_SECOND,
-  WATCHED_SECOND_BYTES,
-  WATCHED_SECOND_FINISHED,
-  WATCHED_SECOND_PACKETS,
-  WATCHED_SEEN_BEGIN,
-  WATCHED_STATE,
-  WATCHED_VIP,
-} from "../../../wasm/shared/abi.ts";
+import * as abi from "../../../wasm/shared/abi.ts";
 import { WATCHED_DOMAINS_LENGTH } from "../../../wasm/shared/layout.ts";
 import { CONNECTION_TCP_S, WATCHED_DATAGRAM_S } from "../../../wasm/shared/limits.ts";
 import { DROP_NAMES, DROP_TEXTS } from "../../../wasm/shared/names.ts";
@@ -47,7 +18,7 @@ import { IP_PROTOCOL_ICMP, IP_PROTOCOL_ICMPV6, IP_PROTOCOL_TCP } from "../../../
 import { addressText, readAddress } from "../address-codec.ts";
 import type { Place, UnnamedTraffic, WatchedConnection, WatchedDrop } from "../datapath-api.ts";
 
-const FINISHED = WATCHED_FIRST_FINISHED | WATCHED_SECOND_FINISHED;
+const FINISHED = abi.WATCHED_FIRST_FINISHED | abi.WATCHED_SECOND_FINISHED;
 /** Clients give up on an unanswered TCP connection after about two minutes. */
 const UNANSWERED_S = 130;
 /** How long other workers may still send the rest of an ended connection. */
@@ -70,21 +41,21 @@ interface Part {
   readonly before: readonly number[];
 }
 
-const COUNTS = [WATCHED_FIRST_BYTES, WATCHED_SECOND_BYTES, WATCHED_FIRST_PACKETS, WATCHED_SECOND_PACKETS] as const;
+const COUNTS = [abi.WATCHED_FIRST_BYTES, abi.WATCHED_SECOND_BYTES, abi.WATCHED_FIRST_PACKETS, abi.WATCHED_SECOND_PACKETS] as const;
 const NOTHING: readonly number[] = [0, 0, 0, 0];
 /** The kernel's records have the same fields as the engines', up to the counts. */
-const KNOWN_RECORD_LENGTH = WATCHED_BEGAN;
+const KNOWN_RECORD_LENGTH = abi.WATCHED_BEGAN;
 const countsAt = (view: DataView, at: number): number[] => COUNTS.map((field) => Number(view.getBigUint64(at + field, true)));
 const added = (a: readonly number[], b: readonly number[]): number[] => a.map((value, i) => value + b[i]!);
 
 function endsAt(record: DataView, at: number): [first: Place, second: Place] {
-  const protocol = record.getUint8(at + WATCHED_PROTOCOL);
+  const protocol = record.getUint8(at + abi.WATCHED_PROTOCOL);
   const hasPorts = protocol !== IP_PROTOCOL_ICMP && protocol !== IP_PROTOCOL_ICMPV6;
   const place = (address: number, port: number): Place => ({
     address: addressText(readAddress(record, at + address)),
     port: hasPorts ? record.getUint16(at + port) : 0,
   });
-  return [place(WATCHED_FIRST, WATCHED_PORTS), place(WATCHED_SECOND, WATCHED_PORTS + 2)];
+  return [place(abi.WATCHED_FIRST, abi.WATCHED_PORTS), place(abi.WATCHED_SECOND, abi.WATCHED_PORTS + 2)];
 }
 
 export class Connection {
@@ -105,9 +76,9 @@ export class Connection {
   constructor(number: number, domain: string, record: DataView, at: number) {
     this.number = number;
     this.domain = domain;
-    this.protocol = record.getUint8(at + WATCHED_PROTOCOL);
+    this.protocol = record.getUint8(at + abi.WATCHED_PROTOCOL);
     [this.first, this.second] = endsAt(record, at);
-    const vip = addressText(readAddress(record, at + WATCHED_VIP));
+    const vip = addressText(readAddress(record, at + abi.WATCHED_VIP));
     this.vip = vip === "::" ? null : vip;
   }
 
@@ -121,7 +92,7 @@ export class Connection {
 
   /** The part of the worker that knows which end opened it: the one that has seen it, or else the first that saw a packet. */
   get #witness(): Part {
-    const witnesses = this.parts.filter(({ state }) => (state & WATCHED_SEEN_BEGIN) !== 0);
+    const witnesses = this.parts.filter(({ state }) => (state & abi.WATCHED_SEEN_BEGIN) !== 0);
     return (witnesses.length > 0 ? witnesses : this.parts.flat()).reduce((a, b) => (b.beganMs < a.beganMs ? b : a));
   }
 
@@ -131,11 +102,11 @@ export class Connection {
    */
   view(originMs: number, guessUntil: number): WatchedConnection {
     const witness = this.#witness;
-    const isKnown = (witness.state & WATCHED_SEEN_BEGIN) !== 0;
+    const isKnown = (witness.state & abi.WATCHED_SEEN_BEGIN) !== 0;
     const mayBeOlder = !isKnown && (this.protocol === IP_PROTOCOL_TCP || witness.beganMs < guessUntil);
     // The side with the lower port is usually the server.
     const isGuessed = mayBeOlder && this.first.port !== this.second.port;
-    const isBySecond = isGuessed ? this.first.port < this.second.port : (witness.state & WATCHED_BY_SECOND) !== 0;
+    const isBySecond = isGuessed ? this.first.port < this.second.port : (witness.state & abi.WATCHED_BY_SECOND) !== 0;
     const [firstBytes, secondBytes, firstPackets, secondPackets] = this.counts as [number, number, number, number];
     return {
       number: this.number,
@@ -159,7 +130,7 @@ export class Connection {
     const silentS = (nowMs - this.seenMs) / 1000;
     if (this.protocol !== IP_PROTOCOL_TCP) return silentS > WATCHED_DATAGRAM_S;
     const { state, counts } = this;
-    if ((state & WATCHED_RESET) !== 0 || (state & FINISHED) === FINISHED) return true;
+    if ((state & abi.WATCHED_RESET) !== 0 || (state & FINISHED) === FINISHED) return true;
     return silentS > (counts[2] === 0 || counts[3] === 0 ? UNANSWERED_S : CONNECTION_TCP_S);
   }
 }
@@ -168,7 +139,7 @@ export class Connection {
 function isNext({ parts, protocol, seenMs }: Connection, worker: number, countedMs: number, state: number): boolean {
   const part = parts[worker];
   if (part === undefined || part.countedMs === countedMs) return false;
-  return protocol === IP_PROTOCOL_TCP ? (state & WATCHED_SEEN_BEGIN) !== 0 : countedMs - seenMs > WATCHED_DATAGRAM_S * 1000;
+  return protocol === IP_PROTOCOL_TCP ? (state & abi.WATCHED_SEEN_BEGIN) !== 0 : countedMs - seenMs > WATCHED_DATAGRAM_S * 1000;
 }
 
 /** Identical drops, counted together. */
@@ -228,10 +199,10 @@ export class Book {
   take(worker: number, records: Uint8Array, nowMs: number): void {
     const bytes = Buffer.from(records.buffer, records.byteOffset, records.byteLength);
     const view = new DataView(records.buffer, records.byteOffset, records.byteLength);
-    for (let at = 0; at < records.length; at += WATCHED_LENGTH_EACH) {
-      const countedMs = view.getFloat64(at + WATCHED_BEGAN, true);
-      const state = view.getUint8(at + WATCHED_STATE);
-      const key = bytes.toString("latin1", at, at + WATCHED_STATE);
+    for (let at = 0; at < records.length; at += abi.WATCHED_LENGTH_EACH) {
+      const countedMs = view.getFloat64(at + abi.WATCHED_BEGAN, true);
+      const state = view.getUint8(at + abi.WATCHED_STATE);
+      const key = bytes.toString("latin1", at, at + abi.WATCHED_STATE);
       const known = this.#connections.get(key);
       // The rest of a connection that has ended.
       if (known !== undefined && known.endedMs !== 0 && countedMs <= known.endedMs) continue;
@@ -247,7 +218,7 @@ export class Book {
         beganMs: part?.beganMs ?? countedMs,
         countedMs,
         // An engine that hasn't seen it for a while can't know which end opened it.
-        state: part === undefined ? state : part.state | (state & ~WATCHED_BY_SECOND),
+        state: part === undefined ? state : part.state | (state & ~abi.WATCHED_BY_SECOND),
         counts: countsAt(view, at),
         before: part === undefined ? NOTHING : part.countedMs === countedMs ? part.before : added(part.before, part.counts),
       };
@@ -257,7 +228,7 @@ export class Book {
   }
 
   #noteUnnamed(record: DataView, at: number): void {
-    const domain = this.#names.domain(record.getUint16(at + WATCHED_DOMAIN, true));
+    const domain = this.#names.domain(record.getUint16(at + abi.WATCHED_DOMAIN, true));
     if (domain === undefined) return;
     const [first, second] = endsAt(record, at);
     const [client, server] = first.port < second.port ? [second, first] : [first, second];
@@ -275,9 +246,9 @@ export class Book {
     const bytes = Buffer.from(records.buffer, records.byteOffset, records.byteLength);
     const view = new DataView(records.buffer, records.byteOffset, records.byteLength);
     for (let at = 0; at < records.length; at += KNOWN_RECORD_LENGTH) {
-      const domain = view.getUint16(at + WATCHED_DOMAIN, true);
+      const domain = view.getUint16(at + abi.WATCHED_DOMAIN, true);
       if ((this.#counted[domain >> 3]! & (1 << (domain & 7))) === 0) continue;
-      const key = bytes.toString("latin1", at, at + WATCHED_STATE);
+      const key = bytes.toString("latin1", at, at + abi.WATCHED_STATE);
       const early: Early = this.#early.get(key) ?? { counts: NOTHING, seenMs: 0, state: "new" };
       const counts = countsAt(view, at);
       if (counts[0]! + counts[1]! > 0 && !this.#connections.has(key)) this.#noteUnnamed(view, at);
@@ -309,7 +280,7 @@ export class Book {
 
   /** Returns null if the record's network was removed in the meantime. */
   #begin(key: string, view: DataView, at: number): Connection | null {
-    const domain = this.#names.domain(view.getUint16(at + WATCHED_DOMAIN, true));
+    const domain = this.#names.domain(view.getUint16(at + abi.WATCHED_DOMAIN, true));
     if (domain === undefined) return null;
     const one = new Connection(this.#next++, domain, view, at);
     this.#connections.set(key, one);
@@ -320,19 +291,19 @@ export class Book {
   takeDrops(records: Uint8Array, nowMs: number, atMs: number): number {
     const view = new DataView(records.buffer, records.byteOffset, records.byteLength);
     let unlisted = 0;
-    for (let at = 0; at < records.length; at += DROP_RECORD_LENGTH) {
-      const domain = this.#names.domain(view.getUint16(at + DROP_RECORD_DOMAIN, true));
+    for (let at = 0; at < records.length; at += abi.DROP_RECORD_LENGTH) {
+      const domain = this.#names.domain(view.getUint16(at + abi.DROP_RECORD_DOMAIN, true));
       if (domain === undefined) continue;
-      const reason = view.getUint8(at + DROP_RECORD_REASON);
-      const packets = Number(view.getBigUint64(at + DROP_RECORD_PACKETS, true));
+      const reason = view.getUint8(at + abi.DROP_RECORD_REASON);
+      const packets = Number(view.getBigUint64(at + abi.DROP_RECORD_PACKETS, true));
       const drop = {
         domain,
-        port: this.#names.port(view.getUint16(at + DROP_RECORD_FROM, true)) ?? "",
-        source: addressText(readAddress(view, at + DROP_RECORD_SOURCE)),
-        destination: addressText(readAddress(view, at + DROP_RECORD_RECEIVER)),
-        protocol: view.getUint8(at + DROP_RECORD_PROTOCOL),
-        serverPort: view.getUint16(at + DROP_RECORD_PORT, true),
-        isAnswer: view.getUint8(at + DROP_RECORD_IS_ANSWER) !== 0,
+        port: this.#names.port(view.getUint16(at + abi.DROP_RECORD_FROM, true)) ?? "",
+        source: addressText(readAddress(view, at + abi.DROP_RECORD_SOURCE)),
+        destination: addressText(readAddress(view, at + abi.DROP_RECORD_RECEIVER)),
+        protocol: view.getUint8(at + abi.DROP_RECORD_PROTOCOL),
+        serverPort: view.getUint16(at + abi.DROP_RECORD_PORT, true),
+        isAnswer: view.getUint8(at + abi.DROP_RECORD_IS_ANSWER) !== 0,
         reason: DROP_NAMES[reason] ?? String(reason),
         text: DROP_TEXTS[reason] ?? "",
       };
