@@ -5,7 +5,7 @@
 //
 // An engine gets one question for all members that leave at the same time. The pauses between questions grow with the time that members
 // have waited, so a long wait is at most a tenth longer than it had to be. A host that doesn't answer is left out after SILENCE_MS.
-import { pause, systemTimers } from "../../base/clock.ts";
+import { pause, systemTimers, within } from "../../base/clock.ts";
 import type { EndpointUse } from "../../cluster/protocol.ts";
 import type { Id } from "../../records/records.ts";
 
@@ -159,24 +159,14 @@ class Questions {
 
   async #ask(): Promise<void> {
     const asked = this.#members;
-    const answers = await inTime(this.#heardMs + SILENCE_MS - performance.now(), async () => {
+    const ask = async () => {
       this.#link ??= await this.#engine.connect();
       return await this.#link.ask(asked.map(({ member }) => member));
-    });
+    };
+    const answers = await within(systemTimers, Math.max(0, this.#heardMs + SILENCE_MS - performance.now()), ask());
+    if (answers === null) throw new Error(`no answer for ${SILENCE_MS / 1000} s`);
     this.#heardMs = performance.now();
     const free = new Set(asked.filter((one, index) => !one.note(this.#engine.name, answers[index]!)));
     this.#members = this.#members.filter((one) => !free.has(one));
-  }
-}
-
-async function inTime<T>(ms: number, work: () => Promise<T>): Promise<T> {
-  let cancel = (): void => {};
-  const late = new Promise<never>((_, reject) => {
-    cancel = systemTimers.after(Math.max(0, ms), () => reject(new Error(`no answer for ${SILENCE_MS / 1000} s`)));
-  });
-  try {
-    return await Promise.race([work(), late]);
-  } finally {
-    cancel();
   }
 }
