@@ -1,6 +1,7 @@
 // Hosts of a simulated cluster (cluster-world.ts) with the real controller, whose kernel and data path are fakes.
 import type { ControllerLog } from "../../src/controller/controller.ts";
 import type { OtherHosts } from "../../src/faults/across-hosts.ts";
+import type { Fault } from "../../src/faults/faults.ts";
 import { EmbeddedIpam } from "../../src/ipam/embedded.ts";
 import { NullIpam } from "../../src/ipam/null.ts";
 import { IpamRegistry } from "../../src/ipam/registry.ts";
@@ -40,29 +41,46 @@ const othersOf = (host: SimHost): OtherHosts => ({
   },
 });
 
-/** Starts another process for the host, with its own or another state directory. `earlier`: gets its namespaces and its faults. */
+type Parts = NonNullable<Parameters<typeof startController>[0]>;
+
+/** What a controller gets instead of the plain fakes. */
+interface Equipment extends Pick<Parts, "keys" | "namespaces" | "open"> {
+  readonly nat?: MemoryNat;
+  readonly programs?: MemoryPrograms;
+  /** Faults that an earlier daemon had. */
+  readonly faults?: readonly Fault[];
+  /** Called when the host has its next process. */
+  readonly options?: () => Parts["options"];
+}
+
+/** Starts another process for the host, with its own or another state directory. */
 export async function startControlled(
   host: SimHost,
   randomBytes: (count: number) => Uint8Array,
   directory?: MemoryStore,
   egress = false,
-  earlier?: ControlledHost,
+  equipment: Equipment = {},
 ): Promise<ControlledHost> {
   const cluster = await host.openCluster(directory);
   const ipam = new IpamRegistry([new EmbeddedIpam(), new NullIpam()], null, cluster.pools);
   const underlay = { addresses: [host.address], mtuBytes: 1500, vxlanPort: 4789 };
-  const programs = new MemoryPrograms();
+  const {
+    nat = new MemoryNat(),
+    programs = new MemoryPrograms(),
+    namespaces = new MemoryNamespaces(),
+    faults = [],
+    options: more,
+    ...parts
+  } = equipment;
   const log: ControllerLog = (level, message, fields) => host.world.log(host.name, `${level} ${message} ${JSON.stringify(fields ?? {})}`);
-  const nat = new MemoryNat();
-  const namespaces = earlier?.namespaces ?? new MemoryNamespaces();
   const datapath = new MemoryDatapath(namespaces);
   const faulty = new FaultyHost();
   const clock = { nowIso: () => new Date(host.world.time.nowMs).toISOString() };
-  const options = { clock, cluster, ipam, underlay, programs, randomBytes, log, nat, egress, faults: faulty.faults };
-  const bench = await startController({ store: host.store, namespaces, datapath, options });
+  const options = { clock, cluster, ipam, underlay, programs, randomBytes, log, nat, egress, faults: faulty.faults, ...more?.() };
+  const bench = await startController({ ...parts, store: host.store, namespaces, datapath, options });
   await bench.controller.restore();
   await cluster.start(bench.controller.clusterHost);
-  await faulty.follow(bench.controller, (await earlier?.faulty.faults.list()) ?? [], othersOf(host));
+  await faulty.follow(bench.controller, faults, othersOf(host));
   faultyHosts.set(host, faulty);
   return { host, programs, nat, faulty, ...bench };
 }

@@ -86,12 +86,18 @@ export class SimHost {
   /** The features of the Weft version that the next process runs. */
   features: readonly Feature[] = FEATURES;
   relayMbit: number | null = null;
+  /** The addresses in the settings of the next process. Empty: it chooses one. */
+  setAddresses: readonly string[] = [];
+  /** The kernel's host name. */
+  nodeName: string;
+  #mtuBytes = 1500;
   #nodeId = "";
   #underlayOf: HostUnderlay | null = null;
 
   constructor(world: World, number: number) {
     this.world = world;
     this.name = `host${number}`;
+    this.nodeName = this.name;
     this.address = `192.0.2.${number}`;
     this.addresses = [this.address, `${SECOND_CARDS}${number}`];
     world.hosts.push(this);
@@ -121,6 +127,23 @@ export class SimHost {
     this.#addressesChanged();
   }
 
+  /** Changes the MTU of the host's link. */
+  setMtu(mtuBytes: number): void {
+    this.#mtuBytes = mtuBytes;
+    this.#addressesChanged();
+  }
+
+  /** Of the current process. */
+  get underlay(): HostUnderlay {
+    return this.#underlayOf!;
+  }
+
+  /** Lets the current process follow the host's addresses and MTU. */
+  followUnderlay(adapted: (isMtuNew: boolean) => Promise<void>): void {
+    const moving = { store: this.store, datapath: NO_DATAPATH, cluster: this.cluster!, log: this.#log() };
+    this.underlay.follow(this.#watch(this.process), moving, adapted);
+  }
+
   /** As in this host's row. */
   get knownAt(): readonly string[] {
     return this.cluster?.node(this.nodeId)?.addresses ?? [];
@@ -129,7 +152,7 @@ export class SimHost {
   #underlay(process: SimProcess): HostUnderlay {
     const { time, network, random } = this.world;
     const isOnLink = (address: string): boolean => address.startsWith("192.0.2.");
-    return new HostUnderlay([], 4789, 1500, {
+    return new HostUnderlay(this.setAddresses, 4789, this.#mtuBytes, {
       managers: [],
       clock: { nowIso: () => "", monotonicMs: () => time.nowMs },
       timers: time.timersOf(process),
@@ -138,7 +161,7 @@ export class SimHost {
         present: async (all) => all.filter((one) => this.addresses.includes(one)),
         sourceTowards: async ([first = ""]) => this.addresses.find((one) => isOnLink(one) && isOnLink(first)) ?? this.addresses.at(-1)!,
         withOtherFamily: async (address) => [address],
-        underlayMtu: async () => 1500,
+        underlayMtu: async () => this.#mtuBytes,
         isAnswered: async (from, place) => {
           const to = place.replace(/:\d+$/, "");
           const isReached = !network.isCut(from, to) && !network.isCut(to, from) && network.listening.get(to)?.process.isAlive === true;
@@ -182,8 +205,7 @@ export class SimHost {
     const cluster = await this.openCluster(directory);
     const controller = await SimController.open(this, this.store, cluster);
     await cluster.start(controller);
-    const log = this.#log();
-    this.#underlayOf!.follow(this.#watch(this.process), { store: this.store, datapath: NO_DATAPATH, cluster, log }, async () => {});
+    this.followUnderlay(async () => {});
     this.controller = controller;
     this.world.log(this.name, "started");
   }
@@ -198,6 +220,7 @@ export class SimHost {
     this.#underlayOf = underlay;
     const log = this.#log();
     await underlay.recall(store, log);
+    const nodeName = (): string => this.nodeName;
     const cluster = new Cluster({
       store,
       clock: { nowIso: () => new Date(time.nowMs + this.aheadMs).toISOString(), monotonicMs: () => time.nowMs },
@@ -209,7 +232,10 @@ export class SimHost {
       chooseUnderlay: (advertised, towards) => underlay.choose(NO_DATAPATH, advertised, towards),
       ...{ features: this.features, relayMbit: this.relayMbit },
       openSharedStore: async ({ prefix }) => this.world.etcd.open(prefix, process),
-      ...{ vxlanPort: 4789, clusterPort: 7946, version: "0.1.0", nodeName: this.name, underlayAddresses: underlay.addresses },
+      ...{ vxlanPort: 4789, clusterPort: 7946, version: "0.1.0", underlayAddresses: underlay.addresses },
+      get nodeName() {
+        return nodeName();
+      },
     });
     await cluster.open();
     this.cluster = cluster;

@@ -23,7 +23,7 @@ export interface Bench {
 
 export const STATE_DIR = "/var/lib/weft";
 
-/** `namespaces`, `store`: from an earlier controller. `datapath`: one with the same namespaces. */
+/** `namespaces`, `store`: from an earlier controller. `datapath`: one with the same namespaces. `open`: replaces `openController`. */
 export async function startController(
   parts: {
     store?: Store;
@@ -31,6 +31,7 @@ export async function startController(
     datapath?: MemoryDatapath;
     keys?: MemoryKeys;
     options?: Partial<ControllerOptions>;
+    open?: typeof openController;
   } = {},
 ): Promise<Bench> {
   const store = parts.store ?? new MemoryStore();
@@ -39,7 +40,7 @@ export async function startController(
   const datapath = parts.datapath ?? new MemoryDatapath(namespaces);
   const names = new MemoryNames(namespaces);
   const logged: string[] = [];
-  const controller = await openController({
+  const controller = await (parts.open ?? openController)({
     store,
     datapath,
     namespaces,

@@ -4,7 +4,7 @@
 import { formatPrefix, parseInterfaceAddress } from "../../src/net/prefix.ts";
 import type { InterfaceConfig, NetworkNamespaces, RoutingInfo } from "../../src/netns/namespaces.ts";
 import type { TcpConnection } from "../../src/netns/tcp-table.ts";
-import type { ClientPackets, ReturnRoute, UnansweredClient } from "../../src/ports/native.ts";
+import type { ClientPackets, NextHop, ReturnRoute, UnansweredClient } from "../../src/ports/native.ts";
 
 export interface MemoryLink {
   addresses: string[];
@@ -30,6 +30,8 @@ export class MemoryNamespaces implements NetworkNamespaces {
   readonly sandboxFiles = new Set<string>();
   /** "eth0 10.0.0.2/24", for each announcement. */
   readonly announced: string[] = [];
+  /** The addresses on the link of the host's eth0. The host has no route to others. */
+  readonly neighbors = new Set<string>();
   /** Called before each change. Throws to make the change fail. */
   onChange: (what: string) => void = () => {};
   #inodes = HOST_INODE;
@@ -115,10 +117,10 @@ export class MemoryNamespaces implements NetworkNamespaces {
   async hostLinks(): Promise<
     readonly { index: number; name: string; mac: string; mtuBytes: number; kind: string; up: boolean; running: boolean }[]
   > {
-    return [...this.at(null).links].map(([name, { up }], i) => ({
+    return [...this.at(null).links].map(([name, { up, mac }], i) => ({
       index: i + 1,
       ...{ name, up, running: up, kind: name === "lo" || name === "eth0" ? "" : "tun" },
-      mac: `02:00:00:00:ff:0${i}`,
+      mac: mac ?? `02:00:00:00:ff:0${i}`,
       mtuBytes: name === "lo" ? 65536 : 1500,
     }));
   }
@@ -141,8 +143,8 @@ export class MemoryNamespaces implements NetworkNamespaces {
     return [];
   }
 
-  async hostNextHops(addresses: readonly string[]): Promise<readonly null[]> {
-    return addresses.map(() => null);
+  async hostNextHops(addresses: readonly string[]): Promise<readonly (NextHop | null)[]> {
+    return addresses.map((address) => (this.neighbors.has(address) ? { interfaceIndex: 2, gateway: null, source: null } : null));
   }
 
   async addresses(path: string | null): Promise<readonly { interfaceName: string; address: string }[]> {

@@ -37,6 +37,8 @@ export class SimStore extends MemoryStore {
   readonly #random: Random;
   #lastMs = 0;
   isFull: () => boolean = () => false;
+  /** The share of commits that take up to two seconds. */
+  stalls = 0.01;
 
   constructor(process: SimProcess, time: SimTime, random: Random, directory: MemoryStore | null) {
     super(directory);
@@ -46,7 +48,7 @@ export class SimStore extends MemoryStore {
   }
 
   override async commit(transaction: Transaction): Promise<CommitResult> {
-    const latencyMs = this.#random.chance(0.01) ? this.#random.below(2000) : this.#random.below(4);
+    const latencyMs = this.#random.chance(this.stalls) ? this.#random.below(2000) : this.#random.below(4);
     // One commit at a time, as on a disk.
     this.#lastMs = Math.max(this.#lastMs, this.#time.nowMs + latencyMs);
     await this.#time.sleep(this.#lastMs - this.#time.nowMs);
