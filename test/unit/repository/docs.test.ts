@@ -122,7 +122,8 @@ describe("documents in packages", () => {
       [...text.matchAll(/(?:\bdocs\/|documentPath\(")([\w-]+\.md)/g)].map(([, name]) => `docs/${name}`),
     );
     expect(named).toContain("docs/networks.md");
-    const linked = readdirSync(join(ROOT, "docs")).flatMap((name) => linksOf(`docs/${name}`).map(({ path }) => path));
+    const pages = readdirSync(join(ROOT, "docs")).filter((name) => name.endsWith(".md"));
+    const linked = pages.flatMap((name) => linksOf(`docs/${name}`).map(({ path }) => path));
     expect([...named, ...linked].filter((path) => !isPacked(path) || !existsSync(join(ROOT, path)))).toEqual([]);
   });
 });
