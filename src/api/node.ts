@@ -67,6 +67,8 @@ export function nodeHandlers(
       ...(facts.warnings?.() ?? []),
       ...datapath.info().missing.map((what) => `${what} is missing: its traffic waits for it`),
     ];
+    const warnings = allWarnings(ofHost, inspectAll(controller, cluster.status().state === "alone" ? null : cluster));
+    const own = new Set(ofHost);
     return {
       state: facts.stopping() ? "stopping" : "serving",
       nodeName: facts.nodeName,
@@ -74,7 +76,8 @@ export function nodeHandlers(
       startedAt: facts.startedAt,
       ...controller.sizes(),
       staticPeers: controller.peers.list().length,
-      warnings: allWarnings(ofHost, inspectAll(controller, cluster.status().state === "alone" ? null : cluster)),
+      warnings,
+      objectWarnings: warnings.filter((text) => !own.has(text)),
       notes: [...controller.notes(), ...cluster.status().notes, ...(await faultNotes(faults))],
       reconciledAt: facts.reconciled().lastAt,
       addressesReclaimed: facts.reconciled().reclaimed,

@@ -51,8 +51,10 @@ async function settings({ settingsError, unreadFile }: Examined): Promise<Findin
 
 async function daemon({ daemon: answers, settings: { stateDir }, host }: Examined): Promise<Finding[] | null> {
   if (!(answers instanceof WeftError)) {
-    const { warnings, notes } = answers.info.status!;
-    return [...warnings.map(asFinding), ...notes.map((sentence) => note(...parted(sentence)))];
+    // Monitors use the exit code, and a warning about one object may describe what its user wants.
+    const { warnings, objectWarnings, notes } = answers.info.status!;
+    const ofHost = warnings.filter((sentence) => !objectWarnings.includes(sentence));
+    return [...ofHost.map(asFinding), ...[...objectWarnings, ...notes].map((sentence) => note(...parted(sentence)))];
   }
   // The check of privileges says what to do.
   if (answers.code === "PERMISSION_DENIED" && !host.isRoot) return null;

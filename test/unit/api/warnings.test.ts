@@ -34,6 +34,8 @@ it.each([
   const warnings = await warningsOf(inspect);
   expect(warnings).not.toEqual([]);
   expect(await status()).toEqual(warnings.map((text) => expect.stringContaining(text)));
+  // `weft doctor` doesn't count these.
+  expect((await api.client.call("node", "Status", {})).objectWarnings).toEqual(await status());
   await weft(remedy);
   expect(await status()).toEqual([]);
 });

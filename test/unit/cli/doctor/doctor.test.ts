@@ -83,6 +83,7 @@ const examined = (changed: HostChange = {}, rest: Partial<Examined> = {}): Exami
 interface Served {
   readonly networkNamespace?: string;
   readonly warnings?: readonly string[];
+  readonly objectWarnings?: readonly string[];
   readonly notes?: readonly string[];
   readonly startedAt?: string;
   readonly peers?: readonly object[];
@@ -98,6 +99,7 @@ const HOUR_AGO = "2026-05-01T11:00:00Z";
 function served({
   networkNamespace = "net:[1]",
   warnings = [],
+  objectWarnings = [],
   notes = [],
   startedAt = HOUR_AGO,
   peers,
@@ -106,7 +108,7 @@ function served({
   overlays = [{}],
   relaying = null,
 }: Served = {}): Answers {
-  const status = { pid: 7, startedAt, warnings, notes, relaying };
+  const status = { pid: 7, startedAt, warnings, objectWarnings, notes, relaying };
   return {
     info: { status, underlay: [{ address: "192.0.2.1", port: 4789 }], vxlanPort: 4789, networkNamespace },
     peers: peers ?? [{ address: PEER, port: 4789, createdAt: HOUR_AGO }],
@@ -208,6 +210,12 @@ describe("checks of the host", () => {
       what: "what the daemon warns of",
       on: examined({}, { daemon: served({ warnings: ["the disk is full: free some space"] }) }),
       expected: /^problem: the disk is full: free some space$/,
+    },
+    {
+      check: "daemon",
+      what: "what `inspect` warns of",
+      on: examined({}, { daemon: served({ warnings: ["web is odd: mend it"], objectWarnings: ["web is odd: mend it"] }) }),
+      expected: /^note: web is odd: mend it$/,
     },
     {
       check: "daemon",
