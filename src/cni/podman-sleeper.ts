@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import type { CnmController } from "../controller/controller.ts";
 import { isPod } from "../controller/views/domain-labels.ts";
 import { DockerApi } from "../docker/api.ts";
+import { awaitHealth, type HealthConfig } from "../docker/early-health.ts";
 import { EngineSleeper, isUnknown, type StateAnswer, WAKING } from "../docker/engine-sleeper.ts";
 import type { Id, SandboxRecord, SleepWay } from "../records/records.ts";
 import { applyPodmanLabels } from "./podman-labels.ts";
@@ -11,10 +12,13 @@ import { applyPodmanLabels } from "./podman-labels.ts";
 /** What only podman's own description of a container has. */
 interface PodmanAnswer extends StateAnswer {
   readonly Pod?: string;
-  readonly Config?: { readonly Labels?: Readonly<Record<string, string>> | null };
+  readonly Config?: HealthConfig & { readonly Labels?: Readonly<Record<string, string>> | null };
 }
 
 type PodmanHost = Pick<CnmController, "containers" | "sleep">;
+
+/** podman's later results aren't followed, so a member whose check still fails by then serves as after its first start. */
+const CHECK_MS = 600_000;
 
 const FOREIGN = "it isn't one of podman's containers, and Weft can't start those of other runtimes";
 
@@ -24,6 +28,8 @@ export class PodmanSleeper extends EngineSleeper {
   readonly #absence: () => string | null;
   /** Why containers can't sleep, by their sandboxes. `way`: they can in the other one. */
   readonly #obstacles = new Map<Id, { readonly text: string; readonly way?: SleepWay }>();
+  /** The sandboxes of containers that were started again, and whether they still wait for their HEALTHCHECK. */
+  readonly #isChecking = new Map<Id, boolean>();
 
   /** `socket`: of podman's API. */
   constructor(socket: string, host: PodmanHost) {
@@ -54,11 +60,13 @@ export class PodmanSleeper extends EngineSleeper {
   async review(): Promise<void> {
     const running = new Set(this.#host.containers.list().map(({ id }) => id));
     for (const id of this.#obstacles.keys()) if (!running.has(id)) this.#obstacles.delete(id);
+    for (const id of this.#isChecking.keys()) if (!running.has(id)) this.#isChecking.delete(id);
     for (const [container, { sandbox }] of this.known) if (!running.has(sandbox)) this.known.delete(container);
     await this.findRemoved();
   }
 
   close(): void {
+    this.#isChecking.clear();
     this.#api.close();
   }
 
@@ -84,6 +92,21 @@ export class PodmanSleeper extends EngineSleeper {
     if (answer.Pod) this.#obstacles.set(id, { text: "it is a pod, and Weft only puts single containers to sleep" });
     else if (answer.Config?.Labels?.PODMAN_SYSTEMD_UNIT !== undefined)
       this.#obstacles.set(id, { text: "only systemd may stop and start it: let the service pause", way: "stop" });
-    this.#host.containers.obstruct(id, this.note(container, id, answer) ? WAKING : null);
+    if (answer.Config?.Healthcheck && this.standInOf(container) !== undefined && !this.#isChecking.has(id))
+      void this.#check(container, id, answer.Config);
+    this.#host.containers.obstruct(id, this.note(container, id, answer) || this.#isChecking.get(id) ? WAKING : null);
+  }
+
+  async #check(container: string, id: Id, config: HealthConfig): Promise<void> {
+    const { containers } = this.#host;
+    const endMs = performance.now() + CHECK_MS;
+    const isNeeded = (): boolean => this.#isChecking.has(id) && containers.list().some((one) => one.id === id);
+    this.#isChecking.set(id, true);
+    await awaitHealth(this.#api, container, config, () => isNeeded() && performance.now() < endMs);
+    if (!isNeeded()) return;
+    this.#isChecking.set(id, false);
+    // Otherwise `learn` follows when it listens.
+    if (this.standInOf(container) === undefined) containers.obstruct(id, null);
+    else await this.learn(container).catch(() => {});
   }
 }

@@ -104,6 +104,22 @@ it("follows a user who starts or removes it while it sleeps", async () => {
   await expect.poll(members, { timeout: 70_000, interval: 1000 }).toBe("");
 });
 
+it("lets a container that wakes serve only after its HEALTHCHECK", async () => {
+  await member("app", "--health-cmd", "echo >>/checks; test ! -e /sick", "--health-interval", "disable");
+  await expect.poll(visit, SOON).toBe("app");
+  await asleep();
+  await host.write(`${ROOTFS}/sick`, "");
+  const visited = visit();
+  await expect.poll(() => host.podman("exec", "app", "wget", "-qO-", "127.0.0.1/hostname").catch(String), SOON).toMatch(/^app\s*$/);
+  const checks = async (): Promise<number> => Number(await host.shell(`cat ${ROOTFS}/checks | wc -l`));
+  await expect.poll(checks, SOON).toBeGreaterThan((await checks()) + 2);
+  expect(await members()).toBe("app starting");
+  await host.shell(`rm ${ROOTFS}/sick`);
+  expect(await visited).toBe("app");
+  await host.podman("rm", "-f", "app");
+  await expect.poll(members, SOON).toBe("");
+});
+
 it("leaves a container awake that podman would remove", async () => {
   await member("brief", "--rm");
   await sleepAfter("1s");
