@@ -1,11 +1,12 @@
 // Compose projects with labels on one host, through what happens to a home server: reboots, prunes, backups and other programs.
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { BUSYBOX, ComposeProject, serverImage } from "../support/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { selfSigned } from "../support/door-hosts.ts";
 import { killServed } from "../support/engine-hosts.ts";
 import { unpackPartner } from "../support/partners.ts";
 
@@ -182,6 +183,23 @@ it("leaves a sleeper's port to a program that binds it, and takes it back", asyn
   killServed(other);
   await expect.poll(status, SOON).not.toContain("another program");
   expect(await byPort()).toBe("wiki");
+}, 120_000);
+
+it("leads to a container that speaks HTTPS, with the label that `weft status` advises", async () => {
+  const [cert, key] = await selfSigned(host.disk, "nas", "DNS:nas");
+  // The image has no server for TLS, so it gets the host's.
+  const volumes = ["/usr", "/lib", "/lib64", cert, key].filter((path) => existsSync(path)).map((path) => `${path}:${path}:ro`);
+  const command = ["/usr/bin/openssl", "s_server", "-WWW", "-accept", "8443", "-cert", cert, "-key", key];
+  const labelled = (domain: string): Promise<void> =>
+    up(`volumes: ${JSON.stringify(volumes)}, command: ${JSON.stringify(command)}, working_dir: /etc, labels: { weft.domain: "${domain}" }`);
+  await labelled("wiki.internal,port=8443");
+  const advice = async () => /app speaks HTTPS at port 8443: write (\S+) in its label weft\.domain/.exec(await status())?.[1];
+  await expect.poll(advice, SOON).toBe("wiki.internal,port=8443,https");
+  await expect.poll(byDomain, SOON).toContain("has no member that answers");
+  expect(await host.weft("domain", "ls", "--format", "{{.Open}}")).toBe("false");
+  await labelled((await advice())!);
+  await expect.poll(byDomain, SOON).toBe("wiki");
+  expect([await host.weft("domain", "ls", "--format", "{{.Open}} {{.Protocol}}"), await advice()]).toEqual(["true https", undefined]);
 }, 120_000);
 
 it("keeps a sleeper down after `weft stop`, until it is started", async () => {
