@@ -30,8 +30,8 @@ const certificateMessage = ({ names, source, issuer, serial, notAfter }: Held): 
 export function domainHandlers(doors: DoorAdmin): AllHandlers["domain"] {
   return {
     async List() {
-      const domains = doors.list().map(({ domain, service, certificate, isOpen, problem }) => ({
-        ...{ domain: domainMessage(domain), service, open: isOpen, problem: problem ?? "" },
+      const domains = doors.list().map(({ domain, service, certificate, isOpen, isUnchecked, problem }) => ({
+        ...{ domain: domainMessage(domain), service, open: isOpen, unchecked: isUnchecked, problem: problem ?? "" },
         certificate: certificate && certificateMessage(certificate),
       }));
       return { domains };

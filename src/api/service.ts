@@ -156,10 +156,12 @@ const domainChanges = ({ domainAdd, domainRemove, passwordAdd, passwordRemove, a
 });
 
 export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "keeper">): AllHandlers["service"] {
-  const message = (view: ServiceView): Service => ({
-    ...serviceMessage(view.service, { ...view, members: view.members.map(memberMessage) }),
-    refusedClient: controller.sleep.refusedClient(view.service) ?? "",
-  });
+  const message = (view: ServiceView): Service => {
+    const { first, last: lastVisitor, ownDoors } = doors.keeper.visitors(view.service);
+    const members = view.members.map((one) => ({ ...memberMessage(one), wokenFor: ownDoors.includes(one.wokenBy ?? "") ? first : "" }));
+    const refusedClient = controller.sleep.refusedClient(view.service) ?? "";
+    return { ...serviceMessage(view.service, { ...view, members }), refusedClient, lastVisitor };
+  };
   /** Waits for this host's door, so a new password is in force there, and warnings know where the door is. */
   const changed = async (view: ServiceView, concernsDoors: boolean): Promise<Service> => {
     if (!concernsDoors) return message(view);

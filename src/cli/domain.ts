@@ -19,7 +19,7 @@ export function register(program: Command, host: CliRun): void {
 const day = (iso: string): string => iso.slice(0, "2026-01-01".length);
 const nameText = (name: string): string => domainText({ name, path: "" });
 
-const domainRow = ({ domain, service, certificate, open, problem }: DomainState__Output) => ({
+const domainRow = ({ domain, service, certificate, open, unchecked, problem }: DomainState__Output) => ({
   Domain: domainText(domain!),
   Service: service,
   Port: domain!.port,
@@ -29,6 +29,7 @@ const domainRow = ({ domain, service, certificate, open, problem }: DomainState_
   Serial: certificate?.serial ?? "",
   NotAfter: certificate?.notAfter ?? "",
   Open: open,
+  Unchecked: unchecked,
   Problem: problem,
 });
 
@@ -49,7 +50,9 @@ function registerList(parent: Command, host: CliRun): void {
           row.Domain,
           row.Redirect === "" ? `${row.Service}:${row.Port}` : `-> ${row.Redirect}`,
           row.Issuer === "" ? "none" : `${row.Issuer}, until ${day(row.NotAfter)}`,
-          isShort(row) ? row.Problem : `${row.Open ? "open" : "closed"}${row.Problem === "" ? "" : ", see below"}`,
+          isShort(row)
+            ? row.Problem
+            : `${row.Unchecked ? "unchecked" : row.Open ? "open" : "closed"}${row.Problem === "" ? "" : ", see below"}`,
         ],
         id: (row) => row.Domain,
         whole: [0],

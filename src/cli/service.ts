@@ -181,6 +181,7 @@ export function serviceDocument(service: Service__Output) {
       },
       ...{ Open: member.open, Connections: figure(member.connections), Error: member.failure },
       ...{ AsleepSince: member.asleepSince, WokenBy: member.wokenBy, KeptAwakeBy: member.keptAwakeBy },
+      ...(member.wokenFor !== "" && { WokenFor: member.wokenFor }),
     })),
     Warnings: service.warnings,
   };
@@ -321,8 +322,8 @@ function registerMembers(parent: Command, host: CliRun): void {
     async run(session, references, flags) {
       const members: ShownMember[] = [];
       await session.forEach(references, async (reference) => {
-        const { members: found, refusedClient } = await inspect(session, reference, flags.filter);
-        members.push(...found.map((one) => ({ ...one, refusedClient })));
+        const { members: found, refusedClient, lastVisitor } = await inspect(session, reference, flags.filter);
+        members.push(...found.map((one) => ({ ...one, refusedClient, lastVisitor })));
       });
       const hasHosts = members.some(({ host }) => host !== "");
       const sleeps = members.some((one) => sleepText(one, 0) !== "");

@@ -46,14 +46,18 @@ export function sleepersText({ members }: Service__Output, nowMs: number): strin
   return times.length === 0 ? "" : `${times.length} ${asleepFor(times.at(-1)!, nowMs)}`;
 }
 
-/** A member, with the last client that its service has refused. */
-export type ShownMember = ServiceMember__Output & Pick<Service__Output, "refusedClient">;
+/** A member, with the last client that its service has refused, and the last visitor of its domains. */
+export type ShownMember = ServiceMember__Output & Pick<Service__Output, "refusedClient" | "lastVisitor">;
 
 /** For `service ps`: "asleep for 3h", "woken by web, kept awake by cron". */
-export function sleepText({ asleepSince, wokenBy, keptAwakeBy, refusedClient }: ShownMember, nowMs: number): string {
+export function sleepText({ asleepSince, wokenBy, wokenFor, keptAwakeBy, refusedClient, lastVisitor }: ShownMember, nowMs: number): string {
   const parts =
     asleepSince === ""
-      ? [wokenBy && `woken by ${wokenBy}`, keptAwakeBy && `kept awake by ${keptAwakeBy}`]
+      ? [
+          wokenBy && `woken by ${wokenBy}${wokenFor ? ` for ${wokenFor}` : ""}`,
+          keptAwakeBy && `kept awake by ${keptAwakeBy}`,
+          lastVisitor && `last visitor ${lastVisitor}`,
+        ]
       : [asleepFor(asleepSince, nowMs), refusedClient && `refused ${refusedClient}: see --wake-by`];
   return parts.filter(Boolean).join(", ");
 }
@@ -76,9 +80,10 @@ function closedPorts({ name, sleep, ports }: Service__Output, flags: SleepFlags,
 }
 
 /** For `service inspect`. */
-export const sleepFields = ({ sleep, refusedClient }: Service__Output) => ({
+export const sleepFields = ({ sleep, refusedClient, lastVisitor }: Service__Output) => ({
   Sleep: sleep && {
     ...{ AfterMs: sleep.afterMs, Way: sleep.way, WakeTimeoutMs: sleep.wakeTimeoutMs, WakeBy: sleep.wakeBy },
     ...(refusedClient !== "" && { RefusedClient: refusedClient }),
+    ...(lastVisitor !== "" && { LastVisitor: lastVisitor }),
   },
 });

@@ -219,6 +219,11 @@ const endpoint = row({
     asleepSince: z.string().exactOptional(),
     /** Who has woken it last. Absent: it is asleep, or hasn't slept since its daemon started. */
     wokenBy: z.string().exactOptional(),
+    /** Why the front door gets no answer at the ports of the service's domains; null: it does. Absent: its host hasn't reported that. */
+    domainPorts: z
+      .array(row({ port, failure: z.string().nullable() }))
+      .readonly()
+      .exactOptional(),
   }).exactOptional(),
 });
 export type EndpointRow = Readonly<z.infer<typeof endpoint>>;

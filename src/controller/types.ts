@@ -279,7 +279,12 @@ export interface DoorHost {
   unchangedDuring<T>(work: () => Promise<T>): Promise<T>;
   /** Says that the member speaks HTTPS at this port although its domain doesn't, or the reverse. Null: it isn't known to. */
   mismatch?(service: ServiceRecord, member: Id, port: number): string | null;
+  /** What other hosts are told about a member on this one. */
+  domainPorts?(member: Id): DomainPorts | undefined;
 }
+
+/** Why the front door gets no answer at these ports of a member. Null: it does. */
+export type DomainPorts = readonly { readonly port: number; readonly failure: string | null }[];
 
 /** A network of a service, with the VIP that the user chose for it. */
 export type ServiceNetworkRequest = Pick<AttachRequest, "network" | "ipv4" | "ipv6">;
@@ -424,6 +429,8 @@ export interface SleepStatus {
 }
 
 export interface ServiceMemberView extends SleepStatus {
+  /** As another host has reported it. */
+  readonly domainPorts?: DomainPorts;
   readonly sandbox: Pick<SandboxRecord, "id" | "name">;
   /** The name and the id of its host. Null: this host, which isn't in a cluster. */
   readonly host: string | null;

@@ -1,5 +1,5 @@
 // What leads where, and the certificates for it, as the configuration of a door: JSON for Caddy 2.8 or newer. By default, Caddy looks after
-// certificates. A door doesn't: it writes no key, asks no authority, and logs no visitor.
+// certificates. A door doesn't: it writes no key, asks no authority, and only notes the visitors of services that sleep (visits.ts).
 //
 // One server has both ports. A request passes its routes in order: challenges, the site that it belongs to, who may visit that,
 // redirects, the checks of its path, the service's guard, and a proxy. Sites share the proxies, unless their members speak HTTPS.
@@ -14,6 +14,7 @@ import { FORWARDED, UNFORGED } from "./headers.ts";
 import { answer, type Route } from "./routes.ts";
 import type { Site, Sites } from "./sites.ts";
 import { enclosureRoute, privateRoute } from "./visitors.ts";
+import { notedRoute, UNNOTED, VISIT_LOGGING } from "./visits.ts";
 
 export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosures">, Handshakes {
   /** Names that have a certificate now. Others get 503 by HTTP and a TLS alert by HTTPS. */
@@ -38,8 +39,8 @@ const below = (path: string): string =>
 
 /** Notes where the request leads, for the routes that follow and for texts. */
 function siteRoute(site: Site, isReady: boolean): Route {
-  const { name, path, dial, protocol, redirect, service, wakeTimeoutMs } = site;
-  const wakes = wakeTimeoutMs === undefined ? {} : { wakes: `${wakeTimeoutMs}ms` };
+  const { name, path, dial, protocol, redirect, service, wakeTimeoutMs, isUp = false } = site;
+  const wakes = wakeTimeoutMs === undefined ? {} : { wakes: `${wakeTimeoutMs}ms`, up: isUp };
   const way =
     redirect !== null
       ? { protocol: "redirect", redirect }
@@ -83,6 +84,14 @@ const portRoutes = ([http, https]: NonNullable<DoorSettings["ports"]>): Route[] 
   https === HTTPS_PORT
     ? []
     : [{ match: [{ vars: { "{http.request.port}": [String(http), String(https)] } }], handle: [{ handler: "vars", port: `:${https}` }] }];
+
+/** A monitor's requests would keep a service awake for ever, so the door answers them at this path, below that of the domain. */
+const MONITORED = { path_regexp: { pattern: "/\\.well-known/weft-health$" } };
+
+const MONITORS: readonly Route[] = [
+  { match: [{ ...MONITORED, vars: { up: ["true"] } }], handle: [answer(200, "The service is serving or asleep.")] },
+  { match: [{ ...MONITORED, vars: { up: ["false"] } }], handle: [answer(503, "The service has no member that answers.")] },
+];
 
 const REPEATABLE = ["GET", "HEAD", "OPTIONS"];
 
@@ -135,6 +144,8 @@ function tlsProxies({ name, service, wakeTimeoutMs }: Site): Route[] {
 /** What `POST /load` gets, and `GET /config/` answers. */
 export function doorConfig(settings: DoorSettings): Json {
   const { sites, guards, enclosures, ports, ready, challenge, hasHttp3, trust, insiders } = settings;
+  const sleepy = [...new Set(sites.flatMap(({ service, wakeTimeoutMs }) => (wakeTimeoutMs === undefined ? [] : service)))];
+  const sleeps = sleepy.length > 0;
   const door = {
     listen: [":80", ":443"],
     protocols: ["h1", "h2", ...(hasHttp3 ? ["h3"] : [])],
@@ -143,7 +154,9 @@ export function doorConfig(settings: DoorSettings): Json {
     automatic_https: { disable: true },
     tls_connection_policies: connectionPolicies(settings),
     ...(trust.length === 0 ? {} : { trusted_proxies: { source: "static", ranges: trust }, trusted_proxies_strict: 1 }),
+    ...(sleeps && { logs: {} }),
     routes: [
+      ...(sleeps ? [UNNOTED] : []),
       LEAVING,
       ...(challenge === null || challenge.names.length === 0 ? [] : [challengeRoute(challenge)]),
       ...[...sites].sort(byPrecedence).map((site) => siteRoute(site, ready.has(site.name))),
@@ -152,9 +165,11 @@ export function doorConfig(settings: DoorSettings): Json {
       ...(ports === undefined ? [] : portRoutes(ports)),
       ...REDIRECTS,
       ...pathRoutes(sites),
+      ...(sleeps ? MONITORS : []),
       ...judgedRoutes(guards.flatMap(({ service, auth }) => (auth === null ? [] : service))),
       UNFORGED,
       ...guards.map(guardRoute),
+      ...(sleeps ? [notedRoute(sleepy)] : []),
       ...[...new Set(sites.flatMap(({ wakeTimeoutMs }) => wakeTimeoutMs ?? []))].flatMap((ms) => proxies(`${ms}ms`)),
       ...proxies(),
       ...sites
@@ -175,6 +190,7 @@ export function doorConfig(settings: DoorSettings): Json {
   };
   return {
     ...INITIAL_CONFIG,
+    ...(sleeps && { logging: VISIT_LOGGING }),
     apps: {
       http: { shutdown_delay: "3s", servers: { door } },
       // Caddy would ask the authority of each certificate whether it still holds, and wait for the answer at each change.

@@ -77,6 +77,11 @@ export class Door {
     return new Set(this.#options.controller.doors.sandboxes().flatMap((sandbox) => this.#networksOf(sandbox).map(({ id }) => id)));
   }
 
+  /** The folders of the doors on this host. */
+  get folders(): string[] {
+    return this.#options.controller.doors.sandboxes().map((sandbox) => this.#folderOf(sandbox));
+  }
+
   /** Throws why the door isn't as wanted. Null: this host has no door. */
   async keep(wanted: WantedDoor | null): Promise<void> {
     const { doors } = this.#options.controller;

@@ -10,7 +10,7 @@ import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
 import { forbidden, invalidArgument, unavailable, WeftError } from "../base/errors.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import type { NodeRow } from "../cluster/rows.ts";
-import type { DoorHost } from "../controller/types.ts";
+import type { DomainPorts, DoorHost } from "../controller/types.ts";
 import { isPrivateName } from "../net/domain.ts";
 import { DOOR, DOOR_LABEL, isDoor, mayBeDoor } from "../records/doors.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
@@ -91,6 +91,10 @@ export class Doors implements DoorHost {
     return this.keeper.tlsMembers.mismatch(service, member, port);
   }
 
+  domainPorts(member: Id): DomainPorts | undefined {
+    return this.keeper.reports.of(member);
+  }
+
   // ── for the API ──
 
   list(): DomainView[] {
@@ -107,11 +111,12 @@ export class Doors implements DoorHost {
       ...{
         services,
         whyUnanswered: controller.doors.whyUnanswered,
+        whyUnchecked: (service, port) => keeper.reports.whyUnchecked(service, port),
         certificates: keeper.certificates(),
         nowMs: Date.now(),
       },
       whyNoDoor: isServed
-        ? controller.doors.firewall()
+        ? (controller.doors.firewall() ?? keeper.reports.firewallElsewhere())
         : (lack ?? keeper.troubles[0] ?? this.#whyApart() ?? `no door serves yet: \`weft service ps ${DOOR}\` shows them`),
       whyNoClerk: hasClerk ? null : (lack ?? "no manager with Caddy can change the cluster: see `weft cluster status`"),
     });
@@ -236,4 +241,4 @@ export class Doors implements DoorHost {
 export type DoorAdmin = Pick<
   Doors,
   "list" | "certificates" | "store" | "remove" | "renew" | "authority" | "warnings" | "warningsAboutHost"
-> & { readonly keeper: Pick<Keeper, "follow"> };
+> & { readonly keeper: Pick<Keeper, "follow" | "visitors"> };

@@ -33,9 +33,11 @@ import { standInOf } from "./handshakes.ts";
 import type { HostRows } from "./host-rows.ts";
 import { clerkOf, clusterHosts, type DoorHostView, keeperOf, lackOfCaddy, loneHost } from "./hosts.ts";
 import { KeyCopies } from "./key-copies.ts";
+import { Reports } from "./reports.ts";
 import { type Sites, sitesOf } from "./sites.ts";
 import { type Asked, TlsMembers } from "./tls-members.ts";
 import { privateVisitors, trustsLoopback } from "./visitors.ts";
+import { Visits } from "./visits.ts";
 
 /** For what has no event: a new Caddy, the end of a certificate, something to try again. */
 const ROUND_MS = 5000;
@@ -44,7 +46,10 @@ const RETRY_MS = 1000;
 export interface KeeperOptions {
   readonly config: Pick<Config, "stateDir" | "socket" | "nodeName" | "door" | "acme">;
   readonly controller: Pick<CnmController, "doors" | "sandboxes" | "services" | "events" | "warnings">;
-  readonly cluster: Pick<Cluster, "self" | "nodes" | "doorRows" | "hostChanged" | "endpointsOf" | "services" | "isConnected">;
+  readonly cluster: Pick<
+    Cluster,
+    "self" | "nodes" | "doorRows" | "hostChanged" | "membersChanged" | "endpointsOf" | "services" | "isConnected"
+  >;
   readonly programs: Pick<ProgramHost, "kill">;
   readonly native: Connector;
   readonly own: HostRows;
@@ -52,7 +57,7 @@ export interface KeeperOptions {
   readonly log: Logger;
 }
 
-type Part = "caddy" | "sharing" | "service" | "door" | "keys" | "clerk";
+type Part = "caddy" | "sharing" | "service" | "door" | "keys" | "clerk" | "report";
 
 const TROUBLES: Readonly<Record<Part, string>> = {
   caddy: "this host can't run a front door",
@@ -61,6 +66,7 @@ const TROUBLES: Readonly<Record<Part, string>> = {
   door: "this host's front door has a problem",
   keys: "this host's front door lacks certificates",
   clerk: "certificates can't be stored",
+  report: "other hosts can't be told whether this host's members answer the front door",
 };
 
 export class Keeper {
@@ -68,15 +74,19 @@ export class Keeper {
   caddy: Caddy | null = null;
   readonly user: User;
   readonly tlsMembers: TlsMembers;
+  readonly reports: Reports;
   readonly #options: KeeperOptions;
   readonly #finder: CaddyFinder;
   readonly #door: Door;
   readonly #clerk: Clerk;
   readonly #copies: KeyCopies;
+  readonly #visits = new Visits();
   readonly #ending = new AbortController();
   readonly #troubles = new Map<Part, string>();
   readonly #rounds = new Rounds(() => this.#round());
   readonly #clerkRounds = new Rounds(() => this.#attempt("clerk", () => this.#clerkRound()));
+  readonly #reportRounds = new Rounds(() => this.#attempt("report", async () => this.#report()));
+  #cancelReport = (): void => {};
   #ticks: Repeated | null = null;
   #cancelClerk = (): void => {};
   #isInUse = true;
@@ -89,6 +99,7 @@ export class Keeper {
     this.#finder = new CaddyFinder(config.door.caddy);
     this.#door = new Door({ ...options, stateDir, socket, user: this.user, changed: () => void this.follow() });
     this.tlsMembers = new TlsMembers(options.native);
+    this.reports = new Reports(options.controller);
     this.#copies = new KeyCopies(own, cluster.doorRows);
     const ordering = { ...acme, user: this.user, folder: join(stateDir, "clerk"), signal: this.#ending.signal };
     this.#clerk = new Clerk({
@@ -116,7 +127,7 @@ export class Keeper {
   /** The doors go on. */
   async end(): Promise<void> {
     this.#ending.abort();
-    await Promise.all([this.#rounds.end(), this.#clerkRounds.end(), this.#ticks?.end()]);
+    await Promise.all([this.#rounds.end(), this.#clerkRounds.end(), this.#reportRounds.end(), this.#ticks?.end()]);
   }
 
   /** Resolves after a round that began after this call. Failures become `troubles`. */
@@ -178,7 +189,14 @@ export class Keeper {
     };
     while (!signal.aborted) {
       try {
-        for await (const batch of events.follow(undefined, signal)) if (batch.events.some(matters)) void this.follow();
+        for await (const batch of events.follow(undefined, signal)) {
+          if (!batch.events.some(matters)) continue;
+          for (const { type, action, attributes } of batch.events)
+            if (type === "member" && action === "asleep") this.#noteSleep(doors.serviceNamed(attributes.service ?? ""), true);
+          // A round may be waiting for Caddy.
+          void this.#reportRounds.next();
+          void this.follow();
+        }
       } catch {
         // So many events came at once that some are lost.
         void this.follow();
@@ -211,9 +229,43 @@ export class Keeper {
     await this.#attempt("service", () => this.#keepService());
     void this.#clerkRounds.next();
     this.#askMembers();
+    for (const service of this.#readVisits()) this.#noteSleep(service, false);
     await this.#attempt("door", async () => await this.#door.keep(await this.#wantedDoor()));
+    void this.#reportRounds.next();
     // The network can only be removed when the doors have left it.
     if (this.names().size === 0) await this.#attempt("service", () => this.#keepService());
+  }
+
+  /** The visitors of a service that sleeps, at this host's doors. `first`: since it last fell asleep. */
+  visitors({ name, sleep }: ServiceRecord): ReturnType<Visits["of"]> & { readonly ownDoors: readonly string[] } {
+    if (sleep !== undefined) this.#readVisits();
+    const visits = this.#visits.of(name);
+    return { ...visits, ownDoors: visits.first === "" ? [] : this.#options.controller.doors.sandboxes().map((door) => door.name) };
+  }
+
+  /** Returns the services that have domains and may sleep. */
+  #readVisits(): ServiceRecord[] {
+    const sleepy = this.#options.controller.doors.servicesWithDomains().filter(({ sleep }) => sleep !== undefined);
+    this.#visits.read(
+      sleepy.length === 0 ? [] : this.#door.folders,
+      sleepy.map(({ name }) => name),
+    );
+    return sleepy;
+  }
+
+  #noteSleep(service: ServiceRecord | null, isNew: boolean): void {
+    const members = service === null ? [] : this.#options.controller.services.withoutTraffic(service).members;
+    if (members.some(({ state }) => state === "asleep") && !members.some(({ state }) => state === "serving"))
+      this.#visits.asleep(service!.name, Date.now(), isNew);
+  }
+
+  #report(): void {
+    const { cluster } = this.#options;
+    if (cluster.self === null) return;
+    const { hasChanged, againMs } = this.reports.look(performance.now());
+    if (hasChanged) cluster.membersChanged();
+    this.#cancelReport();
+    if (againMs < ROUND_MS) this.#cancelReport = systemTimers.after(againMs, () => void this.#reportRounds.next());
   }
 
   #askMembers(): void {

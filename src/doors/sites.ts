@@ -14,6 +14,8 @@ export interface Site extends Omit<Domain, "port"> {
   readonly service: string;
   /** How long a connection may wait for a member that sleeps. Absent: none does. */
   readonly wakeTimeoutMs?: number;
+  /** What the door tells monitors of a service that sleeps: whether a visitor would get an answer. */
+  readonly isUp?: boolean;
 }
 
 /** What a visitor has to pass before a request reaches the service. */
@@ -44,7 +46,10 @@ export interface Sites {
   readonly egress: readonly string[];
 }
 
-type Services = Pick<CnmController["doors"], "servicesWithDomains" | "serviceNamed" | "addressesOfService" | "visitingWakers">;
+type Services = Pick<
+  CnmController["doors"],
+  "servicesWithDomains" | "serviceNamed" | "addressesOfService" | "visitingWakers" | "whyUnanswered"
+>;
 
 const waits = ({ sleep }: ServiceRecord): Pick<Site, "wakeTimeoutMs"> | undefined => sleep && { wakeTimeoutMs: sleep.wakeTimeoutMs };
 
@@ -68,6 +73,7 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>): Sites {
       sites.push({
         ...domain,
         ...waits(service),
+        ...(service.sleep && domain.redirect === null && { isUp: services.whyUnanswered(service, portOf(service, domain)) === null }),
         service: name,
         dial: domain.redirect === null ? dial(service, portOf(service, domain)) : null,
       });

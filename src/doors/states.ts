@@ -17,6 +17,8 @@ export interface DomainView {
   readonly certificate: Held | null;
   /** Whether visitors get an answer from the service by HTTPS. */
   readonly isOpen: boolean;
+  /** Whether it only counts as open because a member's host hasn't reported otherwise. `problem` says so. */
+  readonly isUnchecked: boolean;
   /** Why it isn't open, or what will close it. Null: all is well. */
   readonly problem: string | null;
   /** Whether the problem lasts until somebody does something about it. */
@@ -27,6 +29,8 @@ export interface Situation {
   readonly services: readonly ServiceRecord[];
   /** Why a door gets no answer from the service at this port. Null: it gets one. */
   readonly whyUnanswered: (service: ServiceRecord, port: number) => string | null;
+  /** Why that isn't known. Null: it is. */
+  readonly whyUnchecked: (service: ServiceRecord, port: number) => string | null;
   readonly certificates: Certificates;
   /** Null: a door serves, and visitors reach it. */
   readonly whyNoDoor: string | null;
@@ -36,7 +40,7 @@ export interface Situation {
 }
 
 export function viewDomains(situation: Situation): DomainView[] {
-  const { services, whyUnanswered, certificates, whyNoDoor, nowMs } = situation;
+  const { services, whyUnanswered, whyUnchecked, certificates, whyNoDoor, nowMs } = situation;
   const views = services.flatMap((service) =>
     (service.domains ?? []).map((domain): DomainView => {
       const certificate = certificates.forName(domain.name) ?? null;
@@ -44,11 +48,13 @@ export function viewDomains(situation: Situation): DomainView[] {
       const lack = certificateProblem(domain.name, certificate, situation);
       const idle = domain.redirect === null ? whyUnanswered(service, portOf(service, domain)) : null;
       const closed = whyNoDoor ?? (isCertified ? idle : (lack ?? "its certificate is on the way"));
+      const doubt = closed === null && domain.redirect === null ? whyUnchecked(service, portOf(service, domain)) : null;
       return {
         ...{ domain: { ...domain, port: domain.redirect === null ? portOf(service, domain) : null }, service: service.name, certificate },
         ...{
           isOpen: closed === null,
-          problem: closed ?? lack,
+          isUnchecked: doubt !== null,
+          problem: closed ?? lack ?? doubt,
           needsAttention: whyNoDoor === null && lack !== null && (closed === null || closed === lack),
         },
       };

@@ -87,3 +87,15 @@ export function gapsAmong(services: readonly ServiceRecord[]): Gap[] {
     return [{ domain, service, guarded: around.service, warning }];
   });
 }
+
+/** The members' ports that the service's domains lead to. */
+export const domainPorts = (service: ServiceRecord): number[] => [
+  ...new Set((service.domains ?? []).flatMap((domain) => (domain.redirect === null ? portOf(service, domain) : []))),
+];
+
+/** The members that a request may reach: those that serve, or else those that sleep. */
+export function reachedAmong<Member extends { readonly state: string; readonly weight: number }>(members: readonly Member[]): Member[] {
+  const weighted = members.filter(({ weight }) => weight > 0);
+  const wanted = weighted.some(({ state }) => state === "serving") ? "serving" : "asleep";
+  return weighted.filter(({ state }) => state === wanted);
+}

@@ -215,6 +215,9 @@ export interface SandboxRecord {
 export const SLEEP_WAYS = ["stop", "pause"] as const;
 export type SleepWay = (typeof SLEEP_WAYS)[number];
 
+/** How many of a sleeping member's ports are stored. */
+export const ASLEEP_PORTS_MAX = 256;
+
 export interface Asleep {
   readonly way: SleepWay;
   readonly since: string;

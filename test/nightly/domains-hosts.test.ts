@@ -171,6 +171,59 @@ describe("in a cluster", () => {
     );
   });
 
+  it("both hosts say why a domain fails whose member is on one of them", async () => {
+    const states = async () => await Promise.all([a, b].map((one) => domainRow(one, "far.internal")));
+    const agree = (Open: boolean, Problem: unknown): Promise<void> =>
+      expect.poll(states, { timeout: 30_000 }).toMatchObject([a, b].map(() => ({ Open, Unchecked: false, Problem })));
+    await a.must("service", "create", "--network", "shop", "--domain", "far.internal", "far");
+    await eventually("b has the service", async () => (await b.must("service", "ls")).includes("far"));
+    await startMember(b, "far-1", "far");
+    const advice = "service update --domain-add far.internal,port=5000 far";
+    await agree(false, `sandbox far-1 listens at port 5000, and not at 80: run \`weft ${advice}\``);
+    expect(await doors.status(A, "https://far.internal/", "-k")).toMatch(/^502/);
+    await a.must("service", "update", "--sleep", "1s", "far");
+    await agree(false, expect.stringContaining("far-1 didn't listen at port 80 when it fell asleep"));
+    await a.must("service", "update", "--no-sleep", "far");
+    await a.must(...advice.split(" "));
+    await doors.opened(A, "https://far.internal/", "-k");
+    await agree(true, "");
+    await b.must("sandbox", "update", "--ingress", "none", "far-1");
+    await agree(false, expect.stringContaining("far-1 refuses the front door"));
+    await b.must("rm", "-f", "far-1");
+    await a.must("service", "rm", "far");
+  });
+
+  it("a sandbox whose host is down is named as such, and its domain is closed", async () => {
+    await a.must("service", "create", "--network", "shop", "--domain", "far.internal,port=5000", "far");
+    await eventually("b has the service", async () => (await b.must("service", "ls")).includes("far"));
+    await startMember(b, "far-1", "far");
+    await doors.opened(A, "https://far.internal/", "-k");
+    const explained = async () => JSON.parse((await a.cli(["policy", "explain", "--format", "json", "web-1", "far-1:5000"])).stdout);
+    const call = async () => (await a.cli(["exec", "web-1", "--", "curl", "-sf", "-m", "2", "--noproxy", "*", "far-1:5000"])).code;
+    expect([await call(), (await explained()).Cause]).toEqual([0, ""]);
+    await doors.cluster.link.ip("link set port1 down");
+    const down = { Cause: "no answer", Diagnosis: "far-1 is on host b, which is down, or can't be reached from here" };
+    await expect.poll(explained, { timeout: 60_000 }).toMatchObject(down);
+    expect(await call()).not.toBe(0);
+    expect(await domainRow(a, "far.internal")).toMatchObject({ Open: false, Problem: "service far has no member that serves" });
+    await doors.cluster.link.ip("link set port1 up");
+    await expect.poll(explained, { timeout: 60_000 }).toMatchObject({ Cause: "" });
+    await expect.poll(call, { timeout: 30_000 }).toBe(0);
+    await b.must("rm", "-f", "far-1");
+    await a.must("service", "rm", "far");
+  });
+
+  it("a host without a door knows of the firewall before the door", async () => {
+    const rule = "add table ip other; add chain ip other drops { type filter hook forward priority 0; policy drop; }";
+    await a.host.must(["nft", `${rule}; ${rule.replaceAll(" ip ", " ip6 ")}`]);
+    await expect.poll(() => a.must("status"), { timeout: 30_000 }).toContain("firewall");
+    const closed = { Open: false, Problem: expect.stringMatching(/^host a: .*firewall/) };
+    await expect.poll(() => domainRow(b, NAME), { timeout: 30_000 }).toMatchObject(closed);
+    await a.host.must(["nft", "delete table ip other; delete table ip6 other"]);
+    await expect.poll(() => a.must("status"), { timeout: 30_000 }).not.toContain("firewall");
+    await expect.poll(() => domainRow(b, NAME), { timeout: 30_000 }).toMatchObject({ Open: true });
+  });
+
   it("all hosts speak HTTP/3", async () => {
     const curl = [...(await withPartner("visitors", "newest")), "curl", "-sS", "--noproxy", "*", "--http3-only", "--cacert", doors.issuer];
     for (const address of [A, B, "fd79::2"]) {

@@ -37,6 +37,7 @@ it.each(RELEASED)("a host of %s passes visitors and challenges on, and has membe
   await eventually("it has the service", async () => (await old.must("service", "ls")).includes("web"));
   await startMember(old, "web-1", "web");
   expect(await doors.opened(addressOf(1), SHOP)).toMatchObject({ member: "web-1", headers: { "x-forwarded-for": visitorAddress() } });
+  expect(await a.must("domain", "ls")).toMatch(/unchecked, see below.*host old hasn't reported whether its members answer at port 5000/s);
   // It either keeps the domain, or is refused.
   await old.cli(["service", "update", "--alias-add", "store", "web"]);
   expect((await a.json("service", "inspect", "web"))[0].Domains).toHaveLength(1);

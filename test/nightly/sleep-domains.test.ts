@@ -35,6 +35,33 @@ it("wakes it for a visitor of its domain, which counts as open in the meantime",
   expect(await doors.visit(addressOf(0), `https://${NAME}/`, "-d", "once")).toMatchObject({ member: "wiki-1", method: "POST" });
 });
 
+it("shows which visitor has woken it, and the last one", async () => {
+  const [a, b] = doors.daemons;
+  await fallenAsleep(b!, "wiki-1");
+  await a!.must("service", "update", "--sleep", "1h", "wiki");
+  await expect.poll(() => a!.must("service", "ps", "wiki")).toContain("asleep for");
+  await doors.visit(addressOf(0), `https://${NAME}/secret-path`, "-b", "secret-cookie=1");
+  await doors.visit("fd79::1", `https://${NAME}/`);
+  await expect.poll(() => a!.must("service", "ps", "wiki")).toContain(`woken by door-a for ${visitorAddress()}, last visitor fd79::100`);
+  const files = await a!.host.must(["sh", "-c", `cat ${a!.stateDir}/doors/*/visits.log`]);
+  expect(`${files}${await a!.must("logs", "door-a")}`).not.toContain("secret-");
+  await a!.must("service", "update", "--sleep", "1s", "wiki");
+});
+
+it("answers a monitor without waking it or keeping it awake, and tells it of a failure", async () => {
+  const [a, b] = doors.daemons;
+  const monitor = (): Promise<string> => doors.status(addressOf(0), `https://${NAME}/.well-known/weft-health`);
+  const state = (): Promise<string> => b!.must("service", "ps", "--format", "{{.State}}", "wiki");
+  await doors.visit(addressOf(0), `https://${NAME}/`);
+  await expect.poll(async () => [await monitor(), await state()], { timeout: 30_000 }).toEqual([expect.stringMatching(/^200/), "asleep"]);
+  await fallenAsleep(b!, "wiki-1");
+  expect([await monitor(), await state()]).toEqual(["200 The service is serving or asleep.", "asleep"]);
+  await a!.must("service", "update", "--domain-add", `${NAME},port=5002`, "wiki");
+  await expect.poll(monitor, { timeout: 30_000 }).toMatch(/^503/);
+  await a!.must("service", "update", "--domain-add", `${NAME},port=5000`, "wiki");
+  await expect.poll(monitor, { timeout: 30_000 }).toMatch(/^200/);
+});
+
 it("wakes it at its published port only for clients in --wake-by", async () => {
   const [a, b] = doors.daemons;
   await fallenAsleep(b!, "wiki-1");

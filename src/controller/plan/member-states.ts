@@ -1,7 +1,7 @@
 // The current state of a service's members, on this host and on others.
 import { type EndpointRow, sandboxOf } from "../../cluster/rows.ts";
 import type { Id, SandboxRecord, ServiceRecord } from "../../records/records.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { Context, ViewContext } from "../state/context.ts";
 import type { MemberStatus } from "../state/member-events.ts";
 import { awayOn } from "./host-paths.ts";
 import { publishTargets } from "./publications.ts";
@@ -30,7 +30,7 @@ export function statusHere(
 
 /** What other hosts are told about a member on this one. Null: the sandbox isn't a member of a cluster's service. */
 export function memberPart(
-  context: Pick<ViewContext, "drivers" | "members" | "state">,
+  context: Pick<ViewContext, "drivers" | "members" | "state"> & Partial<Pick<Context, "door">>,
   sandbox: SandboxRecord,
 ): NonNullable<EndpointRow["member"]> | null {
   const { state, members } = context;
@@ -38,12 +38,14 @@ export function memberPart(
   if (sandbox.service === null || !service?.cluster) return null;
   const failure = members.failure(sandbox.id);
   const { keptAwakeBy: _, ...sleep } = members.sleep(sandbox.id);
+  const domainPorts = context.door?.host?.domainPorts?.(sandbox.id);
   return {
     ...{ service: service.id, weight: sandbox.service.weight },
     ...{ state: members.state(sandbox, service.health), since: members.since(sandbox, service.health) },
     reach: publishTargets(context, sandbox).map(({ family }) => family),
     ...(failure === null ? {} : { failure }),
     ...sleep,
+    ...(domainPorts && { domainPorts }),
   };
 }
 
@@ -68,7 +70,7 @@ export function membersElsewhere(
   const isAway = awayOn(context);
   return Array.from(bySandbox.values(), (rows) => {
     const { sandboxId: id, name, node, member } = rows[0]!;
-    const { state, failure = null, weight, asleepSince, wokenBy } = member!;
+    const { state, failure = null, weight, asleepSince, wokenBy, domainPorts } = member!;
     const isDown = rows.every((row) => isAway(node, row.networkId));
     const isLeaving = rows.some((row) => leaves(context, row));
     const status: MemberStatus = {
@@ -81,6 +83,7 @@ export function membersElsewhere(
       weight,
       ...(asleepSince && { asleepSince }),
       ...(wokenBy && { wokenBy }),
+      ...(domainPorts && { domainPorts }),
     };
     return { status, rows };
   });

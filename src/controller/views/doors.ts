@@ -3,13 +3,15 @@ import { listWords } from "../../base/text.ts";
 import { isPrivateName } from "../../net/domain.ts";
 import { formatPrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
-import { gapsAmong, hasDomains, portOf } from "../../records/domains.ts";
+import { domainPorts, gapsAmong, hasDomains, reachedAmong } from "../../records/domains.ts";
 import { DOOR, DOOR_LABEL, DOOR_LABELS, DOOR_NETWORK, isDoor } from "../../records/doors.ts";
-import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import { ASLEEP_PORTS_MAX, type Id, type NetworkRecord, type SandboxRecord, type ServiceRecord } from "../../records/records.ts";
+import { membersElsewhere, statusHere } from "../plan/member-states.ts";
 import { isEncrypted } from "../plan/peers.ts";
 import type { Context, ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import type { ServiceAddress } from "../types.ts";
+import { addressOn, closedPort } from "./closed-ports.ts";
 import { diagnoseService, noMemberText } from "./diagnosis.ts";
 import { loopbackAtDoor } from "./door-entrance.ts";
 import { refusedBy } from "./explain.ts";
@@ -64,27 +66,54 @@ export function addressesOfService({ state, cluster }: Pick<ViewContext, "state"
     .sort((a, b) => byName(a.network, b.network));
 }
 
-/** Why the door gets no answer from the service at this port. Null: it does, as far as this host knows. */
-export function whyUnanswered(context: WithDoor, service: ServiceRecord, port: number): string | null {
+/** Why the door gets no answer from the service at this port. Null: it does, as far as this host knows. `member`: only this one of this host counts. */
+export function whyUnanswered(context: WithDoor, service: ServiceRecord, port: number, member?: Id): string | null {
+  const sandbox = context.state.sandboxes.get(member ?? "");
+  if (sandbox !== undefined) return failureAt(context, service, sandbox, port);
   const vips = addressesOfService(context, service.id).toSorted((a, b) => b.members - a.members);
   const [vip] = vips;
   if (vip === undefined) return null;
   const failure = diagnoseService(context, service, { protocol: "tcp", port }, vip);
   if (failure !== null) return failure.cause === "no member" ? noMemberText(service) : failure.text;
-  const everywhere = (reasons: readonly (string | null)[]): string | null => (reasons.includes(null) ? null : (reasons[0] ?? null));
-  const members = context.cluster?.membersOf(service.id).length ? [] : context.state.membersOfService(service.id);
   return (
     missingJudge(context, service)[0] ??
     everywhere(vips.map(({ network }) => closedNetwork(network, port))) ??
-    everywhere(
-      members.map((member) => closedMember(context, member, port) ?? context.door?.host?.mismatch?.(service, member.id, port) ?? null),
-    )
+    everywhere(failuresOf(context, service, port))
   );
+}
+
+const everywhere = (reasons: readonly (string | null)[]): string | null => (reasons.includes(null) ? null : (reasons[0] ?? null));
+
+/** For each member that a request may reach. Other hosts report on theirs (src/doors/reports.ts). */
+function failuresOf(context: WithDoor, service: ServiceRecord, port: number): (string | null)[] {
+  const here = context.state.membersOfService(service.id).map((record) => ({ ...statusHere(context, service, record), record }));
+  const elsewhere = membersElsewhere(context, service.id).map(({ status }) => ({ ...status, record: null }));
+  return reachedAmong([...here, ...elsewhere]).map(({ record, domainPorts }) =>
+    record === null ? (domainPorts?.find((one) => one.port === port)?.failure ?? null) : failureAt(context, service, record, port),
+  );
+}
+
+/** Why the door gets no answer from a member on this host. Null: it does. */
+function failureAt(context: WithDoor, service: ServiceRecord, member: SandboxRecord, port: number): string | null {
+  const [vip] = addressesOfService(context, service.id).toSorted((a, b) => b.members - a.members);
+  const address = vip && addressOn(context, member, vip.network.id, vip.address);
+  const closed =
+    member.asleep === undefined
+      ? closedPort(context, member, { protocol: "tcp", port, isByService: true, ...(address && { address }) })?.text
+      : closedBeforeSleep(member, port);
+  return closed ?? closedMember(context, member, port) ?? context.door?.host?.mismatch?.(service, member.id, port) ?? null;
+}
+
+/** The ports of virtual machines aren't known, and a long list is cut off. */
+function closedBeforeSleep({ name, asleep }: SandboxRecord, port: number): string | null {
+  const { ports, container } = asleep!;
+  if (ports.length === 0 || ports.length >= ASLEEP_PORTS_MAX || ports.includes(`${port}/tcp`)) return null;
+  return `sandbox ${container?.name ?? name} didn't listen at port ${port} when it fell asleep: change the port on one side`;
 }
 
 /** `members`: those on this host. */
 export function domainWarnings(context: WithDoor, service: ServiceRecord, members: readonly SandboxRecord[]): string[] {
-  const ports = [...new Set((service.domains ?? []).flatMap((domain) => (domain.redirect === null ? portOf(service, domain) : [])))];
+  const ports = domainPorts(service);
   if (ports.length === 0) return [];
   const networks = addressesOfService(context, service.id).map(({ network }) => network);
   return [

@@ -9,6 +9,7 @@ import { systemTimers, within } from "../../../base/clock.ts";
 import { forbidden, unavailable } from "../../../base/errors.ts";
 import type { ClientPackets } from "../../../netns/namespaces.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
+import { ASLEEP_PORTS_MAX } from "../../../records/records.ts";
 import { settleRest } from "../../apply/settle.ts";
 import { callPlace } from "../../plan/other-hosts.ts";
 import { type Context, sleepWarning } from "../../state/context.ts";
@@ -23,7 +24,6 @@ import {
   awaitListening,
   isTemporary,
   outputAdvice,
-  PORTS_MAX,
   portsOf,
   sleeperOf,
   sleepOn,
@@ -53,7 +53,7 @@ export async function fallAsleep(context: Context, id: Id): Promise<void> {
     await sleeperOf(context, sandbox).prepare?.(sandbox);
     if (obstacleTo(context, sandbox, settings) !== null) return;
     if (way === "stop" && portsToLend(context, sandbox).length > 0) await joinFor(context, sandbox);
-    const ports = (await portsOf(context, sandbox)).slice(0, PORTS_MAX);
+    const ports = (await portsOf(context, sandbox)).slice(0, ASLEEP_PORTS_MAX);
     const since = context.members.endDoze(id);
     if (since === null) return;
     const asleep = { way, since, ports };
@@ -91,7 +91,7 @@ export function wakeMember(context: Context, id: Id, { by, ports }: WakeCall): P
   const { members, waking, state, log } = context;
   if (members.rouse(id)) return settleRest(context);
   const called = waking.get(id)?.ports ?? new Set<string>();
-  for (const port of ports) if (called.size < PORTS_MAX) called.add(port);
+  for (const port of ports) if (called.size < ASLEEP_PORTS_MAX) called.add(port);
   const wake = state.sandboxes.get(id)?.asleep?.container === undefined ? wakeSandbox : wakeContainer;
   const done =
     waking.get(id)?.done ??

@@ -20,7 +20,6 @@ const LOOK_MS_MAX = 50;
 const LOOK_LATE_MS = 500;
 /** After a start that has failed, calls go to other members for this long, or are refused. */
 const RETRY_MS = 5000;
-export const PORTS_MAX = 256;
 const PROTOCOLS = ["tcp", "udp"] as const;
 
 /** Undefined: the sandbox is gone. */
