@@ -1,6 +1,7 @@
 // How this host leaves its cluster: what prevents that, what it hands over, and what it reports to the managers.
+
 import { forbidden } from "../base/errors.ts";
-import { isDoor } from "../records/doors.ts";
+import { isManaged } from "../records/traits.ts";
 import type { Member } from "./member/member.ts";
 import { hostSandboxId, type NodeRow } from "./rows.ts";
 import type { ClusterHost } from "./view.ts";
@@ -10,7 +11,7 @@ import type { ClusterHost } from "./view.ts";
  * manager.
  */
 export function checkLeaving(host: ClusterHost, member: Member, others: readonly NodeRow[], force: boolean): boolean {
-  const door = [...member.replica.services.values()].find(({ service }) => isDoor(service))?.service.id ?? "";
+  const door = [...member.replica.services.values()].find(({ service }) => isManaged(service))?.service.id ?? "";
   const own = host
     .ownEndpoints()
     .filter((one) => one.sandbox.id !== hostSandboxId(member.membership.self.id) && one.member?.service !== door);

@@ -19,13 +19,14 @@ import type { NameRecords } from "../dns/names.ts";
 import { isDefaultSubnet } from "../ipam/default-pools.ts";
 import type { GatewaySkips } from "../ipam/ipam.ts";
 import { parsePrefix } from "../net/prefix.ts";
+import type { Caller, Destination, Refused } from "../policy/refusals.ts";
 import type { Id, NetworkRecord, PeerRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
 import { isSharedWithDocker } from "../records/roles.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import { reviewHostRoutes } from "./apply/host-routes.ts";
 import { lookupLimits, noteRefused } from "./apply/limits.ts";
 import { withMachines } from "./apply/machines.ts";
-import { checkNames, closeNames } from "./apply/open-names.ts";
+import { checkNames, closeNames, nameChecksOf } from "./apply/open-names.ts";
 import { auditOverlaps } from "./apply/overlaps.ts";
 import { retryPorts } from "./apply/service-ports.ts";
 import { memberChanged } from "./apply/services.ts";
@@ -88,13 +89,14 @@ import { nameRecords } from "./plan/name-records.ts";
 import { keyWarnings, listPeers } from "./plan/peers.ts";
 import { asleepSince, programState } from "./plan/programs.ts";
 import { settingOfSandbox } from "./plan/settings.ts";
+import { allowlistsOf } from "./state/allowlists.ts";
 import { attempt } from "./state/commit.ts";
-import { type Context, type ControllerOptions, createContext, type EnginePlugin, type NetworkHold, sleepWarning } from "./state/context.ts";
-import type { Caller, Destination, Refused } from "./state/refusals.ts";
+import { type Context, type ControllerOptions, createContext, sleepWarning } from "./state/context.ts";
+import { type EnginePlugin, enginesOf, type NetworkHold } from "./state/engines.ts";
 import { State } from "./state/state.ts";
 import type { CreateNetworkRequest, DoorHost, Sizes, Sleeper, StopRequest, UpdateSandboxRequest } from "./types.ts";
 import { followBandwidths } from "./upkeep/bandwidth.ts";
-import { ClusterFollower } from "./upkeep/cluster/follower.ts";
+import { ControllerHost } from "./upkeep/cluster/host.ts";
 import { yieldsToOthers } from "./upkeep/cluster/host-drain.ts";
 import { renewLeases } from "./upkeep/dhcp.ts";
 import { discardNetwork, discardPeer, discardSandbox, discardService, storedSandboxIds } from "./upkeep/discard.ts";
@@ -161,9 +163,9 @@ const unlessContainer =
   };
 
 /** The next command may be Docker's, so this host's Docker follows before the call returns. */
-async function alsoInDocker({ enginePlugins }: Context, change: Promise<NetworkRecord>): Promise<NetworkRecord> {
+async function alsoInDocker(context: Context, change: Promise<NetworkRecord>): Promise<NetworkRecord> {
   const network = await change;
-  if (isSharedWithDocker(network)) await Promise.all(enginePlugins.map((one) => one.sharingChanged?.()));
+  if (isSharedWithDocker(network)) await Promise.all(enginesOf(context).plugins.map((one) => one.sharingChanged?.()));
   return network;
 }
 
@@ -289,14 +291,16 @@ const LIMITS = {
   closeNames,
   checkNames,
   /** The host has moved to another network. */
-  checkNamesAnew: ({ nameChecks }: Context): void => nameChecks.startAnew(),
+  checkNamesAnew: (context: Context): void => nameChecksOf(context).startAnew(),
   /** How much each list and policy has refused since the daemon started. */
-  refusedBy({ refusals, refusedCallers }: Context): readonly (readonly [by: string, count: number])[] {
+  refusedBy(context: Context): readonly (readonly [by: string, count: number])[] {
+    const { refusals, refusedCallers } = allowlistsOf(context);
     return [...refusals.counts, ...refusedCallers.counts];
   },
   /** The sandbox may be gone; then its id is shown. */
   refused: (context: Context, reference: string): { wanted: readonly Refused<Destination>[]; callers: readonly Refused<Caller>[] } => {
-    const of = (id: Id) => ({ wanted: context.refusals.of(id), callers: context.refusedCallers.of(id) });
+    const { refusals, refusedCallers } = allowlistsOf(context);
+    const of = (id: Id) => ({ wanted: refusals.of(id), callers: refusedCallers.of(id) });
     const gone = of(reference);
     return gone.wanted.length + gone.callers.length > 0 ? gone : of(findShownSandbox(context, reference).id);
   },
@@ -392,13 +396,14 @@ const ENGINES = {
   /** A network with `weft.dhcp` and without `--subnet` gets one from the default pools, which isn't its LAN's. */
   hasMadeUpSubnet: (_: Context, { ipam }: NetworkRecord): boolean =>
     ipam.some(({ subnet, ipRange }) => ipRange === null && isDefaultSubnet(parsePrefix(subnet))),
-  addPlugin: ({ enginePlugins }: Context, plugin: EnginePlugin): void => void enginePlugins.push(plugin),
+  addPlugin: (context: Context, plugin: EnginePlugin): void => void enginesOf(context).plugins.push(plugin),
   withEgressAddress: (context: Context): SandboxRecord[] =>
     [...context.state.sandboxes.values()].filter((one) => settingOfSandbox(context, one, EGRESS_ADDRESS_LABEL) !== undefined),
   /** Makes `hold` report which networks an engine still needs. */
-  holdNetworks: ({ networkHolds }: Context, hold: (network: NetworkRecord) => NetworkHold | null): void => void networkHolds.push(hold),
+  holdNetworks: (context: Context, hold: (network: NetworkRecord) => NetworkHold | null): void =>
+    void enginesOf(context).networkHolds.push(hold),
   /** Keeps this host from joining the networks for which `isRouteless` returns true, unless a user asks for it. */
-  keepRoutesOff: ({ routelessNetworks }: Context, isRouteless: (id: Id) => boolean): void => void routelessNetworks.push(isRouteless),
+  keepRoutesOff: (context: Context, isRouteless: (id: Id) => boolean): void => void enginesOf(context).routelessNetworks.push(isRouteless),
 };
 
 /** Reads the store. Records that can't be read are set aside, and `warnings` reports them. */
@@ -446,7 +451,7 @@ export class CnmController {
   readonly lan: Bound<typeof LAN>;
   readonly events: Pick<EventLog, "follow" | "kept">;
   /** Keeps this host in line with its cluster. */
-  readonly clusterHost: ClusterFollower;
+  readonly clusterHost: ControllerHost;
   #reconciled = NOTHING_RECONCILED;
 
   constructor(context: Context) {
@@ -464,7 +469,7 @@ export class CnmController {
     this.doors = bind(context, DOORS);
     this.sleep = bind(context, SLEEP);
     this.lan = bind(context, LAN);
-    this.clusterHost = new ClusterFollower(context, (...event) => this.#events.ofNode(...event));
+    this.clusterHost = new ControllerHost(context, (...event) => this.#events.ofNode(...event));
     this.#events = new EventLog(context, Date.parse(context.clock.nowIso()) * 1000);
     this.events = this.#events;
   }

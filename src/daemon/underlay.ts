@@ -10,7 +10,7 @@ import { managerAt } from "../cluster/manager-place.ts";
 import { readMembership, type StoredSelf, writeMembership } from "../cluster/member/identity.ts";
 import { OUTSIDE, type OwnInterfaces, OwnPlace, type OwnPlaceOptions } from "../cluster/member/own-place.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
-import type { Underlay } from "../drivers/driver.ts";
+import { TrackedUnderlay } from "../drivers/underlay.ts";
 import { present, sourceTowards, withOtherFamily } from "../host/addresses.ts";
 import type { ChangingHost } from "../host/host-watch.ts";
 import { canonicalAddress } from "../net/address.ts";
@@ -46,11 +46,7 @@ const LOST_MS = 3000;
 
 const THIS_HOST = { interfaces: KERNEL, clock: systemClock, timers: systemTimers, random: Math.random };
 
-export class HostUnderlay implements Underlay {
-  /** Others keep a reference to this array. Its contents change with the host's addresses if the settings name none. */
-  readonly addresses: string[];
-  readonly vxlanPort: number;
-  mtuBytes: number;
+export class HostUnderlay extends TrackedUnderlay {
   /** Why other hosts can't reach this one; null: this host has its addresses. */
   warning: string | null = null;
   readonly #isSet: boolean;
@@ -69,10 +65,8 @@ export class HostUnderlay implements Underlay {
     mtuBytes: number,
     options: Partial<UnderlayOptions> & Pick<UnderlayOptions, "managers">,
   ) {
-    this.addresses = [...addresses];
+    super({ addresses, vxlanPort, mtuBytes });
     this.#isSet = addresses.length > 0;
-    this.vxlanPort = vxlanPort;
-    this.mtuBytes = mtuBytes;
     const all = { ...THIS_HOST, ...options };
     this.#interfaces = all.interfaces;
     this.#place = new OwnPlace(all);
@@ -192,7 +186,7 @@ export class HostUnderlay implements Underlay {
   }
 
   #take(addresses: readonly string[], mtuBytes: number): void {
-    this.addresses.splice(0, this.addresses.length, ...addresses);
+    this.addresses = addresses;
     this.mtuBytes = mtuBytes;
   }
 }

@@ -8,9 +8,11 @@
 //
 // Faults follow names, so a sandbox that is recreated during a fault is affected again. Other hosts whose sandboxes are named have the
 // fault too (across-hosts.ts).
+
 import { createHash } from "node:crypto";
 import { threadsMs } from "../base/clock.ts";
 import { forbidden, notFound, unavailable } from "../base/errors.ts";
+import { TrackedMap } from "../base/tracked.ts";
 import type { DatapathService } from "../datapath/datapath-api.ts";
 import type { Declaration, FaultDeclaration, FaultRemoteDeclaration } from "../datapath/declarations.ts";
 import type { PlacedStation as Placed } from "../policy/stations.ts";
@@ -96,7 +98,7 @@ export class Faults {
   readonly #datapath: Pick<DatapathService, "stats">;
   readonly #isAllowed: () => boolean;
   readonly #log: FaultLog;
-  readonly #active = new Map<string, Active>();
+  readonly #active = new TrackedMap<string, Active>();
   #sandboxes: Sandboxes = { stations: () => [], follow: async () => {}, others: ALONE, addresses: () => NO_ADDRESSES };
   #next = 1;
   /** Thousands of connections may be diagnosed in one turn of the event loop. */

@@ -8,10 +8,12 @@
 //             to a snapshot with its memory, and would count packets again from there: every pair with a seed starts a new session
 //
 // It fails closed: a peer whose state can't be stored has no association, and so no traffic.
+
 import type { Clock } from "../base/clock.ts";
 import { alreadyExists, invalidArgument, WeftError } from "../base/errors.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { compareText } from "../base/text.ts";
+import { TrackedMap } from "../base/tracked.ts";
 import type { AssociationEntry, DatapathLog, DatapathService, EspEvent } from "../datapath/datapath-api.ts";
 import { ESP_EPOCH_KEY, espPairKey, PEER_SECRET_PREFIX, peerSecretKey } from "../store/keys.ts";
 import type { Entry, Json, Put, Store } from "../store/store.ts";
@@ -71,7 +73,7 @@ type Moved = EspEvent & { readonly kind: "moved" };
 
 export class Keys implements KeyService {
   readonly #options: KeysOptions;
-  readonly #held = new Map<string, HeldPeer>();
+  readonly #held = new TrackedMap<string, HeldPeer>();
   readonly #host: PeerHost;
   readonly #epochs: EpochCounter;
   readonly #queue = new SerialQueue();

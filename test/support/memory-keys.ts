@@ -1,4 +1,5 @@
 // The key service's twin: remembers which peers have secrets, and gives figures that a test sets. `stored` outlives a restart.
+import { KeyedInputs } from "../../src/base/tracked.ts";
 import type { AssociationView, KeyedPeer, KeyService, PeerAbility, PeerPath, PeerSecret, RelayedPair } from "../../src/keys/key-service.ts";
 import type { PeerTraffic } from "../../src/keys/liveness.ts";
 
@@ -27,6 +28,7 @@ export class MemoryKeys implements KeyService {
   abilities: ReadonlyMap<string, PeerAbility> = new Map();
   /** What this host relays. */
   pairs: readonly RelayedPair[] = [];
+  readonly #inputs = new KeyedInputs<string>();
   readonly #paths = new Map<string, PeerPath>();
   readonly #listeners: (() => void)[] = [];
 
@@ -40,11 +42,13 @@ export class MemoryKeys implements KeyService {
   async setPeer(address: string, vxlanPort: number, secret: PeerSecret): Promise<void> {
     this.#fail();
     this.stored.set(address, { vxlanPort, secret });
+    this.#inputs.changed(address);
   }
 
   async removePeer(address: string): Promise<void> {
     this.#fail();
     this.stored.delete(address);
+    this.#inputs.changed(address);
   }
 
   async greet(): Promise<readonly string[]> {
@@ -52,6 +56,7 @@ export class MemoryKeys implements KeyService {
   }
 
   hasPeer(address: string): boolean {
+    this.#inputs.read(address);
     return this.stored.has(address);
   }
 

@@ -1,9 +1,13 @@
 // Applies `--bandwidth`. The kernel keeps a limit as long as the sandbox's namespace exists, with or without a daemon.
-import type { SandboxRecord } from "../../records/records.ts";
+import type { Id, SandboxRecord } from "../../records/records.ts";
 import { INTERFACE_OF_CONTAINERS } from "../plan/egress.ts";
 import { bandwidthOf, canBeLimited } from "../plan/settings.ts";
 import type { ApplyContext } from "../state/context.ts";
+import { featureState } from "../state/features.ts";
 import { stackInode } from "../views/sandboxes.ts";
+
+/** The limits of `--bandwidth` that this daemon has applied, by sandbox. */
+export const bandwidthsOf = featureState(() => new Map<Id, string>());
 
 /** Also covers Docker's own networks, whose interfaces Weft doesn't know. */
 const USUAL_PREFIX = "eth";
@@ -16,7 +20,7 @@ export function limitedInterfaces({ state }: Pick<ApplyContext, "state">, { id }
 
 /** Reports whether the sandbox's rules differ from those that this daemon has applied. */
 export const isBandwidthDue = (context: ApplyContext, sandbox: SandboxRecord): boolean =>
-  rulesOf(context, sandbox) !== context.bandwidths.get(sandbox.id);
+  rulesOf(context, sandbox) !== bandwidthsOf(context).get(sandbox.id);
 
 function rulesOf(context: ApplyContext, sandbox: SandboxRecord): string | undefined {
   const rate = bandwidthOf(context, sandbox);
@@ -25,7 +29,8 @@ function rulesOf(context: ApplyContext, sandbox: SandboxRecord): string | undefi
 
 /** `isUnknown`: an earlier daemon may have left a limit. */
 export async function applyBandwidth(context: ApplyContext, sandbox: SandboxRecord, isUnknown = false): Promise<void> {
-  const { bandwidths, namespaces } = context;
+  const { namespaces } = context;
+  const bandwidths = bandwidthsOf(context);
   if (!canBeLimited(sandbox) || !(isUnknown || isBandwidthDue(context, sandbox)) || stackInode(context, sandbox) === null) return;
   const [rate, rules] = [bandwidthOf(context, sandbox), rulesOf(context, sandbox)];
   await namespaces.limitRate(sandbox.namespacePath, { incoming: rate, outgoing: rate }, limitedInterfaces(context, sandbox));

@@ -1,12 +1,22 @@
 // Lets members of services finish their connections before they stop.
+
 import type { NodeRow } from "../../cluster/rows.ts";
 import type { Id, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { callPlace } from "../plan/other-hosts.ts";
 import { isRunning } from "../plan/programs.ts";
 import type { ApplyContext } from "../state/context.ts";
+import { featureState } from "../state/features.ts";
 import type { Engine, Leaving } from "../state/last-connections.ts";
+import { LastConnections } from "../state/last-connections.ts";
 import { usesOfOwn } from "../views/traffic.ts";
 import { settleRest } from "./settle.ts";
+
+const lastConnectionsOf = featureState(
+  ({ log }: Pick<ApplyContext, "log">) =>
+    new LastConnections((host, { message }) =>
+      log("warn", "stopping members of services without asking a host for its connections to them", { host, error: message }),
+    ),
+);
 
 /**
  * Gives the sandbox no new connections, and resolves when its open connections have ended on all hosts, or when the service's time for that
@@ -35,7 +45,7 @@ export async function drain(context: ApplyContext, sandbox: SandboxRecord): Prom
 export function followLeaving(context: ApplyContext, service: ServiceRecord, sandbox: SandboxRecord): Leaving {
   // Without a VIP, engines can't tell which connections belong to the service.
   const engines = service.mode === "vip" ? [ownEngine(context), ...otherEngines(context, service, sandbox)] : [];
-  return context.lastConnections.follow(sandbox.id, engines, service.drainMs);
+  return lastConnectionsOf(context).follow(sandbox.id, engines, service.drainMs);
 }
 
 const ownEngine = (context: ApplyContext): Engine => ({

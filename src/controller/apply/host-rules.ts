@@ -1,4 +1,5 @@
 // Applies the plan for the host's forwarding and address translation (plan/host-rules.ts).
+
 import type { HostNat, NatPlan, Place } from "../../nat/types.ts";
 import { bareAddress } from "../../net/text.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
@@ -7,6 +8,7 @@ import { type HostPart, hostPart, isSamePart, natPlan } from "../plan/host-rules
 import { translationOf } from "../plan/publications.ts";
 import { attempt } from "../state/commit.ts";
 import type { ApplyContext } from "../state/context.ts";
+import { featureState } from "../state/features.ts";
 import { HOST, HOST_PART } from "../state/inputs.ts";
 
 interface Host {
@@ -17,13 +19,7 @@ interface Host {
   /** Resolves when no plan is being applied. */
   idle: Promise<void>;
 }
-const hosts = new WeakMap<ApplyContext["inputs"], Host>();
-
-function hostOf({ inputs }: Pick<ApplyContext, "inputs">): Host {
-  const host = hosts.get(inputs) ?? { parts: new Map(), plan: null, idle: Promise.resolve() };
-  hosts.set(inputs, host);
-  return host;
-}
+const hostOf = featureState((): Host => ({ parts: new Map(), plan: null, idle: Promise.resolve() }));
 
 /** Applies the plan if it has changed. A failure is noted: it concerns only those who need the host's rules. */
 export async function settleHost(context: ApplyContext): Promise<void> {
@@ -42,7 +38,7 @@ export async function settleHost(context: ApplyContext): Promise<void> {
 }
 
 /** Reports whether the host has rules for one of these sandboxes and services. */
-export function needsHost(context: Pick<ApplyContext, "inputs">, owners: Iterable<string>): boolean {
+export function needsHost(context: Pick<ApplyContext, "features">, owners: Iterable<string>): boolean {
   const { parts } = hostOf(context);
   return [...owners].some((owner) => owner.startsWith(HOST_PART) && parts.has(owner.slice(HOST_PART.length)));
 }
@@ -55,7 +51,7 @@ export async function requireRules(context: ApplyContext): Promise<void> {
 }
 
 /** Makes the next call apply the plan in any case. That releases ports which were reserved, and aren't part of it. */
-export function notePorts(context: Pick<ApplyContext, "inputs">): void {
+export function notePorts(context: Pick<ApplyContext, "features" | "inputs">): void {
   hostOf(context).plan = null;
   context.inputs.due.add(HOST);
 }

@@ -1,6 +1,7 @@
 // Warns of macvlan and ipvlan networks that lead nowhere, mostly because `--subnet` or `--gateway` was left out.
 //
 // The parent's subnet is no safe default for `--subnet`: only the user knows which part of it the DHCP server doesn't assign.
+
 import type { Parent } from "../../drivers/driver.ts";
 import { parentText } from "../../drivers/parent.ts";
 import { isDefaultSubnet } from "../../ipam/default-pools.ts";
@@ -9,13 +10,13 @@ import { formatAddress } from "../../net/address.ts";
 import { formatPrefix, parseInterfaceAddress, parsePrefix, prefixesOverlap } from "../../net/prefix.ts";
 import { isIpv6 } from "../../net/text.ts";
 import type { NetworkRecord } from "../../records/records.ts";
-import { type HostAddresses, interfaceWith, lanWarningKey, parentOf, probeOf } from "../plan/lan.ts";
+import { type HostAddresses, interfaceWith, lanOf, lanWarningKey, parentOf, probeOf } from "../plan/lan.ts";
 import type { Context } from "../state/context.ts";
 
 /** Sets or deletes the network's warning. */
 export async function warnOfGateways(context: Context, network: NetworkRecord): Promise<void> {
   const parent = parentOf(context, network);
-  if (parent === null || context.lan.probe === null || network.internal) return;
+  if (parent === null || lanOf(context).probe === null || network.internal) return;
   const host = await context.namespaces.addresses(null);
   const text = hostAsGateway(network, parent, host) ?? (await madeUpSubnet(context, network, parent, host));
   if (text === null || !context.state.networks.has(network.id)) context.warnings.delete(lanWarningKey(network.id, "gateway"));

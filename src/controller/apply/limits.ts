@@ -1,36 +1,29 @@
 // What sandboxes may look up, and what they were refused.
+
 import type { Refusal } from "../../datapath/datapath-api.ts";
 import type { LookupLimits } from "../../dns/names.ts";
 import { PROTOCOL_NAMES, type Protocol } from "../../net/port-spec.ts";
 import { serviceHost } from "../../policy/led-names.ts";
+import type { Destination } from "../../policy/refusals.ts";
 import type { EndpointRecord, Id } from "../../records/records.ts";
 import { viewEndpoint } from "../plan/endpoints.ts";
 import { holderOf } from "../plan/holders.ts";
 import { isInside } from "../plan/inside.ts";
 import { hiddenBy, isLimited, mayAskKeys, mayLookUp, opensName, opensPort } from "../plan/limits.ts";
+import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext } from "../state/context.ts";
-import type { Destination } from "../state/refusals.ts";
 import { refusedBy, stepsAt } from "../views/explain.ts";
 import { openAddresses } from "./open-names.ts";
 
 type RefusedContext = Pick<
   ApplyContext,
-  | "askedNames"
-  | "attached"
-  | "cluster"
-  | "drivers"
-  | "leases"
-  | "names"
-  | "openNames"
-  | "overShare"
-  | "refusals"
-  | "refusedCallers"
-  | "state"
+  "clock" | "attached" | "cluster" | "drivers" | "leases" | "names" | "openNames" | "overShare" | "features" | "state"
 >;
 
 /** The names that a sandbox can look up, for its resolver. Null: all. */
 export function lookupLimits(context: ApplyContext, id: Id): LookupLimits | null {
-  const { askedNames, ledNames, refusals, state } = context;
+  const { state } = context;
+  const { askedNames, ledNames, refusals } = allowlistsOf(context);
   const sandbox = state.sandboxes.get(id);
   if (sandbox === undefined || !isLimited(context, sandbox)) return null;
   return {
@@ -56,7 +49,8 @@ export function lookupLimits(context: ApplyContext, id: Id): LookupLimits | null
 
 /** The name that the sandbox's programs have for the address, because its list may contain it. */
 function nameFor(context: RefusedContext, id: Id, address: string): string | undefined {
-  const { askedNames, names, openNames, state } = context;
+  const { names, openNames, state } = context;
+  const { askedNames } = allowlistsOf(context);
   const sandbox = state.sandboxes.get(id);
   const given = sandbox === undefined ? [] : (names.extraHosts?.(sandbox) ?? []);
   const found = askedNames.of(id, address) ?? given.find((one) => one.address === address)?.name;
@@ -95,9 +89,9 @@ export function noteRefused(context: RefusedContext, refused: readonly Refusal[]
       const by = refusedBy(context, endpoint, "ingress", address, wanted);
       const holder = holderOf(context, endpoint.networkId, address) ?? "";
       const called = destinationPort === 0 ? "" : `${destinationPort}${suffixOf(wanted)}`;
-      context.refusedCallers.add(endpoint.sandboxId, { address, holder, port: called, by });
+      allowlistsOf(context).refusedCallers.add(endpoint.sandboxId, { address, holder, port: called, by });
     } else {
-      context.refusals.add(endpoint.sandboxId, destinationOf(context, endpoint, address, wanted));
+      allowlistsOf(context).refusals.add(endpoint.sandboxId, destinationOf(context, endpoint, address, wanted));
     }
   }
 }

@@ -17,7 +17,7 @@ export async function applyNetwork(context: ApplyContext, network: NetworkRecord
   const opened = (): void => {
     configured = Promise.allSettled([configureHostInterfaces(context, network)]);
   };
-  context.hidden.show([network.id]);
+  context.records.show([network.id]);
   const [declared] = await Promise.allSettled([settle(context, [network.id], { opened })]);
   throwFirstFailure([declared, ...(await configured)]);
   if (translationOf(context, network) !== undefined) await requireRules(context);

@@ -1,17 +1,22 @@
-// Opens the addresses of names to the sandboxes that look them up, and closes them. An answer waits until the engine has rules for its
-// addresses.
 import { setTimeout as wait } from "node:timers/promises";
 import { exhausted, type WeftError } from "../../base/errors.ts";
 import type { NameQuestion } from "../../policy/name-checks.ts";
+import { NameChecks } from "../../policy/name-checks.ts";
 import type { LookedUp, OpenAddress } from "../../policy/open-names.ts";
 import { readEgress } from "../../policy/words.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { belongsTo, nameRules, opensName } from "../plan/limits.ts";
+import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { endpointOwner, nameOwner, neighboursOwner } from "../state/declared.ts";
+import { featureState } from "../state/features.ts";
 import { allInUse, excess, OverShare, oldest } from "./name-shares.ts";
 import { settleOwners } from "./settle.ts";
+
+/** Work that closes names of a sandbox that exceeds its share (name-shares.ts), or refuses to for a while. */
+const closingNamesOf = featureState(() => new Map<Id, Promise<void>>());
+export const nameChecksOf = featureState(({ openNames }: Pick<ApplyContext, "openNames">) => new NameChecks(openNames));
 
 const WARNING_KEY = "names";
 const LOOKUP_MS = 2000;
@@ -24,7 +29,8 @@ export async function openAddresses(
   addresses: readonly string[],
   isLocal: boolean,
 ): Promise<void> {
-  const { declared, openNames, refusals, state, warnings } = context;
+  const { declared, openNames, state, warnings } = context;
+  const { refusals } = allowlistsOf(context);
   // The sandbox's lists may have changed since its query.
   const sandbox = state.sandboxes.get(id);
   if (sandbox === undefined || addresses.length === 0 || !opensName(context, sandbox, name, isLocal)) return;
@@ -86,7 +92,8 @@ const REFUSED_MS = 1000;
 /** Closes addresses if the sandbox would exceed its share. Its DNS questions wait for the same change. */
 async function makeRoom(context: ApplyContext, sandbox: SandboxRecord, missing: readonly LookedUp[]): Promise<void> {
   if (missing.length === 0) return;
-  const { closingNames, declared } = context;
+  const { declared } = context;
+  const closingNames = closingNamesOf(context);
   const { id } = sandbox;
   const more = viewEndpoints(context, sandbox).flatMap((view) =>
     missing.filter((one) => !declared.has(nameOwner(view.endpoint.id, one))).flatMap(nameRules(context, sandbox, view)),
@@ -113,7 +120,8 @@ async function makeRoom(context: ApplyContext, sandbox: SandboxRecord, missing: 
 }
 
 /** The engine's connections are read for each attempt, so the next attempt has to wait. */
-function refuseRoom({ closingNames }: ApplyContext, sandbox: SandboxRecord): void {
+function refuseRoom(context: ApplyContext, sandbox: SandboxRecord): void {
+  const closingNames = closingNamesOf(context);
   const refusal = Promise.reject(allInUse(sandbox));
   refusal.catch(() => {});
   closingNames.set(sandbox.id, refusal);
@@ -146,7 +154,8 @@ export async function closeNames(context: ApplyContext, leadsTo: (sandbox: Id, n
  * allows, and nobody should be cut off because a name has moved. So an address with a connection stays open.
  */
 export async function checkNames(context: ApplyContext): Promise<void> {
-  const { datapath, nameChecks, names, openNames, state } = context;
+  const { datapath, names, openNames, state } = context;
+  const nameChecks = nameChecksOf(context);
   const over: OpenAddress[] = [];
   const check = async (question: NameQuestion): Promise<void> => {
     const { sandbox: id, name, family, isAgain } = question;

@@ -7,7 +7,6 @@
 // Weft only warns, and doesn't touch a VPN's route into a network's subnet. The host can't know whether a program means the sandbox or the
 // company's machine with the same address, and a password for one of them shouldn't reach the other.
 import type { HostNeeds } from "../../ipam/obstacles.ts";
-import { formatPrefix } from "../../net/prefix.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import {
   attachedSubnets,
@@ -32,13 +31,9 @@ export async function auditOverlaps(context: ApplyContext): Promise<void> {
 }
 
 /** Notes the host's addresses, subnets and MACs, which declarations depend on. */
-export async function followAddresses({ attached, inputs, ...context }: ApplyContext): Promise<void> {
+export async function followAddresses(context: ApplyContext): Promise<void> {
   const [subnets, addresses] = [await attachedSubnets(context), await ownAddresses(context)];
-  if (subnets.map(formatPrefix).join() !== attached.subnets.map(formatPrefix).join()) inputs.changed("attached.subnets");
-  if (addresses.join() !== attached.addresses.join()) inputs.changed("attached.addresses");
-  const macs = await sharedMacs(context, attached.macs);
-  if ([...macs].join() !== [...attached.macs].join()) inputs.changed("attached.macs");
-  Object.assign(attached, { subnets, addresses, macs });
+  context.attached.set({ subnets, addresses, macs: await sharedMacs(context, context.attached.macs) });
 }
 
 /** A parent that is missing keeps the MAC that it had `before`. */

@@ -1,41 +1,38 @@
 // Finds the sandboxes that a policy change affects. Everything on a network reads its record, but most policies close only a few
-// sandboxes, and on most hosts of a cluster none. So such a change isn't an input of the record's readers (`notePolicies`).
+// sandboxes, and on most hosts of a cluster none. So such a change isn't an input of the record's readers (state/tracked-records.ts).
 
 import type { Id } from "../../records/records.ts";
-import { endpointKey, sandboxKey } from "../../store/keys.ts";
-import { claimsOf } from "../plan/further.ts";
 import { hasPolicies, sandboxesClosedBy } from "../plan/policies.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { FAULTS, groupOwner, serviceOwner } from "../state/declared.ts";
-import { noteRecord } from "../state/followed.ts";
 
 /** Marks the owners as due that depend on changed policies. */
-export function followPolicies(context: Pick<ApplyContext, "declared" | "inputs" | "state">): void {
-  const { inputs, state } = context;
+export function followPolicies(context: Pick<ApplyContext, "further" | "inputs" | "records" | "state">): void {
+  const { inputs, records, state } = context;
   const concerned = new Set<Id>();
-  for (const [id, before] of inputs.formerPolicies) {
+  for (const [id, before] of records.formerPolicies) {
     inputs.due.add(groupOwner(id)).add(FAULTS);
     for (const policies of [...before, state.networks.get(id)?.policies ?? []])
       for (const sandbox of sandboxesClosedBy(context, id, policies)) concerned.add(sandbox);
   }
-  inputs.formerPolicies.clear();
+  records.formerPolicies.clear();
   // Policies select members by their service's names, which an owner hasn't read if the network had no policies then.
   const prefix = serviceOwner("");
-  for (const key of inputs.records) {
+  for (const key of records.changedKeys) {
     if (!key.startsWith(prefix)) continue;
     for (const member of state.membersOfService(key.slice(prefix.length))) if (hasPolicies(context, member)) concerned.add(member.id);
   }
   // The same goes for containers whose doubtful labels name a service.
-  if ([...inputs.records].some((key) => key.startsWith(prefix))) {
+  if ([...records.changedKeys].some((key) => key.startsWith(prefix))) {
     for (const one of state.sandboxes.values()) if (one.doubtful?.names.length && hasPolicies(context, one)) concerned.add(one.id);
   }
   // Addresses that programs have added on the LAN end as soon as a neighbour is closed.
-  for (const id of concerned.size === 0 ? [] : claimsOf(context).keys()) {
+  for (const id of concerned.size === 0 ? [] : context.further.claims.keys()) {
     const sandboxId = state.endpoints.get(id)?.sandboxId;
     if (sandboxId) concerned.add(sandboxId);
   }
   for (const id of concerned) {
-    noteRecord(inputs, sandboxKey(id), state.sandboxes.get(id));
-    for (const endpoint of state.endpointsOfSandbox(id)) noteRecord(inputs, endpointKey(endpoint.id), endpoint);
+    records.touch(id);
+    for (const endpoint of state.endpointsOfSandbox(id)) records.touch(endpoint.id);
   }
 }

@@ -20,7 +20,7 @@ export async function applyEndpoints(
   others: readonly EndpointView[],
 ): Promise<void> {
   const ids = added.map(({ endpoint }) => endpoint.id);
-  context.hidden.show([sandbox.id, ...ids]);
+  context.records.show([sandbox.id, ...ids]);
   await settle(context, [sandbox.id, ...ids]);
   const before = sandboxInterfaces(others, sandbox);
   const after = sandboxInterfaces([...others, ...added], sandbox);
@@ -42,7 +42,7 @@ export async function withdrawEndpoints(
   rest: readonly EndpointView[],
 ): Promise<void> {
   const ids = removed.map(({ endpoint }) => endpoint.id);
-  context.hidden.hide(ids);
+  context.records.hide(ids);
   await settle(context, ids);
   if (rest.length === 0 || stackInode(context, sandbox) === null) return;
   const changes = routeChanges(sandboxInterfaces([...removed, ...rest], sandbox), sandboxInterfaces(rest, sandbox));

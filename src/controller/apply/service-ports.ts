@@ -4,15 +4,17 @@
 //   when ports are published   they must be free on all hosts that are up (agreed-ports.ts)
 //   later                      a host that joins, or was down, leaves the port to its user, warns about it, and tries again with each
 //                              comparison
+
 import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../base/errors.ts";
 import type { PortAnswer } from "../../cluster/protocol.ts";
 import { isOwnAddress } from "../../net/own-addresses.ts";
-import { isDoor } from "../../records/doors.ts";
 import { NO_PORT, textOf } from "../../records/published-ports.ts";
 import type { Id, PublishedPort, ServiceRecord } from "../../records/records.ts";
+import { traitsOf } from "../../records/traits.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { exclusive, PORTS_LOCK } from "../state/locks.ts";
+import { unaskedHostsOf } from "../state/unasked-hosts.ts";
 import { releasePorts } from "./host-rules.ts";
 import { LEFT_REASON, leftPorts } from "./left-ports.ts";
 
@@ -66,7 +68,7 @@ export async function settlePorts(context: ApplyContext, service: ServiceRecord)
   const { openPorts, warnings, log } = context;
   const { id, name, ports } = service;
   const refused = await refusals(context, ports, id);
-  const left = isDoor(service)
+  const left = traitsOf(service).yieldsPorts
     ? await leftPorts(
         context,
         service,
@@ -100,11 +102,8 @@ export async function retryPorts(context: ApplyContext): Promise<void> {
   });
 }
 
-export function forgetPorts(
-  { openPorts, unaskedHosts, warnings }: Pick<ApplyContext, "openPorts" | "unaskedHosts" | "warnings">,
-  id: Id,
-): void {
-  unaskedHosts.delete(id);
+export function forgetPorts({ openPorts, features, warnings }: Pick<ApplyContext, "openPorts" | "features" | "warnings">, id: Id): void {
+  unaskedHostsOf({ features }).delete(id);
   openPorts.delete(id);
   warnings.delete(WARNING_KEY + id);
 }

@@ -78,23 +78,22 @@ export async function settleRest(context: ApplyContext): Promise<void> {
 
 /** Called when faults have begun or ended. Throws if the data path refuses them. */
 export async function settleFaults(context: ApplyContext): Promise<void> {
-  context.inputs.due.add(FAULTS);
   await settleOwners(context, new Set([FAULTS]));
 }
 
 /** Declares objects again that couldn't be removed. */
 export async function showAgain(context: ApplyContext, ids: readonly Id[]): Promise<void> {
-  context.hidden.show(ids);
+  context.records.show(ids);
   await settleRest(context);
 }
 
 /** On start, declares everything, and takes over the interfaces that an earlier daemon left. Returns what was refused, by owner. */
 export async function settleAll(context: ApplyContext, options: SettleOptions): Promise<ReadonlyMap<string, Error>> {
-  const { declared, inputs, state } = context;
-  for (const id of state.networks.keys()) inputs.records.add(networkOwner(id));
-  for (const id of state.endpoints.keys()) inputs.records.add(endpointOwner(id));
-  for (const id of state.services.keys()) inputs.records.add(serviceOwner(id));
-  for (const id of state.sandboxes.keys()) inputs.records.add(sandboxKey(id));
+  const { declared, inputs, records, state } = context;
+  for (const id of state.networks.keys()) records.changedKeys.add(networkOwner(id));
+  for (const id of state.endpoints.keys()) records.changedKeys.add(endpointOwner(id));
+  for (const id of state.services.keys()) records.changedKeys.add(serviceOwner(id));
+  for (const id of state.sandboxes.keys()) records.changedKeys.add(sandboxKey(id));
   for (const owner of SINGLE_OWNERS) inputs.due.add(owner);
   await settle(context, [], { ...options, adopts: true });
   return new Map(declared.errors);
@@ -110,20 +109,11 @@ export async function retry(context: ApplyContext): Promise<void> {
 
 /** What differs from the last declarations. */
 function changesOf(context: ApplyContext): Changes {
-  const { declared, hidden, inputs, state } = context;
-  const { due, records } = inputs;
+  const { declared, inputs } = context;
   const changes: Changes = new Map();
   const services = new Set<Id>();
   followPolicies(context);
-  for (const key of records) {
-    records.delete(key);
-    for (const owner of ownersOf(key)) due.add(owner);
-    const id = key.slice(key.indexOf("/") + 1);
-    const network = state.networks.get(id);
-    if (network !== undefined) for (const owner of hostOwnersOf(context, network)) due.add(owner);
-    const endpoint = state.endpoints.get(id);
-    if (endpoint !== undefined && !hidden.has(endpoint.id)) for (const owner of nameOwnersOf(context, endpoint)) due.add(owner);
-  }
+  findNewOwners(context);
   for (let owner = inputs.next(); owner !== undefined; owner = inputs.next()) {
     if (owner.startsWith(HOST_PART)) {
       followPart(context, owner);
@@ -142,6 +132,25 @@ function changesOf(context: ApplyContext): Changes {
     reportMembers(context, id);
   }
   return changes;
+}
+
+/** Nothing was computed for the owners of new records and hosts, so no input leads to them. */
+function findNewOwners(context: ApplyContext): void {
+  const { inputs, records, rows, state } = context;
+  const add = (owners: readonly string[]): void => {
+    for (const owner of owners) inputs.due.add(owner);
+  };
+  for (const key of records.changedKeys) {
+    add(ownersOf(key));
+    const id = key.slice(key.indexOf("/") + 1);
+    const network = state.networks.get(id);
+    if (network !== undefined) add(hostOwnersOf(context, network));
+    const endpoint = state.endpoints.get(id);
+    if (endpoint !== undefined && !records.isHidden(id)) add(nameOwnersOf(context, endpoint));
+  }
+  records.changedKeys.clear();
+  const hosts = rows === undefined ? [] : rows.takeNewHosts();
+  if (hosts?.length !== 0) for (const network of state.networks.values()) add(hostOwnersOf(context, network, hosts));
 }
 
 /** The key of the administrator's warning. */

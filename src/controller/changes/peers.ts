@@ -36,7 +36,6 @@ export async function addPeer(
     checkPeerKeys(context, address, peerPort, network, secret);
     const peer: PeerRecord = { address, port: peerPort, networkId: network?.id ?? null, createdAt: context.clock.nowIso() };
     if (secret !== undefined) await context.keys!.setPeer(address, peerPort, secret);
-    context.inputs.changed(`keys.hasPeer ${address}`);
     try {
       await commitThenApply(context, {
         what: `peer ${address}`,
@@ -128,19 +127,12 @@ async function applyPeers(context: Context, network: NetworkRecord | null): Prom
  * Deletes the secrets of addresses that have no peer record and don't belong to the cluster. `removed`: addresses whose record was just
  * deleted. They are passed in because the key service doesn't list secrets that it can't read.
  */
-export async function forgetKeys(
-  { inputs, keys, state }: Pick<Context, "inputs" | "keys" | "state">,
-  removed: readonly string[] = [],
-): Promise<void> {
+export async function forgetKeys({ keys, state }: Pick<Context, "keys" | "state">, removed: readonly string[] = []): Promise<void> {
   const known = new Set([
     ...[...state.peers.values()].map(({ address }) => address),
     ...state.clusterPeers.keys(),
     ...state.setAside.of("peer").map(({ name: address }) => address),
   ]);
   const keyed = keys?.peers().map(({ address }) => address) ?? [];
-  for (const address of new Set([...keyed, ...removed])) {
-    if (known.has(address)) continue;
-    await keys?.removePeer(address);
-    inputs.changed(`keys.hasPeer ${address}`);
-  }
+  for (const address of new Set([...keyed, ...removed])) if (!known.has(address)) await keys?.removePeer(address);
 }

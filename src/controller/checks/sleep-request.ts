@@ -1,8 +1,9 @@
 // Checks `--sleep`, `--wake-timeout` and `--wake-by` of a service.
+
 import { invalidArgument } from "../../base/errors.ts";
-import { isDoor } from "../../records/doors.ts";
 import { type ServiceRecord, SLEEP_WAYS } from "../../records/records.ts";
 import { checkWakeBy, checkWakeTimeout, WAKE_TIMEOUT_MS } from "../../records/service-texts.ts";
+import { traitsOf } from "../../records/traits.ts";
 import type { SleepRequest } from "../types.ts";
 
 const SECOND_MS = 1000;
@@ -16,8 +17,9 @@ export function withSleep(service: ServiceRecord, request: SleepRequest | null |
   if (afterMs === undefined) throw invalidArgument(`service ${service.name} never sleeps, so nothing wakes it: add --sleep, such as 10m`);
   if (service.mode === "dnsrr")
     throw invalidArgument("a service with endpoint mode dnsrr can't sleep, because it has no address at which clients could wait");
-  if (isDoor(service))
-    throw invalidArgument(`service ${service.name} is the front door, which can't sleep: let the services behind it sleep`);
+  const { managedAs } = traitsOf(service);
+  if (managedAs !== null)
+    throw invalidArgument(`service ${service.name} is ${managedAs}, which can't sleep: let the services behind it sleep`);
   if (afterMs < SECOND_MS) throw invalidArgument(`invalid idle time ${afterMs} ms: use at least 1s`);
   checkWakeTimeout(wakeTimeoutMs);
   const way = SLEEP_WAYS.find((one) => one === (request.way ?? before?.way ?? "stop"));

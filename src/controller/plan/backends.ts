@@ -7,6 +7,7 @@
 //     routes                   network, because the host has to translate their answers
 //   the ingress network        entrance on all hosts of a cluster: members of this host that have a default route, and the other hosts that
 //                              have such members. Each of them chooses among its own
+
 import { type EndpointRow, sandboxOf } from "../../cluster/rows.ts";
 import { type BackendDeclaration, type Declaration, hostBackend, type VipDeclaration } from "../../datapath/declarations.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
@@ -14,7 +15,7 @@ import { ipv6Of } from "../../records/ipv6.ts";
 import { WEIGHT_MAX } from "../../records/read.ts";
 import type { EndpointRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { viewEndpoint } from "./endpoints.ts";
 import { awayOn } from "./host-paths.ts";
 import { leaves } from "./member-states.ts";
@@ -23,7 +24,7 @@ import { publishTargets, translationOf } from "./publications.ts";
 import { returningAddresses } from "./return-routes.ts";
 
 export type BackendContext = Pick<
-  ViewContext,
+  PlanContext,
   "state" | "drivers" | "members" | "cluster" | "remoteEndpoints" | "leavingElsewhere" | "keys" | "underlay"
 >;
 
@@ -123,7 +124,7 @@ type Place = Pick<BackendDeclaration, "domain" | "address" | "mac">;
 
 /** Where the VIP's network can reach a member on this host. Null: nowhere. */
 function placeHere(
-  context: Pick<ViewContext, "state" | "drivers">,
+  context: Pick<PlanContext, "state" | "drivers">,
   vip: EndpointRecord,
   sandbox: SandboxRecord,
   byIpv6: boolean,
@@ -142,7 +143,7 @@ function placeHere(
 
 /** The same for a member on another host. */
 function placeElsewhere(
-  { state, drivers, remoteEndpoints }: Pick<ViewContext, "state" | "drivers" | "remoteEndpoints">,
+  { state, drivers, remoteEndpoints }: Pick<PlanContext, "state" | "drivers" | "remoteEndpoints">,
   vip: EndpointRecord,
   row: EndpointRow,
   byIpv6: boolean,
@@ -202,7 +203,7 @@ function behindMesh(
 
 /** Where a member on this host can be reached through its default route. Null: it has none, so its answers would get lost. */
 function placeByRoute(
-  context: Pick<ViewContext, "state" | "drivers">,
+  context: Pick<PlanContext, "state" | "drivers">,
   sandbox: SandboxRecord,
   family: 4 | 6,
 ): Required<Pick<BackendDeclaration, "address" | "mac" | "memberDomain">> | null {

@@ -1,12 +1,13 @@
 // Who is meant by `door` in `--ingress` and policies. Members let doors in because these check passwords and say who the visitor is. Any
 // host can give its sandboxes any name, so this one only counts on hosts that may run a door.
+
 import type { EndpointRow } from "../../cluster/rows.ts";
 import { hasDomains } from "../../records/domains.ts";
 import { DOOR, isDoor, mayBeDoor } from "../../records/doors.ts";
 import type { Id } from "../../records/records.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 
-type Hosts = Pick<ViewContext, "state"> & Partial<Pick<ViewContext, "cluster">>;
+type Hosts = Pick<PlanContext, "state"> & Partial<Pick<PlanContext, "cluster">>;
 
 const isDoorName = (name: string): boolean => name.toLowerCase() === DOOR;
 

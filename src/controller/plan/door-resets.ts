@@ -3,6 +3,7 @@
 //
 // A door can repeat a request with another member, but only after the connection has failed. A door that waits for an answer sends nothing,
 // so it would never find out. Other clients keep their connections, because the host may be back soon.
+
 import { RULE_LIST_UNREACHABLE } from "../../../wasm/shared/abi.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import { bareAddress } from "../../net/text.ts";
@@ -10,13 +11,13 @@ import { addressRule } from "../../policy/rules.ts";
 import { ANY_PORT } from "../../policy/words.ts";
 import { isDoor } from "../../records/doors.ts";
 import type { EndpointRecord, SandboxRecord } from "../../records/records.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { awayOn } from "./host-paths.ts";
 import { isLimited } from "./limits.ts";
 
 /** The rules that name the unreachable members on the network of a door's endpoint. Null: there are none, or it isn't a door's. */
 export function doorResetDeclaration(
-  context: Pick<ViewContext, "cluster" | "drivers" | "state">,
+  context: Pick<PlanContext, "cluster" | "drivers" | "state">,
   { id, networkId }: EndpointRecord,
   sandbox: SandboxRecord,
 ): Declaration | null {

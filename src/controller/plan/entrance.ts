@@ -14,15 +14,15 @@ import {
   type ServiceRecord,
 } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { isGuarded } from "./limits.ts";
 import { isEncrypted } from "./peers.ts";
 import { type PublishTarget, placesOf, publicationsOf, publishTargets, relaysOf, translationOf } from "./publications.ts";
 import { returningAddresses } from "./return-routes.ts";
 
-type Records = Pick<ViewContext, "state" | "drivers">;
+type Records = Pick<PlanContext, "state" | "drivers">;
 
-function entranceOf({ state }: Pick<ViewContext, "state">, { id }: ServiceRecord): EndpointRecord | undefined {
+function entranceOf({ state }: Pick<PlanContext, "state">, { id }: ServiceRecord): EndpointRecord | undefined {
   return state.endpointsOfService(id).find(({ service }) => service?.entrance);
 }
 

@@ -4,8 +4,8 @@ import { domainOf } from "../../datapath/declarations.ts";
 import { HOST, type PlacedStation } from "../../policy/stations.ts";
 import { labelKeys } from "../../records/policies.ts";
 import type { NetworkRecord } from "../../records/records.ts";
-import type { PlanContext } from "../state/context.ts";
 import { networkOwner } from "../state/declared.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { networkDeclaration } from "./networks.ts";
 import { addressesOf, ownStation, remoteStation } from "./policies.ts";
 
@@ -43,9 +43,7 @@ function stationElsewhere({ cluster, drivers, state }: Records, network: Network
 }
 
 function hostStation(context: Records, network: NetworkRecord): PlacedStation[] {
-  const { declared } = context;
-  const owner = networkOwner(network.id);
-  if (declared.errors.has(owner) && !declared.has(owner)) return []; // it couldn't be restored
+  if (context.declared.isMissing(networkOwner(network.id))) return []; // it couldn't be restored
   const port = networkDeclaration(context, network).ports?.find(({ id }) => id === `${network.id}/gateway`);
   const gateway = port === undefined ? null : domainOf(port);
   return gateway === null ? [] : [{ station: HOST, network: network.id, endpoint: port!.id, gateway }];

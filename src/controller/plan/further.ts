@@ -5,32 +5,13 @@
 // A MAC is only granted while Weft holds it on the parent, because the kernel's macvlan interfaces there could have it.
 import type { Declaration } from "../../datapath/declarations.ts";
 import { bareAddress } from "../../net/text.ts";
-import type { EndpointRecord, Id } from "../../records/records.ts";
-import type { PlanContext } from "../state/context.ts";
+import type { EndpointRecord } from "../../records/records.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { viewEndpoint } from "./endpoints.ts";
 import { isGuarded, isLimited } from "./limits.ts";
 import { addressesOf } from "./policies.ts";
 
-type FurtherContext = Pick<PlanContext, "declared" | "drivers" | "state">;
-
-/** By endpoint: MACs on macvlan, addresses on ipvlan. Of two that claim the same, the earlier one gets it. */
-export type Claims = Map<Id, readonly string[]>;
-
-const claims = new WeakMap<FurtherContext["declared"], Claims>();
-
-/** Whoever changes them must make the owners of all these endpoints due. */
-export function claimsOf({ declared }: Pick<FurtherContext, "declared">): Claims {
-  if (!claims.has(declared)) claims.set(declared, new Map());
-  return claims.get(declared)!;
-}
-
-const held = new WeakMap<FurtherContext["declared"], Claims>();
-
-/** The claimed MACs that netns/mac-holder.ts holds. They are changed as the claims are. */
-export function heldOf({ declared }: Pick<FurtherContext, "declared">): Claims {
-  if (!held.has(declared)) held.set(declared, new Map());
-  return held.get(declared)!;
-}
+type FurtherContext = Pick<PlanContext, "drivers" | "further" | "state">;
 
 export interface Further {
   readonly granted: readonly string[];
@@ -41,7 +22,7 @@ export interface Further {
 /** Decides among Weft's own sandboxes. */
 export function furtherOf(context: FurtherContext, endpoint: EndpointRecord): Further {
   const { state, drivers } = context;
-  const all = claimsOf(context);
+  const all = context.further.claims;
   const own = all.get(endpoint.id);
   if (own === undefined) return { granted: [] };
   const { driver, network } = viewEndpoint(context, endpoint);
@@ -75,7 +56,7 @@ export function withFurther(context: FurtherContext, endpoint: EndpointRecord, d
   const own = declared.ports?.find(({ id }) => id === endpoint.id);
   if (own?.kind !== "tap") return declared;
   const { id, domain, mac, addresses } = own;
-  const isHeld = (claim: string): boolean => heldOf(context).get(id)?.includes(claim) === true;
+  const isHeld = (claim: string): boolean => context.further.held.get(id)?.includes(claim) === true;
   const granted = furtherOf(context, endpoint).granted.filter((claim) => addresses !== undefined || isHeld(claim));
   if (granted.length === 0) return declared;
   const changed = addresses === undefined ? { ...own, furtherMacs: granted } : { ...own, addresses: [...addresses, ...granted] };

@@ -1,4 +1,5 @@
 // Compares the subnets of networks with the addresses and routes that the host itself needs. New networks avoid them.
+
 import { NULL_IPAM } from "../../ipam/ipam.ts";
 import {
   type Diversion,
@@ -27,6 +28,7 @@ import { divisionsOf, wholeSubnets } from "../../records/ranges.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 
 /** What the host itself needs, without what Weft has created: its addresses on networks, and its routes. */
 export async function hostNeeds(context: Pick<ViewContext, "drivers" | "namespaces" | "nameServers" | "state">): Promise<HostNeeds> {
@@ -62,7 +64,7 @@ export async function hostNeeds(context: Pick<ViewContext, "drivers" | "namespac
 }
 
 /** The names of the host's interfaces on networks. */
-const ownInterfaces = ({ drivers, state }: Pick<ViewContext, "drivers" | "state">): Set<string> =>
+const ownInterfaces = ({ drivers, state }: Pick<PlanContext, "drivers" | "state">): Set<string> =>
   new Set(
     [...state.networks.values()].flatMap((network) =>
       drivers
@@ -124,7 +126,7 @@ interface TakenSubnet {
 const parsedSubnets = new WeakMap<NetworkRecord, readonly TakenSubnet[]>();
 
 /** The subnets of all networks. New ones must not overlap them. */
-export const takenSubnets = ({ state }: Pick<ViewContext, "state">): TakenSubnet[] => subnetsOf([...state.networks.values()]);
+export const takenSubnets = ({ state }: Pick<PlanContext, "state">): TakenSubnet[] => subnetsOf([...state.networks.values()]);
 
 export function subnetsOf(networks: readonly NetworkRecord[]): TakenSubnet[] {
   const others = networks.filter(({ configOnly, ipamDriver }) => !configOnly && ipamDriver !== NULL_IPAM);
@@ -203,7 +205,7 @@ interface HostSubnet {
 
 /** For each network, the first single address that the host needs and that one of the network's subnets contains. */
 export function neededWithin(
-  records: Pick<ViewContext, "drivers" | "state">,
+  records: Pick<PlanContext, "drivers" | "state">,
   networks: readonly NetworkRecord[],
   needs: HostNeeds,
 ): Map<Id, HostSubnet & { needed: Obstacle }> {
@@ -222,14 +224,14 @@ export function neededWithin(
 }
 
 /** The subnets in which the host has an address. Others don't affect the host's own traffic. */
-function hostSubnets({ drivers }: Pick<ViewContext, "drivers">, networks: readonly NetworkRecord[]): HostSubnet[] {
+function hostSubnets({ drivers }: Pick<PlanContext, "drivers">, networks: readonly NetworkRecord[]): HostSubnet[] {
   const joined = networks.filter(
     (network) => !network.configOnly && (drivers.get(network.driver).joinsHost(network) || isMesh(network) || network.host !== undefined),
   );
   return joined.flatMap((network) => network.ipam.map(({ subnet, gateway }) => ({ network, prefix: parsePrefix(subnet), gateway })));
 }
 
-function hasEndpointAt(state: ViewContext["state"], network: NetworkRecord, address: string): boolean {
+function hasEndpointAt(state: PlanContext["state"], network: NetworkRecord, address: string): boolean {
   return state
     .endpointsOfNetwork(network.id)
     .some(({ ipv4, ipv6 }) => [ipv4, ipv6].some((text) => text !== null && bareAddress(text) === address));

@@ -1,4 +1,5 @@
 // This host's own endpoints on overlays: where it may have one, which address it requests, and how the cluster's other hosts see it.
+
 import { hostSandboxId } from "../../cluster/rows.ts";
 import type { OwnEndpoint } from "../../cluster/view.ts";
 import { describeObstacle, hostObstacles } from "../../ipam/obstacles.ts";
@@ -10,6 +11,7 @@ import { bareAddress } from "../../net/text.ts";
 import { type EndpointRecord, isServedByEngine, type NetworkRecord, type SandboxRecord } from "../../records/records.ts";
 import { EGRESS_NETWORK } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { attachedSubnets, hostNeeds, takenSubnets } from "./host-conflicts.ts";
 
 /**
@@ -39,7 +41,7 @@ export function joinsByItself(
 }
 
 /** Reports whether hosts outside a cluster share the network, whose addresses this host doesn't know. */
-export const sharesWithPeers = ({ state }: Pick<ViewContext, "state">, { id, cluster }: NetworkRecord): boolean =>
+export const sharesWithPeers = ({ state }: Pick<PlanContext, "state">, { id, cluster }: NetworkRecord): boolean =>
   !cluster && [...state.peers.values()].some(({ networkId }) => networkId === null || networkId === id);
 
 /** What this host could no longer reach if it had an address on the network, as a text. Null: nothing. */
@@ -64,7 +66,7 @@ const OFFSET_MAX = 65_534n;
 const CANDIDATES_MAX = 4096n;
 
 /** The addresses on the network that are known to be in use. */
-export function takenAddresses({ state, cluster }: Pick<ViewContext, "state" | "cluster">, network: NetworkRecord): Set<string> {
+export function takenAddresses({ state, cluster }: Pick<PlanContext, "state" | "cluster">, network: NetworkRecord): Set<string> {
   const taken = new Set<string>();
   const take = (text: string | null): unknown => text !== null && taken.add(canonicalAddress(bareAddress(text)));
   for (const { ipv4, ipv6 } of [...state.endpointsOfNetwork(network.id), ...(cluster?.endpointsOf(network.id) ?? [])]) {
@@ -97,7 +99,7 @@ export function* hostAddresses(network: NetworkRecord, taken: ReadonlySet<string
 const rows = new WeakMap<NetworkRecord, OwnEndpoint>();
 
 /** The host's endpoint as sent to other hosts. Undefined: it has none. */
-export function hostRow({ cluster }: Pick<ViewContext, "cluster">, network: NetworkRecord): OwnEndpoint | undefined {
+export function hostRow({ cluster }: Pick<PlanContext, "cluster">, network: NetworkRecord): OwnEndpoint | undefined {
   const node = cluster?.self?.id;
   if (network.host === undefined || node === undefined) return undefined;
   let row = rows.get(network);

@@ -1,10 +1,12 @@
 // Which paths encrypted traffic takes to the cluster's other hosts, and how far away they are on these. gRPC and plain packets reach fewer
 // hosts.
+
 import type { HostPath } from "../../cluster/host-path.ts";
 import type { NodeId, NodeRow } from "../../cluster/rows.ts";
 import type { PeerPath } from "../../keys/key-service.ts";
 import type { Id } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { vtepAddress } from "./other-hosts.ts";
 import { isEncrypted } from "./peers.ts";
 
@@ -32,7 +34,7 @@ export function awayOn({
   cluster,
   drivers,
   state,
-}: Pick<ViewContext, "cluster" | "drivers" | "state">): (host: NodeId, network: Id) => boolean {
+}: Pick<PlanContext, "cluster" | "drivers" | "state">): (host: NodeId, network: Id) => boolean {
   const known = new Map<boolean, ReadonlyMap<NodeId, number>>();
   return (host, id) => {
     const network = state.networks.get(id);

@@ -2,11 +2,12 @@
 //
 // The plan is always complete, and nat/ finds out what has changed. For unchanged sandboxes, it contains the same objects as last time,
 // which makes that comparison cheap.
-import type { NodeRow } from "../../cluster/rows.ts";
+
 import type { Departure, NatPlan, OwnAddress, Place, Publication, RelayedPorts, Station } from "../../nat/types.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
-import type { ApplyContext, ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
+import type { ReachedHost } from "../state/tracked-rows.ts";
 import { viewEndpoint } from "./endpoints.ts";
 import { entranceTargets, judgesClients, vipTargets } from "./entrance.ts";
 import { furtherOf } from "./further.ts";
@@ -20,8 +21,8 @@ import { returningAddresses } from "./return-routes.ts";
 import { departuresOf } from "./settings.ts";
 import { relayedWakers } from "./wakers.ts";
 
-type PartContext = Pick<ViewContext, "state" | "drivers" | "members" | "openPorts" | "cluster"> & Pick<ApplyContext, "declared">;
-type PlanContext = Pick<ViewContext, "attached" | "cluster" | "state" | "drivers" | "ranges" | "underlay">;
+type PartContext = Pick<PlanContext, "state" | "drivers" | "members" | "openPorts" | "cluster" | "further">;
+type RulesContext = Pick<PlanContext, "attached" | "cluster" | "state" | "drivers" | "ranges" | "underlay">;
 
 /** What the plan contains because of one sandbox or service. */
 export interface HostPart {
@@ -61,7 +62,7 @@ export const isSamePart = (a: HostPart | null, b: HostPart | null): boolean =>
     a?.published.every((one, at) => one === b?.published[at]) === true &&
     JSON.stringify({ ...a, published: null }) === JSON.stringify({ ...b, published: null }));
 
-export function natPlan(context: PlanContext, parts: readonly HostPart[]): NatPlan {
+export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatPlan {
   const all = [...context.state.networks.values()];
   const networks = all.flatMap((network) => translationOf(context, network) ?? []);
   const published = parts.flatMap((part) => part.published);
@@ -89,13 +90,13 @@ export function natPlan(context: PlanContext, parts: readonly HostPart[]): NatPl
 }
 
 /** The addresses that callerRules (limits.ts) allows. */
-function hostAddresses({ attached, drivers }: PlanContext, networks: readonly NetworkRecord[]): string[] {
+function hostAddresses({ attached, drivers }: RulesContext, networks: readonly NetworkRecord[]): string[] {
   const interfaces = networks.flatMap((network) => (network.configOnly ? [] : drivers.get(network.driver).hostInterfaces(network)));
   return [...new Set([...attached.addresses, ...interfaces.flatMap(({ addresses = [] }) => addresses.map(bareAddress))])];
 }
 
 /** Reports whether the network's sandboxes are stations on a network that the host doesn't route, as with macvlan. */
-function isUnrouted(context: Pick<ViewContext, "drivers">, network: NetworkRecord): boolean {
+function isUnrouted(context: Pick<PlanContext, "drivers">, network: NetworkRecord): boolean {
   const { stack, hasPeers } = context.drivers.get(network.driver);
   return stack === "interfaces" && !hasPeers && translationOf(context, network) === undefined;
 }
@@ -129,7 +130,7 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
 }
 
 /** Where other hosts are reached, which only this daemon may use. */
-function otherHosts({ cluster, state }: Pick<ViewContext, "cluster" | "state">): Pick<NatPlan, "tunnels" | "calls" | "callPort"> {
+function otherHosts({ cluster, state }: Pick<PlanContext, "cluster" | "state">): Pick<NatPlan, "tunnels" | "calls" | "callPort"> {
   const [tunnels, calls] = [new Map<string, Place>(), new Map<string, Place>()];
   for (const node of cluster?.otherNodes() ?? []) {
     const places = keyedPlaces(node);
@@ -155,10 +156,10 @@ interface KeyedPlace {
 const keyed = (address: string, port: number): KeyedPlace => ({ key: `${address} ${port}`, place: { address, port } });
 
 type HostPlaces = Readonly<Record<"tunnels" | "calls", readonly KeyedPlace[]>>;
-const knownPlaces = new WeakMap<NodeRow, HostPlaces>();
+const knownPlaces = new WeakMap<ReachedHost, HostPlaces>();
 
 /** Returns the same objects as long as the host's row is the same. */
-function keyedPlaces(node: NodeRow): HostPlaces {
+function keyedPlaces(node: ReachedHost): HostPlaces {
   let places = knownPlaces.get(node);
   if (places === undefined) {
     const at = (port: number): KeyedPlace[] => (node.isRoaming ? [] : node.addresses.map((address) => keyed(address, port)));

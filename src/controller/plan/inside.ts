@@ -1,14 +1,15 @@
 // Checks the addresses to which names outside lead. The owner of such a name could point it to this host's own ports, to sandboxes, or to
 // the address where clouds keep a machine's credentials. So no name outside opens such an address.
+
 import { addressRange, isSameAddress, parseAddress, unmapped } from "../../net/address.ts";
 import { containsAddress } from "../../net/prefix.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { subnetsOf } from "./host-conflicts.ts";
 
 const OWN_RANGES: readonly string[] = ["loopback", "linkLocal", "unspecified"];
 
 /** Reports whether the address belongs to this host, is link-local, or is in one of Weft's networks. */
-export function isInside({ attached, state }: Pick<ViewContext, "attached" | "state">, text: string): boolean {
+export function isInside({ attached, state }: Pick<PlanContext, "attached" | "state">, text: string): boolean {
   const address = unmapped(parseAddress(text));
   if (OWN_RANGES.includes(addressRange(address)) || attached.addresses.includes(text)) return true;
   const networks = [...state.networks.values()].filter((network) =>

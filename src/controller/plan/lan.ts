@@ -1,4 +1,5 @@
 // What the host itself has on the LAN of a macvlan or ipvlan network: its addresses and its routers.
+
 import type { Parent } from "../../drivers/driver.ts";
 import type { SubnetRequest } from "../../ipam/ipam.ts";
 import { type HostRouting, MAIN_TABLE } from "../../ipam/obstacles.ts";
@@ -9,6 +10,10 @@ import { containsAddress, tryParsePrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import type { Context, ViewContext } from "../state/context.ts";
+import { featureState } from "../state/features.ts";
+
+/** Null: the daemon is starting. Addresses on macvlan and ipvlan networks are assigned without regard to the host and its LAN. */
+export const lanOf = featureState((): { probe: AddressProbe | null } => ({ probe: null }));
 
 export type HostAddresses = Awaited<ReturnType<ViewContext["namespaces"]["addresses"]>>;
 
@@ -17,8 +22,8 @@ export const parentOf = ({ drivers }: Pick<ViewContext, "drivers">, network: Net
   network.configOnly ? null : (drivers.get(network.driver).parentOf?.(network) ?? null);
 
 /** Null: the network's LAN isn't asked. */
-export const probeOf = ({ drivers, lan }: Pick<Context, "drivers" | "lan">, network: NetworkRecord): AddressProbe | null =>
-  drivers.get(network.driver).probes?.(network) ? lan.probe : null;
+export const probeOf = ({ drivers, features }: Pick<Context, "drivers" | "features">, network: NetworkRecord): AddressProbe | null =>
+  drivers.get(network.driver).probes?.(network) ? lanOf({ features }).probe : null;
 
 /**
  * The host's interface with this address. Any counts, because the LAN's address may be on a bridge, bond or VLAN above the parent. The

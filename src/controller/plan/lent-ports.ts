@@ -1,12 +1,13 @@
 // The published ports of containers that are stopped while they sleep. The stand-in borrows them: the host translates them to the service's
 // VIP, where clients wait. It holds no socket, because the engine has to bind them again.
+
 import type { Publication } from "../../nat/types.ts";
 import { portsOverlap } from "../../records/published-ports.ts";
 import type { EndpointRecord, PublishedPort, SandboxRecord } from "../../records/records.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { translationOf } from "./publications.ts";
 
-type Records = Pick<ViewContext, "state" | "drivers">;
+type Records = Pick<PlanContext, "state" | "drivers">;
 
 /** The VIP that the host can send the stand-in's clients to. */
 export function lentVip(context: Records, { id, service, asleep }: SandboxRecord): EndpointRecord | undefined {

@@ -3,7 +3,9 @@
 //
 // The engine judges by the port, so each endpoint has these lists again. Egress from overlays has a separate endpoint, where the lists of
 // all the sandbox's networks apply.
+
 import { exhausted } from "../../base/errors.ts";
+import { IS_ROOTLESS } from "../../base/rootless.ts";
 import { isOfHost } from "../../cluster/rows.ts";
 import type { Declaration, RuleDeclaration } from "../../datapath/declarations.ts";
 import { bareAddress } from "../../net/text.ts";
@@ -16,15 +18,15 @@ import { hasName } from "../../policy/stations.ts";
 import { type Allowed, ANY_PORT, allowedFor, mayAsk, type Ports, readEgress, readIngress } from "../../policy/words.ts";
 import type { ExtraHost, Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { isEgress, policyOf } from "../../records/roles.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { withoutFalseDoor } from "./door-name.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { isInside } from "./inside.ts";
 import { type ClosingPolicies, closingPolicies, hasIngressPolicy } from "./policies.ts";
 
-type Records = Pick<ViewContext, "state" | "drivers">;
-type HostsContext = Records & Pick<ViewContext, "names" | "overShare">;
-type NameContext = Records & Pick<ViewContext, "attached">;
+type Records = Pick<PlanContext, "state" | "drivers">;
+type HostsContext = Records & Pick<PlanContext, "names" | "overShare">;
+type NameContext = Records & Pick<PlanContext, "attached">;
 type Limited = Pick<SandboxRecord, "id" | "egress" | "ingress">;
 
 interface List {
@@ -136,7 +138,7 @@ function numberedRules(
     })),
     ...policyLists(context, sandbox, view, direction).map(({ list, network, policies }) => ({
       list,
-      rules: policyRules({ port, list, network: network.id }, policiesWithout(policies, context.overShare), direction.policies),
+      rules: policyRules({ port, list, network: network.id }, policiesWithout(policies, context.overShare.namespaces), direction.policies),
     })),
   ];
   if (lists.some(({ list }) => list >= direction.first + LISTS_MAX)) {
@@ -186,7 +188,7 @@ export const isGuarded = (context: Records, sandbox: Limited): boolean =>
 
 /** The rules for the addresses of clients in the sandbox's lists, and for those of this host, whose programs can always connect. */
 export function callerRules(
-  context: Records & Pick<ViewContext, "attached" | "cluster">,
+  context: Records & Pick<PlanContext, "attached" | "cluster">,
   sandbox: Limited,
   view: EndpointView,
 ): RuleDeclaration[] {
@@ -200,7 +202,7 @@ export function callerRules(
   ];
   const rules = lists.flatMap(({ list, allowed }) => [
     // Without root, clients of a published port also have this host's address.
-    ...(process.env.WEFT_ROOTLESS === undefined ? own : []).map((address) => addressRule(endpoint.id, list, address, ANY_PORT)),
+    ...(IS_ROOTLESS ? [] : own).map((address) => addressRule(endpoint.id, list, address, ANY_PORT)),
     ...allowed.flatMap((one) =>
       one.kind === "name"
         ? addressesOfCaller(context, sandbox, one.name).map((address) => addressRule(endpoint.id, list, address, one))
@@ -211,7 +213,7 @@ export function callerRules(
 }
 
 /** The addresses of all sandboxes with this name on the sandbox's networks, and of the members of a service with this name. */
-function addressesOfCaller(context: Records & Pick<ViewContext, "cluster">, sandbox: Limited, name: string): string[] {
+function addressesOfCaller(context: Records & Pick<PlanContext, "cluster">, sandbox: Limited, name: string): string[] {
   const { state, cluster } = context;
   const networks = viewEndpoints(context, sandbox).filter(({ network }) => !isEgress(network));
   const callers = networks.flatMap(({ network: { id } }) => {
@@ -236,7 +238,7 @@ function addressesOfCaller(context: Records & Pick<ViewContext, "cluster">, sand
 }
 
 /** Warnings about names in the sandbox's own lists and links that currently lead nowhere, often because they are mistyped. */
-export function unknownNames(context: Records & Pick<ViewContext, "cluster">, sandbox: SandboxRecord): string[] {
+export function unknownNames(context: Records & Pick<PlanContext, "cluster">, sandbox: SandboxRecord): string[] {
   const views = viewEndpoints(context, sandbox).filter(({ network }) => !isEgress(network));
   // A sandbox has its own names for others, and a service without members may get some.
   const services = [...context.state.services.values()].flatMap(({ name, aliases }) => [name, ...aliases]);
@@ -261,7 +263,7 @@ export function unknownNames(context: Records & Pick<ViewContext, "cluster">, sa
 }
 
 /** Reports whether an owner of the name has the address. That includes members of a service to which the name doesn't lead for a while. */
-export const belongsTo = (context: Records & Pick<ViewContext, "cluster">, sandbox: Limited, name: string, address: string): boolean =>
+export const belongsTo = (context: Records & Pick<PlanContext, "cluster">, sandbox: Limited, name: string, address: string): boolean =>
   // A name can end with that of its network: db.shop.
   [name, name.replace(/\.[^.]*$/, "")].some((one) => addressesOfCaller(context, sandbox, one).includes(address));
 

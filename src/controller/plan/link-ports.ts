@@ -6,7 +6,7 @@ import type { LinkPair } from "../../drivers/driver.ts";
 import type { Exposed } from "../../net/port-spec.ts";
 import type { EndpointRecord, SandboxRecord } from "../../records/records.ts";
 import { policyOf } from "../../records/roles.ts";
-import type { PlanContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { viewEndpoint } from "./endpoints.ts";
 
 /** Null: the endpoint's links open no ports. */

@@ -1,18 +1,19 @@
 // Opens the sandboxes and services that an egress list names, without a lookup: programs also know them by links, aliases and addresses.
 // Other names in the list open with the DNS answer (apply/open-names.ts).
+
 import { isOfHost } from "../../cluster/rows.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import { addressRule } from "../../policy/rules.ts";
 import { hasName } from "../../policy/stations.ts";
 import type { EndpointRecord, Id, SandboxRecord } from "../../records/records.ts";
 import { isEgress, policyOf } from "../../records/roles.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { withoutFalseDoor } from "./door-name.ts";
 import { type EndpointView, viewEndpoint } from "./endpoints.ts";
 import { listsOf, withoutDuplicates } from "./limits.ts";
 import { addressesOf } from "./policies.ts";
 
-type Records = Pick<ViewContext, "cluster" | "drivers" | "state">;
+type Records = Pick<PlanContext, "cluster" | "drivers" | "state">;
 type Named = Pick<EndpointRecord, "name" | "aliases">;
 
 /** The rules for the neighbours that the endpoint's egress lists name. Null: there are none. */

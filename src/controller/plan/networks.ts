@@ -1,15 +1,17 @@
 // What a network needs from the data path on this host.
-import type { NodeId, NodeRow } from "../../cluster/rows.ts";
+
+import type { NodeId } from "../../cluster/rows.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
+import type { ReachedHost } from "../state/tracked-rows.ts";
 import { hostPlaces, reachedAt } from "./other-hosts.ts";
 import { admissiblePeers } from "./peers.ts";
 import { joinsOtherHosts } from "./ranges.ts";
 
-type Records = Pick<ViewContext, "cluster" | "drivers" | "keys" | "state" | "underlay">;
+type Records = Pick<PlanContext, "cluster" | "drivers" | "keys" | "state" | "underlay">;
 
-export function networkDeclaration(context: Records & Pick<ViewContext, "attached">, network: NetworkRecord): Declaration {
+export function networkDeclaration(context: Records & Pick<PlanContext, "attached">, network: NetworkRecord): Declaration {
   const driver = context.drivers.get(network.driver);
   const declared = driver.declareNetwork(network, admissiblePeers(context, network));
   const parent = driver.parentOf?.(network);
@@ -41,7 +43,7 @@ export function otherHostDeclaration(context: Records, id: Id, host: NodeId): De
 /**
  * This host among those that the network joins. Undefined: it isn't among them, like a node of Kubernetes that kubelet hasn't registered.
  */
-export function ownNode(context: Records, network: NetworkRecord): NodeRow | undefined {
+export function ownNode(context: Records, network: NetworkRecord): ReachedHost | undefined {
   const { cluster } = context;
   return joinsOtherHosts(context, network) && cluster?.self ? cluster.node(cluster.self.id) : undefined;
 }

@@ -1,13 +1,14 @@
 // The published ports that this host opens for services. apply/service-ports.ts finds out which ports it can open.
 //
 // Ports with mode=host are open only where a member runs, and lead to the first one that serves.
-import type { PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
-import type { ViewContext } from "../state/context.ts";
 
-type Records = Pick<ViewContext, "state" | "members" | "openPorts">;
+import type { PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import type { PlanContext } from "../state/plan-context.ts";
+
+type Records = Pick<PlanContext, "state" | "members" | "openPorts">;
 
 /** The ports that this host opens for the service, except those with mode=host. Returns the same list as long as it doesn't change. */
-export function openPortsOf({ openPorts }: Pick<ViewContext, "openPorts">, service: ServiceRecord): readonly PublishedPort[] {
+export function openPortsOf({ openPorts }: Pick<PlanContext, "openPorts">, service: ServiceRecord): readonly PublishedPort[] {
   const ports = openPorts.get(service.id) ?? service.ports;
   return ports.some(({ hostMode }) => hostMode) ? listOf(ports, false) : ports;
 }

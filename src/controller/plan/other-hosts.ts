@@ -1,4 +1,5 @@
 // What this host needs to reach endpoints on the cluster's other hosts: a VTEP, a MAC behind it and the addresses.
+
 import { someOf } from "../../base/text.ts";
 import { isLost, overlayAddress, peerAddress } from "../../cluster/node-places.ts";
 import type { EndpointRow, NodeRow } from "../../cluster/rows.ts";
@@ -8,21 +9,23 @@ import { bracketed } from "../../net/text.ts";
 import type { Id, NetworkRecord, PeerRecord, SandboxRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
+import type { ReachedHost } from "../state/tracked-rows.ts";
 import { isEncrypted } from "./peers.ts";
 import { rangesOfHost } from "./ranges.ts";
 
 /** The owner name that declares an endpoint of another host. */
 export const remoteOwner = (id: string): string => `remote/${id}`;
 
-type Places = Pick<ViewContext, "underlay" | "cluster">;
+type Places = Pick<PlanContext, "underlay" | "cluster">;
 
-const selfOf = ({ cluster }: Pick<ViewContext, "cluster">): NodeRow | undefined => cluster?.node(cluster.self?.id ?? "");
+const selfOf = ({ cluster }: Pick<PlanContext, "cluster">): ReachedHost | undefined => cluster?.node(cluster.self?.id ?? "");
 
 /** By the other host's row, because each of its endpoints and each service asks for them. */
-const vteps = new WeakMap<NodeRow, { readonly self: NodeRow; readonly plain: string | null; readonly encrypted: string | null }>();
+const vteps = new WeakMap<ReachedHost, { readonly self: ReachedHost; readonly plain: string | null; readonly encrypted: string | null }>();
 
 /** The address that this host uses for the other host's VTEP. Null: the network's traffic can't get there. */
-export function vtepAddress(context: Places, node: NodeRow, isEncrypted: boolean): string | null {
+export function vtepAddress(context: Places, node: ReachedHost, isEncrypted: boolean): string | null {
   const self = selfOf(context);
   if (self === undefined) return peerAddress(context.underlay.addresses, self, node, isEncrypted);
   let known = vteps.get(node);
@@ -34,13 +37,13 @@ export function vtepAddress(context: Places, node: NodeRow, isEncrypted: boolean
 }
 
 /** Where this host reaches the other one: "192.0.2.1:7946". Null: it can't. */
-export function callPlace(context: Places, node: NodeRow): string | null {
+export function callPlace(context: Places, node: ReachedHost): string | null {
   const address = node.isRoaming ? null : overlayAddress(selfOf(context)?.addresses ?? context.underlay.addresses, node.addresses);
   return address === null ? null : `${bracketed(address)}:${node.clusterPort}`;
 }
 
 /** Why the network reaches no sandbox on other hosts; null: it does, as far as this host's location is concerned. */
-export function roamingObstacle(context: Pick<ViewContext, "cluster" | "drivers">, network: NetworkRecord): string | null {
+export function roamingObstacle(context: Pick<PlanContext, "cluster" | "drivers">, network: NetworkRecord): string | null {
   if (!network.cluster || !selfOf(context)?.isRoaming || isEncrypted(context, network)) return null;
   return `network ${network.name} can't reach other hosts from here: it isn't encrypted, and only encrypted networks pass the NAT or firewall in front of this host. Create it again with --opt encrypted`;
 }
@@ -49,11 +52,11 @@ export function roamingObstacle(context: Pick<ViewContext, "cluster" | "drivers"
  * Which hosts the network doesn't reach, although it may reach others in the cluster; null: it reaches all, or there is a more serious
  * obstacle.
  */
-export function missingHosts(context: Places & Pick<ViewContext, "drivers">, network: NetworkRecord): string | null {
+export function missingHosts(context: Places & Pick<PlanContext, "drivers">, network: NetworkRecord): string | null {
   const { cluster } = context;
   if (!network.cluster || isMesh(network) || selfOf(context)?.isRoaming || isEncrypted(context, network)) return null;
   const [plain, encrypted] = [cluster?.distances(), cluster?.distances(true)];
-  const isFar = ({ id }: NodeRow): boolean =>
+  const isFar = ({ id }: ReachedHost): boolean =>
     plain?.get(id) === Number.POSITIVE_INFINITY && encrypted?.get(id) !== Number.POSITIVE_INFINITY;
   const others = (cluster?.otherNodes() ?? []).filter((node) => !isLost(node));
   const missing = others.filter((node) => vtepAddress(context, node, false) === null || isFar(node));
@@ -64,7 +67,7 @@ export function missingHosts(context: Places & Pick<ViewContext, "drivers">, net
 
 /** The same for the networks of a sandbox. */
 export const roamingObstacles = (
-  context: Pick<ViewContext, "cluster" | "drivers" | "state">,
+  context: Pick<PlanContext, "cluster" | "drivers" | "state">,
   { id }: Pick<SandboxRecord, "id">,
 ): string[] =>
   context.state
@@ -73,7 +76,7 @@ export const roamingObstacles = (
     .flatMap((network) => (network === undefined ? [] : (roamingObstacle(context, network) ?? [])));
 
 /** The cluster's hosts that have endpoints on the network, as peers. */
-export function clusterPeers(context: Places & Pick<ViewContext, "drivers">, network: NetworkRecord): PeerRecord[] {
+export function clusterPeers(context: Pick<ViewContext, "cluster" | "drivers" | "underlay">, network: NetworkRecord): PeerRecord[] {
   const { cluster } = context;
   const ids = new Set((cluster?.endpointsOf(network.id) ?? []).map(({ node }) => node));
   return [...ids].flatMap((id) => {
@@ -125,7 +128,7 @@ export function sharedNames({ cluster, state }: Pick<ViewContext, "cluster" | "s
   });
 }
 
-export type RemoteContext = Pick<ViewContext, "cluster" | "drivers" | "keys" | "state" | "underlay">;
+export type RemoteContext = Pick<PlanContext, "cluster" | "drivers" | "keys" | "state" | "underlay">;
 
 /** Null: this host doesn't have the network, or can't reach the other host's part of it. */
 export function remoteDeclaration(context: RemoteContext, row: EndpointRow): Declaration | null {
@@ -140,17 +143,17 @@ export function remoteDeclaration(context: RemoteContext, row: EndpointRow): Dec
   return context.drivers.get(network.driver).declareRemote?.(network, { mac, ipv4, ipv6, linkLocal, vtep }) ?? null;
 }
 
-type PlaceContext = Pick<ViewContext, "cluster" | "drivers" | "keys" | "underlay">;
+type PlaceContext = Pick<PlanContext, "cluster" | "drivers" | "keys" | "underlay">;
 
 /** The address of the host's VTEP. Null: this host doesn't reach it on the network. */
-export function reachedAt(context: PlaceContext, network: NetworkRecord, node: NodeRow): string | null {
+export function reachedAt(context: PlaceContext, network: NetworkRecord, node: ReachedHost): string | null {
   const encrypted = isEncrypted(context, network);
   const address = vtepAddress(context, node, encrypted);
   return address === null || (encrypted && !context.keys?.hasPeer(address)) ? null : address;
 }
 
 /** The hosts that this host reaches on the network, with their VTEPs' addresses. */
-export function reachedNodes(context: PlaceContext, network: NetworkRecord): { readonly node: NodeRow; readonly address: string }[] {
+export function reachedNodes(context: PlaceContext, network: NetworkRecord): { readonly node: ReachedHost; readonly address: string }[] {
   return (context.cluster?.otherNodes() ?? []).flatMap((node) => {
     const address = reachedAt(context, network, node);
     return address === null ? [] : [{ node, address }];

@@ -1,16 +1,18 @@
 // The plan: what each owner needs from the data path, computed from records, the cluster's rows, members' states, looked-up names and the
 // host's addresses. Whatever the data path gets because of these is declared here, by a function of its own.
 //
-// A function may ask the context for anything. What it has read is followed: when that changes, the function runs again, and the difference
-// is applied (apply/settle.ts).
+// A function may ask its context for anything (state/plan-context.ts). When something changes that it has read, it runs again, and the
+// difference is applied (apply/settle.ts).
+
 import type { Declaration } from "../../datapath/declarations.ts";
 import { formatPrefix } from "../../net/prefix.ts";
 import { insideRules } from "../../policy/rules.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { ENDPOINT_PREFIX, NETWORK_PREFIX, SANDBOX_PREFIX, SERVICE_PREFIX } from "../../store/keys.ts";
-import type { PlanContext } from "../state/context.ts";
+import type { ApplyContext } from "../state/context.ts";
 import { hostOwner, nameOwner } from "../state/declared.ts";
 import { HOST, HOST_PART } from "../state/inputs.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { serviceDeclaration } from "./backends.ts";
 import { doorResetDeclaration } from "./door-resets.ts";
 import { viewEndpoint } from "./endpoints.ts";
@@ -107,7 +109,7 @@ export const ownersOfObject = (id: Id): string[] => [...Object.keys(KINDS), HOST
 export const SINGLE_OWNERS: readonly string[] = Object.entries(KINDS).flatMap(([kind, { of }]) => (of === null ? kind : []));
 
 /** The owners of all names that the endpoint's sandbox has looked up (`nameOwner`). */
-export const nameOwnersOf = ({ openNames }: Pick<PlanContext, "openNames">, { id, sandboxId }: EndpointRecord): string[] =>
+export const nameOwnersOf = ({ openNames }: Pick<ApplyContext, "openNames">, { id, sandboxId }: EndpointRecord): string[] =>
   openNames.of(sandboxId ?? "").map((looked) => nameOwner(id, looked));
 
 /** The owners that other hosts have on the network. Absent `hosts`: all of them. */

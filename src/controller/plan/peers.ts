@@ -10,11 +10,12 @@ import type { PeerSecret } from "../../keys/key-service.ts";
 import type { NetworkRecord, PeerRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import type { PeerView } from "../types.ts";
 
-type KeyContext = Pick<ViewContext, "drivers" | "keys" | "state">;
+type KeyContext = Pick<PlanContext, "drivers" | "keys" | "state">;
 
-export function isEncrypted({ drivers }: Pick<ViewContext, "drivers">, network: NetworkRecord): boolean {
+export function isEncrypted({ drivers }: Pick<PlanContext, "drivers">, network: NetworkRecord): boolean {
   const driver: Driver = drivers.get(network.driver);
   return driver.encrypts?.(network) ?? false;
 }
@@ -62,7 +63,7 @@ export function leftOutOf(context: KeyContext, peer: PeerRecord): string[] {
 
 /** Throws if a peer can't be added with this secret, or without one. `network` null: the peer belongs to all networks. */
 export function checkPeerKeys(
-  context: KeyContext & Pick<ViewContext, "host">,
+  context: Pick<ViewContext, "drivers" | "host" | "keys" | "state">,
   address: string,
   port: number,
   network: NetworkRecord | null,

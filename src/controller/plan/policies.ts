@@ -1,4 +1,5 @@
 // Networks and their sandboxes as policies see them, and which policies close a sandbox.
+
 import { type EndpointRow, isOfHost } from "../../cluster/rows.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import { bareAddress } from "../../net/text.ts";
@@ -9,11 +10,11 @@ import type { Doubtful } from "../../records/doubtful.ts";
 import type { PolicyRecord } from "../../records/policies.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { withoutFalseDoor } from "./door-name.ts";
 import { type EndpointView, viewEndpoint, viewEndpoints } from "./endpoints.ts";
 
-type Records = Pick<ViewContext, "state" | "drivers"> & Partial<Pick<ViewContext, "cluster">>;
+type Records = Pick<PlanContext, "state" | "drivers"> & Partial<Pick<PlanContext, "cluster">>;
 
 /** Labels that every sandbox and network has automatically. */
 const NAME_LABEL = "weft.name";

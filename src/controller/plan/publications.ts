@@ -4,6 +4,7 @@
 // endpoint's network. IPv6 clients connect through a relay if none of the networks that the user chose for the sandbox has IPv6. The host's
 // rules (apply/host-rules.ts), the addresses that users are shown and the warnings about unreachable ports are all computed here, so they
 // agree.
+
 import type { Translation } from "../../drivers/driver.ts";
 import { translates } from "../../nat/rules.ts";
 import type { GatewayMode, HostPort, Publication, RelayedPorts, SandboxAddress } from "../../nat/types.ts";
@@ -12,13 +13,13 @@ import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { hostRange, NO_PORT } from "../../records/published-ports.ts";
 import type { EndpointRecord, NetworkRecord, PublishedPort, SandboxRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import type { PortPlace } from "../types.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { sandboxInterfaces } from "./interfaces.ts";
 import { isGuarded } from "./limits.ts";
 
-type Records = Pick<ViewContext, "state" | "drivers">;
+type Records = Pick<PlanContext, "state" | "drivers">;
 
 /** Where the published ports of a sandbox lead in one family. */
 export interface PublishTarget {
@@ -82,7 +83,7 @@ interface Targets {
   readonly unrelayed: readonly PublishTarget[];
 }
 
-function findTargets(context: Pick<ViewContext, "drivers">, endpoints: readonly EndpointView[]): Targets {
+function findTargets(context: Pick<PlanContext, "drivers">, endpoints: readonly EndpointView[]): Targets {
   const interfaces = sandboxInterfaces(endpoints.map(ofMachine));
   const unrelayed = FAMILIES.flatMap(({ family, key, anyAddress, defaultRoute }) => {
     const routed = interfaces.find(({ routes }) => routes.some(({ destination }) => destination === defaultRoute));
@@ -115,7 +116,7 @@ const isRelayedInstead = (port: PublishedPort, { isOnlyExit }: PublishTarget): b
 const translationCache = new WeakMap<NetworkRecord, Translation>();
 
 /** Undefined: the host doesn't route the network. */
-export function translationOf({ drivers }: Pick<ViewContext, "drivers">, network: NetworkRecord): Translation | undefined {
+export function translationOf({ drivers }: Pick<PlanContext, "drivers">, network: NetworkRecord): Translation | undefined {
   const cached = translationCache.get(network);
   if (cached !== undefined) return cached;
   const own = drivers.get(network.driver).translation?.(network);

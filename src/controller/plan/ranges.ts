@@ -1,18 +1,20 @@
 // Which ranges of routed networks this host and others have. The cluster's rows determine it; the records of this host's networks contain
 // its own.
+
 import { parseAddress } from "../../net/address.ts";
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 
 /** Reports whether the cluster's hosts have their own interfaces on the network. */
-export const joinsOtherHosts = ({ drivers }: Pick<ViewContext, "drivers">, network: NetworkRecord): boolean =>
+export const joinsOtherHosts = ({ drivers }: Pick<PlanContext, "drivers">, network: NetworkRecord): boolean =>
   isMesh(network) || drivers.get(network.driver).withRanges !== undefined;
 
 /** "10.244.1.0/24" */
-export function rangesOfHost({ cluster }: Pick<ViewContext, "cluster">, network: Pick<NetworkRecord, "id">, host: string): string[] {
+export function rangesOfHost({ cluster }: Pick<PlanContext, "cluster">, network: Pick<NetworkRecord, "id">, host: string): string[] {
   const all = [...(cluster?.rangesOf(network.id) ?? [])];
   return all.flatMap(([first, { node, length }]) => (node === host ? [`${first}/${length}`] : []));
 }
@@ -38,7 +40,7 @@ export function ownRecord(context: Pick<ViewContext, "drivers" | "cluster" | "st
 }
 
 /** Reports whether an endpoint of this host has an address of the range. */
-export function isUsed({ state }: Pick<ViewContext, "state">, { id }: Pick<NetworkRecord, "id">, range: string): boolean {
+export function isUsed({ state }: Pick<PlanContext, "state">, { id }: Pick<NetworkRecord, "id">, range: string): boolean {
   const prefix = parsePrefix(range);
   return state
     .endpointsOfNetwork(id)

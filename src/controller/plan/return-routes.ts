@@ -2,24 +2,25 @@
 //
 // The host translates published ports, and has to translate their answers too. Without the rule, an answer would leave by the default
 // route, which in Docker's containers is Docker's bridge, or by another interface on the client's network.
+
 import { bareAddress } from "../../net/text.ts";
 import type { ReturnRoute } from "../../netns/namespaces.ts";
-import { isDoor } from "../../records/doors.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { type EndpointRecord, isServedByEngine, type SandboxRecord, type ServiceRecord } from "../../records/records.ts";
 import { DOCKER_NETWORK_LABEL, isSharedWithDocker } from "../../records/roles.ts";
-import type { ViewContext } from "../state/context.ts";
+import { traitsOf } from "../../records/traits.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { BY_HOST } from "./host-endpoints.ts";
 import { publishTargets, translationOf } from "./publications.ts";
 
-type Records = Pick<ViewContext, "state" | "drivers">;
+type Records = Pick<PlanContext, "state" | "drivers">;
 
-const serviceOf = ({ state }: Pick<ViewContext, "state">, { service }: SandboxRecord): ServiceRecord | undefined =>
+const serviceOf = ({ state }: Pick<PlanContext, "state">, { service }: SandboxRecord): ServiceRecord | undefined =>
   service === null ? undefined : state.services.get(service.id);
 
 /** Reports whether it is Docker's container, and the host sends it clients: of its service's ports, or of its own when it wakes. */
-export function getsHostClients(context: Pick<ViewContext, "state">, sandbox: SandboxRecord): boolean {
+export function getsHostClients(context: Pick<PlanContext, "state">, sandbox: SandboxRecord): boolean {
   const service = isServedByEngine(sandbox) ? serviceOf(context, sandbox) : undefined;
   return service !== undefined && (service.ports.length > 0 || service.sleep !== undefined);
 }
@@ -59,7 +60,7 @@ export function returnRoutesOf(context: Records, sandbox: SandboxRecord): Return
   const entrance = service && context.state.endpointsOfService(service.id).find((one) => one.service?.entrance);
   // Clients on networks that the host routes get the host's address, so their answers return anyway.
   const isBypassed =
-    isDoor(sandbox) ||
+    traitsOf(sandbox).needsReturnRoutes ||
     (sandbox.ports.length + (service?.ports.length ?? 0) > 0 &&
       viewEndpoints(context, sandbox).some(({ network, driver }) => !driver.hasPeers && translationOf(context, network) === undefined));
   const lendsPorts = sandbox.engine !== undefined && service?.sleep !== undefined && sandbox.ports.length > 0;

@@ -1,14 +1,15 @@
 // What `--bandwidth`, `--egress-address` and `--advertise` mean for a sandbox (records/settings.ts).
+
 import type { Departure } from "../../nat/types.ts";
 import { isIpv6 } from "../../net/text.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import { BANDWIDTH_LABEL, EGRESS_ADDRESS_LABEL, type SettingLabel, settingOf } from "../../records/settings.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 import type { EndpointView } from "./endpoints.ts";
 import { addressesOf, claimedServices } from "./policies.ts";
 import { translationOf } from "./publications.ts";
 
-type Records = Pick<ViewContext, "state">;
+type Records = Pick<PlanContext, "state">;
 
 /** The sandbox's own setting, or else its service's. */
 export function settingOfSandbox<Label extends SettingLabel>(
@@ -34,7 +35,7 @@ export function bandwidthOf(context: Records, sandbox: SandboxRecord): number | 
 
 /** The sandbox's addresses that leave with another address of the host than their networks'. */
 export function departuresOf(
-  context: Pick<ViewContext, "drivers" | "state">,
+  context: Pick<PlanContext, "drivers" | "state">,
   sandbox: SandboxRecord,
   endpoints: readonly EndpointView[],
 ): Departure[] {

@@ -1,9 +1,10 @@
 // Who may wake a service whose members sleep, besides the host itself.
+
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { NetworkRecord, ServiceRecord, SleepSettings } from "../../records/records.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { PlanContext } from "../state/plan-context.ts";
 
-type WakerContext = Pick<ViewContext, "state" | "cluster" | "drivers">;
+type WakerContext = Pick<PlanContext, "state" | "cluster" | "drivers">;
 
 export function wakersOf(
   context: WakerContext,
@@ -26,7 +27,7 @@ function sandboxesOn({ state, cluster, drivers }: WakerContext, network: Network
  * The subnets of the only IPv6 clients that may be relayed to the service; undefined: all. The engine can't tell relayed clients from the
  * host's own, so the relay has to refuse strangers while no member serves.
  */
-export function relayedWakers(context: WakerContext & Pick<ViewContext, "members">, service: ServiceRecord): string[] | undefined {
+export function relayedWakers(context: WakerContext & Pick<PlanContext, "members">, service: ServiceRecord): string[] | undefined {
   const { state, cluster, members } = context;
   if (service.sleep === undefined) return undefined;
   if (state.membersOfService(service.id).some((sandbox) => members.state(sandbox, service.health) === "serving")) return undefined;

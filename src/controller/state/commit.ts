@@ -40,17 +40,17 @@ export interface ReversibleChange {
  * Commits a change and applies it. If it can't be applied, withdraws it, reverts the store and throws the reason. If the store can't be
  * reverted either, the error says what remains stored.
  */
-export async function commitThenApply(context: Pick<Context, "hidden" | "pending" | "log">, change: ReversibleChange): Promise<void> {
+export async function commitThenApply(context: Pick<Context, "records" | "pending" | "log">, change: ReversibleChange): Promise<void> {
   const { what, pending = [], withdraw, unshare, release } = change;
   let { created = [] } = change;
   for (const id of pending) context.pending.add(id);
-  context.hidden.hide(created);
+  context.records.hide(created);
   try {
     const revert = await change.commit();
     try {
       await change.apply();
     } catch (reason) {
-      context.hidden.hide(created);
+      context.records.hide(created);
       if (withdraw !== undefined) await attempt(context, `withdrawing ${what}`, withdraw);
       const isReverted = await attempt(context, `reverting ${what} in the store`, async () => {
         await unshare?.();
@@ -66,7 +66,7 @@ export async function commitThenApply(context: Pick<Context, "hidden" | "pending
     }
   } finally {
     for (const id of pending) context.pending.delete(id);
-    context.hidden.show(created);
+    context.records.show(created);
   }
 }
 
@@ -82,8 +82,8 @@ export interface Removal {
 }
 
 /** Withdraws objects and deletes their records. If one of the two fails, restores the objects and throws the reason. */
-export async function withdrawThenCommit({ hidden }: Pick<Context, "hidden">, removal: Removal): Promise<void> {
-  hidden.hide(removal.ids);
+export async function withdrawThenCommit({ records }: Pick<Context, "records">, removal: Removal): Promise<void> {
+  records.hide(removal.ids);
   try {
     await removal.withdraw();
     await removal.commit();
@@ -91,7 +91,7 @@ export async function withdrawThenCommit({ hidden }: Pick<Context, "hidden">, re
     await removal.restore();
     throw error;
   } finally {
-    hidden.show(removal.ids);
+    records.show(removal.ids);
   }
 }
 

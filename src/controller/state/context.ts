@@ -1,46 +1,43 @@
 // The dependencies and state that the controller's operations share. Functions that need only a few fields name them: Pick<Context,
-// "state">.
+// "state">. State that only one feature needs doesn't belong here, but in that feature's files (features.ts).
+
 import type { Clock } from "../../base/clock.ts";
+import { TrackedMap } from "../../base/tracked.ts";
 import type { ClusterView } from "../../cluster/view.ts";
 import type { DatapathService } from "../../datapath/datapath-api.ts";
-import type { Datapath, Declaration } from "../../datapath/declarations.ts";
+import type { Datapath } from "../../datapath/declarations.ts";
 import type { CipherInfo } from "../../datapath/messages.ts";
 import type { DhcpClient } from "../../dhcp/types.ts";
 import type { NameService } from "../../dns/names.ts";
 import type { DriverHost, Drivers, Underlay } from "../../drivers/driver.ts";
 import type { Ipam } from "../../ipam/ipam.ts";
-import type { AddressProbe } from "../../ipam/probe/prober.ts";
 import type { KeyService } from "../../keys/key-service.ts";
 import type { MachineHost } from "../../machines/served.ts";
 import type { HostNat, NearRange } from "../../nat/types.ts";
 import { parseAddress } from "../../net/address.ts";
-import type { Prefix } from "../../net/prefix.ts";
 import type { HealthProbe } from "../../netns/health-probe.ts";
 import type { NetworkNamespaces } from "../../netns/namespaces.ts";
 import type { ProgramHost } from "../../netns/programs.ts";
-import { LedNames } from "../../policy/led-names.ts";
-import { NameChecks } from "../../policy/name-checks.ts";
 import { OpenNames } from "../../policy/open-names.ts";
-import type { PlacedStation } from "../../policy/stations.ts";
-import type { Id, NetworkRecord, ProgramRecord, PublishedPort, SandboxRecord } from "../../records/records.ts";
+import type { Id, ProgramRecord, PublishedPort, SandboxRecord } from "../../records/records.ts";
 import type { KernelRoute } from "../../routes/changes.ts";
 import type { RangeRoute } from "../../routes/range-routes.ts";
 import type { Store } from "../../store/store.ts";
 import type { DoorHost, Sleeper } from "../types.ts";
-import { AskedNames } from "./asked-names.ts";
+import { TrackedAttached } from "./attached.ts";
 import { DeclaredOwners } from "./declared.ts";
-import { followed, followedRecords, Hidden, notePolicies, noteRecord } from "./followed.ts";
-import { InputMap, Inputs } from "./inputs.ts";
-import { LastAddresses } from "./last-addresses.ts";
-import { LastConnections } from "./last-connections.ts";
+import type { HasFeatures } from "./features.ts";
+import { Inputs } from "./inputs.ts";
 import { AddressLeases, keptAddresses } from "./leases.ts";
 import { KeyedLocks } from "./locks.ts";
 import { MemberEvents } from "./member-events.ts";
 import { MemberWatch, type MemberWatchOptions } from "./members.ts";
-import { OVER_SHARE, OverShare } from "./over-share.ts";
-import { type Caller, type Destination, Refusals } from "./refusals.ts";
+import { OverShare } from "./over-share.ts";
+import type { FaultPlan, PlanContext } from "./plan-context.ts";
 import type { HasRights } from "./rights.ts";
 import type { State, StoredRecords } from "./state.ts";
+import { TrackedRecords } from "./tracked-records.ts";
+import { TrackedRows } from "./tracked-rows.ts";
 
 export type ControllerLog = (
   level: "debug" | "info" | "warn" | "error",
@@ -61,13 +58,6 @@ export interface DefaultBridgeSettings {
   readonly icc: boolean;
   readonly masquerade: boolean;
   readonly mtuBytes: number;
-}
-
-export interface FaultPlan {
-  /** What the current faults need from the data path. Null: there are none. `placed`: whom they can affect. */
-  declaration(placed: () => readonly PlacedStation[]): Declaration | null;
-  /** The id of a fault that lets no such connection work. `network`: the id of the one that has these addresses. */
-  cutting?(way: Readonly<Record<"network" | "client" | "server" | "protocol", string> & { port: number }>): string | null;
 }
 
 export interface ControllerOptions extends HasRights {
@@ -132,21 +122,6 @@ export interface RemotePlace {
   readonly vtep: string;
 }
 
-/** A container engine has a network that leads to this one, perhaps for stopped containers. */
-export interface NetworkHold {
-  /** Returns how the engine releases it. Null: it currently can't, so the network can be removed by name, but not as an unused network. */
-  readonly remedy: string | null;
-}
-
-/** What only the plugin of a container engine knows and does. */
-export interface EnginePlugin {
-  hostWarnings(): readonly string[];
-  containerWarnings?(sandbox: SandboxRecord): readonly string[];
-  networkWarning?(network: NetworkRecord): string | undefined;
-  /** Called when a user has created or removed a network with `--docker`. Never rejects. */
-  sharingChanged?(): Promise<void>;
-}
-
 class PendingIds extends Set<Id> {
   /** Increases with every id removed from the set. */
   generation = 0;
@@ -192,16 +167,14 @@ class RunningPrograms extends Map<Id, ProgramRecord> {
 }
 
 /** What views can use: it answers, and changes nothing. */
-export interface ViewContext extends HasRights {
+export interface ViewContext extends PlanContext, HasFeatures {
   readonly state: StoredRecords;
-  readonly drivers: Drivers;
   /** Ids of objects that are stored but not applied yet. Their names and addresses are in use, but calls don't show them. */
   readonly pending: ReadonlySet<Id> & { readonly generation: number };
   readonly cluster?: Omit<
     ClusterView,
     "createNetwork" | "removeNetwork" | "changeService" | "reportDrain" | "membersChanged" | "hostChanged" | "pools"
   >;
-  readonly underlay: Underlay;
   readonly host: Pick<DriverHost, "cipher">;
   readonly clock: Pick<Clock, "nowIso">;
   readonly namespaces: Pick<NetworkNamespaces, "inode" | "addresses" | "hostLinks" | "hostRouting" | "tcpConnections">;
@@ -220,40 +193,17 @@ export interface ViewContext extends HasRights {
   readonly stateDir: string;
   /** The declared endpoints of other hosts, with their network and the VTEP that they are behind. */
   readonly remoteEndpoints: ReadonlyMap<Id, RemotePlace>;
-  /** The ports that this host opens for cluster services, if it can't open all of them. */
-  readonly openPorts: ReadonlyMap<Id, readonly PublishedPort[]>;
-  /** Endpoints that are leaving their services, as reported by other hosts, with their `since`. Newer rows replace this. */
-  readonly leavingElsewhere: ReadonlyMap<Id, number>;
   readonly ranges: Omit<RangeRouter, "apply" | "end">;
-  /** The subnets that this host is attached to apart from its networks, and its addresses there, as last seen. */
-  readonly attached: {
-    readonly subnets: readonly Prefix[];
-    readonly addresses: readonly string[];
-    /** Of the parents of ipvlan networks, by their names. */
-    readonly macs: ReadonlyMap<string, string>;
-  };
   /** Warnings for the administrator, by subject. Each is deleted as soon as its cause is gone. */
   readonly warnings: ReadonlyMap<string, string>;
-  /** Kubernetes namespaces whose policies allow nothing here, because they need more rules than there is room for (policy/shares.ts). */
-  readonly overShare: ReadonlySet<string>;
   /** The ids of the cluster's hosts with which this one needs keys. */
   readonly keyPartners: ReadonlySet<string>;
-  /** The names of hosts about which nothing was known when a network or service got its subnets or ports here, by its id. */
-  readonly unaskedHosts: ReadonlyMap<Id, Unasked>;
   /** By the kind of members: "program", or a container engine. */
   readonly sleepers: ReadonlyMap<
     string,
     Pick<Sleeper, "obstacle"> & { readonly containers?: Pick<NonNullable<Sleeper["containers"]>, "pidOf" | "hostPorts"> }
   >;
-  readonly enginePlugins: readonly EnginePlugin[];
-  readonly refusals: Pick<Refusals<Destination>, "of">;
-  readonly refusedCallers: Pick<Refusals<Caller>, "of">;
 }
-
-/** What declarations are computed from (plan/owners.ts). */
-export type PlanContext = ViewContext &
-  Pick<ApplyContext, "absent" | "declared" | "openNames" | "overShare"> &
-  Pick<ControllerOptions, "faults">;
 
 /** The dependencies for applying records to the host and the engine. The records themselves aren't changed. */
 export interface ApplyContext extends ViewContext {
@@ -267,75 +217,38 @@ export interface ApplyContext extends ViewContext {
   readonly locks: KeyedLocks;
   readonly remoteEndpoints: Map<Id, RemotePlace>;
   readonly openPorts: Map<Id, readonly PublishedPort[]>;
-  /** Since when ports of the front door that other programs had are free, in milliseconds since 1970. */
-  readonly freeSince: Map<string, number>;
   readonly store: Store;
   readonly ranges: RangeRouter;
-  readonly attached: { subnets: readonly Prefix[]; addresses: readonly string[]; macs: ReadonlyMap<string, string> };
-  /** The limits of `--bandwidth` that this daemon has applied, by sandbox. */
-  readonly bandwidths: Map<Id, string>;
-  /** The same for return routes, as JSON. Empty: they are unknown. */
-  readonly returnRoutes: Map<Id, string>;
+  readonly attached: TrackedAttached;
   readonly warnings: Map<string, string>;
   readonly keyPartners: Set<string>;
-  readonly unaskedHosts: Map<Id, Unasked>;
   readonly inputs: Inputs;
-  readonly hidden: Hidden;
-  /** Endpoints without an interface: an engine hasn't moved it yet, or their namespace is gone. */
-  readonly absent: InputMap<true>;
+  readonly records: TrackedRecords;
+  /** Absent: the host can't be in a cluster. */
+  readonly rows?: TrackedRows;
+  readonly absent: Map<Id, true>;
   /** What declarations are computed from. Only apply/settle.ts uses it. */
   readonly followed: PlanContext;
   readonly declared: DeclaredOwners;
   readonly overShare: OverShare;
   readonly members: MemberWatch;
   readonly memberEvents: MemberEvents;
-  /** Of members that are leaving. */
-  readonly lastConnections: LastConnections;
   readonly openNames: OpenNames;
-  readonly nameChecks: NameChecks;
-  readonly ledNames: LedNames;
-  readonly askedNames: AskedNames;
-  readonly refusals: Refusals<Destination>;
-  readonly refusedCallers: Refusals<Caller>;
-  /** Work that closes names of a sandbox that exceeds its share (apply/name-shares.ts), or refuses to for a while. */
-  readonly closingNames: Map<Id, Promise<void>>;
 }
 
 /** What changes need in addition: the store, and addresses. */
-export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, ControllerOptions {
+export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Omit<ControllerOptions, "cipher" | "healthProbe"> {
   readonly state: State;
   readonly pending: PendingIds;
   readonly running: RunningPrograms;
   readonly host: DriverHost;
   readonly leavingElsewhere: Map<Id, number>;
   readonly openNames: OpenNames;
-  /** MAC and link-local addresses of endpoints that aren't stored yet: "<network id or link> <address>". */
-  readonly reservedAddresses: Set<string>;
-  readonly lastAddresses: LastAddresses;
-  /** How many calls are about to put sandboxes on a network, which keep this host on it. */
-  readonly hostUsers: Map<Id, number>;
   /** What container engines hold without a container, mostly for endpoints that they are about to create. */
   readonly leases: AddressLeases;
-  /** The services that containers couldn't join, by their sandboxes' ids. */
-  readonly refusedContainers: Map<Id, string>;
-  /** When services that labels made were first seen without members, or with domains that none of them asks for. By id, in ms. */
-  readonly unclaimedSince: Map<Id, number>;
   readonly sleepers: Map<string, Sleeper>;
-  /** The members that are being woken, with the ports at which clients wait for them. */
-  readonly waking: Map<Id, { readonly ports: Set<string>; readonly done: Promise<void> }>;
   /** Null: the daemon is starting, or has no front door. */
   readonly door: { host: DoorHost | null };
-  /** Null: the daemon is starting. Addresses on macvlan and ipvlan networks are assigned without regard to the host and its LAN. */
-  readonly lan: { probe: AddressProbe | null };
-  /** When a DHCP server that hasn't answered is asked again, by endpoint. */
-  readonly leaseAttempts: Map<Id, number>;
-  /** `meet` resolves when what was just attached to these networks reaches the other hosts on them, or after some seconds. */
-  readonly others: { meet: (networks: readonly Pick<NetworkRecord, "id">[]) => Promise<void> };
-  readonly enginePlugins: EnginePlugin[];
-  /** Return why container engines still need a network. */
-  readonly networkHolds: ((network: NetworkRecord) => NetworkHold | null)[];
-  /** Return to which networks this host should have no route, because container engines couldn't create their own part of them. */
-  readonly routelessNetworks: ((id: Id) => boolean)[];
 }
 
 /** `memberChanged`, `yields`: as in MemberWatchOptions. `createRouter`: creates the RangeRouter. */
@@ -343,70 +256,48 @@ export function createContext(
   options: ControllerOptions,
   state: State,
   memberChanged: (context: Context, ...change: Parameters<MemberWatchOptions["changed"]>) => void,
-  yields: (context: Context, sandbox: Pick<SandboxRecord, "id" | "service">) => boolean,
+  yields: (context: PlanContext, sandbox: Pick<SandboxRecord, "id" | "service">) => boolean,
   createRouter: (options: ControllerOptions, context: () => Context) => RangeRouter,
 ): Context {
   const { healthProbe: probe, openNames = new OpenNames(null, options.clock), programs } = options;
-  const inputs = new Inputs();
-  const hidden = new Hidden(state, inputs);
-  const absent = new InputMap<true>(inputs, "absent.has");
+  const records = new TrackedRecords(state);
+  const absent = new TrackedMap<Id, true>();
   state.onChange = (key, before, after) => {
-    const id = key.slice(key.indexOf("/") + 1);
-    if (!hidden.has(id) && !notePolicies(inputs, key, before, after)) noteRecord(inputs, key, before, after);
-    if (after === undefined) absent.delete(id);
+    records.stored(key, before, after);
+    if (after === undefined) absent.delete(key.slice(key.indexOf("/") + 1));
   };
   const context: Omit<Context, "followed"> = {
     ...options,
     state,
+    features: new Map(),
+    further: { claims: new TrackedMap(), held: new TrackedMap() },
     locks: new KeyedLocks(),
     pending: new PendingIds(),
     running: new RunningPrograms(() => options.cluster?.membersChanged()),
-    reservedAddresses: new Set(),
-    ...{ inputs, hidden, absent, declared: new DeclaredOwners() },
-    remoteEndpoints: new InputMap(inputs, "remoteEndpoints.has"),
-    openPorts: new InputMap(inputs, "openPorts.get"),
-    leavingElsewhere: new InputMap(inputs, "leavingElsewhere.get"),
+    inputs: new Inputs(),
+    records,
+    ...(options.cluster && { rows: new TrackedRows(options.cluster) }),
+    absent,
+    declared: new DeclaredOwners(),
+    remoteEndpoints: new TrackedMap(),
+    openPorts: new TrackedMap(),
+    leavingElsewhere: new TrackedMap(),
     ranges: createRouter(options, () => whole),
-    attached: { subnets: [], addresses: [], macs: new Map() },
-    bandwidths: new Map(),
-    returnRoutes: new Map(),
-    lan: { probe: null },
-    leaseAttempts: new Map(),
-    lastAddresses: new LastAddresses(),
-    hostUsers: new Map(),
+    attached: new TrackedAttached(),
     leases: new AddressLeases(keptAddresses(state)),
     members: new MemberWatch({
       ...(probe === undefined ? {} : { probe }),
       ...(programs === undefined ? {} : { watch: (process, onEnd) => programs.watch(process, onEnd) }),
-      yields: (sandbox) => yields(whole, sandbox),
-      touched: (id) => inputs.changed(`members.state ${id}`),
+      yields: (sandbox) => yields(whole.followed, sandbox),
       changed: (...change) => memberChanged(whole, ...change),
     }),
     memberEvents: new MemberEvents(),
-    lastConnections: new LastConnections((host, { message }) =>
-      options.log("warn", "stopping members of services without asking a host for its connections to them", { host, error: message }),
-    ),
     openNames,
-    nameChecks: new NameChecks(openNames),
-    ledNames: new LedNames(options.clock),
-    askedNames: new AskedNames(),
-    overShare: new OverShare(inputs),
-    refusals: new Refusals(options.clock),
-    refusedCallers: new Refusals(options.clock),
-    closingNames: new Map(),
-    refusedContainers: new Map(),
-    unclaimedSince: new Map(),
+    overShare: new OverShare(),
     sleepers: new Map(),
-    waking: new Map(),
     door: { host: null },
-    others: { meet: async () => {} },
-    freeSince: new Map(),
-    enginePlugins: [],
-    networkHolds: [],
-    routelessNetworks: [],
     warnings: new Map(),
     keyPartners: new Set(),
-    unaskedHosts: new Map(),
     host: {
       get networks() {
         return [...state.networks.values()];
@@ -429,48 +320,20 @@ export function createContext(
       randomBytes: options.randomBytes,
     },
   };
-  const whole: Context = { ...context, followed: followedContext(context, inputs, hidden) };
+  const whole: Context = { ...context, followed: planContext(context) };
   return whole;
 }
 
-/** The context as computations see it. */
-function followedContext(context: Omit<Context, "followed">, inputs: Inputs, hidden: Hidden): PlanContext {
-  const { absent, attached, cluster, keys, leavingElsewhere, members, names, openPorts, overShare, ranges, remoteEndpoints, underlay } =
-    context;
-  const state = followedRecords(context.state, inputs, hidden);
-  return {
-    ...context,
-    state,
-    ...(cluster && { cluster: followed(cluster, "cluster", inputs) }),
-    ...(keys && { keys: followed(keys, "keys", inputs) }),
-    absent: followed(absent, "absent", inputs),
-    attached: followed(attached, "attached", inputs),
-    leavingElsewhere: followed(leavingElsewhere, "leavingElsewhere", inputs),
-    members: followed(members, "members", inputs),
-    openPorts: followed(openPorts, "openPorts", inputs),
-    ranges: followed(ranges, "ranges", inputs),
-    remoteEndpoints: followed(remoteEndpoints, "remoteEndpoints", inputs),
-    underlay: followed(underlay, "underlay", inputs),
-    get overShare() {
-      inputs.note(OVER_SHARE);
-      return overShare;
-    },
-    names: {
-      extraHosts: (sandbox) => {
-        // They may have the address of a network's gateway.
-        for (const { networkId } of sandbox.extraHosts.length === 0 ? [] : state.endpointsOfSandbox(sandbox.id))
-          state.networks.get(networkId);
-        return names.extraHosts?.(sandbox) ?? [];
-      },
-      namesOf: (address) => names.namesOf?.(address) ?? [],
-      warning: (id) => names.warning?.(id) ?? null,
-    },
+/** Replaces what doesn't track its readers by itself. */
+function planContext({ cluster: _, ...context }: Omit<Context, "followed">): PlanContext {
+  const { names, records, rows } = context;
+  const state = records.records;
+  const extraHosts: PlanContext["names"]["extraHosts"] = (sandbox) => {
+    // They may have the address of a network's gateway.
+    for (const { networkId } of sandbox.extraHosts.length === 0 ? [] : state.endpointsOfSandbox(sandbox.id)) state.networks.get(networkId);
+    return names.extraHosts?.(sandbox) ?? [];
   };
-}
-
-interface Unasked {
-  readonly hosts: readonly string[];
-  readonly at: string;
+  return { ...context, state, ...(rows && { cluster: rows }), names: { extraHosts } };
 }
 
 /** The subject of the warning about a container's labels. */

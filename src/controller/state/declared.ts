@@ -1,4 +1,5 @@
 // What the data path was last told, by owner, and whether it has accepted that.
+import { TrackedMap } from "../../base/tracked.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import type { LookedUp } from "../../policy/open-names.ts";
 import type { Id } from "../../records/records.ts";
@@ -11,7 +12,7 @@ export interface Declared {
 
 export class DeclaredOwners extends Map<string, Declared> {
   /** Why owners don't have what they need. They keep what they had. */
-  readonly errors = new Map<string, Error>();
+  readonly errors = new TrackedMap<string, Error>();
   /** Why endpoints got no interface when the daemon started. They count as absent from then on, so they have no error. */
   readonly unrestored = new Map<Id, Error>();
   /** The owners of names' addresses (`nameOwner`) at each endpoint, with the number of their rules. */
@@ -25,6 +26,11 @@ export class DeclaredOwners extends Map<string, Declared> {
   override delete(owner: string): boolean {
     this.#count(owner, null);
     return super.delete(owner);
+  }
+
+  /** Reports whether the data path has nothing for the owner, because it has refused it. */
+  isMissing(owner: string): boolean {
+    return this.errors.has(owner) && !this.has(owner);
   }
 
   namesAt(endpoint: Id): readonly string[] {

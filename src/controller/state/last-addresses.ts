@@ -1,12 +1,14 @@
 // Remembers the addresses that a sandbox had on a network that it left, so it gets them again when it comes back. Docker always gives the
 // lowest free address, so its users expect that; Weft gives addresses in turn. This is a hint in memory and no reservation: another sandbox
 // may get the address first.
+
 import { WeftError } from "../../base/errors.ts";
 import { bareAddress } from "../../net/text.ts";
 import type { EndpointRecord, Id } from "../../records/records.ts";
 import type { AttachRequest } from "../types.ts";
+import { featureState } from "./features.ts";
 
-export class LastAddresses {
+class LastAddresses {
   readonly #byEndpoint = new Map<string, Pick<AttachRequest, "ipv4" | "ipv6">>();
 
   remember({ networkId, sandboxId, ipv4, ipv6, dhcp }: EndpointRecord): void {
@@ -36,3 +38,5 @@ export class LastAddresses {
     }
   }
 }
+
+export const lastAddressesOf = featureState(() => new LastAddresses());

@@ -12,7 +12,9 @@
 // This state is only kept in memory. After the daemon starts, members with a running program count as healthy until their first check,
 // because otherwise services would have no members for a moment. The first result then decides. When a service gets a different check, its
 // members keep serving until that check has failed as often as the service allows.
+
 import { isDeepStrictEqual } from "node:util";
+import { KeyedInputs } from "../../base/tracked.ts";
 import type { HealthProbe } from "../../netns/health-probe.ts";
 import type { MemberCheck } from "../../records/domains.ts";
 import type { Asleep, HealthCheck, Id, MemberState, ProcessId, SandboxRecord } from "../../records/records.ts";
@@ -65,8 +67,6 @@ export interface MemberWatchOptions {
   readonly watch?: (process: ProcessId, onEnd: () => void) => boolean;
   /** Reports whether a member that could serve leaves that to others, because its host is draining. Absent: no member does. */
   readonly yields?: (sandbox: Pick<SandboxRecord, "id" | "service">) => boolean;
-  /** Called before the member's state may change. */
-  readonly touched?: (sandbox: Id) => void;
   /**
    * Called when a member's state changes, and when it is still starting after as many failed checks as the service allows. `reason`: why a
    * check failed; null: no reason.
@@ -83,6 +83,7 @@ export class MemberWatch {
   /** Includes containers that aren't members of a service yet. */
   readonly #obstacles = new Map<Id, Obstacle>();
   readonly #since = new Map<Id, { readonly state: MemberState; readonly since: number }>();
+  readonly #inputs = new KeyedInputs<Id>();
   readonly #options: MemberWatchOptions;
 
   constructor(options: MemberWatchOptions) {
@@ -91,7 +92,7 @@ export class MemberWatch {
 
   #touch(id: Id): void {
     this.generation++;
-    this.#options.touched?.(id);
+    this.#inputs.changed(id);
     this.onChange();
   }
 
@@ -224,6 +225,7 @@ export class MemberWatch {
 
   state(sandbox: Pick<SandboxRecord, "id" | "service">, check: HealthCheck | null): MemberState {
     const { id, service } = sandbox;
+    this.#inputs.read(id);
     const member = this.#members.get(id);
     if (member === undefined || member.program === "starting") return "starting";
     if (member.asleep !== undefined || member.dozing !== undefined) {

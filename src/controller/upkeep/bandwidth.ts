@@ -1,13 +1,15 @@
 // Keeps the limits of `--bandwidth` in line with the labels of containers and services, which may change at any time and on other hosts.
+
 import { BANDWIDTH_LABEL } from "../../records/settings.ts";
-import { applyBandwidth, isBandwidthDue } from "../apply/bandwidth.ts";
+import { applyBandwidth, bandwidthsOf, isBandwidthDue } from "../apply/bandwidth.ts";
 import { attempt } from "../state/commit.ts";
 import type { Context } from "../state/context.ts";
 import { exclusive, sandboxLock } from "../state/locks.ts";
 
 /** `isFirst`: a service of the cluster may have lost its limit while no daemon ran. Limits that CNI has asked for stay. */
 export async function followBandwidths(context: Context, isFirst = false): Promise<void> {
-  const { state, bandwidths, locks } = context;
+  const { state, locks } = context;
+  const bandwidths = bandwidthsOf(context);
   for (const id of bandwidths.keys()) if (!state.sandboxes.has(id)) bandwidths.delete(id);
   for (const found of [...state.sandboxes.values()]) {
     const { id, name, service, engine, labels, doubtful } = found;

@@ -1,8 +1,3 @@
-// Renews the addresses that endpoints have from DHCP servers (RFC 2131 section 4.4.5).
-//
-//   half of the lease ─> ask its server ─ seven eighths ─> ask all ─ refused, or the lease has ended ─> ask for any address
-//
-// A sandbox keeps its address until it gets another, even after the lease has ended. A server that is down assigns it to nobody else.
 import { isDeepStrictEqual } from "node:util";
 import type { Leased } from "../../dhcp/types.ts";
 import { withDhcpRoutes } from "../../drivers/dhcp-routes.ts";
@@ -17,7 +12,11 @@ import { viewEndpoint, viewEndpoints } from "../plan/endpoints.ts";
 import { routeChanges, sandboxInterfaces } from "../plan/interfaces.ts";
 import { commit, put } from "../state/commit.ts";
 import type { Context } from "../state/context.ts";
+import { featureState } from "../state/features.ts";
 import { exclusive, networkLock, sandboxLock, shared } from "../state/locks.ts";
+
+/** When a DHCP server that hasn't answered is asked again, by endpoint. */
+const leaseAttemptsOf = featureState(() => new Map<Id, number>());
 
 const WARNING_KEY = "lease of ";
 const AGAIN_MS_MIN = 5000;
@@ -25,7 +24,8 @@ const AGAIN_MS_MAX = 60_000;
 
 /** Call this every few seconds. Resolves when all leases that are due have been asked for. */
 export async function renewLeases(context: Context): Promise<void> {
-  const { state, drivers, warnings, leaseAttempts } = context;
+  const { state, drivers, warnings } = context;
+  const leaseAttempts = leaseAttemptsOf(context);
   for (const id of leaseAttempts.keys()) {
     if (state.endpoints.has(id)) continue;
     leaseAttempts.delete(id);
@@ -45,14 +45,14 @@ async function renew(context: Context, endpoint: EndpointRecord): Promise<void> 
   const [station, before] = [stationOf(context, network, mac!, name), leasedBy(endpoint)];
   const address = bareAddress(before.address);
   let isOver = Date.now() >= before.endMs;
-  context.leaseAttempts.set(id, Date.now() + Math.min(Math.max(Math.abs(before.endMs - Date.now()) / 4, AGAIN_MS_MIN), AGAIN_MS_MAX));
+  leaseAttemptsOf(context).set(id, Date.now() + Math.min(Math.max(Math.abs(before.endMs - Date.now()) / 4, AGAIN_MS_MIN), AGAIN_MS_MAX));
   try {
     const answer = await context.dhcp!.renew(station, before, Date.now() >= before.rebindMs);
     isOver ||= answer === "refused";
     const isRenewed = answer !== null && answer !== "refused" && bareAddress(answer.address) === address;
     if (!isRenewed && !isOver) return;
     await change(context, id, isRenewed ? answer : await context.dhcp!.acquire(station, inUseFor(context, network, station), address));
-    context.leaseAttempts.delete(id);
+    leaseAttemptsOf(context).delete(id);
     context.warnings.delete(WARNING_KEY + id);
   } catch (error) {
     if (!isOver) return;

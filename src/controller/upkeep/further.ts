@@ -11,12 +11,11 @@ import type { AddressInfo, LinkInfo, Native } from "../../ports/native.ts";
 import type { EndpointRecord, Id } from "../../records/records.ts";
 import { settleRest } from "../apply/settle.ts";
 import { viewEndpoint } from "../plan/endpoints.ts";
-import { claimsOf, type Further, furtherOf, heldOf } from "../plan/further.ts";
+import { type Further, furtherOf } from "../plan/further.ts";
 import { LAN_WARNINGS, lanWarningKey, parentOf } from "../plan/lan.ts";
 import { addressesOf } from "../plan/policies.ts";
 import type { Context } from "../state/context.ts";
 import { endpointOwner } from "../state/declared.ts";
-import { HOST_PART } from "../state/inputs.ts";
 
 /** For each endpoint. */
 const CLAIMS_MAX = 64;
@@ -34,8 +33,7 @@ export async function followFurther(
   const added = [...stations].map(([id, station]) => [id, addedBy(context, state.endpoints.get(id), station)] as const);
   const [links, addresses] = added.some(([, all]) => all.length > 0) ? await Promise.all([host.links(null), host.addresses(null)]) : [];
 
-  const claims = claimsOf(context);
-  const concerned = new Set(claims.keys());
+  const { claims } = context.further;
   const refusals = new Map<Id, Further["refused"]>();
   const allowed = new Map<Id, string[]>();
   for (const [id, all] of added) {
@@ -53,11 +51,9 @@ export async function followFurther(
     }
     if (own.length > 0) allowed.set(id, own);
   }
-  for (const id of concerned) if (!allowed.has(id)) claims.delete(id);
-  for (const [id, own] of allowed) claims.set(id, own);
-
-  // Even if their claims are the same: the end of a neighbour's policy doesn't make them due.
-  await settleEndpoints(context, [...concerned, ...claims.keys()]);
+  const hadClaims = claims.size > 0;
+  replace(claims, allowed);
+  if (hadClaims || claims.size > 0) await settleRest(context);
   for (const [id, refused] of await holdMacs(context, holder, links ?? [])) refusals.set(id, refused);
 
   const texts = new Map<string, string>();
@@ -78,12 +74,10 @@ export async function followFurther(
   }
 }
 
-async function settleEndpoints(context: Context, ids: readonly Id[]): Promise<void> {
-  for (const id of ids) {
-    const endpoint = context.state.endpoints.get(id);
-    if (endpoint !== undefined) context.inputs.due.add(endpointOwner(id)).add(HOST_PART + endpoint.sandboxId);
-  }
-  if (ids.length > 0) await settleRest(context);
+/** Entries that stay keep their place, because the earlier of two claims wins. */
+function replace(map: Map<Id, readonly string[]>, next: ReadonlyMap<Id, readonly string[]>): void {
+  for (const id of map.keys()) if (!next.has(id)) map.delete(id);
+  for (const [id, own] of next) if (!isDeepStrictEqual(own, map.get(id))) map.set(id, own);
 }
 
 /** Holds the MACs that nothing else speaks against, and grants them. The others must have been withdrawn. Returns the refusals. */
@@ -92,7 +86,7 @@ async function holdMacs(
   holder: Pick<MacHolder, "hold">,
   links: readonly LinkInfo[],
 ): Promise<Map<Id, Further["refused"]>> {
-  const wanted = [...claimsOf(context).keys()].flatMap((id) => {
+  const wanted = [...context.further.claims.keys()].flatMap((id) => {
     const endpoint = context.state.endpoints.get(id);
     const port = context.declared.get(endpointOwner(id))?.declaration.ports?.find((one) => one.id === id);
     if (endpoint === undefined || port?.kind !== "tap" || port.addresses !== undefined) return [];
@@ -103,10 +97,11 @@ async function holdMacs(
       holds: placesOf(parent, links).map((interfaceName): Hold => ({ interfaceName, mac, isBridged })),
     }));
   });
-  const held = heldOf(context);
+  const { held } = context.further;
   const keep = (kept: typeof wanted): void => {
-    held.clear();
-    for (const { id, mac } of kept) held.set(id, [...(held.get(id) ?? []), mac]);
+    const next = new Map<Id, string[]>();
+    for (const { id, mac } of kept) next.set(id, [...(next.get(id) ?? []), mac]);
+    replace(held, next);
   };
   // Another change must not grant a MAC while it is being released.
   keep(wanted.filter(({ id, mac }) => held.get(id)?.includes(mac)));
@@ -114,7 +109,7 @@ async function holdMacs(
   const reasons = await holder.hold(wanted.flatMap(({ holds }) => holds));
   const outcomes = wanted.map((one) => ({ ...one, reason: one.holds.flatMap((hold) => reasons.get(hold) ?? [])[0] }));
   keep(outcomes.filter(({ reason }) => reason === undefined));
-  await settleEndpoints(context, isDeepStrictEqual(before, held) ? [] : [...before.keys(), ...held.keys()]);
+  if (!isDeepStrictEqual(before, new Map(held))) await settleRest(context);
   return new Map(outcomes.flatMap(({ id, mac, reason }) => (reason === undefined ? [] : [[id, { claim: mac, reason }]])));
 }
 

@@ -3,13 +3,14 @@
 //
 // RFC 5227 section 2.1 forbids probing as a routine. So the LAN is asked once for each address when the daemon starts, the endpoint is new
 // or the parent has come back, and then only while there is a warning.
+
 import type { Parent } from "../../drivers/driver.ts";
 import { parentText } from "../../drivers/parent.ts";
 import type { AddressProbe } from "../../ipam/probe/prober.ts";
 import { bareAddress } from "../../net/text.ts";
 import type { EndpointRecord, Id, NetworkRecord } from "../../records/records.ts";
 import { warnOfGateways } from "../apply/lan-gateways.ts";
-import { type HostAddresses, interfaceWith, LAN_WARNINGS, lanWarningKey, macsOnLans, parentOf, probeOf } from "../plan/lan.ts";
+import { type HostAddresses, interfaceWith, LAN_WARNINGS, lanOf, lanWarningKey, macsOnLans, parentOf, probeOf } from "../plan/lan.ts";
 import type { Context } from "../state/context.ts";
 import { warnOfParent } from "./lan-parents.ts";
 
@@ -29,7 +30,7 @@ interface Known {
 
 /** From now on, the LAN is asked before addresses are assigned. */
 export function probeWith(context: Context, probe: AddressProbe): ConflictWatch {
-  context.lan.probe = probe;
+  lanOf(context).probe = probe;
   return new ConflictWatch(context);
 }
 

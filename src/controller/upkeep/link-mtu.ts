@@ -2,16 +2,12 @@
 // interfaces are declared again, and the data path configures what is different.
 import { settle } from "../apply/settle.ts";
 import type { Context } from "../state/context.ts";
-import { endpointOwner, networkOwner } from "../state/declared.ts";
 
 /** Throws the first failure, after everything else was updated. */
 export async function followMtu(context: Context): Promise<void> {
-  const { state, drivers, inputs } = context;
+  const { state, drivers } = context;
   const networks = [...state.networks.values()].filter(({ driver }) => drivers.get(driver).scope === "global");
   const endpoints = networks.flatMap(({ id }) => state.endpointsOfNetwork(id));
-  // The drivers know the MTU, so nothing has noted that the declarations depend on it.
-  for (const { id } of networks) inputs.due.add(networkOwner(id));
-  for (const { id } of endpoints) inputs.due.add(endpointOwner(id));
   await settle(
     context,
     [...networks, ...endpoints].map(({ id }) => id),

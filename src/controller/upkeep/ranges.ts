@@ -1,8 +1,10 @@
 // Keeps the host's routes to other hosts' ranges up to date, after each change of networks, hosts, kernel routes and ping results. So
 // routes that another program has removed come back.
+import { isDeepStrictEqual } from "node:util";
 import { systemTimers, type Timers } from "../../base/clock.ts";
 import { type Caused, paced } from "../../base/repeat.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
+import { Tracked } from "../../base/tracked.ts";
 import { DIRECT } from "../../cluster/features.ts";
 import type { RangeRow } from "../../cluster/rows.ts";
 import type { NearRange } from "../../nat/types.ts";
@@ -97,10 +99,7 @@ export const createRangeRoutes = ({ namespaces, log }: Pick<Context, "namespaces
   new RangeRoutes({
     ...{ namespaces, timers: systemTimers },
     ranges: () => rangesOfCluster(context()),
-    admit: async () => {
-      context().inputs.changed("ranges.near");
-      await settleRest(context());
-    },
+    admit: () => settleRest(context()),
     failed: ({ message }) => log("warn", "cannot set the routes to other hosts' ranges", { error: message }),
   });
 
@@ -111,7 +110,7 @@ export class RangeRoutes implements RangeRouter {
   readonly #queue = new SerialQueue();
   #next: Promise<void> | null = null;
   routes: readonly (RangeRoute & { readonly network: Id })[] = [];
-  near: readonly NearRange[] = [];
+  readonly #near = new Tracked<readonly NearRange[]>([], isDeepStrictEqual);
   /** Other programs' routes that the kernel prefers to ours. */
   rivals: readonly KernelRoute[] = [];
   /** Whether the kernel may have any of our routes. */
@@ -122,6 +121,10 @@ export class RangeRoutes implements RangeRouter {
     this.#reviews = paced(() => this.apply(), PAUSE_MS, options.failed, options.timers);
     const ping: NetworkNamespaces["pingFromHost"] = (...request) => options.namespaces.pingFromHost(...request);
     this.#trials = new Trials({ timers: options.timers, ping, changed: () => this.#reviews.cause() });
+  }
+
+  get near(): readonly NearRange[] {
+    return this.#near.get();
   }
 
   routeOf(network: Id, subnet: string): RangeRoute | undefined {
@@ -154,11 +157,7 @@ export class RangeRoutes implements RangeRouter {
     this.routes = networks.flatMap((network) =>
       rangeRoutesOf(network, self, neighbors, this.#trials.of).map((route) => ({ ...route, network: network.id })),
     );
-    const near = networks.flatMap((network) => this.#nearOf(network));
-    if (JSON.stringify(near) !== JSON.stringify(this.near)) {
-      this.near = near;
-      await this.#options.admit();
-    }
+    if (this.#near.set(networks.flatMap((network) => this.#nearOf(network)))) await this.#options.admit();
     // When an interface appears or disappears, this runs again.
     const wanted = networks
       .flatMap((network) => routesOf(network, self, neighbors, this.#trials.of))

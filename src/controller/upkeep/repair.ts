@@ -3,12 +3,13 @@
 //
 // Each audit checks the gateways and logs what it repairs. The data path recreates deleted interfaces (datapath/repair), and
 // `configureAgain` then configures them. Other changes inside sandboxes are left alone, because they belong to the sandbox's programs.
+
 import { addressBits } from "../../net/address.ts";
 import { containsPrefix, formatPrefix, type Prefix, parseInterfaceAddress, parsePrefix } from "../../net/prefix.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { configureHostInterfaces, configureOrWarn } from "../apply/networks.ts";
 import { configureInterface } from "../apply/sandboxes.ts";
-import { openReturnPaths } from "../changes/services/return-paths.ts";
+import { appliedRoutesOf, openReturnPaths } from "../changes/services/return-paths.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { hidesSubnet } from "../plan/host-conflicts.ts";
 import { sandboxInterfaces } from "../plan/interfaces.ts";
@@ -118,7 +119,7 @@ export async function configureAgain(context: Context, port: string): Promise<vo
   const endpoint = context.state.endpoints.get(owner);
   if (endpoint !== undefined && endpoint.sandboxId !== null) {
     await configureEndpoint(context, endpoint.sandboxId, endpoint.id);
-    if (context.returnRoutes.has(endpoint.sandboxId)) context.returnRoutes.set(endpoint.sandboxId, "");
+    if (appliedRoutesOf(context).has(endpoint.sandboxId)) appliedRoutesOf(context).set(endpoint.sandboxId, "");
     await openReturnPaths(context, endpoint.sandboxId);
   }
   if (context.state.networks.has(owner)) {

@@ -1,4 +1,5 @@
 // Whether a sandbox's programs listen where connections arrive, according to its kernel, and what to do if they don't.
+
 import { statSync } from "node:fs";
 import { someOf } from "../../base/text.ts";
 import { type Listening, listeningAt } from "../../nat/listeners.ts";
@@ -6,8 +7,8 @@ import type { Diagnosis } from "../../net/diagnosis.ts";
 import { type Domain, domainSpec } from "../../net/domain.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { portOf } from "../../records/domains.ts";
-import { isDoor } from "../../records/doors.ts";
 import type { PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import { isManaged } from "../../records/traits.ts";
 import { asleepSince, programState } from "../plan/programs.ts";
 import type { ViewContext } from "../state/context.ts";
 import { DOMAIN_LABEL, labelledDomains } from "./domain-labels.ts";
@@ -125,7 +126,7 @@ export function missedPorts(context: ViewContext, sandbox: SandboxRecord): Diagn
   const published = [...sandbox.ports, ...(service?.ports ?? [])].filter(({ protocol }) => protocol === "tcp");
   const isFailing = service?.health && ["starting", "unhealthy"].includes(context.members.state(sandbox, service.health));
   const needed = [...domainsOf(service).map((one) => portOf(service!, one)), ...(isFailing ? [service.health!.port] : [])];
-  if (published.length + needed.length === 0 || isDoor(sandbox) || asleepSince(context, sandbox) !== null) return [];
+  if (published.length + needed.length === 0 || isManaged(sandbox) || asleepSince(context, sandbox) !== null) return [];
   const sockets = socketsOf(context, sandbox, { protocol: "tcp" }) ?? [];
   const open = sockets.filter((one) => !isLoopback(one));
   const inside = sockets.filter(({ port }) => isAmong(published, port)).map(({ port }) => port);

@@ -66,7 +66,10 @@ export function addressesOfService({ state, cluster }: Pick<ViewContext, "state"
     .sort((a, b) => byName(a.network, b.network));
 }
 
-/** Why the door gets no answer from the service at this port. Null: it does, as far as this host knows. `member`: only this one of this host counts. */
+/**
+ * Why the door gets no answer from the service at this port. Null: it does, as far as this host knows.
+ * `member`: only this one of this host counts.
+ */
 export function whyUnanswered(context: WithDoor, service: ServiceRecord, port: number, member?: Id): string | null {
   const sandbox = context.state.sandboxes.get(member ?? "");
   if (sandbox !== undefined) return failureAt(context, service, sandbox, port);

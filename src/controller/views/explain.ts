@@ -116,7 +116,7 @@ function stepsOf(context: Records, { network, own, direction, subject, peer, por
       `policy ${closing[0]!.name} restricts ${sandbox}, and policies match addresses, not names: use one of the addresses of ${peer.name}`,
     );
   }
-  const isAllowed = allowing !== null && !isOf(context.overShare, allowing);
+  const isAllowed = allowing !== null && !isOf(context.overShare.namespaces, allowing);
   return [...lists, step(`policy ${isAllowed ? allowing.name : closing.map(({ name }) => name).join(", ")}`, isAllowed)];
 }
 

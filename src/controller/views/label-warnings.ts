@@ -5,11 +5,12 @@ import { labelKeys } from "../../records/policies.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { BANDWIDTH_LABEL, SETTING_LABELS } from "../../records/settings.ts";
 import { labelWarning, type ViewContext } from "../state/context.ts";
+import { enginesOf } from "../state/engines.ts";
 import { DOMAIN_LABEL, isPod, SERVICE_LABEL, wantsOptions } from "./domain-labels.ts";
 import { LIMIT_OPTIONS } from "./engine-words.ts";
 import { OPTION_LABELS, optionFlags, optionsWithoutSleep, readOptions, unmetOptions } from "./service-labels.ts";
 
-type Records = Pick<ViewContext, "state" | "enginePlugins" | "warnings" | "cluster">;
+type Records = Pick<ViewContext, "state" | "features" | "warnings" | "cluster">;
 
 export const labelWarnings = (context: Records, sandbox: SandboxRecord): string[] =>
   sandbox.engine === undefined
@@ -19,11 +20,11 @@ export const labelWarnings = (context: Records, sandbox: SandboxRecord): string[
         ...ofLists(sandbox),
         ...ofUnknown(context, sandbox),
         ...ofOptions(context, sandbox),
-        ...context.enginePlugins.flatMap((one) => one.containerWarnings?.(sandbox) ?? []),
+        ...enginesOf(context).plugins.flatMap((one) => one.containerWarnings?.(sandbox) ?? []),
       ];
 
 export const allLabelWarnings = (context: Records): string[] => [
-  ...context.enginePlugins.flatMap((one) => one.hostWarnings()),
+  ...enginesOf(context).plugins.flatMap((one) => one.hostWarnings()),
   ...[...context.state.sandboxes.values()].flatMap((sandbox) => labelWarnings(context, sandbox)),
 ];
 

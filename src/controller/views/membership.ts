@@ -1,8 +1,9 @@
 // Which sandboxes belong to a service, and their weights.
+
 import { forbidden, invalidArgument } from "../../base/errors.ts";
-import { isDoor } from "../../records/doors.ts";
 import { WEIGHT_MAX } from "../../records/read.ts";
 import type { Membership, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import { isManaged, traitsOf } from "../../records/traits.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import type { UpdateSandboxRequest } from "../types.ts";
@@ -39,10 +40,9 @@ export function refuseOtherNetworks(
 
 /** Throws if a sandbox that isn't a door would get the visitors of all domains. */
 export function refuseDoorService(service: ServiceRecord, sandbox: Pick<SandboxRecord, "labels" | "engine">): void {
-  if (!isDoor(service) || isDoor(sandbox)) return;
-  throw forbidden(
-    `service ${service.name} is the front door, whose members Weft starts: join a service of your own, and give it a --domain`,
-  );
+  const { managedAs } = traitsOf(service);
+  if (managedAs === null || isManaged(sandbox)) return;
+  throw forbidden(`service ${service.name} is ${managedAs}, whose members Weft starts: join a service of your own, and give it a --domain`);
 }
 
 /** The sandbox's membership after the request. */

@@ -1,4 +1,5 @@
 // Finds, lists and shows networks.
+
 import { notFound, WeftError } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
@@ -10,7 +11,9 @@ import { lanWarnings } from "../plan/lan.ts";
 import { clusterPeers, missingHosts, roamingObstacle } from "../plan/other-hosts.ts";
 import { admissiblePeers, isEncrypted, leftOut, leftOutText } from "../plan/peers.ts";
 import type { ViewContext } from "../state/context.ts";
+import { enginesOf } from "../state/engines.ts";
 import { byName, resolve } from "../state/names.ts";
+import { unaskedHostsOf } from "../state/unasked-hosts.ts";
 import type { NetworkView } from "../types.ts";
 import { firewallWarnings } from "./firewalls.ts";
 
@@ -62,11 +65,11 @@ const UNASKED_MS = 60_000;
 
 /** Names the hosts about which nothing was known when the network or service got these subnets or ports. Null: there are none left. */
 export function unaskedWarning(
-  { unaskedHosts, cluster, clock }: Pick<ViewContext, "unaskedHosts" | "cluster" | "clock">,
+  { features, cluster, clock }: Pick<ViewContext, "features" | "cluster" | "clock">,
   id: Id,
   wanted: readonly string[],
 ): string | null {
-  const unasked = unaskedHosts.get(id);
+  const unasked = unaskedHostsOf({ features }).get(id);
   if (unasked === undefined || cluster === undefined) return null;
   const isRecent = Date.parse(clock.nowIso()) - Date.parse(unasked.at) < UNASKED_MS;
   const distances = cluster.distances();
@@ -106,7 +109,7 @@ export function inspectNetwork(context: ViewContext, reference: string): Network
   const warnings = [
     ...[overlap, obstacle, late, missingHosts(context, network)].filter((text) => text !== null),
     ...(driver.warnings?.(network) ?? []),
-    ...context.enginePlugins.flatMap((one) => one.networkWarning?.(network) ?? []),
+    ...enginesOf(context).plugins.flatMap((one) => one.networkWarning?.(network) ?? []),
     ...lanWarnings(context, network.id),
     ...firewallWarnings(context, [network]),
     ...leftOut(context, network).map((address) => leftOutText(network, address)),

@@ -1,11 +1,13 @@
 // What a cluster's networks make of what their hosts are attached to: subnets that are free on all of them, and an MTU that each one's link
 // carries.
+
 import dns from "node:dns";
 import { setTimeout as wait } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
 import type { InUse, NodeRow } from "../../../src/cluster/rows.ts";
 import type { ClusterView } from "../../../src/cluster/view.ts";
 import { builtinDrivers, DriverRegistry } from "../../../src/drivers/registry.ts";
+import { TrackedUnderlay } from "../../../src/drivers/underlay.ts";
 import { lastingBeside, sourceTowards } from "../../../src/host/addresses.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { type Bench, startController } from "../../support/controller.ts";
@@ -19,7 +21,7 @@ const manager = (...others: Partial<NodeRow>[]): Promise<LinkedBench> => manager
 type Parts = { store?: Store; namespaces?: MemoryNamespaces; askUses?: ClusterView["askUses"]; rows?: Record<string, InUse> };
 
 async function managerWith({ askUses, rows = {}, ...parts }: Parts, ...others: Partial<NodeRow>[]): Promise<LinkedBench> {
-  const underlay = { addresses: ["192.0.2.1"], mtuBytes: 9000, vxlanPort: 4789 };
+  const underlay = new TrackedUnderlay({ addresses: ["192.0.2.1"], mtuBytes: 9000, vxlanPort: 4789 });
   const node = (number: number) => ({ id: `${number}`, number, addresses: [`192.0.2.${number}`], vxlanPort: 4789, clusterPort: 7946 });
   const nodes = others.map((other, at) => ({ ...node(at + 2), ...other }));
   const cluster = {

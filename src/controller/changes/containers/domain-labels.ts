@@ -5,6 +5,7 @@
 //   a user made the service        it gets the domains that it lacks
 //
 // Everything follows from the stored labels, so a step can be repeated at any time, and the next daemon continues after a crash.
+
 import { alreadyExists, forbidden, WeftError } from "../../../base/errors.ts";
 import { type Domain, domainSpec, domainText, isSamePlace, parseDomains } from "../../../net/domain.ts";
 import { DOOR } from "../../../records/doors.ts";
@@ -41,7 +42,7 @@ import { serviceOf } from "../../views/services.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
 import { createService, removeService, updateService } from "../services/change.ts";
 import { domainPortOf, hasChosenPort, needsPort, withPort } from "./domain-port.ts";
-import { expireLabelled, takeDomains } from "./labelled-services.ts";
+import { expireLabelled, takeDomains, unclaimedSinceOf } from "./labelled-services.ts";
 
 /** Call this when a container has started, or joined a network. A refusal becomes a warning, and the container runs anyway. */
 export const applyDomainLabel = (context: Context, id: Id): Promise<void> => followLabel(context, id, true);
@@ -87,7 +88,7 @@ async function lead(context: Context, sandbox: SandboxRecord, isNew: boolean): P
   const networks = serviceNetworksOf(context, sandbox);
   const found = joined ?? serviceNamed(context, name);
   const join = async ({ id }: ServiceRecord): Promise<void> => {
-    context.unclaimedSince.delete(id);
+    unclaimedSinceOf(context).delete(id);
     if (context.state.sandboxes.get(sandbox.id)?.service?.id !== id) await updateSandbox(context, sandbox.id, { service: id });
   };
   const isReplaced = found === null || isLeftBehind(context, found, networks);

@@ -2,16 +2,22 @@
 //
 // That takes some minutes, because a container that restarts or is created again is gone in between. The time isn't stored, so it begins
 // again with each daemon.
+
 import { WeftError } from "../../../base/errors.ts";
 import { isOfHost } from "../../../cluster/rows.ts";
 import type { Domain } from "../../../net/domain.ts";
-import { DOOR, isDoor } from "../../../records/doors.ts";
-import type { NetworkRecord, ServiceRecord } from "../../../records/records.ts";
+import { DOOR } from "../../../records/doors.ts";
+import type { Id, NetworkRecord, ServiceRecord } from "../../../records/records.ts";
+import { isManaged } from "../../../records/traits.ts";
 import type { Context } from "../../state/context.ts";
+import { featureState } from "../../state/features.ts";
 import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
 import { hasMembers, isDisposable, isMadeByLabels, labelledDomains, madeLabel, unclaimedDomains } from "../../views/domain-labels.ts";
 import { networksOf } from "../../views/membership.ts";
 import { removeService, updateService } from "../services/change.ts";
+
+/** When services that labels made were first seen without members, or with domains that none of them asks for. By id, in ms. */
+export const unclaimedSinceOf = featureState(() => new Map<Id, number>());
 
 const UNCLAIMED_MS = 5 * 60_000;
 
@@ -26,7 +32,8 @@ export async function takeDomains(context: Context, service: ServiceRecord, doma
 
 /** Removes services that have had no members for a while, and domains that none of the members has asked for. */
 export function expireLabelled(context: Context): Promise<void> {
-  const { state, unclaimedSince } = context;
+  const { state } = context;
+  const unclaimedSince = unclaimedSinceOf(context);
   const isUnclaimed = (service: ServiceRecord | undefined): boolean =>
     service !== undefined &&
     isDisposable(context, service) &&
@@ -64,7 +71,7 @@ export function vacateNetwork(context: Context, network: NetworkRecord): Promise
       const [service, sandbox] = [state.services.get(endpoint.service?.id ?? ""), state.sandboxes.get(endpoint.sandboxId ?? "")];
       if (service !== undefined && isMadeByLabels(service) && networksOf(context, service).some(({ id }) => id === network.id))
         services.add(service);
-      else if (sandbox === undefined || !isDoor(sandbox)) return;
+      else if (sandbox === undefined || !isManaged(sandbox)) return;
     }
     for (const service of services) {
       const isNeeded = hasMembers(context, service) && networksOf(context, service).length > 1;

@@ -3,6 +3,7 @@
 // stays valid all the time.
 //
 //   attachContainer ─> interface on the host ─ the engine moves it ─> settleContainers finds it in the container        detachContainer
+
 import { forbidden } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
 import { isSameAddress } from "../../../net/address.ts";
@@ -19,6 +20,7 @@ import { findNetwork } from "../../views/networks.ts";
 import { refuseTakenName } from "../../views/sandboxes.ts";
 import { disconnect } from "../endpoints/connections.ts";
 import { withHost } from "../endpoints/host.ts";
+import { otherHostsOf } from "../endpoints/meeting.ts";
 import { type ReservedEndpoint, releaseAddresses, reserveEndpoints, storeEndpoints } from "../endpoints/reserve.ts";
 import { removeSandbox } from "../sandboxes/removal.ts";
 
@@ -49,7 +51,7 @@ export async function attachContainer(context: Context, request: ContainerReques
     : attachHeld(context, request));
   const sandbox = containerIn(context, request);
   if (sandbox !== undefined) await context.names.joining?.(sandbox);
-  await context.others.meet([findNetwork(context, attach.network)]);
+  await otherHostsOf(context).meet([findNetwork(context, attach.network)]);
   return name;
 }
 
@@ -122,7 +124,7 @@ function withHostInterface({ view, puts, ...rest }: ReservedEndpoint): ReservedE
 
 async function declareContainer(context: Context, { id, sandboxId }: EndpointRecord): Promise<void> {
   context.absent.delete(id);
-  context.hidden.show([id, sandboxId!]);
+  context.records.show([id, sandboxId!]);
   await settle(context, [id]);
 }
 

@@ -1,4 +1,5 @@
 // Connects sandboxes to networks and disconnects them. Either may add the sandbox's egress endpoint or remove it (egress.ts).
+
 import { forbidden, notFound } from "../../../base/errors.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../../../records/records.ts";
 import { isEgress } from "../../../records/roles.ts";
@@ -12,12 +13,14 @@ import { egressRequest, needsEgress, refuseEgressNetwork } from "../../plan/egre
 import { type EndpointView, viewEndpoints } from "../../plan/endpoints.ts";
 import { attempt, commit, commitThenApply, withdrawThenCommit } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
+import { lastAddressesOf } from "../../state/last-addresses.ts";
 import { exclusive, type LockRequest, networkLock, sandboxLock, shared } from "../../state/locks.ts";
 import type { AttachRequest } from "../../types.ts";
 import { findNetwork, heldNetwork } from "../../views/networks.ts";
 import { findSandbox, heldSandbox, stackInode } from "../../views/sandboxes.ts";
 import { ensureEgressNetwork, removeEgressEndpoint, withEgress } from "./egress.ts";
 import { leaveUnused, withHost } from "./host.ts";
+import { otherHostsOf } from "./meeting.ts";
 import { withRanges } from "./ranges.ts";
 import { releaseAddresses, reserveEndpoints, storeEndpoints } from "./reserve.ts";
 
@@ -41,7 +44,7 @@ export async function connect(context: Context, reference: string, request: Atta
   const endpoint = await withRanges(context, [requested.network], () => withHost(context, [requested.network], connectPlanned));
   await refreshLinkingSandboxes(context, id);
   await refreshMember(context, id);
-  await context.others.meet([requested.network]);
+  await otherHostsOf(context).meet([requested.network]);
   return endpoint;
 }
 
@@ -183,7 +186,7 @@ async function disconnectHeld(
     restore: () => attempt(context, "restoring the endpoint", () => applyEndpoints(context, sandbox, removed, rest)),
   });
   await releaseAddresses(context, removed);
-  context.lastAddresses.remember(disconnected.endpoint);
+  lastAddressesOf(context).remember(disconnected.endpoint);
   await settleRest(context);
   await endConnections(context, removed);
   const joinsEgress = isEgressNeeded && egressEndpoint === undefined && hasStack;

@@ -5,6 +5,7 @@
 //
 // The allowed clients are stored in the network's record, so the host's rules let the same clients in after a restart. Packets from this
 // host's other networks are still refused.
+
 import { forbidden, invalidArgument } from "../../../base/errors.ts";
 import { containsPrefix, formatPrefix, type Prefix, parsePrefix } from "../../../net/prefix.ts";
 import { isIpv6 } from "../../../net/text.ts";
@@ -21,6 +22,7 @@ import type { ExposedNetwork } from "../../types.ts";
 import { firewallWarnings } from "../../views/firewalls.ts";
 import { findNetwork, heldNetwork } from "../../views/networks.ts";
 import { joinHeld, leaveUnused, requireHost } from "./host.ts";
+import { otherHostsOf } from "./meeting.ts";
 
 const EVERYBODY = ["0.0.0.0/0", "::/0"];
 
@@ -37,7 +39,7 @@ export async function exposeNetwork(context: Context, reference: string, from: r
     }
     return await store(context, before, { ...before, exposed });
   });
-  await context.others.meet([network]);
+  await otherHostsOf(context).meet([network]);
   context.log("info", "network exposed", { name: network.name, to: network.exposed });
   return { network, routes: await waysIn(context, network), warnings: firewallWarnings(context, [network]) };
 }

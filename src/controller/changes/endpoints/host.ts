@@ -5,6 +5,7 @@
 //   a sandbox leaves:    the host leaves after the last one
 //
 // Where the host can't have an address, its sandboxes leave through `weft_gwbridge` (egress.ts), and a warning says why.
+
 import { addressInUse, forbidden, WeftError } from "../../../base/errors.ts";
 import type { AddressLease } from "../../../ipam/ipam.ts";
 import type { HostEndpoint, Id, NetworkRecord } from "../../../records/records.ts";
@@ -15,8 +16,13 @@ import { hiddenBy, hostAddresses, joinsByItself, mayLeaveByHost, sharesWithPeers
 import { getsHostClients, ipv6ExitOf } from "../../plan/return-routes.ts";
 import { attempt, commit, commitThenApply, put } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
+import { enginesOf } from "../../state/engines.ts";
+import { featureState } from "../../state/features.ts";
 import { exclusive, networkLock } from "../../state/locks.ts";
 import { heldNetwork, withAllEndpoints } from "../../views/networks.ts";
+
+/** How many calls are about to put sandboxes on a network, which keep this host on it. */
+const hostUsersOf = featureState(() => new Map<Id, number>());
 
 const WARNING_KEY = "host on ";
 
@@ -31,7 +37,9 @@ export async function withHost<T>(
   work: () => Promise<T>,
   isAsked = false,
 ): Promise<T> {
-  const { state, hostUsers, routelessNetworks } = context;
+  const { state } = context;
+  const { routelessNetworks } = enginesOf(context);
+  const hostUsers = hostUsersOf(context);
   const joins = (network: NetworkRecord): boolean =>
     network.host !== undefined || (joinsByItself(context, network) && !routelessNetworks.some((isRouteless) => isRouteless(network.id)));
   const ids = networks.flatMap(({ id }) => {
@@ -176,8 +184,9 @@ export async function claimAddresses(context: Context, network: NetworkRecord): 
 }
 
 /** Reports whether this host needs its endpoint on the network. */
-function isUsed(context: Pick<Context, "drivers" | "egress" | "hostUsers" | "state">, { id, exposed, host }: NetworkRecord): boolean {
-  const { egress, hostUsers, state } = context;
+function isUsed(context: Pick<Context, "drivers" | "egress" | "features" | "state">, { id, exposed, host }: NetworkRecord): boolean {
+  const { egress, state } = context;
+  const hostUsers = hostUsersOf(context);
   if (exposed !== undefined) return true;
   const hasSandbox = state.endpointsOfNetwork(id).some((endpoint) => {
     const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");

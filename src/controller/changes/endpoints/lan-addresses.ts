@@ -1,5 +1,6 @@
 // Keeps sandboxes on macvlan and ipvlan networks from taking the addresses of the host and of the LAN's other stations. The pools only
 // know Weft's own, so each address is checked after it was reserved. Stored endpoints aren't: upkeep/lan-conflicts.ts warns of them.
+
 import { addressInUse, exhausted, WeftError } from "../../../base/errors.ts";
 import { parentText } from "../../../drivers/parent.ts";
 import type { AddressLease, AddressRequest, LeasedAddresses } from "../../../ipam/ipam.ts";
@@ -7,10 +8,10 @@ import { isSameAddress, tryParseAddress } from "../../../net/address.ts";
 import { containsAddress, parsePrefix } from "../../../net/prefix.ts";
 import { bareAddress } from "../../../net/text.ts";
 import type { NetworkRecord } from "../../../records/records.ts";
-import { interfaceWith, macsOnLans, parentOf, probeOf } from "../../plan/lan.ts";
+import { interfaceWith, lanOf, macsOnLans, parentOf, probeOf } from "../../plan/lan.ts";
 import type { Context } from "../../state/context.ts";
 
-export type LanContext = Pick<Context, "drivers" | "ipam" | "lan" | "namespaces" | "state">;
+export type LanContext = Pick<Context, "drivers" | "ipam" | "features" | "namespaces" | "state">;
 
 const FAMILIES = ["ipv4", "ipv6"] as const;
 /** Each takes some milliseconds. The next request goes on behind them. */
@@ -30,7 +31,8 @@ export async function findUsed(
   candidates: readonly Candidate[],
   mac: string | null = null,
 ): Promise<{ readonly address: string; readonly holder: string } | null> {
-  const { namespaces, lan } = context;
+  const { namespaces } = context;
+  const lan = lanOf(context);
   const parent = parentOf(context, network);
   if (parent === null || lan.probe === null || candidates.length === 0) return null;
   const [host, { routes }] = await Promise.all([namespaces.addresses(null), namespaces.hostRouting()]);

@@ -1,5 +1,6 @@
 // Reserves and stores new endpoints: their addresses, MACs and interface names are reserved before the endpoints are in the store. All
 // endpoints of a request are reserved, stored in one commit, and released together if any step fails.
+
 import { join } from "node:path";
 import { systemClock } from "../../../base/clock.ts";
 import { forbidden } from "../../../base/errors.ts";
@@ -24,13 +25,19 @@ import { checkEndpoint, linkLocalInUse, refuseUsedLinkLocal, requestedInterfaceN
 import type { PlannedEndpoint } from "../../checks/modes.ts";
 import type { EndpointView } from "../../plan/endpoints.ts";
 import { freeInterfaceName } from "../../plan/interfaces.ts";
+import { lanOf } from "../../plan/lan.ts";
 import { commit, put, type Revert } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
+import { featureState } from "../../state/features.ts";
+import { lastAddressesOf } from "../../state/last-addresses.ts";
 import type { AttachRequest } from "../../types.ts";
 import { heldNetwork } from "../../views/networks.ts";
 import { requestAddresses, takeLeased } from "./addresses.ts";
 import { DHCP, DHCP_PATIENCE_MS, leaseAddresses, releaseLease, stationOf, storedLease, usesDhcp } from "./dhcp.ts";
 import { lastingMac } from "./lasting-mac.ts";
+
+/** MAC and link-local addresses of endpoints that aren't stored yet: "<network id or link> <address>". */
+const reservationsOf = featureState(() => new Set<string>());
 
 /** An endpoint whose addresses are reserved, but which isn't stored yet. */
 export interface ReservedEndpoint {
@@ -54,7 +61,7 @@ export async function reserveEndpoints(
     for (const { request, network } of planned) {
       const current = heldNetwork(context, network.id, request.network);
       reserved.push(
-        await context.lastAddresses.reuse(current.id, sandbox.id, request, (withAddresses) =>
+        await lastAddressesOf(context).reuse(current.id, sandbox.id, request, (withAddresses) =>
           reserveEndpoint(context, sandbox, current, withAddresses, interfaceNames, request),
         ),
       );
@@ -111,12 +118,12 @@ async function reserveEndpoint(
   let endpoint: EndpointRecord;
   try {
     for (const address of linkLocal) {
-      if (context.reservedAddresses.has(reservation(address))) throw linkLocalInUse(address, network, "a sandbox that is joining");
+      if (reservationsOf(context).has(reservation(address))) throw linkLocalInUse(address, network, "a sandbox that is joining");
     }
     const neighbours = endpointsOnLink(context, network);
     refuseUsedLinkLocal(linkLocal, network, neighbours);
     const takenMacs = new Set(neighbours.flatMap((neighbour) => neighbour.mac ?? []));
-    for (const text of context.reservedAddresses) {
+    for (const text of reservationsOf(context)) {
       if (text.startsWith(reservation(""))) takenMacs.add(text.slice(reservation("").length));
     }
     const id = newId(context);
@@ -159,9 +166,9 @@ async function reserveEndpoint(
     throw error;
   }
   const reservations = [...(endpoint.mac === null ? [] : [endpoint.mac]), ...linkLocal].map(reservation);
-  for (const text of reservations) context.reservedAddresses.add(text);
+  for (const text of reservations) reservationsOf(context).add(text);
   const confirm = (): void => {
-    for (const text of reservations) context.reservedAddresses.delete(text);
+    for (const text of reservations) reservationsOf(context).delete(text);
   };
   return {
     view: { endpoint, network, driver },
@@ -222,11 +229,11 @@ export async function storeEndpoints(
  * slow plugin would look leaked to the reconciliation (upkeep/pools.ts) and be released twice.
  */
 export async function releaseAddresses(
-  context: Pick<Context, "dhcp" | "drivers" | "ipam" | "lan">,
+  context: Pick<Context, "dhcp" | "drivers" | "ipam" | "features">,
   endpoints: readonly EndpointView[],
 ): Promise<void> {
   for (const { network, endpoint, driver } of endpoints)
-    if (endpoint.mac !== null && driver.parentOf?.(network)) context.lan.probe?.left(endpoint.mac);
+    if (endpoint.mac !== null && driver.parentOf?.(network)) lanOf(context).probe?.left(endpoint.mac);
   await Promise.all(
     endpoints.flatMap(({ network, endpoint }) => [
       context.ipam.releaseAddresses(network.id, endpoint),

@@ -29,6 +29,7 @@ import { attempt, commit, commitThenApply, put, type Revert } from "../../state/
 import { type Context, newId } from "../../state/context.ts";
 import { exclusive, NETWORKS_LOCK, networkLock } from "../../state/locks.ts";
 import { checkName, refusePredefined } from "../../state/names.ts";
+import { unaskedHostsOf } from "../../state/unasked-hosts.ts";
 import type { CreateNetworkRequest } from "../../types.ts";
 import { refuseUsed, usedByHosts } from "./agreed-subnets.ts";
 import { type ChosenSubnets, chooseSubnets, findIpamDriver, networksElsewhere, refuseOverlaps } from "./subnets.ts";
@@ -134,7 +135,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
       labels: { ...request.labels },
     };
     const network = await storeAndApply(context, driver, draft, puts);
-    if (silent.size > 0) context.unaskedHosts.set(id, { hosts: [...silent].sort(), at: context.clock.nowIso() });
+    if (silent.size > 0) unaskedHostsOf(context).set(id, { hosts: [...silent].sort(), at: context.clock.nowIso() });
     if (needs !== null) warnOfOverlaps(context, [network], needs);
     for (const address of leftOut(context, network)) context.log("warn", leftOutText(network, address));
     context.log("info", "network created", { name, id: shortId(id), driver: driver.name, subnets: subnets.map(({ subnet }) => subnet) });

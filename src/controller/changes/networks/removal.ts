@@ -1,4 +1,5 @@
 // Removes networks that no endpoint uses, with everything stored for them.
+
 import { forbidden, WeftError } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
@@ -12,10 +13,14 @@ import { settle, settleRest } from "../../apply/settle.ts";
 import { refuseUsedConfiguration } from "../../checks/network-request.ts";
 import { brokenWarning } from "../../plan/broken.ts";
 import { attempt, commit, withdrawThenCommit } from "../../state/commit.ts";
-import type { Context, NetworkHold } from "../../state/context.ts";
+import type { Context } from "../../state/context.ts";
+import type { NetworkHold } from "../../state/engines.ts";
+import { enginesOf } from "../../state/engines.ts";
+import { lastAddressesOf } from "../../state/last-addresses.ts";
 import { keptKey } from "../../state/leases.ts";
 import { exclusive, NETWORKS_LOCK, networkLock } from "../../state/locks.ts";
 import { refusePredefinedRemoval } from "../../state/names.ts";
+import { unaskedHostsOf } from "../../state/unasked-hosts.ts";
 import { isMadeByLabels } from "../../views/domain-labels.ts";
 import { isDoorInUse } from "../../views/doors.ts";
 import { addressSpaceOf, findNetwork, heldNetwork, listNetworks } from "../../views/networks.ts";
@@ -41,8 +46,10 @@ export async function removeUserNetwork(
   return removeNetwork(context, id, reference);
 }
 
-const holdOf = ({ networkHolds }: Pick<Context, "networkHolds">, network: NetworkRecord): NetworkHold | null =>
-  networkHolds.map((hold) => hold(network)).find((one) => one !== null) ?? null;
+const holdOf = (context: Pick<Context, "features">, network: NetworkRecord): NetworkHold | null =>
+  enginesOf(context)
+    .networkHolds.map((hold) => hold(network))
+    .find((one) => one !== null) ?? null;
 
 /** Removes the unused networks that `match` accepts. Skips those that get an endpoint or are removed in the meantime. */
 export async function pruneNetworks(context: Context, match: (network: NetworkRecord) => boolean): Promise<NetworkRecord[]> {
@@ -96,11 +103,11 @@ export async function removeNetwork(context: Context, id: Id, reference: string 
       restore: () => attempt(context, `restoring network ${network.name}`, () => applyNetwork(context, network)),
     });
     context.ipam.closeNetwork(id);
-    context.lastAddresses.forget(id);
+    lastAddressesOf(context).forget(id);
     context.leases.forget(id);
     forgetOverlaps(context, id);
     context.warnings.delete(brokenWarning(id));
-    context.unaskedHosts.delete(id);
+    unaskedHostsOf(context).delete(id);
     if (!network.configOnly) await context.ipam.releaseSubnets(network);
     if (ownPeers.length > 0) await attempt(context, "removing secrets of the network's peers", () => forgetKeys(context));
     await settleRest(context);

@@ -24,6 +24,7 @@ import { refuseTakenName, viewSandbox } from "../../views/sandboxes.ts";
 import { heldService } from "../../views/services.ts";
 import { withEgress } from "../endpoints/egress.ts";
 import { withHost } from "../endpoints/host.ts";
+import { otherHostsOf } from "../endpoints/meeting.ts";
 import { withRanges } from "../endpoints/ranges.ts";
 import { type ReservedEndpoint, releaseAddresses, reserveEndpoints, storeEndpoints } from "../endpoints/reserve.ts";
 import { ensureDefaultNetwork } from "../networks/predefined.ts";
@@ -37,7 +38,7 @@ export async function createSandbox(context: Context, request: CreateSandboxRequ
   const planned = (): PlannedEndpoint[] => requested.map((one) => asItIs(context, one));
   const create = (): Promise<SandboxView> => createPlanned(context, request, checked, planned());
   const view = await withRanges(context, networks, () => withHost(context, networks, create));
-  await context.others.meet(networks);
+  await otherHostsOf(context).meet(networks);
   return view;
 }
 

@@ -1,7 +1,8 @@
 // Records the processes of sandboxes, and kills them when the sandbox is removed. stop.ts ends them gracefully.
+
 import { forbidden } from "../../../base/errors.ts";
-import { isDoor } from "../../../records/doors.ts";
 import type { SandboxRecord } from "../../../records/records.ts";
+import { isManaged } from "../../../records/traits.ts";
 import { sandboxKey } from "../../../store/keys.ts";
 import { isRunning } from "../../plan/programs.ts";
 import { commit, put } from "../../state/commit.ts";
@@ -45,5 +46,5 @@ export async function endProgram({ programs }: Pick<Context, "programs">, sandbo
  * that nothing can start afterwards. Without `force`, this only concerns programs that Weft starts by itself.
  */
 export async function endLatecomers({ programs }: Pick<Context, "programs">, sandbox: SandboxRecord, force: boolean): Promise<void> {
-  if (isDoor(sandbox) || sandbox.asleep?.way === "stop" || (force && !sandbox.removeOnExit)) await programs?.kill(sandbox.id, [], null);
+  if (isManaged(sandbox) || sandbox.asleep?.way === "stop" || (force && !sandbox.removeOnExit)) await programs?.kill(sandbox.id, [], null);
 }

@@ -5,16 +5,18 @@
 //
 // Another host may ask for the same port at the same time. The manager then refuses the later service, and a port chosen here is replaced
 // by another one.
+
 import { addressInUse, exhausted, WeftError } from "../../../base/errors.ts";
 import type { PortAnswer } from "../../../cluster/protocol.ts";
 import { type PortRange, type PortSpec, rangeSize } from "../../../net/port-spec.ts";
-import { isDoor } from "../../../records/doors.ts";
 import { NO_PORT, textOf } from "../../../records/published-ports.ts";
 import type { Id, PublishedPort, ServiceRecord } from "../../../records/records.ts";
+import { traitsOf } from "../../../records/traits.ts";
 import { isElsewhere, refusedPorts } from "../../apply/service-ports.ts";
 import { portsInRow } from "../../plan/in-use.ts";
 import { type Context, newId } from "../../state/context.ts";
 import { PortBook } from "../../state/port-book.ts";
+import { unaskedHostsOf } from "../../state/unasked-hosts.ts";
 import { askHosts, type Question } from "../ask-hosts.ts";
 
 /** How often hosts are queried for other ports after one of them refused some. */
@@ -43,8 +45,8 @@ export async function withAgreedPorts(
     const agreed = await agreePorts(context, service, publish, unknown);
     try {
       await change(agreed);
-      if (unknown.size > 0) context.unaskedHosts.set(service.id, { hosts: [...unknown].sort(), at: context.clock.nowIso() });
-      else if (publish.length > 0) context.unaskedHosts.delete(service.id);
+      if (unknown.size > 0) unaskedHostsOf(context).set(service.id, { hosts: [...unknown].sort(), at: context.clock.nowIso() });
+      else if (publish.length > 0) unaskedHostsOf(context).delete(service.id);
       return;
     } catch (error) {
       const isChosen = agreed.some((spec) => !publish.includes(spec));
@@ -65,7 +67,7 @@ async function agreePorts(
   unknown: Set<string>,
 ): Promise<PortSpec[]> {
   const { cluster } = context;
-  if (!service.cluster || isDoor(service) || cluster === undefined || publish.length === 0) return [...publish];
+  if (!service.cluster || traitsOf(service).yieldsPorts || cluster === undefined || publish.length === 0) return [...publish];
   const wishes = publish.flatMap((spec, at) => wishesOf(context, spec, at));
   const book = new PortBook();
   // This host may not have the newest services yet.

@@ -5,9 +5,9 @@ import { shortId } from "../../../base/text.ts";
 import type { ServiceRow } from "../../../cluster/rows.ts";
 import { isOwnAddress } from "../../../net/own-addresses.ts";
 import { hasDomains, takenDomain } from "../../../records/domains.ts";
-import { isDoor } from "../../../records/doors.ts";
 import type { EndpointRecord, Id, ServiceRecord } from "../../../records/records.ts";
 import { checkSettings } from "../../../records/settings.ts";
+import { traitsOf } from "../../../records/traits.ts";
 import { endpointKey, serviceKey } from "../../../store/keys.ts";
 import type { Put } from "../../../store/store.ts";
 import { notePorts } from "../../apply/host-rules.ts";
@@ -167,8 +167,9 @@ function refuseTakenDomain({ state }: Context, before: ServiceRecord | null, aft
 /** Removes a service that a user names, unless domains need it. */
 export async function removeUserService(context: Context, reference: string): Promise<ServiceRecord> {
   const service = findService(context, reference);
-  if (isDoor(service) && servicesWithDomains(context).length > 0) {
-    throw forbidden(`service ${service.name} is the front door, which Weft removes with the last domain: \`weft domain ls\` lists them`);
+  const { managedAs } = traitsOf(service);
+  if (managedAs !== null && servicesWithDomains(context).length > 0) {
+    throw forbidden(`service ${service.name} is ${managedAs}, which Weft removes with the last domain: \`weft domain ls\` lists them`);
   }
   return await removeService(context, reference);
 }
@@ -224,7 +225,7 @@ function withSettings(service: ServiceRecord, request: UpdateServiceRequest): Se
 /** A cluster service may publish ports at addresses of other hosts. The cluster's door may even publish ports that are taken here. */
 function portContext({ state, nat }: Context, service: ServiceRecord): PortContext {
   if (!service.cluster) return { state, nat };
-  return isDoor(service)
+  return traitsOf(service).yieldsPorts
     ? { state: { ports: new PortBook(), sandboxes: state.sandboxes, services: state.services } }
     : { state, nat: ownAddressesOnly(nat) };
 }
@@ -298,7 +299,7 @@ export async function storeAndApply(context: Context, change: StoredChange, undo
       }
     },
     apply: async () => {
-      context.hidden.show([id]);
+      context.records.show([id]);
       if (after.ports.length > 0 && after.cluster) await settlePorts(context, after);
       if (after.ports.length > 0) notePorts(context);
       await settle(context, [id]);

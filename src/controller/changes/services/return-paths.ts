@@ -5,6 +5,7 @@
 // The same steps give Docker's containers their default route for IPv6.
 //
 // Everything follows from the stored records, so each step can be repeated. The kernel keeps the routes, with or without a daemon.
+
 import { WeftError } from "../../../base/errors.ts";
 import type { ReturnRoute } from "../../../netns/namespaces.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
@@ -13,12 +14,16 @@ import { sharesWithPeers } from "../../plan/host-endpoints.ts";
 import { translationOf } from "../../plan/publications.ts";
 import { getsHostClients, ipv6ExitOf, returnNetworks, returnRoutesOf } from "../../plan/return-routes.ts";
 import type { Context } from "../../state/context.ts";
+import { featureState } from "../../state/features.ts";
 import { exclusive, sandboxLock } from "../../state/locks.ts";
 import { networksOf } from "../../views/membership.ts";
 import { stackInode } from "../../views/sandboxes.ts";
 import { serviceOf } from "../../views/services.ts";
 import { leaveUnused, withHost } from "../endpoints/host.ts";
 import { reviewEntrance } from "./change.ts";
+
+/** The return routes that this daemon has applied, as JSON, by sandbox. Empty: they are unknown. */
+export const appliedRoutesOf = featureState(() => new Map<Id, string>());
 
 const NONE = JSON.stringify({ routes: [], exit: null });
 /** Docker's own default routes have 1024, and come first. */
@@ -30,7 +35,8 @@ const warningAbout = (id: Id): string => `return routes/${id}`;
  * false if a sandbox is still being created, and needs another call.
  */
 export async function followReturnPaths(context: Context, isFirst = false): Promise<boolean> {
-  const { state, returnRoutes, warnings, pending } = context;
+  const { state, warnings, pending } = context;
+  const returnRoutes = appliedRoutesOf(context);
   for (const id of returnRoutes.keys()) {
     if (state.sandboxes.has(id)) continue;
     returnRoutes.delete(id);
@@ -49,7 +55,8 @@ export async function followReturnPaths(context: Context, isFirst = false): Prom
 }
 
 export async function openReturnPaths(context: Context, id: Id): Promise<void> {
-  const { state, warnings, returnRoutes } = context;
+  const { state, warnings } = context;
+  const returnRoutes = appliedRoutesOf(context);
   const sandbox = state.sandboxes.get(id);
   if (sandbox === undefined) return;
   try {
@@ -96,7 +103,8 @@ function routesOf(context: Context, sandbox: SandboxRecord): Routes {
 }
 
 async function setRoutes(context: Context, id: Id): Promise<void> {
-  const { state, returnRoutes, namespaces, locks } = context;
+  const { state, namespaces, locks } = context;
+  const returnRoutes = appliedRoutesOf(context);
   const changed = (): Routes | null => {
     const sandbox = state.sandboxes.get(id);
     const wanted = sandbox && routesOf(context, sandbox);

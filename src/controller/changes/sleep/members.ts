@@ -5,6 +5,7 @@
 //      └────── it listens again <─ started <─ stored with the caller <──┘
 //
 // Each step is stored before it is taken, so the next daemon can finish it. A container that stops has no sandbox: see stand-ins.ts.
+
 import { systemTimers, within } from "../../../base/clock.ts";
 import { forbidden, unavailable } from "../../../base/errors.ts";
 import type { ClientPackets } from "../../../netns/namespaces.ts";
@@ -13,6 +14,7 @@ import { ASLEEP_PORTS_MAX } from "../../../records/records.ts";
 import { settleRest } from "../../apply/settle.ts";
 import { callPlace } from "../../plan/other-hosts.ts";
 import { type Context, sleepWarning } from "../../state/context.ts";
+import { featureState } from "../../state/features.ts";
 import type { StopRequest, WakeCall } from "../../types.ts";
 import { findSandbox } from "../../views/sandboxes.ts";
 import { serviceOf } from "../../views/services.ts";
@@ -32,6 +34,9 @@ import {
   warnWhileLate,
   withSandbox,
 } from "./steps.ts";
+
+/** The members that are being woken, with the ports at which clients wait for them. */
+const wakingOf = featureState(() => new Map<Id, { readonly ports: Set<string>; readonly done: Promise<void> }>());
 
 const ASK_MS = 3000;
 /** Some clients expect no answer to their last data, so there has to be a limit. */
@@ -88,7 +93,8 @@ export async function finishSleep(context: Context, id: Id): Promise<void> {
 
 /** Resolves when the member is awake, or couldn't be woken, which becomes a warning. Calls in the meantime only add their ports. */
 export function wakeMember(context: Context, id: Id, { by, ports }: WakeCall): Promise<void> {
-  const { members, waking, state, log } = context;
+  const { members, state, log } = context;
+  const waking = wakingOf(context);
   if (members.rouse(id)) return settleRest(context);
   const called = waking.get(id)?.ports ?? new Set<string>();
   for (const port of ports) if (called.size < ASLEEP_PORTS_MAX) called.add(port);
@@ -191,7 +197,7 @@ export function stopSleeper(context: Context, reference: string): Promise<Sandbo
   const end = async (): Promise<SandboxRecord> => {
     // Without its service, no client can wake it between this check and its removal.
     await withSandbox(context, standIn.id, async (held) => {
-      if (held.asleep?.wokenBy !== undefined || context.waking.has(held.id))
+      if (held.asleep?.wokenBy !== undefined || wakingOf(context).has(held.id))
         throw forbidden(`container ${container.name} is waking: stop it with \`${container.engine} stop ${container.name}\``);
       await store(context, { ...held, service: null }, null);
     });

@@ -1,7 +1,6 @@
 // What the follower has to look at in its next step. A change adds only what it concerns, so that it costs the same in a cluster of any
 // size.
-import { isDeepStrictEqual } from "node:util";
-import type { EndpointRow, NodeId, NodeRow } from "../../../cluster/rows.ts";
+import type { EndpointRow, NodeId } from "../../../cluster/rows.ts";
 import type { Id } from "../../../records/records.ts";
 
 export class Due {
@@ -20,19 +19,6 @@ export class Due {
   /** Whether encrypted traffic takes other paths. */
   paths = false;
 }
-
-/** The fields of a host's row that say where its endpoints are. */
-const PLACE = ["number", "addresses", "isRoaming", "vxlanPort", "features", "exchangeKey"] as const;
-/** All fields that declarations, keys and routes are computed from. */
-const REACH = [...PLACE, "name", "clusterPort", "relays", "mtuBytes"] as const;
-
-const differIn =
-  (fields: readonly (keyof NodeRow)[]) =>
-  (before: NodeRow | null, after: NodeRow | null): boolean =>
-    fields.some((field) => !isDeepStrictEqual(before?.[field], after?.[field]));
-
-export const hasMoved = differIn(PLACE);
-export const isReachedAnew = differIn(REACH);
 
 /** Reports whether the change of an endpoint may bring its host onto a network, including the ingress network. */
 export const isArrival = (before: EndpointRow | null, after: EndpointRow | null): after is EndpointRow =>

@@ -6,6 +6,7 @@
 // each other.
 //
 // The host writes its progress into its row, where all hosts read it.
+
 import { isDeepStrictEqual } from "node:util";
 import type { NodeDrain, NodeRow } from "../../../cluster/rows.ts";
 import type { EndpointRecord, Id, SandboxRecord } from "../../../records/records.ts";
@@ -13,16 +14,23 @@ import { followLeaving } from "../../apply/drain.ts";
 import { awayOn } from "../../plan/host-paths.ts";
 import type { Context } from "../../state/context.ts";
 import type { Leaving } from "../../state/last-connections.ts";
+import type { PlanContext } from "../../state/plan-context.ts";
+import type { PlanHost, PlanRows } from "../../state/tracked-rows.ts";
 
 const DRAIN = "drain";
 /** How often the row gets new figures, and how soon a report is repeated that no manager accepted. */
 const REPORT_MS = 1000;
 
 /** Reports whether the host exists and should drain. */
-export const isDraining = (node: NodeRow | null | undefined): node is NodeRow => node?.availability === DRAIN;
+export const isDraining = <Host extends Pick<NodeRow, "availability">>(node: Host | null | undefined): node is Host =>
+  node?.availability === DRAIN;
 
 /** This host's row, if it should drain. */
-function drainingSelf({ cluster }: Pick<Context, "cluster">): NodeRow | null {
+function drainingSelf<Host extends PlanHost>({
+  cluster,
+}: {
+  cluster?: Pick<PlanRows, "self"> & { node(id: string): Host | undefined };
+}): Host | null {
   const node = cluster?.self ? cluster.node(cluster.self.id) : undefined;
   return isDraining(node) ? node : null;
 }
@@ -34,7 +42,7 @@ const placesOf = ({ networkId, ipv4, ipv6 }: Pick<EndpointRecord, "networkId" | 
 ];
 
 /** Reports whether this host is draining and members on other hosts serve wherever this one does. */
-export function yieldsToOthers(context: Context, { id, service: membership }: Pick<SandboxRecord, "id" | "service">): boolean {
+export function yieldsToOthers(context: PlanContext, { id, service: membership }: Pick<SandboxRecord, "id" | "service">): boolean {
   const { state, cluster } = context;
   if (membership === null || cluster === undefined || drainingSelf(context) === null) return false;
   const isAway = awayOn(context);

@@ -121,7 +121,6 @@ export class PairKeys {
       const isSet = await attempt(context, `setting the keys of ${node.name}`, () =>
         context.keys!.setPeer(address, node.vxlanPort, { kind: "seed", seed, transport: "udp", ...names }),
       );
-      context.inputs.changed(`keys.hasPeer ${address}`);
       if (isSet) added.push(address);
       else seed.destroy();
     }

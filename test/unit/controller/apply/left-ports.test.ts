@@ -8,14 +8,14 @@ const ports = [80, 443].map((port): PublishedPort => ({ protocol: "tcp", hostAdd
 
 it("takes a port when it has been free for five minutes in a row, while a daemon was looking", async () => {
   const store = new MemoryStore();
-  let freeSince = new Map<string, number>();
+  let features = new Map();
   const left = async (minute: number, isTaken: boolean, id = "door"): Promise<number[]> => {
-    const context = { store, freeSince, clock: { nowIso: () => new Date(minute * 60_000).toISOString() }, log() {} };
+    const context = { store, features, clock: { nowIso: () => new Date(minute * 60_000).toISOString() }, log() {} };
     return (await leftPorts(context, { id, ports } as unknown as ServiceRecord, isTaken ? [ports[0]!] : [])).map(({ port }) => port);
   };
   expect([await left(0, false), await left(1, true), await left(2, false), await left(3, true)]).toEqual([[], [], [80], []]);
   expect([await left(6, false), await left(10, false)]).toEqual([[80], [80]]);
-  freeSince = new Map();
+  features = new Map();
   expect([await left(60, false), await left(64, false), await left(65, false), await left(66, false)]).toEqual([[80], [80], [], []]);
   expect([await left(70, true), await left(71, false, "a later door")]).toEqual([[], []]);
 });

@@ -1,5 +1,5 @@
 // Remembers the name by which a sandbox last looked up an address, so refusals can show a name that the user can put into a list.
-import type { Id } from "../../records/records.ts";
+import type { Id } from "../records/records.ts";
 
 const ADDRESSES_MAX = 10_000;
 

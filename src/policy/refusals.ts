@@ -1,6 +1,6 @@
 // Remembers which connections from and to each sandbox its lists have refused, to show users what a program needs in these lists.
-import type { Clock } from "../../base/clock.ts";
-import type { Id } from "../../records/records.ts";
+import type { Clock } from "../base/clock.ts";
+import type { Id } from "../records/records.ts";
 
 /**
  * How many refusals are kept per sandbox, and for how many sandboxes. Removed sandboxes are kept too, because users ask after the program

@@ -1,0 +1,28 @@
+// What the plugins of container engines have registered with the controller.
+import type { Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
+import { featureState } from "./features.ts";
+
+/** A container engine has a network that leads to this one, perhaps for stopped containers. */
+export interface NetworkHold {
+  /** Returns how the engine releases it. Null: it currently can't, so the network can be removed by name, but not as an unused network. */
+  readonly remedy: string | null;
+}
+
+/** What only the plugin of a container engine knows and does. */
+export interface EnginePlugin {
+  hostWarnings(): readonly string[];
+  containerWarnings?(sandbox: SandboxRecord): readonly string[];
+  networkWarning?(network: NetworkRecord): string | undefined;
+  /** Called when a user has created or removed a network with `--docker`. Never rejects. */
+  sharingChanged?(): Promise<void>;
+}
+
+interface Engines {
+  readonly plugins: EnginePlugin[];
+  /** Return why container engines still need a network. */
+  readonly networkHolds: ((network: NetworkRecord) => NetworkHold | null)[];
+  /** Return to which networks this host should have no route, because container engines couldn't create their own part of them. */
+  readonly routelessNetworks: ((id: Id) => boolean)[];
+}
+
+export const enginesOf = featureState((): Engines => ({ plugins: [], networkHolds: [], routelessNetworks: [] }));

@@ -1,0 +1,88 @@
+import { notFound, type WeftError } from "../../../base/errors.ts";
+import type { ClusterView } from "../../../cluster/view.ts";
+import type { Id } from "../../../records/records.ts";
+import { retryPorts } from "../../apply/service-ports.ts";
+import { moveDisplacedHost } from "../../changes/endpoints/displaced.ts";
+import { takeNetwork } from "../../changes/networks/take.ts";
+import { shareService } from "../../changes/services/change.ts";
+import type { Context } from "../../state/context.ts";
+import type { Due } from "./due.ts";
+import { dropNetwork, dropService } from "./removal.ts";
+import { takeService } from "./services.ts";
+
+const WARNING_KEY = "of the cluster: ";
+
+const missing = (name: string): WeftError =>
+  notFound(
+    `the cluster has no network ${name}, but this host does: the manager was restored from an older backup. Move the sandboxes to another network, and remove this one with \`weft network rm ${name}\` on this host`,
+  );
+const missingService = (name: string): WeftError =>
+  notFound(
+    `the cluster has no service ${name}, but this host does: the manager was restored from an older backup. Remove it with \`weft service rm ${name}\` on this host, and create it again`,
+  );
+
+/** A network that this host lacks, or couldn't change the last time, needs the whole step. */
+export async function followPolicies(context: Context, cluster: ClusterView, due: Due, id: Id): Promise<void> {
+  const { state, warnings } = context;
+  const network = cluster.networks()?.find((one) => one.id === id);
+  if (network === undefined || !state.networks.has(id) || warnings.has(WARNING_KEY + id)) due.networks.add(id);
+  else await guard(context, id, () => takeNetwork(context, network));
+}
+
+/** A service needs its networks: it is removed before them, and added after them. `added`: called for each network that is new here. */
+export async function followRecords(context: Context, cluster: ClusterView, due: Due, added: (network: Id) => void): Promise<void> {
+  const { state, warnings } = context;
+  const [networks, services] = [cluster.networks(), cluster.services()];
+  if (networks === null || services === null) return;
+  // Each change is a reason to try again what has failed.
+  const isDue = (id: Id): boolean => due.all || due.networks.has(id) || due.services.has(id) || warnings.has(WARNING_KEY + id);
+  const wanted = new Set([...networks, ...services.map(({ service }) => service)].map(({ id }) => id));
+  for (const key of warnings.keys()) {
+    const id = key.slice(WARNING_KEY.length);
+    if (key.startsWith(WARNING_KEY) && !wanted.has(id) && !state.networks.has(id) && !state.services.has(id)) warnings.delete(key);
+  }
+  for (const { id, name, cluster: isShared } of [...state.services.values()]) {
+    if (!isShared || wanted.has(id)) continue;
+    await guard(context, id, async () => {
+      if (!cluster.isGone(id)) throw missingService(name);
+      await dropService(context, id);
+    });
+  }
+  for (const { id, name, cluster: isShared } of [...state.networks.values()]) {
+    if (!isShared || wanted.has(id)) continue;
+    await guard(context, id, async () => {
+      if (!cluster.isGone(id)) throw missing(name);
+      await dropNetwork(context, id);
+    });
+  }
+  for (const network of networks.filter(({ id }) => isDue(id))) {
+    const isNew = !state.networks.has(network.id);
+    due.networks.add(network.id);
+    await guard(context, network.id, async () => {
+      await takeNetwork(context, network);
+      await moveDisplacedHost(context, network.id);
+    });
+    if (isNew) added(network.id);
+  }
+  for (const row of services) {
+    if (isDue(row.service.id) || row.vips.some(({ networkId }) => due.networks.has(networkId)))
+      await guard(context, row.service.id, () => takeService(context, row));
+  }
+  await retryPorts(context);
+  if (cluster.self === null || cluster.whyNoManager() !== null) return;
+  for (const service of [...state.services.values()])
+    if (!service.cluster) await guard(context, service.id, () => shareService(context, service));
+}
+
+/** If a network or service can't be added or removed, a warning remains as long as that is the case. */
+async function guard(context: Context, id: Id, work: () => Promise<void>): Promise<void> {
+  const { warnings, log } = context;
+  try {
+    await work();
+    warnings.delete(WARNING_KEY + id);
+  } catch (error) {
+    const { message } = error as Error;
+    if (warnings.get(WARNING_KEY + id) !== message) log("warn", message);
+    warnings.set(WARNING_KEY + id, message);
+  }
+}

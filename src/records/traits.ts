@@ -1,0 +1,21 @@
+// How a service and its members differ from those that users create. Traits follow from labels and aren't stored, because hosts of earlier
+// versions refuse records with fields that they don't know.
+import { isDoor } from "./doors.ts";
+import type { SandboxRecord } from "./records.ts";
+
+export interface Traits {
+  /** What messages call a service that Weft creates, fills with members and removes by itself. Null: it is a user's. */
+  readonly managedAs: string | null;
+  /** Whether each host opens those of the ports that are free there. Otherwise they must be free on all hosts. */
+  readonly yieldsPorts: boolean;
+  /** Whether members answer clients of published ports through their default route only with the help of a routing rule. */
+  readonly needsReturnRoutes: boolean;
+}
+
+const OF_USERS: Traits = { managedAs: null, yieldsPorts: false, needsReturnRoutes: false };
+const OF_DOOR: Traits = { managedAs: "the front door", yieldsPorts: true, needsReturnRoutes: true };
+
+/** `record`: a service, or one of its members. */
+export const traitsOf = (record: Pick<SandboxRecord, "labels" | "engine">): Traits => (isDoor(record) ? OF_DOOR : OF_USERS);
+
+export const isManaged = (record: Pick<SandboxRecord, "labels" | "engine">): boolean => traitsOf(record).managedAs !== null;
