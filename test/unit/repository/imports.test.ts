@@ -220,6 +220,15 @@ describe("src", () => {
     expect(wrong.map(show)).toEqual([]);
   });
 
+  it("imports from no later layer of ARCHITECTURE.md", () => {
+    const [, table = ""] = readFileSync(join(ROOT, "ARCHITECTURE.md"), "utf8").split(/\n### \w+\n/);
+    const layers = table.split(/^\| \| \*\*\d.*/m).slice(1);
+    const names = layers.map((rows) => [...rows.matchAll(/^\| ([^|]+) \|/gm)].flatMap(([, cell = ""]) => cell.split(/(?:\.ts)?, /)));
+    const layerOf = (file: string): number => names.findIndex((folders) => folders.includes(room(file)));
+    expect(names).toHaveLength(8);
+    expect(inside.filter(({ from, to }) => layerOf(to) < 0 || layerOf(to) > layerOf(from)).map(show)).toEqual([]);
+  });
+
   it("lists no import that nobody needs", () => {
     const needed = new Set(inside.map((one) => `${room(one.from)} -> ${room(one.to)}`));
     const listed = Object.entries(SRC_ROOMS).flatMap(([from, all]) => all.map((to) => `${from} -> ${to}`));
