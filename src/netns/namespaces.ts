@@ -70,6 +70,6 @@ export interface NetworkNamespaces {
   setReturnRoutes(path: string, routes: readonly ReturnRoute[]): Promise<void>;
   /** Counts the packets of connections that others have opened to the namespace, since the first call. */
   countClients(path: string): Promise<ClientPackets>;
-  /** Lists the TCP connections to the namespace's servers on which the client has sent last. */
+  /** Lists the TCP connections to the namespace's servers on which the client has sent last, or is still there and has data to take. */
   unansweredClients(path: string): Promise<readonly UnansweredClient[]>;
 }

@@ -156,7 +156,7 @@ export interface ClientPackets {
 
 export interface UnansweredClient {
   readonly client: string;
-  /** Since the client's last data. */
+  /** Since the client's last data, or since its last acknowledgement if data waits for it. */
   readonly ageMs: number;
 }
 
@@ -413,7 +413,7 @@ export interface Native {
   setReturnRoutes(namespace: string, routes: ReturnRoute[]): Promise<void>;
   /** Returns the counts since the first call for this namespace, on all interfaces except `lo`. */
   countClients(namespace: string): Promise<ClientPackets>;
-  /** Lists the TCP connections to the namespace's servers on which the client has sent last. ENOENT: the kernel lacks tcp_diag. */
+  /** Lists the TCP connections to the namespace's servers on which the client waits for an answer. ENOENT: the kernel lacks tcp_diag. */
   unansweredClients(namespace: string): Promise<UnansweredClient[]>;
   /**
    * Runs nftables commands in the daemon's own namespace with libnftables, either all or none. ENOENT: the host doesn't have the library.

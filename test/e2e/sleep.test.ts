@@ -118,6 +118,25 @@ s.send(b"slow"); print("sent", flush=True); print(s.recv(999).decode(), flush=Tr
   await fallenAsleep(daemon, member);
 });
 
+it("stays awake while it has data for a client that doesn't read, until that client is gone", async () => {
+  const { daemon, lab } = world;
+  const reader = await wiki();
+  // The second film is never read.
+  const program = `
+import socket, time
+s = socket.create_connection(("${VIP4}", ${PORT}))
+s.send(b"film"); s.recv(1, socket.MSG_PEEK); print("paused", flush=True); time.sleep(6)
+print("got", len(s.recv(16 << 20, socket.MSG_WAITALL)), flush=True)
+s.send(b"film"); s.recv(1); print("again", flush=True); time.sleep(999)`;
+  const client = lab.background(reader, [...PYTHON, program]);
+  await client.until(/paused/);
+  await daemon.must("service", "update", "--sleep", "1s", "wiki");
+  await client.until(/again/);
+  expect(client.stdout).toContain(`got ${16 << 20}`);
+  await reader.ip(`route add blackhole ${VIP4}/32`);
+  await eventually("it sleeps", async () => (await states())[0] === "asleep", 60_000);
+}, 90_000);
+
 it("is woken at its published port by the host, and by outside clients only with --wake-by", async () => {
   const { daemon, host, outside } = world;
   await wiki();
