@@ -179,9 +179,11 @@ export class DockerContainers {
     return [...before].flatMap(([id, record]) => (records.network(id) === record && !this.#networkNames.has(id) ? [id] : []));
   }
 
-  /** Call this from time to time. Forgets the verdicts on the labels of containers that Docker no longer has. */
+  /** Call this from time to time. Forgets the verdicts and warnings on the labels of containers that Docker no longer has. */
   async forgetRemoved(): Promise<void> {
     const { records } = this.#options;
+    // The list may be an old one, if Docker hasn't answered since.
+    if (this.#isFollowing && this.listing.warnings().length > 0) this.#relisting.cause();
     const stopped = records.labelled.filter((id) => !this.#sandboxes.has(id));
     if (!this.#isFollowing || stopped.length === 0) return;
     const listed = new Set((await this.#api.get<{ Id: string }[]>("/containers/json?all=1")).map(({ Id }) => Id));
@@ -370,8 +372,8 @@ export class DockerContainers {
   #happened({ Type, Action, Actor: { ID, Attributes = {} } }: DockerEvent): void {
     if (NAME_EVENTS.includes(Action) || ["die", "destroy"].includes(Action)) this.names.changed();
     // A container's event has its labels. Without any, it only matters if it ends what the list shows.
-    const mayBegin = Action === "start" && labelsAmong(Attributes).length > 0;
-    if (mayBegin || (["die", ...NAME_EVENTS].includes(Action) && this.listing.hasFindings)) this.#relisting.cause();
+    const isLabelled = ["start", "die"].includes(Action) && labelsAmong(Attributes).length > 0;
+    if (isLabelled || (["die", "destroy", ...NAME_EVENTS].includes(Action) && this.listing.isNeeded)) this.#relisting.cause();
     if (Type === "network" && Action === "destroy") this.#options.networksChanged?.();
     if (Type === "network") return;
     if (Action === "prune") this.sleeper.pruned();

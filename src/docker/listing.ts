@@ -24,6 +24,9 @@ export class DockerListing {
   readonly #api: DockerApi;
   readonly #records: DockerRecords;
   #listed: readonly Listed[] = [];
+  /** Counts the requests, because an earlier one may be answered later. */
+  #asked = 0;
+  #answered = 0;
 
   constructor(api: DockerApi, records: DockerRecords) {
     [this.#api, this.#records] = [api, records];
@@ -31,7 +34,9 @@ export class DockerListing {
 
   /** Keeps the last list if Docker doesn't answer. */
   async read(): Promise<void> {
-    this.#listed = await this.#api.get<Listed[]>("/containers/json");
+    const number = ++this.#asked;
+    const listed = await this.#api.get<Listed[]>("/containers/json");
+    if (number > this.#answered) [this.#listed, this.#answered] = [listed, number];
   }
 
   /** Call this when Docker has ended. */
@@ -50,8 +55,9 @@ export class DockerListing {
     return this.#listed.filter((one) => this.#ownerOf(one)?.Id === container).map(nameOf);
   }
 
-  get hasFindings(): boolean {
-    return this.#listed.some((one) => this.#ownerOf(one) !== undefined) || this.warnings().length > 0;
+  /** Whether the list must be kept current. A container with labels counts without a warning, too: its network may go after it. */
+  get isNeeded(): boolean {
+    return this.#listed.some((one) => this.#ownerOf(one) !== undefined || labelsAmong(one.Labels).length > 0);
   }
 
   warnings(): string[] {
