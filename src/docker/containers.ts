@@ -10,7 +10,6 @@ import type { Logger } from "../base/log.ts";
 import { type Caused, paced } from "../base/repeat.ts";
 import { shortId } from "../base/text.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
-import type { Obstacle } from "../controller/state/members.ts";
 import { SERVICE_LABEL, wantsService } from "../controller/views/domain-labels.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { DockerApi, type DockerEvent, DockerRefusal, isDockerRunning } from "./api.ts";
@@ -21,6 +20,7 @@ import type { DockerHost } from "./host.ts";
 import { exposedPorts, type LabelledContainer, sortLabels } from "./labels.ts";
 import { DockerListing, labelsAmong } from "./listing.ts";
 import { DockerNames } from "./names.ts";
+import { obstacleIn } from "./obstacles.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
 import { DockerSleeper } from "./sleeper.ts";
 import { serviceNames } from "./swarm.ts";
@@ -398,13 +398,6 @@ export class DockerContainers {
 }
 
 const isOfDocker = ({ engine }: SandboxRecord): boolean => engine === "docker";
-
-function obstacleIn({ Paused, Health }: NonNullable<StateAnswer["State"]> = {}): Obstacle | null {
-  if (Paused) return { state: "unhealthy", reason: "it is paused" };
-  if (Health?.Status === "unhealthy") return { state: "unhealthy", reason: "Docker's health check fails" };
-  if (Health?.Status === "starting") return { state: "starting", reason: "Docker's health check hasn't succeeded yet" };
-  return null;
-}
 
 /** Docker's API writes "/web" in some places. */
 const bare = (name: string): string => name.replace(/^\//, "");

@@ -7,6 +7,7 @@ export type Cause =
   | "fault"
   | "asleep"
   | "no member"
+  | "unhealthy"
   | "member listens elsewhere"
   | "port closed"
   | "no answer";

@@ -1,5 +1,5 @@
 // Why a connection fails although no list or policy refuses it. `weft connections`, the map, `policy explain` and `domain ls` all ask here,
-// and `ps` and `status` ask closed-ports.ts, as this file does. So they agree.
+// and `ps` and `status` ask member-faults.ts, as this file does. So they agree.
 //
 // Without packets, it only names causes that are certain from the records and the sandboxes' sockets. Packets add what only they show.
 import { someOf } from "../../base/text.ts";
@@ -15,6 +15,7 @@ import { asleepSince } from "../plan/programs.ts";
 import type { ControllerOptions, ViewContext } from "../state/context.ts";
 import { type Arrival, addressOn, closedPort, missedPorts } from "./closed-ports.ts";
 import type { EndView } from "./ends.ts";
+import { memberText } from "./member-faults.ts";
 import { mayWake } from "./sleep.ts";
 
 /** `network`: the one on which it has its address. */
@@ -210,9 +211,11 @@ export function diagnoseService(
   const failing = here.filter(({ state }) => state === "starting" || state === "unhealthy");
   const [missed] = failing.flatMap(({ record }) => missedPorts(context, record));
   if (missed !== undefined) return missed;
-  const states = members.map(
-    ({ sandbox, state, weight }) =>
-      `${sandbox.name} ${state === "ended" ? "has" : "is"} ${weight > 0 || state !== "serving" ? state : "at weight 0"}`,
-  );
-  return { cause: "no member", text: `${noMemberText(service)}${states.length === 0 ? "" : `: ${someOf(states)}`}` };
+  // Only the first few are named.
+  const unhealthy = members.filter(({ state }) => state === "unhealthy");
+  const states = [...new Set([...unhealthy, ...members])].map(memberText);
+  return {
+    cause: unhealthy.length > 0 ? "unhealthy" : "no member",
+    text: `${noMemberText(service)}${states.length === 0 ? "" : `: ${someOf(states)}`}`,
+  };
 }

@@ -5,10 +5,10 @@ import { missedEntrance } from "../plan/entrance.ts";
 import { roamingObstacles, sharedNames } from "../plan/other-hosts.ts";
 import { publishWarnings } from "../plan/publications.ts";
 import type { ViewContext } from "../state/context.ts";
-import { missedPorts } from "./closed-ports.ts";
 import { discoveryWarnings } from "./discovery.ts";
 import { firewallWarnings } from "./firewalls.ts";
 import { labelWarnings } from "./label-warnings.ts";
+import { faultsOf } from "./member-faults.ts";
 import { unseenProgram } from "./membership.ts";
 import { serviceOf } from "./services.ts";
 import { settingWarnings } from "./settings.ts";
@@ -20,7 +20,7 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
   const ofMember = service === null ? [] : [unseenProgram(service, sandbox), missedEntrance(context, service, sandbox)];
   return [
     ...[warning, ...ofMember].filter((text) => text !== null),
-    ...missedPorts(context, sandbox).map(({ text }) => text),
+    ...faultsOf(context, sandbox).map(({ text }) => text),
     ...publishWarnings(context, sandbox),
     ...firewallWarnings(context, networks),
     ...sharedNames(context, sandbox),

@@ -11,8 +11,8 @@ import type { ViewContext } from "../state/context.ts";
 import { exclusive, type LockRequest } from "../state/locks.ts";
 import { byName, resolve } from "../state/names.ts";
 import type { ServiceMemberView, ServiceSummary, ServiceView } from "../types.ts";
-import { missedPorts } from "./closed-ports.ts";
 import { domainWarnings } from "./doors.ts";
+import { faultsOf, unhealthyMember } from "./member-faults.ts";
 import { unaskedWarning } from "./networks.ts";
 import { sleepWarnings } from "./sleep.ts";
 import { type Figures, readFigures, trafficAt, trafficOf } from "./traffic.ts";
@@ -127,13 +127,14 @@ export function viewService(context: ViewContext, service: ServiceRecord, figure
   const { state } = context;
   const vips = vipsOf(context, service);
   const members = shownMembers(context, service).sort(byName);
+  const elsewhere = membersElsewhere(context, service.id);
   return {
     service,
     networks: viewNetworks(context, vips),
     portPlaces: entrancePlaces(context, service),
     members: [
       ...members.map((sandbox) => viewMember(context, service, sandbox, vips, figures)),
-      ...membersElsewhere(context, service.id).map((member) => viewRemoteMember(context, member, vips, figures)),
+      ...elsewhere.map((member) => viewRemoteMember(context, member, vips, figures)),
     ].sort((a, b) => byName(a.sandbox, b.sandbox)),
     warnings: [
       ...localWarnings(
@@ -142,7 +143,8 @@ export function viewService(context: ViewContext, service: ServiceRecord, figure
       ),
       ...entranceWarnings(context, service, members),
       ...domainWarnings(context, service, members),
-      ...members.flatMap((sandbox) => missedPorts(context, sandbox).map(({ text }) => text)),
+      ...members.flatMap((sandbox) => faultsOf(context, sandbox).map(({ text }) => text)),
+      ...elsewhere.flatMap(({ status }) => unhealthyMember(service, status)?.text ?? []),
       ...sleepWarnings(context, service, members),
       ...[
         unaskedWarning(

@@ -153,6 +153,25 @@ describe("a member of a service", () => {
     }
   });
 
+  it("is named in all views while its check fails, with the check's output", async () => {
+    const { services, sandboxes: all, doors } = bench.controller;
+    const Log = [
+      { ExitCode: 1, Output: "earlier" },
+      { ExitCode: 127, Output: "/bin/sh: 1: curl: not found\n" },
+    ];
+    await run("web-1", { Labels: { "weft.service": "web" } }, null, { State: { Health: { Status: "unhealthy", Log } } });
+    const failure = `Docker's health check fails with "/bin/sh: 1: curl: not found"`;
+    await expect.poll(member).toMatchObject({ state: "unhealthy", failure });
+    const views = async () => {
+      const [{ service, warnings }, { sandbox }] = [await services.inspect("web"), sandboxes()[0]!];
+      return [warnings[0], all.warnings(sandbox)[0], doors.whyUnanswered(service, 80) ?? undefined];
+    };
+    expect(await views()).toEqual(Array(3).fill(expect.stringContaining(`web-1 is unhealthy (${failure})`)));
+    await expect.poll(() => events).not.toBeNull();
+    becomes(health("healthy"), "health_status: healthy");
+    await expect.poll(views).toEqual(Array(3).fill(undefined));
+  });
+
   it("is asked for its health again when Docker's events are followed again", async () => {
     await run("web-1", { Labels: { "weft.service": "web" } });
     await expect.poll(member).toMatchObject({ state: "serving" });
