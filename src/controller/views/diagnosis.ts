@@ -175,8 +175,6 @@ function asleep(context: ViewContext, server: Party): Diagnosis | null {
   return { cause: "asleep", text: `sandbox ${sandbox.name} is asleep${remedy}` };
 }
 
-export const noMemberText = ({ name }: ServiceRecord): string => `service ${name} has no member that serves`;
-
 /**
  * Null: a member may answer, as far as this host knows. The engine passes a refused connection on to the next member, so one is enough.
  * `client`: its address. Absent: it may wake the service.
@@ -216,6 +214,6 @@ export function diagnoseService(
   const states = [...new Set([...unhealthy, ...members])].map(memberText);
   return {
     cause: unhealthy.length > 0 ? "unhealthy" : "no member",
-    text: `${noMemberText(service)}${states.length === 0 ? "" : `: ${someOf(states)}`}`,
+    text: `service ${name} has no member that serves${states.length === 0 ? "" : `: ${someOf(states)}`}`,
   };
 }

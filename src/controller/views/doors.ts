@@ -12,7 +12,7 @@ import type { Context, ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import type { ServiceAddress } from "../types.ts";
 import { addressOn, closedPort } from "./closed-ports.ts";
-import { diagnoseService, noMemberText } from "./diagnosis.ts";
+import { diagnoseService } from "./diagnosis.ts";
 import { loopbackAtDoor } from "./door-entrance.ts";
 import { refusedBy } from "./explain.ts";
 
@@ -77,7 +77,7 @@ export function whyUnanswered(context: WithDoor, service: ServiceRecord, port: n
   const [vip] = vips;
   if (vip === undefined) return null;
   const failure = diagnoseService(context, service, { protocol: "tcp", port }, vip);
-  if (failure !== null) return failure.cause === "no member" ? noMemberText(service) : failure.text;
+  if (failure !== null) return failure.text;
   return (
     missingJudge(context, service)[0] ??
     everywhere(vips.map(({ network }) => closedNetwork(network, port))) ??

@@ -139,6 +139,8 @@ describe("a member of a service", () => {
   it("gets connections while Docker's health check succeeds, and none while it is paused", async () => {
     await run("web-1", { Labels: { "weft.service": "web" } }, null, { State: health("starting") });
     await expect.poll(member).toMatchObject({ state: "starting", failure: "Docker's health check hasn't succeeded yet" });
+    const { service } = await bench.controller.services.inspect("web");
+    expect(bench.controller.doors.whyUnanswered(service, 80)).toContain("web-1 is starting (Docker's health check hasn't succeeded yet)");
     await expect.poll(() => events).not.toBeNull();
     for (const [State, event, state, failure] of [
       [health("healthy"), "health_status: healthy", "serving", null],
