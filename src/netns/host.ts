@@ -82,6 +82,13 @@ function namespaceOf(pid: number): string | null {
 /** The pids of all processes. */
 export const pids = (): number[] => readdirSync("/proc").flatMap((name) => (/^\d+$/.test(name) ? [Number(name)] : []));
 
+/** A path for each network namespace that has a process. */
+export function namespacesInUse(): string[] {
+  const paths = new Map(pids().map((pid) => [namespaceOf(pid), `/proc/${pid}/ns/net`]));
+  paths.delete(null);
+  return [...paths.values()];
+}
+
 /** Reports whether a process is running in the network namespace at this path. */
 export const isIn = (pid: number, path: string): boolean => namespaceOf(pid) === `net:[${native().namespaceInode(path)}]`;
 

@@ -1,11 +1,13 @@
 // Follows the MACs and addresses that programs add in sandboxes on macvlan and ipvlan networks. Those that could take the host's own
 // traffic are refused here, and plan/further.ts decides about the rest. A MAC then has to be held on the parent. Each refusal is a
 // warning.
+
 import { isDeepStrictEqual } from "node:util";
 import type { Parent } from "../../drivers/driver.ts";
 import { parseAddress } from "../../net/address.ts";
 import { containsAddress, parseInterfaceAddress } from "../../net/prefix.ts";
 import type { Hold, MacHolder } from "../../netns/mac-holder.ts";
+import { otherIpvlanAddresses } from "../../netns/other-ipvlans.ts";
 import type { Station, StationReader, WatchedInterface } from "../../netns/stations.ts";
 import type { AddressInfo, LinkInfo, Native } from "../../ports/native.ts";
 import type { EndpointRecord, Id } from "../../records/records.ts";
@@ -21,6 +23,8 @@ import { endpointOwner } from "../state/declared.ts";
 const CLAIMS_MAX = 64;
 const SUBJECT = " further";
 
+const isMac = (claim: string): boolean => /^(\w\w:){5}\w\w$/.test(claim);
+
 /** Call this when endpoints, networks, the host's addresses or the reader's interfaces have changed. Calls must not overlap. */
 export async function followFurther(
   context: Context,
@@ -32,6 +36,8 @@ export async function followFurther(
   const stations = await reader.read(watchedInterfaces(context));
   const added = [...stations].map(([id, station]) => [id, addedBy(context, state.endpoints.get(id), station)] as const);
   const [links, addresses] = added.some(([, all]) => all.length > 0) ? await Promise.all([host.links(null), host.addresses(null)]) : [];
+  const hasAddresses = added.some(([, all]) => all.some((claim) => !isMac(claim)));
+  const elsewhere = hasAddresses ? await otherIpvlanAddresses(host) : new Set<string>();
 
   const { claims } = context.further;
   const refusals = new Map<Id, Further["refused"]>();
@@ -45,7 +51,9 @@ export async function followFurther(
       const reason =
         own.length === CLAIMS_MAX
           ? `an interface can have ${CLAIMS_MAX} more: remove some`
-          : objection(claim, endpoint, parent, links!, addresses!);
+          : elsewhere.has(claim)
+            ? "an ipvlan interface of another program on this host has it: choose another"
+            : objection(claim, endpoint, parent, links!, addresses!);
       if (reason === null) own.push(claim);
       else refusals.set(id, { claim, reason });
     }
@@ -148,7 +156,7 @@ function addedBy(context: Context, endpoint: EndpointRecord | undefined, { macs,
 function objection(claim: string, endpoint: EndpointRecord, parent: Parent, links: LinkInfo[], addresses: AddressInfo[]): string | null {
   const holder = links.find(({ mac }) => mac === claim)?.name ?? addresses.find(({ address }) => address === claim)?.interfaceName;
   if (holder !== undefined) return `this host has it on ${holder}: choose another`;
-  if (parent.vid !== 0 || /^(\w\w:){5}\w\w$/.test(claim)) return null;
+  if (parent.vid !== 0 || isMac(claim)) return null;
   const ofParent = addresses.flatMap((one) => (one.interfaceName === parent.interfaceName ? `${one.address}/${one.prefixLength}` : []));
   const subnets = [endpoint.ipv4 ?? [], endpoint.ipv6 ?? [], "fe80::1/64", ofParent]
     .flat()
