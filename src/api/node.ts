@@ -69,6 +69,7 @@ export function nodeHandlers(
     ];
     const warnings = allWarnings(ofHost, inspectAll(controller, cluster.status().state === "alone" ? null : cluster));
     const own = new Set(ofHost);
+    for (const text of controller.labelWarnings()) own.delete(text);
     return {
       state: facts.stopping() ? "stopping" : "serving",
       nodeName: facts.nodeName,

@@ -126,7 +126,7 @@ import { endsOfSandbox, judge, listEnds, openConnections, outsideName } from "./
 import { explain } from "./views/explain.ts";
 import { explainFailure } from "./views/explain-failure.ts";
 import { firewallBefore } from "./views/firewalls.ts";
-import { allLabelWarnings } from "./views/label-warnings.ts";
+import { allLabelWarnings, pluginWarnings } from "./views/label-warnings.ts";
 import { inspectNetwork, listNetworks, withAllEndpoints } from "./views/networks.ts";
 import { listPolicies } from "./views/policy-effects.ts";
 import { routeNotes, routeWarnings } from "./views/range-routes.ts";
@@ -429,6 +429,7 @@ export type Controller = Pick<
   | "sleep"
   | "events"
   | "warnings"
+  | "labelWarnings"
   | "notes"
   | "sizes"
 >;
@@ -583,9 +584,15 @@ export class CnmController {
       ...(nat?.warnings ?? []),
       ...routeWarnings(this.#context),
       ...keyWarnings(this.#context),
-      ...allLabelWarnings(this.#context),
+      ...pluginWarnings(this.#context),
+      ...this.labelWarnings(),
       ...(keys?.warnings ?? []),
     ];
+  }
+
+  /** Those of them that are about a container's labels, and not about the host. */
+  labelWarnings(): readonly string[] {
+    return allLabelWarnings(this.#context);
   }
 
   /** What may look like a fault to the administrator, but needs no action. */

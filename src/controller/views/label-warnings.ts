@@ -23,10 +23,11 @@ export const labelWarnings = (context: Records, sandbox: SandboxRecord): string[
         ...enginesOf(context).plugins.flatMap((one) => one.containerWarnings?.(sandbox) ?? []),
       ];
 
-export const allLabelWarnings = (context: Records): string[] => [
-  ...enginesOf(context).plugins.flatMap((one) => one.hostWarnings()),
-  ...[...context.state.sandboxes.values()].flatMap((sandbox) => labelWarnings(context, sandbox)),
-];
+/** What the engines' plugins say about the host. */
+export const pluginWarnings = (context: Records): string[] => enginesOf(context).plugins.flatMap((one) => one.hostWarnings());
+
+export const allLabelWarnings = (context: Records): string[] =>
+  [...context.state.sandboxes.values()].flatMap((sandbox) => labelWarnings(context, sandbox));
 
 /** Images have many labels, so only Weft's own are named, and those that a policy uses. */
 function ofDoubtful({ state }: Records, { id, name, labels, doubtful }: SandboxRecord): string[] {

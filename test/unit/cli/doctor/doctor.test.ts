@@ -214,8 +214,11 @@ describe("checks of the host", () => {
     {
       check: "daemon",
       what: "what `inspect` warns of",
-      on: examined({}, { daemon: served({ warnings: ["web is odd: mend it"], objectWarnings: ["web is odd: mend it"] }) }),
-      expected: /^note: web is odd: mend it$/,
+      on: examined(
+        {},
+        { daemon: served({ warnings: ["web is odd: run `weft inspect web`"], objectWarnings: ["web is odd: run `weft inspect web`"] }) },
+      ),
+      expected: /^note: web is odd: run `weft inspect web`$/,
     },
     {
       check: "daemon",
