@@ -1,4 +1,4 @@
-// What the plugins of container engines have registered with the controller.
+// What the controller remembers about container engines: what their plugins have registered, and which containers it has refused.
 import type { Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { featureState } from "./features.ts";
 
@@ -23,6 +23,10 @@ interface Engines {
   readonly networkHolds: ((network: NetworkRecord) => NetworkHold | null)[];
   /** Return to which networks this host should have no route, because container engines couldn't create their own part of them. */
   readonly routelessNetworks: ((id: Id) => boolean)[];
+  /** The services that containers couldn't join, by their sandboxes' ids. */
+  readonly refusedContainers: Map<Id, string>;
 }
 
-export const enginesOf = featureState((): Engines => ({ plugins: [], networkHolds: [], routelessNetworks: [] }));
+export const enginesOf = featureState(
+  (): Engines => ({ plugins: [], networkHolds: [], routelessNetworks: [], refusedContainers: new Map() }),
+);

@@ -5,19 +5,16 @@ import type { Id } from "../../../records/records.ts";
 import { drain } from "../../apply/drain.ts";
 import { memberChanged } from "../../apply/services.ts";
 import type { Context } from "../../state/context.ts";
-import { featureState } from "../../state/features.ts";
+import { enginesOf } from "../../state/engines.ts";
 import type { Obstacle } from "../../state/members.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
-
-/** The services that containers couldn't join, by their sandboxes' ids. */
-export const refusedContainersOf = featureState(() => new Map<Id, string>());
 
 /**
  * Makes the container a member of the service that it names. Returns false if that isn't possible, for example because the service doesn't
  * exist; the container runs anyway.
  */
 export async function enlistContainer(context: Context, id: Id, service: string): Promise<boolean> {
-  const refusedContainers = refusedContainersOf(context);
+  const { refusedContainers } = enginesOf(context);
   const sandbox = context.state.sandboxes.get(id);
   if (sandbox === undefined) return true;
   try {
@@ -38,7 +35,7 @@ export async function enlistContainer(context: Context, id: Id, service: string)
 
 /** Lets containers join services that didn't exist before. Call this from time to time. */
 export async function enlistRefused(context: Context): Promise<void> {
-  for (const [id, service] of [...refusedContainersOf(context)]) await enlistContainer(context, id, service);
+  for (const [id, service] of [...enginesOf(context).refusedContainers]) await enlistContainer(context, id, service);
 }
 
 /** Gives the container no new connections from its service, because its engine is about to stop it. */
