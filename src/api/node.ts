@@ -50,6 +50,32 @@ function relayingMessage(mbit: number, directions: readonly RelayedPair[], { dro
   return { mbit, pairs: pairs.size, packets: sum("packets"), bytes: sum("bytes"), beyondLimit };
 }
 
+const versionMessage = (facts: NodeFacts, datapath: DatapathService): VersionResponse => ({
+  version: facts.version,
+  apiVersion: API_VERSION,
+  engineAbi: datapath.info().abiVersion,
+  nodeVersion: process.version,
+  kernel: release(),
+  architecture: arch(),
+  gitCommit: facts.build.commit,
+  buildTime: facts.build.time,
+});
+
+const datapathMessage = (info: ReturnType<DatapathService["info"]>) => ({
+  underlay: info.underlay.map(({ address, port, sourcePorts }) => ({ address, port, sourcePorts: [...sourcePorts] })),
+  vxlanPort: info.vxlanPort,
+  fdbSlots: info.fdbSlots,
+  spinUs: info.spinUs,
+  workers: info.workers,
+  knownFlows: info.knownFlows.by,
+  knownFlowsReason: info.knownFlows.reason,
+  knownFlowsExceptions: [...info.knownFlowsExceptions],
+  domains: info.domains,
+  ports: info.ports,
+  vteps: info.vteps,
+  engineBytes: String(info.engineBytes),
+});
+
 export function nodeHandlers(
   controller: Controller,
   datapath: DatapathService,
@@ -89,47 +115,25 @@ export function nodeHandlers(
       relaying: relayMbit === 0 ? null : relayingMessage(relayMbit, await keys.relayed(), await datapath.stats()),
     };
   };
-  const versionMessage = (): VersionResponse => ({
-    version: facts.version,
-    apiVersion: API_VERSION,
-    engineAbi: datapath.info().abiVersion,
-    nodeVersion: process.version,
-    kernel: release(),
-    architecture: arch(),
-    gitCommit: facts.build.commit,
-    buildTime: facts.build.time,
-  });
   return {
     async Status() {
       await facts.refreshWarnings?.();
       return await statusMessage();
     },
     async Version() {
-      return versionMessage();
+      return versionMessage(facts, datapath);
     },
     async Info() {
       await facts.refreshWarnings?.();
-      const info = datapath.info();
       return {
         status: await statusMessage(),
-        version: versionMessage(),
+        version: versionMessage(facts, datapath),
         stateDir: facts.stateDir,
         socket: facts.socketPath,
         configFile: facts.configFile ?? "",
         ...facts.host,
         metrics: facts.metrics ?? "",
-        underlay: info.underlay.map(({ address, port, sourcePorts }) => ({ address, port, sourcePorts: [...sourcePorts] })),
-        vxlanPort: info.vxlanPort,
-        fdbSlots: info.fdbSlots,
-        spinUs: info.spinUs,
-        workers: info.workers,
-        knownFlows: info.knownFlows.by,
-        knownFlowsReason: info.knownFlows.reason,
-        knownFlowsExceptions: [...info.knownFlowsExceptions],
-        domains: info.domains,
-        ports: info.ports,
-        vteps: info.vteps,
-        engineBytes: String(info.engineBytes),
+        ...datapathMessage(datapath.info()),
         networkNamespace: readlinkSync("/proc/self/ns/net"),
       };
     },
