@@ -10,11 +10,14 @@ import { checkSettings, EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 export const GATEWAY_OPTION = "weft.gateway";
 const OVERLAY = "overlay";
 
+const DISCOVER_OPTION = "weft.discover";
+
 /**
- * The driver of a network whose user specifies none. Untrusted programs mostly run on one host, and a worker can't create an overlay.
+ * The driver of a network whose user specifies none. Untrusted programs mostly run on one host, only bridges have discovery, and a worker
+ * can't create an overlay.
  */
 export const defaultDriver = (given: Readonly<Record<string, unknown>>, isWorker: boolean): string =>
-  limitIn(given) === undefined && !isWorker ? OVERLAY : "bridge";
+  limitIn(given) === undefined && given[DISCOVER_OPTION] === undefined && !isWorker ? OVERLAY : "bridge";
 
 /** The first option with limits. If there is one, nothing may leave through Docker's bridge, which Weft doesn't see. */
 export const limitIn = (given: Readonly<Record<string, unknown>>): string | undefined =>
@@ -69,7 +72,7 @@ export function readNetworkOptions(options: DockerOptions): NetworkOptions {
     // With a gateway on the network, Weft publishes the ports and provides egress.
     if (!hasGateway && own !== undefined && !own.accepted.includes(text)) {
       const why = "Docker publishes the ports and provides egress through its own bridge docker_gwbridge";
-      const isBridge = existing === undefined && (driver ?? OVERLAY) === "bridge";
+      const isBridge = existing === undefined && (driver ?? defaultDriver(rest, false)) === "bridge";
       const byWeft = isBridge ? `add \`-o ${GATEWAY_OPTION}=true\`, so that Weft does both, or ` : "";
       throw invalidArgument(`option ${key}=${text} has no effect on this network, because ${why}: ${byWeft}${own.remedy}`);
     }
@@ -99,7 +102,7 @@ const OF_GATEWAY_BRIDGE = new Map<string, { readonly accepted: readonly string[]
     // An isolated network is internal, and has no egress through any bridge.
     "com.docker.network.bridge.gateway_mode_ipv4": { accepted: ["nat", "isolated"], remedy: ON_THAT_BRIDGE },
     "com.docker.network.bridge.gateway_mode_ipv6": { accepted: ["nat", "isolated"], remedy: ON_THAT_BRIDGE },
-    "weft.discover": { accepted: [], remedy: "leave it out" },
+    [DISCOVER_OPTION]: { accepted: [], remedy: "leave it out" },
     "com.docker.network.host_ipv4": { accepted: [], remedy: ON_THAT_BRIDGE },
     "com.docker.network.host_ipv6": { accepted: [], remedy: ON_THAT_BRIDGE },
   }),

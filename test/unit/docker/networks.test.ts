@@ -127,6 +127,12 @@ describe("options of a network", () => {
     expect(await create("c", limited, [{ Pool: "10.3.0.0/24", Gateway: "10.3.0.1/24" }])).toEqual({});
   });
 
+  it("for discovery make it a bridge", async () => {
+    expect(await createAsAdvised({ "weft.discover": "lan" }, OWN)).toMatch(/add `-o weft\.gateway=true`/);
+    const { network } = bench.controller.networks.inspect("docker-bbbbbbbbbbbb");
+    expect(network).toMatchObject({ driver: "bridge", options: { "weft.discover": "lan" } });
+  });
+
   it.each([
     [{ macvlan_mode: "bridge" }, "macvlan"],
     [{ "com.docker.network.bridge.name": "br9" }, "bridge"],
