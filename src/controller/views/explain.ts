@@ -52,7 +52,7 @@ export function explain(context: ViewContext, { from: caller, to: called, port, 
   const steps = isItself
     ? []
     : [
-        ...stepsOf(context, { network, own, direction: "egress", subject: client, peer: server, port }),
+        ...stepsOf(context, { network, own, direction: "egress", subject: client, peer: vipNamed(own, to) ?? server, port }),
         ...stepsOf(context, { network, own, direction: "ingress", subject: server, peer: client, port }),
       ];
   return { network, steps, isAllowed: steps.every(({ isAllowed }) => isAllowed) };
@@ -88,6 +88,12 @@ function peerAt(own: StationNetwork, text: string): Peer | null {
   const station = own.stations().find((one) => (isAddress ? one.addresses.includes(text) : hasName(one.names, text)));
   if (station !== undefined) return { station, network: own, addresses: station.addresses };
   return isAddress ? { station: null, network: null, addresses: [text] } : null;
+}
+
+/** Members have their service's names too. But clients send to the VIP, and their own lists and policies judge that address. */
+function vipNamed(own: StationNetwork, name: string): Peer | null {
+  const station = own.stations().find(({ isService, names, addresses }) => isService && addresses.length > 0 && hasName(names, name));
+  return station === undefined ? null : { station, network: own, addresses: station.addresses };
 }
 
 interface Side {

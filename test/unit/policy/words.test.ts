@@ -115,6 +115,22 @@ describe("a name in a list", () => {
     });
   });
 
+  it("of a service is explained by the VIP for the client, as for a door, and by the member for the server", async () => {
+    const { controller } = await startController();
+    const networks = [{ network: "lab" }];
+    await controller.networks.create({ name: "lab", ipam: [{ subnet: "10.1.0.0/24" }] });
+    await controller.services.create({ name: "web", networks: [{ network: "lab", ipv4: "10.1.0.100" }] });
+    await controller.sandboxes.create({ name: "web-1", networks, service: "web", ingress: ["proxy", "direct"] });
+    const lists = { proxy: "10.1.0.100:80", stranger: "10.1.0.100:80", direct: "web-1:80" };
+    for (const [name, word] of Object.entries(lists)) await controller.sandboxes.create({ name, networks, egress: [word] });
+    const refusals = (from: string, to: string, number = 80): string[] =>
+      controller.policies.explain({ from, to, port: { protocol: "tcp", number } }).steps.flatMap((one) => (one.isAllowed ? [] : one.by));
+    expect([refusals("proxy", "web"), refusals("direct", "web-1")]).toEqual([[], []]);
+    for (const refused of [refusals("proxy", "web", 81), refusals("proxy", "web-1"), refusals("direct", "web")])
+      expect(refused).toEqual(["--egress"]);
+    expect(refusals("stranger", "web")).toEqual(["--ingress"]);
+  });
+
   it("that nobody has is told when it is given", async () => {
     const { controller } = await startController();
     await controller.networks.create({ name: "lab" });
