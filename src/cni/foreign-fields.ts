@@ -7,6 +7,9 @@ type Fields = Readonly<Record<string, unknown>>;
 /** What replaces a field in Weft's list. Undefined: nothing, because Weft doesn't need it. */
 const REPLACEMENTS: Readonly<Record<string, (value: unknown) => string | undefined>> = {
   ipam: (value) => {
+    // With the subnets alone, Weft would also assign the addresses that the list has left to other machines.
+    if (/"range(Start|End)":/.test(JSON.stringify(value)))
+      return '"network" with the name of one from `weft network create --subnet SUBNET --ip-range RANGE`';
     const subnets = subnetsIn(value);
     return subnets.length === 0 ? undefined : `"subnets": ${JSON.stringify(subnets)}`;
   },

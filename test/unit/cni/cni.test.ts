@@ -201,6 +201,8 @@ describe("a list", () => {
       'unsupported fields bridge, isGateway, ipMasq, hairpinMode, mtu, ipam: use "options": { "com.docker.network.driver.mtu": "1400" } instead of mtu; ' +
         'use "subnets": ["10.66.0.0/16","fd66::/64"] instead of ipam; leave out bridge, isGateway, ipMasq, hairpinMode, because Weft needs no such setting. Apart from',
     );
+    const part = { ranges: [[{ subnet: "192.0.2.0/24", rangeStart: "192.0.2.224" }]] };
+    await expect(add({ ipam: part })).rejects.toThrow(/use "network" with .* --ip-range RANGE` instead of ipam/);
     await expect(add({ netwrok: "shop" })).rejects.toThrow('unsupported field netwrok: Weft doesn\'t know "netwrok": "shop". Apart from');
     await expect(add({ runtimeConfig: { ipRanges: [] } })).rejects.toThrow(/^unsupported capabilities ipRanges: /);
   });
