@@ -21,12 +21,10 @@ import type { Json } from "../store/store.ts";
 import { type Caddy, CaddyAdmin, ENVIRONMENT, furnish, INITIAL_CONFIG, RUN, type User } from "./caddy.ts";
 import type { HostRows } from "./host-rows.ts";
 import type { Sites } from "./sites.ts";
+import { Starts } from "./starts.ts";
 
 const START_MS = 15_000;
 const LOG_BYTES = 2 ** 20;
-/** The first start after an end is immediate. */
-const RETRY_FIRST_MS = 1000;
-const RETRY_LAST_MS = 60_000;
 const AUDIT_MS = 60_000;
 /** How long downloads may go on at a door that was replaced. */
 const LAST_REQUESTS_S = 3600;
@@ -64,9 +62,7 @@ export class Door {
   /** What each Caddy was given, and when. */
   readonly #loaded = new Map<Id, { readonly config: Json; readonly atMs: number }>();
   readonly #retiring = new Set<Id>();
-  #starts = { stamp: "", count: 0, atMs: 0 };
-  /** Why the last start failed before Caddy ran. Null: it didn't. */
-  #failure: string | null = null;
+  readonly #starts = new Starts();
 
   constructor(options: DoorOptions) {
     this.#options = options;
@@ -163,16 +159,6 @@ export class Door {
     if (failures.length > 0) throw unavailable(failures.join("; "));
   }
 
-  /** Throws if Caddy has ended too often for another start at this time. */
-  #countStart({ name }: SandboxRecord, { stamp }: Caddy): void {
-    const nowMs = systemClock.monotonicMs();
-    const sinceMs = nowMs - this.#starts.atMs;
-    const count = this.#starts.stamp !== stamp || sinceMs > 2 * RETRY_LAST_MS ? 0 : this.#starts.count;
-    if (count > 1 && sinceMs < Math.min(RETRY_FIRST_MS * 2 ** (count - 2), RETRY_LAST_MS))
-      throw unavailable(this.#failure ?? `Caddy keeps ending: \`weft logs ${name}\` shows why`);
-    this.#starts = { stamp, count: count + 1, atMs: nowMs };
-  }
-
   /** Returns null if the sandbox is gone: its removal may be what has ended the last Caddy. */
   async #launch(sandbox: SandboxRecord, caddy: Caddy): Promise<Detached | ShimFailure | null> {
     const { controller, programs, own, stateDir, socket, user } = this.#options;
@@ -180,7 +166,7 @@ export class Door {
     const folder = this.#folderOf(sandbox);
     let started: Detached | ShimFailure | null = null;
     await controller.doors.whileHeld(id, async () => {
-      this.#countStart(sandbox, caddy);
+      this.#starts.count(sandbox, caddy, systemClock.monotonicMs());
       // A killed daemon may have started one without storing that.
       await programs.kill(id, [], sandbox.program?.supervisor ?? null);
       furnish(folder, user, { "start.json": JSON.stringify(INITIAL_CONFIG) });
@@ -200,8 +186,8 @@ export class Door {
     const admin = new CaddyAdmin(this.#folderOf(sandbox));
     const started = await this.#launch(sandbox, caddy);
     if (started === null) return this.#options.changed();
-    this.#failure = "pid" in started ? null : whyNotStarted(caddy, started);
-    if (!("pid" in started)) throw unavailable(this.#failure!);
+    if (!("pid" in started)) throw this.#starts.failed(whyNotStarted(caddy, started));
+    this.#starts.launched();
     const process = processOf(started.pid);
     const ended = (): Error => unavailable(`Caddy doesn't start: \`weft logs ${name}\` shows why`);
     const isReady = (): Promise<boolean> => {
