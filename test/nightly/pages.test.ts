@@ -47,10 +47,10 @@ const ASSUMED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
   "docs/docker.md": { "Several hosts": CLUSTER, "Services of a swarm": SWARM },
   "docs/domains.md": {
-    Domains: `${CLUSTER}$ weft network create -d overlay --opt encrypted shop
+    Domains: `${CLUSTER}$ weft network create -d overlay --opt encrypted accounts
 $ openssl req -x509 -newkey rsa:2048 -nodes -subj /O=Example -addext 'subjectAltName=DNS:*.example.com' -out fullchain.pem -keyout privkey.pem
 $ (umask 077; echo sesame > anna.txt)
-$ weft service create --network shop login
+$ weft service create --network accounts login
 `,
   },
   "docs/encryption.md": { "Encrypted networks": CLUSTER },
