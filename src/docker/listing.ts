@@ -1,5 +1,5 @@
 // What Docker's list of running containers shows about those that aren't on Weft's networks.
-import { DOMAIN_LABEL, ONE_OFF_LABEL, SERVICE_LABEL } from "../controller/views/domain-labels.ts";
+import { COMPOSE_LABELS, DOMAIN_LABEL, ONE_OFF_LABEL, SERVICE_LABEL } from "../controller/views/domain-labels.ts";
 import { OPTION_LABELS } from "../controller/views/service-labels.ts";
 import { SETTING_LABELS } from "../records/settings.ts";
 import type { DockerApi } from "./api.ts";
@@ -65,12 +65,22 @@ export class DockerListing {
       const labels = one.Labels?.[ONE_OFF_LABEL] === "True" ? [] : labelsAmong(one.Labels);
       const networks = Object.values(one.NetworkSettings?.Networks ?? {});
       if (labels.length === 0 || networks.some(({ NetworkID = "" }) => this.#records.network(NetworkID))) return [];
-      const owner = this.#ownerOf(one);
-      const why =
-        owner === undefined
-          ? "it is on no network of Weft: set `driver: weft` for one of its networks"
-          : `it uses the network of container ${nameOf(owner)}: move the labels there`;
+      const why = whyElsewhere(one, this.#ownerOf(one));
       return `the labels of container ${nameOf(one)} (${labels.join(", ")}) have no effect, because ${why}`;
     });
   }
+}
+
+const PROXY = "caddy reverse-proxy --from :80 --to host.docker.internal:PORT --header-up X-Forwarded-Proto:https";
+
+/** Compose refuses `networks` beside a `network_mode`. `owner`: the container whose namespace it uses. */
+function whyElsewhere({ HostConfig, Labels }: Listed, owner: Listed | undefined): string {
+  if (owner !== undefined) return `it uses the network of container ${nameOf(owner)}: move the labels there`;
+  const mode = HostConfig?.NetworkMode ?? "";
+  const replace = "replace its network_mode with a network that has `driver: weft`";
+  if (mode === "host" && Labels?.[DOMAIN_LABEL])
+    return `it uses the host's network: ${replace}, or move ${DOMAIN_LABEL}, without port=, to a second container on such a network, with the image caddy, \`extra_hosts: ["host.docker.internal:host-gateway"]\` and the command \`${PROXY}\``;
+  if (mode === "host") return `it uses the host's network: ${replace}`;
+  const isByMode = ["bridge", "none"].includes(mode) && COMPOSE_LABELS.every((key) => Labels?.[key]);
+  return `it is on no network of Weft: ${isByMode ? replace : "set `driver: weft` for one of its networks"}`;
 }
