@@ -103,12 +103,13 @@ export class SimNetwork {
   }
 
   /** Datagrams that can't pass are lost. */
-  #probesOf(address: string, process: SimProcess): ProbeWire {
+  #probesOf(own: () => readonly string[], process: SimProcess): ProbeWire {
     const nobody = async (): Promise<never> => {
       throw unavailable("only datagrams pass here");
     };
     return {
       open: async (_, port, receive) => {
+        const address = own()[0]!;
         this.#sockets.set(address, (datagram, from) => process.isAlive && receive(datagram, from));
         return {
           send: (datagram, to) => {
@@ -143,7 +144,7 @@ export class SimNetwork {
       }
     };
     return {
-      ...(this.hasProbes ? { probes: this.#probesOf(address, process) } : {}),
+      ...(this.hasProbes ? { probes: this.#probesOf(own, process) } : {}),
       listen: async (options) => {
         const missing = options.addresses.find((one) => !own().includes(one));
         if (missing !== undefined) throw unavailable(`${missing} is none of this host's addresses`);

@@ -66,7 +66,7 @@ export const CLUSTER_STEPS: Readonly<Record<string, Change>> = {
     spareLeader(stage, daemon);
     stage.kill(daemon);
     await stage.wait("a host has failed", VERDICT_MS);
-    if (dice.chance(0.5)) await stage.finish(stage.daemons[0]!.host.cluster!.removeNode(daemon.host.nodeId, true));
+    if (dice.chance(0.5)) await stage.daemons[0]!.host.cluster!.removeNode(daemon.host.nodeId, true);
   },
   "host leaves": (daemon, dice, stage) => {
     spareLeader(stage, daemon);
@@ -88,6 +88,6 @@ export const CLUSTER_STEPS: Readonly<Record<string, Change>> = {
     const other = dice.pick(stage.daemons);
     await stage.step("members announce that they leave", announceLeaving(daemon, other));
     for (const { sandbox } of other.controller.sandboxes.list())
-      if (sandbox.service !== null) await stage.finish(other.controller.sandboxes.update(sandbox.id, { availability: "drain" }));
+      if (sandbox.service !== null) await other.controller.sandboxes.update(sandbox.id, { availability: "drain" });
   },
 };

@@ -248,7 +248,7 @@ const IN_A_CLUSTER = [
   }),
   withWorker("ports that can't be opened", ["far"], async (stage, a, b) => {
     await serve(stage, { ...on("far"), ...PUBLISH }, a, b);
-    const late = await stage.finish(stage.join("worker", ({ nat }) => nat.programs.add("tcp 9000")));
+    const late = await stage.join("worker", ({ nat }) => nat.programs.add("tcp 9000"));
     await stage.step("a host joins on which a program has the port");
     late.nat.programs.clear();
     await changes(stage, late, "the program ends", late.controller.auditHost());

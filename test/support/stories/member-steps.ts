@@ -43,7 +43,7 @@ export const MEMBER_STEPS: Readonly<Record<string, Change>> = {
     const { services, sleep } = daemon.controller;
     await stage.step("its service may sleep", services.update(service!.id, { sleep: { afterMs: 60_000, way: "pause" } }));
     await stage.step("a member dozes", sleep.doze(id));
-    await stage.finish(dice.chance(0.7) ? sleep.fallAsleep(id) : sleep.wake(id, CALL));
+    await (dice.chance(0.7) ? sleep.fallAsleep(id) : sleep.wake(id, CALL));
   },
   "member wake": async (daemon, dice) => {
     daemon.machine.failsToWake = dice.chance(0.3);

@@ -39,13 +39,12 @@ async function prepare(stage: Stage): Promise<void> {
   stage.networks = stage.isCluster
     ? ["web", "far", "far", "safe", "safe", "pods", "lab"]
     : ["web", "web", "app", "far", "safe", "lan", "lab"];
-  for (const request of stage.isCluster ? [far, safe, pods] : [far, safe]) await stage.finish(networks.create(request));
-  for (const { controller } of stage.daemons)
-    for (const request of [web, app, lan]) await stage.finish(controller.networks.create(request));
+  for (const request of stage.isCluster ? [far, safe, pods] : [far, safe]) await networks.create(request);
+  for (const { controller } of stage.daemons) for (const request of [web, app, lan]) await controller.networks.create(request);
   await stage.step("a service is created", services.create({ name: "s1", ...(stage.isCluster ? on("far", "safe") : on("web")) }));
   for (const { sandboxes } of stage.daemons.map(({ controller }) => controller)) {
-    await stage.finish(sandboxes.create({ name: "a", service: "s1" }));
-    await stage.finish(sandboxes.create({ name: "b", ...on(home, stage.isCluster ? "pods" : "lan"), publish: [parsePortSpec("8000:80")] }));
+    await sandboxes.create({ name: "a", service: "s1" });
+    await sandboxes.create({ name: "b", ...on(home, stage.isCluster ? "pods" : "lan"), publish: [parsePortSpec("8000:80")] });
   }
   await stage.step("the story begins");
 }
@@ -57,7 +56,7 @@ export async function tell(stage: Stage, story: readonly Step[]): Promise<string
   for (const { change, seed } of story) {
     const dice = random(seed);
     try {
-      await stage.finish((async () => CHANGES[change]!(dice.pick(stage.daemons), dice, stage))());
+      await CHANGES[change]!(dice.pick(stage.daemons), dice, stage);
     } catch (error) {
       if (!(error instanceof WeftError)) throw error; // a defect, not a refusal
     }

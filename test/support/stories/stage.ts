@@ -20,6 +20,8 @@ const ARRIVAL_MS = 600;
 export const VERDICT_MS = 12_000;
 /** Enough for a member to forget that it has failed to wake, which isn't stored. */
 const RETRY_MS = 6000;
+/** No story takes this long. */
+const STORY_MS = 1_800_000;
 
 export class Stage {
   readonly world = new World(random(1));
@@ -36,18 +38,21 @@ export class Stage {
     this.world.network.hasProbes = true;
   }
 
-  /** Tells a story. `roles`: of the hosts that join the first one. Null: that host isn't in a cluster. */
+  /** Tells a story, while time passes. `roles`: of the hosts that join the first one. Null: that host isn't in a cluster. */
   static async play(roles: readonly NodeRole[] | null, story: (stage: Stage) => Promise<void>): Promise<void> {
     // Health checks, drains and faults use the timers of Node.
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
     try {
       const stage = new Stage(roles !== null);
       stage.#tick();
-      const first = await stage.finish(stage.#start());
-      stage.daemons.push(first);
-      if (roles !== null) await stage.finish(first.host.cluster!.init({ advertiseAddress: "" }));
-      for (const role of roles ?? []) await stage.finish(stage.join(role));
-      await story(stage);
+      const whole = async (): Promise<void> => {
+        const first = await stage.#start();
+        stage.daemons.push(first);
+        if (roles !== null) await first.host.cluster!.init({ advertiseAddress: "" });
+        for (const role of roles ?? []) await stage.join(role);
+        await story(stage);
+      };
+      await stage.world.finish("the story", whole(), STORY_MS);
     } finally {
       vi.useRealTimers();
     }
@@ -81,19 +86,14 @@ export class Stage {
     daemon.host.process.kill();
   }
 
-  /** Advances time until the work is done. */
-  finish<T>(work: Promise<T>): Promise<T> {
-    return this.world.finish("a request", work);
-  }
-
-  /** Finishes the work, lets its effects arrive, and compares. Returns the daemons whose declarations differ from the last comparison. */
+  /** Awaits the work, lets its effects arrive, and compares. Returns the daemons whose declarations differ from the last comparison. */
   async step(what: string, work: Promise<unknown> = Promise.resolve()): Promise<Daemon[]> {
-    await this.finish(work);
-    await this.world.time.pass(ARRIVAL_MS);
+    await work;
+    await this.world.time.sleep(ARRIVAL_MS);
     const before = this.#applied;
     this.#applied = new Map();
     for (const daemon of this.daemons) {
-      if (daemon.machine.further.size > 0) await this.finish(daemon.machine.followFurther(daemon));
+      if (daemon.machine.further.size > 0) await daemon.machine.followFurther(daemon);
       const applied = appliedLines(daemon);
       refuse(`after "${what}", ${daemon.host.name} has stale declarations`, staleLines(daemon, applied));
       this.#applied.set(daemon, applied.sort().join());
@@ -105,7 +105,7 @@ export class Stage {
   async wait(what: string, ms: number): Promise<Daemon[]> {
     const changed = new Set<Daemon>();
     for (const untilMs = this.world.time.nowMs + ms; this.world.time.nowMs < untilMs; ) {
-      await this.world.time.pass(2 * ARRIVAL_MS);
+      await this.world.time.sleep(2 * ARRIVAL_MS);
       for (const daemon of await this.step(what)) changed.add(daemon);
     }
     return [...changed];
@@ -118,23 +118,23 @@ export class Stage {
     const faults = await Promise.all(this.daemons.map(({ faulty }) => faulty.faults.list()));
     for (const { host } of this.daemons) host.process.kill();
     vi.clearAllTimers();
-    for (const [at, daemon] of this.daemons.entries()) this.daemons[at] = await this.finish(daemon.machine.start(daemon, faults[at]));
-    await this.#round(this.isCluster ? VERDICT_MS : ARRIVAL_MS);
+    for (const [at, daemon] of this.daemons.entries()) this.daemons[at] = await daemon.machine.start(daemon, faults[at]);
+    await this.#round(this.isCluster ? 2 * VERDICT_MS : ARRIVAL_MS);
     for (const [at, daemon] of this.daemons.entries())
       refuse(`${daemon.host.name} declares something else after a restart`, compared(before[at]!, declaredBy(daemon)));
   }
 
   /** Lets time pass, and then has the daemons do what they do every few seconds. */
   async #round(ms: number): Promise<void> {
-    await this.world.time.pass(ms);
+    await this.world.time.sleep(ms);
     for (const daemon of this.daemons) {
       const { controller, machine } = daemon;
-      await this.finish(controller.retry());
-      await this.finish(controller.auditHost());
-      await this.finish(controller.reviewRanges());
-      await this.finish(machine.followFurther(daemon));
+      await controller.retry();
+      await controller.auditHost();
+      await controller.reviewRanges();
+      await machine.followFurther(daemon);
     }
-    await this.world.time.pass(ARRIVAL_MS);
+    await this.world.time.sleep(ARRIVAL_MS);
   }
 }
 

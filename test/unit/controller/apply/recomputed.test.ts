@@ -11,18 +11,18 @@ import { Stage } from "../../../support/stories/stage.ts";
 /** The first two hosts get `size` plain sandboxes each, and as many services with a member on both. */
 async function populate(stage: Stage, size: number): Promise<void> {
   const [a, b] = stage.daemons.map(({ controller }) => controller);
-  for (const network of [NETWORKS.far, NETWORKS.safe, NETWORKS.pods]) await stage.finish(a!.networks.create(network));
-  await stage.finish(a!.services.create({ name: "shop", ...on("safe"), health: HEALTH, publish: [parsePortSpec("9000:80")] }));
-  for (let n = 0; n < size; n++) await stage.finish(a!.services.create({ name: `s${n}`, ...on("far") }));
+  for (const network of [NETWORKS.far, NETWORKS.safe, NETWORKS.pods]) await a!.networks.create(network);
+  await a!.services.create({ name: "shop", ...on("safe"), health: HEALTH, publish: [parsePortSpec("9000:80")] });
+  for (let n = 0; n < size; n++) await a!.services.create({ name: `s${n}`, ...on("far") });
   await stage.step("services are created");
   for (const { sandboxes } of [a!, b!]) {
-    await stage.finish(sandboxes.create({ name: "shop-1", service: "shop" }));
+    await sandboxes.create({ name: "shop-1", service: "shop" });
     for (let n = 0; n < size; n++) {
-      await stage.finish(sandboxes.create({ name: `plain${n}`, ...on("far") }));
-      await stage.finish(sandboxes.create({ name: `member${n}`, service: `s${n}` }));
+      await sandboxes.create({ name: `plain${n}`, ...on("far") });
+      await sandboxes.create({ name: `member${n}`, service: `s${n}` });
     }
   }
-  await stage.finish(a!.sandboxes.create({ name: "closed", ...on("far"), ingress: ["client"], egress: ["example.com"] }));
+  await a!.sandboxes.create({ name: "closed", ...on("far"), ingress: ["client"], egress: ["example.com"] });
   await stage.step("sandboxes are created");
 }
 
