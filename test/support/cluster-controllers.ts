@@ -44,7 +44,7 @@ const othersOf = (host: SimHost): OtherHosts => ({
 type Parts = NonNullable<Parameters<typeof startController>[0]>;
 
 /** What a controller gets instead of the plain fakes. */
-interface Equipment extends Pick<Parts, "keys" | "namespaces" | "open"> {
+interface Equipment extends Pick<Parts, "datapath" | "keys" | "namespaces" | "open"> {
   readonly nat?: MemoryNat;
   readonly programs?: MemoryPrograms;
   /** Faults that an earlier daemon had. */
@@ -73,7 +73,7 @@ export async function startControlled(
     ...parts
   } = equipment;
   const log: ControllerLog = (level, message, fields) => host.world.log(host.name, `${level} ${message} ${JSON.stringify(fields ?? {})}`);
-  const datapath = new MemoryDatapath(namespaces);
+  const datapath = parts.datapath ?? new MemoryDatapath(namespaces);
   const faulty = new FaultyHost();
   const clock = { nowIso: () => new Date(host.world.time.nowMs).toISOString() };
   const options = { clock, cluster, ipam, underlay, programs, randomBytes, log, nat, egress, faults: faulty.faults, ...more?.() };

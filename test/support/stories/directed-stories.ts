@@ -1,11 +1,13 @@
 // A short story for each input of the plan. Each changes that input and as little else as possible, so that nothing but the input's own
 // announcement brings the declarations up to date.
+import { expect } from "vitest";
 import type { NodeRole } from "../../../src/cluster/rows.ts";
 import type { CreateSandboxRequest, NewPolicy } from "../../../src/controller/types.ts";
 import { ANY_PORTS } from "../../../src/faults/request.ts";
 import { parseDomains } from "../../../src/net/domain.ts";
 import { parsePortSpec } from "../../../src/net/port-spec.ts";
 import { DOOR, DOOR_LABELS } from "../../../src/records/doors.ts";
+import { networkKey } from "../../../src/store/keys.ts";
 import { HEALTH, NETWORKS, on } from "./cast.ts";
 import { announceLeaving, DIRECT, isolate, NO_PATH, rename, updateNode } from "./cluster-steps.ts";
 import { changeCard, secret } from "./host-steps.ts";
@@ -72,11 +74,27 @@ const cut = ({ faulty }: Daemon, from: string, to: NewPolicy["subject"]) =>
 
 const PUBLISH = { publish: [parsePortSpec("9000:80")] };
 
+const CONTAINER = {
+  ...{ engine: "docker" as const, namespacePath: "/run/docker/netns/1", name: "docker-1" },
+  attach: { network: "web", ipv4: "10.1.0.7", mac: "02:42:0a:01:00:07" },
+};
+
+/** Returns the id of its sandbox, which must be the host's first. */
+async function runContainer(stage: Stage, daemon: Daemon): Promise<string> {
+  const { containers, sandboxes } = daemon.controller;
+  const attached = containers.attach(CONTAINER);
+  await changes(stage, daemon, "Docker asks for an interface", attached);
+  daemon.namespaces.moveHostLink(await attached, CONTAINER.namespacePath, "eth0", CONTAINER.attach.mac);
+  await changes(stage, daemon, "Docker has moved it", containers.settle());
+  return sandboxes.list()[0]!.sandbox.id;
+}
+
 const ON_ONE_HOST = [
   alone("records", ["web"], async (stage, a) => {
     const { sandboxes } = a.controller;
     await create(stage, a, { name: "db", ...on("web"), ingress: ["client"], ...PUBLISH });
     await create(stage, a, { name: "other", ...on("web") });
+    await changes(stage, a, "a sandbox gets a list", sandboxes.update("other", { egress: ["10.1.0.0/24"] }));
     await changes(stage, a, "a sandbox gets the client's name", sandboxes.rename("other", "client"));
     await changes(stage, a, "the client is removed", sandboxes.remove("client", true));
     await changes(stage, a, "the server is removed", sandboxes.remove("db", true));
@@ -86,9 +104,9 @@ const ON_ONE_HOST = [
     const { policies, services } = a.controller;
     await serve(stage, on("web"), a);
     await create(stage, a, { name: "client", ...on("web") });
-    await changes(stage, a, "a policy is applied", policies.apply("web", policy({ name: "s1" }, "client"), false));
-    await stage.step("the policy selects nobody", policies.apply("web", policy({ name: "db" }, "client"), false));
+    await stage.step("a policy selects nobody", policies.apply("web", policy({ name: "db" }, "client"), false));
     await changes(stage, a, "the service gets the policy's name", services.update("s1", { aliasAdd: ["db"] }));
+    await changes(stage, a, "the policy selects another", policies.apply("web", policy({ name: "client" }, "db"), false));
     await changes(stage, a, "the policy is removed", policies.remove("web", ["p"]));
   }),
   alone("faults", ["web"], async (stage, a) => {
@@ -110,14 +128,49 @@ const ON_ONE_HOST = [
     );
   }),
   alone("a container's interface", ["web"], async (stage, a) => {
-    const { containers } = a.controller;
-    const container = { engine: "docker", namespacePath: "/run/docker/netns/1", name: "docker-1" } as const;
-    const attach = { network: "web", ipv4: "10.1.0.7", mac: "02:42:0a:01:00:07" };
-    const attached = containers.attach({ ...container, attach });
-    await changes(stage, a, "Docker asks for an interface", attached);
-    a.namespaces.moveHostLink(await attached, container.namespacePath, "eth0", attach.mac);
-    await changes(stage, a, "Docker has moved it", containers.settle());
+    await runContainer(stage, a);
     await stage.restart();
+  }),
+  alone("an interface that its engine never moves", ["web"], async (stage, a) => {
+    const { containers, sandboxes } = a.controller;
+    await changes(stage, a, "Docker asks for an interface", containers.attach(CONTAINER));
+    // Or the data path would create it again.
+    a.namespaces.onChange = () => void stage.compare("it is about to be deleted", a);
+    await changes(stage, a, "the container ends", containers.end(sandboxes.list()[0]!.sandbox.id));
+  }),
+  alone("a service that a container's doubtful label names", ["web"], async (stage, a) => {
+    const { containers, networks, policies, services } = a.controller;
+    const id = await runContainer(stage, a);
+    const description = { name: "shop", hostname: "shop", labels: {}, aliases: [], network: networks.inspect("web").network.id };
+    await stage.step("Docker describes it", containers.describe(id, { ...description, doubtful: { labels: {}, names: ["s1"] } }));
+    await stage.step("a service is created", services.create({ name: "s1", ...on("web") }));
+    await stage.step("a policy selects nobody", policies.apply("web", policy({ name: "db" }, "client"), false));
+    await changes(stage, a, "the service gets the policy's name", services.update("s1", { aliasAdd: ["db"] }));
+  }),
+  alone("a network that the data path refuses at first", ["web", "app"], async (stage, before) => {
+    await create(stage, before, { name: "client", ...on("web") });
+    await stage.step("a fault begins", cut(before, "client", { name: "host" }));
+    before.machine.refused.add(`network/${before.controller.networks.inspect("app").network.id}`);
+    await stage.replaceDaemons();
+    const a = stage.daemons[0]!;
+    await a.controller.faults.follow();
+    a.machine.refused.clear();
+    await a.controller.retry();
+    await stage.step("the data path has accepted it", a.controller.retry());
+  }),
+  alone("a namespace of Kubernetes whose policies don't fit", ["web"], async (stage, a) => {
+    await create(stage, a, { name: "db", ...on("web") });
+    const peers = Array.from({ length: 250 }, (_, n) => ({ kind: "prefix", prefix: `198.51.100.${n}/32`, except: [] }));
+    const ports = Array.from({ length: 200 }, (_, n) => ({ protocol: "tcp", first: 2 * n + 1, last: 2 * n + 1 }));
+    const policies = [
+      { name: "shop/small", subject: { name: "db" }, ingress: [{ peers: peers.slice(0, 1), ports: [] }], createdAt: "" },
+      { name: "shop/large", subject: { name: "large" }, ingress: [{ peers, ports }], createdAt: "" },
+    ];
+    // Only Kubernetes has such names, and nothing checks its policies before they are stored.
+    const { network } = a.controller.networks.inspect("web");
+    await a.store.commit({ puts: [{ key: networkKey(network.id), value: JSON.parse(JSON.stringify({ ...network, policies })) }] });
+    await changes(stage, a, "the policies arrive", a.controller.retry());
+    await create(stage, a, { name: "large", ...on("web") });
   }),
   alone("the host's addresses, subnets and MAC", ["web", "lan"], async (stage, a) => {
     await create(stage, a, { name: "db", ...on("web"), ingress: ["10.1.0.0/24"], ...PUBLISH });
@@ -134,6 +187,8 @@ const ON_ONE_HOST = [
   alone("the keys of peers", ["safe"], async (stage, a) => {
     const { peers } = a.controller;
     await changes(stage, a, "a peer has keys", peers.add("198.18.0.2", undefined, undefined, secret()));
+    await a.keys.removePeer("198.18.0.2");
+    await changes(stage, a, "the key service loses them", a.controller.retry());
     await changes(stage, a, "it is removed", peers.remove("198.18.0.2", undefined));
     await changes(stage, a, "it is back without keys", peers.add("198.18.0.2", undefined, undefined));
   }),
@@ -171,6 +226,13 @@ const ON_ONE_HOST = [
     await changes(stage, a, "another one starts", startProgram(a, id, 101));
     await changes(stage, a, "the member leaves", a.controller.containers.drain(id));
   }),
+  alone("a member that can't be removed", ["web"], async (stage, a) => {
+    const { id } = await serve(stage, on("web"), a);
+    a.datapath.onChange = (what) => {
+      if (what.startsWith("withdraw endpoint/")) throw new Error("it is busy");
+    };
+    await stage.step("its removal fails", expect(a.controller.sandboxes.remove(id, false)).rejects.toThrow("it is busy"));
+  }),
   alone("sleep", ["web"], async (stage, a) => {
     const { sleep } = a.controller;
     const { id } = await serve(stage, { ...on("web"), sleep: { afterMs: 60_000, way: "pause" } }, a);
@@ -196,6 +258,19 @@ const IN_A_CLUSTER = [
     await stage.step("its row says so", b.controller.sandboxes.update(id, { availability: "drain" }));
     await changes(stage, a, "it stays", b.controller.sandboxes.update(id, { availability: "active" }));
   }),
+  withWorker("a member that fails to wake", ["far"], async (stage, a, b) => {
+    const { sleep } = b.controller;
+    const { id, service } = await serve(stage, { ...on("far"), sleep: { afterMs: 60_000 } }, b);
+    // The tables are the same in both states, but other hosts only call members that are asleep.
+    const published = () => a.host.cluster!.membersOf(service!.id).map(({ member }) => member!.state);
+    await sleep.doze(id);
+    await changes(stage, a, "the member falls asleep", sleep.fallAsleep(id));
+    b.machine.failsToWake = true;
+    await stage.step("it fails to wake", sleep.wake(id, CALL));
+    expect(published()).toEqual(["unhealthy"]);
+    await stage.wait("it may be called again", 5000);
+    expect(published()).toEqual(["asleep"]);
+  }),
   withWorker("hosts that join and leave", ["pods", "far"], async (stage, a, b) => {
     await serve(stage, { ...on("far"), ...PUBLISH }, b);
     await create(stage, a, { name: "db", ...on("pods") });
@@ -209,6 +284,16 @@ const IN_A_CLUSTER = [
     await changes(stage, a, "a host is down", undefined, VERDICT_MS);
     stage.world.network.mend();
     await changes(stage, a, "it is back", undefined, VERDICT_MS);
+  }),
+  story(["worker", "worker"])("a host that moves while another is down", ["far"], async (stage, a, b) => {
+    const c = stage.daemons[2]!;
+    await serve(stage, on("far"), a, c);
+    stage.kill(c);
+    await changes(stage, b, "a host is down", undefined, VERDICT_MS);
+    // Its gossip starts anew, and knows nothing about the others at first.
+    isolate(stage, b);
+    await b.host.cluster!.readdress({ addresses: b.host.knownAt, home: b.host.knownAt });
+    await changes(stage, b, "this host has its address anew");
   }),
   withWorker("hosts that drain", ["far"], async (stage, a, b) => {
     const { id } = await serve(stage, on("far"), b, a);
@@ -225,6 +310,12 @@ const IN_A_CLUSTER = [
     await changes(stage, a, "a host moves", undefined, VERDICT_MS);
     b.host.setMtu(1400);
     await changes(stage, b, "its MTU shrinks");
+  }),
+  withWorker("the underlay's addresses", ["far"], async (stage, a) => {
+    await serve(stage, { ...on("far"), ...PUBLISH }, a);
+    // As when Kubernetes names another address, or a host has chosen one and then fails to join.
+    a.host.underlay.addresses = ["192.0.2.101"];
+    await changes(stage, a, "the host uses another address", a.controller.retry());
   }),
   withWorker("the name of a host", ["far"], async (stage, a, b) => {
     await create(stage, a, { name: "client", ...on("far") });
@@ -252,6 +343,11 @@ const IN_A_CLUSTER = [
     await stage.step("a host joins on which a program has the port");
     late.nat.programs.clear();
     await changes(stage, late, "the program ends", late.controller.auditHost());
+    // A port that was reserved to answer another host is free again once a plan is applied, even the same.
+    let plans = 0;
+    late.nat.onApply = () => void plans++;
+    await late.controller.clusterHost.refusedPorts("", [{ protocol: "tcp", hostAddress: null, hostPort: 9001, port: 80, count: 1 }]);
+    expect(plans).toBe(1);
   }),
   withWorker("domains and doors", ["far"], async (stage, a, b) => {
     await stage.step(

@@ -11,6 +11,7 @@ import { type ControlledHost, startControlled } from "../cluster-controllers.ts"
 import type { SimHost } from "../cluster-world.ts";
 import { Engines } from "../engines.ts";
 import { temporaryFolder } from "../folders.ts";
+import { MemoryDatapath } from "../memory-datapath.ts";
 import { MemoryKeys } from "../memory-keys.ts";
 import { MemoryNamespaces } from "../memory-namespaces.ts";
 import { MemoryNat } from "../memory-nat.ts";
@@ -33,6 +34,8 @@ export class Machine {
   readonly further = new Map<string, readonly string[]>();
   /** Whether sleeping members fail to start. */
   failsToWake = false;
+  /** The owners whose declarations the data path refuses. */
+  readonly refused = new Set<string>();
   readonly #namespaces = new MemoryNamespaces();
   readonly #programs = new MemoryPrograms();
   readonly #lookedUp = join(temporaryFolder(), "names");
@@ -50,7 +53,11 @@ export class Machine {
     for (const { address, path } of earlier?.keys.peers() ?? []) keys.take(address, path);
     const nat = new MemoryNat();
     for (const port of earlier?.nat.programs ?? []) nat.programs.add(port);
-    const equipment = { keys, nat, faults, namespaces: this.#namespaces, programs: this.#programs, open: openObserved };
+    const datapath = new MemoryDatapath(this.#namespaces);
+    datapath.onChange = (what) => {
+      if (this.refused.has(what.replace("declare ", ""))) throw unavailable("the table is full");
+    };
+    const equipment = { datapath, keys, nat, faults, namespaces: this.#namespaces, programs: this.#programs, open: openObserved };
     const options = (): Partial<ControllerOptions> => {
       host.store.stalls = 0; // or a comparison could find a change half done
       return this.#options();

@@ -91,14 +91,20 @@ export class Stage {
     await work;
     await this.world.time.sleep(ARRIVAL_MS);
     const before = this.#applied;
-    this.#applied = new Map();
-    for (const daemon of this.daemons) {
-      if (daemon.machine.further.size > 0) await daemon.machine.followFurther(daemon);
-      const applied = appliedLines(daemon);
-      refuse(`after "${what}", ${daemon.host.name} has stale declarations`, staleLines(daemon, applied));
-      this.#applied.set(daemon, applied.sort().join());
+    this.#applied = new Map(this.daemons.map((daemon) => [daemon, this.compare(what, daemon)]));
+    // Only now, because this round would repair the declarations of endpoints with further addresses.
+    for (const daemon of this.daemons.filter(({ machine }) => machine.further.size > 0)) {
+      await daemon.machine.followFurther(daemon);
+      this.#applied.set(daemon, this.compare(what, daemon));
     }
     return this.daemons.filter((daemon) => before.get(daemon) !== this.#applied.get(daemon));
+  }
+
+  /** Throws if the daemon's declarations are stale at this moment. Returns them as text. */
+  compare(what: string, daemon: Daemon): string {
+    const applied = appliedLines(daemon);
+    refuse(`after "${what}", ${daemon.host.name} has stale declarations`, staleLines(daemon, applied));
+    return applied.sort().join();
   }
 
   /** Lets time pass, and compares on the way. Returns the daemons whose declarations have changed. */
@@ -115,13 +121,18 @@ export class Stage {
   async restart(): Promise<void> {
     await this.#round(RETRY_MS);
     const before = this.daemons.map(declaredBy);
+    await this.replaceDaemons();
+    await this.#round(this.isCluster ? 2 * VERDICT_MS : ARRIVAL_MS);
+    for (const [at, daemon] of this.daemons.entries())
+      refuse(`${daemon.host.name} declares something else after a restart`, compared(before[at]!, declaredBy(daemon)));
+  }
+
+  /** Kills all daemons, and starts new ones. */
+  async replaceDaemons(): Promise<void> {
     const faults = await Promise.all(this.daemons.map(({ faulty }) => faulty.faults.list()));
     for (const { host } of this.daemons) host.process.kill();
     vi.clearAllTimers();
     for (const [at, daemon] of this.daemons.entries()) this.daemons[at] = await daemon.machine.start(daemon, faults[at]);
-    await this.#round(this.isCluster ? 2 * VERDICT_MS : ARRIVAL_MS);
-    for (const [at, daemon] of this.daemons.entries())
-      refuse(`${daemon.host.name} declares something else after a restart`, compared(before[at]!, declaredBy(daemon)));
   }
 
   /** Lets time pass, and then has the daemons do what they do every few seconds. */
