@@ -7,7 +7,7 @@ import type { ApplyContext } from "../state/context.ts";
 import { FAULTS, groupOwner, serviceOwner } from "../state/declared.ts";
 
 /** Marks the owners as due that depend on changed policies. */
-export function followPolicies(context: Pick<ApplyContext, "further" | "inputs" | "records" | "state">): void {
+export function followPolicies(context: Pick<ApplyContext, "inputs" | "records" | "state">): void {
   const { inputs, records, state } = context;
   const concerned = new Set<Id>();
   for (const [id, before] of records.formerPolicies) {
@@ -26,13 +26,5 @@ export function followPolicies(context: Pick<ApplyContext, "further" | "inputs" 
   if ([...records.changedKeys].some((key) => key.startsWith(prefix))) {
     for (const one of state.sandboxes.values()) if (one.doubtful?.names.length && hasPolicies(context, one)) concerned.add(one.id);
   }
-  // Addresses that programs have added on the LAN end as soon as a neighbour is closed.
-  for (const id of concerned.size === 0 ? [] : context.further.claims.keys()) {
-    const sandboxId = state.endpoints.get(id)?.sandboxId;
-    if (sandboxId) concerned.add(sandboxId);
-  }
-  for (const id of concerned) {
-    records.touch(id);
-    for (const endpoint of state.endpointsOfSandbox(id)) records.touch(endpoint.id);
-  }
+  for (const id of concerned) records.touch(id);
 }
