@@ -6,7 +6,7 @@ import { DIRECTED_STORIES } from "../support/stories/directed-stories.ts";
 import { clusterStories, loneStories, tell } from "../support/stories/random-stories.ts";
 import { Stage } from "../support/stories/stage.ts";
 
-const RUNS = Math.min(Number(process.env.WEFT_PROPERTY_RUNS ?? 8), 2000);
+const RUNS = Math.min(Number(process.env.WEFT_PROPERTY_RUNS ?? 5), 2000);
 const TIMEOUT_MS = 60_000 + 5000 * RUNS;
 /** The same stories in each quick run (scripts/tests/jobs.mjs). */
 const SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);

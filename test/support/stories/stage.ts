@@ -33,17 +33,17 @@ export class Stage {
   readonly #ids = random(2);
   #applied = new Map<Daemon, string>();
 
-  private constructor(isCluster: boolean) {
+  private constructor(isCluster: boolean, hasProbes: boolean) {
     this.isCluster = isCluster;
-    this.world.network.hasProbes = true;
+    this.world.network.hasProbes = hasProbes;
   }
 
   /** Tells a story, while time passes. `roles`: of the hosts that join the first one. Null: that host isn't in a cluster. */
-  static async play(roles: readonly NodeRole[] | null, story: (stage: Stage) => Promise<void>): Promise<void> {
+  static async play(roles: readonly NodeRole[] | null, story: (stage: Stage) => Promise<void>, { hasProbes = true } = {}): Promise<void> {
     // Health checks, drains and faults use the timers of Node.
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
     try {
-      const stage = new Stage(roles !== null);
+      const stage = new Stage(roles !== null, hasProbes);
       stage.#tick();
       const whole = async (): Promise<void> => {
         const first = await stage.#start();

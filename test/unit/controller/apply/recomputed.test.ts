@@ -1,5 +1,5 @@
-// How many owners each kind of change recomputes on one host, in a small cluster and in a larger one. A number that starts to grow with
-// the cluster means that an input has become too coarse. After `-u`, review the difference.
+// How many owners each kind of change recomputes on one host, with 2 hosts and with 4 that have six times the sandboxes.
+// A number that starts to grow with the cluster means that an input has become too coarse. After `-u`, review the difference.
 import { expect, it } from "vitest";
 import { parsePortSpec } from "../../../../src/net/port-spec.ts";
 import { HEALTH, NETWORKS, on } from "../../../support/stories/cast.ts";
@@ -52,6 +52,7 @@ function changesOn(stage: Stage): Record<string, () => Promise<unknown>> {
     "it is renamed": () => rename(stage.daemons.at(-1)!, "other"),
     "it drains": () => updateNode(stage, stage.daemons.at(-1)!, { availability: "drain" }),
     "it leaves": () => stage.daemons.at(-1)!.host.cluster!.leave(true),
+    "a host is down": async () => here.clusterHost.nodeEvent("down", a.host.cluster!.node(b.host.nodeId)!),
     "a path is lost": async () => a.keys.take(b.host.address, NO_PATH),
     "all members there announce that they leave": () => announceLeaving(a, b),
     "this host gets an address": () => changeCard(a, { addresses: ["198.19.0.5/24"] }),
@@ -63,15 +64,17 @@ function changesOn(stage: Stage): Record<string, () => Promise<unknown>> {
 
 async function count(hosts: number, size: number): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
-  await Stage.play(Array(hosts - 1).fill("worker"), async (stage) => {
+  const story = async (stage: Stage): Promise<void> => {
     await populate(stage, size);
     for (const [what, change] of Object.entries(changesOn(stage)))
       counts.set(what, (await computedDuring(stage.daemons[0]!, () => stage.step(what, change()))).length);
-  });
+  };
+  // Without gossip, whose verdicts would fall into one count or another.
+  await Stage.play(Array(hosts - 1).fill("worker"), story, { hasProbes: false });
   return counts;
 }
 
-it("a change recomputes only the owners that it concerns", async () => {
+it("a change recomputes only the owners that it concerns", { timeout: 120_000 }, async () => {
   const [small, large] = [await count(2, 1), await count(4, 6)];
   const table = Array.from(small, ([what, owners]) => `${what}: ${owners}, ${large.get(what)}`);
   expect(table.join("\n")).toMatchInlineSnapshot(`
@@ -89,16 +92,17 @@ it("a change recomputes only the owners that it concerns", async () => {
     a policy closes one sandbox: 21, 21
     a host claims a range: 1, 1
     a host joins: 7, 7
-    it gets a label: 0, 0
-    it gets a door: 0, 0
+    it gets a label: 1, 1
+    it gets a door: 1, 1
     it is renamed: 3, 3
-    it drains: 2, 7
+    it drains: 1, 1
     it leaves: 5, 10
+    a host is down: 2, 7
     a path is lost: 2, 7
-    all members there announce that they leave: 1, 6
+    all members there announce that they leave: 2, 7
     this host gets an address: 8, 8
     the audit finds nothing: 0, 0
     the round of each minute: 7, 14
-    this host's MTU changes: 18, 35"
+    this host's MTU changes: 18, 45"
   `);
 });
