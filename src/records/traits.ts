@@ -1,5 +1,4 @@
-// How a service and its members differ from those that users create. Traits follow from labels and aren't stored, because hosts of earlier
-// versions refuse records with fields that they don't know.
+// How a service and its members differ from those that users create. Traits follow from labels, so records of earlier versions have them.
 import { isDoor } from "./doors.ts";
 import type { SandboxRecord } from "./records.ts";
 
@@ -8,7 +7,7 @@ export interface Traits {
   readonly managedAs: string | null;
   /** Whether each host opens those of the ports that are free there. Otherwise they must be free on all hosts. */
   readonly yieldsPorts: boolean;
-  /** Whether members answer clients of published ports through their default route only with the help of a routing rule. */
+  /** Whether members always need routing rules for their answers to clients of published ports (return-routes.ts). */
   readonly needsReturnRoutes: boolean;
 }
 

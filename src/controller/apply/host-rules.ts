@@ -64,11 +64,11 @@ export async function releasePorts(context: ApplyContext): Promise<void> {
 
 /** Computes again what the host's rules contain for a sandbox or service. */
 export function followPart(context: ApplyContext, owner: string): void {
-  const { followed, inputs, state } = context;
+  const { forPlan, inputs, state } = context;
   const { parts } = hostOf(context);
   const id = owner.slice(HOST_PART.length);
   const before = parts.get(id);
-  const part = inputs.read(owner, () => hostPart(followed, id, before));
+  const part = inputs.read(owner, () => hostPart(forPlan, id, before));
   if (!state.sandboxes.has(id) && !state.services.has(id)) inputs.forget(owner);
   if (isSamePart(part, before ?? null)) return;
   inputs.due.add(HOST);
@@ -77,10 +77,10 @@ export function followPart(context: ApplyContext, owner: string): void {
 }
 
 async function apply(context: ApplyContext, nat: HostNat): Promise<void> {
-  const { followed, inputs } = context;
+  const { forPlan, inputs } = context;
   const host = hostOf(context);
   inputs.due.delete(HOST);
-  const plan = inputs.read(HOST, () => natPlan(followed, [...host.parts.values()]));
+  const plan = inputs.read(HOST, () => natPlan(forPlan, [...host.parts.values()]));
   if (isSamePlan(plan, host.plan)) return;
   host.plan = plan;
   try {

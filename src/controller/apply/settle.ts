@@ -173,9 +173,9 @@ const isSame = (a: Declaration | null, b: Declaration = NOTHING): boolean =>
 
 /** Undefined: it can't be computed, so the last declaration stays. */
 function compute(context: ApplyContext, owner: string): Declaration | null | undefined {
-  const { declared, followed, inputs, log } = context;
+  const { declared, forPlan, inputs, log } = context;
   try {
-    const declaration = inputs.read(owner, () => declarationOf(followed, owner));
+    const declaration = inputs.read(owner, () => declarationOf(forPlan, owner));
     if (declaration === null && isGone(context, owner)) inputs.forget(owner);
     return declaration;
   } catch (error) {

@@ -228,7 +228,7 @@ export interface ApplyContext extends ViewContext {
   readonly rows?: TrackedRows;
   readonly absent: Map<Id, true>;
   /** What declarations are computed from. Only apply/settle.ts uses it. */
-  readonly followed: PlanContext;
+  readonly forPlan: PlanContext;
   readonly declared: DeclaredOwners;
   readonly overShare: OverShare;
   readonly members: MemberWatch;
@@ -266,7 +266,7 @@ export function createContext(
     records.stored(key, before, after);
     if (after === undefined) absent.delete(key.slice(key.indexOf("/") + 1));
   };
-  const context: Omit<Context, "followed"> = {
+  const context: Omit<Context, "forPlan"> = {
     ...options,
     state,
     features: new Map(),
@@ -288,7 +288,7 @@ export function createContext(
     members: new MemberWatch({
       ...(probe === undefined ? {} : { probe }),
       ...(programs === undefined ? {} : { watch: (process, onEnd) => programs.watch(process, onEnd) }),
-      yields: (sandbox) => yields(whole.followed, sandbox),
+      yields: (sandbox) => yields(whole.forPlan, sandbox),
       changed: (...change) => memberChanged(whole, ...change),
     }),
     memberEvents: new MemberEvents(),
@@ -320,12 +320,12 @@ export function createContext(
       randomBytes: options.randomBytes,
     },
   };
-  const whole: Context = { ...context, followed: planContext(context) };
+  const whole: Context = { ...context, forPlan: planContext(context) };
   return whole;
 }
 
 /** Replaces what doesn't track its readers by itself. */
-function planContext({ cluster: _, ...context }: Omit<Context, "followed">): PlanContext {
+function planContext({ cluster: _, ...context }: Omit<Context, "forPlan">): PlanContext {
   const { names, records, rows } = context;
   const state = records.records;
   const extraHosts: PlanContext["names"]["extraHosts"] = (sandbox) => {

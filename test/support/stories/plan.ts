@@ -46,12 +46,12 @@ function possibleOwners(context: Context): string[] {
 
 /** Outside of `inputs.read`, so the controller learns nothing from it. */
 function freshLines(context: Context): string[] {
-  const { followed, state } = context;
-  const parts = [...state.sandboxes.keys(), ...state.services.keys()].flatMap((id) => hostPart(followed, id, undefined) ?? []);
+  const { forPlan, state } = context;
+  const parts = [...state.sandboxes.keys(), ...state.services.keys()].flatMap((id) => hostPart(forPlan, id, undefined) ?? []);
   return linesOf([
-    ...possibleOwners(context).map((owner) => [owner, declarationOf(followed, owner) ?? {}] as const),
+    ...possibleOwners(context).map((owner) => [owner, declarationOf(forPlan, owner) ?? {}] as const),
     ...allRemoteEndpoints(context).map((row) => [remoteOwner(row.id), remoteDeclaration(context, row) ?? {}] as const),
-    ["host", natPlan(followed, parts)],
+    ["host", natPlan(forPlan, parts)],
   ]);
 }
 
