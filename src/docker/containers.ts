@@ -104,7 +104,7 @@ export class DockerContainers {
       () => {},
     );
     this.sleeper = new DockerSleeper({
-      ...{ api: this.#api, host, listing: this.listing },
+      ...{ api: this.#api, host, records, listing: this.listing },
       isDockerRunning: () => this.isDockerRunning,
       learnState: (container) => this.#learnState(container),
     });
@@ -286,6 +286,7 @@ export class DockerContainers {
     if (endpoint === undefined || view === undefined || network === undefined) return; // it has left again
     const { sandbox } = view;
     const { Aliases } = Object.values(NetworkSettings.Networks).find(({ EndpointID }) => EndpointID === id) ?? { Aliases: null };
+    await this.sleeper.running(container, bare(Name));
     this.#sandboxes.set(container, sandbox.id);
     await this.#learnState(container);
     this.sleeper.started(container);
@@ -339,7 +340,7 @@ export class DockerContainers {
       this.#relisting.cause();
       this.#afterRemoval(Promise.all([this.#options.removeEnded?.(), this.sleeper.findRemoved()]));
     };
-    const actions = ["start", "kill", "die", "destroy", "prune", ...NAME_EVENTS, ...STATE_EVENTS];
+    const actions = ["create", "start", "kill", "die", "destroy", "prune", ...NAME_EVENTS, ...STATE_EVENTS];
     await this.#api.follow(actions, learnStates, (event) => this.#happened(event)).catch(() => {});
     this.#isFollowing = false;
     this.listing.clear();
@@ -376,6 +377,8 @@ export class DockerContainers {
     if (isLabelled || (["die", "destroy", ...NAME_EVENTS].includes(Action) && this.listing.isNeeded)) this.#relisting.cause();
     if (Type === "network" && Action === "destroy") this.#options.networksChanged?.();
     if (Type === "network") return;
+    // The next look tries again.
+    if (["create", "rename", "start", "destroy"].includes(Action)) this.sleeper.successors.review().catch(() => {});
     if (Action === "prune") this.sleeper.pruned();
     if (Action === "die") this.sleeper.ended(ID);
     if (Action === "rename") this.#renames++;

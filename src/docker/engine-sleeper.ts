@@ -1,6 +1,7 @@
 // Puts containers to sleep and wakes them, with what `docker stop`, `start`, `pause` and `unpause` do. podman has the same API. Each engine
 // has a subclass, which finds out what is known about its containers.
 import { forbidden, unavailable } from "../base/errors.ts";
+import type { SleeperPlace } from "../controller/changes/sleep/stand-ins.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { Obstacle } from "../controller/state/members.ts";
 import type { Sleeper } from "../controller/types.ts";
@@ -123,8 +124,12 @@ export abstract class EngineSleeper implements Sleeper {
     if (standIn === undefined) return;
     const atMs = Date.now();
     this.#removed.set(standIn.asleep!.container!.name, { atMs, untilMs: wasMissed ? atMs + REMOVED_MS.missed : 0 });
-    await this.#options.sleep.removeStandIn(standIn.id);
+    const place = await this.#options.sleep.removeStandIn(standIn.id);
+    if (place !== null) await this.vacated?.(place);
   }
+
+  /** Called when a container has been removed while it slept. */
+  protected vacated?(place: SleeperPlace): Promise<void>;
 
   /** Call this when the engine has removed all stopped containers. */
   pruned(): void {

@@ -185,6 +185,7 @@ export class DockerPlugin {
         ...containers.warnings.ofNetworks(),
         ...containers.listing.warnings(),
         ...containers.sleeper.warnings(),
+        ...containers.sleeper.successors.warnings(),
         ...shared.warnings.values(),
       ],
       sharingChanged: () => shared.compare().catch(failed),
@@ -204,6 +205,7 @@ export class DockerPlugin {
       await containers.forgetRemoved();
       await containers.warnings.checkRoutes();
       await shared.compare();
+      if (containers.isDockerRunning) await containers.sleeper.successors.review();
     };
     this.#looks = repeat(look, lookMs, failed);
     this.#containers = containers;

@@ -1,4 +1,5 @@
-// What is special about putting Docker's containers to sleep: its health checks, and the tasks of a swarm.
+// What is special about putting Docker's containers to sleep: its health checks, updaters, and the tasks of a swarm.
+import type { SleeperPlace } from "../controller/changes/sleep/stand-ins.ts";
 import type { Obstacle } from "../controller/state/members.ts";
 import type { Id, SandboxRecord, SleepWay } from "../records/records.ts";
 import type { DockerApi } from "./api.ts";
@@ -6,6 +7,8 @@ import { awaitHealth, type HealthConfig } from "./early-health.ts";
 import { EngineSleeper, type StateAnswer, WAKING } from "./engine-sleeper.ts";
 import type { DockerHost } from "./host.ts";
 import type { DockerListing } from "./listing.ts";
+import type { DockerRecords } from "./records.ts";
+import { Successors } from "./successors.ts";
 
 /** No client waits longer. */
 const EARLY_MS = 600_000;
@@ -14,12 +17,14 @@ export interface DockerSleeperOptions {
   readonly api: DockerApi;
   readonly host: Pick<DockerHost, "sleep">;
   readonly listing: DockerListing;
+  readonly records: DockerRecords;
   readonly isDockerRunning: () => boolean;
   /** Asks Docker for the container's state, which leads to `noted`. */
   readonly learnState: (container: string) => Promise<void>;
 }
 
 export class DockerSleeper extends EngineSleeper {
+  readonly successors: Successors;
   readonly #learnState: DockerSleeperOptions["learnState"];
   /** Docker calls a container unhealthy from its pause until its next check, which may be half a minute away. */
   readonly #resumed = new Set<string>();
@@ -29,9 +34,10 @@ export class DockerSleeper extends EngineSleeper {
   readonly #listing: DockerListing;
   readonly #maySleep: (sandbox: Id) => boolean;
 
-  constructor({ api, host, listing, isDockerRunning, learnState }: DockerSleeperOptions) {
+  constructor({ api, host, listing, records, isDockerRunning, learnState }: DockerSleeperOptions) {
     super({ engine: "docker", api, sleep: host.sleep, absence: () => (isDockerRunning() ? null : "Docker isn't running") });
     [this.#learnState, this.#api, this.#listing] = [learnState, api, listing];
+    this.successors = new Successors({ api, records, sleep: host.sleep, taken: (name) => this.replaced(name) });
     this.#maySleep = (id) => host.sleep.members().some(({ sandbox }) => sandbox.id === id);
   }
 
@@ -70,6 +76,11 @@ export class DockerSleeper extends EngineSleeper {
     if (container !== undefined) await this.asked(() => Promise.all([this.learn(container), this.#listing.read()]));
   }
 
+  /** Call this when a container runs, before its state is noted. */
+  running(container: string, name: string): Promise<void> {
+    return this.successors.running(container, name, () => this.standInOf(container));
+  }
+
   /** Call this when the container has ended. */
   ended(container: string): void {
     this.#early.delete(container);
@@ -87,12 +98,18 @@ export class DockerSleeper extends EngineSleeper {
 
   override async wake(sandbox: SandboxRecord, way: SleepWay): Promise<null> {
     if (way === "pause") this.#resumed.add(this.idOf(sandbox));
+    this.successors.forget(this.idOf(sandbox));
     return await super.wake(sandbox, way);
   }
 
   override async removed(container: string, wasMissed = false): Promise<void> {
     this.#resumed.delete(container);
     this.ended(container);
+    this.successors.forget(container);
     await super.removed(container, wasMissed);
+  }
+
+  protected override vacated(place: SleeperPlace): Promise<void> {
+    return this.successors.vacated(place);
   }
 }

@@ -118,6 +118,47 @@ it.each([
   expect(await host.weft("status")).not.toContain("member app");
 });
 
+/** As an updater does with a container that is stopped. */
+async function replace(file = FILE): Promise<void> {
+  writeFileSync(join(host.disk, "wiki/sleep.yml"), file);
+  await compose("up", "--no-start", "--force-recreate");
+}
+
+it("wakes a container that has replaced the sleeping one and was never started", async () => {
+  await expect.poll(visit, SOON).toMatch(HOST_NAME);
+  const before = await visit();
+  await asleep();
+  await replace();
+  await expect.poll(members, SOON).toBe("app-asleep asleep");
+  expect(await status()).toBe("created");
+  const after = await visit();
+  expect(after).toMatch(HOST_NAME);
+  expect(after).not.toBe(before);
+});
+
+it("leaves a replacement alone that asks for another service, and says so until it is started", async () => {
+  await asleep();
+  await replace(FILE.replace("weft.service: wiki", "other: label"));
+  const warning = "no client wakes it, because its labels don't name service wiki: run `docker start app`";
+  await expect.poll(() => host.weft("status"), SOON).toContain(warning);
+  expect(await members()).toBe("");
+  await compose("start");
+  await expect.poll(() => host.weft("status"), SOON).not.toContain(warning);
+  await replace();
+  await compose("start");
+  await expect.poll(visit, SOON).toMatch(HOST_NAME);
+});
+
+it("doesn't wake the replacement of a container that a user has stopped", async () => {
+  await asleep();
+  await host.weft("stop", "app");
+  await replace();
+  expect(await visit()).not.toMatch(HOST_NAME);
+  expect([await status(), await members()]).toEqual(["created", ""]);
+  await compose("start");
+  await expect.poll(visit, SOON).toMatch(HOST_NAME);
+});
+
 it("follows a user who starts or removes it while it sleeps", async () => {
   await asleep();
   await compose("start");

@@ -6,7 +6,7 @@
 import { systemClock, systemTimers, waitUntil } from "../../../base/clock.ts";
 import { unavailable } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
-import type { Asleep, Id, SandboxRecord } from "../../../records/records.ts";
+import type { Asleep, Id, PublishedPort, SandboxRecord, ServiceRecord } from "../../../records/records.ts";
 import { settleRest } from "../../apply/settle.ts";
 import { type Context, sleepWarning } from "../../state/context.ts";
 import { isName } from "../../state/names.ts";
@@ -26,11 +26,60 @@ const NAME_MAX = 100;
 /** How long the engine may take to describe a container that it has started. */
 const DESCRIBED_MS = 5000;
 
-/** Removes a stand-in, unless that has happened already. */
-export async function removeStandIn(context: Context, id: Id): Promise<void> {
+type Attachments = { network: Id; aliases: string[] }[];
+
+/** What a removed stand-in had, for a container that replaces the sleeping one. */
+export interface SleeperPlace {
+  /** The container's. */
+  readonly name: string;
+  readonly networks: Attachments;
+  readonly lent: readonly PublishedPort[];
+  /** Null: it has been removed since. */
+  service(): ServiceRecord | null;
+  /** Lets the container with this id, which isn't running, sleep there. */
+  take(successor: string, lent: readonly PublishedPort[]): Promise<void>;
+}
+
+/** Removes a stand-in, unless that has happened already. Returns the place that it leaves in its service, if any. */
+export async function removeStandIn(context: Context, id: Id): Promise<SleeperPlace | null> {
+  const place = placeOf(context, id);
   await removeSandbox(context, id, true).catch((error: Error) => {
     if (context.state.sandboxes.has(id)) throw error;
   });
+  return place;
+}
+
+async function createStandIn(context: Context, container: NonNullable<Asleep["container"]>, networks: Attachments): Promise<Id> {
+  const { state } = context;
+  // A daemon may have ended before it had stored what the stand-in is for.
+  for (const { id, labels } of [...state.sandboxes.values()]) if (labels[STAND_IN_LABEL] === container.id) await removeStandIn(context, id);
+  const usual = `${container.name.slice(0, NAME_MAX)}-asleep`;
+  const name = state.sandboxByName(usual) === undefined ? usual : `${usual}-${shortId(container.id)}`;
+  return (await createSandbox(context, { name, networks, labels: { [STAND_IN_LABEL]: container.id } })).sandbox.id;
+}
+
+function placeOf(context: Context, standIn: Id): SleeperPlace | null {
+  const { service = null, asleep } = context.state.sandboxes.get(standIn) ?? {};
+  if (service === null || asleep?.container === undefined) return null;
+  const { way, since, ports, container: former } = asleep;
+  const served = context.state.endpointsOfService(service.id).flatMap(({ networkId, service: part }) => (part?.entrance ? [] : networkId));
+  const networks = context.state
+    .endpointsOfSandbox(standIn)
+    .filter(({ networkId }) => served.includes(networkId))
+    .map(({ networkId, aliases }) => ({ network: networkId, aliases: aliases.filter((one) => one !== shortId(former.id)) }));
+  const take: SleeperPlace["take"] = async (successor, lent) => {
+    const container = { ...former, id: successor };
+    const id = await createStandIn(context, container, networks);
+    const taken = { way, since, ports, container, ...(lent.length > 0 && { lent }) };
+    try {
+      await withSandbox(context, id, (created) => store(context, { ...created, service }, taken));
+    } catch (error) {
+      await removeStandIn(context, id);
+      throw error;
+    }
+    context.log("info", "a new container sleeps in the place of a removed one", { sandbox: container.name });
+  };
+  return { name: former.name, networks, lent: asleep.lent ?? [], service: () => serviceOf(context, { service }), take };
 }
 
 export async function stopContainer(context: Context, sandbox: SandboxRecord, asleep: Asleep): Promise<void> {
@@ -52,11 +101,7 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
       network: networkId,
       aliases: [...new Set([...aliases, sandbox.name, sandbox.hostname])].filter(isName),
     }));
-  // A daemon may have ended before it had stored what the stand-in is for.
-  for (const { id, labels } of [...state.sandboxes.values()]) if (labels[STAND_IN_LABEL] === container.id) await removeStandIn(context, id);
-  const usual = `${sandbox.name.slice(0, NAME_MAX)}-asleep`;
-  const name = state.sandboxByName(usual) === undefined ? usual : `${usual}-${shortId(container.id)}`;
-  const { id } = (await createSandbox(context, { name, networks, labels: { [STAND_IN_LABEL]: container.id } })).sandbox;
+  const id = await createStandIn(context, container, networks);
   try {
     await withSandbox(context, id, async (created) => {
       members.leave(sandbox.id);
