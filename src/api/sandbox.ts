@@ -91,7 +91,7 @@ export function sandboxHandlers(
     Object.assign(sandboxMessage(record, stateDir, view), filePaths(controller.sandboxes.stackOwner(record), stateDir), {
       warnings: [...controller.sandboxes.warnings(record), ...(view?.discarded ?? [])],
       program: programMessage(record, controller.sandboxes.programState(record)),
-      diagnosis: controller.sandboxes.missedPorts(record)[0] ?? null,
+      diagnosis: controller.sandboxes.missedPorts(record)[0] ?? view?.unhealthy ?? null,
       asleepSince: controller.sandboxes.asleepSince(record) ?? "",
     });
   const message = (view: SandboxView) =>

@@ -1,5 +1,7 @@
 // The controller's requests and the views that it returns. Stored objects are in records/.
+
 import type { KeyedPeer } from "../keys/key-service.ts";
+import type { Diagnosis } from "../net/diagnosis.ts";
 import type { Domain } from "../net/domain.ts";
 import type { Exposed, PortSpec } from "../net/port-spec.ts";
 import type { ProgramExit } from "../netns/programs.ts";
@@ -382,6 +384,8 @@ export interface SandboxView {
   readonly linkEnvironment: Readonly<Record<string, string>>;
   /** The service that it is a member of. */
   readonly service: ServiceRecord | null;
+  /** Set while it is an unhealthy member. */
+  readonly unhealthy?: Diagnosis | null;
   readonly endpoints: readonly {
     endpoint: EndpointRecord;
     network: NetworkRecord;

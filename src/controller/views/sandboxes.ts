@@ -10,10 +10,12 @@ import type { Id, SandboxRecord } from "../../records/records.ts";
 import { sharedWith } from "../../records/stack.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { linkEnvironment, linkedSandboxes } from "../plan/links.ts";
+import { statusHere } from "../plan/member-states.ts";
 import { portPlaces } from "../plan/publications.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName, podReference, resolve } from "../state/names.ts";
 import type { SandboxView, Sizes } from "../types.ts";
+import { unhealthyMember } from "./member-faults.ts";
 
 export const namespaceFolder = ({ stateDir }: Pick<ViewContext, "stateDir">): string => join(stateDir, "netns");
 
@@ -52,7 +54,7 @@ export function heldSandbox({ state }: Pick<ViewContext, "state">, id: Id, refer
   return sandbox;
 }
 
-type Records = Pick<ViewContext, "state" | "pending" | "drivers">;
+type Records = Pick<ViewContext, "members" | "cluster" | "state" | "pending" | "drivers">;
 
 export function listSandboxes(context: Records): SandboxView[] {
   const sandboxes = [...context.state.sandboxes.values()].filter(({ id }) => !context.pending.has(id));
@@ -65,12 +67,14 @@ export function inspectSandbox(context: Records, reference: string): SandboxView
 
 export function viewSandbox(context: Records, sandbox: SandboxRecord): SandboxView {
   const linked = linkedSandboxes(context, sandbox.id);
+  const service = context.state.services.get(sandbox.service?.id ?? "") ?? null;
   return {
     sandbox,
     portPlaces: portPlaces(context, sandbox),
     linked,
     linkEnvironment: linkEnvironment(sandbox.name, linked),
-    service: context.state.services.get(sandbox.service?.id ?? "") ?? null,
+    service,
+    unhealthy: service && unhealthyMember(service, statusHere(context, service, sandbox)),
     endpoints: viewEndpoints(context, sandbox)
       .filter(({ endpoint }) => !context.pending.has(endpoint.id))
       .map(({ endpoint, network, driver }) => {

@@ -165,13 +165,13 @@ describe("a member of a service", () => {
     const failure = `Docker's health check fails with "/bin/sh: 1: curl: not found"`;
     await expect.poll(member).toMatchObject({ state: "unhealthy", failure });
     const views = async () => {
-      const [{ service, warnings }, { sandbox }] = [await services.inspect("web"), sandboxes()[0]!];
-      return [warnings[0], all.warnings(sandbox)[0], doors.whyUnanswered(service, 80) ?? undefined];
+      const [{ service, warnings }, { sandbox, unhealthy }] = [await services.inspect("web"), sandboxes()[0]!];
+      return [warnings[0], all.warnings(sandbox)[0], unhealthy?.text, doors.whyUnanswered(service, 80) ?? undefined];
     };
-    expect(await views()).toEqual(Array(3).fill(expect.stringContaining(`web-1 is unhealthy (${failure})`)));
+    expect(await views()).toEqual(Array(4).fill(expect.stringContaining(`web-1 is unhealthy (${failure})`)));
     await expect.poll(() => events).not.toBeNull();
     becomes(health("healthy"), "health_status: healthy");
-    await expect.poll(views).toEqual(Array(3).fill(undefined));
+    await expect.poll(views).toEqual(Array(4).fill(undefined));
   });
 
   it("is asked for its health again when Docker's events are followed again", async () => {
