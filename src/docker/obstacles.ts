@@ -25,8 +25,8 @@ export function obstacleIn({ Paused, Health }: DockerState = {}): Obstacle | nul
 }
 
 /**
- * The container chooses the output, which ends up in terminals, the log and the cluster's rows. So it becomes one short line without colours
- * and control characters, and without the quotes that would let it pass for Weft's own advice. Errors come last, so the end is kept.
+ * The container chooses the output, which ends up in terminals, the log and the cluster's rows. So it becomes one short line without
+ * colours, control characters, and the quotes that would let it pass for Weft's own advice. Errors come last, so the end is kept.
  */
 function excerpt(output: string): string {
   const line = output

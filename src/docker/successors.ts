@@ -1,10 +1,10 @@
 // Lets a new container take the place of a sleeping one. Updaters such as Watchtower replace a stopped container without starting the new
 // one, so nothing would ever wake it.
 //
-//   a sleeper is removed ─> its place is remembered ─> a container has its name, was never started, and asks for its service ─> stand-in
+//   a sleeper is removed ─> its place is kept ─> a container that never ran has its name, and asks for its service ─> a new stand-in
 //
-// The new container may be created before or after the removal, and under another name. A container that a user has stopped has no stand-in,
-// so it leaves no place.
+// The new container may be created before or after the removal, and under another name. A container that a user has stopped has no
+// stand-in, so it leaves no place.
 import { WeftError } from "../base/errors.ts";
 import type { SleeperPlace } from "../controller/changes/sleep/stand-ins.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
