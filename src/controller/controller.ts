@@ -52,6 +52,7 @@ import { vacateNetwork } from "./changes/containers/labelled-services.ts";
 import { drainContainer, enlistContainer, enlistRefused, obstructContainer } from "./changes/containers/membership.ts";
 import { attachContainer, detachContainer, endContainer, settleContainers } from "./changes/containers/moved-interfaces.ts";
 import { connect, disconnect } from "./changes/endpoints/connections.ts";
+import { takeDockersRanges } from "./changes/endpoints/docker-ranges.ts";
 import { exposeNetwork, hideNetwork } from "./changes/endpoints/expose.ts";
 import { joinAgain, requireGateway } from "./changes/endpoints/host.ts";
 import { createUserNetwork, freeSubnet } from "./changes/networks/create.ts";
@@ -384,6 +385,7 @@ const ENGINES = {
   /** The addresses that engines have requested and that no endpoint has. */
   leasedAddresses: ({ leases }: Context): Context["leases"]["asked"] => leases.asked,
   returnAddress,
+  takeDockersRanges,
   freeSubnet,
   /** The families in which a new network of this driver has no gateway address, unless the user sets one. */
   skippedGateways: ({ drivers }: Context, driver: string, draft: Pick<NetworkRecord, "options" | "internal">): GatewaySkips =>

@@ -18,6 +18,7 @@ import type { StateAnswer } from "./engine-sleeper.ts";
 import { extraHosts } from "./extra-hosts.ts";
 import type { DockerHost } from "./host.ts";
 import { exposedPorts, type LabelledContainer, sortLabels } from "./labels.ts";
+import { LanRanges } from "./lan-ranges.ts";
 import { DockerListing, labelsAmong } from "./listing.ts";
 import { DockerNames } from "./names.ts";
 import { obstacleIn } from "./obstacles.ts";
@@ -70,6 +71,7 @@ export class DockerContainers {
   readonly names: DockerNames;
   readonly warnings: DockerWarnings;
   readonly listing: DockerListing;
+  readonly lanRanges: LanRanges;
   readonly #relisting: Caused;
   /** The endpoints whose containers are still being looked for. */
   readonly #awaited = new Set<string>();
@@ -110,6 +112,7 @@ export class DockerContainers {
     });
     this.names = new DockerNames({ records, ask: (path) => this.ask(path), isFollowing: () => this.#isFollowing });
     this.warnings = new DockerWarnings({ host, records, networkName: (id) => this.networkName(id) });
+    this.lanRanges = new LanRanges({ host, ask: (path) => this.ask(path), networkName: (id) => this.networkName(id) });
     // Unknown ones were just started by Docker.
     this.learn(isDockerRunning() ? records.joined : records.joined.filter((id) => records.endpoint(id)?.stopSignal === null));
   }
@@ -251,6 +254,7 @@ export class DockerContainers {
       const { Name, Containers = {} } = await this.#api.get<NetworkAnswer>(`/networks/${network}`);
       if (Name !== undefined) this.#networkNames.set(network, Name);
       void this.#follow();
+      await this.lanRanges.learn(network);
       const listed = new Map(Object.entries(Containers).map(([container, { EndpointID }]) => [EndpointID, container]));
       await Promise.all(
         endpoints.map(async (id) => {
@@ -375,7 +379,7 @@ export class DockerContainers {
     // A container's event has its labels. Without any, it only matters if it ends what the list shows.
     const isLabelled = ["start", "die"].includes(Action) && labelsAmong(Attributes).length > 0;
     if (isLabelled || (["die", "destroy", ...NAME_EVENTS].includes(Action) && this.listing.isNeeded)) this.#relisting.cause();
-    if (Type === "network" && Action === "destroy") this.#options.networksChanged?.();
+    if (Type === "network" && ["create", "destroy"].includes(Action)) this.#options.networksChanged?.();
     if (Type === "network") return;
     // The next look tries again.
     if (["create", "rename", "start", "destroy"].includes(Action)) this.sleeper.successors.review().catch(() => {});

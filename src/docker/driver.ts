@@ -16,6 +16,7 @@ import { canonicalAddress, parseAddress } from "../net/address.ts";
 import { macFromAddress } from "../net/mac.ts";
 import { type PortSpec, PROTOCOL_NUMBERS, PROTOCOLS } from "../net/port-spec.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
+import { sharesDockersRange } from "../records/docker-ranges.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import type { DockerHost } from "./host.ts";
@@ -159,7 +160,10 @@ export class DockerDriver {
   }
 
   /** Docker assigns the lowest address that it considers free. A sandbox only has such an address if its user has chosen it. */
-  async #remedy(holder: string, { id, name }: NetworkRecord, address: string): Promise<string> {
+  async #remedy(holder: string, network: NetworkRecord, address: string): Promise<string> {
+    const { id, name } = network;
+    if (sharesDockersRange(network) && !holder.startsWith("container "))
+      return "give the container another address, or create Docker's network again with a larger ip_range (--ip-range)";
     const [, sandbox] = /^sandbox (\S+)$/.exec(holder) ?? [];
     if (sandbox === undefined) return "remove Docker's network with `docker network rm`, and create it again";
     const { engines } = this.#options.host;

@@ -4,7 +4,7 @@
 //   without                  one that is created for it, and removed with it
 //
 // On the latter, Docker itself chooses the addresses, always the lowest free one. So sandboxes get theirs from the other half of its
-// subnets.
+// subnets, or on a LAN from the end of the user's range (lan-ranges.ts).
 
 import { addressInUse, forbidden, invalidArgument, WeftError } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
@@ -14,6 +14,7 @@ import { NETWORK_OPTION } from "../controller/views/engine-words.ts";
 import { addressBits } from "../net/address.ts";
 import { formatPrefix, parsePrefix, prefixesOverlap, subPrefix } from "../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
+import { isOnLan, unknownRange } from "../records/docker-ranges.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import { DOCKER_NETWORK_LABEL } from "../records/roles.ts";
 import type { DockerHost } from "./host.ts";
@@ -156,11 +157,11 @@ export class DockerNetworks {
 
   /** Throws if containers can't have the gateway that they need. */
   async #gatewayOn(network: NetworkRecord, options: NetworkOptions): Promise<Pick<DockerNetwork, "hasGateway" | "leavesByLan">> {
-    const isOnLan = ["macvlan", "ipvlan"].includes(network.driver);
+    const hasParent = ["macvlan", "ipvlan"].includes(network.driver);
     // Weft doesn't see packets that leave through Docker's bridge.
-    const hasGateway = limitIn(network.options) !== undefined || (options.hasGateway && !isOnLan);
+    const hasGateway = limitIn(network.options) !== undefined || (options.hasGateway && !hasParent);
     if (hasGateway) await this.#options.host.engines.requireGateway(network);
-    return { hasGateway, leavesByLan: isOnLan && !options.wantsDockerBridge };
+    return { hasGateway, leavesByLan: hasParent && !options.wantsDockerBridge };
   }
 
   async #createOwn(id: string, options: NetworkOptions, pools: readonly Pool[]): Promise<void> {
@@ -179,7 +180,11 @@ export class DockerNetworks {
         labels: { [DOCKER_NETWORK_LABEL]: id },
       },
       ipam: pools.map(({ subnet, gateway, reserved }) => ({
-        ...{ subnet, ipRange: rangeOfSandboxes(subnet), auxAddresses: reserved },
+        ...{
+          subnet,
+          ipRange: isOnLan({ driver, options: rest }) ? unknownRange(subnet) : rangeOfSandboxes(subnet),
+          auxAddresses: reserved,
+        },
         ...(gateway === undefined ? {} : { gateway }),
       })),
     };

@@ -154,7 +154,12 @@ export class DockerPlugin {
     const networks = new DockerNetworks({ host, records, log, clusterPort });
     const failed = (error: Error): void =>
       log.warn({ err: error }, "cannot check Docker's containers and networks: retrying within a minute");
-    const review = paced(() => networks.removeLeft().then(() => shared.compare()), PAUSE_MS, failed);
+    const reviewNetworks = async (): Promise<void> => {
+      await networks.removeLeft();
+      await containers.lanRanges.learn();
+      await shared.compare();
+    };
+    const review = paced(reviewNetworks, PAUSE_MS, failed);
     this.#review = review;
     const networksChanged = (): void => review.cause();
     const removeEnded = (): Promise<number> => network.removeEnded();
@@ -183,6 +188,7 @@ export class DockerPlugin {
       networkWarning: ({ id }) => shared.warnings.get(id),
       hostWarnings: () => [
         ...containers.warnings.ofNetworks(),
+        ...containers.lanRanges.warnings(),
         ...containers.listing.warnings(),
         ...containers.sleeper.warnings(),
         ...containers.sleeper.successors.warnings(),
@@ -201,6 +207,7 @@ export class DockerPlugin {
       for (const NetworkID of await containers.lostNetworks()) await network.deleteNetwork({ NetworkID });
       await networks.removeLeft();
       await records.forgetOthers(new Set(host.networks.list().map(({ id }) => id)));
+      await containers.lanRanges.learn();
       await addresses.compare();
       await containers.forgetRemoved();
       await containers.warnings.checkRoutes();

@@ -96,7 +96,12 @@ export class EmbeddedIpam implements IpamDriver {
     let full: WeftError | undefined;
     for (const pair of candidates) {
       try {
-        return leaseFrom(pair, ipv4, ipv6);
+        return leaseFrom(
+          pair,
+          ipv4,
+          ipv6,
+          request.fromEndExcept?.flatMap((text) => tryParseAddress(text) ?? []),
+        );
       } catch (error) {
         if (!(error instanceof WeftError) || error.code !== "RESOURCE_EXHAUSTED") throw error;
         full ??= error;
@@ -170,7 +175,7 @@ function subnetsOf(pairs: readonly Pair[], family: 4 | 6) {
 }
 
 /** Reserves both addresses, or neither if one of them fails. */
-function leaseFrom(pair: Pair, ipv4: Address | null, ipv6: Address | null): AddressLease {
+function leaseFrom(pair: Pair, ipv4: Address | null, ipv6: Address | null, fromEndExcept?: readonly Address[]): AddressLease {
   const puts: Put[] = [];
   const take = (open: OpenPool | null, address: Address | null): Address | null => {
     if (open === null) return null;
@@ -178,6 +183,7 @@ function leaseFrom(pair: Pair, ipv4: Address | null, ipv6: Address | null): Addr
       open.pool.requestAddress(address);
       return address;
     }
+    if (fromEndExcept !== undefined) return open.pool.requestLast(fromEndExcept);
     const given = open.pool.request();
     puts.push({ key: open.cursorKey, value: formatAddress(given) });
     return given;

@@ -18,6 +18,9 @@ export interface PoolUsage {
   readonly dynamicIpsAvailable: number;
 }
 
+/** The last addresses of an IPv6 subnet are meant for anycast (RFC 2526). */
+const ANYCAST_COUNT = 128n;
+
 export class AddressPool {
   readonly subnet: Prefix;
   readonly #range: Prefix;
@@ -50,14 +53,27 @@ export class AddressPool {
   request(): Address {
     let offset = this.#next > this.#last ? null : this.#taken.nextFree(this.#next, this.#last);
     offset ??= this.#taken.nextFree(this.#first, this.#last);
-    if (offset === null) {
-      throw exhausted(
-        `no available addresses on this pool: all of ${formatPrefix(this.#range)} are in use; remove endpoints or create the network with a larger subnet or ip-range`,
-      );
-    }
+    if (offset === null) throw this.#full();
     this.#taken.add(offset);
     this.#next = offset + 1n;
     return { family: this.subnet.family, value: this.subnet.value + offset };
+  }
+
+  /** Reserves the highest free address that isn't one of these. */
+  requestLast(except: readonly Address[]): Address {
+    const { family, value } = this.subnet;
+    const passed = new Set(except.filter((one) => one.family === family).map((one) => this.#offset(one)));
+    const belowAnycast = prefixSize(this.subnet) - 1n - ANYCAST_COUNT;
+    const last = family === 6 && belowAnycast > this.#first && belowAnycast < this.#last ? belowAnycast : this.#last;
+    for (let offset = last; offset >= this.#first; offset--)
+      if (!passed.has(offset) && this.#taken.add(offset)) return { family, value: value + offset };
+    throw this.#full();
+  }
+
+  #full(): WeftError {
+    return exhausted(
+      `no available addresses on this pool: all of ${formatPrefix(this.#range)} are in use; remove endpoints or create the network with a larger subnet or ip-range`,
+    );
   }
 
   /** Reserves this address. */

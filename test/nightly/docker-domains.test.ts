@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { composeProgram } from "../support/compose.ts";
+import { ComposeProject } from "../support/compose-project.ts";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 import { unpackPartner } from "../support/partners.ts";
@@ -87,6 +88,70 @@ it("leaves nothing after `down`", async () => {
   expect(await a.weft("network", "ls", "--format", "{{.Name}}")).not.toMatch(/docker-|doors/);
   expect([await a.weft("service", "ls", "-q"), await a.weft("ps", "-q")]).toEqual(["", ""]);
 }, 60_000);
+
+it("takes a LAN's addresses only from the ip_range, and as few as it can", async () => {
+  const file = (range: string, networks = "lan"): string => `
+services:
+  web: { image: ${IMAGE}, command: ${SERVER.join(" ")}, stop_signal: SIGKILL, networks: [${networks}], labels: { weft.domain: pi.internal } }
+networks:
+  default: { driver: weft }
+  lan:
+    driver: weft
+    driver_opts: { weft.driver: macvlan, parent: uplink.100 }
+    ipam: { config: [{ subnet: 10.100.0.0/24, gateway: 10.100.0.1, ${range} }] }
+`;
+  const project = new ComposeProject(a, "pi", file(""));
+  const again = async (...described: Parameters<typeof file>): Promise<void> => {
+    await project.run("down");
+    project.write(file(...described));
+    await project.run("up", "-d");
+  };
+  const onLan = async (): Promise<string[]> => {
+    const shown = await a.weft("exec", `door-${a.machine.short}`, "--", "ip", "-4", "-br", "address");
+    return `${await a.weft("service", "ls")} ${shown}`.match(/10\.100\.0\.\d+/g) ?? [];
+  };
+  await project.run("up", "-d");
+  await opens("pi.internal");
+  expect(await a.weft("status")).toMatch(/network pi_lan, which a DHCP server may give to other machines: set ip_range/);
+  await again("ip_range: 10.100.0.64/32");
+  await expect.poll(() => a.weft("status"), RETRIED).toMatch(/no free address in 10\.100\.0\.64\/32.*larger ip_range/);
+  await again("ip_range: 10.100.0.64/32", "lan, default");
+  await opens("pi.internal");
+  expect(await onLan()).toEqual([]);
+  await again("ip_range: 10.100.0.64/30");
+  await opens("pi.internal");
+  expect(await onLan()).toEqual(["10.100.0.67", "10.100.0.66"]);
+  await a.command("run", "--rm", "--network", "pi_lan", IMAGE, "/bin/busybox", "ping", "-c", "1", "10.100.0.64");
+  expect(await a.weft("status")).not.toContain("ip_range");
+  await project.run("down");
+}, 240_000);
+
+it("leads to a container on the host's network by the proxy that `weft status` names", async () => {
+  const label = ["--label", "weft.domain=ha.internal,port=8123"];
+  await a.command("run", "-d", "--name", "ha", "--network", "host", ...label, IMAGE, ...SERVER, "-p", "8123");
+  await expect.poll(() => a.weft("status"), RETRIED).toMatch(/container ha \(weft\.domain\) .* uses the host's network/);
+  const [, hosts, command] = /`(extra_hosts: .*?)`.* `(caddy reverse-proxy .*?)`/.exec((await a.weft("status")).replace(/\s+/g, " "))!;
+  const volumes = ["/opt/bin/caddy:/bin/caddy", "/lib:/lib", "/lib64:/lib64"].map((one) => `"${one}:ro"`);
+  const project = new ComposeProject(
+    a,
+    "proxy",
+    `
+services:
+  proxy:
+    image: ${IMAGE}
+    volumes: [${volumes}]
+    command: ${command!.replace("PORT", "8123")}
+    ${hosts}
+    labels: { weft.domain: ha.internal }
+networks:
+  default: { driver: weft }
+`,
+  );
+  await project.run("up", "-d");
+  await expect.poll(() => visit("ha.internal"), RETRIED).toBe(await a.command("exec", "ha", "/bin/busybox", "cat", "/etc/hostname"));
+  await project.run("down", "-t", "0");
+  await a.docker("remove", "ha");
+}, 120_000);
 
 it("gives a worker's container its domains after the commands that `weft status` names", async () => {
   await b.startWeft();

@@ -3,6 +3,7 @@
 // A service that labels made has the label `weft.from-labels`, which lists the domains that came from them. So every host can tell these
 // from what users have added, also after a restart.
 import { type Domain, domainText, parseDomains } from "../../net/domain.ts";
+import { sharesDockersRange } from "../../records/docker-ranges.ts";
 import type { NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { policyOf } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -45,12 +46,18 @@ export function serviceNameOf({ name, labels }: Pick<SandboxRecord, "name" | "la
 }
 
 /** The container's networks that can have a service. Only those of the cluster if it has any, because the door belongs to the cluster. */
-export function serviceNetworksOf({ state, drivers }: Pick<ViewContext, "state" | "drivers">, { id }: SandboxRecord): NetworkRecord[] {
+export function serviceNetworksOf(
+  { state, drivers }: Pick<ViewContext, "state" | "drivers">,
+  { id, labels }: SandboxRecord,
+): NetworkRecord[] {
   const all = state.endpointsOfSandbox(id).map(({ networkId }) => state.networks.get(networkId)!);
   const own = all.filter((network) => !policyOf(network).isAutomatic).sort(byName);
   const able = own.filter(({ driver }) => drivers.get(driver).domain !== undefined && drivers.get(driver).withRanges === undefined);
+  // The door is the only client of a service that just has domains, and needs no addresses of a LAN if there is another way.
+  const hasOtherClients = [SERVICE_LABEL, ...OPTION_LABELS].some((label) => labels[label]);
+  const needed = able.filter((network) => hasOtherClients || !sharesDockersRange(network));
   // If none can, the service's refusal says why.
-  return [able.filter(({ cluster }) => cluster), able].find((some) => some.length > 0) ?? own;
+  return [able.filter(({ cluster }) => cluster), needed, able].find((some) => some.length > 0) ?? own;
 }
 
 export const isMadeByLabels = ({ labels }: ServiceRecord): boolean => MADE_LABEL in labels;

@@ -9,15 +9,19 @@ import { divisionsOf } from "../../../records/ranges.ts";
 import type { NetworkRecord } from "../../../records/records.ts";
 import { type Holders, holderOf } from "../../plan/holders.ts";
 import type { Context } from "../../state/context.ts";
+import { besideDocker } from "./docker-ranges.ts";
 import { type LanContext, refuseUsed, requestUnused } from "./lan-addresses.ts";
 import { RangeNeeded } from "./ranges.ts";
 
 /** Reserves addresses of the network. An address in use, on the network or on its LAN, is refused, naming its holder. */
 export const requestAddresses = (
-  context: Holders & LanContext & Pick<Context, "cluster">,
+  context: Holders & LanContext & Pick<Context, "cluster" | "features">,
   network: NetworkRecord,
   request: AddressRequest,
-): Promise<AddressLease> => requestUnused(context, network, request, () => requestFromPools(context, network, request));
+): Promise<AddressLease> =>
+  besideDocker(context, network, request, (wanted) =>
+    requestUnused(context, network, wanted, () => requestFromPools(context, network, wanted)),
+  );
 
 /** The same without regard to the LAN. */
 export async function requestFromPools(
