@@ -74,7 +74,7 @@ export const notInCluster = (): WeftError =>
 export type { TokenRequest };
 
 /** The etcd that the administrator names for a new cluster. */
-export type SharedPlace = Omit<SharedStore, "prefix">;
+export type SharedStoreAccess = Omit<SharedStore, "prefix">;
 
 /** Where the cluster state is. */
 export interface ClusterStoreStatus {
@@ -120,7 +120,7 @@ export interface ClusterAdmin {
    * `advertiseAddress` empty: the daemon's underlay addresses. `store`: the etcd that all managers share; absent: this host has the
    * cluster's rows. Returns a token for workers.
    */
-  init(request: { readonly advertiseAddress: string; readonly store?: SharedPlace }): Promise<string>;
+  init(request: { readonly advertiseAddress: string; readonly store?: SharedStoreAccess }): Promise<string>;
   /** Addresses of other interfaces that others could use for this host. Empty: there are none, or the settings name its addresses. */
   otherAddresses(): readonly string[];
   /** Returns what the administrator should know. */
@@ -142,7 +142,7 @@ export interface ClusterAdmin {
    */
   restore(request: { readonly document: Buffer; readonly advertiseAddress: string; readonly force: boolean }): Promise<Restored>;
   /** Moves the cluster state to this etcd; null: to this host's file. Returns what remains to be done. */
-  moveStore(place: SharedPlace | null): Promise<readonly string[]>;
+  moveStore(place: SharedStoreAccess | null): Promise<readonly string[]>;
   authority(): ClusterAuthority;
   /** Replaces the authority. Returns what remains to be done. */
   replaceAuthority(): Promise<readonly string[]>;

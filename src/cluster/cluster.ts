@@ -19,7 +19,7 @@ import {
   type ClusterStoreStatus,
   notInCluster,
   type Restored,
-  type SharedPlace,
+  type SharedStoreAccess,
 } from "./admin.ts";
 import { authorityOf, authorityWarnings, replaceAuthority } from "./authority.ts";
 import { bringBack, makeBackup, readBackup } from "./backup.ts";
@@ -32,7 +32,7 @@ import { deleteRows } from "./member/copy.ts";
 import { deleteMembership, type Membership, readMembership, writeMembership } from "./member/identity.ts";
 import { Member, type MemberEvents } from "./member/member.ts";
 import { ROWS } from "./member/options.ts";
-import type { FoundPlace } from "./member/own-place.ts";
+import type { FoundAddresses } from "./member/own-place.ts";
 import { ClusterPools } from "./member/pools.ts";
 import { Operators, roleWarnings, whyNoManager } from "./operators.ts";
 import { OtherHosts } from "./other-hosts.ts";
@@ -188,7 +188,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   /** The host's addresses have changed. Its member restarts, and announces them as after a restart of the daemon. */
-  async readdress({ addresses, home }: FoundPlace): Promise<void> {
+  async readdress({ addresses, home }: FoundAddresses): Promise<void> {
     const { store } = this.#options;
     const change = async (): Promise<void> => {
       const membership = (await readMembership(store)) ?? this.#require().membership;
@@ -403,7 +403,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     return restored;
   }
 
-  async moveStore(place: SharedPlace | null): Promise<readonly string[]> {
+  async moveStore(place: SharedStoreAccess | null): Promise<readonly string[]> {
     this.#require();
     await this.#change(() => (place === null ? this.#storeMove.toFile() : this.#storeMove.toEtcd(place)), true);
     const { replica } = this.#require();

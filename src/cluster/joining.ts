@@ -8,7 +8,7 @@ import { certificateFor, createAuthority, createNodeKey, fingerprint, issueCerti
 import type { Identity } from "../trust/credentials.ts";
 import { createExchangeKey } from "../trust/secrets.ts";
 import { parseToken } from "../trust/token.ts";
-import type { ClusterAdmin, SharedPlace } from "./admin.ts";
+import type { ClusterAdmin, SharedStoreAccess } from "./admin.ts";
 import { type Backup, replicaOf } from "./backup.ts";
 import { FEATURES, namesOf, refuseLacking } from "./features.ts";
 import { type EtcdKeeper, type Founder, isManaged } from "./managed-etcd/keeper.ts";
@@ -83,7 +83,7 @@ export class Joining {
    * Creates a cluster from this host and its overlays. `advertised` empty: the daemon's underlay addresses. `place`: the etcd that gets the
    * rows; absent: this host has them.
    */
-  async found(host: ClusterHost, advertised: string, place?: SharedPlace): Promise<void> {
+  async found(host: ClusterHost, advertised: string, place?: SharedStoreAccess): Promise<void> {
     const { etcd, openSharedStore, randomBytes } = this.#options;
     if (place === undefined) return await this.#found(host, advertised);
     if (openSharedStore === undefined) throw unavailable("this host can't keep rows in etcd");

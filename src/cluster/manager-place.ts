@@ -2,12 +2,12 @@
 import { invalidArgument, WeftError } from "../base/errors.ts";
 import { canonicalAddress, tryParseAddress } from "../net/address.ts";
 import { bracketed } from "../net/text.ts";
-import type { ManagerPlace } from "./wire.ts";
+import type { ManagerAddress } from "./wire.ts";
 
-export const textOf = ({ host, port }: ManagerPlace): string => `${bracketed(host)}:${port}`;
+export const textOf = ({ host, port }: ManagerAddress): string => `${bracketed(host)}:${port}`;
 
 /** "192.0.2.1", "192.0.2.1:7946", "[2001:db8::1]:7946", "2001:db8::1", "a.example". */
-export function managerAt(text: string, standard: number): ManagerPlace {
+export function managerAt(text: string, standard: number): ManagerAddress {
   const [, bracketed, plain, port] = /^(?:\[([0-9a-f:.]+)\]|([^:[\]\s]+))(?::(\d{1,5}))?$/i.exec(text) ?? [];
   const host = bracketed ?? plain ?? (tryParseAddress(text) === null ? undefined : canonicalAddress(text));
   const number = port === undefined ? standard : Number(port);
@@ -20,7 +20,7 @@ export function managerAt(text: string, standard: number): ManagerPlace {
 }
 
 /** Asks one after another. If none answers, throws the last one's error. */
-export async function firstThatAnswers<T>(managers: readonly ManagerPlace[], ask: (manager: ManagerPlace) => Promise<T>): Promise<T> {
+export async function firstThatAnswers<T>(managers: readonly ManagerAddress[], ask: (manager: ManagerAddress) => Promise<T>): Promise<T> {
   let last: unknown;
   for (const manager of managers) {
     try {

@@ -12,7 +12,7 @@ import type { Logger } from "../base/log.ts";
 import { partOf } from "../store/part.ts";
 import { replaceRows, verifyRows } from "../store/replace-rows.ts";
 import type { Json, Store } from "../store/store.ts";
-import type { SharedPlace } from "./admin.ts";
+import type { SharedStoreAccess } from "./admin.ts";
 import { type EtcdKeeper, isManaged } from "./managed-etcd/keeper.ts";
 import type { Member } from "./member/member.ts";
 import { type MemberOptions, ROWS } from "./member/options.ts";
@@ -49,7 +49,7 @@ export class StoreMove {
     this.#options = options;
   }
 
-  async toEtcd(place: SharedPlace): Promise<void> {
+  async toEtcd(place: SharedStoreAccess): Promise<void> {
     const { store, openSharedStore, randomBytes, reopen, log } = this.#options;
     const member = this.#options.member();
     const { manager, replica } = member;

@@ -1,6 +1,6 @@
 // How hosts reach each other: what the cluster needs from a network. The daemon provides gRPC with mutual TLS, tests a simulated wire.
 
-import type { Place } from "../gossip/members.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 import type { Id, PublishedPort } from "../records/records.ts";
 import type { Identity } from "../trust/credentials.ts";
 import type { Manager } from "./manager/manager.ts";
@@ -43,7 +43,7 @@ export interface ListenOptions {
 }
 
 /** A manager's address as specified by a user: a name or an address. */
-export interface ManagerPlace {
+export interface ManagerAddress {
   readonly host: string;
   readonly port: number;
 }
@@ -62,7 +62,7 @@ export interface DatagramSocket {
 /** How hosts probe each other. */
 export interface ProbeWire {
   /** Opens the UDP port. Rejects with ADDRESS_IN_USE if another program uses it. */
-  open(addresses: readonly string[], port: number, receive: (datagram: Uint8Array, from: Place) => void): Promise<DatagramSocket>;
+  open(addresses: readonly string[], port: number, receive: (datagram: Uint8Array, from: SocketAddress) => void): Promise<DatagramSocket>;
   /** Over TCP, for hosts that don't answer over UDP. `place`: "192.0.2.1:7946". Rejects if a host other than `node` answers there. */
   ping(place: string, identity: () => Identity, node: NodeId): Promise<void>;
   sync(place: string, identity: () => Identity, node: NodeId, states: Uint8Array): Promise<Uint8Array>;
@@ -132,7 +132,7 @@ export interface ClusterWire {
   /** `manager`: "192.0.2.1:7946". `session` distinguishes this connection from the host's other connections. */
   connect(manager: string, identity: () => Identity, session: string): Promise<Connection>;
   /** Returns the certificate of the cluster's authority, in PEM, if it has this SHA-256. Nothing secret is sent. */
-  greet(manager: ManagerPlace, authority: Uint8Array): Promise<string>;
+  greet(manager: ManagerAddress, authority: Uint8Array): Promise<string>;
   /** Absent: this host doesn't learn which others are alive. */
   readonly probes?: ProbeWire;
   /** Finds out which traffic passes between this host and a manager. Absent: the manager isn't asked. */

@@ -32,7 +32,7 @@ export interface GvproxyFlags {
   readonly config?: string;
 }
 
-export type ApiPlace = { readonly path: string } | { readonly address: string; readonly port: number };
+export type ApiAddress = { readonly path: string } | { readonly address: string; readonly port: number };
 
 export interface UnixForward {
   readonly socket: string;
@@ -43,9 +43,9 @@ export interface UnixForward {
 }
 
 export interface GvproxySettings {
-  readonly listen: readonly ApiPlace[];
+  readonly listen: readonly ApiAddress[];
   /** The same API without /connect. */
-  readonly services: ApiPlace | null;
+  readonly services: ApiAddress | null;
   /** Where the machine's program looks for its sockets. */
   readonly qemuSocket: string | null;
   readonly vfkitSocket: string | null;
@@ -147,7 +147,7 @@ function addressOf(flag: string, text: string): Address {
 }
 
 /** "unix:///run/api.sock" or "tcp://127.0.0.1:7777" */
-function apiPlace(flag: string, text: string): ApiPlace {
+function apiPlace(flag: string, text: string): ApiAddress {
   const [, host, port] = /^tcp:\/\/([^/]*):(\d{1,5})\/?$/.exec(text) ?? [];
   if (host !== undefined && Number(port) > 0 && Number(port) <= 65535) {
     const address = host === "" ? "0.0.0.0" : host === "localhost" ? "127.0.0.1" : host;

@@ -4,6 +4,7 @@ import type { KeyedPeer } from "../keys/key-service.ts";
 import type { Diagnosis } from "../net/diagnosis.ts";
 import type { Domain } from "../net/domain.ts";
 import type { Exposed, PortSpec } from "../net/port-spec.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 import type { ProgramExit } from "../netns/programs.ts";
 import type { PolicyRecord } from "../records/policies.ts";
 import {
@@ -366,16 +367,10 @@ export interface PeerView extends PeerRecord {
   readonly leftOutOf: readonly string[];
 }
 
-/** An address and port of the host. For routed networks, the sandbox's own. */
-export interface PortPlace {
-  readonly address: string;
-  readonly port: number;
-}
-
 export interface SandboxView {
   readonly sandbox: SandboxRecord;
   /** For each entry of `sandbox.ports`, where clients reach its first port. */
-  readonly portPlaces: readonly (readonly PortPlace[])[];
+  readonly portPlaces: readonly (readonly SocketAddress[])[];
   /** The targets of its links on the network `bridge`. */
   readonly linked: readonly { readonly alias: string; readonly sandbox: SandboxRecord }[];
   /** Warnings about requested settings that have no effect. Only in answers to createSandbox and updateSandbox. */
@@ -399,7 +394,7 @@ export interface ServiceView {
   /** Its networks, with the endpoints that have its VIPs. */
   readonly networks: readonly { readonly network: NetworkRecord; readonly endpoint: EndpointRecord }[];
   /** As in SandboxView. */
-  readonly portPlaces: readonly (readonly PortPlace[])[];
+  readonly portPlaces: readonly (readonly SocketAddress[])[];
   readonly members: readonly ServiceMemberView[];
   readonly warnings: readonly string[];
 }

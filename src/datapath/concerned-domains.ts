@@ -40,20 +40,20 @@ interface Known {
 
 type Rule<Entry> = (change: Change<Entry>, known: Known) => Concerned;
 /** The bridge domains that an entry is about. */
-type Place<Entry> = (entry: Entry, known: Known) => Concerned;
+type DomainsOf<Entry> = (entry: Entry, known: Known) => Concerned;
 type Ruled = readonly [Table, Rule<never>];
 
 const rule = <Entry extends object>(table: Table<string, Entry>, one: Rule<Entry>): Ruled => [table, one];
 
-function concernedBy<Entry>(change: Change<Entry>, place: Place<Entry>, known: Known): Concerned {
+function concernedBy<Entry>(change: Change<Entry>, place: DomainsOf<Entry>, known: Known): Concerned {
   const places = [change.before, change.after].map((entry) => (entry === undefined ? [] : place(entry, known)));
   return places.includes(ALL) ? ALL : (places as readonly (readonly string[])[]).flat();
 }
 
-const always = <Entry extends object>(table: Table<string, Entry>, place: Place<Entry>): Ruled =>
+const always = <Entry extends object>(table: Table<string, Entry>, place: DomainsOf<Entry>): Ruled =>
   rule(table, (change, known) => concernedBy(change, place, known));
 
-const unlessAdded = <Entry extends object>(table: Table<string, Entry>, place: Place<Entry>): Ruled =>
+const unlessAdded = <Entry extends object>(table: Table<string, Entry>, place: DomainsOf<Entry>): Ruled =>
   rule(table, (change, known) => (change.before === undefined ? [] : concernedBy(change, place, known)));
 
 const never = (table: Table): Ruled => rule(table, () => []);

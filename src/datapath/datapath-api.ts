@@ -4,6 +4,7 @@
 //
 // Counters are bigint, because the engine has 64 bits for them, and a host with 100 Gbit/s exceeds 2^53 bytes within days.
 
+import type { SocketAddress } from "../net/socket-address.ts";
 import type { AddressText, AssociationDeclaration, BackendDeclaration, Datapath, MacText, RelayDeclaration } from "./declarations.ts";
 import type { CipherInfo, CryptoChoice } from "./messages.ts";
 
@@ -206,12 +207,6 @@ export type EspEvent =
   /** The worker died with the keys of all associations. None of these keys can be declared again. */
   | { readonly kind: "lost" };
 
-/** Where a datagram goes or comes from. `port` is a UDP port. */
-export interface Place {
-  readonly address: AddressText;
-  readonly port: number;
-}
-
 export type EspListener = (event: EspEvent) => void;
 
 /** A packet that its sandbox isn't allowed to send. Repeated ones are reported again, at most 100 in a second. */
@@ -250,8 +245,8 @@ export interface WatchedConnection {
   /** IP protocol number. */
   readonly protocol: number;
   /** Which end opened it. Ports are 0 if the protocol has none. */
-  readonly client: Place;
-  readonly server: Place;
+  readonly client: SocketAddress;
+  readonly server: SocketAddress;
   /** The address of the service to which the client connected. Null: it connected to the server itself. */
   readonly vip: AddressText | null;
   /** What programs have sent, without headers. */
@@ -449,7 +444,7 @@ export interface DatapathService extends Datapath {
    * Sends a peer a note: a payload of 1 to 200 bytes in a dummy packet, which other programs ignore. It goes to `place`, or to where the
    * peer's ESP goes. Returns false if the peer has no current association, or if this host has no address of the place's family.
    */
-  tell(peer: AddressText, text: Uint8Array, place?: Place): Promise<boolean>;
+  tell(peer: AddressText, text: Uint8Array, place?: SocketAddress): Promise<boolean>;
   trace(options: TraceOptions): Promise<TraceResult>;
   /**
    * Returns who talks to whom: first everything known, then once a second whatever has changed. `domains`: on these bridge domains; absent:

@@ -19,6 +19,7 @@ import { forbidden, invalidArgument } from "../base/errors.ts";
 import { COMPILED_ENGINE_PATH, ENGINE_RELEASE_PATH } from "../base/paths.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { SPIN_US_DEFAULT, SPIN_US_MAX, WORKERS_MAX } from "../config/defaults.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { AdoptedTaps } from "../ports/adopted-taps.ts";
 import { prepareCables } from "../ports/cables.ts";
@@ -42,7 +43,6 @@ import type {
   FdbEntry,
   LimitedConnection,
   NeighborEntry,
-  Place,
   Refusal,
   RelayEntry,
   StopOptions,
@@ -422,7 +422,7 @@ export class WeftDatapath implements DatapathService {
     return await this.#esp.probe(peer, what);
   }
 
-  async tell(peer: string, text: Uint8Array, place?: Place): Promise<boolean> {
+  async tell(peer: string, text: Uint8Array, place?: SocketAddress): Promise<boolean> {
     return await this.#esp.tell(peer, text, place);
   }
 

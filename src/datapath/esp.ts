@@ -7,16 +7,17 @@ import * as abi from "../../wasm/shared/abi.ts";
 import { NOTE_BYTES_MAX } from "../../wasm/shared/limits.ts";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import { unavailable } from "../base/errors.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { openEsp } from "../ports/esp.ts";
 import { closeFds } from "../ports/port.ts";
 import { addressBytes, addressText, readAddress } from "./address-codec.ts";
 import type { Captures } from "./capture/captures.ts";
-import type { EspEvent, EspListener, Place } from "./datapath-api.ts";
+import type { EspEvent, EspListener } from "./datapath-api.ts";
 import type { DatapathState } from "./datapath-state.ts";
 import type { Delta } from "./desired/delta.ts";
 import { ALGORITHM_NUMBERS } from "./esp-algorithms.ts";
-import type { NotePlace, PortHandover } from "./messages.ts";
+import type { NoteDestination, PortHandover } from "./messages.ts";
 import type { AssociationKey } from "./sync/table-sync.ts";
 import { ASSOCIATION_INDEXES, type AssociationDeclaration, associations } from "./tables/associations.ts";
 import { checkRange } from "./tables/checks.ts";
@@ -189,7 +190,7 @@ export class Esp {
   }
 
   /** Sends a note to a peer. Returns false if the peer has no current association, or if this host has no address of the place's family. */
-  async tell(peer: string, text: Uint8Array, place: Place | undefined): Promise<boolean> {
+  async tell(peer: string, text: Uint8Array, place: SocketAddress | undefined): Promise<boolean> {
     checkRange(text.length, 1, NOTE_BYTES_MAX, "length of a note");
     const vtep = this.#state.rows.indexes.of(HOST_INDEXES).indexOf(peer);
     const to = place === undefined ? null : await this.#notePlace(place);
@@ -199,7 +200,7 @@ export class Esp {
   }
 
   /** Opens the port that leads to the place, if necessary. Returns undefined if this host has no address of that family. */
-  async #notePlace({ address, port }: Place): Promise<NotePlace | undefined> {
+  async #notePlace({ address, port }: SocketAddress): Promise<NoteDestination | undefined> {
     checkRange(port, 1, 65535, "UDP port");
     const bytes = addressBytes(address);
     const { addresses } = this.#state.requireSettings();

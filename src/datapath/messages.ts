@@ -107,7 +107,7 @@ export interface TraceReply {
 }
 
 /** Where a note goes. */
-export interface NotePlace {
+export interface NoteDestination {
   /** The ESP port that sends it. */
   readonly port: number;
   /** 16 bytes. */
@@ -152,7 +152,7 @@ export interface Protocol {
   /** Sends a PROBE_* to a VTEP with its current security association. Returns how many datagrams were sent, 0 or 1. */
   probe: { request: { kind: "probe"; vtep: number; what: number }; reply: { sent: number } };
   /** Sends a note to a VTEP: to `place`, or where its other ESP goes. The reply is as for `probe`. */
-  tell: { request: { kind: "tell"; vtep: number; text: Uint8Array; place: NotePlace | null }; reply: { sent: number } };
+  tell: { request: { kind: "tell"; vtep: number; text: Uint8Array; place: NoteDestination | null }; reply: { sent: number } };
   /** Watches connections on some bridge domains, a bit for each, and reads what has changed. `all`: returns all connections. */
   watch: { request: { kind: "watch"; domains: Uint8Array; all: boolean }; reply: WatchReply };
   /** Refuses the packets with which a client waits for a sleeping service. `addresses`: 16 bytes of the VIP, and 16 of the client. */

@@ -91,7 +91,7 @@ export function networkNames(
   const hosts = new Map<string, Host[]>();
   const addresses = new Map<string, Host>();
   const bySandbox = new Map<string, Listed>();
-  const places = new Map<Host, Place>();
+  const places = new Map<Host, Proximity>();
   for (const member of members) {
     const { endpoint, sandbox, distance = 0, hasEnded = false, key = sandbox.id } = member;
     const fullName = `${endpoint.name}.${network.name}`;
@@ -175,18 +175,18 @@ export function seenFrom(names: NetworkNames, { ipv4, ipv6 }: Pick<EndpointRecor
   return { ...names, hosts: { get } };
 }
 
-interface Place {
+interface Proximity {
   readonly distance: number;
   readonly hasEnded: boolean;
 }
-const HERE: Place = { distance: 0, hasEnded: false };
+const HERE: Proximity = { distance: 0, hasEnded: false };
 
 /**
  * The nearest come first. Members whose programs have ended are left out unless there are no others. The same goes for members on hosts
  * that are down: the name exists in any case, and this host may be the one that is cut off.
  */
-function bestFirst(all: readonly Host[], places: ReadonlyMap<Host, Place>): Host[] {
-  const placeOf = (host: Host): Place => places.get(host) ?? HERE;
+function bestFirst(all: readonly Host[], places: ReadonlyMap<Host, Proximity>): Host[] {
+  const placeOf = (host: Host): Proximity => places.get(host) ?? HERE;
   const isUp = (host: Host): boolean => placeOf(host).distance < Number.POSITIVE_INFINITY;
   const running = all.filter((host) => !placeOf(host).hasEnded);
   const known = running.length > 0 ? running : [...all];

@@ -31,7 +31,7 @@ interface NetworkAnswer {
   readonly Containers?: Readonly<Record<string, MemberAnswer>> | null;
 }
 
-interface PlaceAnswer {
+interface EndpointAnswer {
   readonly NetworkID: string;
   readonly EndpointID: string;
   readonly Aliases?: readonly string[] | null;
@@ -41,13 +41,13 @@ interface PlaceAnswer {
 interface ContainerAnswer {
   readonly Config: { readonly Hostname: string };
   readonly HostConfig?: { readonly Dns?: readonly string[] | null; readonly DnsOptions?: readonly string[] | null };
-  readonly NetworkSettings: { readonly Networks: Readonly<Record<string, PlaceAnswer>> };
+  readonly NetworkSettings: { readonly Networks: Readonly<Record<string, EndpointAnswer>> };
 }
 
 interface StoppedAnswer {
   readonly Id: string;
   readonly Names?: readonly string[] | null;
-  readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, PlaceAnswer>> | null } | null;
+  readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, EndpointAnswer>> | null } | null;
 }
 
 type OtherNames = Pick<Neighbour, "aliases" | "hostname">;
@@ -223,7 +223,7 @@ export class DockerNames implements EngineNames {
 const membersOf = (network: NetworkAnswer | null): [string, MemberAnswer][] =>
   Object.entries(network?.Containers ?? {}).filter(([id]) => !id.includes("-"));
 
-function engineNetwork(network: NetworkAnswer, { Links }: PlaceAnswer, names: ReadonlyMap<string, OtherNames>): EngineNetwork {
+function engineNetwork(network: NetworkAnswer, { Links }: EndpointAnswer, names: ReadonlyMap<string, OtherNames>): EngineNetwork {
   const neighbours = membersOf(network).map(([id, { Name = id, EndpointID, IPv4Address, IPv6Address }]) => ({
     ...{ id, name: Name, ipv4: IPv4Address || null, ipv6: IPv6Address || null },
     ...(names.get(EndpointID) ?? { aliases: [], hostname: Name }),

@@ -26,7 +26,7 @@ export interface ListedNetwork {
   readonly Labels?: Readonly<Record<string, string>> | null;
 }
 
-interface Place {
+interface EndpointSettings {
   readonly NetworkID?: string;
   readonly Aliases?: readonly string[] | null;
   readonly Links?: readonly string[] | null;
@@ -37,7 +37,7 @@ interface Place {
 
 interface ListedContainer {
   readonly Id: string;
-  readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, Place>> | null } | null;
+  readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, EndpointSettings>> | null } | null;
 }
 
 export interface SharedNetworksOptions {

@@ -110,7 +110,7 @@ export interface RemoteEndpoint extends Pick<EndpointRecord, "ipv4" | "ipv6"> {
 }
 
 /** Another host of the cluster, on a network that spans hosts. */
-export interface HostPlace {
+export interface RemoteHost {
   /** The cluster gives each host its own number. */
   readonly number: number;
   readonly vtep: { readonly address: AddressText; readonly port: number };
@@ -224,9 +224,9 @@ export interface Driver {
    */
   transit?(network: NetworkRecord): { readonly encapsulation: Encapsulation; readonly interfaceName: string };
   /** Declares the interfaces that connect this host and others to a network: the ingress network of their cluster, or a routed network. */
-  declareHosts?(network: NetworkRecord, self: number, others: readonly HostPlace[]): Declaration;
+  declareHosts?(network: NetworkRecord, self: number, others: readonly RemoteHost[]): Declaration;
   /** Declares one of the other hosts, so that a new one costs the same in any cluster. If present, `declareHosts` gets no others. */
-  declareOtherHost?(network: NetworkRecord, other: HostPlace): Declaration;
+  declareOtherHost?(network: NetworkRecord, other: RemoteHost): Declaration;
   /**
    * Declares which ports links open between endpoints that otherwise can't reach each other. Absent: endpoints can always reach each other.
    */

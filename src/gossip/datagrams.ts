@@ -12,9 +12,11 @@
 // Answers go to an address in the member's row, not to wherever a datagram came from, so nobody can direct them at a third host. Members
 // behind a NAT are the exception. An attacker who delays one of their datagrams and forwards it from elsewhere gets one answer, and pings
 // until their next datagram arrives.
+
+import type { SocketAddress } from "../net/socket-address.ts";
 import { compareIncarnations, type Incarnation } from "./claims.ts";
 import type { Health } from "./health.ts";
-import type { GossipMember, Members, Place } from "./members.ts";
+import type { GossipMember, Members } from "./members.ts";
 import { type News, repeatsFor } from "./news.ts";
 import { type Seal, senderOf } from "./seal.ts";
 import type { Tuning } from "./tuning.ts";
@@ -49,7 +51,7 @@ export interface Purpose {
   /** Where to send it, instead of the member's best address. */
   readonly address?: string;
   /** The same for a roaming member. */
-  readonly place?: Place;
+  readonly place?: SocketAddress;
   /** The incarnation that the member reports for itself; otherwise the last known one. */
   readonly claimed?: Incarnation;
 }

@@ -12,11 +12,12 @@
 // support for simulation, or bring 400 packages.
 import type { Clock } from "../base/clock.ts";
 import { invalidArgument } from "../base/errors.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 import { AwakeClock } from "./awake-clock.ts";
 import type { MemberState } from "./claims.ts";
 import { Datagrams, type Drop, type Incoming } from "./datagrams.ts";
 import { Health } from "./health.ts";
-import { type GossipMember, isViaTcpOnly, Members, type Place } from "./members.ts";
+import { type GossipMember, isViaTcpOnly, Members } from "./members.ts";
 import { News } from "./news.ts";
 import { Prober } from "./probe.ts";
 import { type Ring, Seal } from "./seal.ts";
@@ -158,7 +159,7 @@ export class Gossip {
   }
 
   /** `from` is in the form of Node's sockets. */
-  receive(datagram: Uint8Array, from: Place): void {
+  receive(datagram: Uint8Array, from: SocketAddress): void {
     const nowMs = this.#clock.nowMs();
     const incoming = this.#datagrams.open(datagram);
     if (incoming !== null) this.#take(incoming, { ...from, address: from.address.replace(/^::ffff:(?=\d+\.)/i, "") }, nowMs);
@@ -217,7 +218,7 @@ export class Gossip {
     return { ...this.#datagrams.drops };
   }
 
-  #take({ member, message, isProven }: Incoming, place: Place, nowMs: number): void {
+  #take({ member, message, isProven }: Incoming, place: SocketAddress, nowMs: number): void {
     const { kind, sequence, target, life, refutations } = message;
     const claimed = { life, refutations };
     const purpose = { sequence, target: this.#options.self.number, claimed, place };

@@ -1,17 +1,12 @@
 // The members of the cluster as its store lists them, and what this host knows of each. Members that it knows nothing of yet count as alive
 // and take no memory here, so a simulation can have thousands of hosts with thousands of members each.
 import { invalidArgument } from "../base/errors.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 import type { MemberState, Standing } from "./claims.ts";
 import { Digest } from "./digest.ts";
 import { RoundTrip } from "./round-trips.ts";
 
 const NUMBER_MAX = 2 ** 32 - 1;
-
-/** Where datagrams are sent, or come from. */
-export interface Place {
-  readonly address: string;
-  readonly port: number;
-}
 
 export interface GossipMember {
   /** 1 to 2³² - 1, never given to another host. */
@@ -41,7 +36,7 @@ export interface Known extends Standing {
   /** The address that the last answer came from; null: none has arrived yet. */
   address: string | null;
   /** For a roaming member: where its newest datagram came from; null: none has arrived yet. */
-  place: Place | null;
+  place: SocketAddress | null;
   /** The newest datagram of the member. */
   newest: { readonly life: number; readonly count: number };
   revision: number;

@@ -11,10 +11,12 @@
 // Dead members are pinged now and then forever, or a healed network would remain two clusters. The whole cluster pings a dead member about
 // three times a second at most, however many members it has. When one comes back, others may too, so the pauses start again from the
 // shortest.
+
+import type { SocketAddress } from "../net/socket-address.ts";
 import type { Incarnation } from "./claims.ts";
 import type { Purpose } from "./datagrams.ts";
 import type { Health } from "./health.ts";
-import { type GossipMember, isViaTcpOnly, type Members, type Place } from "./members.ts";
+import { type GossipMember, isViaTcpOnly, type Members } from "./members.ts";
 import { Round } from "./round.ts";
 import type { Tuning } from "./tuning.ts";
 import type { Kind } from "./wire.ts";
@@ -140,7 +142,7 @@ export class Prober {
   }
 
   /** Pings a member that claims another life than the known one. Its answer proves that. */
-  greet(member: GossipMember, claimed: Incarnation, place: Place): void {
+  greet(member: GossipMember, claimed: Incarnation, place: SocketAddress): void {
     this.#parts.post("ping", member, { sequence: this.#take(), claimed, place });
   }
 

@@ -11,7 +11,7 @@
 import { connect } from "node:net";
 import type { Duplex, Readable, Writable } from "node:stream";
 import { addressInUse, WeftError } from "../base/errors.ts";
-import type { ApiPlace, GvproxySettings } from "../config/gvproxy.ts";
+import type { ApiAddress, GvproxySettings } from "../config/gvproxy.ts";
 import { type ApiOptions, GvproxyApi } from "./api.ts";
 import { requireFree } from "./door.ts";
 import { Forwards } from "./forwards.ts";
@@ -50,7 +50,7 @@ export async function serveGvproxy(
   const forwards = new Forwards(host);
   const apis: GvproxyApi[] = [];
   const framing = settings.qemuSocket === null ? "hyperkit" : "qemu";
-  const serve = async (place: ApiPlace | "gateway", options: ApiOptions): Promise<void> => {
+  const serve = async (place: ApiAddress | "gateway", options: ApiOptions): Promise<void> => {
     const api = new GvproxyApi({ forwards, zones, network, log: host.log }, options);
     apis.push(api);
     if (place === "gateway") return void (await api.listen({ host: gateway, port: HTTP_PORT }));

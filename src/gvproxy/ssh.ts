@@ -13,7 +13,7 @@ const CONNECT_S = 5;
 /** ssh prints this when it has connected and is listening. */
 const READY = "ready";
 
-export interface SshPlace {
+export interface SshTarget {
   readonly address: string;
   readonly port: number;
   readonly user: string;
@@ -23,7 +23,7 @@ export interface SshPlace {
 }
 
 export class SshTunnel {
-  readonly #place: SshPlace;
+  readonly #place: SshTarget;
   readonly #inner: string;
   readonly #log: Logger;
   #ssh: ChildProcess | null = null;
@@ -33,7 +33,7 @@ export class SshTunnel {
   #said = "";
 
   /** `inner`: the path of a socket that only ssh uses. */
-  constructor(place: SshPlace, inner: string, log: Logger) {
+  constructor(place: SshTarget, inner: string, log: Logger) {
     this.#place = place;
     this.#inner = inner;
     this.#log = log;

@@ -9,7 +9,8 @@
 import type { AssociationFigures, EspTransport } from "../datapath/datapath-api.ts";
 import type { EspAlgorithm } from "../datapath/declarations.ts";
 import type { KeyMaterial } from "../datapath/key-material.ts";
-import type { PeerTraffic, Remote } from "./liveness.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
+import type { PeerTraffic } from "./liveness.ts";
 
 export type { EspTransport };
 
@@ -89,7 +90,7 @@ export interface KeyedPeer extends PeerTraffic {
   /** Whether an authentic datagram has arrived from the peer since the start. */
   readonly heard: boolean;
   /** Where the peer's ESP is sent; null if not over UDP. */
-  readonly remote: Remote | null;
+  readonly remote: SocketAddress | null;
   readonly path: PeerPath;
 }
 

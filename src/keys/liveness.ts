@@ -4,6 +4,7 @@ import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import type { AssociationEntry } from "../datapath/datapath-api.ts";
 import { parseAddress } from "../net/address.ts";
 import { isRoamingAddress } from "../net/roaming-address.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 
 // ── traffic ──
 
@@ -196,31 +197,25 @@ export class StuckPeerDetector {
 
 // ── addresses and ports ──
 
-/**
- * Where a peer's ESP is sent over UDP: the peer's own address and port 4500, or what a NAT has mapped them to. The mapping may change at
- * any time (RFC 7296 section 2.23), so we follow the source of the newest authentic datagram:
- *
- *   port      always
- *   address   only if the two hosts have names (--peer-id). Otherwise the address is the peer's name
- *
- * This is no protection: an attacker who intercepts a datagram and forwards it from elsewhere receives what we send, still encrypted, until
- * the peer's next datagram arrives.
- */
-export interface Remote {
-  readonly address: string;
-  readonly port: number;
-}
+// Where a peer's ESP is sent over UDP: the peer's own address and port 4500, or what a NAT has mapped them to. The mapping may change at
+// any time (RFC 7296 section 2.23), so we follow the source of the newest authentic datagram:
+//
+//   port      always
+//   address   only if the two hosts have names (--peer-id). Otherwise the address is the peer's name
+//
+// This is no protection: an attacker who intercepts a datagram and forwards it from elsewhere receives what we send, still encrypted, until
+// the peer's next datagram arrives.
 
 /** Where the peer is expected at first. */
-export const homeOf = (address: string): Remote => ({ address, port: ESP_UDP_PORT });
+export const homeOf = (address: string): SocketAddress => ({ address, port: ESP_UDP_PORT });
 
 /** Reports whether nothing can be sent yet, because the peer has to send first. */
-export const isNowhere = ({ address }: Remote): boolean => isRoamingAddress(address);
+export const isNowhere = ({ address }: SocketAddress): boolean => isRoamingAddress(address);
 
-export const isSameRemote = (a: Remote, b: Remote): boolean => a.address === b.address && a.port === b.port;
+export const isSameRemote = (a: SocketAddress, b: SocketAddress): boolean => a.address === b.address && a.port === b.port;
 
 /** Returns where to send from now on, after a datagram arrived from `source`. */
-export function followed(current: Remote, source: Remote, isNamed: boolean): Remote {
+export function followed(current: SocketAddress, source: SocketAddress, isNamed: boolean): SocketAddress {
   if (source.port === 0 || isSameRemote(current, source)) return current;
   if (source.address === current.address) return source;
   return isNamed && parseAddress(source.address).family === parseAddress(current.address).family ? source : current;

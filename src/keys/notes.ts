@@ -15,7 +15,7 @@
 //
 // A note of an unknown kind is ignored, so later versions may add some.
 import { addressBytes, addressText, readAddress } from "../datapath/address-codec.ts";
-import type { Remote } from "./liveness.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 
 const MARK = 87;
 const HEADER = 8;
@@ -32,11 +32,11 @@ export type Refusal = (typeof REFUSALS)[number];
 export type Note =
   /** `spi`: without the ring's index, as the relay knows the session. `host`: an id of 32 hexadecimal digits. */
   | { readonly kind: "register" | "coming"; readonly spi: number; readonly host: string }
-  | { readonly kind: "registered"; readonly spi: number; readonly refusal: Refusal; readonly seen: Remote }
+  | { readonly kind: "registered"; readonly spi: number; readonly refusal: Refusal; readonly seen: SocketAddress }
   | { readonly kind: "ping"; readonly number: number }
-  | { readonly kind: "answer"; readonly number: number; readonly seen: Remote }
+  | { readonly kind: "answer"; readonly number: number; readonly seen: SocketAddress }
   /** `asks`: the other host should report its own places. `shifts`: the sender's NAT uses a different port for each destination. */
-  | { readonly kind: "places"; readonly asks: boolean; readonly shifts: boolean; readonly places: readonly Remote[] };
+  | { readonly kind: "places"; readonly asks: boolean; readonly shifts: boolean; readonly places: readonly SocketAddress[] };
 
 /** Only hosts of a cluster have such ids, so only they choose paths. */
 export const isHostId = (id: string | null): id is string => id !== null && /^[0-9a-f]{32}$/.test(id);
@@ -73,7 +73,7 @@ export function decodeNote(bytes: Uint8Array): Note | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const kind = KINDS[bytes[1]!];
   const number = view.getUint32(4);
-  const places: Remote[] = [];
+  const places: SocketAddress[] = [];
   for (let at = HEADER; at + PLACE_BYTES <= bytes.length && places.length < PLACES_MAX; at += PLACE_BYTES)
     places.push({ address: addressText(readAddress(view, at)), port: view.getUint16(at + 16) });
   const [seen] = places;

@@ -6,10 +6,11 @@
 // If one of the two can reach the other, the search ends when the peer answers directly.
 import { createHash } from "node:crypto";
 import { compareText } from "../base/text.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 import type { PeerPath } from "./key-service.ts";
-import { homeOf, isNowhere, isSameRemote, type Remote } from "./liveness.ts";
+import { homeOf, isNowhere, isSameRemote } from "./liveness.ts";
 import type { Note, Refusal } from "./notes.ts";
-import { type Outgoing, Paths, type RelayPlace } from "./paths.ts";
+import { type Outgoing, Paths, type RelayAddress } from "./paths.ts";
 import type { PeerHost } from "./peer.ts";
 
 /** For how long a new session can be silent, and for how many readings a peer that was active before. */
@@ -23,24 +24,24 @@ interface Session {
   /** Since its current key has been in use. */
   readonly ageMs: number;
   /** Where ESP is sent. */
-  readonly remote: Remote;
+  readonly remote: SocketAddress;
 }
 
 export class PathSearch {
   /** `id` and `self`: the ids of the two hosts in the cluster. */
   readonly peer: { readonly address: string; readonly id: string; readonly self: string };
   readonly #host: Pick<PeerHost, "directory" | "randomTag">;
-  readonly #home: Remote;
+  readonly #home: SocketAddress;
   #paths: Paths | null = null;
   /** Where ESP was sent before the search. */
-  #followed: Remote;
+  #followed: SocketAddress;
   /** The place of the last relay that was chosen. */
-  #relayPlace: Remote | null = null;
+  #relayPlace: SocketAddress | null = null;
   readonly #scores = new Map<string, string>();
   #shown = "";
   #own = "";
 
-  constructor(host: Pick<PeerHost, "directory" | "randomTag">, peer: PathSearch["peer"], home: Remote) {
+  constructor(host: Pick<PeerHost, "directory" | "randomTag">, peer: PathSearch["peer"], home: SocketAddress) {
     this.#host = host;
     this.peer = peer;
     this.#home = home;
@@ -52,7 +53,7 @@ export class PathSearch {
   }
 
   /** Where to send ESP; null: the search has found nothing, or isn't running. */
-  get place(): Remote | null {
+  get place(): SocketAddress | null {
     return this.#paths?.chosen?.place ?? null;
   }
 
@@ -65,7 +66,7 @@ export class PathSearch {
    * Reports whether this is a relay's place, and not the peer's. ESP still goes there after the relay has refused the pair, until there is
    * another path. If it counted as the peer's, the relay's own datagrams would seem to come through the peer.
    */
-  isOfRelay(place: Remote): boolean {
+  isOfRelay(place: SocketAddress): boolean {
     return this.isByRelay || (this.#relayPlace !== null && isSameRemote(place, this.#relayPlace));
   }
 
@@ -128,7 +129,7 @@ export class PathSearch {
   }
 
   /** Each pair has its own order, which both ends compute, so that pairs are distributed among the relays. */
-  #relays(): RelayPlace[] {
+  #relays(): RelayAddress[] {
     const pair = [this.peer.self, this.peer.id].sort().join();
     const scoreOf = (relay: string): string => {
       const known = this.#scores.get(relay);
@@ -159,7 +160,7 @@ export class PathSearch {
   }
 
   /** Reports whether a datagram's source doesn't show where to send to, because paths are searched or a relay sent it. */
-  takesOver(source: Remote): boolean {
+  takesOver(source: SocketAddress): boolean {
     if (this.#comesFrom(source)) return true;
     const paths = this.#paths;
     if (paths === null) return false;
@@ -173,7 +174,7 @@ export class PathSearch {
   }
 
   /** Reports whether a relay sends from this place. If so, the peer uses that relay. */
-  #comesFrom(place: Remote): boolean {
+  #comesFrom(place: SocketAddress): boolean {
     const relay = this.#host.directory.relayAt(place);
     if (relay === null || relay === this.peer.address) return false;
     this.comesBy(relay);
@@ -192,7 +193,7 @@ export class PathSearch {
   }
 
   /** `mayChange`: as for Paths. */
-  async told(note: Note, source: Remote, nowMs: number, mayChange: boolean): Promise<readonly Outgoing[]> {
+  async told(note: Note, source: SocketAddress, nowMs: number, mayChange: boolean): Promise<readonly Outgoing[]> {
     if (!this.#comesFrom(source)) this.#paths?.heardOf(source);
     switch (note.kind) {
       case "ping":

@@ -9,15 +9,16 @@
 // A host uses a path only while its pings come back on it. What it receives doesn't count, because that proves only the other direction. So
 // each host chooses for itself. Pings follow the traffic: idle pairs send none.
 import { addressRange, parseAddress } from "../net/address.ts";
-import { isNowhere, type Remote } from "./liveness.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
+import { isNowhere } from "./liveness.ts";
 import type { Note, Refusal } from "./notes.ts";
 
-export interface RelayPlace {
+export interface RelayAddress {
   /** The relaying peer, and its id in the cluster. */
   readonly address: string;
   readonly id: string;
   /** Where this host sends its ESP. */
-  readonly place: Remote;
+  readonly place: SocketAddress;
 }
 
 /** What is known about the two hosts at a tick. */
@@ -29,15 +30,15 @@ export interface Pair {
 }
 
 /** What this host knows about its own places. */
-export interface OwnPlaces {
-  readonly places: readonly Remote[];
+export interface OwnSocketAddresses {
+  readonly places: readonly SocketAddress[];
   /** Its NAT uses a different port for each destination. */
   readonly shifts: boolean;
 }
 
 /** A note to the peer on a certain path, or the request to a relay to pass on what this host sends to the peer. */
 export type Outgoing =
-  | { readonly to: "peer"; readonly place: Remote; readonly note: Note }
+  | { readonly to: "peer"; readonly place: SocketAddress; readonly note: Note }
   | { readonly to: "relay"; readonly relay: string };
 
 /** How recent the traffic with the peer is, and how often its path is then tested. */
@@ -67,7 +68,7 @@ const FASTER = 5;
 class Candidate {
   /** The peer that relays; null: a direct path. */
   readonly relay: string | null;
-  place: Remote;
+  place: SocketAddress;
   /** Whether datagrams can go through it: a relay has to know the pair. */
   isOpen: boolean;
   refusal: Refusal | null = null;
@@ -83,7 +84,7 @@ class Candidate {
   heldUntilMs = Number.NEGATIVE_INFINITY;
   #heldMs = 0;
 
-  constructor(relay: string | null, place: Remote) {
+  constructor(relay: string | null, place: SocketAddress) {
     this.relay = relay;
     this.place = place;
     this.isOpen = relay === null;
@@ -144,17 +145,17 @@ class Candidate {
 /** What is shown about the path in use. */
 export interface ChosenPath {
   readonly relay: string | null;
-  readonly place: Remote;
+  readonly place: SocketAddress;
   readonly roundTripMs: number | null;
   /** Whether its pings come back, if any were sent. */
   readonly works: boolean;
 }
 
 /** Whether another host can be there, so that a peer can't make this host send to its own programs or to everyone on a link. */
-const isOfHost = (place: Remote): boolean => !isNowhere(place) && !NOT_OF_HOSTS.includes(addressRange(parseAddress(place.address)));
+const isOfHost = (place: SocketAddress): boolean => !isNowhere(place) && !NOT_OF_HOSTS.includes(addressRange(parseAddress(place.address)));
 const NOT_OF_HOSTS = ["loopback", "linkLocal", "multicast", "broadcast", "unspecified"];
 
-const keyOf = ({ address, port }: Remote): string => `${address} ${port}`;
+const keyOf = ({ address, port }: SocketAddress): string => `${address} ${port}`;
 
 export class Paths {
   #relays: Candidate[] = [];
@@ -201,7 +202,7 @@ export class Paths {
   }
 
   /** Updates which relays exist, and where they are. */
-  follow(relays: readonly RelayPlace[]): void {
+  follow(relays: readonly RelayAddress[]): void {
     const before = new Map(this.#relays.map((one) => [one.relay!, one]));
     const isFixed = (one: Candidate): boolean => one === this.#current && relays.some(({ address }) => address === one.relay);
     const kept = this.#relays.filter(isFixed);
@@ -220,7 +221,7 @@ export class Paths {
   }
 
   /** Call this once a second. */
-  tick(nowMs: number, { isBusy, isApart }: Pair, nearby: readonly Remote[], own: OwnPlaces): Outgoing[] {
+  tick(nowMs: number, { isBusy, isApart }: Pair, nearby: readonly SocketAddress[], own: OwnSocketAddresses): Outgoing[] {
     if (isBusy) this.#busyMs = nowMs;
     const quietMs = nowMs - this.#busyMs;
     this.#isResting = isApart && quietMs >= RECENT.withinMs;
@@ -331,7 +332,7 @@ export class Paths {
   // ── direct paths ──
 
   /** The peer connected from this place, or reports that it can be reached there. */
-  heardOf(place: Remote): void {
+  heardOf(place: SocketAddress): void {
     if (place.port === 0) return;
     const known = this.#direct.get(keyOf(place));
     if (known !== undefined) {
@@ -348,7 +349,7 @@ export class Paths {
   }
 
   /** What the peer reports about its places. Returns this host's, if the peer asks for them. */
-  takePlaces({ asks, shifts, places }: Note & { readonly kind: "places" }, own: OwnPlaces): Outgoing[] {
+  takePlaces({ asks, shifts, places }: Note & { readonly kind: "places" }, own: OwnSocketAddresses): Outgoing[] {
     this.peerShifts = shifts;
     this.hasSearched = true;
     for (const place of places) if (isOfHost(place)) this.heardOf(place);
@@ -357,7 +358,7 @@ export class Paths {
     return asks ? this.#tellPlaces(own, false) : [];
   }
 
-  #tellPlaces({ places, shifts }: OwnPlaces, asks: boolean): Outgoing[] {
+  #tellPlaces({ places, shifts }: OwnSocketAddresses, asks: boolean): Outgoing[] {
     const place = this.#current?.place;
     return place === undefined ? [] : [{ to: "peer", place, note: { kind: "places", asks, shifts, places } }];
   }
@@ -369,7 +370,7 @@ export class Paths {
     for (const one of this.#direct.values()) if (one !== this.#current) one.heldUntilMs = Number.NEGATIVE_INFINITY;
   }
 
-  #lookForDirect(nowMs: number, quietMs: number, nearby: readonly Remote[], own: OwnPlaces): Outgoing[] {
+  #lookForDirect(nowMs: number, quietMs: number, nearby: readonly SocketAddress[], own: OwnSocketAddresses): Outgoing[] {
     if (this.#current?.relay === null) return [];
     const told: Outgoing[] = [];
     if (quietMs < BUSY.withinMs && nowMs >= this.#search.atMs && this.#current !== null) {
@@ -412,7 +413,7 @@ export class Paths {
   }
 
   /** Where the peer has answered directly for some time, so a pair with one reachable host needs nothing else. */
-  get proved(): Remote | null {
+  get proved(): SocketAddress | null {
     const current = this.#current;
     return current !== null && current.relay === null && current.answered >= 2 * PROVED ? current.place : null;
   }

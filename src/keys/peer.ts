@@ -3,11 +3,12 @@
 import type { Clock } from "../base/clock.ts";
 import type { DatapathLog, DatapathService, EspEvent } from "../datapath/datapath-api.ts";
 import type { AssociationDeclaration } from "../datapath/declarations.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 import type { Json, Put } from "../store/store.ts";
 import type { KeyedPeer, PeerAbility } from "./key-service.ts";
-import type { PeerTraffic, Remote, Talk } from "./liveness.ts";
+import type { PeerTraffic, Talk } from "./liveness.ts";
 import type { Note, Refusal } from "./notes.ts";
-import type { OwnPlaces, RelayPlace } from "./paths.ts";
+import type { OwnSocketAddresses, RelayAddress } from "./paths.ts";
 import type { TestBudget } from "./test-budget.ts";
 
 /** What the service provides to its peers. */
@@ -35,15 +36,15 @@ export interface PathHost {
   /** Undefined: the peer doesn't understand notes, so traffic to it is only sent directly. */
   abilityOf(address: string): PeerAbility | undefined;
   /** The peers that relay and are active. */
-  relays(): readonly RelayPlace[];
+  relays(): readonly RelayAddress[];
   /** The relay that sends from this place, or null. */
-  relayAt(place: Remote): string | null;
-  ownPlaces(): OwnPlaces;
+  relayAt(place: SocketAddress): string | null;
+  ownPlaces(): OwnSocketAddresses;
   /** What was sent and received recently. */
   talkWith(address: string): Talk;
   tell(address: string, note: Note): Promise<void>;
   /** A note between a host and a relay, whichever of the two this host is. */
-  relaying(from: { readonly address: string; readonly id: string }, note: Note, seen: Remote): Promise<void>;
+  relaying(from: { readonly address: string; readonly id: string }, note: Note, seen: SocketAddress): Promise<void>;
   /** The kind of path to the peer has changed. */
   changed(): void;
 }
@@ -82,7 +83,7 @@ export interface Peer {
   tick(): Promise<void>;
   rotate(): Promise<void>;
   /** Where the peer is reached without a relay; null: it isn't, or it hasn't been active yet. */
-  readonly directPlace: Remote | null;
+  readonly directPlace: SocketAddress | null;
   /** Looks for paths to the peer. Null: traffic to it is only sent directly. */
   readonly seeker: PathSeeker | null;
   /** Stores what the next start needs. */

@@ -1,10 +1,12 @@
 // What all searches for paths share: which peers are relays, at which address others see this host, and from whom it expects which SPI. It
 // passes notes between hosts and relays on to the peer that they are about, or to relaying.ts if this host is the relay.
+
+import type { SocketAddress } from "../net/socket-address.ts";
 import { TAG_BITS } from "./derived-keys.ts";
 import type { PeerAbility } from "./key-service.ts";
-import { isSameRemote, type Remote, type Talk, type TrafficLog } from "./liveness.ts";
+import { isSameRemote, type Talk, type TrafficLog } from "./liveness.ts";
 import type { Note } from "./notes.ts";
-import type { OwnPlaces, RelayPlace } from "./paths.ts";
+import type { OwnSocketAddresses, RelayAddress } from "./paths.ts";
 import type { PathHost, Peer } from "./peer.ts";
 import type { Relaying } from "./relaying.ts";
 
@@ -36,7 +38,7 @@ export class RelayDirectory implements PathHost {
   #abilities: ReadonlyMap<string, PeerAbility> = new Map();
   #relaying: readonly string[] = [];
   /** Where each relay sees this host. */
-  readonly #seen = new Map<string, Remote>();
+  readonly #seen = new Map<string, SocketAddress>();
   readonly #expected = new Map<number, string>();
   onChange: () => void = () => {};
 
@@ -60,23 +62,23 @@ export class RelayDirectory implements PathHost {
   }
 
   /** A relay that is itself only reached through another can't relay for this host. */
-  #all(): RelayPlace[] {
+  #all(): RelayAddress[] {
     return this.#relaying.flatMap((address) => {
       const { directPlace: place, seeker } = this.#options.peer(address) ?? {};
       return place && seeker ? [{ address, id: seeker.id, place }] : [];
     });
   }
 
-  relays(): readonly RelayPlace[] {
+  relays(): readonly RelayAddress[] {
     return this.#options.settings.avoid ? [] : this.#all();
   }
 
-  relayAt(place: Remote): string | null {
+  relayAt(place: SocketAddress): string | null {
     return this.#all().find((one) => isSameRemote(one.place, place))?.address ?? null;
   }
 
-  ownPlaces(): OwnPlaces {
-    const places: Remote[] = [];
+  ownPlaces(): OwnSocketAddresses {
+    const places: SocketAddress[] = [];
     for (const seen of this.#seen.values()) if (!places.some((one) => isSameRemote(one, seen))) places.push(seen);
     return { places, shifts: places.some((one) => places.some(({ address, port }) => address === one.address && port !== one.port)) };
   }
@@ -93,7 +95,7 @@ export class RelayDirectory implements PathHost {
     this.onChange();
   }
 
-  async relaying(from: { readonly address: string; readonly id: string }, note: Note, seen: Remote): Promise<void> {
+  async relaying(from: { readonly address: string; readonly id: string }, note: Note, seen: SocketAddress): Promise<void> {
     const { settings, relaying, peers, monotonicMs } = this.#options;
     if (note.kind === "register") return await relaying.register(from, note, { seen, isOn: settings.mbit > 0, nowMs: monotonicMs() });
     if (!this.#relaying.includes(from.address)) return;

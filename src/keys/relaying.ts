@@ -9,10 +9,10 @@
 // Traffic passes through one relay at most, so it can't loop. Where two would be needed, promote a host in the middle to manager: it
 // reaches both sides. Unencrypted overlays aren't relayed: nothing in them proves who sent a packet, and the relay could read them.
 import type { DatapathLog, DatapathService } from "../datapath/datapath-api.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 import { RELAY_PREFIX, relayKey } from "../store/keys.ts";
 import type { Entry, Put } from "../store/store.ts";
 import type { RelayedPair } from "./key-service.ts";
-import type { Remote } from "./liveness.ts";
 import type { Note, Refusal } from "./notes.ts";
 
 /** How many directions it accepts. Each pair has two. */
@@ -31,7 +31,7 @@ export interface RelayingHost {
   isKnown(address: string): boolean;
   /** Whether this host itself sends to the peer through a relay. */
   isBehindRelay(address: string): boolean;
-  tell(address: string, note: Note, place?: Remote): Promise<void>;
+  tell(address: string, note: Note, place?: SocketAddress): Promise<void>;
 }
 
 interface Relayed {
@@ -83,7 +83,7 @@ export class Relaying {
   async register(
     from: { readonly address: string; readonly id: string },
     { spi, host }: Registration,
-    { seen, isOn, nowMs }: { readonly seen: Remote; readonly isOn: boolean; readonly nowMs: number },
+    { seen, isOn, nowMs }: { readonly seen: SocketAddress; readonly isOn: boolean; readonly nowMs: number },
   ): Promise<void> {
     const receiver = isOn ? this.#host.addressOf(host) : null;
     const isBetween = receiver !== null && receiver !== from.address;

@@ -10,10 +10,11 @@
 //
 // Whatever the store or the datapath refuses remains pending, and the next ticks retry it.
 import type { AssociationDeclaration } from "../datapath/declarations.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 import { sessionSpi, TAG_BITS } from "./derived-keys.ts";
 import * as ring from "./key-ring.ts";
 import type { PeerPath, SeedSecret } from "./key-service.ts";
-import { followed, homeOf, isNowhere, isSameRemote, ProbeSchedule, type Remote, StuckPeerDetector } from "./liveness.ts";
+import { followed, homeOf, isNowhere, isSameRemote, ProbeSchedule, StuckPeerDetector } from "./liveness.ts";
 import { decodeNote, encodeNote, isHostId } from "./notes.ts";
 import { PathSearch } from "./path-search.ts";
 import type { Outgoing } from "./paths.ts";
@@ -34,7 +35,7 @@ interface Pending {
   rotation: boolean;
   /** Highest index received from the peer. */
   heard: number;
-  remote: Remote | null;
+  remote: SocketAddress | null;
 }
 
 export class SeededPeer implements Peer {
@@ -47,10 +48,10 @@ export class SeededPeer implements Peer {
   readonly #built: BuiltAssociations;
   /** Null if nothing is declared. */
   #state: ring.RingState | null = null;
-  readonly #home: Remote;
+  readonly #home: SocketAddress;
   /** Where ESP is sent, and which part of that is stored. */
-  #remote: Remote;
-  #storedRemote: Remote;
+  #remote: SocketAddress;
+  #storedRemote: SocketAddress;
   #isHeard = false;
   #since: string | null = null;
   #sinceMs = 0;
@@ -103,7 +104,7 @@ export class SeededPeer implements Peer {
     return this.#isUdp && this.#secret.peerId !== null;
   }
 
-  get directPlace(): Remote | null {
+  get directPlace(): SocketAddress | null {
     return this.#isHeard && !isNowhere(this.#remote) && this.#search?.isOfRelay(this.#remote) !== true ? this.#remote : null;
   }
 
@@ -166,7 +167,7 @@ export class SeededPeer implements Peer {
   }
 
   /** Stores the state, then declares its associations. If the declaration fails, the peer is stale, because it is unknown what was sent. */
-  async #enter(next: ring.RingState, remote: Remote = this.#remote): Promise<void> {
+  async #enter(next: ring.RingState, remote: SocketAddress = this.#remote): Promise<void> {
     const { losses } = this.#built;
     const before = this.#state;
     await this.#store(next, remote);
@@ -191,7 +192,7 @@ export class SeededPeer implements Peer {
   /**
    * Writes only what has changed. The peer's place isn't stored before an authentic datagram arrives, because it may come from a replay.
    */
-  async #store(next: ring.RingState, remote: Remote): Promise<void> {
+  async #store(next: ring.RingState, remote: SocketAddress): Promise<void> {
     const before = this.#state;
     const isStored = before !== null && before.index === next.index && before.peer === next.peer && before.own === next.own;
     const place = this.#isHeard ? remote : this.#storedRemote;
@@ -240,7 +241,7 @@ export class SeededPeer implements Peer {
   }
 
   /** Returns false if the datagram isn't the peer's, or wasn't tested. */
-  async #testUnknown(spi: number, datagram: Uint8Array, source: Remote): Promise<boolean> {
+  async #testUnknown(spi: number, datagram: Uint8Array, source: SocketAddress): Promise<boolean> {
     const state = this.#state!;
     // The datagram waited in the queue while its key was added. A stream brings dozens of these, which would use up the tests before the
     // peer's next new key.
@@ -379,6 +380,6 @@ export class SeededPeer implements Peer {
   }
 }
 
-const sourceOf = ({ sender, senderPort }: { readonly sender: string; readonly senderPort: number }): Remote => {
+const sourceOf = ({ sender, senderPort }: { readonly sender: string; readonly senderPort: number }): SocketAddress => {
   return { address: sender, port: senderPort };
 };

@@ -104,18 +104,18 @@ export function nodeRows(node: NodeObject, { vxlanPort }: PodNetworkSettings, is
   });
 }
 
-interface Place {
+interface NodeRanges {
   readonly id: NodeId;
   readonly prefixes: readonly Prefix[];
   readonly ranges: readonly [string, RangeRow][];
 }
 
-type Strays = { readonly own: Place | undefined; readonly ranges: readonly [string, RangeRow][] };
+type Strays = { readonly own: NodeRanges | undefined; readonly ranges: readonly [string, RangeRow][] };
 
 // Each change of a pod needs the ranges of all others.
 const strays = new WeakMap<EndpointRow, Strays>();
 
-const placeOf = memo((node: NodeObject): Place => {
+const nodeRangesOf = memo((node: NodeObject): NodeRanges => {
   const id = nodeId(node.name);
   const prefixes = node.podCidrs.map((cidr) => parsePrefix(cidr));
   const isApart = isOfFlannel(node) && flannelOf(node)?.type === "vxlan";
@@ -128,7 +128,7 @@ const placeOf = memo((node: NodeObject): Place => {
 
 /** The ranges of a node, by their first addresses. `isOwn`: as in `nodeRows`. */
 export function rangeRows(node: NodeObject, isOwn: boolean): readonly [string, RangeRow][] {
-  const { id, ranges } = placeOf(node);
+  const { id, ranges } = nodeRangesOf(node);
   return isOwn ? ranges.map(([first, range]) => [first, { ...range, node: id }]) : ranges;
 }
 
@@ -137,7 +137,7 @@ export function rangeRows(node: NodeObject, isOwn: boolean): readonly [string, R
  * is gone.
  */
 export function strayRanges(nodes: KubernetesObjects["nodes"], pods: readonly EndpointRow[]): [string, RangeRow][] {
-  const known = new Map([...nodes.values()].map(placeOf).map((place) => [place.id, place]));
+  const known = new Map([...nodes.values()].map(nodeRangesOf).map((place) => [place.id, place]));
   return pods.flatMap((pod) => {
     const own = known.get(pod.node);
     const last = strays.get(pod);
@@ -148,7 +148,7 @@ export function strayRanges(nodes: KubernetesObjects["nodes"], pods: readonly En
   });
 }
 
-const outside = ({ node, ipv4, ipv6 }: EndpointRow, { prefixes }: Place): [string, RangeRow][] =>
+const outside = ({ node, ipv4, ipv6 }: EndpointRow, { prefixes }: NodeRanges): [string, RangeRow][] =>
   [ipv4, ipv6].flatMap((text): [string, RangeRow][] => {
     if (text === null) return [];
     const prefix = parsePrefix(text);

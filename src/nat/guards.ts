@@ -16,10 +16,12 @@
 //   open      forward. Resets such connections that were opened before the sandbox got its rules, at the next packet of either end
 //
 // Most packets leave each chain at its first rule. The others cost one lookup in a set.
+
+import type { SocketAddress } from "../net/socket-address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { itselfRules } from "./kept-callers.ts";
 import { type Collection, chain, collection, prefixSet, quoted } from "./table.ts";
-import type { NatNetwork, NatPlan, OwnAddress, Place } from "./types.ts";
+import type { NatNetwork, NatPlan, OwnAddress } from "./types.ts";
 
 /** Root's own tools test peers' ports as well. */
 const SENDERS = [...new Set([0, process.geteuid?.() ?? 0])].join(", ");
@@ -42,7 +44,7 @@ export function guardSets(
       return network.spansHosts || own === null ? [] : (own.ranges ?? [own.subnet]);
     });
     const others = sources.filter((address) => isIpv6(address) === (digit === 6));
-    const places = (all: readonly Place[]): string[] =>
+    const places = (all: readonly SocketAddress[]): string[] =>
       all.filter(({ address }) => isIpv6(address) === (digit === 6)).map(({ address, port }) => `${address} . ${port}`);
     const addressSet = (name: string, all: readonly string[]): Collection =>
       collection(

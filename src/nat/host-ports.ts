@@ -11,6 +11,7 @@ import { addressInUse, exhausted, unavailable, WeftError } from "../base/errors.
 import { descriptorLimit } from "../config/defaults.ts";
 import { addressBytes, parseAddress } from "../net/address.ts";
 import type { PortRange } from "../net/port-spec.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 import { ANYWHERE, bracketed, isIpv6 } from "../net/text.ts";
 import type { Native } from "../ports/native.ts";
 import { difference } from "./change-set.ts";
@@ -31,16 +32,10 @@ export interface Lost extends HostPort {
   readonly reason: string;
 }
 
-/** An IPv4 address and port. */
-interface Place {
-  readonly address: string;
-  readonly port: number;
-}
-
 /** A port that should be held. */
 interface Wanted {
   readonly port: HostPort;
-  readonly place: Place | null;
+  readonly place: SocketAddress | null;
   /** The sandbox's addresses that it is relayed to. */
   readonly addresses: readonly SandboxAddress[];
   readonly admitted?: readonly string[] | undefined;

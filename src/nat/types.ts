@@ -2,6 +2,7 @@
 // turns it into rules. It contains no names of sandboxes or networks.
 
 import type { Protocol } from "../net/port-spec.ts";
+import type { SocketAddress } from "../net/socket-address.ts";
 
 /**
  * How one address family of a network is connected to the outside (com.docker.network.bridge.gateway_mode_ipv4, _ipv6):
@@ -103,12 +104,6 @@ export interface RelayedPorts extends HostPort {
   readonly admitted?: readonly string[];
 }
 
-/** A port of another host. */
-export interface Place {
-  readonly address: string;
-  readonly port: number;
-}
-
 /** An address of a sandbox on this host, on a network that other hosts' sandboxes share. */
 export interface OwnAddress {
   readonly address: string;
@@ -149,9 +144,9 @@ export interface NatPlan {
   /** Absent: no network is shared with other hosts' sandboxes. */
   readonly own?: readonly OwnAddress[];
   /** Where other hosts receive VXLAN from this one, without duplicates. Absent: nowhere. */
-  readonly tunnels?: readonly Place[];
+  readonly tunnels?: readonly SocketAddress[];
   /** Where other hosts of the cluster are reached over TCP, without duplicates. Sandboxes can't connect there. Absent: there are none. */
-  readonly calls?: readonly Place[];
+  readonly calls?: readonly SocketAddress[];
   /** Addresses whose sandboxes identify clients by address. Absent: there are none. */
   readonly judging?: readonly string[];
   /** The addresses by which these sandboxes recognise this host's programs. Absent without `judging`. */

@@ -25,7 +25,7 @@ export interface Domain {
   readonly redirect: string | null;
 }
 
-type Place = Pick<Domain, "name" | "path">;
+type NameAndPath = Pick<Domain, "name" | "path">;
 
 const LABEL = /^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/;
 const PATH = /^(?:\/(?!\.\.?(?:\/|$))[^\p{C}\s/?#%*,\\{}]+)*$/u;
@@ -47,7 +47,7 @@ export const isWildcard = (name: string): boolean => name.startsWith("*.");
 export const covers = (certified: string, name: string): boolean => certified === name || certified === name.replace(/^[^.]+\./, "*.");
 
 /** As people write it: "münchen.example/api". */
-export const domainText = ({ name, path }: Place): string => `${domainToUnicode(name) || name}${path}`;
+export const domainText = ({ name, path }: NameAndPath): string => `${domainToUnicode(name) || name}${path}`;
 
 /** With its options, as `parseDomains` reads it: "shop.example.com/api,port=8080". */
 export function domainSpec(domain: Domain): string {
@@ -56,7 +56,7 @@ export function domainSpec(domain: Domain): string {
   return [domainText(domain), ...options.filter(Boolean)].join(",");
 }
 
-export const isSamePlace = (a: Place, b: Place): boolean => a.name === b.name && a.path === b.path;
+export const isSamePlace = (a: NameAndPath, b: NameAndPath): boolean => a.name === b.name && a.path === b.path;
 
 /** Returns the name as it is stored. Throws INVALID_ARGUMENT. */
 export function checkDomainName(given: string): string {

@@ -3,15 +3,15 @@
 import type { Selector } from "../records/policies.ts";
 import { isSelected, type Station } from "./stations.ts";
 
-type Places = number[];
+type Indexes = number[];
 
 export class Selection<T> {
   readonly #all: readonly T[];
   readonly #selectorOf: (one: T) => Selector;
   /** By key and value of one of the selector's labels. */
-  readonly #byLabel = new Map<string, Map<string, Places>>();
+  readonly #byLabel = new Map<string, Map<string, Indexes>>();
   /** Selectors without labels. */
-  readonly #others: Places = [];
+  readonly #others: Indexes = [];
 
   constructor(all: readonly T[], selectorOf: (one: T) => Selector) {
     this.#all = all;
@@ -20,28 +20,28 @@ export class Selection<T> {
     const uses = new Map<string, number>();
     const usesOf = (label: readonly string[]): number => uses.get(label.join("=")) ?? 0;
     for (const label of all.flatMap(labelsOf)) uses.set(label.join("="), usesOf(label) + 1);
-    for (const [place, one] of all.entries()) {
+    for (const [index, one] of all.entries()) {
       const [rarest] = labelsOf(one).sort((a, b) => usesOf(a) - usesOf(b));
-      if (rarest === undefined) this.#others.push(place);
-      else this.#placesOf(...rarest).push(place);
+      if (rarest === undefined) this.#others.push(index);
+      else this.#indexesOf(...rarest).push(index);
     }
   }
 
   /** Returns the selectors that match the sandbox, in their order. */
   of(station: Pick<Station, "names" | "label">): T[] {
-    const places = [...this.#others];
-    for (const [key, byValue] of this.#byLabel) places.push(...(byValue.get(station.label(key) ?? "") ?? []));
-    return places
+    const indexes = [...this.#others];
+    for (const [key, byValue] of this.#byLabel) indexes.push(...(byValue.get(station.label(key) ?? "") ?? []));
+    return indexes
       .sort((a, b) => a - b)
-      .map((place) => this.#all[place]!)
+      .map((index) => this.#all[index]!)
       .filter((one) => isSelected(this.#selectorOf(one), station));
   }
 
-  #placesOf(key: string, value: string): Places {
-    const byValue = this.#byLabel.get(key) ?? new Map<string, Places>();
+  #indexesOf(key: string, value: string): Indexes {
+    const byValue = this.#byLabel.get(key) ?? new Map<string, Indexes>();
     this.#byLabel.set(key, byValue);
-    const places = byValue.get(value) ?? [];
-    byValue.set(value, places);
-    return places;
+    const indexes = byValue.get(value) ?? [];
+    byValue.set(value, indexes);
+    return indexes;
   }
 }

@@ -14,7 +14,7 @@ import { native } from "./native.ts";
 import { closeFds, portError } from "./port.ts";
 import { deleteTapPort } from "./tap.ts";
 
-export interface MachinePlace {
+export interface MachineAttachment {
   /** Path of the socket for datagrams. */
   readonly path: string;
   /** The host's TAP that the machine uses instead of sockets. */
@@ -24,7 +24,7 @@ export interface MachinePlace {
   readonly namespacePath: string;
 }
 
-export async function openMachinePort({ path, tap, ownerUid, namespacePath, mtuBytes }: MachinePlace): Promise<number> {
+export async function openMachinePort({ path, tap, ownerUid, namespacePath, mtuBytes }: MachineAttachment): Promise<number> {
   try {
     makeOwnedFolder(dirname(path), ownerUid);
     if (tap !== undefined) return await native().openMachineTap({ name: tap, ownerUid, mtuBytes });
@@ -40,7 +40,7 @@ export async function openMachinePort({ path, tap, ownerUid, namespacePath, mtuB
 }
 
 /** Closes the descriptors, and removes the TAP, or else the sockets, and their folder if that leaves it empty. */
-export async function closeMachinePort({ path, tap }: Pick<MachinePlace, "path" | "tap">, fds: readonly number[]): Promise<void> {
+export async function closeMachinePort({ path, tap }: Pick<MachineAttachment, "path" | "tap">, fds: readonly number[]): Promise<void> {
   if (tap !== undefined) return await deleteTapPort(null, tap, fds);
   await closeFds(fds);
   for (const socket of Object.values(machineSockets(path))) {

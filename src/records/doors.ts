@@ -12,14 +12,14 @@ export const DOOR_NETWORK = "doors";
 export const LOCAL_VISITORS = "local";
 
 /** Where hosts publish the door's ports, from the settings. */
-export interface DoorPlace {
+export interface DoorBinding {
   /** Empty: all. */
   readonly addresses: readonly string[];
   readonly httpPort: number;
   readonly httpsPort: number;
 }
 
-export const USUAL_PLACE: DoorPlace = { addresses: [], httpPort: 80, httpsPort: 443 };
+export const USUAL_BINDING: DoorBinding = { addresses: [], httpPort: 80, httpsPort: 443 };
 
 /** Reports whether only the host's own programs reach the port. */
 export const isAtLoopback = ({ hostAddress }: PublishedPort): boolean => hostAddress === "::1" || hostAddress?.startsWith("127.") === true;

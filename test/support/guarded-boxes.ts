@@ -21,8 +21,8 @@ const place = (last: number) => ({
   mac: `02:42:00:00:00:${last}`,
   network: `lab,ip=10.88.0.${last},ip6=fd88::${last},mac-address=02:42:00:00:00:${last}`,
 });
-const [DB, STORE, FRIEND, FOE, GUEST, HEIR] = [10, 11, 12, 13, 50, 51].map(place) as [Place, Place, Place, Place, Place, Place];
-type Place = ReturnType<typeof place>;
+const [DB, STORE, FRIEND, FOE, GUEST, HEIR] = [10, 11, 12, 13, 50, 51].map(place) as [Box, Box, Box, Box, Box, Box];
+type Box = ReturnType<typeof place>;
 
 const POLICIES = `
 apiVersion: networking.k8s.io/v1
@@ -73,12 +73,12 @@ export class GuardedBoxes {
   }
 
   /** Captures everything that the others send to `host`. The filter excludes the engine's own answers in their names, which are ICMP. */
-  #capture(host: Host, ...others: readonly Place[]): Promise<LinkCapture> {
+  #capture(host: Host, ...others: readonly Box[]): Promise<LinkCapture> {
     const sources = others.flatMap(({ addresses }) => addresses).map((address) => `src host ${address}`);
     return LinkCapture.start(this.lab, host, "eth0", `(tcp or udp) and (${sources.join(" or ")})`);
   }
 
-  #talk(host: Host, keep: readonly Place[], flood: readonly Place[]): Background {
+  #talk(host: Host, keep: readonly Box[], flood: readonly Box[]): Background {
     return this.lab.background(host, [...TRAFFIC, trafficTo(keep, flood)]);
   }
 
@@ -167,8 +167,8 @@ export class GuardedBoxes {
   }
 }
 
-const trafficTo = (keep: readonly Place[], flood: readonly Place[]): string => {
-  const all = (places: readonly Place[]) => places.flatMap(({ addresses }) => addresses.map((address) => [address, PORT]));
+const trafficTo = (keep: readonly Box[], flood: readonly Box[]): string => {
+  const all = (places: readonly Box[]) => places.flatMap(({ addresses }) => addresses.map((address) => [address, PORT]));
   return JSON.stringify({ keep: all(keep), flood: all(flood) });
 };
 

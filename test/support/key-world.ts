@@ -7,9 +7,9 @@ import type { AssociationEntry, EspEvent, EspListener } from "../../src/datapath
 import type { AssociationDeclaration, Declaration, RelayDeclaration } from "../../src/datapath/declarations.ts";
 import { KeyMaterial } from "../../src/datapath/key-material.ts";
 import type { SeedSecret } from "../../src/keys/key-service.ts";
-import type { Remote } from "../../src/keys/liveness.ts";
 import type { RelaySettings } from "../../src/keys/relay-directory.ts";
 import { Keys } from "../../src/keys/service.ts";
+import type { SocketAddress } from "../../src/net/socket-address.ts";
 import type { CommitResult, Entry, Json, Transaction } from "../../src/store/store.ts";
 import { MemoryStore } from "./memory-store.ts";
 import type { Random } from "./random.ts";
@@ -273,7 +273,7 @@ export class SimHost {
     return this.#seal(peer, `${this.address}#${this.#counter++}`);
   }
 
-  #seal(peer: string, payload: string | null, note?: { readonly text: Uint8Array; readonly place: Remote | undefined }): boolean {
+  #seal(peer: string, payload: string | null, note?: { readonly text: Uint8Array; readonly place: SocketAddress | undefined }): boolean {
     const out = this.standing().find(({ declared }) => declared.current && declared.peer === peer);
     if (out === undefined) return false;
     const number = ++out.sequence;
@@ -297,14 +297,14 @@ export class SimHost {
     return true;
   }
 
-  #post(to: Remote, sent: Pick<Sent, "bytes" | "payload" | "text">): void {
+  #post(to: SocketAddress, sent: Pick<Sent, "bytes" | "payload" | "text">): void {
     const own = { address: this.address, port: ESP_PORT };
     const from = this.world.routers.get(this.address)?.out(to) ?? this.world.nat.get(this.address) ?? own;
     this.world.send({ ...sent, from: from.address, fromPort: from.port, to: to.address, toPort: to.port });
   }
 
   /** The destination of the peer's ESP. */
-  #placeOf(peer: string): Remote | null {
+  #placeOf(peer: string): SocketAddress | null {
     const out = this.standing().find(({ declared }) => declared.current && declared.peer === peer)?.declared;
     return out === undefined ? null : { address: out.remote ?? peer, port: out.udpPort ?? ESP_PORT };
   }

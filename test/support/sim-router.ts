@@ -1,5 +1,5 @@
 // A router with NAT, as RFC 4787 classifies them: whether it keeps one port for all destinations, and whom it lets in.
-import type { Remote } from "../../src/keys/liveness.ts";
+import type { SocketAddress } from "../../src/net/socket-address.ts";
 
 export interface NatKind {
   /** Whether each destination sees a different port. */
@@ -25,7 +25,7 @@ export class SimRouter {
   }
 
   /** Lets a datagram out. Returns its translated source. */
-  out({ address, port }: Remote): Remote {
+  out({ address, port }: SocketAddress): SocketAddress {
     const { shifts } = this.#kind;
     const key = shifts ? `${address} ${port}` : "";
     const own = this.#ports.get(key) ?? this.#nextPort++;
@@ -36,7 +36,7 @@ export class SimRouter {
   }
 
   /** Reports whether a datagram to this port gets in. */
-  lets(port: number, from: Remote): boolean {
+  lets(port: number, from: SocketAddress): boolean {
     const sent = this.#sent.get(port);
     if (sent === undefined) return false;
     const { admits } = this.#kind;

@@ -4,7 +4,7 @@ import { createHash, X509Certificate } from "node:crypto";
 import { unavailable, WeftError } from "../../src/base/errors.ts";
 import type { Batch, ManagerLink } from "../../src/cluster/protocol.ts";
 import type { ClusterWire, Connection, ListenOptions, ProbeWire } from "../../src/cluster/wire.ts";
-import type { Place } from "../../src/gossip/members.ts";
+import type { SocketAddress } from "../../src/net/socket-address.ts";
 import { fingerprint } from "../../src/trust/authority.ts";
 import { holderIn, type Identity } from "../../src/trust/credentials.ts";
 import type { Random } from "./random.ts";
@@ -45,7 +45,7 @@ export class SimNetwork {
   readonly gone = new Set<string>();
   /** Whether other hosts accept connections on their second cards, and answer there. */
   hasOtherWay = false;
-  readonly #sockets = new Map<string, (datagram: Uint8Array, from: Place) => void>();
+  readonly #sockets = new Map<string, (datagram: Uint8Array, from: SocketAddress) => void>();
 
   constructor(time: SimTime, random: Random) {
     this.time = time;

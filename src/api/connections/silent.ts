@@ -6,8 +6,9 @@
 import { threadsMs } from "../../base/clock.ts";
 import type { Controller } from "../../controller/controller.ts";
 import type { EndView } from "../../controller/views/ends.ts";
-import type { Place, WatchedChanges, WatchedConnection } from "../../datapath/datapath-api.ts";
+import type { WatchedChanges, WatchedConnection } from "../../datapath/datapath-api.ts";
 import { PROTOCOL_NUMBERS } from "../../net/port-spec.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
 
 /** How long the kernel can take between two readings. For each sandbox, it searches the connections of all, which takes milliseconds. */
 const LOOK_MS = 200;
@@ -32,11 +33,11 @@ interface Silent {
   isTold: boolean;
 }
 
-const placeText = ({ address, port }: Place): string => `${address} ${port}`;
+const placeText = ({ address, port }: SocketAddress): string => `${address} ${port}`;
 /** The same for both directions. */
-const keyOf = (one: Place, other: Place): string => [placeText(one), placeText(other)].sort().join(" ");
+const keyOf = (one: SocketAddress, other: SocketAddress): string => [placeText(one), placeText(other)].sort().join(" ");
 const callOf = ({ client, server }: WatchedConnection): string => `${placeText(client)} ${server.port}`;
-const calledOf = ({ server, vip }: WatchedConnection): Place => ({ address: vip ?? server.address, port: server.port });
+const calledOf = ({ server, vip }: WatchedConnection): SocketAddress => ({ address: vip ?? server.address, port: server.port });
 const ended = (connection: WatchedConnection): WatchedConnection => ({ ...connection, hasEnded: true });
 
 /** What the data path reports about a connection that was known as silent. It can only guess which side opened it. */

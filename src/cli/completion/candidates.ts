@@ -102,7 +102,7 @@ export const VALUES: Readonly<Record<string, readonly string[]>> = {
 const FILES = ["file", "path", "folder"];
 
 /** Where the cursor is, according to the words before it. */
-interface Place {
+interface Cursor {
   readonly command: Command;
   /** How many arguments the command already has. */
   readonly count: number;
@@ -126,7 +126,7 @@ function optionBefore(command: Command, word: string): Option | undefined {
   return options.slice(0, -1).some((option) => option?.required) ? undefined : options.at(-1);
 }
 
-function placeOf(program: Command, words: readonly string[]): Place {
+function placeOf(program: Command, words: readonly string[]): Cursor {
   let command = program;
   let count = 0;
   let optionsOver = false;

@@ -17,7 +17,7 @@ const STANDBY_PAUSE_MS = 20;
 /** Stored separately, because it isn't a row. */
 export const PLACE_KEY = "copy";
 
-interface Place {
+interface CopyPosition {
   readonly store: string;
   readonly revision: number;
   /**
@@ -39,7 +39,7 @@ export class StoredCopy {
   #isComplete = false;
   /** Whether something is due that can't wait. */
   #isUrgent = false;
-  #place: Place | null = null;
+  #place: CopyPosition | null = null;
   #part: readonly Id[] | null;
   readonly #timers: Timers;
   readonly #writes = new SerialQueue();
@@ -52,7 +52,7 @@ export class StoredCopy {
   /** Fills the replica with what is stored. `store` contains only the copy. */
   static async open(store: Store, replica: Replica, timers: Timers, failed: (error: Error) => void): Promise<StoredCopy> {
     const { entries } = await store.survey("");
-    const place = entries.find(({ key }) => key === PLACE_KEY)?.value as Place | undefined;
+    const place = entries.find(({ key }) => key === PLACE_KEY)?.value as CopyPosition | undefined;
     const rows = entries.filter(({ key }) => key !== PLACE_KEY);
     // The copy may have been written by a version that sent all addresses to workers.
     const isWhole = rows.some(({ key }) => key === STORE_KEY);
@@ -142,7 +142,7 @@ export class StoredCopy {
 }
 
 /** Starts a copy with these rows. */
-export async function writeCopy(store: Store, rows: readonly Entry[], place: Omit<Place, "part">): Promise<void> {
+export async function writeCopy(store: Store, rows: readonly Entry[], place: Omit<CopyPosition, "part">): Promise<void> {
   await store.commit({ puts: [...rows.map(({ key, value }) => ({ key, value })), { key: PLACE_KEY, value: { ...place } }] });
 }
 

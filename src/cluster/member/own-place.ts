@@ -42,7 +42,7 @@ export interface OwnPlaceOptions {
   readonly random: () => number;
 }
 
-export interface FoundPlace {
+export interface FoundAddresses {
   readonly addresses: readonly string[];
   /** As in StoredSelf. */
   readonly home: readonly string[];
@@ -96,7 +96,7 @@ export class OwnPlace {
   }
 
   /** Finds the addresses where others can reach this host from now on. Null: still the old ones, although the host doesn't have them. */
-  async find(store: Store, self: StoredSelf): Promise<FoundPlace | null> {
+  async find(store: Store, self: StoredSelf): Promise<FoundAddresses | null> {
     const before = this.#unanswered;
     const found = await this.#search(store, self);
     const isDoubtful = found !== null && this.#unanswered > before;
@@ -104,7 +104,7 @@ export class OwnPlace {
     return found;
   }
 
-  async #search(store: Store, self: StoredSelf): Promise<FoundPlace | null> {
+  async #search(store: Store, self: StoredSelf): Promise<FoundAddresses | null> {
     const { interfaces, clock, managers } = this.#options;
     const { addresses, home = addresses } = self;
     const here = await this.#awaited(addresses, this.#lostMs === null ? RETURN_MS : 0);
@@ -130,7 +130,7 @@ export class OwnPlace {
   }
 
   /** Returns the chosen address with the others that belong to it. */
-  async #settle(nodes: readonly NodeRow[], self: StoredSelf, chosen: string): Promise<FoundPlace> {
+  async #settle(nodes: readonly NodeRow[], self: StoredSelf, chosen: string): Promise<FoundAddresses> {
     const { interfaces } = this.#options;
     const { addresses, home = addresses } = self;
     this.#lostMs = null;

@@ -1,6 +1,7 @@
 // Applies the plan for the host's forwarding and address translation (plan/host-rules.ts).
 
-import type { HostNat, NatPlan, Place } from "../../nat/types.ts";
+import type { HostNat, NatPlan } from "../../nat/types.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress } from "../../net/text.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import type { EndpointView } from "../plan/endpoints.ts";
@@ -105,7 +106,7 @@ const isSamePlan = (a: NatPlan, b: NatPlan | null): boolean => {
   );
 };
 
-const isSamePlaces = (a: readonly Place[] = [], b: readonly Place[] = []): boolean =>
+const isSamePlaces = (a: readonly SocketAddress[] = [], b: readonly SocketAddress[] = []): boolean =>
   a.length === b.length && a.every((one, at) => one === b[at] || (one.address === b[at]!.address && one.port === b[at]!.port));
 
 const isSameList = (a: readonly unknown[], b: readonly unknown[]): boolean => a.length === b.length && a.every((one, at) => one === b[at]);

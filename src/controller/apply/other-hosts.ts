@@ -3,14 +3,14 @@ import type { EndpointRow } from "../../cluster/rows.ts";
 import type { Declaration, VtepDeclaration } from "../../datapath/declarations.ts";
 import type { Id } from "../../records/records.ts";
 import { type RemoteContext, remoteDeclaration, remoteOwner } from "../plan/other-hosts.ts";
-import type { ApplyContext, RemotePlace } from "../state/context.ts";
+import type { ApplyContext, RemoteLocation } from "../state/context.ts";
 
 type DeclaringContext = RemoteContext & Pick<ApplyContext, "remoteEndpoints" | "log">;
 
 /** Overlays declare the same VTEP for all endpoints that a host has on a network, so these share their place as well. */
-const places = new WeakMap<VtepDeclaration, RemotePlace>();
+const places = new WeakMap<VtepDeclaration, RemoteLocation>();
 
-function placeBehind(vtep: VtepDeclaration, networkId: Id): RemotePlace {
+function placeBehind(vtep: VtepDeclaration, networkId: Id): RemoteLocation {
   let place = places.get(vtep);
   if (place === undefined) {
     place = { networkId, vtep: `${vtep.address} ${vtep.port}` };

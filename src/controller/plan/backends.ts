@@ -120,7 +120,7 @@ function behind(context: BackendContext, vip: Vip, { here, elsewhere, prefersNea
   }));
 }
 
-type Place = Pick<BackendDeclaration, "domain" | "address" | "mac">;
+type BackendLocation = Pick<BackendDeclaration, "domain" | "address" | "mac">;
 
 /** Where the VIP's network can reach a member on this host. Null: nowhere. */
 function placeHere(
@@ -128,7 +128,7 @@ function placeHere(
   vip: EndpointRecord,
   sandbox: SandboxRecord,
   byIpv6: boolean,
-): Place | null {
+): BackendLocation | null {
   const endpoint = context.state.endpointsOfSandbox(sandbox.id).find(({ networkId }) => networkId === vip.networkId);
   const address = endpoint === undefined ? null : byIpv6 ? ipv6Of(sandbox, endpoint) : endpoint.ipv4;
   if (endpoint === undefined || address === null || endpoint.mac === null) return null;
@@ -147,7 +147,7 @@ function placeElsewhere(
   vip: EndpointRecord,
   row: EndpointRow,
   byIpv6: boolean,
-): Place | null {
+): BackendLocation | null {
   const address = byIpv6 ? row.ipv6 : row.ipv4;
   const network = state.networks.get(row.networkId);
   // Without a path to its host, it would get connections and answer none.

@@ -3,7 +3,8 @@
 // The plan is always complete, and nat/ finds out what has changed. For unchanged sandboxes, it contains the same objects as last time,
 // which makes that comparison cheap.
 
-import type { Departure, NatPlan, OwnAddress, Place, Publication, RelayedPorts, Station } from "../../nat/types.ts";
+import type { Departure, NatPlan, OwnAddress, Publication, RelayedPorts, Station } from "../../nat/types.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
@@ -131,7 +132,7 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
 
 /** Where other hosts are reached, which only this daemon may use. */
 function otherHosts({ cluster, state }: Pick<PlanContext, "cluster" | "state">): Pick<NatPlan, "tunnels" | "calls" | "callPort"> {
-  const [tunnels, calls] = [new Map<string, Place>(), new Map<string, Place>()];
+  const [tunnels, calls] = [new Map<string, SocketAddress>(), new Map<string, SocketAddress>()];
   for (const node of cluster?.otherNodes() ?? []) {
     const places = keyedPlaces(node);
     for (const { key, place } of places.tunnels) tunnels.set(key, place);
@@ -148,21 +149,21 @@ function otherHosts({ cluster, state }: Pick<PlanContext, "cluster" | "state">):
   };
 }
 
-interface KeyedPlace {
+interface KeyedAddress {
   readonly key: string;
-  readonly place: Place;
+  readonly place: SocketAddress;
 }
 
-const keyed = (address: string, port: number): KeyedPlace => ({ key: `${address} ${port}`, place: { address, port } });
+const keyed = (address: string, port: number): KeyedAddress => ({ key: `${address} ${port}`, place: { address, port } });
 
-type HostPlaces = Readonly<Record<"tunnels" | "calls", readonly KeyedPlace[]>>;
-const knownPlaces = new WeakMap<ReachedHost, HostPlaces>();
+type HostSocketAddresses = Readonly<Record<"tunnels" | "calls", readonly KeyedAddress[]>>;
+const knownPlaces = new WeakMap<ReachedHost, HostSocketAddresses>();
 
 /** Returns the same objects as long as the host's row is the same. */
-function keyedPlaces(node: ReachedHost): HostPlaces {
+function keyedPlaces(node: ReachedHost): HostSocketAddresses {
   let places = knownPlaces.get(node);
   if (places === undefined) {
-    const at = (port: number): KeyedPlace[] => (node.isRoaming ? [] : node.addresses.map((address) => keyed(address, port)));
+    const at = (port: number): KeyedAddress[] => (node.isRoaming ? [] : node.addresses.map((address) => keyed(address, port)));
     // Kubernetes nodes have no port for calls.
     places = { tunnels: at(node.vxlanPort), calls: node.clusterPort === 0 ? [] : at(node.clusterPort) };
     knownPlaces.set(node, places);

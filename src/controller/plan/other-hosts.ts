@@ -4,7 +4,7 @@ import { someOf } from "../../base/text.ts";
 import { isLost, overlayAddress, peerAddress } from "../../cluster/node-places.ts";
 import type { EndpointRow, NodeRow } from "../../cluster/rows.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
-import type { HostPlace } from "../../drivers/driver.ts";
+import type { RemoteHost } from "../../drivers/driver.ts";
 import { bracketed } from "../../net/text.ts";
 import type { Id, NetworkRecord, PeerRecord, SandboxRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
@@ -17,7 +17,7 @@ import { rangesOfHost } from "./ranges.ts";
 /** The owner name that declares an endpoint of another host. */
 export const remoteOwner = (id: string): string => `remote/${id}`;
 
-type Places = Pick<PlanContext, "underlay" | "cluster">;
+type UnderlayContext = Pick<PlanContext, "underlay" | "cluster">;
 
 const selfOf = ({ cluster }: Pick<PlanContext, "cluster">): ReachedHost | undefined => cluster?.node(cluster.self?.id ?? "");
 
@@ -25,7 +25,7 @@ const selfOf = ({ cluster }: Pick<PlanContext, "cluster">): ReachedHost | undefi
 const vteps = new WeakMap<ReachedHost, { readonly self: ReachedHost; readonly plain: string | null; readonly encrypted: string | null }>();
 
 /** The address that this host uses for the other host's VTEP. Null: the network's traffic can't get there. */
-export function vtepAddress(context: Places, node: ReachedHost, isEncrypted: boolean): string | null {
+export function vtepAddress(context: UnderlayContext, node: ReachedHost, isEncrypted: boolean): string | null {
   const self = selfOf(context);
   if (self === undefined) return peerAddress(context.underlay.addresses, self, node, isEncrypted);
   let known = vteps.get(node);
@@ -37,7 +37,7 @@ export function vtepAddress(context: Places, node: ReachedHost, isEncrypted: boo
 }
 
 /** Where this host reaches the other one: "192.0.2.1:7946". Null: it can't. */
-export function callPlace(context: Places, node: ReachedHost): string | null {
+export function callPlace(context: UnderlayContext, node: ReachedHost): string | null {
   const address = node.isRoaming ? null : overlayAddress(selfOf(context)?.addresses ?? context.underlay.addresses, node.addresses);
   return address === null ? null : `${bracketed(address)}:${node.clusterPort}`;
 }
@@ -52,7 +52,7 @@ export function roamingObstacle(context: Pick<PlanContext, "cluster" | "drivers"
  * Which hosts the network doesn't reach, although it may reach others in the cluster; null: it reaches all, or there is a more serious
  * obstacle.
  */
-export function missingHosts(context: Places & Pick<PlanContext, "drivers">, network: NetworkRecord): string | null {
+export function missingHosts(context: UnderlayContext & Pick<PlanContext, "drivers">, network: NetworkRecord): string | null {
   const { cluster } = context;
   if (!network.cluster || isMesh(network) || selfOf(context)?.isRoaming || isEncrypted(context, network)) return null;
   const [plain, encrypted] = [cluster?.distances(), cluster?.distances(true)];
@@ -161,7 +161,7 @@ export function reachedNodes(context: PlaceContext, network: NetworkRecord): { r
 }
 
 /** The same, in the form that drivers use. */
-export function hostPlaces(context: PlaceContext, network: NetworkRecord): HostPlace[] {
+export function hostPlaces(context: PlaceContext, network: NetworkRecord): RemoteHost[] {
   return reachedNodes(context, network).map(({ node, address }) => {
     const ranges = context.drivers.get(network.driver).withRanges === undefined ? [] : rangesOfHost(context, network, node.id);
     return { number: node.number, vtep: { address, port: node.vxlanPort }, ...(ranges.length === 0 ? {} : { ranges }) };

@@ -9,12 +9,12 @@ import type { Translation } from "../../drivers/driver.ts";
 import { translates } from "../../nat/rules.ts";
 import type { GatewayMode, HostPort, Publication, RelayedPorts, SandboxAddress } from "../../nat/types.ts";
 import { RELAYED_PORTS_MAX } from "../../net/port-spec.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { hostRange, NO_PORT } from "../../records/published-ports.ts";
 import type { EndpointRecord, NetworkRecord, PublishedPort, SandboxRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
-import type { PortPlace } from "../types.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { sandboxInterfaces } from "./interfaces.ts";
 import { isGuarded } from "./limits.ts";
@@ -159,7 +159,7 @@ function portsWithoutIpv6(ports: readonly PublishedPort[], targets: readonly Pub
 }
 
 /** For each port of the sandbox, in order, the addresses and ports where clients reach it. */
-export function portPlaces(context: Records, sandbox: SandboxRecord): PortPlace[][] {
+export function portPlaces(context: Records, sandbox: SandboxRecord): SocketAddress[][] {
   if (sandbox.ports.length === 0) return [];
   const targets = publishTargets(context, sandbox);
   return mayBeRelayed(context, sandbox)
@@ -172,14 +172,14 @@ export function portPlaces(context: Records, sandbox: SandboxRecord): PortPlace[
  */
 export const mayBeRelayed = (context: Records, sandbox: SandboxRecord): boolean => !isGuarded(context, sandbox);
 
-export const placesOf = (ports: readonly PublishedPort[], targets: readonly PublishTarget[]): PortPlace[][] =>
+export const placesOf = (ports: readonly PublishedPort[], targets: readonly PublishTarget[]): SocketAddress[][] =>
   ports.map((port) => [...publicationsOf([port], targets).map(placeOf), ...relaysOf([port], targets).map(hostPlace)]);
 
 /** Without translation, clients use the sandbox's own address and port, whatever host port was requested. */
-const placeOf = (publication: Publication): PortPlace =>
+const placeOf = (publication: Publication): SocketAddress =>
   translates(publication) ? hostPlace(publication) : { address: publication.target, port: publication.targetPort };
 
-const hostPlace = ({ hostAddress, hostPort }: HostPort): PortPlace => ({ address: hostAddress, port: hostPort });
+const hostPlace = ({ hostAddress, hostPort }: HostPort): SocketAddress => ({ address: hostAddress, port: hostPort });
 
 /** Warns about ports published for a family whose clients can't reach them. */
 export function publishWarnings(context: Records, sandbox: SandboxRecord): string[] {

@@ -116,7 +116,7 @@ export interface RangeRouter {
   end(): Promise<void>;
 }
 
-export interface RemotePlace {
+export interface RemoteLocation {
   readonly networkId: Id;
   /** Address and port. */
   readonly vtep: string;
@@ -192,7 +192,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
   readonly egress?: boolean;
   readonly stateDir: string;
   /** The declared endpoints of other hosts, with their network and the VTEP that they are behind. */
-  readonly remoteEndpoints: ReadonlyMap<Id, RemotePlace>;
+  readonly remoteEndpoints: ReadonlyMap<Id, RemoteLocation>;
   readonly ranges: Omit<RangeRouter, "apply" | "end">;
   /** Warnings for the administrator, by subject. Each is deleted as soon as its cause is gone. */
   readonly warnings: ReadonlyMap<string, string>;
@@ -215,7 +215,7 @@ export interface ApplyContext extends ViewContext {
   readonly cluster?: ClusterView;
   readonly log: ControllerLog;
   readonly locks: KeyedLocks;
-  readonly remoteEndpoints: Map<Id, RemotePlace>;
+  readonly remoteEndpoints: Map<Id, RemoteLocation>;
   readonly openPorts: Map<Id, readonly PublishedPort[]>;
   readonly store: Store;
   readonly ranges: RangeRouter;

@@ -22,22 +22,22 @@ interface Lease {
   readonly asked: Map<Family, number>;
 }
 
-export interface EnginePlace {
+export interface AddressOnNetwork {
   readonly network: Id;
   /** With or without prefix length. */
   readonly address: string;
 }
 
 /** An address that an engine holds and no Weft endpoint has. */
-export interface EngineAddress extends EnginePlace {
+export interface EngineAddress extends AddressOnNetwork {
   /** A new number each time the engine asks. */
   readonly question: number;
 }
 
-export const keptKey = ({ network, address }: EnginePlace): string => keptAddressKey(network, canonicalAddress(bareAddress(address)));
+export const keptKey = ({ network, address }: AddressOnNetwork): string => keptAddressKey(network, canonicalAddress(bareAddress(address)));
 
 /** What engines held when the last daemon ended, with prefix lengths. */
-export function keptAddresses(state: Pick<State, "ipam" | "networks" | "endpointsOfNetwork">): readonly EnginePlace[] {
+export function keptAddresses(state: Pick<State, "ipam" | "networks" | "endpointsOfNetwork">): readonly AddressOnNetwork[] {
   return [...state.ipam].flatMap(([key, address]) => {
     if (!key.startsWith(KEPT_ADDRESS_PREFIX) || typeof address !== "string") return [];
     const [network = ""] = key.slice(KEPT_ADDRESS_PREFIX.length).split("/");
@@ -51,7 +51,7 @@ export class AddressLeases {
   readonly #leases = new Map<Id, Lease[]>();
   #questions = 0;
 
-  constructor(kept: readonly EnginePlace[]) {
+  constructor(kept: readonly AddressOnNetwork[]) {
     for (const { network, address } of kept) {
       const family = isIpv6(address) ? "ipv6" : "ipv4";
       this.add(network, { ipv4: null, ipv6: null, [family]: address }, family);

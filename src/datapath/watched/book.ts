@@ -15,8 +15,9 @@ import { WATCHED_DOMAINS_LENGTH } from "../../../wasm/shared/layout.ts";
 import { CONNECTION_TCP_S, WATCHED_DATAGRAM_S } from "../../../wasm/shared/limits.ts";
 import { DROP_NAMES, DROP_TEXTS } from "../../../wasm/shared/names.ts";
 import { IP_PROTOCOL_ICMP, IP_PROTOCOL_ICMPV6, IP_PROTOCOL_TCP } from "../../../wasm/shared/protocol.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
 import { addressText, readAddress } from "../address-codec.ts";
-import type { Place, UnnamedTraffic, WatchedConnection, WatchedDrop } from "../datapath-api.ts";
+import type { UnnamedTraffic, WatchedConnection, WatchedDrop } from "../datapath-api.ts";
 
 const FINISHED = abi.WATCHED_FIRST_FINISHED | abi.WATCHED_SECOND_FINISHED;
 /** Clients give up on an unanswered TCP connection after about two minutes. */
@@ -48,10 +49,10 @@ const KNOWN_RECORD_LENGTH = abi.WATCHED_BEGAN;
 const countsAt = (view: DataView, at: number): number[] => COUNTS.map((field) => Number(view.getBigUint64(at + field, true)));
 const added = (a: readonly number[], b: readonly number[]): number[] => a.map((value, i) => value + b[i]!);
 
-function endsAt(record: DataView, at: number): [first: Place, second: Place] {
+function endsAt(record: DataView, at: number): [first: SocketAddress, second: SocketAddress] {
   const protocol = record.getUint8(at + abi.WATCHED_PROTOCOL);
   const hasPorts = protocol !== IP_PROTOCOL_ICMP && protocol !== IP_PROTOCOL_ICMPV6;
-  const place = (address: number, port: number): Place => ({
+  const place = (address: number, port: number): SocketAddress => ({
     address: addressText(readAddress(record, at + address)),
     port: hasPorts ? record.getUint16(at + port) : 0,
   });
@@ -62,8 +63,8 @@ export class Connection {
   readonly number: number;
   readonly domain: string;
   readonly protocol: number;
-  readonly first: Place;
-  readonly second: Place;
+  readonly first: SocketAddress;
+  readonly second: SocketAddress;
   readonly vip: string | null;
   readonly parts: Part[] = [];
   /** What the kernel has forwarded, as `counts` of a part. */

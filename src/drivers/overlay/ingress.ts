@@ -12,7 +12,7 @@ import { subnetPairs } from "../../ipam/pairs.ts";
 import type { NatFamily } from "../../nat/types.ts";
 import type { IpamConfig, NetworkRecord } from "../../records/records.ts";
 import { gatewayWithLength, neighbors } from "../declarations.ts";
-import type { HostInterface, HostPlace, Translation } from "../driver.ts";
+import type { HostInterface, RemoteHost, Translation } from "../driver.ts";
 import { interfaceMtu, overlayDomain } from "./declarations.ts";
 
 const INTERFACE = "weft_ingress";
@@ -45,7 +45,7 @@ export function ingressGateway(network: NetworkRecord, self: number): Declaratio
 }
 
 /** The gateway of another host. */
-export function remoteGateway(network: NetworkRecord, { number, vtep }: HostPlace): Declaration {
+export function remoteGateway(network: NetworkRecord, { number, vtep }: RemoteHost): Declaration {
   const domain = overlayDomain(network, 0);
   return { vteps: [{ domain, ...vtep }], fdb: [{ domain, mac: gatewayMac(number), to: { vtep: vtep.address } }] };
 }

@@ -25,10 +25,10 @@ import type {
   DriverState,
   EndpointDraft,
   HostInterface,
-  HostPlace,
   Join,
   NetworkDraft,
   RemoteEndpoint,
+  RemoteHost,
   Translation,
   Underlay,
 } from "../driver.ts";
@@ -160,7 +160,7 @@ export class OverlayDriver implements Driver {
     return ingressGateway(this.#here(network), self);
   }
 
-  declareOtherHost(network: NetworkRecord, other: HostPlace): Declaration {
+  declareOtherHost(network: NetworkRecord, other: RemoteHost): Declaration {
     return remoteGateway(network, other);
   }
 

@@ -23,9 +23,9 @@ import type {
   DriverState,
   EndpointDraft,
   HostInterface,
-  HostPlace,
   Join,
   NetworkDraft,
+  RemoteHost,
   Translation,
   Underlay,
 } from "../driver.ts";
@@ -159,7 +159,7 @@ export class RoutedDriver implements Driver {
     return { ...declared, domains: declared.domains!.map((domain) => ({ ...domain, ownSources: true })) };
   }
 
-  declareHosts(network: NetworkRecord, self: number, others: readonly HostPlace[]): Declaration {
+  declareHosts(network: NetworkRecord, self: number, others: readonly RemoteHost[]): Declaration {
     return network.ipam.length === 0 ? {} : transitDomain(network, this.#transit(network), self, others);
   }
 

@@ -6,7 +6,7 @@ import { macFromNumber } from "../../net/mac.ts";
 import { firstAddress, parsePrefix } from "../../net/prefix.ts";
 import { isIpv6 } from "../../net/text.ts";
 import type { NetworkRecord } from "../../records/records.ts";
-import type { HostInterface, HostPlace } from "../driver.ts";
+import type { HostInterface, RemoteHost } from "../driver.ts";
 
 export interface Transit {
   readonly interfaceName: string;
@@ -28,7 +28,7 @@ export const transitInterface = (network: NetworkRecord, { interfaceName }: Tran
 });
 
 /** `self`: this host's number in the cluster. */
-export function transitDomain(network: NetworkRecord, transit: Transit, self: number, others: readonly HostPlace[]): Declaration {
+export function transitDomain(network: NetworkRecord, transit: Transit, self: number, others: readonly RemoteHost[]): Declaration {
   const { interfaceName, vni, mtuBytes, encrypted } = transit;
   const domain = `${network.id}/transit`;
   const port = `${network.id}/${interfaceName}`;

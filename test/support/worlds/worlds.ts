@@ -14,7 +14,7 @@ import type { Host, Lab } from "../hosts.ts";
 const SERVER = fileURLToPath(new URL("../dns-double.py", import.meta.url));
 
 /** A host on which a daemon is about to start. */
-export interface Place {
+export interface WorldHost {
   /** The lab with the host's surroundings. */
   readonly lab: Lab;
   readonly host: Host;
@@ -31,7 +31,7 @@ export interface World {
   /** Environment for the daemon and the command line. */
   readonly env?: Readonly<Record<string, string>>;
   /** Changes the host, and returns more arguments for its daemon. */
-  readonly furnish?: (place: Place) => Promise<readonly string[]>;
+  readonly furnish?: (place: WorldHost) => Promise<readonly string[]>;
 }
 
 interface AddressedLink {
@@ -47,14 +47,20 @@ const sysctl = (host: Host, ...lines: readonly string[]): Promise<string> =>
   host.must(["sh", "-c", lines.map((line) => line.replace(/^(\S+) (.*)$/, "echo $2 > /proc/sys/net/$1")).join("; ")]);
 
 /** Connects the host to another machine, which has the first address of the subnet. */
-async function neighbor({ lab, host, name }: Place, interfaceName: string, subnet: string, ...more: readonly string[]): Promise<Host> {
+async function neighbor({ lab, host, name }: WorldHost, interfaceName: string, subnet: string, ...more: readonly string[]): Promise<Host> {
   const other = await lab.host(`${name}-${interfaceName}`);
   await lab.wire([host, interfaceName, `${subnet}.15/24`, ...more], [other, "lan0", `${subnet}.1/24`]);
   return other;
 }
 
 /** Starts a DNS server on the neighbour, and returns the argument that makes the daemon use `lines` as the host's resolv.conf. */
-async function resolver({ lab, name }: Place, other: Host, subnet: string, lines: string, answers: readonly string[]): Promise<string[]> {
+async function resolver(
+  { lab, name }: WorldHost,
+  other: Host,
+  subnet: string,
+  lines: string,
+  answers: readonly string[],
+): Promise<string[]> {
   await lab.background(other, ["python3", SERVER, `${subnet}.1`, ...answers]).until(/ready/);
   const file = join(tmpdir(), `${lab.prefix}-${name}-resolv.conf`);
   writeFileSync(file, lines);
@@ -63,7 +69,7 @@ async function resolver({ lab, name }: Place, other: Host, subnet: string, lines
 }
 
 /** Gives the host a second interface, wlan0, with addresses and default routes of both families. */
-async function wiFi(place: Place): Promise<void> {
+async function wiFi(place: WorldHost): Promise<void> {
   const other = await neighbor(place, "wlan0", "192.168.178", "fd17:8::15/64");
   await other.ip("address add fd17:8::1/64 dev lan0 nodad");
   const routers = ["192.168.178.1", "fd17:8::1"];

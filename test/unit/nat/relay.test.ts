@@ -5,13 +5,10 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import type { SocketAddress } from "../../../src/net/socket-address.ts";
 import { native } from "../../../src/ports/native.ts";
 
 const relay = native();
-interface Place {
-  readonly address: string;
-  readonly port: number;
-}
 
 const undo: (() => unknown)[] = [];
 beforeEach(() => relay.limitRelays(100, 60_000));
@@ -20,7 +17,7 @@ afterEach(async () => {
   expect(relay.relayed()).toBe(0);
 });
 
-async function listening(server: Server, host: string): Promise<Place> {
+async function listening(server: Server, host: string): Promise<SocketAddress> {
   server.listen(0, host);
   undo.push(() => server.close());
   await once(server, "listening");
@@ -30,14 +27,14 @@ async function listening(server: Server, host: string): Promise<Place> {
 interface Held {
   readonly handle: number;
   readonly port: number;
-  lead(place: Place | null): void;
+  lead(place: SocketAddress | null): void;
   close(): void;
   /** TCP: a connection to it. */
   call(): Promise<Socket>;
 }
 
 /** A free port of ::1, held and led to `place`. */
-async function held(protocol: "tcp" | "udp", place: Place | null): Promise<Held> {
+async function held(protocol: "tcp" | "udp", place: SocketAddress | null): Promise<Held> {
   for (;;) {
     // One that the kernel gives to somebody who asks for any is free a moment later.
     const server = createServer().listen(0, "::1");
@@ -52,7 +49,7 @@ async function held(protocol: "tcp" | "udp", place: Place | null): Promise<Held>
       expect((error as NodeJS.ErrnoException).code).toBe("EADDRINUSE");
       continue;
     }
-    const lead = (to: Place | null): void => relay.leadPort(handle, to?.address ?? null, to?.port ?? 0);
+    const lead = (to: SocketAddress | null): void => relay.leadPort(handle, to?.address ?? null, to?.port ?? 0);
     const close = (): void => relay.releasePort(handle);
     undo.push(close);
     lead(place);
@@ -67,7 +64,7 @@ async function held(protocol: "tcp" | "udp", place: Place | null): Promise<Held>
 }
 
 /** A server at 127.0.0.1 that does `serve` with each connection. */
-const sandbox = (serve: (socket: Socket) => void): Promise<Place> =>
+const sandbox = (serve: (socket: Socket) => void): Promise<SocketAddress> =>
   listening(
     createServer({ allowHalfOpen: true }, (socket) => {
       undo.push(() => socket.destroy());
@@ -275,7 +272,7 @@ async function bound(type: "udp4" | "udp6"): Promise<UdpSocket> {
 }
 
 /** Answers each datagram with `word`, what it said and from which port it came. */
-async function udpSandbox(word: string): Promise<Place> {
+async function udpSandbox(word: string): Promise<SocketAddress> {
   const socket = await bound("udp4");
   socket.on("message", (message, { port, address }) => socket.send(`${word} ${message} ${port}`, port, address));
   return { address: "127.0.0.1", port: socket.address().port };

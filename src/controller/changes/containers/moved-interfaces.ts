@@ -36,10 +36,10 @@ export interface ContainerRequest {
 }
 
 /** A container's endpoint: its engine may have two networks that lead to the same Weft network, and request an endpoint on each. */
-export type ContainerPlace = Pick<AttachRequest, "network" | "ipv4" | "ipv6">;
+export type ContainerAttachment = Pick<AttachRequest, "network" | "ipv4" | "ipv6">;
 
 /** Reports whether the endpoint has the addresses that the engine names. */
-const hasAddresses = (endpoint: Pick<EndpointRecord, "ipv4" | "ipv6">, { ipv4, ipv6 }: ContainerPlace): boolean =>
+const hasAddresses = (endpoint: Pick<EndpointRecord, "ipv4" | "ipv6">, { ipv4, ipv6 }: ContainerAttachment): boolean =>
   (!ipv4 || isSameAddress(endpoint.ipv4, ipv4)) && (!ipv6 || isSameAddress(endpoint.ipv6, ipv6));
 
 /** Returns the name of the interface that the engine finds on the host. */
@@ -186,7 +186,7 @@ async function noteMoved(context: Context, id: Id, interfaceName: string): Promi
 export async function detachContainer(
   context: Context,
   { engine, namespacePath }: Omit<ContainerRequest, "attach" | "name">,
-  place: ContainerPlace,
+  place: ContainerAttachment,
 ): Promise<void> {
   const sandbox = containerIn(context, { engine, namespacePath });
   if (sandbox === undefined) return;

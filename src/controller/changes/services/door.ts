@@ -7,7 +7,7 @@ import { isOfHost } from "../../../cluster/rows.ts";
 import { canonicalAddress } from "../../../net/address.ts";
 import type { PortRange, PortSpec, Protocol } from "../../../net/port-spec.ts";
 import { HTTP_PORT, HTTPS_PORT } from "../../../records/domains.ts";
-import { DOOR, DOOR_LABELS, DOOR_NETWORK, type DoorPlace, isDoor, USUAL_PLACE } from "../../../records/doors.ts";
+import { DOOR, DOOR_LABELS, DOOR_NETWORK, type DoorBinding, isDoor, USUAL_BINDING } from "../../../records/doors.ts";
 import { textOf } from "../../../records/published-ports.ts";
 import type { NetworkRecord, PublishedPort, ServiceRecord } from "../../../records/records.ts";
 import { isElsewhere } from "../../apply/service-ports.ts";
@@ -22,22 +22,22 @@ import { createService, removeService, updateService } from "./change.ts";
 /** On the service, unless its place is the usual one. Its ports only move when the settings differ from this. */
 const PLACE_LABEL = "weft.door.place";
 
-const placeText = ({ addresses, httpPort, httpsPort }: DoorPlace): string => [...addresses, httpPort, httpsPort].join(" ");
-const placeLabel = (place: DoorPlace): Record<string, string> =>
-  placeText(place) === placeText(USUAL_PLACE) ? {} : { [PLACE_LABEL]: placeText(place) };
+const placeText = ({ addresses, httpPort, httpsPort }: DoorBinding): string => [...addresses, httpPort, httpsPort].join(" ");
+const placeLabel = (place: DoorBinding): Record<string, string> =>
+  placeText(place) === placeText(USUAL_BINDING) ? {} : { [PLACE_LABEL]: placeText(place) };
 
-const portsAt = ({ addresses }: DoorPlace, hostPort: number, port: number, protocol: Protocol): PublishedPort[] =>
+const portsAt = ({ addresses }: DoorBinding, hostPort: number, port: number, protocol: Protocol): PublishedPort[] =>
   (addresses.length === 0 ? [null] : addresses.map((one) => canonicalAddress(one))).map((hostAddress) => ({
     ...{ protocol, hostAddress, hostPort, port, count: 1 },
   }));
 
-const tcpPorts = (place: DoorPlace): PublishedPort[] => [
+const tcpPorts = (place: DoorBinding): PublishedPort[] => [
   ...portsAt(place, place.httpPort, HTTP_PORT, "tcp"),
   ...portsAt(place, place.httpsPort, HTTPS_PORT, "tcp"),
 ];
 
 /** Visitors can do without HTTP/3, and a VPN may have its port. Caddy tells them 443, so no other will do. */
-const http3Ports = (place: DoorPlace): PublishedPort[] =>
+const http3Ports = (place: DoorBinding): PublishedPort[] =>
   place.httpsPort === HTTPS_PORT ? portsAt(place, HTTPS_PORT, HTTPS_PORT, "udp") : [];
 
 async function ifFree(context: Context, ports: readonly PublishedPort[], isShared: boolean): Promise<readonly PublishedPort[]> {
@@ -52,7 +52,7 @@ const specOf = ({ protocol, hostAddress, hostPort, port, count }: PublishedPort)
 const GATEWAY = "br-weft-doors";
 
 /** Throws if the service doesn't exist and couldn't be created. `isShared`: it would belong to the cluster. */
-export async function checkDoorService(context: Context, isShared: boolean, place: DoorPlace = USUAL_PLACE): Promise<void> {
+export async function checkDoorService(context: Context, isShared: boolean, place: DoorBinding = USUAL_BINDING): Promise<void> {
   const { state } = context;
   if (doorService(context) !== null) return;
   refuseTakenNames(context);
@@ -67,7 +67,7 @@ export async function checkDoorService(context: Context, isShared: boolean, plac
 }
 
 /** The cluster's door may have addresses of other hosts. */
-function refuseOtherAddresses(place: DoorPlace, isShared: boolean): void {
+function refuseOtherAddresses(place: DoorBinding, isShared: boolean): void {
   const other = isShared ? undefined : tcpPorts(place).find(isElsewhere);
   if (other !== undefined) throw invalidArgument(`the setting door.addresses has ${other.hostAddress}: use addresses of this host`);
 }
@@ -85,7 +85,7 @@ function refuseTakenNames({ state }: Context): void {
 }
 
 /** Creates the service, or moves its ports if the settings have changed. */
-export async function openDoorService(context: Context, isShared: boolean, place: DoorPlace = USUAL_PLACE): Promise<void> {
+export async function openDoorService(context: Context, isShared: boolean, place: DoorBinding = USUAL_BINDING): Promise<void> {
   const service = doorService(context);
   if (service !== null) return await movePorts(context, service, place);
   await checkDoorService(context, isShared, place);
@@ -98,7 +98,7 @@ export async function openDoorService(context: Context, isShared: boolean, place
 }
 
 /** The old ports close first, because a new one may overlap with them. */
-async function movePorts(context: Context, { id, labels, ports, cluster }: ServiceRecord, place: DoorPlace): Promise<void> {
+async function movePorts(context: Context, { id, labels, ports, cluster }: ServiceRecord, place: DoorBinding): Promise<void> {
   const labelAdd = placeLabel(place);
   if (labels[PLACE_LABEL] === labelAdd[PLACE_LABEL]) return;
   refuseOtherAddresses(place, cluster);
