@@ -35,7 +35,7 @@ const VARIANTS = [
   {
     name: "newest",
     files:
-      /^test\/(e2e|nightly)\/(podman|docker-|kubernetes-node|etcd-|cluster-(store|managed-etcd)|rootless|gvproxy|machine)|^test\/unit\/(store\/etcd\/etcd|cluster\/managed-etcd\/keeper)\./,
+      /^test\/(e2e|nightly)\/(podman|docker-|kubernetes-node|etcd-|cluster-(store|managed-etcd)|rootless|gvproxy|machine)|^test\/unit\/(store\/etcd\/etcd|cluster\/managed-etcd\/reconciler)\./,
     env: { WEFT_PARTNERS: "newest" },
   },
   { name: "moby", files: /^test\/nightly\/docker-(plugin|life)\./, env: { WEFT_TEST_DOCKER: "moby" } },

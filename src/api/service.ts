@@ -155,9 +155,9 @@ const domainChanges = ({ domainAdd, domainRemove, passwordAdd, passwordRemove, a
   ...(typeof auth === "string" && { auth: auth || null }),
 });
 
-export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "keeper">): AllHandlers["service"] {
+export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "reconciler">): AllHandlers["service"] {
   const message = (view: ServiceView): Service => {
-    const { first, last: lastVisitor, ownDoors } = doors.keeper.visitors(view.service);
+    const { first, last: lastVisitor, ownDoors } = doors.reconciler.visitors(view.service);
     const members = view.members.map((one) => ({ ...memberMessage(one), wokenFor: ownDoors.includes(one.wokenBy ?? "") ? first : "" }));
     const refusedClient = controller.sleep.refusedClient(view.service) ?? "";
     return { ...serviceMessage(view.service, { ...view, members }), refusedClient, lastVisitor };
@@ -165,7 +165,7 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
   /** Waits for this host's door, so a new password is in force there, and warnings know where the door is. */
   const changed = async (view: ServiceView, concernsDoors: boolean): Promise<Service> => {
     if (!concernsDoors) return message(view);
-    await doors.keeper.follow();
+    await doors.reconciler.follow();
     return message(await controller.services.inspect(view.service.id).catch(() => view));
   };
   const briefMessage = (view: ServiceSummary): Service =>
@@ -218,7 +218,7 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
     },
     async Remove({ service }) {
       const removed = await controller.services.remove(service);
-      if (removed.domains !== undefined) await doors.keeper.follow();
+      if (removed.domains !== undefined) await doors.reconciler.follow();
       return { service: serviceMessage(removed) };
     },
   };

@@ -27,7 +27,7 @@ import { ClusterDoorRows } from "./door-rows.ts";
 import { HostChanges } from "./host-changes.ts";
 import { Joining, type JoiningOptions, type JoinOrder } from "./joining.ts";
 import { checkLeaving, type Handover, handOverAll, signOff } from "./leaving.ts";
-import { type KeeperView, keeperView } from "./managed-etcd/view.ts";
+import { type ReconcilerView, reconcilerView } from "./managed-etcd/view.ts";
 import { deleteRows } from "./member/copy.ts";
 import { deleteMembership, type Membership, readMembership, writeMembership } from "./member/identity.ts";
 import { Member, type MemberEvents } from "./member/member.ts";
@@ -197,9 +197,9 @@ export class Cluster implements ClusterView, ClusterAdmin {
     await this.#change(() => this.#reopen(change), true);
   }
 
-  /** What the keeper of a managed etcd needs to know. Undefined: currently unknown. */
-  etcdView(): KeeperView | null | undefined {
-    return this.#member === null && (this.#damage !== null || this.#isChanging) ? undefined : keeperView(this.#member);
+  /** What the reconciler of a managed etcd needs to know. Undefined: currently unknown. */
+  etcdView(): ReconcilerView | null | undefined {
+    return this.#member === null && (this.#damage !== null || this.#isChanging) ? undefined : reconcilerView(this.#member);
   }
 
   async #openMember(membership: Membership): Promise<Member> {

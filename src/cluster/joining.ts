@@ -11,7 +11,7 @@ import { parseToken } from "../trust/token.ts";
 import type { ClusterAdmin, SharedStoreAccess } from "./admin.ts";
 import { type Backup, replicaOf } from "./backup.ts";
 import { FEATURES, namesOf, refuseLacking } from "./features.ts";
-import { type EtcdKeeper, type Founder, isManaged } from "./managed-etcd/keeper.ts";
+import { type EtcdReconciler, type Founder, isManaged } from "./managed-etcd/reconciler.ts";
 import { rowOf } from "./manager/admission.ts";
 import { Manager } from "./manager/manager.ts";
 import { claimsOf, inTheWay } from "./manager/networks.ts";
@@ -41,7 +41,7 @@ export interface JoiningOptions extends MemberOptions {
   /** Updates `underlayAddresses` if the settings name none. `towards`: where managers are; null: this is the first host. */
   readonly chooseUnderlay?: (advertised: string, towards: readonly string[] | null) => Promise<void>;
   /** This host's part of an etcd that the managers run themselves. Absent: it can't have one. */
-  readonly etcd?: EtcdKeeper;
+  readonly etcd?: EtcdReconciler;
   /** Why this host can't enter a cluster. Absent: it can. */
   readonly obstacle?: string;
 }

@@ -13,7 +13,7 @@ import { partOf } from "../store/part.ts";
 import { replaceRows, verifyRows } from "../store/replace-rows.ts";
 import type { Json, Store } from "../store/store.ts";
 import type { SharedStoreAccess } from "./admin.ts";
-import { type EtcdKeeper, isManaged } from "./managed-etcd/keeper.ts";
+import { type EtcdReconciler, isManaged } from "./managed-etcd/reconciler.ts";
 import type { Member } from "./member/member.ts";
 import { type MemberOptions, ROWS } from "./member/options.ts";
 import { SharedManager } from "./member/shared-manager.ts";
@@ -27,7 +27,7 @@ import { nextStoreId } from "./store-id.ts";
 
 export interface StoreMoveOptions extends Pick<MemberOptions, "store" | "randomBytes" | "openSharedStore"> {
   readonly clock: Clock;
-  readonly etcd?: EtcdKeeper;
+  readonly etcd?: EtcdReconciler;
   readonly timers: Timers;
   readonly log: Logger;
   readonly member: () => Member;

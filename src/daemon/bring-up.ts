@@ -70,7 +70,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
       yield* hostWatch(controller, datapath)(selection, signal);
     },
     faults: new ForeignFaults(faults),
-    caddy: () => doors?.keeper.caddy?.version ?? "",
+    caddy: () => doors?.reconciler.caddy?.version ?? "",
   });
   await cluster.open();
   const keys = await startKeys(startup, store, datapath, underlay, cluster);
@@ -88,9 +88,9 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   const [{ serve }, { createDoors }] = await lateModules();
   const flushDns = (): number => names.flush();
   doors = await createDoors(config, log, store, controller, cluster);
-  const { keeper } = doors;
-  // Otherwise the cluster would first hear that this host has none, and take another for the clerk.
-  if (cluster.self !== null) await keeper.lookForCaddy();
+  const { reconciler } = doors;
+  // Otherwise the cluster would first hear that this host has none, and take another for the issuer.
+  if (cluster.self !== null) await reconciler.lookForCaddy();
   await cluster.start(controller.clusterHost);
   teardown.push("cluster", () => cluster.stop());
   if (kubernetes !== null) {
@@ -100,8 +100,8 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   followHost(startup, host, { store, datapath, cluster, underlay, controller });
   const refreshWarnings = (): Promise<void> => nat.refreshWarnings();
   const facts = { startedAt, stopping, flushDns, refreshWarnings };
-  keeper.start();
-  teardown.push("front door", () => keeper.end());
+  reconciler.start();
+  teardown.push("front door", () => reconciler.end());
   followLabels(startup, controller);
   teardown.push("return routes", startReturnPaths(log, store, controller));
   const served = { config, controller, datapath, keys, cluster, faults, doors, log, teardown, underlay, facts };

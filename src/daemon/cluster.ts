@@ -9,7 +9,7 @@ import { systemClock, systemTimers } from "../base/clock.ts";
 import { invalidArgument } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { Cluster } from "../cluster/cluster.ts";
-import { EtcdKeeper } from "../cluster/managed-etcd/keeper.ts";
+import { EtcdReconciler } from "../cluster/managed-etcd/reconciler.ts";
 import { managerAt, textOf } from "../cluster/manager-place.ts";
 import type { SharedStore } from "../cluster/rows.ts";
 import type { ClusterWire } from "../cluster/wire.ts";
@@ -43,7 +43,7 @@ export function createCluster(
   const common = { log, clock: systemClock, timers: systemTimers, randomBytes: (count: number) => randomBytes(count) };
   const server = new EtcdServer({ ...common, stateDir: config.stateDir });
   const { etcdPeerPort: peer, etcdClientPort: client } = config.cluster;
-  const etcd = new EtcdKeeper({ ...common, server, ports: { peer, client }, view: () => cluster.etcdView() });
+  const etcd = new EtcdReconciler({ ...common, server, ports: { peer, client }, view: () => cluster.etcdView() });
   const cluster: Cluster = new Cluster({
     ...{
       ...common,

@@ -14,7 +14,7 @@ import type { Store } from "../store/store.ts";
 
 const OF_KUBERNETES = "this host is a node of Kubernetes, where Weft has no domains: use an ingress controller";
 
-/** Its keeper isn't started yet. */
+/** Its reconciler isn't started yet. */
 export async function createDoors(config: Config, log: Logger, store: Store, controller: CnmController, cluster: Cluster): Promise<Doors> {
   const doors = new Doors({
     ...{ config, log, controller, cluster, native: native(), programs: new Programs(native(), config.stateDir) },

@@ -1,7 +1,7 @@
 // Gets certificates from an ACME authority, by a Caddy that runs only for that. It has no visitors: the doors answer its challenges, for
 // which they only need the thumbprint of the account's key.
 //
-// Caddy starts with an empty storage, so it orders each name once and at once. The clerk decides when to order and to try again.
+// Caddy starts with an empty storage, so it orders each name once and at once. The issuer decides when to order and to try again.
 import { spawn } from "node:child_process";
 import { createHash, createPrivateKey, createPublicKey, X509Certificate } from "node:crypto";
 import { once } from "node:events";

@@ -1,6 +1,6 @@
 // What the authority has said about when to renew each certificate, and when to ask it again (RFC 9773, 4.2 and 4.3).
 //
-// This is only kept in memory: a new clerk asks at once, and picks the same moment in the window.
+// This is only kept in memory: a new issuer asks at once, and picks the same moment in the window.
 import { createHash } from "node:crypto";
 import type { Logger } from "../base/log.ts";
 import type { Certificates, Held } from "./certificates.ts";

@@ -33,7 +33,7 @@ export type Held = Readonly<z.infer<typeof held>>;
 
 const order = z.looseObject({
   problem: z.string().nullable().default(null),
-  /** No clerk asks the authority before this time: one is asking, or it has refused. */
+  /** No issuer asks the authority before this time: one is asking, or it has refused. */
   notBefore: z.string().nullable().default(null),
   /** How often in a row the authority has refused. */
   failures: z.int().default(0),

@@ -19,7 +19,7 @@ import { notedRoute, UNNOTED, VISIT_LOGGING } from "./visits.ts";
 export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosures">, Handshakes {
   /** Names that have a certificate now. Others get 503 by HTTP and a TLS alert by HTTPS. */
   readonly ready: ReadonlySet<string>;
-  /** The account's thumbprint, and the names that the clerk asks for: these answer challenges. Null: no clerk. */
+  /** The account's thumbprint, and the names that the issuer asks for: these answer challenges. Null: no issuer. */
   readonly challenge: { readonly thumbprint: string; readonly names: readonly string[] } | null;
   /** Whether the hosts pass on its port. */
   readonly hasHttp3: boolean;

@@ -3,7 +3,7 @@
 //   visitor ─> any host, ports 80 and 443 ─> a door: Caddy in a sandbox ─> the service's VIP ─> a member
 //
 // Doors are the members of an ordinary service, `door`. So published ports, health checks, draining and the visitor's address need no code
-// of their own. keeper.ts starts and configures them.
+// of their own. reconciler.ts starts and configures them.
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
@@ -18,10 +18,10 @@ import { permits } from "../trust/site-authority.ts";
 import { apartText, servicesApart } from "./apart.ts";
 import { INITIAL_CONFIG, isUsable, objection } from "./caddy.ts";
 import type { Held, Pair } from "./certificates.ts";
-import { siteAuthority } from "./clerk.ts";
-import { clerkOf, clusterHosts, installCaddy, keeperOf, lackOfCaddy } from "./hosts.ts";
-import { Keeper, type KeeperOptions } from "./keeper.ts";
+import { clusterHosts, installCaddy, issuerOf, lackOfCaddy, serviceManagerOf } from "./hosts.ts";
+import { siteAuthority } from "./issuer.ts";
 import { checkOwnCertificate } from "./own-certificate.ts";
+import { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 import { removeOwn, renew, storeOwn } from "./requests.ts";
 import { type DomainView, domainWarnings, viewDomains } from "./states.ts";
 import { trustsLoopback } from "./visitors.ts";
@@ -36,37 +36,37 @@ const STOP_PACKAGE =
 const RELAYED =
   "the loopback address in the setting door.trust has no effect, because relayed visitors reach the door from the same address: set door.addresses to 127.0.0.1, or let the proxy connect to another address of this host and list that";
 
-export interface DoorsOptions extends KeeperOptions {
+export interface DoorsOptions extends ReconcilerOptions {
   /** Why this host can't have domains. Null: it can. */
   readonly obstacle: string | null;
 }
 
 export class Doors implements DoorHost {
-  readonly keeper: Keeper;
+  readonly reconciler: Reconciler;
   readonly #options: DoorsOptions;
   readonly #requests = new SerialQueue();
 
   constructor(options: DoorsOptions) {
     this.#options = options;
-    this.keeper = new Keeper(options);
+    this.reconciler = new Reconciler(options);
   }
 
   // ── for the controller ──
 
   async check(service: ServiceRecord): Promise<void> {
     const { controller, cluster, obstacle } = this.#options;
-    const { keeper } = this;
+    const { reconciler } = this;
     if (obstacle !== null) throw forbidden(obstacle);
-    if (keeper.isShared && !service.cluster) {
+    if (reconciler.isShared && !service.cluster) {
       throw forbidden(
         `service ${service.name} exists only on this host, but the front door belongs to the cluster: use networks of the cluster, as created by \`weft network create -d overlay\``,
       );
     }
     if (service.cluster) cluster.doorRows.checkServing();
-    await keeper.lookForCaddy();
-    const lack = lackOfCaddy(keeper.hosts());
+    await reconciler.lookForCaddy();
+    const lack = lackOfCaddy(reconciler.hosts());
     if (lack !== null) throw forbidden(lack);
-    await controller.doors.checkService(keeper.isShared, this.#options.config.door).catch((error: Error) => {
+    await controller.doors.checkService(reconciler.isShared, this.#options.config.door).catch((error: Error) => {
       const isOfPackage = error instanceof WeftError && error.code === "ADDRESS_IN_USE" && existsSync(PACKAGE_SERVICE);
       throw isOfPackage ? new WeftError(error.code, `${error.message}. ${STOP_PACKAGE}`) : error;
     });
@@ -77,48 +77,48 @@ export class Doors implements DoorHost {
     const { doors } = controller;
     const leadsThere = ({ id }: ServiceRecord): boolean => doors.addressesOfService(id).some((vip) => vip.network.id === network.id);
     if (doors.servicesWithDomains().some(leadsThere)) return;
-    await this.keeper.follow();
+    await this.reconciler.follow();
     const areGone = (): boolean => !cluster.endpointsOf(network.id).some(({ aliases }) => aliases.includes(DOOR));
     // The manager names those that stay.
     await waitUntil({ clock: systemClock, timers: systemTimers }, areGone, LEAVE_MS, () => new Error()).catch(() => {});
   }
 
   unchangedDuring<T>(work: () => Promise<T>): Promise<T> {
-    return this.keeper.between(work);
+    return this.reconciler.between(work);
   }
 
   mismatch(service: ServiceRecord, member: Id, port: number): string | null {
-    return this.keeper.tlsMembers.mismatch(service, member, port);
+    return this.reconciler.tlsMembers.mismatch(service, member, port);
   }
 
   domainPorts(member: Id): DomainPorts | undefined {
-    return this.keeper.reports.of(member);
+    return this.reconciler.reports.of(member);
   }
 
   // ── for the API ──
 
   list(): DomainView[] {
     const { controller, cluster } = this.#options;
-    const { keeper } = this;
+    const { reconciler } = this;
     const services = controller.doors.servicesWithDomains();
     if (services.length === 0) return [];
     const summaries = controller.services.summarize().filter(({ states }) => states.includes("serving") || states.includes("asleep"));
-    const hosts = keeper.hosts();
+    const hosts = reconciler.hosts();
     const isServed = summaries.some(({ service }) => isDoor(service));
     const lack = lackOfCaddy(hosts);
-    const hasClerk = clerkOf(hosts) !== undefined && (!keeper.isShared || cluster.isConnected);
+    const hasIssuer = issuerOf(hosts) !== undefined && (!reconciler.isShared || cluster.isConnected);
     return viewDomains({
       ...{
         services,
         whyUnanswered: controller.doors.whyUnanswered,
-        whyUnchecked: (service, port) => keeper.reports.whyUnchecked(service, port),
-        certificates: keeper.certificates(),
+        whyUnchecked: (service, port) => reconciler.reports.whyUnchecked(service, port),
+        certificates: reconciler.certificates(),
         nowMs: Date.now(),
       },
       whyNoDoor: isServed
-        ? (controller.doors.firewall() ?? keeper.reports.firewallElsewhere())
-        : (lack ?? keeper.troubles[0] ?? this.#whyApart() ?? `no door serves yet: \`weft service ps ${DOOR}\` shows them`),
-      whyNoClerk: hasClerk ? null : (lack ?? "no manager with Caddy can change the cluster: see `weft cluster status`"),
+        ? (controller.doors.firewall() ?? reconciler.reports.firewallElsewhere())
+        : (lack ?? reconciler.troubles[0] ?? this.#whyApart() ?? `no door serves yet: \`weft service ps ${DOOR}\` shows them`),
+      whyNoIssuer: hasIssuer ? null : (lack ?? "no manager with Caddy can change the cluster: see `weft cluster status`"),
     });
   }
 
@@ -136,14 +136,14 @@ export class Doors implements DoorHost {
         networks,
       );
     }
-    const host = doors.service() === null ? keeperOf(this.keeper.hosts()) : undefined;
+    const host = doors.service() === null ? serviceManagerOf(this.reconciler.hosts()) : undefined;
     const row = host?.isSelf === false ? cluster.nodes().find(({ node }) => node.name === host.name) : undefined;
     const services = row === undefined ? [] : servicesApart(cluster.doorRows, row.node.id);
     return services.length === 0 ? null : apartText(host!.name, services);
   }
 
   certificates(): readonly Held[] {
-    return this.keeper.certificates().held;
+    return this.reconciler.certificates().held;
   }
 
   /** Stores a user's own certificate for all names that it has. */
@@ -151,7 +151,7 @@ export class Doors implements DoorHost {
     const { pair, warnings } = checkOwnCertificate(given, Date.now());
     return await this.#change(async () => {
       await this.#tryWithCaddy(pair);
-      const rows = this.keeper.certificates();
+      const rows = this.reconciler.certificates();
       const { stored, changes } = storeOwn(rows, pair, systemClock.nowIso());
       await rows.commit(changes);
       return { stored, warnings };
@@ -160,7 +160,7 @@ export class Doors implements DoorHost {
 
   /** Go reads certificates more strictly than OpenSSL, and one that it refuses would stop all changes of all doors. */
   async #tryWithCaddy(pair: Pair): Promise<void> {
-    const { caddy, user } = this.keeper;
+    const { caddy, user } = this.reconciler;
     if (caddy === null || !isUsable(caddy.version)) return;
     const config = { ...INITIAL_CONFIG, apps: { tls: { certificates: { load_pem: [pair] }, disable_ocsp_stapling: true } } };
     const reason = await objection(caddy, user, join(this.#options.config.stateDir, "trial"), config);
@@ -169,17 +169,17 @@ export class Doors implements DoorHost {
 
   remove(name: string): Promise<void> {
     return this.#change(async () => {
-      const rows = this.keeper.certificates();
+      const rows = this.reconciler.certificates();
       await rows.commit(removeOwn(rows, name));
     });
   }
 
-  /** Makes the clerk get new certificates with new keys. `given`: null for all. Returns the names. */
+  /** Makes the issuer get new certificates with new keys. `given`: null for all. Returns the names. */
   renew(given: readonly string[] | null): Promise<readonly string[]> {
     return this.#change(async () => {
-      const rows = this.keeper.certificates();
-      const { names, changes } = renew(rows, given, this.keeper.names());
-      this.keeper.hurry();
+      const rows = this.reconciler.certificates();
+      const { names, changes } = renew(rows, given, this.reconciler.names());
+      this.reconciler.hurry();
       await rows.commit(changes);
       return names;
     });
@@ -187,35 +187,36 @@ export class Doors implements DoorHost {
 
   /** The root for private names, as PEM. */
   async authority(): Promise<string> {
-    const known = (): string | null => this.keeper.certificates().publicPart("authority");
-    const names = [...this.keeper.names()].filter(isPrivateName);
+    const known = (): string | null => this.reconciler.certificates().publicPart("authority");
+    const names = [...this.reconciler.names()].filter(isPrivateName);
     if (known() !== null && permits(known()!, names)) return known()!;
-    const create = async (): Promise<string> => (await siteAuthority(this.keeper.certificates(), names, Date.now())).certificate;
-    // The clerk may have created it at the same time.
+    const create = async (): Promise<string> => (await siteAuthority(this.reconciler.certificates(), names, Date.now())).certificate;
+    // The issuer may have created it at the same time.
     return await this.#change(create).catch((error: Error) => known() ?? Promise.reject(error));
   }
 
   /** Resolves when this host's door has the change. */
   async #change<T>(work: () => Promise<T>): Promise<T> {
     if (this.#options.obstacle !== null) throw unavailable(this.#options.obstacle);
-    await this.keeper.lookForCaddy();
+    await this.reconciler.lookForCaddy();
     const result = await this.#requests.run(work);
-    await this.keeper.follow();
+    await this.reconciler.follow();
     return result;
   }
 
   /** For `weft status`. */
   warnings(): string[] {
     const { controller, cluster } = this.#options;
-    const { keeper } = this;
+    const { reconciler } = this;
     const domains = this.list();
-    if (domains.length === 0) return [...keeper.troubles];
-    const hosts = keeper.hosts();
+    if (domains.length === 0) return [...reconciler.troubles];
+    const hosts = reconciler.hosts();
     const isAsked = cluster.self !== null && cluster.nodes().some(({ isSelf, node }) => isSelf && node.labels[DOOR_LABEL] === "on");
-    const lack = lackOfCaddy(hosts) ?? (isAsked && !isUsable(keeper.caddy?.version) ? installCaddy(hosts, ({ isSelf }) => isSelf) : null);
+    const lack =
+      lackOfCaddy(hosts) ?? (isAsked && !isUsable(reconciler.caddy?.version) ? installCaddy(hosts, ({ isSelf }) => isSelf) : null);
     const isBesidePackage = existsSync(PACKAGE_SERVICE) && controller.warnings().some((text) => text.includes(`of service ${DOOR} can't`));
     return [
-      ...[...keeper.troubles, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : [])],
+      ...[...reconciler.troubles, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : [])],
       ...[this.#whyApart() ?? []].flat(),
       ...(trustsLoopback(this.#options.config.door.trust) && controller.doors.attached().atDoor === null ? [RELAYED] : []),
       ...domainWarnings(domains),
@@ -231,7 +232,7 @@ export class Doors implements DoorHost {
       ];
     }
     if (after?.labels[DOOR_LABEL] !== "on" || before.labels[DOOR_LABEL] === "on") return [];
-    const hosts = clusterHosts(this.#options.cluster.nodes(), this.keeper.caddy?.version);
+    const hosts = clusterHosts(this.#options.cluster.nodes(), this.reconciler.caddy?.version);
     const host = hosts.find(({ name }) => name === after.name);
     if (host?.isAble === false) return [`host ${after.name} can't run a door with its version of Weft: install this host's version there`];
     return isUsable(host?.caddy) ? [] : [installCaddy(hosts, (one) => one === host)];
@@ -241,4 +242,4 @@ export class Doors implements DoorHost {
 export type DoorAdmin = Pick<
   Doors,
   "list" | "certificates" | "store" | "remove" | "renew" | "authority" | "warnings" | "warningsAboutHost"
-> & { readonly keeper: Pick<Keeper, "follow" | "visitors"> };
+> & { readonly reconciler: Pick<Reconciler, "follow" | "visitors"> };

@@ -1,4 +1,4 @@
-// Which hosts run a door, and which one is the clerk. A host outside a cluster is its own door and clerk.
+// Which hosts run a door, and which one is the issuer. A host outside a cluster is its own door and issuer.
 import { networkInterfaces } from "node:os";
 import { documentPath } from "../base/paths.ts";
 import { someOf } from "../base/text.ts";
@@ -41,11 +41,11 @@ export const loneHost = (name: string, caddy: string | undefined): DoorHostView 
 
 const hasCaddy = ({ isAble, caddy }: DoorHostView): boolean => isAble && isUsable(caddy);
 
-export const clerkOf = (hosts: readonly DoorHostView[]): DoorHostView | undefined =>
+export const issuerOf = (hosts: readonly DoorHostView[]): DoorHostView | undefined =>
   hosts.find((host) => host.isManager && !host.isDown && hasCaddy(host));
 
 /** The manager that creates and removes the service `door`. It needs no Caddy for that. */
-export const keeperOf = (hosts: readonly DoorHostView[]): DoorHostView | undefined =>
+export const serviceManagerOf = (hosts: readonly DoorHostView[]): DoorHostView | undefined =>
   hosts.find(({ isManager, isDown, isAble }) => isManager && isAble && !isDown);
 
 /** Why these hosts can't serve domains; null if they can. */

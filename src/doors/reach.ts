@@ -1,5 +1,5 @@
 // Finds out whether an authority's challenge for a name would reach a door. Authorities allow few failures, and don't say what is wrong. So
-// the clerk first asks each address of the name for a made-up challenge.
+// the issuer first asks each address of the name for a made-up challenge.
 import { randomBytes } from "node:crypto";
 import { Resolver } from "node:dns/promises";
 import { get as getPlain, type IncomingMessage } from "node:http";
@@ -18,7 +18,7 @@ export interface KnownHost {
   readonly name: string;
   readonly addresses: readonly string[];
   readonly isDown: boolean;
-  /** The warning about its firewall, which drops visitors. The clerk's own requests don't pass there. */
+  /** The warning about its firewall, which drops visitors. The issuer's own requests don't pass there. */
   readonly firewall?: string | null;
 }
 

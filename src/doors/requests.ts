@@ -4,7 +4,7 @@ import { forbidden, invalidArgument, notFound } from "../base/errors.ts";
 import type { DoorRowChange } from "../cluster/protocol.ts";
 import { checkDomainName, isPrivateName } from "../net/domain.ts";
 import { type Certificates, describe, type Held, type Pair } from "./certificates.ts";
-import { needsChallenge } from "./clerk.ts";
+import { needsChallenge } from "./issuer.ts";
 
 const ID_DIGITS = 12;
 

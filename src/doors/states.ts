@@ -34,8 +34,8 @@ export interface Situation {
   readonly certificates: Certificates;
   /** Null: a door serves, and visitors reach it. */
   readonly whyNoDoor: string | null;
-  /** Null: there is a clerk. */
-  readonly whyNoClerk: string | null;
+  /** Null: there is an issuer. */
+  readonly whyNoIssuer: string | null;
   readonly nowMs: number;
 }
 
@@ -65,12 +65,12 @@ export function viewDomains(situation: Situation): DomainView[] {
   return views.sort((a, b) => (key(a) < key(b) ? -1 : 1));
 }
 
-function certificateProblem(name: string, held: Held | null, { certificates, whyNoClerk, nowMs }: Situation): string | null {
+function certificateProblem(name: string, held: Held | null, { certificates, whyNoIssuer, nowMs }: Situation): string | null {
   const leftMs = held === null ? 0 : Date.parse(held.notAfter) - nowMs;
   const end = held === null ? "" : `its certificate ${leftMs > 0 ? "expires" : "expired"} on ${day(held.notAfter)}`;
   if (held?.source === "own") return leftMs > WARNING_MS ? null : `${end}: store a new one with ${STORE_ONE}`;
   if (isWildcard(name) && !isPrivateName(name)) return `a wildcard needs a certificate of your own: store it with ${STORE_ONE}`;
-  const problem = certificates.orderOf(name).problem ?? (leftMs > WARNING_MS ? null : whyNoClerk);
+  const problem = certificates.orderOf(name).problem ?? (leftMs > WARNING_MS ? null : whyNoIssuer);
   return held === null || problem === null ? problem : `${end}, and isn't renewed: ${problem}`;
 }
 

@@ -9,9 +9,9 @@
 import { createServer as createHttpServer, type IncomingMessage, type Server } from "node:http";
 import { connect, createServer, type Server as Listener, type Socket } from "node:net";
 import { WeftError } from "../base/errors.ts";
-import { join } from "./door.ts";
 import type { Client, Forwards } from "./forwards.ts";
 import { badRequest, failed, type GvproxyHost, Refusal } from "./host.ts";
+import { join } from "./listener.ts";
 import type { MachineNetwork } from "./network.ts";
 import type { Zones } from "./zones.ts";
 

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { parseAddress, tryParseAddress } from "../net/address.ts";
 import { hostAddressText, PORT_MAX, type PortSpec } from "../net/port-spec.ts";
 import { bareAddress } from "../net/text.ts";
-import { Door } from "./door.ts";
 import { badRequest, failed, type GvproxyHost } from "./host.ts";
+import { Listener } from "./listener.ts";
 import { SshTunnel } from "./ssh.ts";
 import { fields, text } from "./zones.ts";
 
@@ -59,7 +59,7 @@ export class Forwards {
     if (this.#all.has(key) || this.#coming.has(key)) throw failed(`proxy already running for ${protocol} on ${local}: unexpose it first`);
     this.#coming.add(key);
     try {
-      const end = isPort ? await this.#publish(protocol, local, remote) : await this.#openDoor(local, remote);
+      const end = isPort ? await this.#publish(protocol, local, remote) : await this.#openListener(local, remote);
       this.#all.set(key, { local, remote, protocol, end });
     } finally {
       this.#coming.delete(key);
@@ -84,8 +84,8 @@ export class Forwards {
   }
 
   async close(): Promise<void> {
-    const doors = [...this.#all.values()].filter(({ protocol }) => protocol === "unix");
-    await Promise.all(doors.map(({ end }) => end()));
+    const listeners = [...this.#all.values()].filter(({ protocol }) => protocol === "unix");
+    await Promise.all(listeners.map(({ end }) => end()));
   }
 
   async #publish(protocol: "tcp" | "udp", local: string, remote: string): Promise<() => Promise<unknown>> {
@@ -111,7 +111,7 @@ export class Forwards {
     return () => controller.sandboxes.update(id, { publishRemove: [spec] });
   }
 
-  async #openDoor(local: string, remote: string): Promise<() => Promise<unknown>> {
+  async #openListener(local: string, remote: string): Promise<() => Promise<unknown>> {
     let url: URL;
     try {
       url = new URL(remote);
@@ -121,8 +121,8 @@ export class Forwards {
     // For unknown schemes, URL keeps the host as it is.
     const [address, port] = [url.hostname, Number(url.port)];
     if (url.protocol === "tcp:") {
-      const door = await Door.open(local, async () => connect({ host: address, port, allowHalfOpen: true }));
-      return () => door.close();
+      const listener = await Listener.open(local, async () => connect({ host: address, port, allowHalfOpen: true }));
+      return () => listener.close();
     }
     if (url.protocol !== "ssh-tunnel:") {
       throw failed(`remote protocol for unix forwarder is not implemented: ${url.protocol.slice(0, -1)}: use tcp or ssh-tunnel`);
@@ -136,10 +136,10 @@ export class Forwards {
     const user = decodeURIComponent(url.username);
     const tunnel = new SshTunnel({ address, port: port || SSH_PORT, user, identity, destination }, inner, this.#host.log);
     try {
-      const door = await Door.open(local, () => tunnel.dial());
+      const listener = await Listener.open(local, () => tunnel.dial());
       return async () => {
         tunnel.close();
-        await door.close();
+        await listener.close();
       };
     } catch (error) {
       tunnel.close();

@@ -13,9 +13,9 @@ import type { Duplex, Readable, Writable } from "node:stream";
 import { addressInUse, WeftError } from "../base/errors.ts";
 import type { ApiAddress, GvproxySettings } from "../config/gvproxy.ts";
 import { type ApiOptions, GvproxyApi } from "./api.ts";
-import { requireFree } from "./door.ts";
 import { Forwards } from "./forwards.ts";
 import type { GvproxyHost } from "./host.ts";
+import { requireFree } from "./listener.ts";
 import { MachineNetwork, type Surroundings } from "./network.ts";
 import { Zones, zone } from "./zones.ts";
 

@@ -12,9 +12,9 @@ import type { GvproxySettings } from "../config/gvproxy.ts";
 import type { SandboxView } from "../controller/types.ts";
 import { machineSockets } from "../net/machine-sockets.ts";
 import { bareAddress } from "../net/text.ts";
-import { requireFree } from "./door.ts";
 import { type Framing, firstSender, Reframe } from "./frames.ts";
 import { failed, type GvproxyHost } from "./host.ts";
+import { requireFree } from "./listener.ts";
 
 export const NETWORK = "gvproxy";
 /** The name of the first machine. */

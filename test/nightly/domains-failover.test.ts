@@ -1,4 +1,4 @@
-// A host dies that has a door, a member and the clerk. The three managers have their own etcd, so the other two can change the cluster.
+// A host dies that has a door, a member and the issuer. The three managers have their own etcd, so the other two can change the cluster.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { addressOf, join } from "../support/cluster-hosts.ts";
@@ -28,7 +28,7 @@ beforeAll(async () => {
 });
 afterAll(() => lab.dispose());
 
-it("serves and renews on the other hosts when the clerk's host dies", { timeout: 240_000 }, async () => {
+it("serves and renews on the other hosts when the issuer's host dies", { timeout: 240_000 }, async () => {
   await doors.point(NAME, B, C);
   await a.must("service", "update", "--domain-add", NAME, "web");
   await Promise.all([B, C].map((address) => doors.opened(address, SHOP)));

@@ -84,7 +84,7 @@ async function closedDoors(controller: DoorsOptions["controller"], stateDir: str
       obstacle: null,
     },
   });
-  await doors.keeper.end();
+  await doors.reconciler.end();
   return doors;
 }
 

@@ -1,10 +1,10 @@
-// What the keeper of the managers' etcd knows of the cluster, and what follows from it.
+// What the reconciler of the managers' etcd knows of the cluster, and what follows from it.
 import type { EtcdMember } from "../../store/etcd-server/members.ts";
 import type { Member } from "../member/member.ts";
 import type { ManagedEtcd, NodeId, NodeRow, SharedStore } from "../rows.ts";
 
 /** This host's view of its cluster. */
-export interface KeeperView {
+export interface ReconcilerView {
   readonly self: NodeId;
   readonly addresses: readonly string[];
   /** Where the cluster's rows are. Undefined: not in an etcd that the managers run. */
@@ -17,10 +17,10 @@ export interface KeeperView {
 }
 
 /** A view of a cluster whose rows are in an etcd that the managers run. */
-export type Managed = KeeperView & { readonly store: NonNullable<KeeperView["store"]> };
+export type Managed = ReconcilerView & { readonly store: NonNullable<ReconcilerView["store"]> };
 
 /** `member`: null if this host isn't in a cluster. */
-export function keeperView(member: Member | null): KeeperView | null | undefined {
+export function reconcilerView(member: Member | null): ReconcilerView | null | undefined {
   if (member === null) return null;
   const { replica, membership, liveness, isRemoved } = member;
   if (replica.cluster === null) return undefined;
@@ -38,7 +38,7 @@ export function keeperView(member: Member | null): KeeperView | null | undefined
   };
 }
 
-const nameOf = ({ nodes }: KeeperView, node: NodeId): string => nodes.find(({ id }) => id === node)?.name ?? node;
+const nameOf = ({ nodes }: ReconcilerView, node: NodeId): string => nodes.find(({ id }) => id === node)?.name ?? node;
 
 /** The managers in the order in which they joined. */
 export const managersOf = (nodes: readonly NodeRow[]): NodeRow[] =>
@@ -52,7 +52,7 @@ export class Absences {
   readonly #sinceMs = new Map<NodeId, number>();
 
   /** Call this whenever the cluster is checked. Returns which hosts have been down for longer than a restart takes. */
-  follow(seen: KeeperView, nowMs: number): (node: NodeId) => boolean {
+  follow(seen: ReconcilerView, nowMs: number): (node: NodeId) => boolean {
     for (const { id } of seen.nodes)
       if (id !== seen.self && seen.awaySince(id) !== null) this.#sinceMs.set(id, this.#sinceMs.get(id) ?? nowMs);
     for (const id of [...this.#sinceMs.keys()]) if (seen.awaySince(id) === null) this.#sinceMs.delete(id);
@@ -63,7 +63,7 @@ export class Absences {
 const sinceText = (since: string): string => `since ${since.replace(/\.\d+Z$/, "Z")}`;
 
 /** The effect of voting managers that are down while the others have a majority. Null: none are. */
-export function findAbsent(seen: KeeperView, voters: readonly EtcdMember[]): string | null {
+export function findAbsent(seen: ReconcilerView, voters: readonly EtcdMember[]): string | null {
   const away = voters.flatMap(({ name }) => {
     const since = name === seen.self ? null : seen.awaySince(name);
     return since === null ? [] : [{ name: nameOf(seen, name), since }];
@@ -79,7 +79,7 @@ export function findAbsent(seen: KeeperView, voters: readonly EtcdMember[]): str
  * Returns why the members have no majority, if the reason is managers that are down. `voters`: as last seen; empty: this host hasn't seen
  * any.
  */
-export function findLoss(seen: KeeperView, voters: readonly EtcdMember[]): string | null {
+export function findLoss(seen: ReconcilerView, voters: readonly EtcdMember[]): string | null {
   if (voters.length === 0) return null;
   const away = voters.flatMap(({ name }) => {
     const since = name === seen.self ? null : seen.awaySince(name);

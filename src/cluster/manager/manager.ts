@@ -38,7 +38,7 @@ import { changeNetwork, createNetwork, removeNetwork } from "./networks.ts";
 import { Nodes } from "./nodes.ts";
 import { publish } from "./publications.ts";
 import { claimRanges, releaseRanges } from "./ranges.ts";
-import { RingKeeper } from "./ring.ts";
+import { RingRotator } from "./ring.ts";
 import { changeService } from "./services.ts";
 import { copied, Sessions } from "./sessions.ts";
 import { type HashSecret, Tokens, validTokens } from "./tokens.ts";
@@ -141,7 +141,7 @@ export class Manager {
     this.#followers = new Followers(ledger, options);
     this.#nodes = new Nodes(ledger);
     this.#tokens = new Tokens(ledger, options);
-    const ring = new RingKeeper(ledger, options.clock, options.randomBytes);
+    const ring = new RingRotator(ledger, options.clock, options.randomBytes);
     this.#authorities = new Authorities(ledger, options);
     this.#checks = repeat(
       () => Promise.all([ring.check(), this.#authorities.check()]),

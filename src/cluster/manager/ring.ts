@@ -17,7 +17,7 @@ export function turned(ring: RingRow | null, keys: number, turnedAt: string, ran
 }
 
 /** Turns the ring when it is old enough. To be called about once a minute. */
-export class RingKeeper {
+export class RingRotator {
   readonly #ledger: Ledger;
   readonly #clock: Clock;
   readonly #randomBytes: RandomBytes;

@@ -29,7 +29,7 @@ const isNear = (a: Rect, b: Rect, dx: number, dy: number): boolean =>
   a.y < b.y + b.height + dy - EPSILON &&
   b.y < a.y + a.height + dy - EPSILON;
 
-export class Keeper {
+export class IncrementalLayout {
   /** Units by key. */
   readonly places: Map<string, Rect>;
   readonly frames: Map<string, Rect>;

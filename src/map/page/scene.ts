@@ -2,7 +2,7 @@
 // whatever order its boxes and lines are in. If there is a previous picture, everything in it keeps its place.
 import type { Box, Graph, Group } from "./graph.ts";
 import { type Hubs, hubsOf } from "./hubs.ts";
-import { Keeper, type Wanted } from "./keep.ts";
+import { IncrementalLayout, type Wanted } from "./keep.ts";
 import { type Frame, layOut, PADDING, type Rect } from "./layout.ts";
 import { type Line, nodeOf } from "./lines.ts";
 import { clientsFirst } from "./order.ts";
@@ -144,13 +144,13 @@ export function sceneOf(graph: Graph, given: ReadonlyMap<string, Line>, width: n
 
   const count = new Set(units.values()).size;
   const kept = before?.width === width && before.size === size && count <= 2 * before.arranged ? formerPlaces(before, units) : undefined;
-  const keeper = kept && before && new Keeper(kept, before.frames, wantedWith(kept));
-  const isKept = keeper?.add((frame) => arrange({ frames: [frame], callers: [], called: [] })) === true;
+  const incremental = kept && before && new IncrementalLayout(kept, before.frames, wantedWith(kept));
+  const isKept = incremental?.add((frame) => arrange({ frames: [frame], callers: [], called: [] })) === true;
   const picture = { lines: given, hubs, isDense, size, units, width };
-  if (keeper !== undefined && isKept) {
-    const places = keeper.places;
+  if (incremental !== undefined && isKept) {
+    const places = incremental.places;
     for (const group of sorted(graph.groups.values())) placeMembers(group, shown(group), places, size, before);
-    const { frames, height, lift } = keeper;
+    const { frames, height, lift } = incremental;
     return { ...picture, places, frames, height, lift, isKept, arranged: before!.arranged };
   }
   const wanted = wantedWith(new Map());

@@ -10,14 +10,14 @@ export class HostName {
   /** Starts programs that see the name. */
   readonly by: readonly string[];
 
-  private constructor(keeper: number) {
-    this.by = ["nsenter", `--uts=/proc/${keeper}/ns/uts`];
+  private constructor(holder: number) {
+    this.by = ["nsenter", `--uts=/proc/${holder}/ns/uts`];
   }
 
   static async of(lab: Lab, host: Host, name: string): Promise<HostName> {
-    const keeper = lab.background(host, ["unshare", "--uts", "sh", "-c", 'hostname "$0"; echo ready; exec sleep infinity', name]);
-    await keeper.until(/ready/);
-    return new HostName(keeper.pid);
+    const holder = lab.background(host, ["unshare", "--uts", "sh", "-c", 'hostname "$0"; echo ready; exec sleep infinity', name]);
+    await holder.until(/ready/);
+    return new HostName(holder.pid);
   }
 
   async set(host: Host, name: string): Promise<void> {

@@ -191,9 +191,9 @@ export const WORLDS = {
     async furnish({ lab, host }) {
       const startS = Math.floor(WRAP_S - uptime()) - 20;
       const shift = ["unshare", "--time", "--monotonic", String(startS), "--boottime", String(startS + WEEK_S)];
-      const keeper = lab.background(host, [...shift, "sh", "-c", "echo ready; exec sleep infinity"]);
-      await keeper.until(/ready/);
-      host.clock = `/proc/${keeper.pid}/ns/time_for_children`;
+      const holder = lab.background(host, [...shift, "sh", "-c", "echo ready; exec sleep infinity"]);
+      await holder.until(/ready/);
+      host.clock = `/proc/${holder.pid}/ns/time_for_children`;
       return [];
     },
   },

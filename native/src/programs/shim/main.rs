@@ -243,10 +243,10 @@ fn streams(command: &mut Command, input: &str) -> SystemResult<OwnedFd> {
     let copy = writer.try_clone().map_err(|error| SystemError::io("dup", "a pipe", &error))?;
     command.stdout(Stdio::from(writer)).stderr(Stdio::from(copy));
     if input == "open" {
-        let (empty, keeper) = pipe()?;
+        let (empty, writer) = pipe()?;
         command.stdin(Stdio::from(empty));
         // The pipe stays open until this process ends, or starts the program again.
-        INPUT.set(Some(keeper));
+        INPUT.set(Some(writer));
     } else {
         command.stdin(Stdio::null());
     }

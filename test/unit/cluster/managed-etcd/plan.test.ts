@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { chosen, nextStep, type Situation, shallJoin } from "../../../../src/cluster/managed-etcd/plan.ts";
-import { findLoss, type KeeperView } from "../../../../src/cluster/managed-etcd/view.ts";
+import { findLoss, type ReconcilerView } from "../../../../src/cluster/managed-etcd/view.ts";
 import type { EtcdMember } from "../../../../src/store/etcd-server/members.ts";
 
 /** "a" has a vote, "a?" is a learner, and "?" one that has never started. */
@@ -103,7 +103,7 @@ it("says which managers are lost if their number is the reason, and nothing on a
     self: "a",
     nodes: [],
     awaySince: (node: string) => (node === "a" ? null : "2026-01-01T00:00:00.123Z"),
-  } as unknown as KeeperView;
+  } as unknown as ReconcilerView;
   const lossOf = (members: string): string | null => findLoss(seen, situation(members, "").members);
   expect(lossOf("a b c")).toMatch(/2 of the 3 managers .* are down: b \(since 2026-01-01T00:00:00Z\), c/);
   expect([lossOf("a"), lossOf("")]).toEqual([null, null]);

@@ -237,17 +237,17 @@ describe("a host", () => {
 
 describe("the keys of gossip", () => {
   it("turn every 12 hours, one at a time", async () => {
-    const { RingKeeper } = await import("../../../../src/cluster/manager/ring.ts");
+    const { RingRotator } = await import("../../../../src/cluster/manager/ring.ts");
     const { Ledger } = await import("../../../../src/cluster/manager/ledger.ts");
     const ledger = await Ledger.open(cluster.options.store);
-    const keeper = new RingKeeper(ledger, cluster.clock, cluster.options.randomBytes);
+    const rotator = new RingRotator(ledger, cluster.clock, cluster.options.randomBytes);
     const before = ledger.replica.ring!;
-    await keeper.check();
+    await rotator.check();
     cluster.clock.ms += 12 * HOUR_MS - 1;
-    await keeper.check();
+    await rotator.check();
     expect(ledger.replica.ring).toEqual(before);
     cluster.clock.ms += 1;
-    await keeper.check();
+    await rotator.check();
     const after = ledger.replica.ring!;
     expect(after.position).toBe(1);
     expect(after.keys.slice(0, 2)).toEqual(before.keys.slice(1));
@@ -255,7 +255,7 @@ describe("the keys of gossip", () => {
     // A clock that has jumped ahead doesn't turn them again and again.
     cluster.clock.monotonicMs = () => 0;
     cluster.clock.ms += 1000 * HOUR_MS;
-    await keeper.check();
+    await rotator.check();
     expect(ledger.replica.ring).toEqual(after);
     ledger.close();
   });

@@ -3,7 +3,7 @@
 //
 //   services with domains ─> the service `door`   by one manager
 //                         ─> this host's door     by each host that may run one (door.ts)
-//                         ─> certificates         by the clerk (clerk.ts), in rounds of its own, because an authority takes its time
+//                         ─> certificates         by the issuer (issuer.ts), in rounds of its own, because an authority takes its time
 //
 // The front door belongs to the cluster. Only a host that had domains on its own networks before it entered the cluster keeps its own.
 import { join } from "node:path";
@@ -25,13 +25,13 @@ import { order } from "./acme.ts";
 import { noteApart } from "./apart.ts";
 import { type Caddy, isUsable, type User, userWith } from "./caddy.ts";
 import { Certificates, type Held, type Pair } from "./certificates.ts";
-import { Clerk, needsChallenge } from "./clerk.ts";
 import { doorConfig } from "./config.ts";
 import { Door, type WantedDoor } from "./door.ts";
 import { CaddyFinder } from "./find-caddy.ts";
 import { standInOf } from "./handshakes.ts";
 import type { HostRows } from "./host-rows.ts";
-import { clerkOf, clusterHosts, type DoorHostView, keeperOf, lackOfCaddy, loneHost } from "./hosts.ts";
+import { clusterHosts, type DoorHostView, issuerOf, lackOfCaddy, loneHost, serviceManagerOf } from "./hosts.ts";
+import { Issuer, needsChallenge } from "./issuer.ts";
 import { KeyCopies } from "./key-copies.ts";
 import { Reports } from "./reports.ts";
 import { type Sites, sitesOf } from "./sites.ts";
@@ -43,7 +43,7 @@ import { Visits } from "./visits.ts";
 const ROUND_MS = 5000;
 const RETRY_MS = 1000;
 
-export interface KeeperOptions {
+export interface ReconcilerOptions {
   readonly config: Pick<Config, "stateDir" | "socket" | "nodeName" | "door" | "acme">;
   readonly controller: Pick<CnmController, "doors" | "sandboxes" | "services" | "events" | "warnings">;
   readonly cluster: Pick<
@@ -57,7 +57,7 @@ export interface KeeperOptions {
   readonly log: Logger;
 }
 
-type Part = "caddy" | "sharing" | "service" | "door" | "keys" | "clerk" | "report";
+type Part = "caddy" | "sharing" | "service" | "door" | "keys" | "issuer" | "report";
 
 const TROUBLES: Readonly<Record<Part, string>> = {
   caddy: "this host can't run a front door",
@@ -65,33 +65,33 @@ const TROUBLES: Readonly<Record<Part, string>> = {
   service: "the front door can't be set up",
   door: "this host's front door has a problem",
   keys: "this host's front door lacks certificates",
-  clerk: "certificates can't be stored",
+  issuer: "certificates can't be stored",
   report: "other hosts can't be told whether this host's members answer the front door",
 };
 
-export class Keeper {
+export class Reconciler {
   /** Null: this host has none. */
   caddy: Caddy | null = null;
   readonly user: User;
   readonly tlsMembers: TlsMembers;
   readonly reports: Reports;
-  readonly #options: KeeperOptions;
+  readonly #options: ReconcilerOptions;
   readonly #finder: CaddyFinder;
   readonly #door: Door;
-  readonly #clerk: Clerk;
+  readonly #issuer: Issuer;
   readonly #copies: KeyCopies;
   readonly #visits = new Visits();
   readonly #ending = new AbortController();
   readonly #troubles = new Map<Part, string>();
   readonly #rounds = new Rounds(() => this.#round());
-  readonly #clerkRounds = new Rounds(() => this.#attempt("clerk", () => this.#clerkRound()));
+  readonly #issuerRounds = new Rounds(() => this.#attempt("issuer", () => this.#issuerRound()));
   readonly #reportRounds = new Rounds(() => this.#attempt("report", async () => this.#report()));
   #cancelReport = (): void => {};
   #ticks: Repeated | null = null;
-  #cancelClerk = (): void => {};
+  #cancelIssuer = (): void => {};
   #isInUse = true;
 
-  constructor(options: KeeperOptions) {
+  constructor(options: ReconcilerOptions) {
     const { config, own, cluster, nameServers, log } = options;
     const { stateDir, socket, acme } = config;
     this.#options = options;
@@ -102,7 +102,7 @@ export class Keeper {
     this.reports = new Reports(options.controller);
     this.#copies = new KeyCopies(own, cluster.doorRows);
     const ordering = { ...acme, user: this.user, folder: join(stateDir, "clerk"), signal: this.#ending.signal };
-    this.#clerk = new Clerk({
+    this.#issuer = new Issuer({
       ...{ log, directory: acme.directory, endings: acme.endings, nowMs: Date.now, certificates: () => this.certificates() },
       findObstacle: async (name, thumbprint) => {
         // Node's modules for DNS and HTTPS would delay each start.
@@ -127,7 +127,7 @@ export class Keeper {
   /** The doors go on. */
   async end(): Promise<void> {
     this.#ending.abort();
-    await Promise.all([this.#rounds.end(), this.#clerkRounds.end(), this.#reportRounds.end(), this.#ticks?.end()]);
+    await Promise.all([this.#rounds.end(), this.#issuerRounds.end(), this.#reportRounds.end(), this.#ticks?.end()]);
   }
 
   /** Resolves after a round that began after this call. Failures become `troubles`. */
@@ -140,9 +140,9 @@ export class Keeper {
     return this.#rounds.between(work);
   }
 
-  /** Makes the clerk look at all names at once, if it is on this host. */
+  /** Makes the issuer look at all names at once, if it is on this host. */
   hurry(): void {
-    this.#clerk.lookAgain();
+    this.#issuer.lookAgain();
   }
 
   /** Without the one that `lackOfCaddy` gives as the reason why domains are closed. */
@@ -227,7 +227,7 @@ export class Keeper {
     // One more round removes what remains of the last door.
     if (!wasInUse && !this.#isInUse && this.#troubles.size === 0) return;
     await this.#attempt("service", () => this.#keepService());
-    void this.#clerkRounds.next();
+    void this.#issuerRounds.next();
     this.#askMembers();
     for (const service of this.#readVisits()) this.#noteSleep(service, false);
     await this.#attempt("door", async () => await this.#door.keep(await this.#wantedDoor()));
@@ -305,7 +305,7 @@ export class Keeper {
       }
       await doors.closeService(false);
     }
-    if (isShared && !(cluster.isConnected && keeperOf(this.hosts())?.isSelf)) return;
+    if (isShared && !(cluster.isConnected && serviceManagerOf(this.hosts())?.isSelf)) return;
     // A host that comes back takes the cluster's services one by one, and may have the door before any domain.
     const isWantedElsewhere = isShared && (cluster.services()?.some(({ service }) => hasDomains(service)) ?? true);
     if (!isWanted && !isWantedElsewhere) await doors.closeService(isShared);
@@ -375,12 +375,12 @@ export class Keeper {
     return new Map(pairs.flatMap(([id, pair]) => (pair === null ? [] : [[id, pair] as const])));
   }
 
-  async #clerkRound(): Promise<void> {
+  async #issuerRound(): Promise<void> {
     const { cluster } = this.#options;
-    if (this.names().size === 0 || !isUsable(this.caddy?.version) || !clerkOf(this.hosts())?.isSelf) return;
+    if (this.names().size === 0 || !isUsable(this.caddy?.version) || !issuerOf(this.hosts())?.isSelf) return;
     if (this.isShared && !(cluster.isConnected && cluster.doorRows.mayChange)) return;
-    const nextMs = await this.#clerk.work(this.names());
-    this.#cancelClerk();
-    if (nextMs < ROUND_MS) this.#cancelClerk = systemTimers.after(nextMs, () => void this.#clerkRounds.next());
+    const nextMs = await this.#issuer.work(this.names());
+    this.#cancelIssuer();
+    if (nextMs < ROUND_MS) this.#cancelIssuer = systemTimers.after(nextMs, () => void this.#issuerRounds.next());
   }
 }

@@ -19,13 +19,13 @@ import { open, seal, storageKeyOf } from "../../trust/secrets.ts";
 import { newHexId, type RandomBytes } from "../random-id.ts";
 import type { NodeId, SharedStore } from "../rows.ts";
 import { nextStep, type Situation, shallJoin } from "./plan.ts";
-import { Absences, findAbsent, findLoss, type KeeperView, type Managed, managersOf } from "./view.ts";
+import { Absences, findAbsent, findLoss, type Managed, managersOf, type ReconcilerView } from "./view.ts";
 
-export interface KeeperOptions {
+export interface ReconcilerOptions {
   readonly server: EtcdServer;
   readonly ports: EtcdPorts;
   /** Null: this host isn't in a cluster. Undefined: what it knows can't be read at the moment. */
-  readonly view: () => KeeperView | null | undefined;
+  readonly view: () => ReconcilerView | null | undefined;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly timers: Timers;
   readonly randomBytes: RandomBytes;
@@ -61,10 +61,10 @@ const RETIRE_MS = 60_000;
 const CANDIDATES = "candidates/";
 const SECRET_PLACE = "etcd authority";
 
-export class EtcdKeeper {
+export class EtcdReconciler {
   /** Why this host can't do its part; null: it can. */
   trouble: string | null = null;
-  readonly #options: KeeperOptions;
+  readonly #options: ReconcilerOptions;
   readonly #client: MembersClient;
   readonly #work = new SerialQueue();
   #checks: Repeated | null = null;
@@ -88,7 +88,7 @@ export class EtcdKeeper {
   /** Since when this host has seen the current learner. */
   #learner = { id: "", sinceMs: 0 };
 
-  constructor(options: KeeperOptions) {
+  constructor(options: ReconcilerOptions) {
     this.#options = options;
     this.#client = new MembersClient(options.server.tls);
   }
@@ -338,7 +338,7 @@ export class EtcdKeeper {
   }
 
   /** Why this manager can't have a member; null: it can. */
-  #inability({ authorityKey }: KeeperView): string | null {
+  #inability({ authorityKey }: ReconcilerView): string | null {
     if (authorityKey === null) return null;
     try {
       findEtcd();

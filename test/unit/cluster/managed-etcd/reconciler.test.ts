@@ -8,7 +8,7 @@ import { join } from "node:path";
 import pino from "pino";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { systemClock, systemTimers } from "../../../../src/base/clock.ts";
-import { EtcdKeeper } from "../../../../src/cluster/managed-etcd/keeper.ts";
+import { EtcdReconciler } from "../../../../src/cluster/managed-etcd/reconciler.ts";
 import type { SharedStore } from "../../../../src/cluster/rows.ts";
 import { openEtcdStore } from "../../../../src/store/etcd/etcd.ts";
 import { MembersClient } from "../../../../src/store/etcd-server/members.ts";
@@ -28,18 +28,18 @@ const common = {
 const self = "a".repeat(32);
 const { PATH } = process.env;
 let server: EtcdServer;
-let keeper: EtcdKeeper;
+let reconciler: EtcdReconciler;
 let place: SharedStore;
 
 beforeAll(async () => {
   Object.assign(process.env, withEtcd());
   const [peer, client] = await freePorts(2);
   server = new EtcdServer({ ...common, stateDir });
-  keeper = new EtcdKeeper({ ...common, server, ports: { peer: peer!, client: client! }, view: () => null });
-  place = await keeper.found({ self, addresses: ["127.0.0.1"], authorityKey: createAuthority("weft-cluster").key });
+  reconciler = new EtcdReconciler({ ...common, server, ports: { peer: peer!, client: client! }, view: () => null });
+  place = await reconciler.found({ self, addresses: ["127.0.0.1"], authorityKey: createAuthority("weft-cluster").key });
 });
 afterAll(async () => {
-  await keeper.abandon();
+  await reconciler.abandon();
   process.env.PATH = PATH;
   rmSync(stateDir, { recursive: true, force: true });
 });

@@ -7,23 +7,23 @@ import { failed } from "./host.ts";
 /** Only this user may connect, as with gvproxy. */
 const UMASK = 0o177;
 
-export class Door {
+export class Listener {
   readonly #server: Server;
   readonly #connections = new Set<Socket>();
 
   /** Replaces a leftover socket, but nothing else. `dial` connects to the other end. */
-  static async open(path: string, dial: () => Promise<Socket>): Promise<Door> {
+  static async open(path: string, dial: () => Promise<Socket>): Promise<Listener> {
     const found = lstatSync(path, { throwIfNoEntry: false });
     if (found !== undefined && !found.isSocket()) throw failed(`${path} exists and isn't a socket: remove it, or choose another path`);
     if (found !== undefined) unlinkSync(path);
-    const door = new Door(dial);
+    const listener = new Listener(dial);
     await new Promise<void>((resolve, reject) => {
-      door.#server.once("error", (error) => reject(failed(`cannot listen at ${path}: ${error.message}`)));
+      listener.#server.once("error", (error) => reject(failed(`cannot listen at ${path}: ${error.message}`)));
       const before = process.umask(UMASK);
-      door.#server.listen(path, resolve); // binds at once
+      listener.#server.listen(path, resolve); // binds at once
       process.umask(before);
     });
-    return door;
+    return listener;
   }
 
   private constructor(dial: () => Promise<Socket>) {

@@ -1,11 +1,11 @@
-// When the clerk asks for certificates, on a virtual clock and with an authority that answers as the test says. test/e2e/domains.test.ts
+// When the issuer asks for certificates, on a virtual clock and with an authority that answers as the test says. test/e2e/domains.test.ts
 // has a real one.
 import { beforeEach, describe, expect, it } from "vitest";
 import { createLogger } from "../../../src/base/log.ts";
 import type { RenewalWindow } from "../../../src/doors/advice.ts";
 import { Certificates } from "../../../src/doors/certificates.ts";
-import { Clerk, type ClerkOptions } from "../../../src/doors/clerk.ts";
 import { HostRows } from "../../../src/doors/host-rows.ts";
+import { Issuer, type IssuerOptions } from "../../../src/doors/issuer.ts";
 import { type KnownHost, obstacleIn, type Reply } from "../../../src/doors/reach.ts";
 import { renew } from "../../../src/doors/requests.ts";
 import { FIRST_PRIVATE_ENDINGS } from "../../../src/net/domain.ts";
@@ -18,7 +18,7 @@ const MINUTE_MS = 60_000;
 const DAY_MS = 1440 * MINUTE_MS;
 const START_MS = Date.parse("2027-01-01T00:00:00Z");
 
-describe("the clerk", () => {
+describe("the issuer", () => {
   const authority = createSiteAuthority(START_MS);
   let rows: HostRows;
   let nowMs = 0;
@@ -28,8 +28,8 @@ describe("the clerk", () => {
   let asked: number[];
   const certificates = (): Certificates => new Certificates(rows);
 
-  const newClerk = (more: Partial<ClerkOptions> = {}): Clerk =>
-    new Clerk({
+  const newIssuer = (more: Partial<IssuerOptions> = {}): Issuer =>
+    new Issuer({
       ...{ certificates, directory: "https://acme.example/dir", nowMs: () => nowMs, findObstacle: async () => obstacle },
       ...{ endings: [], askWindow: async () => null },
       log: createLogger({ level: "silent", format: "json", to: { write() {} } }),
@@ -42,9 +42,9 @@ describe("the clerk", () => {
       ...more,
     });
 
-  /** A new clerk takes each step, so only the rows count. */
+  /** A new issuer takes each step, so only the rows count. */
   async function pass(totalMs: number, stepMs: number, names = NAMES): Promise<void> {
-    for (const endMs = nowMs + totalMs; nowMs < endMs; nowMs += stepMs) await newClerk().work(names);
+    for (const endMs = nowMs + totalMs; nowMs < endMs; nowMs += stepMs) await newIssuer().work(names);
   }
 
   beforeEach(async () => {
@@ -58,20 +58,20 @@ describe("the clerk", () => {
   });
 
   it("doesn't ask again and again if its clock is a year ahead", async () => {
-    const clerk = newClerk({ nowMs: () => nowMs + 365 * DAY_MS });
-    for (; nowMs < START_MS + 60 * MINUTE_MS; nowMs += MINUTE_MS) await clerk.work(NAMES);
+    const issuer = newIssuer({ nowMs: () => nowMs + 365 * DAY_MS });
+    for (; nowMs < START_MS + 60 * MINUTE_MS; nowMs += MINUTE_MS) await issuer.work(NAMES);
     expect(asked).toEqual([0]);
   });
 
   it("doesn't ask while there is an obstacle, and reports one that lasts", async () => {
     obstacle = "no address";
-    const clerk = newClerk();
-    nowMs += await clerk.work(NAMES);
+    const issuer = newIssuer();
+    nowMs += await issuer.work(NAMES);
     expect(certificates().orderOf(NAME).problem).toBeNull();
-    while (nowMs < START_MS + 10 * MINUTE_MS) nowMs += await clerk.work(NAMES);
+    while (nowMs < START_MS + 10 * MINUTE_MS) nowMs += await issuer.work(NAMES);
     expect([asked, certificates().orderOf(NAME).problem]).toEqual([[], "no address"]);
     obstacle = null;
-    await clerk.work(NAMES);
+    await issuer.work(NAMES);
     expect([asked.length, certificates().orderedNames]).toEqual([1, []]);
   });
 
@@ -98,19 +98,19 @@ describe("the clerk", () => {
   });
 
   it("asks once if two hosts take themselves for it", async () => {
-    await newClerk().work(new Set(["first.example.com"]));
-    await Promise.allSettled([newClerk().work(NAMES), newClerk().work(NAMES)]);
+    await newIssuer().work(new Set(["first.example.com"]));
+    await Promise.allSettled([newIssuer().work(NAMES), newIssuer().work(NAMES)]);
     expect([asked.length, certificates().forName(NAME)?.names]).toEqual([2, [NAME]]);
   });
 
   it("keeps a certificate that it can't store yet", async () => {
     const change = rows.change.bind(rows);
     rows.change = (changes) => (asked.length > 0 ? Promise.reject(new Error("no manager")) : change(changes));
-    const clerk = newClerk();
-    await expect(clerk.work(NAMES)).rejects.toThrow("no manager");
+    const issuer = newIssuer();
+    await expect(issuer.work(NAMES)).rejects.toThrow("no manager");
     rows.change = change;
     nowMs += 10 * MINUTE_MS;
-    await clerk.work(NAMES);
+    await issuer.work(NAMES);
     expect([asked.length, certificates().forName(NAME)?.names]).toEqual([1, [NAME]]);
   });
 
@@ -124,7 +124,7 @@ describe("the clerk", () => {
 
   it("replaces the certificates of another authority, such as one for tests", async () => {
     await pass(DAY_MS, DAY_MS);
-    await newClerk({ directory: "https://real.example/dir" }).work(NAMES);
+    await newIssuer({ directory: "https://real.example/dir" }).work(NAMES);
     expect(certificates().forName(NAME)?.source).toBe("https://real.example/dir");
   });
 
@@ -138,20 +138,20 @@ describe("the clerk", () => {
   it("signs for reserved endings, unless the directory is meant to or already has", async () => {
     const names = ["nas.lan", "nas.home.arpa", "git.corp", "*.git.corp", "nas.plan", "nas.arpa"];
     const directory = "https://acme.example/dir";
-    await newClerk({ endings: ["corp"] }).work(new Set(names));
+    await newIssuer({ endings: ["corp"] }).work(new Set(names));
     expect(sources(...names)).toEqual(["private", "private", directory, "private", directory, directory]);
     await pass(70 * DAY_MS, DAY_MS, new Set(["git.corp"]));
     expect([asked.length, ...sources("git.corp")]).toEqual([4, directory]);
-    await newClerk({ endings: ["lan"] }).work(new Set(["nas.lan"]));
+    await newIssuer({ endings: ["lan"] }).work(new Set(["nas.lan"]));
     expect(sources("nas.lan")).toEqual([directory]);
   });
 
   it("widens the root of an earlier version only when a name needs that", async () => {
     const { certificate, key } = createSiteAuthority(nowMs, FIRST_PRIVATE_ENDINGS);
     await rows.change(certificates().putSingle("authority", certificate, key));
-    await newClerk().work(new Set(["wiki.internal"]));
+    await newIssuer().work(new Set(["wiki.internal"]));
     expect(certificates().publicPart("authority")).toBe(certificate);
-    await newClerk().work(new Set(["wiki.internal", "nas.local"]));
+    await newIssuer().work(new Set(["wiki.internal", "nas.local"]));
     expect([permits(certificates().publicPart("authority")!, ["nas.local"]), certificates().keyOf("authority")]).toEqual([true, key]);
   });
 
@@ -160,13 +160,13 @@ describe("the clerk", () => {
     /** Returns the hours at which the authority was asked for advice. */
     async function advised(hours: number, answer: (hour: number) => RenewalWindow): Promise<number[]> {
       const at: number[] = [];
-      const clerk = newClerk({
+      const issuer = newIssuer({
         async askWindow() {
           at.push((nowMs - START_MS) / HOUR_MS);
           return answer(at.at(-1)!);
         },
       });
-      for (; nowMs < START_MS + hours * HOUR_MS; nowMs += HOUR_MS) await clerk.work(NAMES);
+      for (; nowMs < START_MS + hours * HOUR_MS; nowMs += HOUR_MS) await issuer.work(NAMES);
       return at;
     }
     const window = (from: number, to: number, askAfterMs: number | null = null): RenewalWindow => ({

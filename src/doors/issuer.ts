@@ -1,10 +1,10 @@
-// The clerk gets and renews the certificates of all doors. It works on one host at a time, and keeps what it knows in the rows, so another
+// The issuer gets and renews the certificates of all doors. It works on one host at a time, and keeps what it knows in the rows, so another
 // host can continue.
 //
 //   a name needs a certificate ─> would a challenge reach a door? ─> note that it is asked for ─> ask ─> store the certificate
 //                                 if not: note why, and look again                                 if refused: note why, and wait
 //
-// The note fails if the row has changed, so two hosts that both take themselves for the clerk ask only once.
+// The note fails if the row has changed, so two hosts that both take themselves for the issuer ask only once.
 import { FIRST_PRIVATE_ENDINGS, hasEnding, isPrivateName, isWildcard } from "../net/domain.ts";
 import { createNodeKey } from "../trust/authority.ts";
 import { createSiteAuthority, issueForSite, permits, widened } from "../trust/site-authority.ts";
@@ -23,7 +23,7 @@ const RETRY_FACTOR = 4;
 const RETRY_LAST_MS = 360 * MINUTE_MS;
 const LOOKS_AT_ONCE = 50;
 
-export interface ClerkOptions extends AdviceOptions {
+export interface IssuerOptions extends AdviceOptions {
   /** Returns the rows as they are. */
   readonly certificates: () => Certificates;
   readonly directory: string;
@@ -33,7 +33,7 @@ export interface ClerkOptions extends AdviceOptions {
   readonly order: (names: readonly string[], accountKey: string, take: (name: string, outcome: Outcome) => void) => Promise<void>;
 }
 
-/** Reports whether the name may get its certificate by ACME. For a private one, the clerk's settings decide that. */
+/** Reports whether the name may get its certificate by ACME. For a private one, the issuer's settings decide that. */
 export const needsChallenge = (name: string, held: Held | undefined): boolean =>
   held?.source !== "own" && !isWildcard(name) && !hasEnding(name, FIRST_PRIVATE_ENDINGS);
 
@@ -47,15 +47,15 @@ export async function siteAuthority(certificates: Certificates, names: readonly 
   return created;
 }
 
-export class Clerk {
-  readonly #options: ClerkOptions;
+export class Issuer {
+  readonly #options: IssuerOptions;
   /** For names with an obstacle: since when, and when to look again. */
   readonly #blocked = new Map<string, { readonly sinceMs: number; readonly atMs: number }>();
   /** Outcomes that aren't in the rows yet. */
   readonly #unstored = new Map<string, Outcome>();
   readonly #advice: Advice;
 
-  constructor(options: ClerkOptions) {
+  constructor(options: IssuerOptions) {
     this.#advice = new Advice(options);
     this.#options = options;
   }
@@ -149,7 +149,7 @@ export class Clerk {
       return problem !== null && this.#block(name) && rows.orderOf(name).problem !== problem ? rows.putOrder(name, { problem }) : [];
     });
     const notBefore = iso(nowMs() + ORDER_MS);
-    // Another clerk may have stored a certificate, and removed its order, in the meantime.
+    // Another issuer may have stored a certificate, and removed its order, in the meantime.
     const asked = ready.filter((name) => certificates().forName(name)?.serial === rows.forName(name)?.serial);
     await rows.commit([...reports, ...asked.flatMap((name) => rows.putOrder(name, { problem: null, notBefore }))]);
     if (asked.length === 0) return;
