@@ -46,7 +46,7 @@ export function ownEtcd(folder) {
 export async function absentManager(folder) {
   const { openLmdbStore } = await load("store/lmdb.js");
   const { readMembership } = await load("cluster/member/identity.js");
-  const { managerOptions } = await load("cluster/member/member.js");
+  const { managerOptions } = await load("cluster/member/options.js");
   const { connectOwn } = await load("cluster/member/own-manager.js");
   const { Manager } = await load("cluster/manager/manager.js");
   const { withSealedRing } = await load("cluster/sealed-store.js");

@@ -3,7 +3,7 @@ import { forbidden } from "../base/errors.ts";
 import { fingerprint } from "../trust/authority.ts";
 import type { ClusterAuthority, NodeState, NodeView } from "./admin.ts";
 import { hostsOfFormer } from "./manager/authorities.ts";
-import type { Member } from "./member/member.ts";
+import type { Agent } from "./member/agent.ts";
 import { whyNoManager } from "./operators.ts";
 import type { ClusterRow } from "./rows.ts";
 import { servingNode } from "./status.ts";
@@ -17,7 +17,7 @@ function remedyFor({ node: { name, authority }, state }: NodeView): string {
 }
 
 /** `nodes`: all hosts, as this host sees them. */
-export function authorityOf({ replica, authorities }: Member, nodes: readonly NodeView[]): ClusterAuthority {
+export function authorityOf({ replica, authorities }: Agent, nodes: readonly NodeView[]): ClusterAuthority {
   const waiting = new Set(hostsOfFormer(replica).map(({ id }) => id));
   return {
     certificate: authorities.at(-1)!,
@@ -36,10 +36,10 @@ export function authorityWarnings(before: ClusterRow | null, after: ClusterRow |
 }
 
 /** Returns what else the administrator has to do. */
-export async function replaceAuthority(member: Member): Promise<readonly string[]> {
-  const { replica, manager } = member;
+export async function replaceAuthority(agent: Agent): Promise<readonly string[]> {
+  const { replica, manager } = agent;
   const place = replica.cluster?.store;
-  const reason = whyNoManager(member);
+  const reason = whyNoManager(agent);
   if (reason !== null) throw forbidden(`the cluster's authority can only be replaced on the leader, and ${reason}`);
   if (place !== undefined) {
     const back = place.managed === undefined ? "https://..." : "managed-etcd";
@@ -49,13 +49,13 @@ export async function replaceAuthority(member: Member): Promise<readonly string[
   }
   if (manager === null) {
     throw forbidden(
-      `this host doesn't serve the cluster: run the command on ${servingNode(member)?.name ?? "the leader that `weft node ls` shows"}`,
+      `this host doesn't serve the cluster: run the command on ${servingNode(agent)?.name ?? "the leader that `weft node ls` shows"}`,
     );
   }
   const hadTokens = replica.tokens.size > 0;
-  await member.replaceAuthority();
+  await agent.replaceAuthority();
   // Live hosts need less than a second.
-  await member.known(({ cluster }) => cluster?.authorities.length === 1);
+  await agent.known(({ cluster }) => cluster?.authorities.length === 1);
   return [
     ...(hadTokens ? ["all join tokens are now invalid: create a new one with `weft cluster token worker`"] : []),
     "older backups can no longer restore this cluster, because hosts will reject their key: create a new one with `weft cluster store backup`",

@@ -5,7 +5,7 @@ import { forbidden, invalidArgument, WeftError } from "../base/errors.ts";
 import { readBy } from "../records/read.ts";
 import type { Json, Store } from "../store/store.ts";
 import type { Restored } from "./admin.ts";
-import type { Member } from "./member/member.ts";
+import type { Agent } from "./member/agent.ts";
 import { listOf } from "./member/store-role.ts";
 import type { ManagerLink } from "./protocol.ts";
 import { Replica } from "./replica.ts";
@@ -26,8 +26,8 @@ const backup = z.object({
 export type Backup = Readonly<z.infer<typeof backup>>;
 
 /** `rows`: this host's store or copy. */
-export async function makeBackup(member: Member, rows: Store, nowIso: string): Promise<Buffer> {
-  const { replica, membership, node } = member;
+export async function makeBackup(agent: Agent, rows: Store, nowIso: string): Promise<Buffer> {
+  const { replica, membership, node } = agent;
   const { authorityKey } = membership.secrets;
   if (authorityKey === null)
     throw forbidden("this host is a worker, which only has part of the cluster state: run the command on a manager");

@@ -28,9 +28,9 @@ import { HostChanges } from "./host-changes.ts";
 import { Joining, type JoiningOptions, type JoinOrder } from "./joining.ts";
 import { checkLeaving, type Handover, handOverAll, signOff } from "./leaving.ts";
 import { type ReconcilerView, reconcilerView } from "./managed-etcd/view.ts";
+import { Agent, type AgentEvents } from "./member/agent.ts";
 import { deleteRows } from "./member/copy.ts";
 import { deleteMembership, type Membership, readMembership, writeMembership } from "./member/identity.ts";
-import { Member, type MemberEvents } from "./member/member.ts";
 import { ROWS } from "./member/options.ts";
 import type { FoundAddresses } from "./member/own-place.ts";
 import { ClusterPools } from "./member/pools.ts";
@@ -58,7 +58,7 @@ const SEED_PURPOSE = "encrypted networks";
 export class Cluster implements ClusterView, ClusterAdmin {
   readonly #options: ClusterOptions;
   readonly #pools: ClusterPools;
-  #member: Member | null = null;
+  #agent: Agent | null = null;
   #host: ClusterHost | null = null;
   /** Whether this host is about to leave, and so no longer has networks of the cluster. */
   #isLeaving = false;
@@ -73,7 +73,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   #isChanging = false;
   /** Of ended memberships. */
   #formerGeneration = 0;
-  readonly #others = new OtherHosts({ member: () => this.#member, isLeaving: () => this.#isLeaving });
+  readonly #others = new OtherHosts({ agent: () => this.#agent, isLeaving: () => this.#isLeaving });
   readonly #joining: Joining;
   readonly #succession: Succession;
   readonly #operators: Operators;
@@ -83,7 +83,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   /** Requests wait while the member restarts. */
   #reopening: Promise<unknown> = Promise.resolve();
   #successionChecks: Repeated | null = null;
-  readonly #events: MemberEvents = {
+  readonly #events: AgentEvents = {
     changed: (changes) => {
       this.#host?.changed(changes);
       if (changes.doorRows.size > 0) this.doorRows.changed();
@@ -107,21 +107,21 @@ export class Cluster implements ClusterView, ClusterAdmin {
   constructor(options: ClusterOptions) {
     this.#options = options;
     this.#joining = new Joining(options, (host, membership) => this.#begin(host, membership));
-    this.#succession = new Succession({ ...options, member: () => this.#require(), reopen: (change) => this.#reopen(change) });
+    this.#succession = new Succession({ ...options, agent: () => this.#require(), reopen: (change) => this.#reopen(change) });
     this.#storeMove = new StoreMove({
       ...options,
-      member: () => this.#require(),
+      agent: () => this.#require(),
       otherManagers: () => this.#succession.otherManagers(),
       reopen: (change) => this.#reopen(change),
     });
     this.#operators = new Operators({
-      member: () => this.#require(),
+      agent: () => this.#require(),
       call: (request) => this.#call(request),
       handOver: () => this.#change(() => this.#succession.handOver(), true),
       nowIso: options.clock.nowIso,
     });
     this.#pools = new ClusterPools({
-      replica: () => this.#member?.replica ?? null,
+      replica: () => this.#agent?.replica ?? null,
       endpointsOf: (networkId) => this.endpointsOf(networkId),
       stored: () => this.#host?.ownAddresses() ?? [],
       // When a host leaves, its rows are removed with it.
@@ -129,16 +129,16 @@ export class Cluster implements ClusterView, ClusterAdmin {
       call: (request) => this.#call(request, true),
       failed: (error) => {
         options.log.info({ err: error }, "cannot release an address in the cluster yet");
-        this.#member?.publishLater();
+        this.#agent?.publishLater();
       },
     });
     this.#changes = new HostChanges({
-      member: () => this.#require(),
+      agent: () => this.#require(),
       call: (request, isRepeatable) => this.#call(request, isRepeatable),
       pools: this.#pools,
     });
     this.doorRows = new ClusterDoorRows({
-      member: () => (this.#isLeaving || this.#member?.isRemoved ? null : this.#member),
+      agent: () => (this.#isLeaving || this.#agent?.isRemoved ? null : this.#agent),
       call: (request, isRepeatable) => this.#call(request, isRepeatable),
     });
   }
@@ -147,7 +147,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   async open(): Promise<void> {
     try {
       const membership = await readMembership(this.#options.store);
-      if (membership !== null) await this.#openMember(membership);
+      if (membership !== null) await this.#openAgent(membership);
     } catch (error) {
       this.#damage = (error as Error).message;
       this.#isLacking = error instanceof WeftError && error.code === "FORBIDDEN";
@@ -158,16 +158,16 @@ export class Cluster implements ClusterView, ClusterAdmin {
   async start(host: ClusterHost): Promise<void> {
     this.#host = host;
     this.#options.etcd?.start();
-    const member = this.#member;
-    if (member !== null) {
+    const agent = this.#agent;
+    if (agent !== null) {
       // Another manager may have taken over since this host was last running. Then it mustn't answer requests from its own rows.
       if (await this.#succession.isReplaced()) await this.#succession.retire().catch(this.#cantRetire);
-      if (this.#member === member) member.resume(host, this.#pools);
+      if (this.#agent === agent) agent.resume(host, this.#pools);
       await host.follow();
     }
     this.#successionChecks = repeat(
       async () => {
-        if (this.#member === null || !(await this.#succession.isReplaced()) || this.#isChanging) return;
+        if (this.#agent === null || !(await this.#succession.isReplaced()) || this.#isChanging) return;
         await this.#change(() => this.#succession.retire(), true);
       },
       SUCCESSION_CHECK_MS,
@@ -183,7 +183,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     await this.#host?.end();
     await this.#successionChecks?.end();
     await this.#reopening;
-    await this.#member?.stop();
+    await this.#agent?.stop();
     await this.#options.etcd?.stop();
   }
 
@@ -199,16 +199,16 @@ export class Cluster implements ClusterView, ClusterAdmin {
 
   /** What the reconciler of a managed etcd needs to know. Undefined: currently unknown. */
   etcdView(): ReconcilerView | null | undefined {
-    return this.#member === null && (this.#damage !== null || this.#isChanging) ? undefined : reconcilerView(this.#member);
+    return this.#agent === null && (this.#damage !== null || this.#isChanging) ? undefined : reconcilerView(this.#agent);
   }
 
-  async #openMember(membership: Membership): Promise<Member> {
-    const member = await Member.open(this.#options, membership, this.#events);
+  async #openAgent(membership: Membership): Promise<Agent> {
+    const agent = await Agent.open(this.#options, membership, this.#events);
     // A member that restarts, for example at a new address, still knows when it last heard from a manager.
-    if (member.session !== null) member.session.currentAt = this.#member?.session?.currentAt ?? "";
+    if (agent.session !== null) agent.session.currentAt = this.#agent?.session?.currentAt ?? "";
     this.#formerGeneration = this.generation + 1;
-    this.#member = member;
-    return member;
+    this.#agent = agent;
+    return agent;
   }
 
   /** Stops the member, lets `change` change its rows, and starts it again. The host keeps its networks in the meantime. */
@@ -221,8 +221,8 @@ export class Cluster implements ClusterView, ClusterAdmin {
         if (!before.isStored) throw unavailable(`cannot write the cluster state to ${store.description}: see \`weft status\``);
         await change(partOf(store, ROWS));
       } finally {
-        const member = await this.#openMember((await readMembership(store)) ?? before.membership);
-        if (this.#host !== null) member.resume(this.#host, this.#pools);
+        const agent = await this.#openAgent((await readMembership(store)) ?? before.membership);
+        if (this.#host !== null) agent.resume(this.#host, this.#pools);
       }
     })();
     this.#reopening = work.catch(() => {});
@@ -260,20 +260,20 @@ export class Cluster implements ClusterView, ClusterAdmin {
   // ── for the controller ──
 
   get self(): Self | null {
-    return this.#member === null ? null : { id: this.#member.membership.self.id, isManager: this.#member.isManager };
+    return this.#agent === null ? null : { id: this.#agent.membership.self.id, isManager: this.#agent.isManager };
   }
 
   /** How much traffic this host relays for others, in Mbit/s. Managers relay by default, so it changes with the role. */
   get relayMbit(): number {
-    return this.#member?.relayMbit ?? 0;
+    return this.#agent?.relayMbit ?? 0;
   }
 
   get generation(): number {
-    return this.#formerGeneration + (this.#member?.replica.generation ?? 0) + (this.#member?.liveness?.generation ?? 0);
+    return this.#formerGeneration + (this.#agent?.replica.generation ?? 0) + (this.#agent?.liveness?.generation ?? 0);
   }
 
   get isConnected(): boolean {
-    return this.#member?.isConnected === true;
+    return this.#agent?.isConnected === true;
   }
 
   get pools(): NetworkPools {
@@ -281,20 +281,20 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   networks(): readonly NetworkRecord[] | null {
-    if (this.#isLeaving || this.#member?.isRemoved) return [];
-    if (this.#member === null) return this.#damage === null ? [] : null;
+    if (this.#isLeaving || this.#agent?.isRemoved) return [];
+    if (this.#agent === null) return this.#damage === null ? [] : null;
     // The copy on disk may be older than what this host has stored since. Only a manager knows what was removed.
-    const { replica, session } = this.#member;
+    const { replica, session } = this.#agent;
     return session?.isConfirmed === false ? null : [...replica.networks.values()];
   }
 
   isGone(id: Id): boolean {
-    return this.#isLeaving || this.#member === null || this.#member.isRemoved || this.#member.replica.gone.has(id);
+    return this.#isLeaving || this.#agent === null || this.#agent.isRemoved || this.#agent.replica.gone.has(id);
   }
 
   services(): readonly ServiceRow[] | null {
-    if (this.#isLeaving || this.#member?.isRemoved) return [];
-    return this.networks() === null ? null : [...(this.#member?.replica.services.values() ?? [])];
+    if (this.#isLeaving || this.#agent?.isRemoved) return [];
+    return this.networks() === null ? null : [...(this.#agent?.replica.services.values() ?? [])];
   }
 
   membersOf: ClusterView["membersOf"] = (...request) => this.#others.membersOf(...request);
@@ -315,11 +315,11 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   distances(isEncrypted = false): ReadonlyMap<NodeId, number> {
-    return this.#member?.liveness?.distances(isEncrypted) ?? new Map();
+    return this.#agent?.liveness?.distances(isEncrypted) ?? new Map();
   }
 
   whyNoManager(): string | null {
-    return this.#member === null ? null : whyNoManager(this.#member);
+    return this.#agent === null ? null : whyNoManager(this.#agent);
   }
 
   createNetwork: ClusterView["createNetwork"] = (network) => this.#changes.createNetwork(network);
@@ -334,15 +334,15 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   membersChanged(): void {
-    this.#member?.membersChanged();
+    this.#agent?.membersChanged();
   }
 
   hostChanged(): void {
-    this.#member?.hostChanged();
+    this.#agent?.hostChanged();
   }
 
   pathsChanged(): void {
-    this.#member?.liveness?.pathsChanged();
+    this.#agent?.liveness?.pathsChanged();
   }
 
   pairSeed(node: NodeRow): Uint8Array {
@@ -379,10 +379,10 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   async backup(): Promise<{ readonly document: Buffer; readonly warnings: readonly string[] }> {
-    const member = this.#require();
+    const agent = this.#require();
     const { store, clock } = this.#options;
-    const document = await makeBackup(member, partOf(store, ROWS), clock.nowIso());
-    const { session } = member;
+    const document = await makeBackup(agent, partOf(store, ROWS), clock.nowIso());
+    const { session } = agent;
     const isCurrent = session === null || session.state === "following";
     const warning = `this host can't reach a manager that serves the cluster, so changes since ${session?.currentAt || "its last start"} are missing`;
     return { document, warnings: isCurrent ? [] : [warning] };
@@ -390,7 +390,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
 
   async restore({ document, advertiseAddress, force }: Parameters<ClusterAdmin["restore"]>[0]): Promise<Restored> {
     const backup = readBackup(document);
-    if (this.#member === null) {
+    if (this.#agent === null) {
       const warnings = await this.#change((host) => this.#joining.restore(host, advertiseAddress, backup, force));
       const { networks, services } = this.#require().replica;
       const names = [...networks.values()].map(({ name }) => name);
@@ -398,7 +398,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     }
     const reason = this.whyNoManager();
     if (reason !== null) throw forbidden(`networks and services of the cluster can only be restored on managers, and ${reason}`);
-    const restored = await bringBack(this.#member.replica, (request) => this.#call(request), backup);
+    const restored = await bringBack(this.#agent.replica, (request) => this.#call(request), backup);
     await this.#host?.follow();
     return restored;
   }
@@ -412,7 +412,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   async leave(force: boolean): Promise<readonly string[]> {
-    if (this.#member === null) throw notInCluster();
+    if (this.#agent === null) throw notInCluster();
     return await this.#change(async (host) => {
       const isLastManager = checkLeaving(host, this.#require(), this.otherNodes(), force);
       const serves = this.#require().manager !== null;
@@ -425,16 +425,16 @@ export class Cluster implements ClusterView, ClusterAdmin {
         (reason) => `no manager has taken over this host's part of etcd: ${reason}`,
       ];
       const warnings = await handOverAll(isLastManager ? [] : [...(serves ? [handOver] : []), retire], force);
-      const member = this.#require();
+      const agent = this.#require();
       this.#isLeaving = true;
       try {
         await host.follow();
-        warnings.push(...(await signOff(member, isLastManager, force)));
-        await member.stop();
+        warnings.push(...(await signOff(agent, isLastManager, force)));
+        await agent.stop();
         await deleteMembership(this.#options.store);
         await deleteRows(partOf(this.#options.store, ROWS));
         this.#formerGeneration = this.generation + 1;
-        this.#member = null;
+        this.#agent = null;
         await this.#options.etcd?.remove();
       } finally {
         this.#isLeaving = false;
@@ -446,7 +446,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   async testPorts(): Promise<void> {
-    await this.#member?.port.overlays?.all();
+    await this.#agent?.port.overlays?.all();
   }
 
   authority(): ClusterAuthority {
@@ -459,7 +459,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   status(): ClusterStatus {
-    return statusOf(this.#member, this.#damage, this.#options);
+    return statusOf(this.#agent, this.#damage, this.#options);
   }
 
   createToken: ClusterAdmin["createToken"] = (request) => this.#operators.createToken(request);
@@ -474,12 +474,12 @@ export class Cluster implements ClusterView, ClusterAdmin {
   // ── steps ──
 
   /** `member`: whether the change needs a membership, or must not have one. */
-  async #change<T>(work: (host: ClusterHost) => Promise<T>, member = false): Promise<T> {
+  async #change<T>(work: (host: ClusterHost) => Promise<T>, isForMembers = false): Promise<T> {
     if (this.#host === null) throw unavailable("the daemon is still starting: try again");
     if (this.#isChanging) throw unavailable("this host is joining or leaving a cluster: wait until that is finished");
-    if (!member && this.#options.obstacle !== undefined) throw forbidden(this.#options.obstacle);
-    if (!member && this.#isLacking) throw forbidden(this.#damage!);
-    if (!member && this.#member !== null) {
+    if (!isForMembers && this.#options.obstacle !== undefined) throw forbidden(this.#options.obstacle);
+    if (!isForMembers && this.#isLacking) throw forbidden(this.#damage!);
+    if (!isForMembers && this.#agent !== null) {
       throw alreadyExists("this host is already in a cluster: leave it first with `weft cluster leave`");
     }
     this.#isChanging = true;
@@ -490,24 +490,24 @@ export class Cluster implements ClusterView, ClusterAdmin {
     }
   }
 
-  async #begin(host: ClusterHost, membership: Membership): Promise<Member> {
+  async #begin(host: ClusterHost, membership: Membership): Promise<Agent> {
     await writeMembership(this.#options.store, membership);
     try {
-      const member = await this.#openMember(membership);
-      await member.start(host, this.#pools);
+      const agent = await this.#openAgent(membership);
+      await agent.start(host, this.#pools);
       await host.follow();
-      return member;
+      return agent;
     } catch (error) {
-      await this.#member?.stop();
-      this.#member = null;
+      await this.#agent?.stop();
+      this.#agent = null;
       await deleteMembership(this.#options.store);
       await deleteRows(partOf(this.#options.store, ROWS));
       throw error;
     }
   }
 
-  #require(): Member {
-    if (this.#member === null) throw notInCluster();
-    return this.#member;
+  #require(): Agent {
+    if (this.#agent === null) throw notInCluster();
+    return this.#agent;
   }
 }

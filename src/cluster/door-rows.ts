@@ -7,7 +7,7 @@ import { DoorSecrets } from "./door-secrets.ts";
 import { DOORS } from "./features.ts";
 import type { HostChangesOptions } from "./host-changes.ts";
 import { changedElsewhere } from "./manager/door-rows.ts";
-import type { Member } from "./member/member.ts";
+import type { Agent } from "./member/agent.ts";
 import { whyNoManager } from "./operators.ts";
 import type { DoorRowChange } from "./protocol.ts";
 import { SECRET_PREFIX } from "./rows.ts";
@@ -28,12 +28,12 @@ export interface DoorRows {
 
 export interface ClusterDoorRowsOptions extends Pick<HostChangesOptions, "call"> {
   /** Null: this host isn't in a cluster. */
-  readonly member: () => Member | null;
+  readonly agent: () => Agent | null;
 }
 
 const isSecret = (key: string): boolean => key.startsWith(SECRET_PREFIX);
 
-function secretsOf({ membership, authorities }: Member): DoorSecrets {
+function secretsOf({ membership, authorities }: Agent): DoorSecrets {
   const { authorityKey } = membership.secrets;
   return new DoorSecrets(authorityKey === null ? [] : [authorityKey], authorities);
 }
@@ -47,8 +47,8 @@ export class ClusterDoorRows implements DoorRows {
   }
 
   get mayChange(): boolean {
-    const member = this.#options.member();
-    return member !== null && whyNoManager(member) === null && secretsOf(member).isCurrent;
+    const agent = this.#options.agent();
+    return agent !== null && whyNoManager(agent) === null && secretsOf(agent).isCurrent;
   }
 
   /** For workers: asks a manager for secrets that doors need. Null: there is no such row. */
@@ -57,36 +57,36 @@ export class ClusterDoorRows implements DoorRows {
   }
 
   list(prefix: string): ReadonlyMap<string, Json> {
-    const member = this.#options.member();
-    if (member === null) return new Map();
-    const secrets = secretsOf(member);
-    const rows = [...member.replica.doorRows].filter(([key]) => key.startsWith(prefix));
+    const agent = this.#options.agent();
+    if (agent === null) return new Map();
+    const secrets = secretsOf(agent);
+    const rows = [...agent.replica.doorRows].filter(([key]) => key.startsWith(prefix));
     const opened = rows.map(([key, row]) => [key, isSecret(key) ? secrets.open(key, row) : row] as const);
     return new Map(opened.filter(([, row]) => row !== null).sort(([a], [b]) => (a < b ? -1 : 1)));
   }
 
   async change(changes: readonly DoorRowChange[]): Promise<void> {
-    const member = this.#options.member();
-    if (member === null) throw notInCluster();
-    const reason = whyNoManager(member);
+    const agent = this.#options.agent();
+    if (agent === null) throw notInCluster();
+    const reason = whyNoManager(agent);
     if (reason !== null) throw forbidden(`certificates can't be changed here: ${reason}`);
     this.checkServing();
-    const secrets = secretsOf(member);
+    const secrets = secretsOf(agent);
     const stored = changes.map((change): DoorRowChange => {
       const { key, before, after } = change;
       if (!isSecret(key)) return change;
-      const row = member.replica.doorRows.get(key) ?? null;
+      const row = agent.replica.doorRows.get(key) ?? null;
       if (!isDeepStrictEqual(secrets.open(key, row), before)) throw changedElsewhere(key);
       return { key, before: row, after: after === null ? null : secrets.seal(key, after) };
     });
     await this.#options.call((link) => link.changeRows(stored), true);
-    await member.known(({ doorRows }) => stored.every(({ key, after }) => isDeepStrictEqual(doorRows.get(key) ?? null, after)));
+    await agent.known(({ doorRows }) => stored.every(({ key, after }) => isDeepStrictEqual(doorRows.get(key) ?? null, after)));
   }
 
   /** Throws if the manager that serves the cluster would lose domains and certificates. */
   checkServing(): void {
-    const member = this.#options.member();
-    const serving = member === null ? undefined : servingNode(member);
+    const agent = this.#options.agent();
+    const serving = agent === null ? undefined : servingNode(agent);
     if (serving === undefined || serving.features?.includes(DOORS)) return;
     throw unavailable(`host ${serving.name} serves the cluster, and its version of Weft has no domains: install this host's version there`);
   }

@@ -7,7 +7,7 @@ import type { Json } from "../store/store.ts";
 import { FEATURES } from "./features.ts";
 import { obstacleToNetwork } from "./manager/networks.ts";
 import { obstacleToService } from "./manager/services.ts";
-import type { Member } from "./member/member.ts";
+import type { Agent } from "./member/agent.ts";
 import { addressesOf, type ClusterPools } from "./member/pools.ts";
 import type { ManagerLink, NetworkChange, ServiceChange } from "./protocol.ts";
 import type { Replica } from "./replica.ts";
@@ -16,7 +16,7 @@ import { servingNode } from "./status.ts";
 
 export interface HostChangesOptions {
   /** Throws if this host isn't in a cluster. */
-  readonly member: () => Member;
+  readonly agent: () => Agent;
   /** Makes a request to a manager, and repeats it if only the answer was lost and it is repeatable. */
   readonly call: <T>(request: (link: ManagerLink) => Promise<T>, isRepeatable?: boolean) => Promise<T>;
   readonly pools: Pick<ClusterPools, "handOver">;
@@ -30,62 +30,62 @@ export class HostChanges {
   }
 
   async createNetwork(network: NetworkRecord): Promise<void> {
-    const { call, member } = this.#options;
+    const { call, agent } = this.#options;
     const isPrecluded = (replica: Replica): boolean => obstacleToNetwork(network, replica) !== undefined;
     await this.#unless(isPrecluded, () => call((link) => link.createNetwork(network), true));
-    await member().known(({ networks }) => networks.has(network.id));
+    await agent().known(({ networks }) => networks.has(network.id));
   }
 
   async changeNetwork(change: NetworkChange): Promise<void> {
-    const { call, member } = this.#options;
+    const { call, agent } = this.#options;
     const { after } = change;
     await call((link) => link.changeNetwork(change), true);
-    await member().known(({ networks }) => isDeepStrictEqual(networks.get(after.id)?.policies, after.policies));
+    await agent().known(({ networks }) => isDeepStrictEqual(networks.get(after.id)?.policies, after.policies));
   }
 
   async removeNetwork({ id }: NetworkRecord): Promise<void> {
-    const { call, member } = this.#options;
+    const { call, agent } = this.#options;
     // The managers may not know yet that the host's last sandbox on the network is gone.
-    await member().publishChanges();
+    await agent().publishChanges();
     await call((link) => link.removeNetwork(id));
-    await member().known(({ networks }) => !networks.has(id));
+    await agent().known(({ networks }) => !networks.has(id));
   }
 
   async changeService(change: ServiceChange): Promise<void> {
-    const { call, member, pools } = this.#options;
+    const { call, agent, pools } = this.#options;
     const { before, after } = change;
     const { id } = (after ?? before)!.service;
     if (after !== null) this.#refuseUnknown(serviceKey(id), after as unknown as Json);
     const addresses = (after?.vips ?? []).flatMap((vip) => addressesOf(vip.networkId, vip));
     const isPrecluded = (replica: Replica): boolean => obstacleToService(change, replica) !== undefined;
     await this.#unless(isPrecluded, () => pools.handOver(addresses, () => call((link) => link.changeService(change), true)));
-    await member().known(({ services }) => isDeepStrictEqual(services.get(id) ?? null, after));
+    await agent().known(({ services }) => isDeepStrictEqual(services.get(id) ?? null, after));
   }
 
   /** `known`: the ranges that this host has. */
   async claimRanges(networkId: Id, known: readonly string[]): Promise<void> {
-    const { call, member } = this.#options;
+    const { call, agent } = this.#options;
     await call((link) => link.claimRanges({ networkId, known }), true);
-    const self = member().membership.self.id;
+    const self = agent().membership.self.id;
     const isNew = ([first, { node }]: [string, RangeRow]): boolean => node === self && !known.includes(first);
-    await member().known((replica) => [...replica.rangesOf(networkId)].some(isNew));
+    await agent().known((replica) => [...replica.rangesOf(networkId)].some(isNew));
   }
 
   async releaseRanges(networkId: Id, ranges: readonly string[]): Promise<void> {
-    const { call, member } = this.#options;
-    const asked = member();
+    const { call, agent } = this.#options;
+    const asked = agent();
     try {
       await call((link) => link.releaseRanges({ networkId, ranges }), true);
     } catch (error) {
       asked.startOver();
       throw error;
     }
-    await member().known((replica) => ranges.every((first) => !replica.rangesOf(networkId).has(first)));
+    await agent().known((replica) => ranges.every((first) => !replica.rangesOf(networkId).has(first)));
   }
 
   /** A manager of an earlier version would store the row without the fields that it doesn't know. */
   #refuseUnknown(key: string, row: Json): void {
-    const serving = servingNode(this.#options.member());
+    const serving = servingNode(this.#options.agent());
     const lacking = serving && FEATURES.find(({ name, userIn }) => !serving.features?.includes(name) && userIn(key, row) !== null);
     if (lacking === undefined) return;
     throw unavailable(
@@ -99,7 +99,7 @@ export class HostChanges {
       await change();
     } catch (error) {
       const isTaken = error instanceof WeftError && (error.code === "ADDRESS_IN_USE" || error.code === "ALREADY_EXISTS");
-      if (isTaken) await this.#options.member().known(isPrecluded);
+      if (isTaken) await this.#options.agent().known(isPrecluded);
       throw error;
     }
   }

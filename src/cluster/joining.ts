@@ -16,10 +16,10 @@ import { rowOf } from "./manager/admission.ts";
 import { Manager } from "./manager/manager.ts";
 import { claimsOf, inTheWay } from "./manager/networks.ts";
 import { firstThatAnswers, managerAt, textOf } from "./manager-place.ts";
+import type { Agent } from "./member/agent.ts";
 import { deleteRows, writeCopy } from "./member/copy.ts";
 import { firstPlace, type Membership } from "./member/identity.ts";
-import type { Member } from "./member/member.ts";
-import { type MemberOptions, managerOptions, ROWS } from "./member/options.ts";
+import { type AgentOptions, managerOptions, ROWS } from "./member/options.ts";
 import { NUMBERS_SKIPPED } from "./member/store-role.ts";
 import { placesOf } from "./node-places.ts";
 import { roleWarnings } from "./operators.ts";
@@ -32,7 +32,7 @@ import { nextStoreId } from "./store-id.ts";
 import { isHostName, refuseHostName } from "./texts.ts";
 import type { ClusterHost } from "./view.ts";
 
-export interface JoiningOptions extends MemberOptions {
+export interface JoiningOptions extends AgentOptions {
   readonly underlayAddresses: readonly string[];
   /** Reports whether this host has the address. */
   readonly isOwnAddress?: (address: string) => boolean;
@@ -66,7 +66,7 @@ const ANSWER_MS = 2000;
 
 export class Joining {
   readonly #options: JoiningOptions;
-  readonly #begin: (host: ClusterHost, membership: Membership) => Promise<Member>;
+  readonly #begin: (host: ClusterHost, membership: Membership) => Promise<Agent>;
   /**
    * The keys of the last attempt to join. A manager whose answer was lost recognises this host by them, and admits it again with the same
    * token.
@@ -74,7 +74,7 @@ export class Joining {
   #attempt: { readonly token: string; readonly nodeKey: KeyPair; readonly exchange: KeyPair } | null = null;
 
   /** `begin` stores the membership, and starts this host as a member. */
-  constructor(options: JoiningOptions, begin: (host: ClusterHost, membership: Membership) => Promise<Member>) {
+  constructor(options: JoiningOptions, begin: (host: ClusterHost, membership: Membership) => Promise<Agent>) {
     this.#options = options;
     this.#begin = begin;
   }
@@ -117,7 +117,7 @@ export class Joining {
     const id = newHexId(randomBytes);
     const shared = (await open?.({ self: id, addresses, authorityKey: authority.key })) ?? null;
     const sharedRows = shared === null ? null : withSealedRing(shared.rows, authority.key);
-    let member: Member;
+    let agent: Agent;
     try {
       const founded = await Manager.found(sharedRows === null ? options : { ...options, store: sharedRows, isStoreShared: true }, {
         node: { ...this.#description(addresses), publicKey: nodeKey.publicKey, exchangeKey: exchange.publicKey },
@@ -131,16 +131,16 @@ export class Joining {
       const self = { clusterId: cluster!.id, id, number, name, ...place, authorities, certificate: founded.certificate };
       // This host follows the shared rows, and needs a copy to know where they are.
       if (sharedRows !== null) await writeCopy(partOf(store, ROWS), await sharedRows.list(""), { store: storeId, revision });
-      member = await this.#begin(host, { self: { ...self, managers: [], life: 0, joinedAt: clock.nowIso() }, secrets });
+      agent = await this.#begin(host, { self: { ...self, managers: [], life: 0, joinedAt: clock.nowIso() }, secrets });
     } catch (error) {
       await shared?.undo().catch(() => {}); // no other host will look for them
       throw error;
     } finally {
       await shared?.rows.close();
     }
-    await this.#firstRows(member);
+    await this.#firstRows(agent);
     // The networks of this host may already have sandboxes, whose addresses no other host must get.
-    await member.publish();
+    await agent.publish();
   }
 
   /**
@@ -207,12 +207,12 @@ export class Joining {
     });
     const { authorities, id: clusterId } = cluster;
     const self = { clusterId, id, number, name: description.name, authorities: [...authorities], certificate, managers: [] };
-    const member = await this.#begin(host, {
+    const agent = await this.#begin(host, {
       self: { ...self, ...firstPlace(addresses, advertised), life: 0, joinedAt: place.joinedAt },
       secrets: { key: nodeKey.privateKey, exchangeKey: exchange.privateKey, authorityKey: backup.authorityKey },
     });
     await host.follow();
-    await member.publish();
+    await agent.publish();
     return unreadableRows(replica);
   }
 
@@ -258,21 +258,21 @@ export class Joining {
     await deleteRows(partOf(store, ROWS));
     const { id, number, name } = node;
     const self = { clusterId, id, number, name, authorities: [...authorities], certificate, managers: [...managers] };
-    const member = await this.#begin(host, {
+    const agent = await this.#begin(host, {
       self: { ...self, ...firstPlace(addresses, advertiseAddress), life: 0, joinedAt: clock.nowIso() },
       secrets: { key: nodeKey.privateKey, exchangeKey: exchange.privateKey, authorityKey: managerSecrets?.authorityKey ?? null },
     });
     this.#attempt = null;
-    await this.#firstRows(member);
+    await this.#firstRows(agent);
     // If another host had the address, the manager first checks who answers there. Its status reports if that takes longer.
-    if (!node.isRoaming) await member.known(({ nodes }) => nodes.get(id)?.addresses.join() === addresses.join());
+    if (!node.isRoaming) await agent.known(({ nodes }) => nodes.get(id)?.addresses.join() === addresses.join());
     await host.follow();
     if (node.isRoaming) return [ROAMING];
-    return managerSecrets === null ? [] : roleWarnings(node, member.replica);
+    return managerSecrets === null ? [] : roleWarnings(node, agent.replica);
   }
 
   /** Waits for the first rows, so that the cluster's networks can be used when `join` returns. */
-  async #firstRows({ session }: Member): Promise<void> {
+  async #firstRows({ session }: Agent): Promise<void> {
     if (session === null) return;
     await waitUntil(
       this.#options,

@@ -2,7 +2,7 @@
 
 import { forbidden } from "../base/errors.ts";
 import { isManaged } from "../records/traits.ts";
-import type { Member } from "./member/member.ts";
+import type { Agent } from "./member/agent.ts";
 import { hostSandboxId, type NodeRow } from "./rows.ts";
 import type { ClusterHost } from "./view.ts";
 
@@ -10,18 +10,18 @@ import type { ClusterHost } from "./view.ts";
  * Throws if sandboxes or other hosts would lose something, unless `force` is set. Returns whether the cluster ends with this host, its last
  * manager.
  */
-export function checkLeaving(host: ClusterHost, member: Member, others: readonly NodeRow[], force: boolean): boolean {
-  const door = [...member.replica.services.values()].find(({ service }) => isManaged(service))?.service.id ?? "";
+export function checkLeaving(host: ClusterHost, agent: Agent, others: readonly NodeRow[], force: boolean): boolean {
+  const door = [...agent.replica.services.values()].find(({ service }) => isManaged(service))?.service.id ?? "";
   const own = host
     .ownEndpoints()
-    .filter((one) => one.sandbox.id !== hostSandboxId(member.membership.self.id) && one.member?.service !== door);
+    .filter((one) => one.sandbox.id !== hostSandboxId(agent.membership.self.id) && one.member?.service !== door);
   if (own.length > 0 && !force) {
     const names = [...new Set(own.map(({ sandbox }) => sandbox.name))].sort().join(", ");
     throw forbidden(
       `this host can't leave while sandboxes are on the cluster's networks: ${names}; remove them, or use --force to disconnect them`,
     );
   }
-  const isLastManager = member.isManager && others.every(({ role }) => role !== "manager");
+  const isLastManager = agent.isManager && others.every(({ role }) => role !== "manager");
   if (isLastManager && !force) {
     const rest = others.length === 0 ? "" : `, and ${others.length} other host${others.length === 1 ? "" : "s"} will have no manager`;
     throw forbidden(
@@ -47,8 +47,8 @@ export async function handOverAll(steps: readonly Handover[], force: boolean): P
 }
 
 /** Removes the host from the managers' rows, or the rows themselves if the cluster ends. Returns warnings. */
-export async function signOff(member: Member, isLastManager: boolean, force: boolean): Promise<string[]> {
-  const { shared, manager, isRemoved, node, membership, replica } = member;
+export async function signOff(agent: Agent, isLastManager: boolean, force: boolean): Promise<string[]> {
+  const { shared, manager, isRemoved, node, membership, replica } = agent;
   if (isLastManager) {
     if (replica.cluster?.store?.managed !== undefined) return [];
     const deletion: Handover = [
@@ -59,7 +59,7 @@ export async function signOff(member: Member, isLastManager: boolean, force: boo
   }
   if (manager !== null || isRemoved) return [];
   const farewell: Handover = [
-    () => member.call((link) => link.leave()),
+    () => agent.call((link) => link.leave()),
     (reason) =>
       `no manager was told that this host has left (${reason}): run \`weft node rm --force ${node?.name ?? membership.self.name}\` on a manager`,
   ];

@@ -6,7 +6,7 @@ import { fingerprint } from "../trust/authority.ts";
 import { formatToken, hashSecret, parseToken } from "../trust/token.ts";
 import type { CalledHost, NodeView, TokenRequest } from "./admin.ts";
 import { validTokens } from "./manager/tokens.ts";
-import type { Member } from "./member/member.ts";
+import type { Agent } from "./member/agent.ts";
 import { nearFamilyFirst, placesOf } from "./node-places.ts";
 import type { ManagerLink, NodeUpdate } from "./protocol.ts";
 import type { Replica } from "./replica.ts";
@@ -15,7 +15,7 @@ import { servingNode } from "./status.ts";
 
 export interface OperatorsOptions {
   /** Throws if this host isn't in a cluster. */
-  readonly member: () => Member;
+  readonly agent: () => Agent;
   readonly call: <T>(request: (link: ManagerLink) => Promise<T>) => Promise<T>;
   /** Lets another manager serve the cluster instead of this one. */
   readonly handOver: () => Promise<void>;
@@ -23,9 +23,9 @@ export interface OperatorsOptions {
 }
 
 /** Why the host can't change things that belong to the whole cluster; null: it can. */
-export function whyNoManager(member: Member): string | null {
-  if (member.isManager) return null;
-  const names = managersOf(member.replica).map(({ name }) => name);
+export function whyNoManager(agent: Agent): string | null {
+  if (agent.isManager) return null;
+  const names = managersOf(agent.replica).map(({ name }) => name);
   return `this host is a worker of its cluster, so use ${names.sort().join(" or ")}`;
 }
 
@@ -37,10 +37,10 @@ export class Operators {
   }
 
   async createToken(request: TokenRequest): Promise<{ readonly token: string; readonly row: TokenRow }> {
-    const member = this.#requireManager("tokens are created");
+    const agent = this.#requireManager("tokens are created");
     const { secret, row } = await this.#options.call((link) => link.createToken(request));
-    await member.known(({ tokens }) => tokens.has(row.id));
-    const certificate = member.authorities.at(-1)!;
+    await agent.known(({ tokens }) => tokens.has(row.id));
+    const certificate = agent.authorities.at(-1)!;
     return { token: formatToken({ authority: Buffer.from(fingerprint(certificate), "hex"), secret }), row };
   }
 
@@ -49,21 +49,21 @@ export class Operators {
   }
 
   async removeToken(reference: string): Promise<TokenRow> {
-    const member = this.#requireManager("tokens are removed");
+    const agent = this.#requireManager("tokens are removed");
     const named = /^weft-/i.test(reference.trim()) ? hashSecret(parseToken(reference).secret) : reference;
     const row = await this.#options.call((link) => link.removeToken(named));
-    await member.known(({ tokens }) => !tokens.has(row.id));
+    await agent.known(({ tokens }) => !tokens.has(row.id));
     return row;
   }
 
   async countedNodes(): Promise<readonly NodeView[]> {
-    const member = this.#options.member();
-    const counts = member.replica.part === null ? null : await member.askIfConnected((link) => link.countEndpoints());
+    const agent = this.#options.agent();
+    const counts = agent.replica.part === null ? null : await agent.askIfConnected((link) => link.countEndpoints());
     return this.nodes().map((view) => (counts === null ? view : { ...view, endpoints: counts[view.node.id] ?? 0 }));
   }
 
   nodes(): readonly NodeView[] {
-    const { replica, liveness } = this.#options.member();
+    const { replica, liveness } = this.#options.agent();
     const seen = liveness?.seen();
     return [...replica.nodes.values()].sort((a, b) => (a.name < b.name ? -1 : 1)).map((node) => this.#view(node, seen));
   }
@@ -80,18 +80,18 @@ export class Operators {
   async updateNode(id: NodeId, update: NodeUpdate): Promise<{ readonly node: NodeView; readonly warnings: readonly string[] }> {
     const { replica, manager } = this.#requireManager("hosts are changed");
     const before = replica.nodes.get(id)?.role;
-    if (update.role === "worker" && id === this.#options.member().membership.self.id && manager !== null) {
+    if (update.role === "worker" && id === this.#options.agent().membership.self.id && manager !== null) {
       if (managersOf(replica).length > 1) await this.#options.handOver();
     }
     const row = await this.#options.call((link) => link.updateNode(id, update));
-    const member = this.#options.member();
-    await member.known(({ nodes }) => isDeepStrictEqual(nodes.get(id), row));
-    return { node: this.#view(row), warnings: before === row.role ? [] : roleWarnings(row, member.replica) };
+    const agent = this.#options.agent();
+    await agent.known(({ nodes }) => isDeepStrictEqual(nodes.get(id), row));
+    return { node: this.#view(row), warnings: before === row.role ? [] : roleWarnings(row, agent.replica) };
   }
 
   async removeNode(id: NodeId, force: boolean): Promise<NodeView> {
-    const member = this.#requireManager("hosts are removed");
-    const row = member.replica.nodes.get(id);
+    const agent = this.#requireManager("hosts are removed");
+    const row = agent.replica.nodes.get(id);
     if (row === undefined) throw notFound(`host ${id} not found: list the cluster's hosts with \`weft node ls\``);
     const view = this.#view(row);
     if (view.isSelf) throw forbidden(`${view.node.name} is this host: use \`weft cluster leave\``);
@@ -103,13 +103,13 @@ export class Operators {
       );
     }
     await this.#options.call((link) => link.removeNode(id));
-    await member.known(({ nodes }) => !nodes.has(id));
+    await agent.known(({ nodes }) => !nodes.has(id));
     return view;
   }
 
-  #view(node: NodeRow, all = this.#options.member().liveness?.seen()): NodeView {
+  #view(node: NodeRow, all = this.#options.agent().liveness?.seen()): NodeView {
     const seen = all?.get(node.number);
-    const isSelf = node.id === this.#options.member().membership.self.id;
+    const isSelf = node.id === this.#options.agent().membership.self.id;
     return {
       node,
       state: isSelf ? "ready" : (seen?.state ?? "unknown"),
@@ -117,24 +117,24 @@ export class Operators {
       roundTripMs: seen?.roundTripMs ?? null,
       path: seen?.path ?? null,
       isSelf,
-      serves: isServing(node, this.#options.member()),
-      endpoints: this.#options.member().replica.endpointCounts.get(node.id) ?? 0,
+      serves: isServing(node, this.#options.agent()),
+      endpoints: this.#options.agent().replica.endpointCounts.get(node.id) ?? 0,
       warnings: seen?.warnings ?? [],
     };
   }
 
-  #requireManager(what: string): Member {
-    const member = this.#options.member();
-    if (member.isManager) return member;
-    throw forbidden(`${what} only on managers, and ${whyNoManager(member)}`);
+  #requireManager(what: string): Agent {
+    const agent = this.#options.agent();
+    if (agent.isManager) return agent;
+    throw forbidden(`${what} only on managers, and ${whyNoManager(agent)}`);
   }
 }
 
 export const managersOf = ({ managers }: Replica): NodeRow[] => [...managers.values()];
 
 /** Several managers serve the rows that they share. */
-const isServing = ({ id, role }: NodeRow, member: Member): boolean =>
-  member.replica.cluster?.store === undefined ? id === servingNode(member)?.id : role === "manager";
+const isServing = ({ id, role }: NodeRow, agent: Agent): boolean =>
+  agent.replica.cluster?.store === undefined ? id === servingNode(agent)?.id : role === "manager";
 
 /** What an administrator should know after giving the host this role. */
 export function roleWarnings({ name, role }: NodeRow, replica: Replica): string[] {

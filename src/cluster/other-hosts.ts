@@ -2,12 +2,12 @@
 import { isDoor, mayBeDoor } from "../records/doors.ts";
 import type { Id } from "../records/records.ts";
 import { PARTS } from "./features.ts";
-import type { Member } from "./member/member.ts";
+import type { Agent } from "./member/agent.ts";
 import type { EndpointRow, InUse, NodeId, NodeRow, RangeRow } from "./rows.ts";
 
 export interface OtherHostsOptions {
   /** Null: this host isn't in a cluster. */
-  readonly member: () => Member | null;
+  readonly agent: () => Agent | null;
   readonly isLeaving: () => boolean;
 }
 
@@ -20,14 +20,14 @@ export class OtherHosts {
     this.#options = options;
   }
 
-  get #member(): Member | null {
-    return this.#options.member();
+  get #agent(): Agent | null {
+    return this.#options.agent();
   }
 
   membersOf(serviceId: Id): readonly EndpointRow[] {
-    const self = this.#member?.membership.self.id;
-    const rows = [...(this.#member?.replica.membersOf(serviceId) ?? [])].filter(({ node }) => node !== self);
-    const service = this.#member?.replica.services.get(serviceId)?.service;
+    const self = this.#agent?.membership.self.id;
+    const rows = [...(this.#agent?.replica.membersOf(serviceId) ?? [])].filter(({ node }) => node !== self);
+    const service = this.#agent?.replica.services.get(serviceId)?.service;
     return service !== undefined && isDoor(service) ? rows.map((row) => this.#asDoor(row)) : rows;
   }
 
@@ -39,38 +39,38 @@ export class OtherHosts {
   }
 
   otherNodes(): readonly NodeRow[] {
-    const self = this.#member?.membership.self.id;
-    return this.#options.isLeaving() || this.#member?.isRemoved
+    const self = this.#agent?.membership.self.id;
+    return this.#options.isLeaving() || this.#agent?.isRemoved
       ? []
-      : [...(this.#member?.replica.nodes.values() ?? [])].filter(({ id }) => id !== self);
+      : [...(this.#agent?.replica.nodes.values() ?? [])].filter(({ id }) => id !== self);
   }
 
   otherNode(id: NodeId): NodeRow | undefined {
-    const member = this.#member;
-    return this.#options.isLeaving() || member?.isRemoved || id === member?.membership.self.id ? undefined : this.node(id);
+    const agent = this.#agent;
+    return this.#options.isLeaving() || agent?.isRemoved || id === agent?.membership.self.id ? undefined : this.node(id);
   }
 
   node(id: NodeId): NodeRow | undefined {
-    return this.#member?.replica.nodes.get(id);
+    return this.#agent?.replica.nodes.get(id);
   }
 
   nodesOn(networks: readonly Id[]): readonly NodeRow[] {
-    if (this.#member === null || this.#options.isLeaving() || this.#member.isRemoved) return [];
-    const { replica, membership } = this.#member;
+    if (this.#agent === null || this.#options.isLeaving() || this.#agent.isRemoved) return [];
+    const { replica, membership } = this.#agent;
     const owners = new Set(networks.flatMap((id) => [...replica.hostsOn(id).keys()]));
     return [...owners].flatMap((id) => (id === membership.self.id ? [] : (replica.nodes.get(id) ?? [])));
   }
 
   endpointsOf(networkId: Id): readonly EndpointRow[] {
-    const self = this.#member?.membership.self.id;
-    const rows = this.#fetched.get(networkId) ?? this.#member?.replica.endpointsOf(networkId).values() ?? [];
+    const self = this.#agent?.membership.self.id;
+    const rows = this.#fetched.get(networkId) ?? this.#agent?.replica.endpointsOf(networkId).values() ?? [];
     return [...rows].filter(({ node }) => node !== self);
   }
 
   async withEndpointsOf<T>(networks: readonly Id[], view: (isComplete: boolean) => T): Promise<T> {
-    const member = this.#member;
-    const missing = networks.filter((id) => member?.replica.networks.has(id) && !member.replica.hasEndpointsOf(id));
-    const rows = missing.length === 0 ? null : await member!.askIfConnected((link) => link.endpoints(missing));
+    const agent = this.#agent;
+    const missing = networks.filter((id) => agent?.replica.networks.has(id) && !agent.replica.hasEndpointsOf(id));
+    const rows = missing.length === 0 ? null : await agent!.askIfConnected((link) => link.endpoints(missing));
     if (rows !== null) for (const id of missing) this.#fetched.set(id, []);
     for (const row of rows ?? []) this.#fetched.get(row.networkId)?.push(row);
     try {
@@ -81,15 +81,15 @@ export class OtherHosts {
   }
 
   async awaitEndpointsOf(networks: readonly Id[]): Promise<void> {
-    if (this.#member?.isConnected) await this.#member.known((replica) => networks.every((id) => replica.hasEndpointsOf(id)));
+    if (this.#agent?.isConnected) await this.#agent.known((replica) => networks.every((id) => replica.hasEndpointsOf(id)));
   }
 
   inUseBy({ id, features }: NodeRow): InUse | null {
-    const row = features?.includes(PARTS) ? this.#member?.replica.inUse.get(id) : undefined;
-    return row !== undefined && this.#member!.keepsInUse ? row : null;
+    const row = features?.includes(PARTS) ? this.#agent?.replica.inUse.get(id) : undefined;
+    return row !== undefined && this.#agent!.keepsInUse ? row : null;
   }
 
   rangesOf(networkId: Id): ReadonlyMap<string, RangeRow> {
-    return this.#member?.replica.rangesOf(networkId) ?? new Map();
+    return this.#agent?.replica.rangesOf(networkId) ?? new Map();
   }
 }

@@ -5,7 +5,7 @@ import { FEATURES, type Feature } from "./features.ts";
 import { pathNotes, pathWarnings } from "./host-path.ts";
 import { replacementUnderWay } from "./manager/authorities.ts";
 import { BEHIND } from "./manager/manager.ts";
-import type { Member } from "./member/member.ts";
+import type { Agent } from "./member/agent.ts";
 import { nameOf } from "./member/options.ts";
 import { managerAddresses, placesOf } from "./node-places.ts";
 import type { Replica } from "./replica.ts";
@@ -13,7 +13,7 @@ import { ENDPOINT_PREFIX, type NodeId, type NodeRow } from "./rows.ts";
 import { isHostName, refuseHostName } from "./texts.ts";
 
 /** The serving manager, as far as this host knows. */
-export function servingNode({ manager, node, session, replica }: Member): NodeRow | undefined {
+export function servingNode({ manager, node, session, replica }: Agent): NodeRow | undefined {
   return manager === null ? [...replica.nodes.values()].find((one) => placesOf(one).includes(session!.follows)) : node;
 }
 
@@ -26,35 +26,35 @@ export interface Settings {
 }
 
 /** Null: this host isn't in a cluster. If that is an error, `damage` names it. */
-export function statusOf(member: Member | null, damage: string | null, settings: Settings): ClusterStatus {
+export function statusOf(agent: Agent | null, damage: string | null, settings: Settings): ClusterStatus {
   const alone = { clusterId: "", nodeId: "", role: "", nodes: 0, managers: 0, follows: "", revision: 0, currentAt: "" } as const;
-  if (member === null)
+  if (agent === null)
     return { state: "alone", ...alone, warnings: damage === null ? [] : [damage], notes: [], managerAddresses: [], needs: [] };
-  const { replica, session, membership } = member;
+  const { replica, session, membership } = agent;
   const nodes = [...replica.nodes.values()];
   const managers = managerAddresses(replica);
-  const paths = member.liveness?.encryptedPaths() ?? [];
+  const paths = agent.liveness?.encryptedPaths() ?? [];
   return {
     state: session?.state ?? "following",
     clusterId: membership.self.clusterId,
     nodeId: membership.self.id,
-    role: member.isManager ? "manager" : "worker",
+    role: agent.isManager ? "manager" : "worker",
     nodes: nodes.length,
     managers: nodes.filter(({ role }) => role === "manager").length,
-    follows: session === null ? "" : (servingNode(member)?.name ?? session.follows),
+    follows: session === null ? "" : (servingNode(agent)?.name ?? session.follows),
     revision: replica.revision,
     currentAt: session === null ? settings.clock.nowIso() : session.currentAt,
     warnings: [
-      ...warningsOf(member),
+      ...warningsOf(agent),
       ...(settings.etcd?.trouble ? [settings.etcd.trouble] : []),
       ...nameWarnings(replica, membership.self.id, nameOf(settings)),
       ...addressWarnings(replica, membership.self),
       ...pathWarnings(paths),
-      ...(member.port.overlays?.warnings ?? []),
+      ...(agent.port.overlays?.warnings ?? []),
     ],
     notes: pathNotes(paths),
     // The member also remembers former managers, to find the one that serves.
-    managerAddresses: managers.length > 0 ? managers : member.managerAddresses,
+    managerAddresses: managers.length > 0 ? managers : agent.managerAddresses,
     needs: needsOf(replica, settings.features ?? FEATURES),
   };
 }
@@ -103,21 +103,21 @@ export function unreadableRows({ unreadable, nodes }: Pick<Replica, "unreadable"
 }
 
 /** What is wrong, with the remedy. */
-function warningsOf(member: Member): readonly string[] {
-  const { session, replica, manager } = member;
-  if (member.isRemoved) return [session!.trouble!.message];
+function warningsOf(agent: Agent): readonly string[] {
+  const { session, replica, manager } = agent;
+  if (agent.isRemoved) return [session!.trouble!.message];
   const cutOff =
     session !== null && session.state !== "following"
       ? [
-          `this host hasn't reached a manager of its cluster${session.currentAt === "" ? "" : ` since ${session.currentAt}`}: networks keep working, but sandboxes can't join the cluster's networks${session.trouble === null ? "" : ` (${session.trouble.message})`}${member.isManager && replica.cluster?.store === undefined ? ". If the manager that served the cluster is lost, run `weft cluster recover` on this host" : ". If the managers' addresses have changed, set one with cluster.managers, and restart the daemon"}`,
+          `this host hasn't reached a manager of its cluster${session.currentAt === "" ? "" : ` since ${session.currentAt}`}: networks keep working, but sandboxes can't join the cluster's networks${session.trouble === null ? "" : ` (${session.trouble.message})`}${agent.isManager && replica.cluster?.store === undefined ? ". If the manager that served the cluster is lost, run `weft cluster recover` on this host" : ". If the managers' addresses have changed, set one with cluster.managers, and restart the daemon"}`,
         ]
       : [];
   const outdated = manager?.isBehind ? BEHIND : null;
-  const idle = member.shared?.trouble ? `this manager doesn't serve the cluster: ${member.shared.trouble}` : null;
-  const advice = member.shared?.advice ?? null;
-  const replacement = member.isManager ? replacementUnderWay(replica) : null;
+  const idle = agent.shared?.trouble ? `this manager doesn't serve the cluster: ${agent.shared.trouble}` : null;
+  const advice = agent.shared?.advice ?? null;
+  const replacement = agent.isManager ? replacementUnderWay(replica) : null;
   return [
-    ...[member.closedPort, member.refusal, outdated, idle, advice, replacement].filter((text) => text !== null),
+    ...[agent.closedPort, agent.refusal, outdated, idle, advice, replacement].filter((text) => text !== null),
     ...cutOff,
     ...unreadableRows(replica),
   ];

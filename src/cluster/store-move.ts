@@ -14,8 +14,8 @@ import { replaceRows, verifyRows } from "../store/replace-rows.ts";
 import type { Json, Store } from "../store/store.ts";
 import type { SharedStoreAccess } from "./admin.ts";
 import { type EtcdReconciler, isManaged } from "./managed-etcd/reconciler.ts";
-import type { Member } from "./member/member.ts";
-import { type MemberOptions, ROWS } from "./member/options.ts";
+import type { Agent } from "./member/agent.ts";
+import { type AgentOptions, ROWS } from "./member/options.ts";
 import { SharedManager } from "./member/shared-manager.ts";
 import { becomeCopy, becomeStore, listOf } from "./member/store-role.ts";
 import type { Standing } from "./protocol.ts";
@@ -25,12 +25,12 @@ import { withSealedRing } from "./sealed-store.ts";
 import { servingNode } from "./status.ts";
 import { nextStoreId } from "./store-id.ts";
 
-export interface StoreMoveOptions extends Pick<MemberOptions, "store" | "randomBytes" | "openSharedStore"> {
+export interface StoreMoveOptions extends Pick<AgentOptions, "store" | "randomBytes" | "openSharedStore"> {
   readonly clock: Clock;
   readonly etcd?: EtcdReconciler;
   readonly timers: Timers;
   readonly log: Logger;
-  readonly member: () => Member;
+  readonly agent: () => Agent;
   /** The managers that answer. */
   readonly otherManagers: () => Promise<readonly { readonly standing: Standing }[]>;
   /** Stops the member, changes its rows, and starts it again. */
@@ -51,15 +51,15 @@ export class StoreMove {
 
   async toEtcd(place: SharedStoreAccess): Promise<void> {
     const { store, openSharedStore, randomBytes, reopen, log } = this.#options;
-    const member = this.#options.member();
-    const { manager, replica } = member;
+    const agent = this.#options.agent();
+    const { manager, replica } = agent;
     if (replica.cluster?.store !== undefined) {
       throw forbidden(
         `the cluster state is already in etcd at ${replica.cluster.store.endpoints.join(", ")}: run \`weft cluster store move file\` first, and then move it to the other etcd`,
       );
     }
     if (manager === null) {
-      const serving = servingNode(member)?.name ?? "the manager that serves the cluster";
+      const serving = servingNode(agent)?.name ?? "the manager that serves the cluster";
       throw forbidden(`this host doesn't have the cluster state: run the command on ${serving}`);
     }
     if (replica.cluster!.authorities.length > 1) {
@@ -69,13 +69,13 @@ export class StoreMove {
     }
     if (openSharedStore === undefined) throw unavailable("this host can't keep rows in etcd");
     const etcd = isManaged(place) ? this.#options.etcd : undefined;
-    const { self, secrets } = member.membership;
+    const { self, secrets } = agent.membership;
     const target: SharedStore =
       etcd === undefined
         ? { ...place, endpoints: [...place.endpoints], prefix: `/weft/${newHexId(randomBytes)}/` }
         : await etcd.found({ self: self.id, addresses: self.addresses, authorityKey: secrets.authorityKey! });
     const opened = await openSharedStore(target, self.id);
-    const remote = withSealedRing(opened, member.membership.secrets.authorityKey!);
+    const remote = withSealedRing(opened, agent.membership.secrets.authorityKey!);
     const rows = partOf(store, ROWS);
     try {
       await replaceRows(remote, await listOf(rows));
@@ -97,7 +97,7 @@ export class StoreMove {
       await reopen((own) => becomeCopy(own, revision));
     } catch (error) {
       // No host knows these rows.
-      if (this.#options.member().replica.cluster?.store?.prefix !== target.prefix) {
+      if (this.#options.agent().replica.cluster?.store?.prefix !== target.prefix) {
         await (etcd === undefined ? replaceRows(remote, new Map()) : etcd.abandon()).catch(() => {});
       }
       throw error;
@@ -107,10 +107,10 @@ export class StoreMove {
     log.warn({ etcd: target.endpoints }, "the cluster state has moved to etcd");
     await waitUntil(
       this.#options,
-      () => this.#options.member().session?.state === "following",
+      () => this.#options.agent().session?.state === "following",
       SERVE_MS,
       () => {
-        const { shared, session } = this.#options.member();
+        const { shared, session } = this.#options.agent();
         const reason = shared?.trouble ?? session?.trouble?.message ?? "none answers";
         return unavailable(`the cluster state has moved to etcd, but no manager serves it yet (${reason}): see \`weft cluster status\``);
       },
@@ -126,19 +126,19 @@ export class StoreMove {
 
   async toFile(): Promise<void> {
     const { reopen, randomBytes, openSharedStore, log } = this.#options;
-    const member = this.#options.member();
-    const place = member.replica.cluster?.store;
+    const agent = this.#options.agent();
+    const place = agent.replica.cluster?.store;
     if (place === undefined) {
-      throw forbidden(`the cluster state is already in a file, on ${servingNode(member)?.name ?? "the manager that serves the cluster"}`);
+      throw forbidden(`the cluster state is already in a file, on ${servingNode(agent)?.name ?? "the manager that serves the cluster"}`);
     }
-    const { shared } = member;
+    const { shared } = agent;
     if (shared === null) throw forbidden("this host is a worker: run the command on the manager that should store the cluster state");
     const revision = await shared.hold();
     const { id } = shared.manager!.mark;
     try {
       await waitUntil(
         this.#options,
-        () => member.replica.store === id && member.replica.revision >= revision && member.isStored,
+        () => agent.replica.store === id && agent.replica.revision >= revision && agent.isStored,
         COPY_MS,
         () => unavailable("this host's copy of the cluster state isn't up to date: see `weft cluster status`"),
       );
@@ -152,7 +152,7 @@ export class StoreMove {
     // An etcd that the managers run ends here.
     if (place.managed !== undefined) return;
     // Rows that remain there do no harm.
-    const old = await openSharedStore!(place, member.membership.self.id).catch(() => null);
+    const old = await openSharedStore!(place, agent.membership.self.id).catch(() => null);
     if (old === null) return;
     await SharedManager.deleteMoved(old).catch((error: Error) => log.warn({ err: error, place }, "the old cluster state is still in etcd"));
     await old.close();

@@ -11,8 +11,8 @@ import { forbidden, unavailable, WeftError } from "../base/errors.ts";
 import { partOf } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import { FEATURES, namesOf, refuseLacking } from "./features.ts";
-import type { Member } from "./member/member.ts";
-import { type MemberOptions, ROWS } from "./member/options.ts";
+import type { Agent } from "./member/agent.ts";
+import { type AgentOptions, ROWS } from "./member/options.ts";
 import type { SharedManager } from "./member/shared-manager.ts";
 import { becomeCopy, becomeStore, listOf } from "./member/store-role.ts";
 import { placesOf } from "./node-places.ts";
@@ -21,8 +21,8 @@ import type { NodeRow } from "./rows.ts";
 import { isNewerStore, stampOf } from "./store-id.ts";
 import type { LastRevision } from "./wire.ts";
 
-export interface SuccessionOptions extends Pick<MemberOptions, "store" | "wire" | "clock" | "timers" | "randomBytes" | "log" | "features"> {
-  readonly member: () => Member;
+export interface SuccessionOptions extends Pick<AgentOptions, "store" | "wire" | "clock" | "timers" | "randomBytes" | "log" | "features"> {
+  readonly agent: () => Agent;
   /** Stops the member, changes its rows, and starts it again. */
   readonly reopen: (change: (rows: Store) => Promise<void>) => Promise<void>;
 }
@@ -46,15 +46,15 @@ export class Succession {
 
   /** Turns this host's copy into the store. Returns what the administrator should know. */
   async recover(force: boolean): Promise<readonly string[]> {
-    const member = this.#options.member();
-    const { replica, session, manager } = member;
-    if (!member.isManager) {
+    const agent = this.#options.agent();
+    const { replica, session, manager } = agent;
+    if (!agent.isManager) {
       throw forbidden("this host is a worker, which only has part of the cluster state: run `weft cluster recover` on a manager");
     }
-    if (member.isRemoved) throw session!.trouble!;
+    if (agent.isRemoved) throw session!.trouble!;
     const others = await this.otherManagers();
-    if (member.shared !== null) return await this.#recoverShared(member, member.shared, others, force);
-    if (!force) refuse(member, others);
+    if (agent.shared !== null) return await this.#recoverShared(agent, agent.shared, others, force);
+    if (!force) refuse(agent, others);
     const stores = [replica.store, manager?.newestStore ?? "", ...others.map(({ standing }) => standing.store)];
     const heardAt = session?.currentAt ?? "";
     await this.serve(stores);
@@ -62,8 +62,8 @@ export class Succession {
   }
 
   /** The store may have lost rows that this host has, or may itself be lost. */
-  async #recoverShared(member: Member, shared: SharedManager, others: readonly Answer[], force: boolean): Promise<readonly string[]> {
-    const { replica, session } = member;
+  async #recoverShared(agent: Agent, shared: SharedManager, others: readonly Answer[], force: boolean): Promise<readonly string[]> {
+    const { replica, session } = agent;
     const etcd = `etcd at ${replica.cluster!.store!.endpoints.join(", ")}`;
     const heardAt = session?.currentAt ?? "";
     if (shared.manager !== null && !force) {
@@ -84,7 +84,7 @@ export class Succession {
       return [maybeMissing(heardAt)];
     }
     if (replica.cluster!.store!.managed !== undefined) {
-      if (!force) refuse(member, others);
+      if (!force) refuse(agent, others);
       await this.serve([replica.store, ...others.map(({ standing }) => standing.store)]);
       return [maybeMissing(heardAt), inFile("managed-etcd")];
     }
@@ -100,9 +100,9 @@ export class Succession {
   /** Lets another manager serve the cluster, and this one stand by. Rejects if none can, and then this one continues. */
   async handOver(): Promise<void> {
     const { wire, reopen, log } = this.#options;
-    const member = this.#options.member();
-    const manager = member.manager!;
-    const ready = (await this.otherManagers()).filter(({ standing }) => standing.store === member.replica.store);
+    const agent = this.#options.agent();
+    const manager = agent.manager!;
+    const ready = (await this.otherManagers()).filter(({ standing }) => standing.store === agent.replica.store);
     const [next] = ready.sort((a, b) => b.standing.revision - a.standing.revision);
     if (next === undefined) {
       throw unavailable(
@@ -111,14 +111,14 @@ export class Succession {
     }
     const { name } = next.node;
     const [place] = placesOf(next.node);
-    const last = { store: member.replica.store, revision: await manager.pause() };
+    const last = { store: agent.replica.store, revision: await manager.pause() };
     try {
-      await wire.standings!.takeOver(place!, member.identity, last).catch((error: unknown) => {
+      await wire.standings!.takeOver(place!, agent.identity, last).catch((error: unknown) => {
         // It may have started, and only its answer was lost.
         if (!(error instanceof WeftError) || error.code !== "UNAVAILABLE") throw error;
       });
       const serves = async (): Promise<boolean> => {
-        const standing = await this.#ask(member, next.node);
+        const standing = await this.#ask(agent, next.node);
         return standing?.serves === true && isNewerStore(standing.store, last.store);
       };
       await waitUntil(this.#options, serves, HAND_OVER_MS, () => unavailable(`manager ${name} hasn't taken over: try again`));
@@ -132,11 +132,11 @@ export class Succession {
 
   /** Resolves when this host can replace the manager `from`, because it has the last of its changes. */
   async awaitLast(from: NodeRow | undefined, { store, revision }: LastRevision): Promise<void> {
-    const member = this.#options.member();
-    if (from?.role !== "manager" || !member.isManager || member.manager !== null) {
+    const agent = this.#options.agent();
+    if (from?.role !== "manager" || !agent.isManager || agent.manager !== null) {
       throw forbidden("this host can't take over: only a manager that stands by can do that");
     }
-    const { replica } = member;
+    const { replica } = agent;
     const isCurrent = (): boolean => replica.store === store && replica.revision >= revision;
     await waitUntil(this.#options, isCurrent, ANSWER_MS, () =>
       forbidden("this host's copy isn't up to date: see `weft cluster status` on it"),
@@ -145,7 +145,7 @@ export class Succession {
 
   /** Turns this host's copy into a store that is newer than all `others`. */
   async serve(others: readonly string[]): Promise<void> {
-    const lack = refuseLacking("this host", this.#options.member().replica.needs, namesOf(this.#options.features ?? FEATURES));
+    const lack = refuseLacking("this host", this.#options.agent().replica.needs, namesOf(this.#options.features ?? FEATURES));
     if (lack !== null) throw lack;
     await this.#options.reopen((rows) => becomeStore(rows, others, this.#options.randomBytes));
     this.#options.log.warn("this host serves the cluster instead of another manager");
@@ -153,14 +153,14 @@ export class Succession {
 
   /** Reports whether this host serves although another manager took over while this one was down or cut off. */
   async isReplaced(): Promise<boolean> {
-    const member = this.#options.member();
-    if (member.manager === null) return false;
-    return (await this.otherManagers()).some(({ standing }) => isNewerStore(standing.store, member.replica.store));
+    const agent = this.#options.agent();
+    if (agent.manager === null) return false;
+    return (await this.otherManagers()).some(({ standing }) => isNewerStore(standing.store, agent.replica.store));
   }
 
   /** Puts this host on standby, to follow the manager that has taken over. */
   async retire(): Promise<void> {
-    const { manager, replica } = this.#options.member();
+    const { manager, replica } = this.#options.agent();
     if (manager === null) return;
     this.#options.log.warn("another manager has taken over from this host, which now stands by");
     await this.#options.reopen((rows) => becomeCopy(rows, replica.revision));
@@ -168,18 +168,18 @@ export class Succession {
 
   /** The managers that answer, and which rows they have. */
   async otherManagers(): Promise<Answer[]> {
-    const member = this.#options.member();
-    const others = [...member.replica.nodes.values()].filter(({ id, role }) => role === "manager" && id !== member.membership.self.id);
-    const answers = await Promise.all(others.map(async (node) => ({ node, standing: await this.#ask(member, node) })));
+    const agent = this.#options.agent();
+    const others = [...agent.replica.nodes.values()].filter(({ id, role }) => role === "manager" && id !== agent.membership.self.id);
+    const answers = await Promise.all(others.map(async (node) => ({ node, standing: await this.#ask(agent, node) })));
     return answers.flatMap(({ node, standing }) => (standing === null ? [] : [{ node, standing }]));
   }
 
   /** Null: the manager answers at none of its addresses. */
-  async #ask(member: Member, node: NodeRow): Promise<Standing | null> {
+  async #ask(agent: Agent, node: NodeRow): Promise<Standing | null> {
     const { wire, timers } = this.#options;
     const { standings } = wire;
     if (standings === undefined) return null;
-    const answers = placesOf(node).map((place) => standings.ask(place, member.identity, true));
+    const answers = placesOf(node).map((place) => standings.ask(place, agent.identity, true));
     const first = Promise.any(answers).catch(() => null);
     return await within(timers, ANSWER_MS, first);
   }
@@ -196,7 +196,7 @@ const inFile = (place: string): string =>
   `the cluster state is now in a file on this host, and the other managers stand by: run \`weft cluster store move ${place}\` to let all of them serve the cluster again`;
 
 /** Throws if something could be lost. */
-function refuse({ manager, replica, session, liveness }: Member, others: readonly Answer[]): void {
+function refuse({ manager, replica, session, liveness }: Agent, others: readonly Answer[]): void {
   if (manager !== null) {
     throw forbidden(
       "this host already serves the cluster. Use --force only after restoring a backup on it: it makes all other hosts follow the restored state",

@@ -43,7 +43,7 @@ export class PodmanSleeper extends EngineSleeper {
   /** Call this when a container has got its sandbox, before it joins a service. If it was asleep, it must not serve until it listens. */
   created({ id, name, container }: SandboxRecord): void {
     this.replaced(name);
-    if (this.standInOf(container!.id) === undefined) return;
+    if (this.placeholderOf(container!.id) === undefined) return;
     this.#host.containers.obstruct(id, WAKING);
     this.started(container!.id);
   }
@@ -92,7 +92,7 @@ export class PodmanSleeper extends EngineSleeper {
     if (answer.Pod) this.#obstacles.set(id, { text: "it is a pod, and Weft only puts single containers to sleep" });
     else if (answer.Config?.Labels?.PODMAN_SYSTEMD_UNIT !== undefined)
       this.#obstacles.set(id, { text: "only systemd may stop and start it: let the service pause", way: "stop" });
-    if (answer.Config?.Healthcheck && this.standInOf(container) !== undefined && !this.#isChecking.has(id))
+    if (answer.Config?.Healthcheck && this.placeholderOf(container) !== undefined && !this.#isChecking.has(id))
       void this.#check(container, id, answer.Config);
     this.#host.containers.obstruct(id, this.note(container, id, answer) || this.#isChecking.get(id) ? WAKING : null);
   }
@@ -106,7 +106,7 @@ export class PodmanSleeper extends EngineSleeper {
     if (!isNeeded()) return;
     this.#isChecking.set(id, false);
     // Otherwise `learn` follows when it listens.
-    if (this.standInOf(container) === undefined) containers.obstruct(id, null);
+    if (this.placeholderOf(container) === undefined) containers.obstruct(id, null);
     else await this.learn(container).catch(() => {});
   }
 }

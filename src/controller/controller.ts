@@ -70,8 +70,8 @@ import { checkDoorService, closeDoorService, openDoorService } from "./changes/s
 import { followReturnPaths } from "./changes/services/return-paths.ts";
 import { reviewLentPorts } from "./changes/sleep/lent-ports.ts";
 import {
+  beginSleep,
   countClients,
-  doze,
   fallAsleep,
   finishSleep,
   stopForGood,
@@ -80,8 +80,8 @@ import {
   wakeMember,
   wakeTargeted,
 } from "./changes/sleep/members.ts";
+import { removePlaceholder } from "./changes/sleep/placeholders.ts";
 import { noteRefusedClient, refusedClient } from "./changes/sleep/refused.ts";
-import { removeStandIn } from "./changes/sleep/stand-ins.ts";
 import { refuseOtherOptions } from "./checks/same-options.ts";
 import { brokenWarnings } from "./plan/broken.ts";
 import { placedStations } from "./plan/faults.ts";
@@ -354,12 +354,13 @@ const SLEEP = {
   members: sleepyMembers,
   state: memberState,
   maySleep,
-  doze,
+  beginSleep,
   fallAsleep,
   finishSleep,
   /** The sandboxes that stand in for stopped containers. */
-  standIns: ({ state }: Context): SandboxRecord[] => [...state.sandboxes.values()].filter(({ asleep }) => asleep?.container !== undefined),
-  removeStandIn,
+  placeholders: ({ state }: Context): SandboxRecord[] =>
+    [...state.sandboxes.values()].filter(({ asleep }) => asleep?.container !== undefined),
+  removePlaceholder,
   reviewLentPorts,
   countClients,
   unansweredClient,

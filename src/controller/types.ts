@@ -237,7 +237,7 @@ export interface Sleeper {
   reset?(sandbox: SandboxRecord): Promise<boolean>;
   /** Ends the sleep without starting anything: a paused member continues, and a stopped one stays stopped. */
   release(sandbox: SandboxRecord, way: SleepWay): Promise<void>;
-  /** For a container engine. While a container has a stand-in, the engine reports an obstacle for it. */
+  /** For a container engine. While a container has a placeholder, the engine reports an obstacle for it. */
   readonly containers?: {
     readonly engine: Engine;
     /** The engine's id of the container. */
@@ -250,7 +250,7 @@ export interface Sleeper {
     hostPorts(sandbox: SandboxRecord): readonly PublishedPort[];
     isRunning(container: string): Promise<boolean>;
     /** Removes the obstacle. */
-    admit(standIn: SandboxRecord): Promise<void>;
+    admit(placeholder: SandboxRecord): Promise<void>;
   };
 }
 

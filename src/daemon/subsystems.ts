@@ -34,13 +34,13 @@ export function watchHost({ config, log, teardown }: Startup): HostWatch {
 export function openNames({ config, log, teardown }: Startup): EmbeddedDns {
   const path = outside();
   const isRootless = path !== null && process.env.WEFT_ROOTLESS !== undefined;
-  const standIn = isRootless ? ROOTLESS.resolver : null;
+  const forwarder = isRootless ? ROOTLESS.resolver : null;
   const names = new EmbeddedDns({
     native: native(),
     stateDir: config.stateDir,
     resolvConfPath: config.resolvConf,
     clock: systemClock,
-    outside: path === null ? null : { connect: (...peer) => native().connectOutside(path, ...peer), standIn },
+    outside: path === null ? null : { connect: (...peer) => native().connectOutside(path, ...peer), forwarder },
     ...(isRootless ? { hostAddresses: () => hostAddresses(path) } : {}),
     warn: (message, fields) => log.warn(fields, message),
   });

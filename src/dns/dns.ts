@@ -13,6 +13,7 @@ import { type ExtraHost, type Id, isServedByEngine, type SandboxRecord } from ".
 import { afterNeighbours, beforeDocker } from "./before-docker.ts";
 import type { DockerResolver } from "./docker-resolver.ts";
 import { hostResolvConf, plainResolvConf, resolvedHosts, SandboxFiles, sandboxHosts, sandboxResolvConf } from "./files.ts";
+import { Forwarder } from "./forwarder.ts";
 import { type FrontKind, type FrontNative, Fronts } from "./fronts.ts";
 import { addressText } from "./limited.ts";
 import { DNS_TABLE, Listeners, type Service, SILENT } from "./listeners.ts";
@@ -21,7 +22,6 @@ import { HOST_GATEWAY, type LookupLimits, type NameRecords, type NameService, ty
 import { HostConf } from "./resolv-conf.ts";
 import { ownAddresses, Resolvers } from "./resolvers.ts";
 import type { Answering } from "./server.ts";
-import { StandIn } from "./stand-in.ts";
 import { type Connect, type SocketSource, socketExchange } from "./transport.ts";
 import { answerTo, whereTo } from "./where-to.ts";
 import { addressesOf, findHosts, type NetworkNames } from "./zone.ts";
@@ -41,9 +41,9 @@ export interface EmbeddedDnsOptions {
   readonly clock: Clock;
   /**
    * For a daemon in its own namespaces: how it connects from the host's, and the address at which it answers for the host's servers
-   * (stand-in.ts).
+   * (forwarder.ts).
    */
-  readonly outside?: { readonly connect: Connect; readonly standIn: string | null } | null;
+  readonly outside?: { readonly connect: Connect; readonly forwarder: string | null } | null;
   /** The addresses for `host-gateway`, if they aren't those of a network's gateway. */
   readonly hostAddresses?: () => readonly string[];
   readonly warn?: (message: string, fields: Readonly<Record<string, unknown>>) => void;
@@ -60,7 +60,7 @@ export class EmbeddedDns implements NameService {
   readonly #resolvers: Resolvers;
   readonly #listeners: Listeners;
   readonly #hostConf: HostConf;
-  readonly #standIn: StandIn | null;
+  readonly #forwarder: Forwarder | null;
   readonly #fronts: Fronts;
   #engine: EngineNames | null = null;
   #limits: (id: Id) => LookupLimits | null = () => null;
@@ -80,7 +80,7 @@ export class EmbeddedDns implements NameService {
     this.#options = options;
     this.#files = new SandboxFiles(options.stateDir, options.native, (message) => options.warn?.(message, {}));
     const { outside = null } = options;
-    this.#hostConf = new HostConf(options.resolvConfPath, { standIn: outside?.standIn ?? null });
+    this.#hostConf = new HostConf(options.resolvConfPath, { forwarder: outside?.forwarder ?? null });
     const { native, clock, warn } = options;
     this.#resolvers = new Resolvers({
       exchange: socketExchange(native, outside?.connect),
@@ -105,14 +105,14 @@ export class EmbeddedDns implements NameService {
       }),
     );
     const open = (address: string) => this.#listeners.openHere(address);
-    this.#standIn = outside === null ? null : new StandIn({ resolver: this.#resolvers.ofHost(), open, address: outside.standIn });
+    this.#forwarder = outside === null ? null : new Forwarder({ resolver: this.#resolvers.ofHost(), open, address: outside.forwarder });
   }
 
   /** Call this before the first `open`. */
   follow(records: NameRecords, host?: ChangingHost): void {
     this.#records = records;
     this.#hostText = this.#hostConf.text;
-    void this.#standIn?.follow(this.#hostConf.current.servers);
+    void this.#forwarder?.follow(this.#hostConf.current.servers);
     if (host === undefined) return;
     this.#checks.push(host.follow(["resolver"], "the host's resolv.conf", () => this.#followHost()));
     this.#checks.push(host.follow(["addresses", "routes"], "the routes to the host's name servers", () => this.#followRoutes()));
@@ -193,7 +193,7 @@ export class EmbeddedDns implements NameService {
     if (text === this.#hostText) return;
     this.#hostText = text;
     this.flush();
-    await this.#standIn?.follow(this.#hostConf.current.servers);
+    await this.#forwarder?.follow(this.#hostConf.current.servers);
     let written = 0;
     for (const { id } of [...this.#followed.sandboxes()]) {
       // The sandbox may have been removed since the last step.
@@ -401,7 +401,7 @@ export class EmbeddedDns implements NameService {
     for (const checks of this.#checks) void checks.end();
     this.#listeners.stop();
     this.#fronts.stop();
-    this.#standIn?.close();
+    this.#forwarder?.close();
   }
 
   get #followed(): NameRecords {

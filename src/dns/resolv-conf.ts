@@ -94,11 +94,11 @@ export class HostConf {
   readonly #own: FollowedFile;
   readonly #resolved: FollowedFile;
   readonly #networkManager: FollowedFile;
-  readonly #standIn: string | null;
+  readonly #forwarder: string | null;
 
-  /** `standIn`: where programs in sandboxes reach the host's servers, whatever these are; null: each at its own address. */
-  constructor(path: string, { resolved = RESOLVED, networkManager = NETWORK_MANAGER, standIn = null as string | null } = {}) {
-    this.#standIn = standIn;
+  /** `forwarder`: where programs in sandboxes reach the host's servers, whatever these are; null: each at its own address. */
+  constructor(path: string, { resolved = RESOLVED, networkManager = NETWORK_MANAGER, forwarder = null as string | null } = {}) {
+    this.#forwarder = forwarder;
     this.#own = new FollowedFile(path);
     this.#resolved = new FollowedFile(resolved);
     this.#networkManager = new FollowedFile(networkManager);
@@ -117,7 +117,7 @@ export class HostConf {
   /** For programs in a sandbox's network namespace. */
   get behindStub(): ResolvConf {
     const { current } = this;
-    if (this.#standIn !== null) return { ...current, servers: [this.#standIn] };
+    if (this.#forwarder !== null) return { ...current, servers: [this.#forwarder] };
     if (current.servers.length === 0 || !current.servers.every(isLoopback)) return current;
     const file = current.servers.some((server) => RESOLVED_STUBS.includes(server)) ? this.#resolved : this.#networkManager;
     const behind = file.read();

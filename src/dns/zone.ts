@@ -144,7 +144,7 @@ function vipOf(network: Pick<NetworkRecord, "name">, named: NamedService, bySand
 
 /**
  * Gives the VIP the aliases that all members have. A container loses its address when it is stopped, so its own names count as well; its
- * stand-in has them as aliases. A name that led to this host doesn't come to lead to others.
+ * placeholder has them as aliases. A name that led to this host doesn't come to lead to others.
  */
 function addSharedNames(
   { vip, serving, all = serving }: ServiceWithVip,

@@ -58,7 +58,7 @@ export interface DockerContainersOptions {
   readonly host: DockerHost;
   readonly records: DockerRecords;
   readonly log: Logger;
-  /** Called when Docker's networks may have changed, or a stand-in has left one. */
+  /** Called when Docker's networks may have changed, or a placeholder has left one. */
   readonly networksChanged?: () => void;
   /** Removes the containers that have ended while Docker's events weren't followed. */
   readonly removeEnded?: () => Promise<unknown>;
@@ -368,7 +368,7 @@ export class DockerContainers {
       await wait(STATE_PAUSE_MS, undefined, { ref: false });
   }
 
-  /** Docker may have removed its network while a stand-in was still on it. */
+  /** Docker may have removed its network while a placeholder was still on it. */
   #afterRemoval(removal: Promise<unknown>): void {
     const { networksChanged, log } = this.#options;
     removal.then(networksChanged, (error: Error) => log.warn({ reason: error.message }, "cannot remove what is left of a container"));

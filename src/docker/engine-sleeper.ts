@@ -1,7 +1,7 @@
 // Puts containers to sleep and wakes them, with what `docker stop`, `start`, `pause` and `unpause` do. podman has the same API. Each engine
 // has a subclass, which finds out what is known about its containers.
 import { forbidden, unavailable } from "../base/errors.ts";
-import type { SleeperPlace } from "../controller/changes/sleep/stand-ins.ts";
+import type { SleeperPlace } from "../controller/changes/sleep/placeholders.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { Obstacle } from "../controller/state/members.ts";
 import type { Sleeper } from "../controller/types.ts";
@@ -74,7 +74,7 @@ export abstract class EngineSleeper implements Sleeper {
   readonly #options: EngineSleeperOptions;
   /** Running containers, by the engine's ids. */
   protected readonly known = new Map<string, Known>();
-  /** Containers that may serve although they have a stand-in, with its id. */
+  /** Containers that may serve although they have a placeholder, with its id. */
   readonly #admitted = new Map<string, Id>();
   /** Containers that were removed while they slept, by name. `untilMs` 0: their user may have meant that. */
   readonly #removed = new Map<string, { readonly atMs: number; untilMs: number }>();
@@ -89,9 +89,9 @@ export abstract class EngineSleeper implements Sleeper {
       pidOf: (sandbox) => this.known.get(this.find(sandbox) ?? "")?.pid || undefined,
       hostPorts: (sandbox) => this.known.get(this.find(sandbox) ?? "")?.published ?? [],
       isRunning: async (container) => (await this.#state(container)).Running === true,
-      admit: async (standIn) => {
-        this.#admitted.set(this.idOf(standIn), standIn.id);
-        await this.asked(() => this.learn(this.idOf(standIn)));
+      admit: async (placeholder) => {
+        this.#admitted.set(this.idOf(placeholder), placeholder.id);
+        await this.asked(() => this.learn(this.idOf(placeholder)));
       },
     };
   }
@@ -107,24 +107,24 @@ export abstract class EngineSleeper implements Sleeper {
     const ports = { published: publishedIn(answer), hasLoosePorts: hasLoosePorts(answer) };
     if (State.Running === false && !State.Paused) this.known.delete(container);
     else this.known.set(container, { sandbox, pid: State.Pid ?? 0, isRemovedAtEnd: HostConfig?.AutoRemove === true, ...ports });
-    const standIn = this.standInOf(container);
-    return standIn !== undefined && this.#admitted.get(container) !== standIn.id;
+    const placeholder = this.placeholderOf(container);
+    return placeholder !== undefined && this.#admitted.get(container) !== placeholder.id;
   }
 
   /** Call this when a container has joined a network. If it was asleep, someone else has started it. */
   started(container: string): void {
-    const standIn = this.standInOf(container);
-    if (standIn !== undefined) void this.#options.sleep.wake(standIn.id, { by: this.#options.engine, ports: [] });
+    const placeholder = this.placeholderOf(container);
+    if (placeholder !== undefined) void this.#options.sleep.wake(placeholder.id, { by: this.#options.engine, ports: [] });
   }
 
   /** Call this when the engine has removed a container. */
   async removed(container: string, wasMissed = false): Promise<void> {
     for (const some of [this.known, this.#admitted]) some.delete(container);
-    const standIn = this.standInOf(container);
-    if (standIn === undefined) return;
+    const placeholder = this.placeholderOf(container);
+    if (placeholder === undefined) return;
     const atMs = Date.now();
-    this.#removed.set(standIn.asleep!.container!.name, { atMs, untilMs: wasMissed ? atMs + REMOVED_MS.missed : 0 });
-    const place = await this.#options.sleep.removeStandIn(standIn.id);
+    this.#removed.set(placeholder.asleep!.container!.name, { atMs, untilMs: wasMissed ? atMs + REMOVED_MS.missed : 0 });
+    const place = await this.#options.sleep.removePlaceholder(placeholder.id);
     if (place !== null) await this.vacated?.(place);
   }
 
@@ -154,18 +154,18 @@ export abstract class EngineSleeper implements Sleeper {
   /** Call this from time to time. Finds sleeping containers that were removed while the engine's events weren't followed. */
   async findRemoved(): Promise<void> {
     const { api, absence } = this.#options;
-    const sleeping = this.#standIns().map((standIn) => this.idOf(standIn));
+    const sleeping = this.#placeholders().map((placeholder) => this.idOf(placeholder));
     if (sleeping.length === 0 || absence() !== null) return;
     const present = new Set((await api.get<{ Id: string }[]>("/containers/json?all=true")).map(({ Id }) => Id));
     for (const container of sleeping) if (!present.has(container)) await this.removed(container, true);
   }
 
-  #standIns(): SandboxRecord[] {
-    return this.#options.sleep.standIns().filter(({ asleep }) => asleep!.container!.engine === this.#options.engine);
+  #placeholders(): SandboxRecord[] {
+    return this.#options.sleep.placeholders().filter(({ asleep }) => asleep!.container!.engine === this.#options.engine);
   }
 
-  protected standInOf(container: string): SandboxRecord | undefined {
-    return this.#standIns().find(({ asleep }) => asleep!.container!.id === container);
+  protected placeholderOf(container: string): SandboxRecord | undefined {
+    return this.#placeholders().find(({ asleep }) => asleep!.container!.id === container);
   }
 
   protected find({ id, asleep, container }: SandboxRecord): string | undefined {

@@ -1,5 +1,5 @@
 // What is special about putting Docker's containers to sleep: its health checks, updaters, and the tasks of a swarm.
-import type { SleeperPlace } from "../controller/changes/sleep/stand-ins.ts";
+import type { SleeperPlace } from "../controller/changes/sleep/placeholders.ts";
 import type { Obstacle } from "../controller/state/members.ts";
 import type { Id, SandboxRecord, SleepWay } from "../records/records.ts";
 import type { DockerApi } from "./api.ts";
@@ -49,7 +49,7 @@ export class DockerSleeper extends EngineSleeper {
   noted(container: string, sandbox: Id, answer: StateAnswer & { readonly Config?: HealthConfig }, usual: Obstacle | null): Obstacle | null {
     const { Running, Paused, Health } = answer.State ?? {};
     if (Health?.Status !== "starting" || !Running) this.#early.delete(container);
-    else if (!this.#early.has(container) && (this.standInOf(container) !== undefined || this.#maySleep(sandbox)))
+    else if (!this.#early.has(container) && (this.placeholderOf(container) !== undefined || this.#maySleep(sandbox)))
       void this.#checkEarly(container, answer.Config ?? {});
     if (this.note(container, sandbox, answer)) return WAKING;
     if (!Paused && this.#early.get(container)?.hasPassed) return null;
@@ -78,7 +78,7 @@ export class DockerSleeper extends EngineSleeper {
 
   /** Call this when a container runs, before its state is noted. */
   running(container: string, name: string): Promise<void> {
-    return this.successors.running(container, name, () => this.standInOf(container));
+    return this.successors.running(container, name, () => this.placeholderOf(container));
   }
 
   /** Call this when the container has ended. */

@@ -1,12 +1,12 @@
 // Lets a new container take the place of a sleeping one. Updaters such as Watchtower replace a stopped container without starting the new
 // one, so nothing would ever wake it.
 //
-//   a sleeper is removed ─> its place is kept ─> a container that never ran has its name, and asks for its service ─> a new stand-in
+//   a sleeper is removed ─> its place is kept ─> a container that never ran has its name, and asks for its service ─> a new placeholder
 //
 // The new container may be created before or after the removal, and under another name. A container that a user has stopped has no
-// stand-in, so it leaves no place.
+// placeholder, so it leaves no place.
 import { WeftError } from "../base/errors.ts";
-import type { SleeperPlace } from "../controller/changes/sleep/stand-ins.ts";
+import type { SleeperPlace } from "../controller/changes/sleep/placeholders.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
 import { isMadeByLabels, SERVICE_LABEL, serviceNameOf, wantsOptions, wantsService } from "../controller/views/domain-labels.ts";
 import { readOptions } from "../controller/views/service-labels.ts";
@@ -53,7 +53,7 @@ export class Successors {
     this.#options = options;
   }
 
-  /** Call this when a sleeping container and its stand-in have been removed. */
+  /** Call this when a sleeping container and its placeholder have been removed. */
   async vacated(place: SleeperPlace): Promise<void> {
     const { name } = place;
     this.#vacancies.set(name, { place, untilMs: performance.now() + VACANT_MS, obstacle: null });
@@ -74,11 +74,12 @@ export class Successors {
    * Call this when a container runs. One that somebody else has started is simply a new member, and its clients don't wait for the ports of
    * the old one, which it may not have.
    */
-  async running(container: string, name: string, standInOf: () => SandboxRecord | undefined): Promise<void> {
+  async running(container: string, name: string, placeholderOf: () => SandboxRecord | undefined): Promise<void> {
     await this.#locks.run([exclusive(name)], async () => {
       this.#vacancies.delete(name);
-      const standIn = this.#unstarted.delete(container) ? standInOf() : undefined;
-      if (standIn !== undefined && standIn.asleep!.wokenBy === undefined) await this.#options.sleep.removeStandIn(standIn.id);
+      const placeholder = this.#unstarted.delete(container) ? placeholderOf() : undefined;
+      if (placeholder !== undefined && placeholder.asleep!.wokenBy === undefined)
+        await this.#options.sleep.removePlaceholder(placeholder.id);
     });
   }
 

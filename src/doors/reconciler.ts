@@ -28,7 +28,7 @@ import { Certificates, type Held, type Pair } from "./certificates.ts";
 import { doorConfig } from "./config.ts";
 import { Door, type WantedDoor } from "./door.ts";
 import { CaddyFinder } from "./find-caddy.ts";
-import { standInOf } from "./handshakes.ts";
+import { placeholderOf } from "./handshakes.ts";
 import type { HostRows } from "./host-rows.ts";
 import { clusterHosts, type DoorHostView, issuerOf, lackOfCaddy, loneHost, serviceManagerOf } from "./hosts.ts";
 import { Issuer, needsChallenge } from "./issuer.ts";
@@ -337,7 +337,7 @@ export class Reconciler {
     const trust = [...config.door.trust, ...(atDoor === null ? [] : [...atDoor, ...(this.isShared ? self.addresses : [])])];
     const hostPort = (port: number): number => service.ports.find((one) => one.protocol === "tcp" && one.port === port)?.hostPort ?? port;
     const settings = {
-      ...(trust.length > 0 && { standIn: await standInOf(this.#options.own) }),
+      ...(trust.length > 0 && { placeholder: await placeholderOf(this.#options.own) }),
       ports: [hostPort(HTTP_PORT), hostPort(HTTPS_PORT)] as const,
       ...{ ...sites, certificates, trust, insiders: this.#insiders(service, sites) },
       hasHttp3: service.ports.some(({ protocol }) => protocol === "udp"),

@@ -1,7 +1,7 @@
 // Finds members of services that are idle, and has them put to sleep.
 //
 //   the engine's connections, once a second ─> a client has exchanged data with a member ─> its idle time starts again
-//   idle for long enough, and owes no answer ─> dozes: gets no new connections ─ still idle when all hosts know that ─> falls asleep
+//   idle for long enough, and owes no answer ─> gets no new connections ─ still idle when all hosts know that ─> falls asleep
 //
 // Only payload counts, on connections that clients have opened. So idle connections of pools and TCP's keepalives keep nobody awake. Health
 // checks don't either, because they run inside the member's namespace. While all members are stopped, nothing is watched and no timer runs.
@@ -13,10 +13,10 @@ import type { DatapathService, WatchedChanges } from "../datapath/datapath-api.t
 import type { Id, SandboxRecord } from "../records/records.ts";
 import { CountedClients, type Use } from "./counted.ts";
 
-/** A member dozes until the next reading, which shows the connections that it got at the last moment. */
-const DOZE_MS = 500;
+/** A member's sleep is pending until the next reading, which shows the connections that it got at the last moment. */
+const PENDING_MS = 500;
 /** Other hosts hear of it within a second. */
-const SHARED_DOZE_MS = 2500;
+const SHARED_PENDING_MS = 2500;
 const GATHER_MS = 100;
 /** Who wakes a member whose service doesn't sleep any more. */
 const NO_CLIENT = "Weft";
@@ -35,8 +35,8 @@ export interface IdleOptions {
 interface Times {
   /** When a client last exchanged data with the member, or when it last didn't serve. */
   activeMs: number;
-  /** Null: it doesn't doze. */
-  dozesMs: number | null;
+  /** Null: it isn't about to sleep. */
+  pendingSinceMs: number | null;
   /** When the engine last saw a client. */
   readonly namedMs?: number;
 }
@@ -135,7 +135,7 @@ export class IdleMembers {
       else this.#bytes.set(number, bytes);
       if (member === undefined || protocol === IP_PROTOCOL_ICMP || protocol === IP_PROTOCOL_ICMPV6) continue;
       // A client that has connected at the last moment is about to send.
-      const isLate = before === undefined && !hasEnded && (this.#times.get(member.sandbox.id)?.dozesMs ?? null) !== null;
+      const isLate = before === undefined && !hasEnded && (this.#times.get(member.sandbox.id)?.pendingSinceMs ?? null) !== null;
       if (bytes > (before ?? 0) || isLate) clients.set(member, client.address);
     }
     for (const { domain, client, server } of unnamed) {
@@ -180,7 +180,7 @@ export class IdleMembers {
   #used(sandbox: SandboxRecord, client: string | null): void {
     const { controller, clock } = this.#options;
     const [by, nowMs] = [client ?? UNNAMED_CLIENT, clock.monotonicMs()];
-    this.#times.set(sandbox.id, { activeMs: nowMs, dozesMs: null, ...(client !== null && { namedMs: nowMs }) });
+    this.#times.set(sandbox.id, { activeMs: nowMs, pendingSinceMs: null, ...(client !== null && { namedMs: nowMs }) });
     controller.keptAwake(sandbox.id, by);
     if (controller.state(sandbox) === "asleep") void controller.wake(sandbox.id, { by, ports: [] });
   }
@@ -190,19 +190,19 @@ export class IdleMembers {
     const { sandbox, settings, isShared } = member;
     const { id, asleep } = sandbox;
     const nowMs = clock.monotonicMs();
-    const times = this.#times.get(id) ?? { activeMs: nowMs, dozesMs: null };
+    const times = this.#times.get(id) ?? { activeMs: nowMs, pendingSinceMs: null };
     this.#times.set(id, times);
     const state = controller.state(sandbox);
     if (asleep !== undefined && (asleep.wokenBy !== undefined || settings === null)) void controller.wake(id, { by: NO_CLIENT, ports: [] });
-    if (times.dozesMs !== null) {
-      if (nowMs - times.dozesMs < (isShared ? SHARED_DOZE_MS : DOZE_MS)) return;
+    if (times.pendingSinceMs !== null) {
+      if (nowMs - times.pendingSinceMs < (isShared ? SHARED_PENDING_MS : PENDING_MS)) return;
       this.#times.delete(id);
       if (controller.maySleep(member)) controller.fallAsleep(id).catch(failed);
       else void controller.wake(id, { by: NO_CLIENT, ports: [] });
     } else if (state !== "serving" || settings === null) times.activeMs = nowMs;
     else if (this.#isDue(member, times)) {
-      times.dozesMs = nowMs;
-      controller.doze(id).catch(failed);
+      times.pendingSinceMs = nowMs;
+      controller.beginSleep(id).catch(failed);
     }
   }
 }

@@ -65,12 +65,12 @@ export function issueForSite(authority: Authority, name: string, nowMs: number):
   return { certificate: signed(content, createPrivateKey(authority.key)), key };
 }
 
-export const STAND_IN_NAME = "door.invalid";
+export const PLACEHOLDER_NAME = "door.invalid";
 
 /** A certificate that signs itself, for clients that check none. */
-export function createStandIn(): { readonly certificate: string; readonly key: string } {
+export function createPlaceholder(): { readonly certificate: string; readonly key: string } {
   const { privateKey: key } = createNodeKey();
-  const extensions = [...SERVER_USAGE, alternativeNames([STAND_IN_NAME], [])];
-  const content = { issuer: STAND_IN_NAME, subject: STAND_IN_NAME, publicKey: createPublicKey(key), extensions };
+  const extensions = [...SERVER_USAGE, alternativeNames([PLACEHOLDER_NAME], [])];
+  const content = { issuer: PLACEHOLDER_NAME, subject: PLACEHOLDER_NAME, publicKey: createPublicKey(key), extensions };
   return { certificate: signed(content, createPrivateKey(key)), key };
 }

@@ -1,6 +1,6 @@
 // What the reconciler of the managers' etcd knows of the cluster, and what follows from it.
 import type { EtcdMember } from "../../store/etcd-server/members.ts";
-import type { Member } from "../member/member.ts";
+import type { Agent } from "../member/agent.ts";
 import type { ManagedEtcd, NodeId, NodeRow, SharedStore } from "../rows.ts";
 
 /** This host's view of its cluster. */
@@ -20,9 +20,9 @@ export interface ReconcilerView {
 export type Managed = ReconcilerView & { readonly store: NonNullable<ReconcilerView["store"]> };
 
 /** `member`: null if this host isn't in a cluster. */
-export function reconcilerView(member: Member | null): ReconcilerView | null | undefined {
-  if (member === null) return null;
-  const { replica, membership, liveness, isRemoved } = member;
+export function reconcilerView(agent: Agent | null): ReconcilerView | null | undefined {
+  if (agent === null) return null;
+  const { replica, membership, liveness, isRemoved } = agent;
   if (replica.cluster === null) return undefined;
   const { store } = replica.cluster;
   return {

@@ -17,7 +17,7 @@ import type { SharedStore } from "../rows.ts";
 import type { ClusterWire } from "../wire.ts";
 import type { OwnKeys } from "./own-keys.ts";
 
-export interface MemberOptions {
+export interface AgentOptions {
   readonly store: Store;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -48,10 +48,10 @@ export interface MemberOptions {
 export const ROWS = CLUSTER_ROWS_PREFIX;
 
 /** Empty: the host has no name yet, for example before DHCP answers, and keeps the one that the cluster knows. */
-export const nameOf = ({ nodeName }: Pick<MemberOptions, "nodeName">): string => (/^localhost(\.|$)/.test(nodeName) ? "" : nodeName);
+export const nameOf = ({ nodeName }: Pick<AgentOptions, "nodeName">): string => (/^localhost(\.|$)/.test(nodeName) ? "" : nodeName);
 
 export function managerOptions(
-  { store, clock, timers, randomBytes, log, wire, features = FEATURES }: MemberOptions,
+  { store, clock, timers, randomBytes, log, wire, features = FEATURES }: AgentOptions,
   { authority, identity }: Pick<OwnKeys, "authority" | "identity">,
 ): ManagerOptions {
   const managerSecrets = (): ManagerSecrets => ({ authorityKey: authority().key });

@@ -43,7 +43,7 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
   const service = context.state.services.get(id);
   const publishers =
     sandbox !== undefined
-      ? [...portsOfSandbox(context, sandbox), ...portsOfStandIn(context, sandbox)]
+      ? [...portsOfSandbox(context, sandbox), ...portsOfPlaceholder(context, sandbox)]
       : service === undefined
         ? []
         : portsOfService(context, service);
@@ -209,7 +209,7 @@ const ownEntrance = (context: PartContext, service: ServiceRecord | undefined): 
         context.state.endpointsOfService(service.id).filter((one) => one.service?.entrance),
       );
 
-function portsOfStandIn(context: PartContext, sandbox: SandboxRecord): Publisher[] {
+function portsOfPlaceholder(context: PartContext, sandbox: SandboxRecord): Publisher[] {
   const ports = lentPorts(sandbox);
   return ports.length === 0 ? [] : [{ ports, targets: vipTargets(context, lentVip(context, sandbox)), isRelayed: false, isLent: true }];
 }

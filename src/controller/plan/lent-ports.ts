@@ -1,5 +1,5 @@
-// The published ports of containers that are stopped while they sleep. The stand-in borrows them: the host translates them to the service's
-// VIP, where clients wait. It holds no socket, because the engine has to bind them again.
+// The published ports of containers that are stopped while they sleep. The placeholder borrows them: the host translates them to the
+// service's VIP, where clients wait. It holds no socket, because the engine has to bind them again.
 
 import type { Publication } from "../../nat/types.ts";
 import { portsOverlap } from "../../records/published-ports.ts";
@@ -9,7 +9,7 @@ import { translationOf } from "./publications.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
 
-/** The VIP that the host can send the stand-in's clients to. */
+/** The VIP that the host can send the placeholder's clients to. */
 export function lentVip(context: Records, { id, service, asleep }: SandboxRecord): EndpointRecord | undefined {
   if (asleep?.lent === undefined || service === null) return undefined;
   const { state } = context;

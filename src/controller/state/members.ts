@@ -53,7 +53,7 @@ interface Member {
   /** As stored. */
   asleep?: Asleep | undefined;
   /** Set while it counts as asleep, but its program hasn't been touched. `isFinal`: a call can't stop that any more. */
-  dozing?: { readonly since: string; readonly isFinal: boolean } | undefined;
+  pendingSleep?: { readonly since: string; readonly isFinal: boolean } | undefined;
   /** Set for a while after it has failed to wake. */
   failedWake?: { readonly reason: string } | undefined;
   wokenBy?: string;
@@ -115,7 +115,7 @@ export class MemberWatch {
     member.program = program;
     member.hasAddress = address !== null;
     member.asleep = sandbox.asleep;
-    if (sandbox.asleep !== undefined) member.dozing = undefined;
+    if (sandbox.asleep !== undefined) member.pendingSleep = undefined;
     if (sandbox.asleep?.wokenBy !== undefined) member.wokenBy = sandbox.asleep.wokenBy;
     if (sandbox.asleep === undefined || sandbox.asleep.wokenBy !== undefined) member.failedWake = undefined;
     this.#members.set(id, member);
@@ -159,26 +159,26 @@ export class MemberWatch {
   }
 
   /** The member gets no new connections, because it is about to sleep. */
-  doze(id: Id, since: string): void {
+  beginSleep(id: Id, since: string): void {
     this.#touch(id);
     const member = this.#members.get(id);
-    if (member !== undefined) member.dozing = { since, isFinal: false };
+    if (member !== undefined) member.pendingSleep = { since, isFinal: false };
   }
 
-  /** Decides that a dozing member will sleep. Returns since when it dozes, or null if it was roused or is leaving. */
-  endDoze(id: Id): string | null {
+  /** Makes a pending sleep final. Returns since when it is pending, or null if it was cancelled or the member is leaving. */
+  commitSleep(id: Id): string | null {
     const member = this.#members.get(id);
-    if (member?.dozing === undefined || member.leaving || member.program !== "running") return null;
-    member.dozing = { ...member.dozing, isFinal: true };
-    return member.dozing.since;
+    if (member?.pendingSleep === undefined || member.leaving || member.program !== "running") return null;
+    member.pendingSleep = { ...member.pendingSleep, isFinal: true };
+    return member.pendingSleep.since;
   }
 
-  /** Lets a dozing member serve again, unless that is too late and `isForced` isn't set. Reports whether it does. */
-  rouse(id: Id, isForced = false): boolean {
+  /** Lets a member that is about to sleep serve again, unless that is too late and `isForced` isn't set. Reports whether it does. */
+  cancelSleep(id: Id, isForced = false): boolean {
     const member = this.#members.get(id);
-    if (member?.dozing === undefined || (member.dozing.isFinal && !isForced)) return false;
+    if (member?.pendingSleep === undefined || (member.pendingSleep.isFinal && !isForced)) return false;
     this.#touch(id);
-    member.dozing = undefined;
+    member.pendingSleep = undefined;
     return true;
   }
 
@@ -209,8 +209,8 @@ export class MemberWatch {
   }
 
   sleep(id: Id): SleepStatus {
-    const { asleep, dozing, wokenBy, keptAwakeBy } = this.#members.get(id) ?? {};
-    const asleepSince = asleep?.wokenBy === undefined ? (asleep ?? dozing)?.since : undefined;
+    const { asleep, pendingSleep, wokenBy, keptAwakeBy } = this.#members.get(id) ?? {};
+    const asleepSince = asleep?.wokenBy === undefined ? (asleep ?? pendingSleep)?.since : undefined;
     return { ...(asleepSince === undefined ? wokenBy && { wokenBy } : { asleepSince }), ...(keptAwakeBy && { keptAwakeBy }) };
   }
 
@@ -228,7 +228,7 @@ export class MemberWatch {
     this.#inputs.read(id);
     const member = this.#members.get(id);
     if (member === undefined || member.program === "starting") return "starting";
-    if (member.asleep !== undefined || member.dozing !== undefined) {
+    if (member.asleep !== undefined || member.pendingSleep !== undefined) {
       if (member.leaving || service?.draining) return "draining";
       if (member.failedWake !== undefined) return "unhealthy";
       return member.asleep?.wokenBy === undefined ? "asleep" : "starting";

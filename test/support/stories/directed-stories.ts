@@ -236,9 +236,9 @@ const ON_ONE_HOST = [
   alone("sleep", ["web"], async (stage, a) => {
     const { sleep } = a.controller;
     const { id } = await serve(stage, { ...on("web"), sleep: { afterMs: 60_000, way: "pause" } }, a);
-    await changes(stage, a, "the member dozes", sleep.doze(id));
+    await changes(stage, a, "the member is about to sleep", sleep.beginSleep(id));
     await changes(stage, a, "a client calls in time", sleep.wake(id, CALL));
-    await changes(stage, a, "it dozes again", sleep.doze(id));
+    await changes(stage, a, "it is about to sleep again", sleep.beginSleep(id));
     await stage.step("it falls asleep", sleep.fallAsleep(id));
     await changes(stage, a, "it wakes", sleep.wake(id, CALL));
   }),
@@ -263,7 +263,7 @@ const IN_A_CLUSTER = [
     const { id, service } = await serve(stage, { ...on("far"), sleep: { afterMs: 60_000 } }, b);
     // The tables are the same in both states, but other hosts only call members that are asleep.
     const published = () => a.host.cluster!.membersOf(service!.id).map(({ member }) => member!.state);
-    await sleep.doze(id);
+    await sleep.beginSleep(id);
     await changes(stage, a, "the member falls asleep", sleep.fallAsleep(id));
     b.machine.failsToWake = true;
     await stage.step("it fails to wake", sleep.wake(id, CALL));

@@ -42,7 +42,7 @@ export const MEMBER_STEPS: Readonly<Record<string, Change>> = {
     const { id, service } = anyMember(daemon, dice);
     const { services, sleep } = daemon.controller;
     await stage.step("its service may sleep", services.update(service!.id, { sleep: { afterMs: 60_000, way: "pause" } }));
-    await stage.step("a member dozes", sleep.doze(id));
+    await stage.step("a member is about to sleep", sleep.beginSleep(id));
     await (dice.chance(0.7) ? sleep.fallAsleep(id) : sleep.wake(id, CALL));
   },
   "member wake": async (daemon, dice) => {

@@ -62,7 +62,7 @@ async function ask(name: string, { members, services = [], others = [], hasApi =
 }
 
 const APP = local(2, "app");
-const STAND_IN = member(9, "db-1-asleep", ["db", "db-1"], {}, { asleep: { container: { name: "db-1" } } });
+const PLACEHOLDER = member(9, "db-1-asleep", ["db", "db-1"], {}, { asleep: { container: { name: "db-1" } } });
 
 it.each<[string, string, World, string, boolean]>([
   ["an outside name", "example.com", { members: [APP] }, "NXDOMAIN", true],
@@ -90,7 +90,7 @@ it.each<[string, string, World, string, boolean]>([
   [
     "a sleeper",
     "db",
-    { members: [APP, STAND_IN, remote(5, "far", "db")], services: [service("s", ["db-1-asleep"], true)] },
+    { members: [APP, PLACEHOLDER, remote(5, "far", "db")], services: [service("s", ["db-1-asleep"], true)] },
     "10.0.0.100",
     false,
   ],

@@ -104,7 +104,7 @@ describe("the host's resolv.conf", () => {
 
   it("names the daemon's own address to sandboxes, if the host's servers are in another namespace", () => {
     writeFileSync(join(folder, "own"), "nameserver 192.0.2.1\nsearch corp.example\n");
-    const { current, behindStub } = new HostConf(join(folder, "own"), { standIn: "169.254.1.1" });
+    const { current, behindStub } = new HostConf(join(folder, "own"), { forwarder: "169.254.1.1" });
     expect([current.servers, behindStub.servers, behindStub.search]).toEqual([["192.0.2.1"], ["169.254.1.1"], ["corp.example"]]);
   });
 

@@ -1,4 +1,4 @@
-// Looks after the ports that stand-ins have borrowed (plan/lent-ports.ts).
+// Looks after the ports that placeholders have borrowed (plan/lent-ports.ts).
 
 import { portsOverlap, textOf } from "../../../records/published-ports.ts";
 import type { SandboxRecord } from "../../../records/records.ts";
@@ -13,15 +13,15 @@ const isResting = ({ asleep }: SandboxRecord): boolean => asleep?.lent !== undef
 
 /** Call this every few seconds. Leaves ports to programs that have bound them, and wakes containers whose ports would lead nowhere. */
 export async function reviewLentPorts(context: Context): Promise<void> {
-  const standIns = [...context.state.sandboxes.values()].filter(isResting);
-  if (standIns.length === 0) return;
+  const placeholders = [...context.state.sandboxes.values()].filter(isResting);
+  if (placeholders.length === 0) return;
   const readListening = async () => ((await context.nat?.listeners()) ?? []).map((one) => ({ ...one, count: 1 }));
   let listening = await readListening();
-  for (const { id } of standIns) {
-    await withSandbox(context, id, async (standIn) => {
-      if (!isResting(standIn)) return;
-      const [asleep, service] = [standIn.asleep!, serviceOf(context, standIn)];
-      if (service === null || lentVip(context, standIn) === undefined || hasMembersElsewhere(context, service))
+  for (const { id } of placeholders) {
+    await withSandbox(context, id, async (placeholder) => {
+      if (!isResting(placeholder)) return;
+      const [asleep, service] = [placeholder.asleep!, serviceOf(context, placeholder)];
+      if (service === null || lentVip(context, placeholder) === undefined || hasMembersElsewhere(context, service))
         return void wakeMember(context, id, { by: "Weft", ports: [] });
       // The container itself may have had them until now.
       if (listening.some((one) => asleep.lent!.some((port) => portsOverlap(one, port)))) listening = await readListening();
@@ -32,15 +32,15 @@ export async function reviewLentPorts(context: Context): Promise<void> {
       if (lent.some((port, at) => "isTaken" in port !== "isTaken" in asleep.lent![at]!)) {
         // Its engine binds them when somebody starts it.
         if (
-          await sleeperOf(context, standIn)
+          await sleeperOf(context, placeholder)
             .containers!.isRunning(asleep.container!.id)
             .catch(() => false)
         )
           return;
-        await store(context, standIn, { ...asleep, lent });
+        await store(context, placeholder, { ...asleep, lent });
         context.warnings.delete(sleepWarning(id));
       }
-      if (taken !== undefined) warn(context, standIn, `can't start again, because another program has taken its port ${textOf(taken)}`);
+      if (taken !== undefined) warn(context, placeholder, `can't start again, because another program has taken its port ${textOf(taken)}`);
     });
   }
 }

@@ -1,10 +1,10 @@
 // Puts members of services to sleep, and wakes them. src/sleep decides when.
 //
-//   serving ─ doze ─> counts as asleep, still runs ─ fallAsleep ─> stored as asleep, stopped or paused
+//   serving ─ idle ─> counts as asleep, still runs ─ fallAsleep ─> stored as asleep, stopped or paused
 //      ^────── a call ─────────┘                                        │ a call
 //      └────── it listens again <─ started <─ stored with the caller <──┘
 //
-// Each step is stored before it is taken, so the next daemon can finish it. A container that stops has no sandbox: see stand-ins.ts.
+// Each step is stored before it is taken, so the next daemon can finish it. A container that stops has no sandbox: see placeholders.ts.
 
 import { systemTimers, within } from "../../../base/clock.ts";
 import { forbidden, unavailable } from "../../../base/errors.ts";
@@ -21,7 +21,7 @@ import { serviceOf } from "../../views/services.ts";
 import { obstacleTo, portsToLend, type WakeTarget, wayOf } from "../../views/sleep.ts";
 import { signalNumber, stopSandbox } from "../sandboxes/stop.ts";
 import { joinFor } from "../services/return-paths.ts";
-import { removeStandIn, stopContainer, wakeContainer } from "./stand-ins.ts";
+import { removePlaceholder, stopContainer, wakeContainer } from "./placeholders.ts";
 import {
   awaitListening,
   isTemporary,
@@ -43,12 +43,12 @@ const ASK_MS = 3000;
 const ANSWER_MS = 3_600_000;
 
 /** Gives the member no new connections. Until `fallAsleep`, a call lets it serve again at once. */
-export async function doze(context: Context, id: Id): Promise<void> {
-  context.members.doze(id, context.clock.nowIso());
+export async function beginSleep(context: Context, id: Id): Promise<void> {
+  context.members.beginSleep(id, context.clock.nowIso());
   await settleRest(context);
 }
 
-/** Stops or pauses a member that still dozes. Failures become warnings. */
+/** Stops or pauses a member that is still about to sleep. Failures become warnings. */
 export async function fallAsleep(context: Context, id: Id): Promise<void> {
   const sandbox = context.state.sandboxes.get(id);
   const settings = sandbox && serviceOf(context, sandbox)?.sleep;
@@ -59,7 +59,7 @@ export async function fallAsleep(context: Context, id: Id): Promise<void> {
     if (obstacleTo(context, sandbox, settings) !== null) return;
     if (way === "stop" && portsToLend(context, sandbox).length > 0) await joinFor(context, sandbox);
     const ports = (await portsOf(context, sandbox)).slice(0, ASLEEP_PORTS_MAX);
-    const since = context.members.endDoze(id);
+    const since = context.members.commitSleep(id);
     if (since === null) return;
     const asleep = { way, since, ports };
     if (way === "stop" && sandbox.engine !== undefined) await stopContainer(context, sandbox, asleep);
@@ -79,7 +79,7 @@ export async function fallAsleep(context: Context, id: Id): Promise<void> {
   } catch (error) {
     if (context.state.sandboxes.has(id)) warn(context, sandbox!, `couldn't be put to sleep: ${(error as Error).message}`);
   } finally {
-    if (context.members.rouse(id, true)) await settleRest(context);
+    if (context.members.cancelSleep(id, true)) await settleRest(context);
   }
 }
 
@@ -95,7 +95,7 @@ export async function finishSleep(context: Context, id: Id): Promise<void> {
 export function wakeMember(context: Context, id: Id, { by, ports }: WakeCall): Promise<void> {
   const { members, state, log } = context;
   const waking = wakingOf(context);
-  if (members.rouse(id)) return settleRest(context);
+  if (members.cancelSleep(id)) return settleRest(context);
   const called = waking.get(id)?.ports ?? new Set<string>();
   for (const port of ports) if (called.size < ASLEEP_PORTS_MAX) called.add(port);
   const wake = state.sandboxes.get(id)?.asleep?.container === undefined ? wakeSandbox : wakeContainer;
@@ -188,21 +188,21 @@ export async function unansweredClient({ namespaces, log }: Context, sandbox: Sa
   }
 }
 
-/** If the name is that of a container that is stopped while it sleeps, or its stand-in's: no call starts it again. Null: it isn't. */
+/** If the name is that of a container that is stopped while it sleeps, or its placeholder's: no call starts it again. Null: it isn't. */
 export function stopSleeper(context: Context, reference: string): Promise<SandboxRecord> | null {
   const named = [...context.state.sandboxes.values()].find(({ asleep }) => asleep?.container?.name === reference);
-  const standIn = context.state.sandboxByName(reference) ?? named ?? findSandbox(context, reference);
-  const container = standIn.asleep?.container;
+  const placeholder = context.state.sandboxByName(reference) ?? named ?? findSandbox(context, reference);
+  const container = placeholder.asleep?.container;
   if (container === undefined) return null;
   const end = async (): Promise<SandboxRecord> => {
     // Without its service, no client can wake it between this check and its removal.
-    await withSandbox(context, standIn.id, async (held) => {
+    await withSandbox(context, placeholder.id, async (held) => {
       if (held.asleep?.wokenBy !== undefined || wakingOf(context).has(held.id))
         throw forbidden(`container ${container.name} is waking: stop it with \`${container.engine} stop ${container.name}\``);
       await store(context, { ...held, service: null }, null);
     });
-    await removeStandIn(context, standIn.id);
-    return standIn;
+    await removePlaceholder(context, placeholder.id);
+    return placeholder;
   };
   return end();
 }

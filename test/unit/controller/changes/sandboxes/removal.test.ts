@@ -50,7 +50,7 @@ it("ends a sleeping member whose shim answers a call only during the removal", a
   const { id } = (await sandboxes.create({ name: "wiki-1", service: "wiki" })).sandbox;
   programs.living.add(11);
   await sandboxes.programStarted(id, { process: { pid: 11, start: 1 }, supervisor: null });
-  await sleep.doze(id);
+  await sleep.beginSleep(id);
   await sleep.fallAsleep(id);
   await Promise.all([sleep.wake(id, { by: "a client", ports: [] }), sandboxes.remove(id, true)]);
   expect(programs.living.size).toBe(0);

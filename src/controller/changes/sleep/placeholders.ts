@@ -1,8 +1,8 @@
 // Containers that are stopped while they sleep. Their engine removes their interfaces, and with them their sandboxes. So a sandbox without
 // a program stands in for each: it is the member that users and other hosts see as asleep, and it remembers which container to start.
 //
-//   asleep:  create the stand-in ─> stop the container
-//   waking:  start the container ─> it joins the service, but gets no connections ─ it listens ─> admit it ─> remove the stand-in
+//   asleep:  create the placeholder ─> stop the container
+//   waking:  start the container ─> it joins the service, but gets no connections ─ it listens ─> admit it ─> remove the placeholder
 import { systemClock, systemTimers, waitUntil } from "../../../base/clock.ts";
 import { unavailable } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
@@ -20,15 +20,15 @@ import { openReturnPaths } from "../services/return-paths.ts";
 import { awaitListening, isTemporary, outputAdvice, sleeperOf, sleepOn, store, warn, warnWhileLate, withSandbox } from "./steps.ts";
 
 /** Its value is the container's id. */
-const STAND_IN_LABEL = "weft.stands-in-for";
-/** Leaves room for the rest of a stand-in's name. */
+const PLACEHOLDER_LABEL = "weft.stands-in-for";
+/** Leaves room for the rest of a placeholder's name. */
 const NAME_MAX = 100;
 /** How long the engine may take to describe a container that it has started. */
 const DESCRIBED_MS = 5000;
 
 type Attachments = { network: Id; aliases: string[] }[];
 
-/** What a removed stand-in had, for a container that replaces the sleeping one. */
+/** What a removed placeholder had, for a container that replaces the sleeping one. */
 export interface SleeperPlace {
   /** The container's. */
   readonly name: string;
@@ -40,8 +40,8 @@ export interface SleeperPlace {
   take(successor: string, lent: readonly PublishedPort[]): Promise<void>;
 }
 
-/** Removes a stand-in, unless that has happened already. Returns the place that it leaves in its service, if any. */
-export async function removeStandIn(context: Context, id: Id): Promise<SleeperPlace | null> {
+/** Removes a placeholder, unless that has happened already. Returns the place that it leaves in its service, if any. */
+export async function removePlaceholder(context: Context, id: Id): Promise<SleeperPlace | null> {
   const place = placeOf(context, id);
   await removeSandbox(context, id, true).catch((error: Error) => {
     if (context.state.sandboxes.has(id)) throw error;
@@ -49,32 +49,33 @@ export async function removeStandIn(context: Context, id: Id): Promise<SleeperPl
   return place;
 }
 
-async function createStandIn(context: Context, container: NonNullable<Asleep["container"]>, networks: Attachments): Promise<Id> {
+async function createPlaceholder(context: Context, container: NonNullable<Asleep["container"]>, networks: Attachments): Promise<Id> {
   const { state } = context;
-  // A daemon may have ended before it had stored what the stand-in is for.
-  for (const { id, labels } of [...state.sandboxes.values()]) if (labels[STAND_IN_LABEL] === container.id) await removeStandIn(context, id);
+  // A daemon may have ended before it had stored what the placeholder is for.
+  for (const { id, labels } of [...state.sandboxes.values()])
+    if (labels[PLACEHOLDER_LABEL] === container.id) await removePlaceholder(context, id);
   const usual = `${container.name.slice(0, NAME_MAX)}-asleep`;
   const name = state.sandboxByName(usual) === undefined ? usual : `${usual}-${shortId(container.id)}`;
-  return (await createSandbox(context, { name, networks, labels: { [STAND_IN_LABEL]: container.id } })).sandbox.id;
+  return (await createSandbox(context, { name, networks, labels: { [PLACEHOLDER_LABEL]: container.id } })).sandbox.id;
 }
 
-function placeOf(context: Context, standIn: Id): SleeperPlace | null {
-  const { service = null, asleep } = context.state.sandboxes.get(standIn) ?? {};
+function placeOf(context: Context, placeholder: Id): SleeperPlace | null {
+  const { service = null, asleep } = context.state.sandboxes.get(placeholder) ?? {};
   if (service === null || asleep?.container === undefined) return null;
   const { way, since, ports, container: former } = asleep;
   const served = context.state.endpointsOfService(service.id).flatMap(({ networkId, service: part }) => (part?.entrance ? [] : networkId));
   const networks = context.state
-    .endpointsOfSandbox(standIn)
+    .endpointsOfSandbox(placeholder)
     .filter(({ networkId }) => served.includes(networkId))
     .map(({ networkId, aliases }) => ({ network: networkId, aliases: aliases.filter((one) => one !== shortId(former.id)) }));
   const take: SleeperPlace["take"] = async (successor, lent) => {
     const container = { ...former, id: successor };
-    const id = await createStandIn(context, container, networks);
+    const id = await createPlaceholder(context, container, networks);
     const taken = { way, since, ports, container, ...(lent.length > 0 && { lent }) };
     try {
       await withSandbox(context, id, (created) => store(context, { ...created, service }, taken));
     } catch (error) {
-      await removeStandIn(context, id);
+      await removePlaceholder(context, id);
       throw error;
     }
     context.log("info", "a new container sleeps in the place of a removed one", { sandbox: container.name });
@@ -101,7 +102,7 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
       network: networkId,
       aliases: [...new Set([...aliases, sandbox.name, sandbox.hostname])].filter(isName),
     }));
-  const id = await createStandIn(context, container, networks);
+  const id = await createPlaceholder(context, container, networks);
   try {
     await withSandbox(context, id, async (created) => {
       members.leave(sandbox.id);
@@ -111,32 +112,32 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
       );
     });
   } catch (error) {
-    // Without an answer, the engine may still stop the container. Then only the stand-in could start it again.
-    if (!isTemporary(error)) await removeStandIn(context, id);
+    // Without an answer, the engine may still stop the container. Then only the placeholder could start it again.
+    if (!isTemporary(error)) await removePlaceholder(context, id);
     members.stay(sandbox.id);
     await settleRest(context);
     throw error;
   }
 }
 
-/** `id`: of the stand-in. */
+/** `id`: of the placeholder. */
 export async function wakeContainer(context: Context, id: Id, by: string, called: ReadonlySet<string>): Promise<void> {
   const { state, members, warnings } = context;
   if (await isEchoOfFailure(context, id)) return;
-  const standIn = await withSandbox(context, id, async (found) =>
+  const placeholder = await withSandbox(context, id, async (found) =>
     found.asleep !== undefined && found.asleep.wokenBy === undefined
       ? await store(context, found, { ...found.asleep, wokenBy: by })
       : found,
   );
-  if (standIn?.asleep === undefined) return;
-  const { container, wokenBy = by } = standIn.asleep!;
-  const service = serviceOf(context, standIn);
-  // For a warning that has to outlive the stand-in.
+  if (placeholder?.asleep === undefined) return;
+  const { container, wokenBy = by } = placeholder.asleep!;
+  const service = serviceOf(context, placeholder);
+  // For a warning that has to outlive the placeholder.
   const subject = service?.id ?? id;
   let trouble: string | null = null;
   try {
-    const sleeper = sleeperOf(context, standIn);
-    await sleeper.wake(standIn, "stop");
+    const sleeper = sleeperOf(context, placeholder);
+    await sleeper.wake(placeholder, "stop");
     for (const one of [subject, id]) warnings.delete(sleepWarning(one));
     context.log("info", "a member of a service wakes", { sandbox: container!.name, by: wokenBy });
     const running = (): SandboxRecord | undefined => state.sandboxes.get(sleeper.containers!.sandboxOf(container!.id) ?? "");
@@ -148,34 +149,34 @@ export async function wakeContainer(context: Context, id: Id, by: string, called
     );
     const woken = running()?.id;
     if (woken !== undefined && service !== null) {
-      await updateSandbox(context, woken, { service: service.id, serviceWeight: standIn.service!.weight });
+      await updateSandbox(context, woken, { service: service.id, serviceWeight: placeholder.service!.weight });
       members.woken(woken, wokenBy);
       await openReturnPaths(context, woken);
     }
-    const failure = woken === undefined ? "ended" : await awaitListening(context, standIn, called, () => !!running());
-    if (failure === "ended") trouble = `was woken, but its program has ended: ${outputAdvice(standIn)}`;
+    const failure = woken === undefined ? "ended" : await awaitListening(context, placeholder, called, () => !!running());
+    if (failure === "ended") trouble = `was woken, but its program has ended: ${outputAdvice(placeholder)}`;
     else {
-      if (failure !== null) warnWhileLate(context, standIn, woken!, failure);
-      await sleeper.containers!.admit(standIn);
+      if (failure !== null) warnWhileLate(context, placeholder, woken!, failure);
+      await sleeper.containers!.admit(placeholder);
     }
   } catch (error) {
     trouble = `couldn't be woken: ${(error as Error).message}`;
-    if (isTemporary(error)) return warn(context, standIn, trouble);
+    if (isTemporary(error)) return warn(context, placeholder, trouble);
   }
   if (trouble !== null) {
     const what = trouble;
     if ((await withSandbox(context, id, async (held) => held.asleep !== undefined && (await sleepOn(context, held, what)))) !== false)
       return;
-    warn(context, standIn, `${what}. Start it with \`${container!.engine} start ${container!.name}\``, subject);
+    warn(context, placeholder, `${what}. Start it with \`${container!.engine} start ${container!.name}\``, subject);
   }
-  await removeStandIn(context, id);
+  await removePlaceholder(context, id);
 }
 
 /** An engine connects a container to its networks before it tries to start it. So a failed start looks like one by a user. */
 async function isEchoOfFailure(context: Context, id: Id): Promise<boolean> {
-  const standIn = context.state.sandboxes.get(id);
-  if (standIn?.asleep === undefined || context.members.failure(id) === null) return false;
-  return !(await sleeperOf(context, standIn)
-    .containers!.isRunning(standIn.asleep.container!.id)
+  const placeholder = context.state.sandboxes.get(id);
+  if (placeholder?.asleep === undefined || context.members.failure(id) === null) return false;
+  return !(await sleeperOf(context, placeholder)
+    .containers!.isRunning(placeholder.asleep.container!.id)
     .catch(() => false));
 }

@@ -1,4 +1,5 @@
-// This host as a running member of its cluster. On a manager, the rows are those of the store itself; other hosts follow a manager.
+// The agent: this host as a running member of its cluster. On a manager, the rows are those of the store itself; other hosts follow a
+// manager.
 import { isDeepStrictEqual } from "node:util";
 import { within } from "../../base/clock.ts";
 import { unavailable } from "../../base/errors.ts";
@@ -25,7 +26,7 @@ import { type Membership, nextLife } from "./identity.ts";
 import { InUseReports } from "./in-use-reports.ts";
 import type { Liveness } from "./liveness.ts";
 import { ManagerSearch } from "./manager-search.ts";
-import { type MemberOptions, managerOptions, nameOf, ROWS } from "./options.ts";
+import { type AgentOptions, managerOptions, nameOf, ROWS } from "./options.ts";
 import { OwnKeys } from "./own-keys.ts";
 import { connectOwn } from "./own-manager.ts";
 import type { ClusterPools } from "./pools.ts";
@@ -35,7 +36,7 @@ import { Session } from "./session.ts";
 import { SharedManager } from "./shared-manager.ts";
 import { finishMove, isStore } from "./store-role.ts";
 
-export interface MemberEvents {
+export interface AgentEvents {
   /** The rows have changed. */
   readonly changed: (changes: ReplicaChanges) => void;
   /** Another manager stops serving, and asks this host to take over. `from`: the manager that asks. */
@@ -54,8 +55,8 @@ const SESSION_BYTES = 16;
 /** Each report of where a manager is interrupts the search, so some time must pass between two. */
 const HEARD_MS = 2000;
 
-export class Member {
-  readonly #options: MemberOptions;
+export class Agent {
+  readonly #options: AgentOptions;
   readonly #link: ManagerLink | null;
   readonly #copy: StoredCopy | null;
   #host: ClusterHost | null = null;
@@ -75,7 +76,7 @@ export class Member {
   readonly #renewal: Renewal;
   readonly #search: ManagerSearch;
   readonly #description: Description;
-  readonly #events: MemberEvents;
+  readonly #events: AgentEvents;
   readonly replica: Replica;
   /** Serves the rows from this host's file. */
   readonly manager: Manager | null;
@@ -86,7 +87,7 @@ export class Member {
   readonly session: Session | null;
 
   /** Reads what is stored. Nothing is sent before `start`. */
-  static async open(options: MemberOptions, membership: Membership, events: MemberEvents): Promise<Member> {
+  static async open(options: AgentOptions, membership: Membership, events: AgentEvents): Promise<Agent> {
     const { store, log, timers } = options;
     const rows = partOf(store, ROWS);
     const failed = (error: Error): void => log.warn({ err: error }, "cannot write the copy of the cluster state");
@@ -95,19 +96,19 @@ export class Member {
     await finishMove(rows);
     if (authorityKey !== null && (await isStore(rows, membership.self.managers.length === 0))) {
       const manager = await Manager.open(managerOptions(options, keys));
-      return new Member(options, keys, manager.replica, manager, null, events);
+      return new Agent(options, keys, manager.replica, manager, null, events);
     }
     const replica = new Replica();
-    return new Member(options, keys, replica, null, await StoredCopy.open(rows, replica, timers, failed), events);
+    return new Agent(options, keys, replica, null, await StoredCopy.open(rows, replica, timers, failed), events);
   }
 
   private constructor(
-    options: MemberOptions,
+    options: AgentOptions,
     keys: OwnKeys,
     replica: Replica,
     manager: Manager | null,
     copy: StoredCopy | null,
-    events: MemberEvents,
+    events: AgentEvents,
   ) {
     this.#options = options;
     this.#keys = keys;

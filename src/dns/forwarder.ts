@@ -6,7 +6,7 @@ import type { Resolver } from "./resolver.ts";
 import { ResolverServer } from "./server.ts";
 import { isLoopback } from "./upstream.ts";
 
-export interface StandInOptions {
+export interface ForwarderOptions {
   readonly resolver: Resolver;
   /** Opens port 53 of an address in the daemon's namespace. */
   open(address: string): Promise<Pick<LoopbackService, "udp" | "tcp">>;
@@ -14,13 +14,13 @@ export interface StandInOptions {
   readonly address: string | null;
 }
 
-export class StandIn {
-  readonly #options: StandInOptions;
+export class Forwarder {
+  readonly #options: ForwarderOptions;
   readonly #servers = new Map<string, ResolverServer>();
   /** Changes happen one after the other. */
   #changes: Promise<void> = Promise.resolve();
 
-  constructor(options: StandInOptions) {
+  constructor(options: ForwarderOptions) {
     this.#options = options;
   }
 
