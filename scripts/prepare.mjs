@@ -5,7 +5,7 @@ import { build } from "./build.mjs";
 import { report } from "./steps.mjs";
 
 /** Returns why the build can't start, and the remedy. */
-function obstacle() {
+function whyUnbuildable() {
   // npm passes --global on to the npm that prepares the package. That npm then links the temporary folder instead of installing into it.
   if (process.env.npm_config_global === "true") {
     return "npm can't install from git with --global: in a clone, run `npm run package` and `npm install --global build/packages/weft-*.tgz`";
@@ -16,7 +16,7 @@ function obstacle() {
 }
 
 if (process.env.WEFT_SETUP === undefined) {
-  const reason = obstacle();
+  const reason = whyUnbuildable();
   if (reason !== null) {
     console.error(reason);
     process.exit(1);

@@ -112,8 +112,8 @@ export function sandboxHandlers(
       const view = controller.sandboxes.inspect(request.sandbox);
       const sandbox = message(view);
       const mayHaveOne = view.sandbox.stack.kind === "given" && datapath.info().knownFlows.by === "kernel";
-      const obstacle = mayHaveOne ? await controller.sandboxes.fastPathObstacle(view.sandbox) : null;
-      return { sandbox: obstacle === null ? sandbox : { ...sandbox, fastPathObstacle: obstacle } };
+      const reason = mayHaveOne ? await controller.sandboxes.whyNoFastPath(view.sandbox) : null;
+      return { sandbox: reason === null ? sandbox : { ...sandbox, fastPathObstacle: reason } };
     },
     async Update(request) {
       const { sandbox, publishAdd, publishRemove, service, serviceWeight, availability } = request;

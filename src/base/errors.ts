@@ -37,7 +37,7 @@ export const exhausted = (message: string): WeftError => new WeftError("RESOURCE
 export const unavailable = (message: string): WeftError => new WeftError("UNAVAILABLE", message);
 
 /** Expected errors of file systems, by errno name: the code to report, and the remedy. */
-export const DISK_TROUBLE: Readonly<Record<string, readonly [ErrorCode, string]>> = {
+export const DISK_ERRORS: Readonly<Record<string, readonly [ErrorCode, string]>> = {
   ENOSPC: ["RESOURCE_EXHAUSTED", "free some space on its file system"],
   EDQUOT: ["RESOURCE_EXHAUSTED", "free some space in its quota"],
   EROFS: ["FORBIDDEN", "its file system is read-only: mount it writable"],
@@ -46,6 +46,6 @@ export const DISK_TROUBLE: Readonly<Record<string, readonly [ErrorCode, string]>
 /** The error for a daemon file that can't be written or removed. `error` is Node's. */
 export function cannotWrite(path: string, error: unknown): WeftError {
   const { code = "", message } = error as NodeJS.ErrnoException;
-  const [kind, remedy] = DISK_TROUBLE[code] ?? ["UNAVAILABLE", "check the daemon's state directory"];
+  const [kind, remedy] = DISK_ERRORS[code] ?? ["UNAVAILABLE", "check the daemon's state directory"];
   return new WeftError(kind, `cannot write ${path}: ${message}; ${remedy}`, { cause: error });
 }

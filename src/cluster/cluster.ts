@@ -477,7 +477,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   async #change<T>(work: (host: ClusterHost) => Promise<T>, isForMembers = false): Promise<T> {
     if (this.#host === null) throw unavailable("the daemon is still starting: try again");
     if (this.#isChanging) throw unavailable("this host is joining or leaving a cluster: wait until that is finished");
-    if (!isForMembers && this.#options.obstacle !== undefined) throw forbidden(this.#options.obstacle);
+    if (!isForMembers && this.#options.whyUnavailable !== undefined) throw forbidden(this.#options.whyUnavailable);
     if (!isForMembers && this.#isLacking) throw forbidden(this.#damage!);
     if (!isForMembers && this.#agent !== null) {
       throw alreadyExists("this host is already in a cluster: leave it first with `weft cluster leave`");

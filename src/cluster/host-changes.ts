@@ -5,8 +5,8 @@ import { unavailable, WeftError } from "../base/errors.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
 import { FEATURES } from "./features.ts";
-import { obstacleToNetwork } from "./manager/networks.ts";
-import { obstacleToService } from "./manager/services.ts";
+import { networkRefusal } from "./manager/networks.ts";
+import { serviceRefusal } from "./manager/services.ts";
 import type { Agent } from "./member/agent.ts";
 import { addressesOf, type ClusterPools } from "./member/pools.ts";
 import type { ManagerLink, NetworkChange, ServiceChange } from "./protocol.ts";
@@ -31,7 +31,7 @@ export class HostChanges {
 
   async createNetwork(network: NetworkRecord): Promise<void> {
     const { call, agent } = this.#options;
-    const isPrecluded = (replica: Replica): boolean => obstacleToNetwork(network, replica) !== undefined;
+    const isPrecluded = (replica: Replica): boolean => networkRefusal(network, replica) !== undefined;
     await this.#unless(isPrecluded, () => call((link) => link.createNetwork(network), true));
     await agent().known(({ networks }) => networks.has(network.id));
   }
@@ -57,7 +57,7 @@ export class HostChanges {
     const { id } = (after ?? before)!.service;
     if (after !== null) this.#refuseUnknown(serviceKey(id), after as unknown as Json);
     const addresses = (after?.vips ?? []).flatMap((vip) => addressesOf(vip.networkId, vip));
-    const isPrecluded = (replica: Replica): boolean => obstacleToService(change, replica) !== undefined;
+    const isPrecluded = (replica: Replica): boolean => serviceRefusal(change, replica) !== undefined;
     await this.#unless(isPrecluded, () => pools.handOver(addresses, () => call((link) => link.changeService(change), true)));
     await agent().known(({ services }) => isDeepStrictEqual(services.get(id) ?? null, after));
   }

@@ -43,7 +43,7 @@ export interface JoiningOptions extends AgentOptions {
   /** This host's part of an etcd that the managers run themselves. Absent: it can't have one. */
   readonly etcd?: EtcdReconciler;
   /** Why this host can't enter a cluster. Absent: it can. */
-  readonly obstacle?: string;
+  readonly whyUnavailable?: string;
 }
 
 type KeyPair = ReturnType<typeof createNodeKey>;
@@ -154,9 +154,9 @@ export class Joining {
     const lack = refuseLacking("this host", replica.needs, namesOf(this.#options.features ?? FEATURES));
     if (lack !== null) throw lack;
     if (cluster === null) throw invalidArgument("the backup contains no cluster: use another backup");
-    const obstacles = host.overlays().flatMap((network) => inTheWay(networks.values(), claimsOf(network)));
-    if (obstacles.length > 0) {
-      const reasons = obstacles.map(({ message }) => message).join("; ");
+    const conflicts = host.overlays().flatMap((network) => inTheWay(networks.values(), claimsOf(network)));
+    if (conflicts.length > 0) {
+      const reasons = conflicts.map(({ message }) => message).join("; ");
       throw forbidden(`this host's networks conflict with the cluster's: ${reasons}. Remove them from this host first`);
     }
     const addresses = await this.#addresses(advertised, null);
@@ -280,7 +280,7 @@ export class Joining {
       FIRST_ROWS_MS,
       () =>
         unavailable(
-          `this host has joined, but can't reach a manager yet (${session.trouble?.message ?? "none answers"}): it keeps trying, see \`weft cluster status\``,
+          `this host has joined, but can't reach a manager yet (${session.lastError?.message ?? "none answers"}): it keeps trying, see \`weft cluster status\``,
         ),
     );
   }

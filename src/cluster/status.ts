@@ -21,7 +21,7 @@ export function servingNode({ manager, node, session, replica }: Agent): NodeRow
 export interface Settings {
   readonly nodeName: string;
   readonly clock: Clock;
-  readonly etcd?: { readonly trouble: string | null };
+  readonly etcd?: { readonly lastError: string | null };
   readonly features?: readonly Feature[];
 }
 
@@ -46,7 +46,7 @@ export function statusOf(agent: Agent | null, damage: string | null, settings: S
     currentAt: session === null ? settings.clock.nowIso() : session.currentAt,
     warnings: [
       ...warningsOf(agent),
-      ...(settings.etcd?.trouble ? [settings.etcd.trouble] : []),
+      ...(settings.etcd?.lastError ? [settings.etcd.lastError] : []),
       ...nameWarnings(replica, membership.self.id, nameOf(settings)),
       ...addressWarnings(replica, membership.self),
       ...pathWarnings(paths),
@@ -105,15 +105,15 @@ export function unreadableRows({ unreadable, nodes }: Pick<Replica, "unreadable"
 /** What is wrong, with the remedy. */
 function warningsOf(agent: Agent): readonly string[] {
   const { session, replica, manager } = agent;
-  if (agent.isRemoved) return [session!.trouble!.message];
+  if (agent.isRemoved) return [session!.lastError!.message];
   const cutOff =
     session !== null && session.state !== "following"
       ? [
-          `this host hasn't reached a manager of its cluster${session.currentAt === "" ? "" : ` since ${session.currentAt}`}: networks keep working, but sandboxes can't join the cluster's networks${session.trouble === null ? "" : ` (${session.trouble.message})`}${agent.isManager && replica.cluster?.store === undefined ? ". If the manager that served the cluster is lost, run `weft cluster recover` on this host" : ". If the managers' addresses have changed, set one with cluster.managers, and restart the daemon"}`,
+          `this host hasn't reached a manager of its cluster${session.currentAt === "" ? "" : ` since ${session.currentAt}`}: networks keep working, but sandboxes can't join the cluster's networks${session.lastError === null ? "" : ` (${session.lastError.message})`}${agent.isManager && replica.cluster?.store === undefined ? ". If the manager that served the cluster is lost, run `weft cluster recover` on this host" : ". If the managers' addresses have changed, set one with cluster.managers, and restart the daemon"}`,
         ]
       : [];
   const outdated = manager?.isBehind ? BEHIND : null;
-  const idle = agent.shared?.trouble ? `this manager doesn't serve the cluster: ${agent.shared.trouble}` : null;
+  const idle = agent.shared?.lastError ? `this manager doesn't serve the cluster: ${agent.shared.lastError}` : null;
   const advice = agent.shared?.advice ?? null;
   const replacement = agent.isManager ? replacementUnderWay(replica) : null;
   return [

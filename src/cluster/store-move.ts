@@ -111,7 +111,7 @@ export class StoreMove {
       SERVE_MS,
       () => {
         const { shared, session } = this.#options.agent();
-        const reason = shared?.trouble ?? session?.trouble?.message ?? "none answers";
+        const reason = shared?.lastError ?? session?.lastError?.message ?? "none answers";
         return unavailable(`the cluster state has moved to etcd, but no manager serves it yet (${reason}): see \`weft cluster status\``);
       },
     );

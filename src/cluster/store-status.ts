@@ -20,7 +20,7 @@ export async function storeStatusOf(
     id: replica.store.split("/", 1)[0]!,
     revision: replica.revision,
     serves: serving !== null,
-    trouble: shared?.trouble ?? "",
+    trouble: shared?.lastError ?? "",
     members,
   };
 }

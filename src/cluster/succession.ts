@@ -51,7 +51,7 @@ export class Succession {
     if (!agent.isManager) {
       throw forbidden("this host is a worker, which only has part of the cluster state: run `weft cluster recover` on a manager");
     }
-    if (agent.isRemoved) throw session!.trouble!;
+    if (agent.isRemoved) throw session!.lastError!;
     const others = await this.otherManagers();
     if (agent.shared !== null) return await this.#recoverShared(agent, agent.shared, others, force);
     if (!force) refuse(agent, others);
@@ -90,7 +90,7 @@ export class Succession {
     }
     if (!force) {
       throw forbidden(
-        `the cluster state is in ${etcd}, which this host can't use (${shared.trouble ?? "it hasn't answered yet"}): get it running again. If it is lost for good, --force continues with this host's copy, in a file here`,
+        `the cluster state is in ${etcd}, which this host can't use (${shared.lastError ?? "it hasn't answered yet"}): get it running again. If it is lost for good, --force continues with this host's copy, in a file here`,
       );
     }
     await this.serve([replica.store, ...others.map(({ standing }) => standing.store)]);

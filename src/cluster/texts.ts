@@ -56,7 +56,7 @@ export function acceptable(facts: HostFacts, before: NodeRow): HostFacts & { rea
 }
 
 /** Why no host can have this row; null: it is valid. */
-export function obstacleIn({ name, hostname, aliases }: EndpointRow, bytes: number): string | null {
+export function whyInvalid({ name, hostname, aliases }: EndpointRow, bytes: number): string | null {
   const wrong = [name, hostname, ...aliases].find((text) => !NAME.test(text));
   if (wrong !== undefined) return `the name ${shortened(wrong)} contains spaces or control characters, or more than 255 characters`;
   return bytes > ROW_BYTES_MAX ? `its names, ports and labels have ${bytes} bytes, but at most ${ROW_BYTES_MAX} are allowed` : null;

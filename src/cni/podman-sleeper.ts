@@ -27,7 +27,7 @@ export class PodmanSleeper extends EngineSleeper {
   readonly #api: DockerApi;
   readonly #absence: () => string | null;
   /** Why containers can't sleep, by their sandboxes. `way`: they can in the other one. */
-  readonly #obstacles = new Map<Id, { readonly text: string; readonly way?: SleepWay }>();
+  readonly #notReady = new Map<Id, { readonly text: string; readonly way?: SleepWay }>();
   /** The sandboxes of containers that were started again, and whether they still wait for their HEALTHCHECK. */
   readonly #isChecking = new Map<Id, boolean>();
 
@@ -44,7 +44,7 @@ export class PodmanSleeper extends EngineSleeper {
   created({ id, name, container }: SandboxRecord): void {
     this.replaced(name);
     if (this.placeholderOf(container!.id) === undefined) return;
-    this.#host.containers.obstruct(id, WAKING);
+    this.#host.containers.setNotReady(id, WAKING);
     this.started(container!.id);
   }
 
@@ -59,7 +59,7 @@ export class PodmanSleeper extends EngineSleeper {
   /** Call this from time to time. Forgets containers that have ended. */
   async review(): Promise<void> {
     const running = new Set(this.#host.containers.list().map(({ id }) => id));
-    for (const id of this.#obstacles.keys()) if (!running.has(id)) this.#obstacles.delete(id);
+    for (const id of this.#notReady.keys()) if (!running.has(id)) this.#notReady.delete(id);
     for (const id of this.#isChecking.keys()) if (!running.has(id)) this.#isChecking.delete(id);
     for (const [container, { sandbox }] of this.known) if (!running.has(sandbox)) this.known.delete(container);
     await this.findRemoved();
@@ -70,16 +70,16 @@ export class PodmanSleeper extends EngineSleeper {
     this.#api.close();
   }
 
-  obstacle(sandbox: SandboxRecord, way: SleepWay): string | null {
-    const noted = this.#obstacles.get(sandbox.id);
+  whyNoSleep(sandbox: SandboxRecord, way: SleepWay): string | null {
+    const noted = this.#notReady.get(sandbox.id);
     if (noted !== undefined && (noted.way ?? way) === way) return noted.text;
-    return this.#absence() ?? this.obstacleToStop(this.idOf(sandbox), way);
+    return this.#absence() ?? this.whyNoStop(this.idOf(sandbox), way);
   }
 
   async prepare(sandbox: SandboxRecord): Promise<void> {
     const isForeign = (error: Error): void => {
       if (!isUnknown(error)) throw error;
-      this.#obstacles.set(sandbox.id, { text: FOREIGN });
+      this.#notReady.set(sandbox.id, { text: FOREIGN });
     };
     await this.asked(() => this.learn(this.idOf(sandbox)).catch(isForeign));
   }
@@ -89,12 +89,12 @@ export class PodmanSleeper extends EngineSleeper {
     const { id } = this.#host.containers.list().find((one) => one.container!.id === container) ?? {};
     if (id === undefined) return;
     // The interfaces of a pod belong to its infra container, which runs none of its programs.
-    if (answer.Pod) this.#obstacles.set(id, { text: "it is a pod, and Weft only puts single containers to sleep" });
+    if (answer.Pod) this.#notReady.set(id, { text: "it is a pod, and Weft only puts single containers to sleep" });
     else if (answer.Config?.Labels?.PODMAN_SYSTEMD_UNIT !== undefined)
-      this.#obstacles.set(id, { text: "only systemd may stop and start it: let the service pause", way: "stop" });
+      this.#notReady.set(id, { text: "only systemd may stop and start it: let the service pause", way: "stop" });
     if (answer.Config?.Healthcheck && this.placeholderOf(container) !== undefined && !this.#isChecking.has(id))
       void this.#check(container, id, answer.Config);
-    this.#host.containers.obstruct(id, this.note(container, id, answer) || this.#isChecking.get(id) ? WAKING : null);
+    this.#host.containers.setNotReady(id, this.note(container, id, answer) || this.#isChecking.get(id) ? WAKING : null);
   }
 
   async #check(container: string, id: Id, config: HealthConfig): Promise<void> {
@@ -106,7 +106,7 @@ export class PodmanSleeper extends EngineSleeper {
     if (!isNeeded()) return;
     this.#isChecking.set(id, false);
     // Otherwise `learn` follows when it listens.
-    if (this.placeholderOf(container) === undefined) containers.obstruct(id, null);
+    if (this.placeholderOf(container) === undefined) containers.setNotReady(id, null);
     else await this.learn(container).catch(() => {});
   }
 }

@@ -49,7 +49,7 @@ import {
   unpublishOfContainer,
 } from "./changes/containers/in-place.ts";
 import { vacateNetwork } from "./changes/containers/labelled-services.ts";
-import { drainContainer, enlistContainer, enlistRefused, obstructContainer } from "./changes/containers/membership.ts";
+import { drainContainer, enlistContainer, enlistRefused, setContainerNotReady } from "./changes/containers/membership.ts";
 import { attachContainer, detachContainer, endContainer, settleContainers } from "./changes/containers/moved-interfaces.ts";
 import { connect, disconnect } from "./changes/endpoints/connections.ts";
 import { takeDockersRanges } from "./changes/endpoints/docker-ranges.ts";
@@ -136,7 +136,7 @@ import { sandboxWarnings } from "./views/sandbox-warnings.ts";
 import { addressElsewhere, countObjects, findShownSandbox, inspectSandbox, listSandboxes, stackOwner } from "./views/sandboxes.ts";
 import { inspectService, listServices, summarizeServices, viewWithoutTraffic } from "./views/services.ts";
 import { clientName, maySleep, mayWake, memberState, sleepyMembers, sleepyServiceAt, visitingWakers, wakeTarget } from "./views/sleep.ts";
-import { fastPathObstacle, vethWarnings } from "./views/veths.ts";
+import { vethWarnings, whyNoFastPath } from "./views/veths.ts";
 
 export type { ControllerLog, ControllerOptions } from "./state/context.ts";
 export type { RestoreReport } from "./upkeep/restore.ts";
@@ -215,7 +215,7 @@ const SANDBOXES = {
     return sandbox === undefined ? [] : discoveryWarnings(context, sandbox);
   },
   missedPorts,
-  fastPathObstacle,
+  whyNoFastPath,
   vethWarnings,
   stackOwner,
   programStarted,
@@ -254,7 +254,7 @@ const CONTAINERS = {
   describe: describeContainer,
   label: labelContainer,
   drain: drainContainer,
-  obstruct: obstructContainer,
+  setNotReady: setContainerNotReady,
   // For engines that create the namespace first.
   list: listContainers,
   find: findContainer,

@@ -223,8 +223,8 @@ export interface WakeCall {
 /** Puts one kind of members to sleep, and wakes them. Each call may be repeated, for example after a crash. */
 export interface Sleeper {
   /** Why the member can't sleep in this way, with a remedy. Null: it can. */
-  obstacle(sandbox: SandboxRecord, way: SleepWay): string | null;
-  /** Finds out what `obstacle` and `ports` need, just before the member falls asleep. */
+  whyNoSleep(sandbox: SandboxRecord, way: SleepWay): string | null;
+  /** Finds out what `whyNoSleep` and `ports` need, just before the member falls asleep. */
   prepare?(sandbox: SandboxRecord): Promise<void>;
   /** The ports at which the member listens: "80/tcp". */
   ports(sandbox: SandboxRecord, protocol: "tcp" | "udp"): Promise<readonly string[]>;
@@ -237,19 +237,19 @@ export interface Sleeper {
   reset?(sandbox: SandboxRecord): Promise<boolean>;
   /** Ends the sleep without starting anything: a paused member continues, and a stopped one stays stopped. */
   release(sandbox: SandboxRecord, way: SleepWay): Promise<void>;
-  /** For a container engine. While a container has a placeholder, the engine reports an obstacle for it. */
+  /** For a container engine. While a container has a placeholder, the engine reports it as not ready. */
   readonly containers?: {
     readonly engine: Engine;
     /** The engine's id of the container. */
     idOf(sandbox: SandboxRecord): string;
-    /** The container's sandbox, once that has the obstacle. */
+    /** The container's sandbox, once that counts as not ready. */
     sandboxOf(container: string): Id | undefined;
     /** The container's first process. Undefined: the engine hasn't told it. */
     pidOf(sandbox: SandboxRecord): number | undefined;
     /** The ports that the engine publishes for the container by itself. */
     hostPorts(sandbox: SandboxRecord): readonly PublishedPort[];
     isRunning(container: string): Promise<boolean>;
-    /** Removes the obstacle. */
+    /** Lets it count as ready. */
     admit(placeholder: SandboxRecord): Promise<void>;
   };
 }

@@ -3,7 +3,7 @@
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
-import type { Hailing } from "../api/hosts/hail.ts";
+import type { OverlayProbing } from "../api/hosts/overlay-probe.ts";
 import type { ListenOptions } from "../api/hosts/server.ts";
 import { systemClock, systemTimers } from "../base/clock.ts";
 import { invalidArgument } from "../base/errors.ts";
@@ -49,7 +49,11 @@ export function createCluster(
       ...common,
       store,
       random: Math.random,
-      wire: wireTo(log, { hail: (options) => native().hail(options), vxlanPort: config.vxlanPort, espPort: ESP_UDP_PORT }, served),
+      wire: wireTo(
+        log,
+        { probeUdpPorts: (options) => native().probeUdpPorts(options), vxlanPort: config.vxlanPort, espPort: ESP_UDP_PORT },
+        served,
+      ),
     },
     get nodeName() {
       return config.nodeName;
@@ -59,7 +63,7 @@ export function createCluster(
     otherAddresses: config.underlayAddresses.length > 0 ? () => [] : addressesBeside,
     chooseUnderlay: (advertised, towards) => underlay.choose(datapath, advertised, towards),
     ...{ clusterPort: config.cluster.port, version: VERSION, relayMbit: config.relay.mbit, caddy },
-    ...(config.kubernetes.config === null ? {} : { obstacle: OF_KUBERNETES }),
+    ...(config.kubernetes.config === null ? {} : { whyUnavailable: OF_KUBERNETES }),
     managers: managerPlaces(config),
     etcd,
     openSharedStore: async (shared, owner) => {
@@ -96,7 +100,7 @@ function readPem(path: string): Buffer {
 /** How long a manager may take to say which cluster it belongs to. */
 const GREETING_MS = 5000;
 
-function wireTo(log: Logger, hailing: Hailing, served: Pick<ListenOptions, "faults" | "watch">): ClusterWire {
+function wireTo(log: Logger, probing: OverlayProbing, served: Pick<ListenOptions, "faults" | "watch">): ClusterWire {
   const client = () => import("../api/hosts/client.ts");
   return {
     probes: probeWire,
@@ -117,7 +121,7 @@ function wireTo(log: Logger, hailing: Hailing, served: Pick<ListenOptions, "faul
     askUses: async (place, identity) => (await client()).connectPeer(place, identity),
     async listen(options) {
       const { listenBetween } = await import("../api/hosts/server.ts");
-      return await listenBetween({ ...options, hailing, ...served }, log);
+      return await listenBetween({ ...options, probing, ...served }, log);
     },
     async connect(manager, identity, session) {
       return (await client()).connectManager(manager, identity, session);
@@ -127,10 +131,10 @@ function wireTo(log: Logger, hailing: Hailing, served: Pick<ListenOptions, "faul
       return await fetchAuthority({ ...manager, authority, signal: AbortSignal.timeout(GREETING_MS) });
     },
     async findReach(request) {
-      return await (await client()).findReach(request, hailing);
+      return await (await client()).findReach(request, probing);
     },
     async findShut(request) {
-      return await (await client()).findShut(request, hailing);
+      return await (await client()).findShut(request, probing);
     },
     async enrol(manager, authority, request) {
       return await (await client()).enrol(manager, authority, request);

@@ -20,7 +20,7 @@ export async function createDoors(config: Config, log: Logger, store: Store, con
     ...{ config, log, controller, cluster, native: native(), programs: new Programs(native(), config.stateDir) },
     own: await HostRows.open(partOf(store, DOORS_PREFIX)),
     nameServers: () => hostNameServers(config.resolvConf),
-    obstacle: config.kubernetes.config === null ? null : OF_KUBERNETES,
+    whyUnavailable: config.kubernetes.config === null ? null : OF_KUBERNETES,
   });
   controller.doors.attach(doors);
   return doors;

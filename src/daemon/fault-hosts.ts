@@ -21,7 +21,7 @@ export function otherHosts(cluster: Cluster, nodeName: () => string): OtherHosts
     get self() {
       return self()?.name ?? nodeName();
     },
-    obstacle() {
+    whyUnreachable() {
       if (cluster.self === null) return "faults between hosts need a Weft cluster: use sandboxes on this host";
       if (cluster.self.isManager) return null;
       const managers = cluster.otherNodes().filter(({ role }) => role === "manager");

@@ -21,7 +21,7 @@ export class Pasta {
   readonly #outside: string;
   readonly #orders: readonly string[];
   /** Why it isn't running; null: it is. */
-  #obstacle: string | null = null;
+  #whyNoPasta: string | null = null;
 
   private constructor(path: string, orders: readonly string[]) {
     this.#outside = path;
@@ -42,20 +42,20 @@ export class Pasta {
   keep(who: string, log: Logger, came: () => Promise<void> = async () => {}): Repeated {
     const warn = (): void => {
       const remedy = "it is in the package passt";
-      log.warn(`${who} can't reach anything outside of this host until pasta can be started: ${this.#obstacle}; ${remedy}`);
+      log.warn(`${who} can't reach anything outside of this host until pasta can be started: ${this.#whyNoPasta}; ${remedy}`);
     };
-    if (this.#obstacle !== null) warn();
+    if (this.#whyNoPasta !== null) warn();
     let isFirst = true;
     return repeat(
       async () => {
-        const before = this.#obstacle;
+        const before = this.#whyNoPasta;
         if (isFirst) isFirst = false;
         else await this.#try();
-        if (before !== null && this.#obstacle === null) {
+        if (before !== null && this.#whyNoPasta === null) {
           await came();
           log.info(`${who} can reach the outside`);
         }
-        if (before === null && this.#obstacle !== null) warn();
+        if (before === null && this.#whyNoPasta !== null) warn();
       },
       LOOK_MS,
       () => {},
@@ -64,8 +64,8 @@ export class Pasta {
 
   async #try(): Promise<void> {
     for (const order of this.#orders) {
-      this.#obstacle = await ask(this.#outside, `pasta ${order}`);
-      if (this.#obstacle === null) return;
+      this.#whyNoPasta = await ask(this.#outside, `pasta ${order}`);
+      if (this.#whyNoPasta === null) return;
     }
   }
 }

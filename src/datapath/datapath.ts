@@ -183,15 +183,15 @@ export class WeftDatapath implements DatapathService {
   }
 
   /** Why the kernel forwards no flows between hosts; empty: it does. */
-  #uplinkTrouble = "";
+  #uplinkError = "";
 
   /** If that fails, the engine forwards all traffic with other hosts. */
   async #connectUplinks(settings: Settings): Promise<void> {
     const { cables } = settings.kernelPath;
     if (cables === null) return;
-    const trouble = await uplinks.connect(cables.namespacePath, usesUplinks(settings)).catch((error: Error) => error.message);
-    if (!["", this.#uplinkTrouble].includes(trouble)) this.#state.log("warn", `the kernel forwards no flows between hosts: ${trouble}`);
-    this.#uplinkTrouble = trouble;
+    const failure = await uplinks.connect(cables.namespacePath, usesUplinks(settings)).catch((error: Error) => error.message);
+    if (!["", this.#uplinkError].includes(failure)) this.#state.log("warn", `the kernel forwards no flows between hosts: ${failure}`);
+    this.#uplinkError = failure;
   }
 
   /** Does it again if another program has deleted the cable, or switched it off: flows with other hosts would be lost. */
@@ -352,8 +352,8 @@ export class WeftDatapath implements DatapathService {
       missing: openPorts.lost.map(({ port }) => missingText(port)),
       engineBytes: MEMORY_LENGTH,
       cipher: firstShard.client.cipher,
-      knownFlows: kernelPath.flows === null ? kernelPath.info : { by: "kernel", reason: this.#uplinkTrouble },
-      knownFlowsExceptions: knownFlowsExceptions(this.#state, this.#uplinkTrouble === ""),
+      knownFlows: kernelPath.flows === null ? kernelPath.info : { by: "kernel", reason: this.#uplinkError },
+      knownFlowsExceptions: knownFlowsExceptions(this.#state, this.#uplinkError === ""),
     };
   }
 

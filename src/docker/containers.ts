@@ -21,7 +21,7 @@ import { exposedPorts, type LabelledContainer, sortLabels } from "./labels.ts";
 import { LanRanges } from "./lan-ranges.ts";
 import { DockerListing, labelsAmong } from "./listing.ts";
 import { DockerNames } from "./names.ts";
-import { obstacleIn } from "./obstacles.ts";
+import { notReadyIn } from "./readiness.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
 import { DockerSleeper } from "./sleeper.ts";
 import { serviceNames } from "./swarm.ts";
@@ -297,15 +297,15 @@ export class DockerContainers {
     this.sleeper.replaced(bare(Name));
     // `docker ps` shows it, and Docker's own resolver answers to it. Without `--hostname`, it is the host name.
     const shownId = Config.Hostname === shortId(container) ? [] : [shortId(container)];
-    const obstacle = await host.containers.describe(sandbox.id, {
+    const reason = await host.containers.describe(sandbox.id, {
       ...{ name: bare(Name), hostname: Config.Hostname, ...sorted, extraHosts: hosts, exposed: exposedPorts(answer) },
       ...{ network, aliases: [...new Set([...(Aliases ?? []), ...shownId, ...serviceNames(labels)])] },
     });
-    if (obstacle === null) this.#unnamed.delete(id);
+    if (reason === null) this.#unnamed.delete(id);
     else if (!this.#unnamed.has(id)) {
       this.#unnamed.add(id);
       const container = bare(Name);
-      this.#options.log.warn({ container, reason: obstacle }, "a container can only be found by its aliases, until its name is free");
+      this.#options.log.warn({ container, reason: reason }, "a container can only be found by its aliases, until its name is free");
     }
     if (endpoint.stopSignal !== null) return;
     // Only once, because users can choose another service later.
@@ -357,7 +357,7 @@ export class DockerContainers {
       const answer = await this.#api.get<StateAnswer & { Config?: HealthConfig }>(`/containers/${container}/json`);
       const sandbox = this.#sandboxes.get(container);
       if (sandbox === undefined) return;
-      this.#options.host.containers.obstruct(sandbox, this.sleeper.noted(container, sandbox, answer, obstacleIn(answer.State)));
+      this.#options.host.containers.setNotReady(sandbox, this.sleeper.noted(container, sandbox, answer, notReadyIn(answer.State)));
     });
   }
 
@@ -393,7 +393,7 @@ export class DockerContainers {
     if (sandbox === undefined) return;
     const endpoints = records.endpointsIn(sandbox.namespacePath);
     // Docker may not answer requests about a paused container until a health check that is running in it has timed out.
-    if (Action === "pause") host.containers.obstruct(sandbox.id, obstacleIn({ Paused: true }));
+    if (Action === "pause") host.containers.setNotReady(sandbox.id, notReadyIn({ Paused: true }));
     // "health_status: unhealthy"
     if (STATE_EVENTS.includes(Action.split(":")[0]!)) void this.#followState(ID);
     if (Action === "rename") this.learn(endpoints.map(([id]) => id));

@@ -3,7 +3,7 @@
 import { forbidden, unavailable } from "../base/errors.ts";
 import type { SleeperPlace } from "../controller/changes/sleep/placeholders.ts";
 import type { CnmController } from "../controller/controller.ts";
-import type { Obstacle } from "../controller/state/members.ts";
+import type { NotReady } from "../controller/state/members.ts";
 import type { Sleeper } from "../controller/types.ts";
 import { portsAt } from "../nat/listeners.ts";
 import { canonicalAddress } from "../net/address.ts";
@@ -13,7 +13,7 @@ import { type DockerApi, DockerRefusal } from "./api.ts";
 
 /** A container may have a stop timeout of its own. */
 const ACTION_MS = 120_000;
-export const WAKING: Obstacle = { state: "starting", reason: "it is waking" };
+export const WAKING: NotReady = { state: "starting", reason: "it is waking" };
 
 export const isUnknown = (error: unknown): boolean => error instanceof DockerRefusal && error.status === 404;
 
@@ -96,7 +96,7 @@ export abstract class EngineSleeper implements Sleeper {
     };
   }
 
-  abstract obstacle(sandbox: SandboxRecord, way: SleepWay): string | null;
+  abstract whyNoSleep(sandbox: SandboxRecord, way: SleepWay): string | null;
 
   /** Asks the engine for the container's state, and passes it to `note`. */
   protected abstract learn(container: string): Promise<void>;
@@ -178,8 +178,8 @@ export abstract class EngineSleeper implements Sleeper {
     return container;
   }
 
-  /** The obstacles that all engines have. */
-  protected obstacleToStop(container: string, way: SleepWay): string | null {
+  /** The reasons that all engines have. */
+  protected whyNoStop(container: string, way: SleepWay): string | null {
     const [known, { name }] = [this.known.get(container), this.#options.api];
     if (way === "pause" || known === undefined) return null;
     if (known.isRemovedAtEnd) return `${name} would remove it when it stops: run it without --rm, or let the service pause`;

@@ -1,6 +1,6 @@
 // What is special about putting Docker's containers to sleep: its health checks, updaters, and the tasks of a swarm.
 import type { SleeperPlace } from "../controller/changes/sleep/placeholders.ts";
-import type { Obstacle } from "../controller/state/members.ts";
+import type { NotReady } from "../controller/state/members.ts";
 import type { Id, SandboxRecord, SleepWay } from "../records/records.ts";
 import type { DockerApi } from "./api.ts";
 import { awaitHealth, type HealthConfig } from "./early-health.ts";
@@ -45,8 +45,8 @@ export class DockerSleeper extends EngineSleeper {
     return this.#learnState(container);
   }
 
-  /** Notes Docker's answer about a container. Returns the obstacle that it has instead of the `usual` one. */
-  noted(container: string, sandbox: Id, answer: StateAnswer & { readonly Config?: HealthConfig }, usual: Obstacle | null): Obstacle | null {
+  /** Notes Docker's answer about a container. Returns why it isn't ready, instead of the `usual` one. */
+  noted(container: string, sandbox: Id, answer: StateAnswer & { readonly Config?: HealthConfig }, usual: NotReady | null): NotReady | null {
     const { Running, Paused, Health } = answer.State ?? {};
     if (Health?.Status !== "starting" || !Running) this.#early.delete(container);
     else if (!this.#early.has(container) && (this.placeholderOf(container) !== undefined || this.#maySleep(sandbox)))
@@ -86,14 +86,14 @@ export class DockerSleeper extends EngineSleeper {
     this.#early.delete(container);
   }
 
-  obstacle(sandbox: SandboxRecord, way: SleepWay): string | null {
+  whyNoSleep(sandbox: SandboxRecord, way: SleepWay): string | null {
     const container = this.find(sandbox) ?? "";
     if (!this.known.has(container)) return "Docker hasn't said yet which container it is";
     const [guest] = this.#listing.guestsOf(container);
     if (guest !== undefined) return `container ${guest} uses its network, and would lose it`;
     if (way === "stop" && "com.docker.swarm.task.id" in sandbox.labels)
       return "its swarm would replace it when it stops: let the service pause";
-    return this.obstacleToStop(container, way);
+    return this.whyNoStop(container, way);
   }
 
   override async wake(sandbox: SandboxRecord, way: SleepWay): Promise<null> {

@@ -30,7 +30,7 @@ interface Vacancy {
   readonly place: SleeperPlace;
   readonly untilMs: number;
   /** Why the container that has the name now can't have the place. */
-  obstacle: string | null;
+  refusal: string | null;
 }
 
 export interface SuccessorsOptions {
@@ -56,7 +56,7 @@ export class Successors {
   /** Call this when a sleeping container and its placeholder have been removed. */
   async vacated(place: SleeperPlace): Promise<void> {
     const { name } = place;
-    this.#vacancies.set(name, { place, untilMs: performance.now() + VACANT_MS, obstacle: null });
+    this.#vacancies.set(name, { place, untilMs: performance.now() + VACANT_MS, refusal: null });
     await this.#review(name);
   }
 
@@ -84,10 +84,10 @@ export class Successors {
   }
 
   warnings(): string[] {
-    return [...this.#vacancies].flatMap(([name, { obstacle }]) =>
-      obstacle === null
+    return [...this.#vacancies].flatMap(([name, { refusal: reason }]) =>
+      reason === null
         ? []
-        : `container ${name} has replaced one that slept, but no client wakes it, because ${obstacle}: run \`docker start ${name}\``,
+        : `container ${name} has replaced one that slept, but no client wakes it, because ${reason}: run \`docker start ${name}\``,
     );
   }
 
@@ -95,7 +95,7 @@ export class Successors {
     return this.#locks.run([exclusive(name)], async () => {
       const vacancy = this.#vacancies.get(name);
       if (vacancy === undefined) return;
-      const isOver = vacancy.obstacle === null && performance.now() > vacancy.untilMs;
+      const isOver = vacancy.refusal === null && performance.now() > vacancy.untilMs;
       if ((isOver || (await this.#fill(name, vacancy))) && this.#vacancies.get(name) === vacancy) this.#vacancies.delete(name);
     });
   }
@@ -106,8 +106,8 @@ export class Successors {
     const { place } = vacancy;
     const service = place.service();
     if (service === null) return true;
-    const refuse = (obstacle: string | null): false => {
-      vacancy.obstacle = obstacle;
+    const refuse = (reason: string | null): false => {
+      vacancy.refusal = reason;
       return false;
     };
     const found = await this.#ask<Candidate>(`/containers/${name}/json`);

@@ -38,7 +38,7 @@ const RELAYED =
 
 export interface DoorsOptions extends ReconcilerOptions {
   /** Why this host can't have domains. Null: it can. */
-  readonly obstacle: string | null;
+  readonly whyUnavailable: string | null;
 }
 
 export class Doors implements DoorHost {
@@ -54,9 +54,9 @@ export class Doors implements DoorHost {
   // ── for the controller ──
 
   async check(service: ServiceRecord): Promise<void> {
-    const { controller, cluster, obstacle } = this.#options;
+    const { controller, cluster, whyUnavailable } = this.#options;
     const { reconciler } = this;
-    if (obstacle !== null) throw forbidden(obstacle);
+    if (whyUnavailable !== null) throw forbidden(whyUnavailable);
     if (reconciler.isShared && !service.cluster) {
       throw forbidden(
         `service ${service.name} exists only on this host, but the front door belongs to the cluster: use networks of the cluster, as created by \`weft network create -d overlay\``,
@@ -117,7 +117,7 @@ export class Doors implements DoorHost {
       },
       whyNoDoor: isServed
         ? (controller.doors.firewall() ?? reconciler.reports.firewallElsewhere())
-        : (lack ?? reconciler.troubles[0] ?? this.#whyApart() ?? `no door serves yet: \`weft service ps ${DOOR}\` shows them`),
+        : (lack ?? reconciler.errors[0] ?? this.#whyApart() ?? `no door serves yet: \`weft service ps ${DOOR}\` shows them`),
       whyNoIssuer: hasIssuer ? null : (lack ?? "no manager with Caddy can change the cluster: see `weft cluster status`"),
     });
   }
@@ -197,7 +197,7 @@ export class Doors implements DoorHost {
 
   /** Resolves when this host's door has the change. */
   async #change<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#options.obstacle !== null) throw unavailable(this.#options.obstacle);
+    if (this.#options.whyUnavailable !== null) throw unavailable(this.#options.whyUnavailable);
     await this.reconciler.lookForCaddy();
     const result = await this.#requests.run(work);
     await this.reconciler.follow();
@@ -209,14 +209,14 @@ export class Doors implements DoorHost {
     const { controller, cluster } = this.#options;
     const { reconciler } = this;
     const domains = this.list();
-    if (domains.length === 0) return [...reconciler.troubles];
+    if (domains.length === 0) return [...reconciler.errors];
     const hosts = reconciler.hosts();
     const isAsked = cluster.self !== null && cluster.nodes().some(({ isSelf, node }) => isSelf && node.labels[DOOR_LABEL] === "on");
     const lack =
       lackOfCaddy(hosts) ?? (isAsked && !isUsable(reconciler.caddy?.version) ? installCaddy(hosts, ({ isSelf }) => isSelf) : null);
     const isBesidePackage = existsSync(PACKAGE_SERVICE) && controller.warnings().some((text) => text.includes(`of service ${DOOR} can't`));
     return [
-      ...[...reconciler.troubles, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : [])],
+      ...[...reconciler.errors, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : [])],
       ...[this.#whyApart() ?? []].flat(),
       ...(trustsLoopback(this.#options.config.door.trust) && controller.doors.attached().atDoor === null ? [RELAYED] : []),
       ...domainWarnings(domains),

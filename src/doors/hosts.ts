@@ -17,7 +17,7 @@ export interface DoorHostView extends KnownHost {
   /** The version of its Caddy. Undefined: it has none. */
   readonly caddy: string | undefined;
   /** Why installing one wouldn't help, such as a wrong `door.caddy`. Only known of this host. */
-  readonly caddyTrouble?: string | undefined;
+  readonly caddyError?: string | undefined;
 }
 
 /** The hosts in the order in which they joined. `caddy`: this host's, which its row may not have yet. */
@@ -58,8 +58,8 @@ export function lackOfCaddy(hosts: readonly DoorHostView[]): string | null {
 /** Says that one of the hosts that `isMeant` selects needs Caddy, and what they have. */
 export function installCaddy(hosts: readonly DoorHostView[], isMeant: (host: DoorHostView) => boolean): string {
   const meant = hosts.filter(isMeant);
-  const trouble = meant.find(({ caddyTrouble }) => caddyTrouble !== undefined)?.caddyTrouble;
-  if (trouble !== undefined) return trouble;
+  const failure = meant.find(({ caddyError }) => caddyError !== undefined)?.caddyError;
+  if (failure !== undefined) return failure;
   const where = meant.length === 1 ? (meant[0]!.isSelf ? "this host" : `host ${meant[0]!.name}`) : "a manager";
   const old = meant.flatMap(({ name, caddy }) => (caddy === undefined ? [] : `${meant.length === 1 ? "it" : name} has version ${caddy}`));
   const found = old.length === 0 ? "" : `, but ${someOf(old)}, which would end all websockets for each new domain`;

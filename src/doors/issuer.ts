@@ -16,7 +16,7 @@ const MINUTE_MS = 60_000;
 /** A new name is looked at again soon, because the doors are still learning of it. */
 const LOOK_FIRST_MS = 200;
 const LOOK_LAST_MS = 30_000;
-/** Until then, an obstacle isn't reported: it may be a door that is starting. */
+/** Until then, an unreachable name isn't reported: it may be a door that is starting. */
 const QUIET_MS = 1500;
 /** The waits after refusals are 1, 4, 16 and 64 minutes. Let's Encrypt allows five failures an hour for a name. */
 const RETRY_FACTOR = 4;
@@ -29,7 +29,7 @@ export interface IssuerOptions extends AdviceOptions {
   readonly directory: string;
   /** The private endings that the directory certifies. */
   readonly endings: readonly string[];
-  readonly findObstacle: (name: string, thumbprint: string) => Promise<string | null>;
+  readonly whyUnreachable: (name: string, thumbprint: string) => Promise<string | null>;
   readonly order: (names: readonly string[], accountKey: string, take: (name: string, outcome: Outcome) => void) => Promise<void>;
 }
 
@@ -49,7 +49,7 @@ export async function siteAuthority(certificates: Certificates, names: readonly 
 
 export class Issuer {
   readonly #options: IssuerOptions;
-  /** For names with an obstacle: since when, and when to look again. */
+  /** For unreachable names: since when, and when to look again. */
   readonly #blocked = new Map<string, { readonly sinceMs: number; readonly atMs: number }>();
   /** Outcomes that aren't in the rows yet. */
   readonly #unstored = new Map<string, Outcome>();
@@ -60,7 +60,7 @@ export class Issuer {
     this.#options = options;
   }
 
-  /** Looks at all names with an obstacle in the next round. */
+  /** Looks at all unreachable names in the next round. */
   lookAgain(): void {
     this.#blocked.clear();
   }
@@ -139,13 +139,13 @@ export class Issuer {
   }
 
   async #ask(names: readonly string[]): Promise<void> {
-    const { certificates, findObstacle, order, nowMs, log } = this.#options;
+    const { certificates, whyUnreachable, order, nowMs, log } = this.#options;
     const key = await this.#account();
     const rows = certificates();
-    const obstacles = await Promise.all(names.map((name) => findObstacle(name, thumbprintOf(key))));
-    const ready = names.filter((_, at) => obstacles[at] === null).slice(0, ORDERS_AT_ONCE);
+    const reasons = await Promise.all(names.map((name) => whyUnreachable(name, thumbprintOf(key))));
+    const ready = names.filter((_, at) => reasons[at] === null).slice(0, ORDERS_AT_ONCE);
     const reports = names.flatMap((name, at) => {
-      const problem = obstacles[at] ?? null;
+      const problem = reasons[at] ?? null;
       return problem !== null && this.#block(name) && rows.orderOf(name).problem !== problem ? rows.putOrder(name, { problem }) : [];
     });
     const notBefore = iso(nowMs() + ORDER_MS);
@@ -162,7 +162,7 @@ export class Issuer {
     await this.#store();
   }
 
-  /** Reports whether the name has had an obstacle for so long that users should know. */
+  /** Reports whether the name has been unreachable for so long that users should know. */
   #block(name: string): boolean {
     const nowMs = this.#options.nowMs();
     const sinceMs = this.#blocked.get(name)?.sinceMs ?? nowMs;

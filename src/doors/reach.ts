@@ -34,7 +34,7 @@ const mayBeRouter = (address: string, hosts: readonly KnownHost[]): boolean =>
   isPublic(address) && !hosts.some(({ addresses }) => addresses.some((one) => isIpv6(one) === isIpv6(address) && isPublic(one)));
 
 /** Returns what would make the authority fail; null if nothing is known to. `replies`: by address. */
-export function obstacleIn(asked: string, replies: ReadonlyMap<string, Reply>, hosts: readonly KnownHost[]): string | null {
+export function whyUnreachableIn(asked: string, replies: ReadonlyMap<string, Reply>, hosts: readonly KnownHost[]): string | null {
   const name = domainText({ name: asked, path: "" });
   const ours = someOf(hosts.flatMap(({ addresses, isDown }) => (isDown ? [] : addresses)));
   const ourHosts = hosts.length > 1 ? "a host of this cluster" : "this host";
@@ -112,7 +112,7 @@ export interface Surroundings {
 }
 
 /** Returns what would make the authority fail; null if nothing is known to. */
-export async function findObstacle(name: string, thumbprint: string, { nameServers, hosts }: Surroundings): Promise<string | null> {
+export async function whyUnreachable(name: string, thumbprint: string, { nameServers, hosts }: Surroundings): Promise<string | null> {
   let addresses: string[];
   try {
     addresses = await addressesOf(name, nameServers);
@@ -120,5 +120,5 @@ export async function findObstacle(name: string, thumbprint: string, { nameServe
     return `cannot look up ${name} (${(error as NodeJS.ErrnoException).code}): check this host's DNS servers, and those of the domain`;
   }
   const replies = await Promise.all(addresses.sort().map(async (address) => [address, await ask(name, address, thumbprint)] as const));
-  return obstacleIn(name, new Map(replies), hosts);
+  return whyUnreachableIn(name, new Map(replies), hosts);
 }

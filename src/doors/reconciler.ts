@@ -59,7 +59,7 @@ export interface ReconcilerOptions {
 
 type Part = "caddy" | "sharing" | "service" | "door" | "keys" | "issuer" | "report";
 
-const TROUBLES: Readonly<Record<Part, string>> = {
+const ERRORS: Readonly<Record<Part, string>> = {
   caddy: "this host can't run a front door",
   sharing: "this host's certificates can't be given to the cluster",
   service: "the front door can't be set up",
@@ -82,7 +82,7 @@ export class Reconciler {
   readonly #copies: KeyCopies;
   readonly #visits = new Visits();
   readonly #ending = new AbortController();
-  readonly #troubles = new Map<Part, string>();
+  readonly #errors = new Map<Part, string>();
   readonly #rounds = new Rounds(() => this.#round());
   readonly #issuerRounds = new Rounds(() => this.#attempt("issuer", () => this.#issuerRound()));
   readonly #reportRounds = new Rounds(() => this.#attempt("report", async () => this.#report()));
@@ -104,11 +104,11 @@ export class Reconciler {
     const ordering = { ...acme, user: this.user, folder: join(stateDir, "clerk"), signal: this.#ending.signal };
     this.#issuer = new Issuer({
       ...{ log, directory: acme.directory, endings: acme.endings, nowMs: Date.now, certificates: () => this.certificates() },
-      findObstacle: async (name, thumbprint) => {
+      whyUnreachable: async (name, thumbprint) => {
         // Node's modules for DNS and HTTPS would delay each start.
-        const { findObstacle } = await import("./reach.ts");
+        const { whyUnreachable } = await import("./reach.ts");
         const hosts = this.hosts().map((host) => (host.isSelf ? { ...host, firewall: options.controller.doors.firewall() } : host));
-        return acme.check ? await findObstacle(name, thumbprint, { nameServers: nameServers(), hosts }) : null;
+        return acme.check ? await whyUnreachable(name, thumbprint, { nameServers: nameServers(), hosts }) : null;
       },
       askWindow: async (certificate) => await (await import("./renewal-info.ts")).askWindow(certificate, ordering),
       order: (names, accountKey, take) => order(names, { ...ordering, caddy: this.caddy!, accountKey }, take),
@@ -130,7 +130,7 @@ export class Reconciler {
     await Promise.all([this.#rounds.end(), this.#issuerRounds.end(), this.#reportRounds.end(), this.#ticks?.end()]);
   }
 
-  /** Resolves after a round that began after this call. Failures become `troubles`. */
+  /** Resolves after a round that began after this call. Failures become `errors`. */
   follow(): Promise<void> {
     return this.#rounds.next();
   }
@@ -146,9 +146,9 @@ export class Reconciler {
   }
 
   /** Without the one that `lackOfCaddy` gives as the reason why domains are closed. */
-  get troubles(): readonly string[] {
-    const lack = this.#troubles.has("caddy") && this.names().size > 0 ? lackOfCaddy(this.hosts()) : null;
-    return [...this.#troubles.values()].filter((text) => text !== lack);
+  get errors(): readonly string[] {
+    const lack = this.#errors.has("caddy") && this.names().size > 0 ? lackOfCaddy(this.hosts()) : null;
+    return [...this.#errors.values()].filter((text) => text !== lack);
   }
 
   /** Whether the front door is the cluster's. */
@@ -160,7 +160,7 @@ export class Reconciler {
   hosts(): DoorHostView[] {
     const { cluster, config } = this.#options;
     const hosts = this.isShared ? clusterHosts(cluster.nodes(), this.caddy?.version) : [loneHost(config.nodeName, this.caddy?.version)];
-    return hosts.map((host) => (host.isSelf ? { ...host, caddyTrouble: this.#troubles.get("caddy") } : host));
+    return hosts.map((host) => (host.isSelf ? { ...host, caddyError: this.#errors.get("caddy") } : host));
   }
 
   certificates(): Certificates {
@@ -207,12 +207,12 @@ export class Reconciler {
   async #attempt(part: Part, work: () => Promise<void>): Promise<void> {
     try {
       await work();
-      this.#troubles.delete(part);
+      this.#errors.delete(part);
     } catch (error) {
       if (this.#ending.signal.aborted) return;
-      const text = `${TROUBLES[part]}: ${(error as Error).message}`;
-      const isNew = this.#troubles.get(part) !== text;
-      this.#troubles.set(part, text);
+      const text = `${ERRORS[part]}: ${(error as Error).message}`;
+      const isNew = this.#errors.get(part) !== text;
+      this.#errors.set(part, text);
       if (!isNew) return;
       this.#options.log.warn(text);
       systemTimers.after(RETRY_MS, () => void this.follow());
@@ -225,7 +225,7 @@ export class Reconciler {
     const wasInUse = this.#isInUse;
     this.#isInUse = this.#options.controller.doors.isInUse();
     // One more round removes what remains of the last door.
-    if (!wasInUse && !this.#isInUse && this.#troubles.size === 0) return;
+    if (!wasInUse && !this.#isInUse && this.#errors.size === 0) return;
     await this.#attempt("service", () => this.#keepService());
     void this.#issuerRounds.next();
     this.#askMembers();
@@ -319,14 +319,14 @@ export class Reconciler {
     const self = service === null || names.length === 0 ? undefined : this.hosts().find(({ isSelf }) => isSelf);
     if (service === null || !self?.mayBeDoor) {
       if (names.length === 0 || self !== undefined) await this.#copies.follow([]);
-      this.#troubles.delete("keys");
+      this.#errors.delete("keys");
       return null;
     }
     const rows = this.certificates();
     const held = [...new Set(names.flatMap((name) => rows.forName(name) ?? []))];
     const pairs = await this.#pairsOf(held, rows, self);
     // A new door would take visitors from others that have certificates for them.
-    if (pairs.size === 0 && this.#troubles.has("keys") && controller.doors.sandboxes().length === 0) return null;
+    if (pairs.size === 0 && this.#errors.has("keys") && controller.doors.sandboxes().length === 0) return null;
     const sites = sitesOf(controller.doors, this.#door.joined);
     const thumbprint = rows.publicPart("account");
     const shown = new Map<string, string[]>();

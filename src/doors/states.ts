@@ -78,8 +78,8 @@ const WARNINGS_MAX = 5;
 
 /** For `weft status`. */
 export function domainWarnings(views: readonly DomainView[]): string[] {
-  const troubled = views.filter(({ needsAttention }) => needsAttention);
-  const problems = [...new Map(troubled.map(({ domain: { name }, problem }) => [domainText({ name, path: "" }), problem]))];
+  const failing = views.filter(({ needsAttention }) => needsAttention);
+  const problems = [...new Map(failing.map(({ domain: { name }, problem }) => [domainText({ name, path: "" }), problem]))];
   if (problems.length <= WARNINGS_MAX) return problems.map(([name, problem]) => `domain ${name}: ${problem}`);
   return [`domains ${someOf(problems.map(([name]) => name))} need attention: \`weft domain ls\` says why`];
 }

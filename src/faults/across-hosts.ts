@@ -52,7 +52,7 @@ export interface OtherHosts {
   /** This host's name. */
   readonly self: string;
   /** Why this host may not ask others; null: it may. */
-  obstacle(): string | null;
+  whyUnreachable(): string | null;
   /** Connects to the host with this id. Throws if it can't be reached, or doesn't support such faults. */
   connect(node: string): Promise<FaultLink>;
 }

@@ -49,7 +49,7 @@ export interface Sandboxes {
 
 const ALONE: OtherHosts = {
   self: "",
-  obstacle: () => "this host isn't in a cluster",
+  whyUnreachable: () => "this host isn't in a cluster",
   connect: () => Promise.reject(unavailable("this host isn't in a cluster")),
 };
 
@@ -129,8 +129,8 @@ export class Faults {
     }
     const hits = hitsOf(request, stations);
     const [far] = Object.entries(hits.hosts);
-    const obstacle = home === null && far !== undefined ? this.#sandboxes.others.obstacle() : null;
-    if (obstacle !== null) throw forbidden(`${far!.join(" is on host ")}, and ${obstacle}`);
+    const reason = home === null && far !== undefined ? this.#sandboxes.others.whyUnreachable() : null;
+    if (reason !== null) throw forbidden(`${far!.join(" is on host ")}, and ${reason}`);
     const isConcerned = home !== null || hits.nodes.size === 0 || hits.names.size > 0;
     if (isConcerned && !this.#isAllowed())
       throw forbidden(
@@ -153,7 +153,7 @@ export class Faults {
     const stations = this.#stations();
     const request = spelled(given, stations);
     const hosts = new Map(unlabelled(request, stations).map(({ elsewhere }) => [elsewhere!.node, elsewhere!.host]));
-    if (hosts.size === 0 || others.obstacle() !== null) return request;
+    if (hosts.size === 0 || others.whyUnreachable() !== null) return request;
     const selectors = byLabels(request);
     const found = await findElsewhere(selectors, hosts, others);
     return withNames(request, stations, found.set("", foundHere(selectors, stations)));

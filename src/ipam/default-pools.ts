@@ -4,7 +4,7 @@ import { invalidArgument, WeftError } from "../base/errors.ts";
 import { addressBits, type Family } from "../net/address.ts";
 import { type Prefix, parsePrefix, prefixesOverlap, subPrefix } from "../net/prefix.ts";
 import { PrefixSet } from "../net/prefix-set.ts";
-import { describeObstacle, type Obstacle } from "./obstacles.ts";
+import { describeReserved, type ReservedPrefix } from "./reserved-prefixes.ts";
 
 /** "local" for networks of this host, "global" for networks that span several hosts. */
 export type AddressSpace = "local" | "global";
@@ -42,7 +42,7 @@ function ulaPrefix(globalId: string): Prefix {
 }
 
 /** A prefix that a subnet must not overlap. `what` follows the prefix in a message. */
-export type Taken = Pick<Obstacle, "prefix" | "what">;
+export type Taken = Pick<ReservedPrefix, "prefix" | "what">;
 
 /** How many of the prefixes that fill the pools a message names. */
 const TAKEN_NAMED = 4;
@@ -53,7 +53,7 @@ export class PoolsTaken extends WeftError {
 
   constructor(taken: readonly Taken[]) {
     const largest = [...taken].sort((a, b) => a.prefix.length - b.prefix.length);
-    const named = largest.slice(0, TAKEN_NAMED).map(describeObstacle);
+    const named = largest.slice(0, TAKEN_NAMED).map(describeReserved);
     const rest = taken.length - named.length;
     const list = [...named, ...(rest > 0 ? [`${rest} more`] : [])].join("; ");
     super(
@@ -92,22 +92,22 @@ export function chooseDefaultSubnet(
   const firm = near(taken);
   const groups = yielding.map(near).filter((group) => group.length > 0);
   for (let gone = 0; gone <= groups.length; gone++) {
-    const obstacles = new PrefixSet([...firm, ...groups.slice(gone).flat()]);
+    const reserved = new PrefixSet([...firm, ...groups.slice(gone).flat()]);
     for (const { base, length: usual } of usable) {
-      const free = firstFree(base, length ?? usual, obstacles);
+      const free = firstFree(base, length ?? usual, reserved);
       if (free !== null) return free;
     }
   }
   throw new PoolsTaken(firm);
 }
 
-/** Returns the first subnet of `length` in `base` that doesn't overlap an obstacle. Each overlap skips the whole obstacle. */
-function firstFree(base: Prefix, length: number, obstacles: PrefixSet<Taken>): Prefix | null {
+/** Returns the first subnet of `length` in `base` that doesn't overlap a reserved one. Each overlap skips all of that. */
+function firstFree(base: Prefix, length: number, reserved: PrefixSet<Taken>): Prefix | null {
   const hostBits = BigInt(addressBits(base.family) - length);
   const count = 1n << BigInt(length - base.length);
   for (let n = 0n; n < count; ) {
     const candidate = subPrefix(base, length, n);
-    const hit = obstacles.overlapping(candidate)?.prefix;
+    const hit = reserved.overlapping(candidate)?.prefix;
     if (hit === undefined) return candidate;
     const end = hit.value + (1n << BigInt(addressBits(base.family) - hit.length));
     const next = (end - base.value) >> hostBits;

@@ -9,8 +9,8 @@ import type { Prefix } from "../net/prefix.ts";
 import type { IpamConfig, NetworkRecord } from "../records/records.ts";
 import type { Put } from "../store/store.ts";
 import type { AddressSpace } from "./default-pools.ts";
-import type { Obstacle } from "./obstacles.ts";
 import type { PoolUsage } from "./pool.ts";
+import type { ReservedPrefix } from "./reserved-prefixes.ts";
 
 export interface SubnetRequest {
   readonly subnet?: string | undefined;
@@ -33,7 +33,7 @@ export interface SubnetPlan {
   /** Subnets of existing networks. */
   readonly networks: readonly { readonly name: string; readonly prefix: Prefix }[];
   /** Prefixes that the host itself uses. */
-  readonly host: readonly Obstacle[];
+  readonly host: readonly ReservedPrefix[];
   /** Whether the host gets an address in the network. If so, its subnet can't be one that the host is already attached to. */
   readonly joinsHost: boolean;
   /** 10 hexadecimal digits. */

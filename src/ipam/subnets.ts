@@ -1,5 +1,5 @@
 // Turns the user's request (subnets, ranges, gateways, or nothing) into a network's subnets: a pure function of the request, existing
-// networks, and what the host itself needs (obstacles.ts). Errors have Docker's wording, followed by the value and the remedy.
+// networks, and what the host itself needs (reserved-prefixes.ts). Errors have Docker's wording, followed by the value and the remedy.
 
 import { addressInUse, invalidArgument } from "../base/errors.ts";
 import { type Address, addressRange, type Family, formatAddress, parseAddress } from "../net/address.ts";
@@ -8,8 +8,8 @@ import { PrefixSet } from "../net/prefix-set.ts";
 import type { IpamConfig } from "../records/records.ts";
 import { chooseDefaultSubnet, type Taken } from "./default-pools.ts";
 import type { SubnetPlan, SubnetRequest } from "./ipam.ts";
-import { describeObstacle, type Obstacle } from "./obstacles.ts";
 import { defaultGateway, reservedAddresses, reservedAs } from "./pool.ts";
+import { describeReserved, type ReservedPrefix } from "./reserved-prefixes.ts";
 
 export interface WantedSubnet {
   readonly request: SubnetRequest;
@@ -69,16 +69,16 @@ export function takenPrefixes({ networks, host, joinsHost }: SubnetPlan): Taken[
 }
 
 /** What else the host can reach, in the order in which it is ignored. The wider a prefix is, the less likely its addresses are in use. */
-function yielding({ host, joinsHost }: SubnetPlan): Obstacle[][] {
+function yielding({ host, joinsHost }: SubnetPlan): ReservedPrefix[][] {
   const order = ["routed", "diverted", ...(joinsHost ? [] : ["attached"]), "used"];
-  const groups = new Map<number, Obstacle[]>();
-  for (const obstacle of host) {
-    const place = order.indexOf(obstacle.claim);
+  const groups = new Map<number, ReservedPrefix[]>();
+  for (const reserved of host) {
+    const place = order.indexOf(reserved.claim);
     if (place < 0) continue;
-    const key = place * 1000 + obstacle.prefix.length;
+    const key = place * 1000 + reserved.prefix.length;
     const group = groups.get(key);
-    if (group === undefined) groups.set(key, [obstacle]);
-    else group.push(obstacle);
+    if (group === undefined) groups.set(key, [reserved]);
+    else group.push(reserved);
   }
   return [...groups.entries()].sort(([a], [b]) => a - b).map(([, group]) => group);
 }
@@ -118,7 +118,7 @@ export function checkSubnets(
   const used = new PrefixSet(host.filter(({ claim }) => claim === "used" || (joinsHost && claim === "attached")));
   for (const subnet of subnets) {
     const other = others.overlapping(subnet) ?? used.overlapping(subnet);
-    if (other !== undefined) throw overlap(subnet, describeObstacle(other));
+    if (other !== undefined) throw overlap(subnet, describeReserved(other));
   }
   const sorted = [...subnets].sort(comparePrefixes);
   sorted.forEach((subnet, index) => {

@@ -65,7 +65,7 @@ export class KubernetesNode {
   /** The uid of the node whose network was reported to the API server. */
   #reported = "";
   /** Why this node's pods have no network; null: they have one. */
-  #obstacle: string | null = null;
+  #notReadyReason: string | null = null;
   /** The ranges from which new pods get their addresses. */
   #ranges: readonly string[] = [];
 
@@ -139,7 +139,7 @@ export class KubernetesNode {
     return [
       ...(watch.failure === null ? [] : [watch.failure]),
       ...view.problems,
-      ...(this.#obstacle === null ? [] : [this.#obstacle]),
+      ...(this.#notReadyReason === null ? [] : [this.#notReadyReason]),
       ...(rival === null ? [] : [`new pods don't use Weft's network, because ${rival} comes before Weft's file: remove ${rival}`]),
     ];
   }
@@ -154,10 +154,10 @@ export class KubernetesNode {
     await this.#labelPods(pods);
     if (networks.size + nodes.size > 0) await host.follow();
     this.#ranges = own?.podCidrs ?? [];
-    const obstacle = unreachable ?? this.#obstacleTo(pods);
-    if (obstacle !== null && obstacle !== this.#obstacle) log.warn(obstacle);
-    this.#obstacle = obstacle;
-    if (obstacle !== null) return;
+    const reason = unreachable ?? this.#whyNotReady(pods);
+    if (reason !== null && reason !== this.#notReadyReason) log.warn(reason);
+    this.#notReadyReason = reason;
+    if (reason !== null) return;
     writeCniFiles(folders, plugin);
     if (own !== undefined && watch.isConnected) await this.#report(own);
   }
@@ -190,7 +190,7 @@ export class KubernetesNode {
     return flannelAnnotations(own, { vni: settings.vni, mac: nodeMac(own.name), isEncapsulated: settings.encapsulate !== "never" });
   }
 
-  #obstacleTo(pods: PodHost): string | null {
+  #whyNotReady(pods: PodHost): string | null {
     const { watch, nodeName } = this.#options;
     if (pods.hasNetwork(POD_NETWORK_ID)) return null;
     const own = watch.objects.nodes.get(nodeName);

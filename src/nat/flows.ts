@@ -158,7 +158,7 @@ export class FlowCutter {
   /** The next search, while the current one runs. */
   #next: { readonly filters: FlowFilter[]; done: Promise<void> } | null = null;
   #last: Promise<void> = Promise.resolve();
-  #obstacle: string | null = null;
+  #whyUntracked: string | null = null;
 
   constructor(native: Pick<Native, "addresses" | "forgetFlows">, log: Log) {
     this.#native = native;
@@ -167,7 +167,7 @@ export class FlowCutter {
 
   /** Why flows can't be ended; null if the last search succeeded. */
   get warning(): string | null {
-    return this.#obstacle === null ? null : `${UNTRACKED}: ${this.#obstacle}`;
+    return this.#whyUntracked === null ? null : `${UNTRACKED}: ${this.#whyUntracked}`;
   }
 
   async #local(): Promise<string[]> {
@@ -202,15 +202,15 @@ export class FlowCutter {
       this.#next = null;
       try {
         await this.#native.forgetFlows(null, next.filters);
-        this.#obstacle = null;
+        this.#whyUntracked = null;
       } catch (error) {
         // The kernel has no ctnetlink or doesn't track connections, or the daemon has too few file descriptors, which may change by the
         // next search.
-        const before = this.#obstacle;
-        this.#obstacle = (error as Error).message;
+        const before = this.#whyUntracked;
+        this.#whyUntracked = (error as Error).message;
         if (before !== null) return;
         this.#log("warn", `${UNTRACKED}: those to ports that are no longer published continue until they are idle`, {
-          error: this.#obstacle,
+          error: this.#whyUntracked,
         });
       }
     });

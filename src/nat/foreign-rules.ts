@@ -26,8 +26,8 @@ const FRESH_MS = 1000;
 const NAMED_MAX = 8;
 /** What blocks networks. The rules are read again only after the kernel's rules or the networks have changed. */
 export class ForeignRules {
-  obstacles: readonly string[] = [];
-  /** Published ports that ufw closes. Their warnings are among the obstacles. */
+  reasons: readonly string[] = [];
+  /** Published ports that ufw closes. Their warnings are among the reasons. */
   closedPorts: readonly ClosedPort[] = [];
   /** Pairs of interfaces between which packets from other hosts' ranges don't pass: "eth0 br-a". */
   shut: ReadonlySet<string> = new Set();
@@ -89,18 +89,18 @@ export class ForeignRules {
     if (changes.every(({ gone, come }) => gone.length + come.length === 0) && isSame) return;
     if (!isSame) this.#listed.clear();
     [this.#checked, this.#generation] = [plan, generation];
-    const before = this.obstacles;
+    const before = this.reasons;
     const shut = new Set<string>();
     const list = withLegacy(this.#list, this.#legacy);
     const failed = (): never[] => {
       this.#listed.clear();
       return [];
     };
-    const ofNetworks = await foreignObstacles(networks, list, this.#awaited, near, shut).catch(failed);
+    const ofNetworks = await foreignBlocks(networks, list, this.#awaited, near, shut).catch(failed);
     this.closedPorts = await closedByUfw(networks, publications, list).catch(failed);
-    this.obstacles = [...ofNetworks, ...this.closedPorts.map(({ warning }) => warning)];
+    this.reasons = [...ofNetworks, ...this.closedPorts.map(({ warning }) => warning)];
     this.shut = shut;
-    for (const text of this.obstacles) if (!before.includes(text)) this.#warn(text);
+    for (const text of this.reasons) if (!before.includes(text)) this.#warn(text);
   }
 
   readonly #list: List = (what) => {
@@ -144,7 +144,7 @@ export class ForeignRules {
  * Returns a sentence with the remedy for each chain that blocks a network. `awaited`: the interface of a gateway that may be created later.
  * `shut`: see ForeignRules; this function fills it.
  */
-export async function foreignObstacles(
+export async function foreignBlocks(
   networks: readonly NatNetwork[],
   list: List,
   awaited: string | null = null,

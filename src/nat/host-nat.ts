@@ -125,7 +125,7 @@ export class KernelNat implements HostNat {
   /** The interfaces that are open, and for which families; null if the host's interfaces may have changed. */
   #interfaces: { readonly families: Families; readonly opened: Opened } | null = null;
   /** Why the host accepts no rules; null if it does, as far as is known. */
-  #obstacle: string | null = null;
+  #whyNoRules: string | null = null;
   /** Why there are no rules although the host would accept them; null if there are, or if there is nothing to set. */
   #failure: string | null = null;
   #retryTimer: NodeJS.Timeout | null = null;
@@ -177,8 +177,8 @@ export class KernelNat implements HostNat {
   }
 
   async reserve(ports: HostPort): Promise<void> {
-    if (this.#obstacle !== null) this.#obstacle = this.#otherOwner() ?? (await this.#nft.obstacle());
-    if (this.#obstacle !== null) throw unavailable(`ports can't be published on this host: ${this.#obstacle}`);
+    if (this.#whyNoRules !== null) this.#whyNoRules = this.#otherOwner() ?? (await this.#nft.whyUnusable());
+    if (this.#whyNoRules !== null) throw unavailable(`ports can't be published on this host: ${this.#whyNoRules}`);
     if (this.#portsAreOutside) checkOuterPort(ports);
     this.#ports.reserve(ports);
     if (this.#outside !== undefined) await awaitOuterPort(ports, this.#outside);
@@ -197,19 +197,19 @@ export class KernelNat implements HostNat {
   }
 
   get warnings(): readonly string[] {
-    const obstacle = this.#obstacle ?? this.#failure;
+    const reason = this.#whyNoRules ?? this.#failure;
     return [
-      ...(obstacle === null ? [] : [`${NO_RULES_ACCEPTED}: ${obstacle}`]),
+      ...(reason === null ? [] : [`${NO_RULES_ACCEPTED}: ${reason}`]),
       // Without rules there are no translated connections to end.
-      ...(this.#flows.warning === null || this.#obstacle !== null ? [] : [this.#flows.warning]),
-      ...this.#foreign.obstacles,
+      ...(this.#flows.warning === null || this.#whyNoRules !== null ? [] : [this.#flows.warning]),
+      ...this.#foreign.reasons,
     ];
   }
 
-  obstacleTo(interfaceName: string, hostPorts: readonly number[]): string | null {
-    const { obstacles, closedPorts } = this.#foreign;
+  whyBlocked(interfaceName: string, hostPorts: readonly number[]): string | null {
+    const { reasons, closedPorts } = this.#foreign;
     const isOfPort = (text: string): boolean => closedPorts.some(({ warning }) => warning === text);
-    const ofNetwork = obstacles.find((text) => !isOfPort(text) && text.split(/[^\w.-]+/).includes(interfaceName));
+    const ofNetwork = reasons.find((text) => !isOfPort(text) && text.split(/[^\w.-]+/).includes(interfaceName));
     const closed = closedPorts.filter(
       (one) => one.interfaceName === interfaceName && one.protocol === "tcp" && hostPorts.includes(one.hostPort),
     );
@@ -232,7 +232,7 @@ export class KernelNat implements HostNat {
     this.#foreign.changed();
     const { near = [] } = this.#plan;
     // Doors wait with their certificates until a firewall is open.
-    if (near.length === 0 && this.#foreign.obstacles.length === 0) return;
+    if (near.length === 0 && this.#foreign.reasons.length === 0) return;
     await this.#foreign.check(this.#plan);
     await this.#queue.run(() => this.#followShut());
   }
@@ -380,8 +380,8 @@ export class KernelNat implements HostNat {
   async #carryOut(plan: NatPlan): Promise<void> {
     const owner = this.#otherOwner();
     if (owner !== null) {
-      if (owner !== this.#obstacle) this.#log("warn", NO_RULES_ACCEPTED, { reason: owner });
-      this.#obstacle = owner;
+      if (owner !== this.#whyNoRules) this.#log("warn", NO_RULES_ACCEPTED, { reason: owner });
+      this.#whyNoRules = owner;
       return;
     }
     for (const { hostAddress, hostPort, protocol, reason } of this.#ports.follow(plan.publications, plan.relays)) {
@@ -450,15 +450,15 @@ export class KernelNat implements HostNat {
   async #sendTable(input: AnchoredInput): Promise<boolean> {
     if (this.#table !== null && (await this.#changeTable(this.#table, input))) return true;
     this.#table = null;
-    const before = this.#obstacle;
+    const before = this.#whyNoRules;
     let generation: number | null;
     try {
       generation = after(await this.#change(replacement(this.#rulesOf(input))));
-      this.#obstacle = null;
+      this.#whyNoRules = null;
     } catch (error) {
-      this.#obstacle = await this.#nft.obstacle();
-      if (this.#obstacle === null) throw error;
-      if (this.#obstacle !== before) this.#log("warn", NO_RULES_ACCEPTED, { reason: this.#obstacle });
+      this.#whyNoRules = await this.#nft.whyUnusable();
+      if (this.#whyNoRules === null) throw error;
+      if (this.#whyNoRules !== before) this.#log("warn", NO_RULES_ACCEPTED, { reason: this.#whyNoRules });
       // If an earlier table exists, it still guards what is open.
       if ((await this.#nft.listTable().catch(() => "")) === "") await this.#closeInterfaces();
       return false;

@@ -50,7 +50,7 @@ export class Nft {
   }
 
   /** Returns why this host accepts no rules at all, with a remedy; null if it accepts some. */
-  async obstacle(): Promise<string | null> {
+  async whyUnusable(): Promise<string | null> {
     const outcome = await this.#run(PROBE, true).catch((error: Error) => error.message);
     if (typeof outcome === "string") return outcome;
     if (outcome.code === 0) return null;

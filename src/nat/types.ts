@@ -177,7 +177,7 @@ export interface HostNat {
   /** Updates `warnings` with the rules of other programs, which are otherwise only read at audits. */
   refreshWarnings?(): Promise<void>;
   /** The warning about another firewall that keeps clients from these TCP ports, which lead to this gateway. Null: there is none. */
-  obstacleTo?(interfaceName: string, hostPorts: readonly number[]): string | null;
+  whyBlocked?(interfaceName: string, hostPorts: readonly number[]): string | null;
   /** Makes the host carry out `plan`. If several calls come at the same time, only the last plan is applied. */
   apply(plan: NatPlan): Promise<void>;
   /** Call this after `apply` when a gateway's interface was created or recreated. */

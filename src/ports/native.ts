@@ -212,7 +212,7 @@ export interface FlowFilter {
 }
 
 /** What is known about the path to another host. */
-export interface HailOptions {
+export interface UdpProbeOptions {
   /** This host's address, and the other host's. */
   from: string;
   to: string;
@@ -477,7 +477,7 @@ export interface Native {
    * Sends a word to UDP ports of another host that does the same at the same time, and resolves to those of `ownPorts` where the other
    * host's word arrives. Other sockets may use all of these ports. Rejects with EPERM if the process may not open raw sockets.
    */
-  hail(options: HailOptions): Promise<number[]>;
+  probeUdpPorts(options: UdpProbeOptions): Promise<number[]>;
   closeFd(fd: number): Promise<void>;
   closeFds(fds: number[]): Promise<void>;
   /**

@@ -22,7 +22,7 @@ interface Answer {
 type Ask = (command: string) => Promise<NonNullable<Answer["return"]>>;
 
 export class MachineSleeper implements Sleeper {
-  obstacle({ machine }: SandboxRecord): string | null {
+  whyNoSleep({ machine }: SandboxRecord): string | null {
     try {
       closeSync(openMonitor(machine!));
       return null;

@@ -42,7 +42,7 @@ export class ProgramSleeper implements Sleeper {
     this.#stateDir = stateDir;
   }
 
-  obstacle({ program }: SandboxRecord, way: SleepWay): string | null {
+  whyNoSleep({ program }: SandboxRecord, way: SleepWay): string | null {
     if (!program?.process) return "Weft hasn't started its program: start members with `weft run -d`";
     if (way === "pause" || this.#knows(program.supervisor, STAY)) return null;
     return "only programs that `weft run -d` of this version has started can be started again: replace it, or let the service pause";

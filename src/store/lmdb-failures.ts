@@ -1,5 +1,5 @@
 // Converts failures of LMDB and of the host's file system into store errors with a code and a remedy.
-import { DISK_TROUBLE, WeftError } from "../base/errors.ts";
+import { DISK_ERRORS, WeftError } from "../base/errors.ts";
 
 /** Errnos caused by the host, not by a damaged file. */
 const HOST_ERRORS: Readonly<Record<number, string>> = {
@@ -20,7 +20,7 @@ const HOST_ERRORS: Readonly<Record<number, string>> = {
 /** From lmdb.h. */
 const MDB_MAP_FULL = -30792;
 
-/** Remedies that are more specific than those in DISK_TROUBLE. */
+/** Remedies that are more specific than those in DISK_ERRORS. */
 const REMEDIES: Readonly<Record<string, string>> = {
   EROFS: "its file system is read-only: mount it writable or choose another state directory",
   EACCES: "allow the daemon's user to read and write it",
@@ -39,7 +39,7 @@ export function corrupt(path: string, reason: string): WeftError {
 
 /** The error for a failure caused by the host. `name` is the errno's. */
 export function hostFailure(path: string, verb: string, name: string, reason: string, cause?: unknown): WeftError {
-  const [code, advice] = DISK_TROUBLE[name] ?? ["UNAVAILABLE"];
+  const [code, advice] = DISK_ERRORS[name] ?? ["UNAVAILABLE"];
   const remedy = REMEDIES[name] ?? advice;
   return new WeftError(code, `cannot ${verb} the store ${path}: ${reason} (${name})${remedy === undefined ? "" : `; ${remedy}`}`, {
     cause,

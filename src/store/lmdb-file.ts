@@ -2,7 +2,7 @@
 // slow or broken disk may block it for any length of time.
 //
 // Writes that LMDB can't finish must be avoided: a failed write runs through code of LMDB that leaks memory and may corrupt the process's.
-// So known obstacles are checked before each write. After a failure, a small file next to the store is written and synced first, until that
+// So known causes are checked before each write. After a failure, a small file next to the store is written and synced first, until that
 // works again. On a read-only file system, the store can be read, and is reopened for writing when that becomes possible.
 import {
   accessSync,
@@ -74,7 +74,7 @@ export class LmdbFile {
   #file: Pick<Stats, "dev" | "ino">;
   #revision = 0;
   /** Why nothing can be written; null if writes are possible, as far as is known. */
-  #trouble: WeftError | null = null;
+  #lastError: WeftError | null = null;
   #failures = 0;
   #restsUntilMs = 0;
 
@@ -97,8 +97,8 @@ export class LmdbFile {
   }
 
   /** Why changes can't be stored; null if they can. */
-  get trouble(): string | null {
-    return this.#trouble?.message ?? null;
+  get lastError(): string | null {
+    return this.#lastError?.message ?? null;
   }
 
   #open(): RootDatabase<string, string> {
@@ -113,7 +113,7 @@ export class LmdbFile {
     } catch (error) {
       const failure = lmdbFailure(this.#path, "open", error);
       if (codeOf(error) !== "EROFS" || !existsSync(this.#path) || statSync(this.#path).size === 0) throw failure;
-      this.#trouble = lmdbFailure(this.#path, "write", error);
+      this.#lastError = lmdbFailure(this.#path, "write", error);
     }
     try {
       this.#isReadOnly = true;
@@ -190,34 +190,34 @@ export class LmdbFile {
       return outcomes;
     } catch (error) {
       this.#revision = before;
-      this.#trouble = error instanceof WeftError ? error : lmdbFailure(this.#path, "write", error);
+      this.#lastError = error instanceof WeftError ? error : lmdbFailure(this.#path, "write", error);
       if (++this.#failures >= FAILURES_MAX) this.#restsUntilMs = performance.now() + REST_MS;
-      throw this.#trouble;
+      throw this.#lastError;
     }
   }
 
-  /** Updates `trouble`. */
+  /** Updates `lastError`. */
   check(): void {
     try {
       this.#requireDisk(false);
     } catch {
-      // `trouble` contains the reason
+      // `lastError` contains the reason
     }
   }
 
-  /** Throws if a write is known to fail, and stores the reason in `trouble`. */
+  /** Throws if a write is known to fail, and stores the reason in `lastError`. */
   #requireDisk(grows: boolean): void {
     try {
-      if (this.#trouble !== null && performance.now() < this.#restsUntilMs) throw this.#trouble;
+      if (this.#lastError !== null && performance.now() < this.#restsUntilMs) throw this.#lastError;
       this.#checkPlace();
       accessSync(this.#path, constants.W_OK);
       if (grows && this.#freeBytes() < SPARE_BYTES) throw hostFailure(this.#path, "write", "ENOSPC", "no space left on device");
-      if (this.#trouble !== null) this.#tryDisk();
+      if (this.#lastError !== null) this.#tryDisk();
       if (this.#isReadOnly) this.#reopen();
-      this.#trouble = null;
+      this.#lastError = null;
     } catch (error) {
-      this.#trouble = error instanceof WeftError ? error : lmdbFailure(this.#path, "write", error);
-      throw this.#trouble;
+      this.#lastError = error instanceof WeftError ? error : lmdbFailure(this.#path, "write", error);
+      throw this.#lastError;
     }
   }
 
@@ -236,7 +236,7 @@ export class LmdbFile {
   #reopen(): void {
     void this.#db.close();
     this.#db = this.#open();
-    if (this.#isReadOnly) throw this.#trouble ?? hostFailure(this.#path, "write", "EROFS", "read-only file system");
+    if (this.#isReadOnly) throw this.#lastError ?? hostFailure(this.#path, "write", "EROFS", "read-only file system");
   }
 
   /** Call this within an LMDB transaction. */

@@ -33,7 +33,7 @@ export interface StoreReply {
   readonly id: number | null;
   readonly reply?: StoreReplies[keyof StoreReplies];
   readonly error?: { readonly code: ErrorCode; readonly message: string };
-  readonly trouble: string | null;
+  readonly lastError: string | null;
 }
 
 const port = parentPort!;
@@ -62,18 +62,18 @@ async function answer(request: StoreRequest): Promise<StoreReplies[keyof StoreRe
 }
 
 port.on("message", async ({ id, request }: { readonly id: number; readonly request: StoreRequest }) => {
-  let reply: Omit<StoreReply, "trouble">;
+  let reply: Omit<StoreReply, "lastError">;
   try {
     reply = { id, reply: await answer(request) };
   } catch (error) {
     const code = error instanceof WeftError ? error.code : "INTERNAL";
     reply = { id, error: { code, message: (error as Error).message } };
   }
-  port.postMessage({ ...reply, trouble: file?.trouble ?? null } satisfies StoreReply);
+  port.postMessage({ ...reply, lastError: file?.lastError ?? null } satisfies StoreReply);
 });
 
 setInterval(() => {
-  const before = file?.trouble;
+  const before = file?.lastError;
   file?.check();
-  if (file !== undefined && file.trouble !== before) port.postMessage({ id: null, trouble: file.trouble } satisfies StoreReply);
+  if (file !== undefined && file.lastError !== before) port.postMessage({ id: null, lastError: file.lastError } satisfies StoreReply);
 }, CHECK_MS);

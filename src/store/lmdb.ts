@@ -79,7 +79,7 @@ const YOUNG_MB = 6;
 
 /** Sends requests to the worker, and returns its answers as promises. */
 class StoreThread {
-  trouble: string | null = null;
+  lastError: string | null = null;
   readonly #path: string;
   readonly #worker: Worker;
   readonly #waiting = new Map<number, { resolve: (reply: never) => void; reject: (error: Error) => void }>();
@@ -106,8 +106,8 @@ class StoreThread {
     });
   }
 
-  #receive({ id, reply, error, trouble }: StoreReply): void {
-    this.trouble = trouble;
+  #receive({ id, reply, error, lastError }: StoreReply): void {
+    this.lastError = lastError;
     if (id === null) return;
     const waiting = this.#waiting.get(id)!;
     this.#waiting.delete(id);
@@ -167,8 +167,8 @@ class LmdbStore implements Store {
   }
 
   get warning(): string | null {
-    const { trouble } = this.#thread;
-    return trouble === null ? null : `networks and sandboxes continue to work, but can't be changed: ${trouble}`;
+    const { lastError } = this.#thread;
+    return lastError === null ? null : `networks and sandboxes continue to work, but can't be changed: ${lastError}`;
   }
 
   async get(key: string): Promise<Entry | null> {

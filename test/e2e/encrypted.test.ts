@@ -34,7 +34,7 @@ afterEach(async () => {
 afterAll(() => lab.dispose());
 
 /** Returns the drops on either host that mean an error. */
-async function troubles(): Promise<string[]> {
+async function errors(): Promise<string[]> {
   const counts = await Promise.all([a, b].map((daemon) => daemon.drops()));
   const names = ["esp-forged", "esp-replayed", "esp-late", "esp-malformed", "esp-plaintext", "esp-unexpected"];
   return counts.flatMap((drops) => names.filter((name) => (drops[name] ?? 0) > 0));
@@ -56,7 +56,7 @@ test("the underlay sees ESP of the encrypted network and VXLAN of the plain one"
   expect(await fieldsOf(file, `frame contains "${TEXT}"`, ["frame.number"])).toEqual([]);
   expect(await fieldsOf(file, "ip.addr == 10.51.0.0/24 or ipv6.addr == fd51::/64", ["frame.number"])).toEqual([]);
   expect(await fieldsOf(file, "ip.flags.mf == 1 or ip.frag_offset > 0", ["frame.number"])).toEqual([]);
-  expect(await troubles()).toEqual([]);
+  expect(await errors()).toEqual([]);
 });
 
 test("sandboxes' kernels get checksums as the sender's kernel left them, and find none wrong", async () => {
@@ -129,7 +129,7 @@ test("new keys under way lose nothing", async () => {
   expect(await pinging).toEqual({ sent: 300, received: 300 });
   // The hosts follow each other, and each changes its key twice.
   expect(await index()).toBeGreaterThanOrEqual(before + 4);
-  expect(await troubles()).toEqual([]);
+  expect(await errors()).toEqual([]);
 });
 
 test("the seed, and the keys made of it, are in nothing that anybody else sees, however much is logged", async () => {

@@ -1,5 +1,5 @@
 // Subnets on a host with a VPN, its own routing table, routes of a company, and a name server behind the default route. This tests how the
-// kernel's routes are read; test/unit/ipam/obstacles.test.ts has the rules.
+// kernel's routes are read; test/unit/ipam/reserved-prefixes.test.ts has the rules.
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -31,7 +31,7 @@ afterAll(() => world?.end());
 const run = async (...argv: string[]): Promise<string> => succeeded(argv[0]!, argv.slice(1), await host.machine.do(argv));
 const start = (name: string, ...options: string[]): Promise<string> => host.docker("start", name, "--network", "front", ...options);
 const warnings = async (): Promise<string[]> => (await host.weft("status")).split("\n").filter((line) => line.includes("NET_ADMIN"));
-const obstacle = async (name: string): Promise<string | undefined> => JSON.parse(await host.weft("inspect", name))[0].NoFastPath;
+const whyNoFastPath = async (name: string): Promise<string | undefined> => JSON.parse(await host.weft("inspect", name))[0].NoFastPath;
 
 async function exposure(container: string): Promise<Exposure> {
   const pid = await host.command("inspect", "--format", "{{.State.Pid}}", container);
@@ -54,7 +54,7 @@ it("gives TAPs to containers with NET_ADMIN, however it is written, and veths to
   expect(await exposure("web")).toEqual(ONE_VETH);
   await host.docker("exec", "vpn", "ping", "-c", "1", "-W", "5", "web");
   await Promise.all(["vpn", "web"].map(isNamed));
-  expect([await obstacle("vpn"), await obstacle("web")]).toEqual([expect.stringMatching(/^it has NET_ADMIN\. /), undefined]);
+  expect([await whyNoFastPath("vpn"), await whyNoFastPath("web")]).toEqual([expect.stringMatching(/^it has NET_ADMIN\. /), undefined]);
   expect(await warnings()).toEqual([]);
   await host.docker("remove", ...others);
 });
@@ -82,7 +82,7 @@ it.each(["--network", "--pid"])("counts a container that waits to join by %s", a
   await host.command("start", "app");
   expect(await exposure("app")).toEqual(ONE_TAP);
   await isNamed("app");
-  expect(await obstacle("app")).toMatch(/^it shares a namespace with container sidecar, which has NET_ADMIN/);
+  expect(await whyNoFastPath("app")).toMatch(/^it shares a namespace with container sidecar, which has NET_ADMIN/);
   await host.docker("remove", "sidecar", "app");
 });
 
@@ -150,5 +150,5 @@ it("gives a TAP to a container about which Docker's files say nothing, and says 
   await start("unknown");
   expect(await exposure("unknown")).toEqual(ONE_TAP);
   await isNamed("unknown");
-  expect(await obstacle("unknown")).toMatch(/^Weft can't tell from Docker's files whether it has NET_ADMIN \(ENOENT.*docker\.pid/);
+  expect(await whyNoFastPath("unknown")).toMatch(/^Weft can't tell from Docker's files whether it has NET_ADMIN \(ENOENT.*docker\.pid/);
 });

@@ -127,7 +127,7 @@ describe("certificates", () => {
 });
 
 describe("a proxy in front", () => {
-  it("that leads everything to HTTPS is named as the obstacle, and passes on the challenge once it is trusted", async () => {
+  it("that leads everything to HTTPS is named as the reason, and passes on the challenge once it is trusted", async () => {
     const [cert, key] = await selfSigned(doors.folder, "cdn", "DNS:cdn.example.com");
     const file = join(doors.folder, "Caddyfile");
     const transport = "transport http {\ntls_insecure_skip_verify\ntls_server_name cdn.example.com\n}";

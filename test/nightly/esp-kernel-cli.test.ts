@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type TestAssociation, testAssociation } from "../support/esp-hosts.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { INNER, kernelEnd, kernelSide, kernelTrouble, OUTER, STREAM, type Way } from "../support/kernel-esp.ts";
+import { INNER, kernelEnd, kernelErrors, kernelSide, OUTER, STREAM, type Way } from "../support/kernel-esp.ts";
 import type { KernelGuest } from "../support/kernel-guest.ts";
 import { formsOf } from "../support/key-forms.ts";
 import { datagramSizes, servers, transfer } from "../support/traffic.ts";
@@ -67,8 +67,8 @@ function saFile(way: FileWay, ours: TestAssociation, theirs: TestAssociation): s
 
 const OBJECTIONS = ["esp-forged", "esp-replayed", "esp-late", "esp-malformed", "esp-selector", "esp-plaintext", "esp-unexpected"];
 
-async function expectNoTrouble(): Promise<void> {
-  expect(await kernelTrouble(guest)).toBe("");
+async function expectNoErrors(): Promise<void> {
+  expect(await kernelErrors(guest)).toBe("");
   const drops = await weft.drops();
   expect(OBJECTIONS.filter((name) => drops[name]! > 0)).toEqual([]);
 }
@@ -95,7 +95,7 @@ describe.each(WAYS)("$called by $transport over $family, ESN $esn, ICV of $icvBy
     await datagramSizes(sandbox, INNER[1], mtuBytes - 40, mtuBytes - 28);
     await transfer(sandbox, INNER[1], 1);
     expect(await guest.run(`${STREAM} send ${INNER[0]} 5001 500000`)).toContain("equal");
-    await expectNoTrouble();
+    await expectNoErrors();
   });
 
   test("what the commands show", async () => {
@@ -120,6 +120,6 @@ describe.each(WAYS)("$called by $transport over $family, ESN $esn, ICV of $icvBy
     expect(await sandbox.reaches(INNER[1])).toBe(true);
     expect((await weft.json("sa"))[1].Sequence).toBeGreaterThan(before);
     expect(await guest.run(`ping -n -c 3 -i 0.1 -w 3 ${INNER[0]}`)).toContain(" 3 received");
-    await expectNoTrouble();
+    await expectNoErrors();
   });
 });

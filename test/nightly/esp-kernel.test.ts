@@ -6,7 +6,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { declared, drops, ESP_VNI, type EspEnd, espEnd, type TestAssociation, testAssociation } from "../support/esp-hosts.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { INNER, kernelEnd, kernelSide, kernelTrouble, OUTER, STREAM, type Way } from "../support/kernel-esp.ts";
+import { INNER, kernelEnd, kernelErrors, kernelSide, OUTER, STREAM, type Way } from "../support/kernel-esp.ts";
 import type { KernelGuest } from "../support/kernel-guest.ts";
 import { LinkCapture } from "../support/link-capture.ts";
 import { datagramSizes, servers, transfer } from "../support/traffic.ts";
@@ -91,7 +91,7 @@ describe.each(WAYS)("$algorithm by $transport over $family, ESN $esn", (way) => 
   });
 
   test("nobody had anything to object to", async () => {
-    expect(await kernelTrouble(guest)).toBe("");
+    expect(await kernelErrors(guest)).toBe("");
     const stats = await weft.datapath.stats();
     expect(stats.lawDifference).toBe(0n);
     expect(Object.keys(await drops(weft.datapath)).filter((name) => name.startsWith("esp-") && name !== "esp-no-sa")).toEqual([]);

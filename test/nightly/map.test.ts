@@ -53,7 +53,7 @@ describe.each(Object.entries(SCENES))("a map of %s", (_, scene) => {
 });
 
 /** Ten boxes with more failures than their lines have room for. */
-function troubles(): MapScene {
+function failures(): MapScene {
   const scene = new MapScene();
   const ends = [..."abcdefghij"].map((name) => scene.end("sandbox", name, "a-network-with-a-long-name"));
   for (const [n, one] of ends.slice(0, 4).entries()) {
@@ -85,7 +85,7 @@ const TEXTS = `new Promise((done) => {
   };
 })`;
 
-it.each(Object.entries({ shop, sites, company, troubles }))("has no text that overlaps another, in the scene %s", async (_, scene) => {
+it.each(Object.entries({ shop, sites, company, failures }))("has no text that overlaps another, in the scene %s", async (_, scene) => {
   const server = await serveScene(scene);
   const page = await openMap(browser, server.url, { width: 1440, height: 900 }, errors);
   await page.emulateMedia({ reducedMotion: "reduce" });

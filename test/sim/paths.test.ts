@@ -301,7 +301,7 @@ describe("three servers that all relay", () => {
 });
 
 /** One event of a bad day. */
-async function trouble(cluster: Cluster): Promise<void> {
+async function injectFault(cluster: Cluster): Promise<void> {
   const { world, members } = cluster;
   const { random: dice } = world;
   const one = dice.pick(members);
@@ -346,7 +346,7 @@ describe("hosts behind NATs and relays", () => {
     for (let i = 0; i < 3; i++) await cluster.laptop(dice.pick([KEEPS, OPEN, LOOSE, SHIFTS]));
     await cluster.meet();
     for (let round = 0; round < ROUNDS; round++) {
-      for (let step = 0; step < 250; step++) await trouble(cluster);
+      for (let step = 0; step < 250; step++) await injectFault(cluster);
       world.mend();
       for (const one of members) {
         one.host.store.isFull = () => false;

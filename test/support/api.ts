@@ -81,7 +81,7 @@ async function closedDoors(controller: DoorsOptions["controller"], stateDir: str
       own: await HostRows.open(new MemoryStore()),
       nameServers: () => [],
       native: { connectTcp: () => Promise.reject(new Error("no namespaces")) },
-      obstacle: null,
+      whyUnavailable: null,
     },
   });
   await doors.reconciler.end();

@@ -27,7 +27,7 @@ const faultyHosts = new WeakMap<SimHost, FaultyHost>();
 /** How a host's faults reach other hosts, which are always there. */
 const othersOf = (host: SimHost): OtherHosts => ({
   self: host.name,
-  obstacle: () => null,
+  whyUnreachable: () => null,
   async connect(id) {
     const other = host.world.hosts.find(({ cluster }) => cluster?.self?.id === id)!;
     const { foreign } = faultyHosts.get(other)!;

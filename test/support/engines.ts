@@ -4,7 +4,7 @@ import pino from "pino";
 import { WeftError } from "../../src/base/errors.ts";
 import { Containers } from "../../src/cni/containers.ts";
 import type { CnmController } from "../../src/controller/controller.ts";
-import type { Obstacle } from "../../src/controller/state/members.ts";
+import type { NotReady } from "../../src/controller/state/members.ts";
 import { DockerDriver } from "../../src/docker/driver.ts";
 import { DockerIpam } from "../../src/docker/ipam.ts";
 import { DockerNetworks } from "../../src/docker/networks.ts";
@@ -54,7 +54,7 @@ export class Engines {
   }));
   #endpoints = 0;
   /** Why Docker's containers can't serve, by their sandboxes. */
-  readonly #obstacles = new Map<string, Obstacle | null>();
+  readonly #notReady = new Map<string, NotReady | null>();
 
   static async start(bench: Pick<Bench, "controller" | "namespaces" | "store">, cast: Cast): Promise<Engines> {
     return new Engines(bench, cast, await DockerRecords.open(partOf(bench.store, "docker/")));
@@ -117,7 +117,7 @@ export class Engines {
     const services = await this.#controller.services.list();
     const leaving = services.flatMap(({ members }) => members).filter(({ state }) => state === "draining");
     for (const { sandbox } of leaving) this.#drain(controller, sandbox.id);
-    for (const [id, obstacle] of this.#obstacles) controller.containers.obstruct(id, obstacle);
+    for (const [id, reason] of this.#notReady) controller.containers.setNotReady(id, reason);
     await new Promise(setImmediate);
   }
 
@@ -133,9 +133,9 @@ export class Engines {
     const running = this.#controller.sandboxes.list().filter(({ sandbox }) => sandbox.engine === "docker");
     if (running.length === 0) return;
     const { id } = dice.pick(running).sandbox;
-    const obstacle = dice.pick([null, { state: "unhealthy", reason: "it is paused" } as const]);
-    this.#obstacles.set(id, obstacle);
-    this.#controller.containers.obstruct(id, obstacle);
+    const reason = dice.pick([null, { state: "unhealthy", reason: "it is paused" } as const]);
+    this.#notReady.set(id, reason);
+    this.#controller.containers.setNotReady(id, reason);
     await new Promise(setImmediate);
   }
 

@@ -8,7 +8,7 @@ import { ForeignFaults } from "../../src/faults/foreign-faults.ts";
 import type { PlacedStation } from "../../src/policy/stations.ts";
 import type { Selector } from "../../src/records/policies.ts";
 
-const ALONE: OtherHosts = { self: "alone", obstacle: () => "it is alone", connect: () => Promise.reject(new Error("it is alone")) };
+const ALONE: OtherHosts = { self: "alone", whyUnreachable: () => "it is alone", connect: () => Promise.reject(new Error("it is alone")) };
 
 export class FaultyHost {
   readonly faults: Faults;

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { eventually } from "./daemon.ts";
 import { addressIn, FAMILIES, type Family, LAN, type Machine, type Site, site } from "./eventful-hosts.ts";
 import { type Host, Lab } from "./hosts.ts";
-import { TALKER_PORT, Talker, type Trouble } from "./talker.ts";
+import { type Failure, TALKER_PORT, Talker } from "./talker.ts";
 
 /** A kind's sandbox here, a second one here, or one there. Or the machine on the LAN here. */
 type End = "here" | "beside" | "there" | "neighbor";
@@ -194,21 +194,21 @@ async function closedPathsOf(all: Site, kind: Kind): Promise<Path[]> {
   return await Promise.all(paths);
 }
 
-/** Repeats the attempt until it works, and returns the last trouble if it doesn't. */
-async function patiently(attempt: () => Promise<Trouble>): Promise<Trouble> {
-  let trouble: Trouble = null;
+/** Repeats the attempt until it works, and returns the last failure if it doesn't. */
+async function patiently(attempt: () => Promise<Failure>): Promise<Failure> {
+  let failure: Failure = null;
   const isOver = async (): Promise<boolean> => {
-    trouble = await attempt();
-    return trouble === null;
+    failure = await attempt();
+    return failure === null;
   };
   await eventually("it works", isOver, RECOVERY_MS).catch(() => {});
-  return trouble;
+  return failure;
 }
 
-/** Returns the paths on which the check has trouble. */
-async function failing(paths: readonly Path[], what: string, check: (path: Path) => Promise<Trouble>): Promise<string[]> {
-  const troubles = await Promise.all(paths.map(check));
-  return paths.flatMap(({ name }, at) => (troubles[at] === null ? [] : `${name}, ${what}: ${troubles[at]}`));
+/** Returns the paths on which the check fails. */
+async function failing(paths: readonly Path[], what: string, check: (path: Path) => Promise<Failure>): Promise<string[]> {
+  const errors = await Promise.all(paths.map(check));
+  return paths.flatMap(({ name }, at) => (errors[at] === null ? [] : `${name}, ${what}: ${errors[at]}`));
 }
 
 /** Defines the tests, for events on a host with this role. */
@@ -256,8 +256,8 @@ export function hostEventTests(role: "worker" | "manager", fastPath: boolean): v
     const broken = await failing(surviving, "open connection", ({ name }) => patiently(() => talker.goesOn(name)));
     const refused = await connect();
     const leaks = await failing(closed!, "isolation", ({ name }) => talker.isUnheard(name));
-    const troubles = [...broken, ...refused, ...leaks];
-    if (troubles.length > 0) for (const { name, daemon } of [all.here, all.there]) console.error(name, daemon.log.slice(-LOG_BYTES));
-    expect(troubles).toEqual([]);
+    const errors = [...broken, ...refused, ...leaks];
+    if (errors.length > 0) for (const { name, daemon } of [all.here, all.there]) console.error(name, daemon.log.slice(-LOG_BYTES));
+    expect(errors).toEqual([]);
   });
 }

@@ -93,4 +93,4 @@ async function holdEncapsulation(guest: KernelGuest): Promise<void> {
 }
 
 /** Returns the guest's error counters that aren't zero: for a missing association, a wrong ICV, a replay, or a plain datagram. */
-export const kernelTrouble = async (guest: KernelGuest): Promise<string> => (await guest.run("awk '$2 != 0' /proc/net/xfrm_stat")).trim();
+export const kernelErrors = async (guest: KernelGuest): Promise<string> => (await guest.run("awk '$2 != 0' /proc/net/xfrm_stat")).trim();

@@ -4,7 +4,7 @@
 //   packet    frames of macvlan parents             path_mtu  ICMP errors about long packets
 //   address   addresses for the kernel              filter    which packets a socket gets
 //   ethtool   what network cards can do             echo      which packets reach a host whole
-//   hail      which UDP ports let another host in
+//   udp_probe which UDP ports let another host in
 //   machine   network cards of virtual machines     pings     which of many hosts answer
 //   requests  what virtual machines ask for their addresses
 //   discovery mDNS and SSDP on one interface
@@ -17,7 +17,6 @@ mod discovery;
 mod echo;
 pub mod ethtool;
 pub mod filter;
-mod hail;
 pub mod machine;
 pub mod packet;
 mod path_mtu;
@@ -25,6 +24,7 @@ mod pings;
 mod raw;
 pub mod requests;
 mod udp;
+mod udp_probe;
 mod workers;
 
 use std::mem::size_of;

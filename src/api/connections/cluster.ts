@@ -87,7 +87,7 @@ export async function* watchCluster(
   };
   const isComplete = (): boolean => {
     const all = [...followers.values()];
-    const isMissing = ({ isAwaited, readings, trouble }: Follower): boolean => isAwaited && readings === 0 && trouble === null;
+    const isMissing = ({ isAwaited, readings, lastError }: Follower): boolean => isAwaited && readings === 0 && lastError === null;
     return all.some(({ readings }) => readings > 0) && !all.some(isMissing);
   };
   const everybody = async (): Promise<void> => {
@@ -109,8 +109,8 @@ export async function* watchCluster(
       await everybody();
       if (signal.aborted) return;
       const all = [...followers.values()];
-      const missing = all.flatMap(({ host: { name }, readings, trouble }) =>
-        readings > 0 ? [] : [{ name, reason: trouble ?? "it hasn't answered yet" }],
+      const missing = all.flatMap(({ host: { name }, readings, lastError }) =>
+        readings > 0 ? [] : [{ name, reason: lastError ?? "it hasn't answered yet" }],
       );
       if (isFirst) checkReferences(all, missing);
       const list = merger.list(Date.now(), missing);

@@ -29,7 +29,7 @@ export class Follower {
   /** How many readings of this host the next list contains. */
   readings = 0;
   /** Why nothing arrives; null: something does, or nothing is known yet. */
-  trouble: string | null = null;
+  lastError: string | null = null;
   /** The references that the host doesn't know. Null: it hasn't answered yet. */
   unknown: readonly string[] | null = null;
   /** Whether the next list waits for this host. */
@@ -43,7 +43,7 @@ export class Follower {
     this.#heard = heard;
     this.isAwaited = !host.isAway;
     if (host.isSelf || host.place !== null) void this.#follow();
-    else this.trouble = OUT_OF_REACH;
+    else this.lastError = OUT_OF_REACH;
   }
 
   /** The list contains what was received. */
@@ -64,7 +64,7 @@ export class Follower {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       await this.#hear().catch((error: Error) => {
-        this.trouble = error.message;
+        this.lastError = error.message;
       });
       await this.#merger.ready;
       // Once it is stopped, another follower may connect to the same host.
@@ -88,7 +88,7 @@ export class Follower {
         this.unknown = unknown;
         if (!news!.more) {
           this.readings++;
-          this.trouble = null;
+          this.lastError = null;
           this.#heard();
           if (this.readings >= AHEAD_MAX) await this.#nextList();
         }

@@ -27,8 +27,6 @@ import type { WatchConnectionsRequest } from "../generated/weft/v1/WatchConnecti
 import { selectorMessage } from "../policy-messages.ts";
 import type { MethodsOf, RequestOf, ResponseOutOf } from "../proto.ts";
 import { fromFailure, fromStatus } from "../status.ts";
-import { ALL_PORTS, familyObstacle, type Hailing, shutForOverlays } from "./hail.ts";
-import { whatIsShut } from "./knock.ts";
 import {
   admissionOf,
   batchesOf,
@@ -40,6 +38,8 @@ import {
   rowChangeMessage,
   tokenRowOf,
 } from "./messages.ts";
+import { ALL_PORTS, type OverlayProbing, shutForOverlays, whyNoCommonFamily } from "./overlay-probe.ts";
+import { whatIsShut } from "./port-probe.ts";
 import { KEEPALIVE } from "./server.ts";
 import { BETWEEN, SESSION_METADATA } from "./services.ts";
 
@@ -353,14 +353,14 @@ const OR_ROAM = "or join with --roaming, if you can't change the firewall";
 /** Has a manager test this host's ports, and finds out what is closed, in both directions. */
 export async function findReach(
   { manager, authority, secret, addresses, port, isRoaming: isNamedRoaming }: ReachRequest,
-  hailing: Hailing,
+  probing: OverlayProbing,
 ): Promise<Reach> {
   const caller = new Caller(manager, () => ({ authority }), "manager");
   const word = randomBytes(WORD_BYTES);
   let other = { addresses: [] as readonly string[], vxlanPort: 0 };
   let isRoaming = isNamedRoaming;
   let seen = "";
-  const knockedFrom = new Set<string>();
+  const probedFrom = new Set<string>();
   try {
     const ask = async (): Promise<string> => {
       const { address, ...rest } = await caller.call("enrolment", "Knock", { secret, port, word });
@@ -368,12 +368,12 @@ export async function findReach(
       seen = address;
       return address;
     };
-    const found = await whatIsShut(addresses, port, word, manager, ask, knockedFrom);
+    const found = await whatIsShut(addresses, port, word, manager, ask, probedFrom);
     isRoaming ||= found === null;
     const shut = isRoaming ? [] : (found ?? []);
     if (other.addresses.length === 0) return { shut, isRoaming };
-    const obstacle = familyObstacle(addresses, other.addresses);
-    if (obstacle !== null || shut.length > 0) return { shut: obstacle === null ? [...shut, OR_ROAM] : [obstacle], isRoaming };
+    const reason = whyNoCommonFamily(addresses, other.addresses);
+    if (reason !== null || shut.length > 0) return { shut: reason === null ? [...shut, OR_ROAM] : [reason], isRoaming };
   } finally {
     caller.close();
   }
@@ -382,7 +382,7 @@ export async function findReach(
   // The manager connects to the address from which this host's calls come, which may be a temporary IPv6 address.
   const own = [...(isRoaming ? [] : [seen]), ...addresses].find((one) => isIpv6(one) === isIpv6(address))!;
   const direct = new Caller(`${bracketed(address)}:${/\d+$/.exec(manager)![0]}`, () => ({ authority }), "manager");
-  const request = { secret, word: word.toString("hex"), vxlanPort: hailing.vxlanPort };
+  const request = { secret, word: word.toString("hex"), vxlanPort: probing.vxlanPort };
   // Only ESP crosses a NAT, and only as replies.
   const needs = isRoaming ? { here: [], there: ["encrypted"] as const } : ALL_PORTS;
   try {
@@ -392,7 +392,7 @@ export async function findReach(
         throw isAway ? unavailable(behindNat(manager, address, error)) : error;
       });
     const { here, there } = await shutForOverlays(
-      hailing,
+      probing,
       own,
       { ...other, address, name: `manager ${address}` },
       request.word,
@@ -400,7 +400,7 @@ export async function findReach(
       ask,
     );
     // Without a NAT, the manager connects from an address that it has in the cluster.
-    const [translated] = other.addresses.some((one) => knockedFrom.has(one)) ? [] : knockedFrom;
+    const [translated] = other.addresses.some((one) => probedFrom.has(one)) ? [] : probedFrom;
     const isNat = here.length > 0 && translated !== undefined;
     return { shut: isNat ? [managerBehindNat(translated, address)] : [...here, ...there], isRoaming };
   } finally {
@@ -411,7 +411,7 @@ export async function findReach(
 /** The same between two members. */
 export async function findShut(
   { place, host, addresses, needs, identity }: PortsRequest,
-  hailing: Hailing,
+  probing: OverlayProbing,
 ): Promise<readonly string[] | null> {
   const address = overlayAddress(addresses, host.addresses);
   const own = addresses.find((one) => address !== null && isIpv6(one) === isIpv6(address));
@@ -420,9 +420,9 @@ export async function findShut(
   const caller = new Caller(place, identity, { node: host.id });
   const other = { address, vxlanPort: host.vxlanPort, name: `host ${host.name} (${address})` };
   const kinds = (["plain", "encrypted"] as const).filter((kind) => needs[kind]);
-  const ask = () => caller.call("peer", "Hail", { secret: new Uint8Array(), word, vxlanPort: hailing.vxlanPort });
+  const ask = () => caller.call("peer", "Hail", { secret: new Uint8Array(), word, vxlanPort: probing.vxlanPort });
   try {
-    const { here, there } = await shutForOverlays(hailing, own, other, word, { here: kinds, there: kinds }, ask);
+    const { here, there } = await shutForOverlays(probing, own, other, word, { here: kinds, there: kinds }, ask);
     return [...here, ...there];
   } catch {
     return null; // it is down, or runs an earlier version

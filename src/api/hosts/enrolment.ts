@@ -2,15 +2,15 @@
 import { unavailable } from "../../base/errors.ts";
 import type { Manager } from "../../cluster/manager/manager.ts";
 import type { Handlers } from "../calls.ts";
-import { answerHail } from "./hail.ts";
-import { addressOfPeer, knock } from "./knock.ts";
 import { joinRequestOf } from "./messages.ts";
+import { answerProbe } from "./overlay-probe.ts";
 import type { PeerOptions } from "./peer.ts";
+import { addressOfPeer, sendProbe } from "./port-probe.ts";
 import type { BETWEEN } from "./services.ts";
 
-type Options = Pick<PeerOptions, "addresses" | "hailing" | "manager">;
+type Options = Pick<PeerOptions, "addresses" | "probing" | "manager">;
 
-export function enrolmentHandlers({ manager, addresses, hailing }: Options): Handlers<typeof BETWEEN.enrolment> {
+export function enrolmentHandlers({ manager, addresses, probing }: Options): Handlers<typeof BETWEEN.enrolment> {
   // The guard accepted the call, but the host may have been demoted in between.
   const serving = (): Manager => {
     const current = manager();
@@ -25,13 +25,13 @@ export function enrolmentHandlers({ manager, addresses, hailing }: Options): Han
     async Knock({ secret, port, word }, { connection }) {
       serving().checkToken(secret);
       const address = addressOfPeer(connection.getPeer());
-      await knock(address, port, word);
-      return { address, ...(hailing === undefined ? {} : { addresses: [...addresses], vxlanPort: hailing.vxlanPort }) };
+      await sendProbe(address, port, word);
+      return { address, ...(probing === undefined ? {} : { addresses: [...addresses], vxlanPort: probing.vxlanPort }) };
     },
     async Hail({ secret, word, vxlanPort }, { connection }) {
       serving().checkToken(secret);
       const address = addressOfPeer(connection.getPeer());
-      return await answerHail(hailing, addresses, { address, vxlanPort }, word);
+      return await answerProbe(probing, addresses, { address, vxlanPort }, word);
     },
   };
 }

@@ -10,8 +10,8 @@ import type { FollowConnectionsResponse } from "../generated/weft/v1/FollowConne
 import type { WatchConnectionsRequest__Output } from "../generated/weft/v1/WatchConnectionsRequest.ts";
 import { selectorOf } from "../policy.ts";
 import { type Membership, refusal } from "./guard.ts";
-import { answerHail, type Hailing } from "./hail.ts";
 import { portsOf } from "./messages.ts";
+import { answerProbe, type OverlayProbing } from "./overlay-probe.ts";
 import { BETWEEN } from "./services.ts";
 
 const NAME_MAX = 128;
@@ -24,21 +24,21 @@ export interface PeerOptions extends Membership {
   readonly addresses: readonly string[];
   readonly answers: PeerAnswers;
   /** How this host finds out whether overlay traffic passes. Absent: it can't. */
-  readonly hailing?: Hailing;
+  readonly probing?: OverlayProbing;
   /** Absent: this host doesn't report them. */
   readonly watch?: HostWatch;
   /** Accepts faults from other hosts. Absent: this host accepts none. */
   readonly faults?: Pick<ForeignFaults, "begin" | "end" | "find" | "renew">;
 }
 
-export function peerHandlers({ answers, addresses, hailing, watch, faults, ...membership }: PeerOptions): Handlers<typeof BETWEEN.peer> {
+export function peerHandlers({ answers, addresses, probing, watch, faults, ...membership }: PeerOptions): Handlers<typeof BETWEEN.peer> {
   return {
     Ping: async () => ({}),
     async Hail({ word }, { connection }) {
       const caller = answers.callerAt(callerOf(connection) ?? "");
       const address = caller === null ? null : overlayAddress(addresses, caller.addresses);
       if (caller === null || address === null) return { heard: [], able: false };
-      return await answerHail(hailing, addresses, { address, vxlanPort: caller.vxlanPort }, word);
+      return await answerProbe(probing, addresses, { address, vxlanPort: caller.vxlanPort }, word);
     },
     Sync: async ({ states }, { connection }) => ({ states: answers.sync(callerOf(connection) ?? "", states) }),
     async Standing() {

@@ -101,7 +101,7 @@ export interface HostAccess {
   checkTun(): void;
   underlayMtu(addresses: readonly string[]): Promise<number>;
   /** Why the host accepts no nftables rules; null: it does. */
-  nftablesObstacle(): Promise<string | null>;
+  whyNoNftables(): Promise<string | null>;
   /** The firewall on this host that drops such datagrams; null: none, as far as is known. */
   shutPort(datagram: Datagram): Promise<ShutPort | null>;
   clockIsSynchronised(): boolean | null;
@@ -110,7 +110,7 @@ export interface HostAccess {
   /**
    * Sends a datagram to a port that doesn't answer. Returns the errno's name if the datagram is reported as lost; null: it seems to arrive.
    */
-  knock(address: string, port: number, datagram: Uint8Array): Promise<string | null>;
+  sendProbe(address: string, port: number, datagram: Uint8Array): Promise<string | null>;
   /** Opens a TCP connection and closes it. Returns the errno's name if that fails; null: it is accepted. */
   connect(address: string, port: number): Promise<string | null>;
   /** Sends an HTTP request to a Unix socket, and returns the JSON of its answer. */

@@ -148,8 +148,8 @@ async function nftables({ daemon: answers, host }: Examined): Promise<Finding[] 
   } catch {
     return null;
   }
-  const obstacle = await host.nftablesObstacle();
-  return obstacle === null ? [] : [asFinding(`sandboxes will have no egress and no published ports: ${obstacle}`)];
+  const reason = await host.whyNoNftables();
+  return reason === null ? [] : [asFinding(`sandboxes will have no egress and no published ports: ${reason}`)];
 }
 
 async function openFiles({ daemon: answers, host }: Examined): Promise<Finding[] | null> {

@@ -56,7 +56,7 @@ interface Door {
 async function ports(answers: Answers, host: HostAccess): Promise<Finding[]> {
   const doors = new Map(doorsOf(answers).map((door) => [`${door.address} ${door.port}`, door]));
   const found = await Promise.all(
-    [...doors.values()].map(async (door) => shut(door, await host.knock(door.address, door.port, door.datagram))),
+    [...doors.values()].map(async (door) => shut(door, await host.sendProbe(door.address, door.port, door.datagram))),
   );
   return found.flat();
 }

@@ -18,8 +18,8 @@ import type { HostAccess, Space } from "./check.ts";
 const DNS_TRIES = 2;
 const DNS_TIMEOUT_MS = 2000;
 /** A datagram or its ICMP error may be lost. */
-const KNOCKS = 3;
-const KNOCK_INTERVAL_MS = 300;
+const PROBES = 3;
+const PROBE_INTERVAL_MS = 300;
 /** The kernel repeats the first packet after one second and after three. */
 const CONNECT_MS = 3500;
 
@@ -35,11 +35,11 @@ export const thisHost = (): HostAccess => ({
   checkPrivileges,
   checkTun,
   underlayMtu,
-  nftablesObstacle: () => new Nft(probes()).obstacle(),
+  whyNoNftables: () => new Nft(probes()).whyUnusable(),
   shutPort: portFinder(),
   clockIsSynchronised: () => probes().clockIsSynchronised(),
   askDns,
-  knock,
+  sendProbe,
   connect,
   askSocket,
   echo: (address, lengths, timeoutMs) => probes().echo(address, lengths, timeoutMs),
@@ -108,7 +108,7 @@ async function askDns(address: string): Promise<void> {
 }
 
 /** The kernel only reports ICMP errors to connected sockets. */
-function knock(address: string, port: number, datagram: Uint8Array): Promise<string | null> {
+function sendProbe(address: string, port: number, datagram: Uint8Array): Promise<string | null> {
   const socket = createSocket(isIpv6(address) ? "udp6" : "udp4");
   let timer: NodeJS.Timeout | undefined;
   return new Promise<string | null>((done) => {
@@ -116,10 +116,10 @@ function knock(address: string, port: number, datagram: Uint8Array): Promise<str
     const send = (left: number): void => {
       if (left === 0) return void done(null);
       socket.send(datagram, (error) => error && failed(error));
-      timer = setTimeout(() => send(left - 1), KNOCK_INTERVAL_MS);
+      timer = setTimeout(() => send(left - 1), PROBE_INTERVAL_MS);
     };
     socket.on("error", failed);
-    socket.connect(port, address, (error?: Error) => (error === undefined ? send(KNOCKS) : failed(error)));
+    socket.connect(port, address, (error?: Error) => (error === undefined ? send(PROBES) : failed(error)));
   }).finally(() => {
     clearTimeout(timer);
     socket.close();

@@ -63,7 +63,7 @@ const SECRET_PLACE = "etcd authority";
 
 export class EtcdReconciler {
   /** Why this host can't do its part; null: it can. */
-  trouble: string | null = null;
+  lastError: string | null = null;
   readonly #options: ReconcilerOptions;
   readonly #client: MembersClient;
   readonly #work = new SerialQueue();
@@ -115,7 +115,7 @@ export class EtcdReconciler {
       await this.#look();
       if (view()?.store?.prefix !== prefix) throw unavailable("the cluster state is no longer in this etcd");
       if (this.#isAnswered) return;
-      if (clock.monotonicMs() - startedMs > READY_MS) throw unavailable(this.trouble ?? "the cluster's etcd doesn't answer");
+      if (clock.monotonicMs() - startedMs > READY_MS) throw unavailable(this.lastError ?? "the cluster's etcd doesn't answer");
     }
   }
 
@@ -217,7 +217,7 @@ export class EtcdReconciler {
       await server.run(addresses);
       const first = await this.#client.survey(server.loopback!, server.member!.prefix).catch(() => null);
       if (first !== null) return this.#answered({ id: first.leader, version: first.version });
-      if (server.trouble !== null) throw unavailable(server.trouble);
+      if (server.lastError !== null) throw unavailable(server.lastError);
       if (clock.monotonicMs() - startedMs > START_MS) throw unavailable(`etcd on this host didn't answer within ${START_MS / 1000} s`);
       await pause(timers, POLL_MS);
     }
@@ -249,7 +249,7 @@ export class EtcdReconciler {
         this.#nextMs = 0;
         if (clock.monotonicMs() - startedMs < RETIRE_MS) continue;
         throw unavailable(
-          `no other manager has taken over the cluster's etcd from this host (${this.trouble ?? this.loss ?? "they are slow"}): try again`,
+          `no other manager has taken over the cluster's etcd from this host (${this.lastError ?? this.loss ?? "they are slow"}): try again`,
         );
       }
     } finally {
@@ -257,13 +257,13 @@ export class EtcdReconciler {
     }
   }
 
-  #explain(trouble: string | null): void {
-    this.trouble = trouble;
-    if (trouble === null) this.#told.clear();
+  #explain(failure: string | null): void {
+    this.lastError = failure;
+    if (failure === null) this.#told.clear();
     // Times and addresses differ from one check to the next.
-    const kind = trouble?.replace(/\d+/g, "");
+    const kind = failure?.replace(/\d+/g, "");
     if (kind === undefined || this.#told.has(kind)) return;
-    this.#options.log.warn(trouble);
+    this.#options.log.warn(failure);
     this.#told.add(kind);
   }
 
@@ -301,7 +301,7 @@ export class EtcdReconciler {
     if (hasEnded && server.member !== null) await server.run(addresses);
     const silence = at === null ? (this.loss ?? `the cluster's etcd doesn't answer at ${this.endpoints(store).join(", ")}`) : null;
     const damage = at === null && server.damage !== null ? incurable(server.damage) : null;
-    this.#explain(damage ?? server.trouble ?? silence ?? this.#inability(seen) ?? this.#delay ?? findAbsent(seen, this.#voters));
+    this.#explain(damage ?? server.lastError ?? silence ?? this.#inability(seen) ?? this.#delay ?? findAbsent(seen, this.#voters));
   }
 
   /** Issues a certificate with the key that the managers share, if this host has none or its addresses have changed. */

@@ -206,10 +206,10 @@ function checkFits(replica: Replica, request: JoinRequest, before: NodeRow | und
     );
   }
   checkVersion([...replica.managers.values()].find(counts), request.version);
-  const obstacles = request.networks.flatMap((network) => inTheWay(replica.networks.values(), network));
-  if (obstacles.length === 0) return;
+  const conflicts = request.networks.flatMap((network) => inTheWay(replica.networks.values(), network));
+  if (conflicts.length === 0) return;
   throw forbidden(
-    `this host's networks conflict with the cluster's: ${obstacles.map(({ message }) => message).join("; ")}. Remove them from this host first`,
+    `this host's networks conflict with the cluster's: ${conflicts.map(({ message }) => message).join("; ")}. Remove them from this host first`,
   );
 }
 

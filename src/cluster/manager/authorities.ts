@@ -75,8 +75,8 @@ export class Authorities {
     const { clock, randomBytes, log, managerSecrets } = this.#options;
     await this.#ledger.change(() => {
       const cluster = replica.cluster!;
-      const obstacle = replacementUnderWay(replica);
-      if (obstacle !== null) throw forbidden(obstacle);
+      const reason = replacementUnderWay(replica);
+      if (reason !== null) throw forbidden(reason);
       return {
         checks: [CLUSTER_KEY, RING_KEY],
         puts: [

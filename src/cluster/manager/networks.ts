@@ -51,7 +51,7 @@ export function checkIpam({ name, ipamDriver }: NetworkRecord): void {
 }
 
 /** Why the network can't be stored next to these. Undefined: it can. */
-export function obstacleToNetwork(network: NetworkRecord, { networks }: Pick<Replica, "networks">): WeftError | undefined {
+export function networkRefusal(network: NetworkRecord, { networks }: Pick<Replica, "networks">): WeftError | undefined {
   // The answer to the first try was lost.
   if (isDeepStrictEqual(networks.get(network.id), network)) return undefined;
   const ingress = isMesh(network) ? [...networks.values()].find(isMesh) : undefined;
@@ -62,8 +62,8 @@ export function obstacleToNetwork(network: NetworkRecord, { networks }: Pick<Rep
 export async function createNetwork(ledger: Ledger, network: NetworkRecord): Promise<void> {
   checkIpam(network);
   await ledger.change(() => {
-    const obstacle = obstacleToNetwork(network, ledger.replica);
-    if (obstacle !== undefined) throw obstacle;
+    const refusal = networkRefusal(network, ledger.replica);
+    if (refusal !== undefined) throw refusal;
     const isStored = ledger.replica.networks.has(network.id);
     const puts: [string, Json][] = isStored
       ? []

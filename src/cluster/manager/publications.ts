@@ -23,18 +23,18 @@ import {
   rangeKey,
   readEndpoint,
 } from "../rows.ts";
-import { obstacleIn, readable, shortened } from "../texts.ts";
+import { readable, shortened, whyInvalid } from "../texts.ts";
 import type { Ledger, Plan } from "./ledger.ts";
 import { rangeOf } from "./ranges.ts";
 import { holderName } from "./services.ts";
 
 /** How many problems an error names. */
-const TROUBLES_NAMED = 10;
+const ERRORS_NAMED = 10;
 
 /** Reports whether a complete publication names all such rows of its host. */
 const isPublished = (key: string): boolean => key.startsWith(ADDRESS_PREFIX) || key.startsWith(ENDPOINT_PREFIX);
 
-interface Trouble {
+interface RowError {
   readonly code: ErrorCode;
   readonly text: string;
 }
@@ -44,7 +44,7 @@ interface Trouble {
  * addresses, or networks are gone, everything else is stored first, and then the call rejects.
  */
 export async function publish(ledger: Ledger, member: () => NodeRow, publication: Publication): Promise<void> {
-  const unreadable: Trouble[] = [];
+  const unreadable: RowError[] = [];
   const endpoints = publication.endpoints.flatMap((row) => {
     const refuse = (what: string, reason: string): [] => {
       const text = `endpoint ${shortened(String(row?.name || row?.id))} can't be ${what} (${reason})`;
@@ -53,19 +53,19 @@ export async function publish(ledger: Ledger, member: () => NodeRow, publication
     };
     try {
       const endpoint = readable(readEndpoint(row as unknown as Json));
-      const obstacle = obstacleIn(endpoint, Buffer.byteLength(JSON.stringify(row)));
-      return obstacle === null ? [endpoint] : refuse("stored", obstacle);
+      const reason = whyInvalid(endpoint, Buffer.byteLength(JSON.stringify(row)));
+      return reason === null ? [endpoint] : refuse("stored", reason);
     } catch (error) {
       return refuse("read", (error as Error).message);
     }
   });
   const dated = { revision: ledger.revision, ...publication, endpoints };
-  const troubles = [...unreadable, ...(await ledger.change(() => new Publishing(ledger, member().id).plan(dated)))];
-  if (troubles.length === 0) return;
-  const named = troubles.slice(0, TROUBLES_NAMED).map(({ text }) => text);
-  const more = troubles.length > named.length ? [`and ${troubles.length - named.length} more`] : [];
+  const errors = [...unreadable, ...(await ledger.change(() => new Publishing(ledger, member().id).plan(dated)))];
+  if (errors.length === 0) return;
+  const named = errors.slice(0, ERRORS_NAMED).map(({ text }) => text);
+  const more = errors.length > named.length ? [`and ${errors.length - named.length} more`] : [];
   throw new WeftError(
-    troubles[0]!.code,
+    errors[0]!.code,
     `not published: ${[...named, ...more].join("; ")}. Disconnect these sandboxes and connect them again`,
   );
 }
@@ -79,7 +79,7 @@ class Publishing {
   readonly #named = new Set<string>();
   /** Keys of addresses that other hosts have. */
   readonly #refused = new Set<string>();
-  readonly #troubles: Trouble[] = [];
+  readonly #errors: RowError[] = [];
 
   constructor(ledger: Ledger, node: NodeId) {
     this.#ledger = ledger;
@@ -87,7 +87,7 @@ class Publishing {
     this.#checks.add(nodeKey(node));
   }
 
-  plan({ endpoints, removed, complete, addresses, revision }: Required<Publication>): Plan<readonly Trouble[]> {
+  plan({ endpoints, removed, complete, addresses, revision }: Required<Publication>): Plan<readonly RowError[]> {
     for (const endpoint of endpoints) this.#endpoint(endpoint);
     for (const { networkId, address } of complete ? addresses : []) {
       const network = this.#network(networkId, address);
@@ -97,7 +97,7 @@ class Publishing {
     const gone = complete
       ? [...owned].filter((key) => isPublished(key) && !this.#named.has(key) && this.#ledger.revisionOf(key) <= revision)
       : removed.map(({ networkId, id }) => endpointKey(networkId, id)).filter((key) => owned.has(key));
-    return { checks: this.#checks, puts: this.#puts, deletes: gone, result: this.#troubles };
+    return { checks: this.#checks, puts: this.#puts, deletes: gone, result: this.#errors };
   }
 
   #endpoint(endpoint: EndpointRow): void {
@@ -105,7 +105,7 @@ class Publishing {
     const what = `endpoint ${endpoint.name || endpoint.id}`;
     const before = this.#ledger.replica.endpointsOf(endpoint.networkId).get(endpoint.id);
     if (endpoint.node !== this.#node || (before !== undefined && before.node !== this.#node)) {
-      this.#troubles.push({ code: "PERMISSION_DENIED", text: `${what} belongs to another host` });
+      this.#errors.push({ code: "PERMISSION_DENIED", text: `${what} belongs to another host` });
       return;
     }
     const network = this.#network(endpoint.networkId, what);
@@ -120,7 +120,7 @@ class Publishing {
   #network(id: Id, what: string): NetworkRecord | null {
     const network = this.#ledger.replica.networks.get(id);
     if (network === undefined)
-      this.#troubles.push({ code: "NOT_FOUND", text: `the network of ${what} was removed from the cluster (${id})` });
+      this.#errors.push({ code: "NOT_FOUND", text: `the network of ${what} was removed from the cluster (${id})` });
     return network ?? null;
   }
 
@@ -134,14 +134,14 @@ class Publishing {
     const holder = this.#puts.has(key) ? this.#node : replica.addressesOf(id).get(address);
     if (holder !== undefined && holder !== this.#node) {
       this.#refused.add(key);
-      this.#troubles.push({
+      this.#errors.push({
         code: "ADDRESS_IN_USE",
         text: `${what} has ${address} on network ${name}, which belongs to ${holderName(replica, holder)}`,
       });
       return false;
     }
     if (holder === undefined && !ipam.some(({ subnet }) => containsAddress(parsePrefix(subnet), parseAddress(address)))) {
-      this.#troubles.push({ code: "INVALID_ARGUMENT", text: `${address} isn't in any subnet of network ${name}` });
+      this.#errors.push({ code: "INVALID_ARGUMENT", text: `${address} isn't in any subnet of network ${name}` });
       return false;
     }
     this.#named.add(key);
@@ -154,7 +154,7 @@ class Publishing {
     const { id, name } = network;
     const first = rangeOf(network, address);
     if (first === null) {
-      this.#troubles.push({ code: "INVALID_ARGUMENT", text: `${address} isn't in any subnet of network ${name}` });
+      this.#errors.push({ code: "INVALID_ARGUMENT", text: `${address} isn't in any subnet of network ${name}` });
       return false;
     }
     const key = rangeKey(id, first);
@@ -163,7 +163,7 @@ class Publishing {
     if (holder === this.#node) return true;
     if (holder !== undefined) {
       const text = `${what} has ${address} on network ${name}, where ${holderName(replica, holder)} has the range ${first}`;
-      if (!this.#refused.has(key)) this.#troubles.push({ code: "ADDRESS_IN_USE", text });
+      if (!this.#refused.has(key)) this.#errors.push({ code: "ADDRESS_IN_USE", text });
       this.#refused.add(key);
       return false;
     }

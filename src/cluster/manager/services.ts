@@ -43,8 +43,8 @@ export async function changeService(ledger: Ledger, member: () => NodeRow, { bef
         ? notFound(`service ${name} was removed from the cluster`)
         : unavailable(`service ${name} has just changed on another host: try again`);
     }
-    const obstacle = obstacleToService({ before, after }, ledger.replica);
-    if (obstacle !== undefined) throw obstacle;
+    const refusal = serviceRefusal({ before, after }, ledger.replica);
+    if (refusal !== undefined) throw refusal;
     const addresses = new Set((after?.vips ?? []).flatMap(keysOf));
     for (const address of addresses) refuseTaken(ledger, address, caller.id, id);
     const networks = new Set((after?.vips ?? []).map(({ networkId }) => networkId));
@@ -92,7 +92,7 @@ export function holderName({ nodes, services }: Ledger["replica"], holder: strin
  * Why the changed service conflicts: another service already has one of its names, ports or domains. The host that makes the change has
  * checked this too, but another host may make a change at the same time.
  */
-export function obstacleToService({ before, after }: ServiceChange, { services }: Pick<Replica, "services">): WeftError | undefined {
+export function serviceRefusal({ before, after }: ServiceChange, { services }: Pick<Replica, "services">): WeftError | undefined {
   if (after === null) return undefined;
   const others = [...services.values()].filter(({ service }) => service.id !== after.service.id);
   const records = others.map(({ service }) => service);

@@ -349,7 +349,7 @@ export class Agent {
 
   /** Why other hosts can't reach this one; null: they can. */
   get closedPort(): string | null {
-    return this.port.trouble;
+    return this.port.lastError;
   }
 
   #follow(host: ClusterHost, pools: ClusterPools): void {
@@ -404,7 +404,7 @@ export class Agent {
       ...this.#options,
       ...{ replica: this.replica, self: this.membership.self, identity: this.identity },
       manager: () => this.serving,
-      whyIdle: () => this.shared?.trouble ?? null,
+      whyIdle: () => this.shared?.lastError ?? null,
       standing: () => this.standing,
       takeOver: this.#events.takeOver,
       uses: async (endpoints) => await this.#started().uses(endpoints),
@@ -512,7 +512,7 @@ export class Agent {
 
   /** Why the managers refuse part of what this host has; null: they don't. */
   get refusal(): string | null {
-    return this.#publisher?.trouble ?? null;
+    return this.#publisher?.lastError ?? null;
   }
 
   /** Reports whether the disk has the current rows. */

@@ -1,5 +1,5 @@
 // Finds ports for overlays that are closed between this host and others, as by a security group that was made or tightened after they
-// joined. VXLAN and ESP give no answers, so the two hosts send a word to each other's ports (src/api/hosts/hail.ts).
+// joined. VXLAN and ESP give no answers, so the two hosts send a word to each other's ports (src/api/hosts/overlay-probe.ts).
 //
 // Each host tries one other at a time, and only those that it has networks in common with. So the traffic of a host doesn't grow with the
 // cluster. While all ports are open, it tests two hosts a minute: a firewall that closes a port closes it for most of the others too.

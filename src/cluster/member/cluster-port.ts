@@ -39,7 +39,7 @@ export class ClusterPort {
   /** Which overlay ports are closed between this host and others. Null: this host's port isn't open. */
   overlays: ClosedPorts | null = null;
   /** Why the port can't be opened; null: it can. */
-  trouble: string | null = null;
+  lastError: string | null = null;
 
   constructor(options: ClusterPortOptions) {
     this.#options = options;
@@ -50,11 +50,11 @@ export class ClusterPort {
     const { log, timers } = this.#options;
     this.open().then(
       () => {
-        this.trouble = null;
+        this.lastError = null;
       },
       (error: Error) => {
-        if (this.trouble !== error.message) log.warn(error.message);
-        this.trouble = error.message;
+        if (this.lastError !== error.message) log.warn(error.message);
+        this.lastError = error.message;
         this.#cancelRetry = timers.after(RETRY_MS, () => this.openSoon());
       },
     );

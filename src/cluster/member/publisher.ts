@@ -46,7 +46,7 @@ export class Publisher {
   #wake = (): void => {};
   #isEnded = false;
   /** Why the managers refuse part of what this host has; null: they don't. */
-  trouble: string | null = null;
+  lastError: string | null = null;
 
   constructor(options: PublisherOptions) {
     this.#options = options;
@@ -107,9 +107,9 @@ export class Publisher {
   async #attempt(publish: () => Promise<void>): Promise<void> {
     try {
       await publish();
-      this.trouble = null;
+      this.lastError = null;
     } catch (error) {
-      if (error instanceof WeftError && error.code !== "UNAVAILABLE") this.trouble = error.message;
+      if (error instanceof WeftError && error.code !== "UNAVAILABLE") this.lastError = error.message;
       // The next session publishes everything.
       this.#isComplete = false;
       this.#isHeldBack = false;

@@ -76,7 +76,7 @@ export class Session {
   /** Whether a manager has confirmed the copy in this session. */
   isConfirmed = false;
   /** Why this host left the last manager; null: it didn't. */
-  trouble: WeftError | null = null;
+  lastError: WeftError | null = null;
 
   constructor(options: SessionOptions) {
     this.#options = options;
@@ -116,7 +116,7 @@ export class Session {
   /** Makes a request to the manager. Rejects with UNAVAILABLE if none can be reached. */
   async call<T>(request: (link: ManagerLink) => Promise<T>): Promise<T> {
     if (this.#connection === null && !this.#isRemoved && !this.#ended.signal.aborted) await this.#nextConnection();
-    if (this.#connection === null) throw this.#isRemoved ? this.trouble! : this.#unreachable();
+    if (this.#connection === null) throw this.#isRemoved ? this.lastError! : this.#unreachable();
     const call = request(this.#connection);
     try {
       return await new Promise<T>((resolve, reject) => {
@@ -149,7 +149,7 @@ export class Session {
     const known = all.filter((place) => !this.#options.isGuess?.(place));
     const names = (known.length > 0 ? known : all).join(", ");
     const since = this.currentAt === "" ? "" : ` since ${this.currentAt}`;
-    const reason = this.trouble === null ? "" : ` (${this.trouble.message})`;
+    const reason = this.lastError === null ? "" : ` (${this.lastError.message})`;
     return unavailable(
       `no manager of the cluster can be reached${since}${reason}: check that one of ${names} is running, and that this host reaches it over TCP`,
     );
@@ -209,7 +209,7 @@ export class Session {
       if (isNew) log("info", "no manager accepts this host at its old address", { place: manager, error: error.message });
       return;
     }
-    this.trouble = error instanceof WeftError ? error : unavailable(error.message);
+    this.lastError = error instanceof WeftError ? error : unavailable(error.message);
     if (isRemoved && this.state !== "removed") {
       this.state = "removed";
       for (const go of [...this.#waiting]) go();
@@ -255,7 +255,7 @@ export class Session {
         this.#connection = connection;
         this.follows = manager;
         this.state = "following";
-        this.trouble = null;
+        this.lastError = null;
         this.#reasons.clear();
         log("info", "this host follows a manager", { manager, revision: replica.revision });
         connected();

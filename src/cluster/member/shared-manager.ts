@@ -44,7 +44,7 @@ export class SharedManager {
   /** Null: it doesn't serve at the moment. */
   manager: Manager | null = null;
   /** Why it doesn't; null: it does, or is about to. */
-  trouble: string | null = null;
+  lastError: string | null = null;
   /** Whether the store has lost something that this host has seen. */
   isStoreBehind = false;
   readonly #options: SharedManagerOptions;
@@ -106,7 +106,7 @@ export class SharedManager {
   }
 
   #isServing(): void {
-    this.trouble = null;
+    this.lastError = null;
     this.#told.clear();
     this.isStoreBehind = false;
   }
@@ -166,7 +166,7 @@ export class SharedManager {
   /** Keeps all managers from changing the rows, until `giveUp` or `release`. Returns their last revision. */
   async hold(): Promise<number> {
     const { self } = this.#options;
-    if (this.manager === null) throw unavailable(this.trouble ?? "this manager doesn't serve the cluster yet: try again");
+    if (this.manager === null) throw unavailable(this.lastError ?? "this manager doesn't serve the cluster yet: try again");
     const { moving, moved, id } = this.manager.mark;
     if (moved !== undefined || (moving !== undefined && moving !== self)) {
       throw forbidden("another manager is moving the cluster state to its file: see `weft cluster store status`");
@@ -231,11 +231,11 @@ export class SharedManager {
     await this.#work.run(() => this.#stopServing());
   }
 
-  #explain(trouble: string): void {
-    this.trouble = trouble;
+  #explain(failure: string): void {
+    this.lastError = failure;
     // The members of an etcd fail in turn, each with its own address.
-    const kind = trouble.replace(/\d+/g, "");
-    if (!this.#told.has(kind) && !this.#isClosing) this.#options.log.warn(`this host can't serve the cluster: ${trouble}`);
+    const kind = failure.replace(/\d+/g, "");
+    if (!this.#told.has(kind) && !this.#isClosing) this.#options.log.warn(`this host can't serve the cluster: ${failure}`);
     this.#told.add(kind);
   }
 

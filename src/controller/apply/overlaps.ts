@@ -6,7 +6,7 @@
 //
 // Weft only warns, and doesn't touch a VPN's route into a network's subnet. The host can't know whether a program means the sandbox or the
 // company's machine with the same address, and a password for one of them shouldn't reach the other.
-import type { HostNeeds } from "../../ipam/obstacles.ts";
+import type { HostNeeds } from "../../ipam/reserved-prefixes.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import {
   attachedSubnets,

@@ -41,5 +41,5 @@ export function memberChanged(context: ApplyContext, id: Id, state: MemberState,
 /** Forgets a sandbox that is about to be removed, or has left its service. */
 export function forgetMember({ members }: Pick<ApplyContext, "members">, id: Id): void {
   members.forget(id);
-  members.obstruct(id, null);
+  members.setNotReady(id, null);
 }

@@ -3,14 +3,14 @@
 import { NULL_IPAM } from "../../ipam/ipam.ts";
 import {
   type Diversion,
-  describeObstacle,
+  describeReserved,
   describeRoute,
   diversionOf,
   type HostNeeds,
-  hostObstacles,
   MAIN_TABLE,
-  type Obstacle,
-} from "../../ipam/obstacles.ts";
+  type ReservedPrefix,
+  reservedPrefixes,
+} from "../../ipam/reserved-prefixes.ts";
 import { addressBits, formatAddress } from "../../net/address.ts";
 import {
   containsPrefix,
@@ -107,7 +107,7 @@ export async function attachedSubnets(context: Pick<ViewContext, "drivers" | "na
  * What the other hosts of the cluster are attached to. If a network has the same subnet, their sandboxes on it can't reach what is behind
  * it.
  */
-export function attachedElsewhere({ cluster }: Pick<ViewContext, "cluster">): Obstacle[] {
+export function attachedElsewhere({ cluster }: Pick<ViewContext, "cluster">): ReservedPrefix[] {
   return (cluster?.otherNodes() ?? []).flatMap(({ name, attached = [] }) =>
     attached
       .map((text) => tryParsePrefix(text))
@@ -149,7 +149,7 @@ export function describeConflicts(records: Records, networks: readonly NetworkRe
   const conflicts = new Map<Id, string>();
   for (const { network, prefix, needed } of neededWithin(records, networks, needs).values()) {
     const where = `in subnet ${formatPrefix(prefix)} of network ${network.name}`;
-    conflicts.set(network.id, `${describeObstacle(needed)}, is ${where}, so this host can't reach it: ${remedyFor(network)}`);
+    conflicts.set(network.id, `${describeReserved(needed)}, is ${where}, so this host can't reach it: ${remedyFor(network)}`);
   }
   for (const { network, prefix } of hostSubnets(records, networks)) {
     const diversion = conflicts.has(network.id) ? null : diversionOf(prefix, { rules: needs.rules, routes: needs.elsewhere });
@@ -177,7 +177,7 @@ function* hiddenSubnets(records: Records, networks: readonly NetworkRecord[]): G
     const found = network.cluster ? network.ipam.flatMap(({ subnet }) => attached.overlapping(parsePrefix(subnet)) ?? [])[0] : undefined;
     if (found === undefined) continue;
     const lost = isMesh(network) ? "published ports aren't open there" : "its sandboxes there can't reach anything else in that subnet";
-    yield [network.id, `network ${network.name} overlaps ${describeObstacle(found)}, so ${lost}: ${remedyFor(network)}`];
+    yield [network.id, `network ${network.name} overlaps ${describeReserved(found)}, so ${lost}: ${remedyFor(network)}`];
   }
 }
 
@@ -208,10 +208,10 @@ export function neededWithin(
   records: Pick<PlanContext, "drivers" | "state">,
   networks: readonly NetworkRecord[],
   needs: HostNeeds,
-): Map<Id, HostSubnet & { needed: Obstacle }> {
-  const found = new Map<Id, HostSubnet & { needed: Obstacle }>();
+): Map<Id, HostSubnet & { needed: ReservedPrefix }> {
+  const found = new Map<Id, HostSubnet & { needed: ReservedPrefix }>();
   const subnets = new PrefixSet(hostSubnets(records, networks));
-  for (const needed of hostObstacles(needs)) {
+  for (const needed of reservedPrefixes(needs)) {
     if (needed.prefix.length < addressBits(needed.prefix.family) || (needed.claim !== "needed" && needed.claim !== "attached")) continue;
     const subnet = subnets.overlapping(needed.prefix);
     if (subnet === undefined || found.has(subnet.network.id)) continue;

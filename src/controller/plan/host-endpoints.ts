@@ -2,8 +2,8 @@
 
 import { hostSandboxId } from "../../cluster/rows.ts";
 import type { OwnEndpoint } from "../../cluster/view.ts";
-import { describeObstacle, hostObstacles } from "../../ipam/obstacles.ts";
 import { subnetPairs } from "../../ipam/pairs.ts";
+import { describeReserved, reservedPrefixes } from "../../ipam/reserved-prefixes.ts";
 import { canonicalAddress, formatAddress } from "../../net/address.ts";
 import { parsePrefix, prefixSize } from "../../net/prefix.ts";
 import { PrefixSet } from "../../net/prefix-set.ts";
@@ -53,10 +53,10 @@ export async function hiddenBy(
   const others = takenSubnets(context)
     .filter(({ name }) => name !== network.name)
     .map(({ name, prefix }) => ({ prefix, what: ` of network ${name}` }));
-  const taken = new PrefixSet([...attached, ...others, ...hostObstacles(await hostNeeds(context))]);
+  const taken = new PrefixSet([...attached, ...others, ...reservedPrefixes(await hostNeeds(context))]);
   for (const { subnet } of network.ipam) {
     const found = taken.overlapping(parsePrefix(subnet));
-    if (found !== undefined) return `${subnet} overlaps ${describeObstacle(found)}`;
+    if (found !== undefined) return `${subnet} overlaps ${describeReserved(found)}`;
   }
   return null;
 }

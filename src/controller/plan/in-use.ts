@@ -2,7 +2,7 @@
 // such a row (changes/ask-hosts.ts).
 import type { PortAnswer, SubnetUse } from "../../cluster/protocol.ts";
 import { IN_USE_MAX, type InUse } from "../../cluster/rows.ts";
-import { hostObstacles, type Obstacle } from "../../ipam/obstacles.ts";
+import { type ReservedPrefix, reservedPrefixes } from "../../ipam/reserved-prefixes.ts";
 import { byProgram } from "../../nat/listeners.ts";
 import { allOwnAddresses, isOnEveryHost } from "../../net/own-addresses.ts";
 import { containsPrefix, formatPrefix, type Prefix, prefixesOverlap, tryParsePrefix } from "../../net/prefix.ts";
@@ -24,10 +24,10 @@ async function usedSubnets(context: SubnetContext, who: string): Promise<UsedSub
   const attached = (await attachedSubnets(context)).map((prefix) => ({ prefix, what: `, which ${who} is attached to`, isRoute: false }));
   const own = [...context.state.networks.values()].filter(({ cluster }) => !cluster);
   const networks = subnetsOf(own).map(({ name, prefix }) => ({ prefix, what: ` of network ${name} on ${who}`, isRoute: false }));
-  const obstacles = hostObstacles(await hostNeeds(context), who)
+  const reserved = reservedPrefixes(await hostNeeds(context), who)
     .filter(({ claim }) => claim !== "needed")
     .map(({ prefix, what, claim }) => ({ prefix, what, isRoute: claim !== "attached" }));
-  return [...attached, ...networks, ...obstacles];
+  return [...attached, ...networks, ...reserved];
 }
 
 /** If a route leads to more than the subnet, that doesn't mean that anything is there. */
@@ -36,7 +36,7 @@ const useOf = (subnet: Prefix, used: readonly UsedSubnet[]): UsedSubnet | undefi
   used.find(({ prefix }) => containsPrefix(subnet, prefix));
 
 /** What this host uses in the subnets. A cluster network can't have such a subnet on all hosts. */
-export async function usedWithin(context: SubnetContext, subnets: readonly Prefix[], who = "this host"): Promise<Obstacle[]> {
+export async function usedWithin(context: SubnetContext, subnets: readonly Prefix[], who = "this host"): Promise<ReservedPrefix[]> {
   const used = await usedSubnets(context, who);
   return subnets.flatMap((subnet) => useOf(subnet, used) ?? []).map(({ prefix, what }) => ({ prefix, claim: "used", what }));
 }

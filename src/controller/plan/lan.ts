@@ -2,9 +2,9 @@
 
 import type { Parent } from "../../drivers/driver.ts";
 import type { SubnetRequest } from "../../ipam/ipam.ts";
-import { type HostRouting, MAIN_TABLE } from "../../ipam/obstacles.ts";
 import { defaultGateway, reservedAddresses } from "../../ipam/pool.ts";
 import type { AddressProbe } from "../../ipam/probe/prober.ts";
+import { type HostRouting, MAIN_TABLE } from "../../ipam/reserved-prefixes.ts";
 import { formatAddress, isSameAddress, parseAddress, sameAddress } from "../../net/address.ts";
 import { containsAddress, tryParsePrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";

@@ -43,14 +43,14 @@ export function callPlace(context: UnderlayContext, node: ReachedHost): string |
 }
 
 /** Why the network reaches no sandbox on other hosts; null: it does, as far as this host's location is concerned. */
-export function roamingObstacle(context: Pick<PlanContext, "cluster" | "drivers">, network: NetworkRecord): string | null {
+export function roamingWarning(context: Pick<PlanContext, "cluster" | "drivers">, network: NetworkRecord): string | null {
   if (!network.cluster || !selfOf(context)?.isRoaming || isEncrypted(context, network)) return null;
   return `network ${network.name} can't reach other hosts from here: it isn't encrypted, and only encrypted networks pass the NAT or firewall in front of this host. Create it again with --opt encrypted`;
 }
 
 /**
  * Which hosts the network doesn't reach, although it may reach others in the cluster; null: it reaches all, or there is a more serious
- * obstacle.
+ * problem.
  */
 export function missingHosts(context: UnderlayContext & Pick<PlanContext, "drivers">, network: NetworkRecord): string | null {
   const { cluster } = context;
@@ -66,14 +66,11 @@ export function missingHosts(context: UnderlayContext & Pick<PlanContext, "drive
 }
 
 /** The same for the networks of a sandbox. */
-export const roamingObstacles = (
-  context: Pick<PlanContext, "cluster" | "drivers" | "state">,
-  { id }: Pick<SandboxRecord, "id">,
-): string[] =>
+export const roamingWarnings = (context: Pick<PlanContext, "cluster" | "drivers" | "state">, { id }: Pick<SandboxRecord, "id">): string[] =>
   context.state
     .endpointsOfSandbox(id)
     .map(({ networkId }) => context.state.networks.get(networkId))
-    .flatMap((network) => (network === undefined ? [] : (roamingObstacle(context, network) ?? [])));
+    .flatMap((network) => (network === undefined ? [] : (roamingWarning(context, network) ?? [])));
 
 /** The cluster's hosts that have endpoints on the network, as peers. */
 export function clusterPeers(context: Pick<ViewContext, "cluster" | "drivers" | "underlay">, network: NetworkRecord): PeerRecord[] {

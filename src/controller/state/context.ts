@@ -181,7 +181,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
   readonly programs?: Pick<ProgramHost, "alive" | "exit" | "find">;
   readonly running: ReadonlyMap<Id, ProgramRecord> & { readonly generation: number };
   readonly datapath: Pick<DatapathService, "dumpBackends">;
-  readonly nat?: Pick<HostNat, "warnings" | "obstacleTo">;
+  readonly nat?: Pick<HostNat, "warnings" | "whyBlocked">;
   readonly names: Pick<NameService, "extraHosts" | "namesOf" | "warning">;
   readonly ipam: Pick<Ipam, "usage">;
   readonly keys?: Pick<KeyService, "hasPeer" | "peers">;
@@ -201,7 +201,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
   /** By the kind of members: "program", or a container engine. */
   readonly sleepers: ReadonlyMap<
     string,
-    Pick<Sleeper, "obstacle"> & { readonly containers?: Pick<NonNullable<Sleeper["containers"]>, "pidOf" | "hostPorts"> }
+    Pick<Sleeper, "whyNoSleep"> & { readonly containers?: Pick<NonNullable<Sleeper["containers"]>, "pidOf" | "hostPorts"> }
   >;
 }
 

@@ -7,7 +7,8 @@
 //                                                      ├─ idle, with --sleep ─> asleep ─ a client calls ─> starting
 //                                                      └─ program ends ─> ended
 //
-// A container engine may report an obstacle, such as a failure of its own health check. Then the member doesn't serve either.
+// A container engine may report that a member isn't ready, such as after a failure of its own health check. Then the member doesn't serve
+// either.
 //
 // This state is only kept in memory. After the daemon starts, members with a running program count as healthy until their first check,
 // because otherwise services would have no members for a moment. The first result then decides. When a service gets a different check, its
@@ -32,7 +33,7 @@ export interface Followed {
 }
 
 /** Why a container can't serve, as reported by its engine. */
-export interface Obstacle {
+export interface NotReady {
   readonly state: Extract<MemberState, "starting" | "unhealthy">;
   readonly reason: string;
 }
@@ -81,7 +82,7 @@ export class MemberWatch {
   onChange: () => void = () => {};
   readonly #members = new Map<Id, Member>();
   /** Includes containers that aren't members of a service yet. */
-  readonly #obstacles = new Map<Id, Obstacle>();
+  readonly #notReady = new Map<Id, NotReady>();
   readonly #since = new Map<Id, { readonly state: MemberState; readonly since: number }>();
   readonly #inputs = new KeyedInputs<Id>();
   readonly #options: MemberWatchOptions;
@@ -215,11 +216,11 @@ export class MemberWatch {
   }
 
   /** Notes the state reported by a container's engine; null: nothing keeps it from serving. Reports whether that is new. */
-  obstruct(id: Id, obstacle: Obstacle | null): boolean {
-    if (isDeepStrictEqual(this.#obstacles.get(id) ?? null, obstacle)) return false;
+  setNotReady(id: Id, notReady: NotReady | null): boolean {
+    if (isDeepStrictEqual(this.#notReady.get(id) ?? null, notReady)) return false;
     this.#touch(id);
-    if (obstacle === null) this.#obstacles.delete(id);
-    else this.#obstacles.set(id, obstacle);
+    if (notReady === null) this.#notReady.delete(id);
+    else this.#notReady.set(id, notReady);
     return true;
   }
 
@@ -236,8 +237,8 @@ export class MemberWatch {
     if (member.program === "ended") return "ended";
     if (member.leaving || service?.draining) return "draining";
     if (!member.hasAddress) return "unhealthy";
-    const obstacle = this.#obstacles.get(id);
-    if (obstacle !== undefined) return obstacle.state;
+    const notReady = this.#notReady.get(id);
+    if (notReady !== undefined) return notReady.state;
     if (check === null || member.check?.healthy) return this.#options.yields?.(sandbox) ? "draining" : "serving";
     return member.check?.healthy === false ? "unhealthy" : "starting";
   }
@@ -258,7 +259,7 @@ export class MemberWatch {
     if (member?.asleep !== undefined) return member.failedWake?.reason ?? null;
     return member?.hasAddress === false
       ? "it isn't on any network of the service"
-      : (this.#obstacles.get(id)?.reason ?? member?.check?.failure ?? null);
+      : (this.#notReady.get(id)?.reason ?? member?.check?.failure ?? null);
   }
 
   /** Stops all checks. */

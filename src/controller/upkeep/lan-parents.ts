@@ -11,7 +11,7 @@ type Links = Awaited<ReturnType<Context["namespaces"]["hostLinks"]>>;
 export function warnOfParent(context: Context, network: NetworkRecord, parent: Parent, links: Links): void {
   const { warnings, log } = context;
   const key = lanWarningKey(network.id, "parent");
-  const text = troubleOf(context, network, parent, links);
+  const text = problemOf(context, network, parent, links);
   if (text !== null && warnings.get(key) !== text) log("warn", text);
   if (text === null) warnings.delete(key);
   else warnings.set(key, text);
@@ -19,7 +19,7 @@ export function warnOfParent(context: Context, network: NetworkRecord, parent: P
 
 const modeOf = ({ options }: NetworkRecord): string => options.macvlan_mode || "bridge";
 
-function troubleOf(context: Context, network: NetworkRecord, { interfaceName: name, vid }: Parent, links: Links): string | null {
+function problemOf(context: Context, network: NetworkRecord, { interfaceName: name, vid }: Parent, links: Links): string | null {
   const link = links.find((one) => one.name === name);
   if (link === undefined) return null;
   if (!link.running) {

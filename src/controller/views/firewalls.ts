@@ -24,5 +24,5 @@ export function firewallBefore(context: Pick<ViewContext, "drivers" | "nat" | "s
   const [target] = entranceTargets(context, service);
   const ports = service.ports.filter((port) => !isAtLoopback(port)).map(({ hostPort }) => hostPort);
   if (ports.length === 0) return null;
-  return (target && context.nat?.obstacleTo?.(target.interfaceName, ports)) ?? null;
+  return (target && context.nat?.whyBlocked?.(target.interfaceName, ports)) ?? null;
 }

@@ -2,7 +2,7 @@
 import type { SandboxRecord } from "../../records/records.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { missedEntrance } from "../plan/entrance.ts";
-import { roamingObstacles, sharedNames } from "../plan/other-hosts.ts";
+import { roamingWarnings, sharedNames } from "../plan/other-hosts.ts";
 import { publishWarnings } from "../plan/publications.ts";
 import type { ViewContext } from "../state/context.ts";
 import { discoveryWarnings } from "./discovery.ts";
@@ -24,7 +24,7 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
     ...publishWarnings(context, sandbox),
     ...firewallWarnings(context, networks),
     ...sharedNames(context, sandbox),
-    ...roamingObstacles(context, sandbox),
+    ...roamingWarnings(context, sandbox),
     ...settingWarnings(context, sandbox),
     ...discoveryWarnings(context, sandbox),
     ...labelWarnings(context, sandbox),

@@ -24,10 +24,10 @@ export const kindOf = ({ machine, engine, asleep }: SandboxRecord): string =>
 export const wayOf = ({ machine }: SandboxRecord, { way }: SleepSettings): SleepWay => (machine === undefined ? way : "pause");
 
 /** Why the member can't sleep; null: it can. */
-export function obstacleTo(context: ViewContext, sandbox: SandboxRecord, settings: SleepSettings): string | null {
+export function whyNoSleep(context: ViewContext, sandbox: SandboxRecord, settings: SleepSettings): string | null {
   const [sleeper, way] = [context.sleepers.get(kindOf(sandbox)), wayOf(sandbox, settings)];
   if (sleeper === undefined) return `the daemon has no connection to ${kindOf(sandbox)}`;
-  return sleeper.obstacle(sandbox, way) ?? (way === "stop" ? obstacleToLending(context, sandbox) : null);
+  return sleeper.whyNoSleep(sandbox, way) ?? (way === "stop" ? whyNoLending(context, sandbox) : null);
 }
 
 /** The ports that a container would lose when it stops. */
@@ -37,7 +37,7 @@ export const portsToLend = ({ sleepers }: Pick<ViewContext, "sleepers">, sandbox
   return own.length > 0 ? own : (sleepers.get(kindOf(sandbox))?.containers?.hostPorts(sandbox) ?? []);
 };
 
-function obstacleToLending(context: ViewContext, sandbox: SandboxRecord): string | null {
+function whyNoLending(context: ViewContext, sandbox: SandboxRecord): string | null {
   const { state, cluster, drivers, egress } = context;
   const service = sandbox.service?.id;
   if (service === undefined || portsToLend(context, sandbox).length === 0) return null;
@@ -61,8 +61,8 @@ export function sleepWarnings(context: ViewContext, { sleep, health, ports }: Se
     .filter(({ hostMode }) => hostMode)
     .map(({ hostPort }) => `port ${hostPort} has mode=host, so it is closed while the members sleep: publish it without that mode`);
   const awake = members.flatMap((sandbox) => {
-    const obstacle = context.members.state(sandbox, health) === "serving" ? obstacleTo(context, sandbox, sleep) : null;
-    return obstacle === null ? [] : `member ${sandbox.name} stays awake: ${obstacle}`;
+    const reason = context.members.state(sandbox, health) === "serving" ? whyNoSleep(context, sandbox, sleep) : null;
+    return reason === null ? [] : `member ${sandbox.name} stays awake: ${reason}`;
   });
   return [...closing, ...awake];
 }
@@ -98,7 +98,7 @@ export function memberState({ state, members }: ViewContext, sandbox: SandboxRec
 
 /** Without a manager, other hosts wouldn't learn that the member sleeps, and would still send it connections. */
 export function maySleep(context: ViewContext, { sandbox, settings, isShared }: SleepyMember): boolean {
-  return settings !== null && (!isShared || context.cluster?.isConnected === true) && obstacleTo(context, sandbox, settings) === null;
+  return settings !== null && (!isShared || context.cluster?.isConnected === true) && whyNoSleep(context, sandbox, settings) === null;
 }
 
 /** The service with this VIP, if its members sleep. */

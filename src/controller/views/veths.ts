@@ -17,7 +17,7 @@ async function countVeths(context: ViewContext, sandbox: SandboxRecord): Promise
 }
 
 /** Returns why a container has no fast path, although its networks and its host have one. Null: that isn't the case. */
-export async function fastPathObstacle(context: ViewContext, sandbox: SandboxRecord): Promise<string | null> {
+export async function whyNoFastPath(context: ViewContext, sandbox: SandboxRecord): Promise<string | null> {
   if (sandbox.stack.kind !== "given" || stackInode(context, sandbox) === null) return null;
   const wanted = viewEndpoints(context, sandbox).filter(
     ({ driver, network, endpoint }) =>

@@ -17,7 +17,7 @@ export function withoutUnreachable(
 ): { readonly declaration: Declaration; readonly leftOut: readonly LeftOut[] } {
   const leftOut: LeftOut[] = [];
   for (const vtep of declaration.vteps ?? []) {
-    const reason = obstacleTo(vtep.address, addresses);
+    const reason = whyUnreachable(vtep.address, addresses);
     if (reason !== null) leftOut.push({ vtep, reason });
   }
   if (leftOut.length === 0) return { declaration, leftOut };
@@ -33,7 +33,7 @@ export function withoutUnreachable(
 }
 
 /** Why the host can't send to this address; null: it can. */
-function obstacleTo(address: string, addresses: readonly string[]): string | null {
+function whyUnreachable(address: string, addresses: readonly string[]): string | null {
   if (addresses.includes(address)) return "it is this host's own underlay address";
   const ipv6 = isIpv6(address);
   if (addresses.some((own) => isIpv6(own) === ipv6)) return null;

@@ -47,7 +47,7 @@ const DAMAGE: readonly RegExp[] = [
 ];
 
 /** The data may be fine, and another start may find that. */
-const OBSTACLE = /no space left|too many open files|permission denied|cannot allocate memory|input\/output error|read-only file system/;
+const HOST_ERROR = /no space left|too many open files|permission denied|cannot allocate memory|input\/output error|read-only file system/;
 
 /** Reports whether etcd ended because its data can't be used. */
-export const isAboutData = (words: string): boolean => !OBSTACLE.test(words) && DAMAGE.some((one) => one.test(words));
+export const isAboutData = (words: string): boolean => !HOST_ERROR.test(words) && DAMAGE.some((one) => one.test(words));

@@ -51,8 +51,8 @@ export async function checkProgram(present = ""): Promise<void> {
       `${program} has version ${version || "unknown"}, but Weft needs etcd 3.4 or newer: install a newer version in a folder that comes first in PATH`,
     );
   }
-  const obstacle = wrongStep(present, version);
-  if (obstacle !== null) throw unavailable(obstacle);
+  const reason = wrongStep(present, version);
+  if (reason !== null) throw unavailable(reason);
 }
 
 const option = (dataFolder: string): string => `--data-dir=${dataFolder}`;
@@ -99,7 +99,7 @@ export interface ProcessOptions {
 
 export class EtcdProcess {
   /** Why it isn't running; null: it is, or shouldn't be. */
-  trouble: string | null = null;
+  lastError: string | null = null;
   readonly #options: ProcessOptions;
   #child: ChildProcess | null = null;
   #ended: Promise<void> = Promise.resolve();
@@ -139,7 +139,7 @@ export class EtcdProcess {
     try {
       await checkProgram(present);
     } catch (error) {
-      this.trouble = (error as Error).message;
+      this.lastError = (error as Error).message;
       this.#retryAtMs = clock.monotonicMs() + RECHECK_MS;
       return;
     }
@@ -176,20 +176,20 @@ export class EtcdProcess {
     if (nowMs - this.#startedMs > RETRY_LAST_MS) this.#retryMs = RETRY_FIRST_MS;
     this.#retryAtMs = nowMs + this.#retryMs;
     const remedy = MIXED_MEMBERS.test(reason) ? "install the newest 3.5 on all managers, start it there, and only then install 3.6; " : "";
-    this.trouble = `etcd on this host stopped (${reason}): ${remedy}Weft is starting it again, and its log is ${this.#options.logFile}`;
+    this.lastError = `etcd on this host stopped (${reason}): ${remedy}Weft is starting it again, and its log is ${this.#options.logFile}`;
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_LAST_MS);
   }
 
   /** Call this when the server answers. */
   succeeded(): void {
-    this.trouble = null;
+    this.lastError = null;
     this.#damages = 0;
   }
 
   async stop(): Promise<void> {
     const { timers } = this.#options;
     const child = this.#child;
-    this.trouble = null;
+    this.lastError = null;
     this.#damages = 0;
     this.#retryAtMs = 0;
     this.#retryMs = RETRY_FIRST_MS;

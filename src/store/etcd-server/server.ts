@@ -71,13 +71,13 @@ export class EtcdServer {
     this.member = this.#readMember();
   }
 
-  get trouble(): string | null {
-    return this.#process.trouble;
+  get lastError(): string | null {
+    return this.#process.lastError;
   }
 
   /** Reports whether the member has stopped, as a member does that was removed. */
   get hasEnded(): boolean {
-    return this.#process.trouble !== null && !this.#process.isRunning;
+    return this.#process.lastError !== null && !this.#process.isRunning;
   }
 
   /** Why the member's data can't be used, in etcd's words. Null: they can, as far as is known. */

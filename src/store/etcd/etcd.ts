@@ -66,12 +66,12 @@ class EtcdStore implements Store {
   }
 
   get warning(): string | null {
-    const { trouble } = this.#mirror;
-    return trouble === null ? null : `the cluster's networks continue to work, but can't be changed: ${trouble.message}`;
+    const { lastError } = this.#mirror;
+    return lastError === null ? null : `the cluster's networks continue to work, but can't be changed: ${lastError.message}`;
   }
 
   get hasLostRows(): boolean {
-    return this.#mirror.trouble?.code === "DATA_LOSS";
+    return this.#mirror.lastError?.code === "DATA_LOSS";
   }
 
   get advice(): string | null {

@@ -47,7 +47,7 @@ export class Mirror {
   /** All changes up to this revision are known. */
   revision = 0;
   /** Why the data in etcd can't be used at the moment. */
-  trouble: WeftError | null = null;
+  lastError: WeftError | null = null;
   /** The server's version. Empty: it doesn't report it to this host. */
   version = "";
   /** Whether etcd refuses changes until there is room again. */
@@ -86,9 +86,9 @@ export class Mirror {
   async current(patient = false): Promise<void> {
     while (!this.#isCurrent) {
       this.#refuseClosed();
-      const { trouble } = this;
+      const { lastError } = this;
       const isElecting = this.revision > 0 && this.#failures <= this.#options.client.members + ELECTION_FAILURES;
-      if (trouble?.code === "DATA_LOSS" || (trouble !== null && this.#isAway && !isElecting && !patient)) throw trouble;
+      if (lastError?.code === "DATA_LOSS" || (lastError !== null && this.#isAway && !isElecting && !patient)) throw lastError;
       await this.#next();
     }
     this.#refuseClosed();
@@ -98,7 +98,7 @@ export class Mirror {
   async until(isKnown: () => boolean): Promise<void> {
     while (!isKnown()) {
       this.#refuseClosed();
-      if (this.trouble?.code === "DATA_LOSS") throw this.trouble;
+      if (this.lastError?.code === "DATA_LOSS") throw this.lastError;
       await new Promise<void>((resolve) => {
         const cancel = this.#options.timers.after(LATE_MS, () => {
           this.#watching.abort();
@@ -159,7 +159,7 @@ export class Mirror {
         if (!(error instanceof WeftError)) throw error; // a bug in Weft, which mustn't look like a failure of etcd
         hasFailed = true;
         this.#failures++;
-        this.trouble = error;
+        this.lastError = error;
         this.#isCurrent = false;
         this.#wake();
         const rounds = this.#failures - client.members;
@@ -233,7 +233,7 @@ export class Mirror {
       if (response.created) {
         this.#isCurrent = true;
         this.#failures = 0;
-        this.trouble = null;
+        this.lastError = null;
         this.#wake();
       }
       events.push(...response.events);

@@ -2,7 +2,7 @@
 // commands that can be run here are run.
 import { spawnSync } from "node:child_process";
 import { expect, it } from "vitest";
-import { ForeignRules, foreignObstacles } from "../../../src/nat/foreign-rules.ts";
+import { ForeignRules, foreignBlocks } from "../../../src/nat/foreign-rules.ts";
 import { parseFilter } from "../../../src/nat/iptables.ts";
 import { withLegacy } from "../../../src/nat/legacy-rules.ts";
 import type { NatNetwork, Publication } from "../../../src/nat/types.ts";
@@ -15,7 +15,7 @@ const family = (subnet: string) => ({ subnet, mode: "nat" as const, masquerade: 
 const network = (interfaceName: string): NatNetwork => ({
   ...{ interfaceName, internal: false, ipv4: family("10.1.0.0/24"), ipv6: family("fd00:1::/64") },
 });
-const look = (...names: string[]): Promise<string[]> => foreignObstacles(names.map(network), async (what) => nft(`list ${what}`));
+const look = (...names: string[]): Promise<string[]> => foreignBlocks(names.map(network), async (what) => nft(`list ${what}`));
 
 const drops = "type filter hook forward priority 0; policy drop;";
 const FIREWALLS: [string, string, string | null][] = [
@@ -126,15 +126,15 @@ it.each([
   const near = [{ range: "10.1.0.64/26", uplink: "eth0", interfaceName: "br-a" }];
   const found = new Set<string>();
   const listed = async (what: string): Promise<string> => nft(`list ${what}`);
-  const obstacles = await foreignObstacles(routed, listed, null, near, found);
+  const reasons = await foreignBlocks(routed, listed, null, near, found);
   expect([...found].sort()).toEqual(shut);
-  expect(obstacles).toEqual(command === null ? [] : [expect.stringContaining(`\`${command}`)]);
-  for (const one of /`(nft .*)`/.exec(obstacles[0] ?? "")?.[1]?.split(" && ") ?? []) nft(one.replace("nft ", ""));
-  if (command?.startsWith("nft")) expect(await foreignObstacles(routed, listed, null, near)).toEqual([]);
+  expect(reasons).toEqual(command === null ? [] : [expect.stringContaining(`\`${command}`)]);
+  for (const one of /`(nft .*)`/.exec(reasons[0] ?? "")?.[1]?.split(" && ") ?? []) nft(one.replace("nft ", ""));
+  if (command?.startsWith("nft")) expect(await foreignBlocks(routed, listed, null, near)).toEqual([]);
 });
 
 it("name a gateway that may come, if another one is blocked, and open the firewall for both at once", async () => {
-  const awaited = (...names: string[]) => foreignObstacles(names.map(network), async (what) => nft(`list ${what}`), "br-z");
+  const awaited = (...names: string[]) => foreignBlocks(names.map(network), async (what) => nft(`list ${what}`), "br-z");
   nft(`flush ruleset\ntable ip filter { chain FORWARD { ${drops} }; }`);
   const [text, ...rest] = await awaited("br-a");
   expect(rest).toEqual([]);
@@ -153,10 +153,10 @@ it("are read again for those who ask, when they have changed, at most once a sec
   };
   let plan = { networks: [network("br-a")] };
   const watched = new ForeignRules({ generation: async () => generation, list }, { monotonicMs: () => nowMs }, () => {});
-  const seen = async (afterMs: number): Promise<[obstacles: number, listings: number]> => {
+  const seen = async (afterMs: number): Promise<[reasons: number, listings: number]> => {
     nowMs += afterMs;
     await Promise.all([watched.refresh(plan), watched.refresh(plan)]);
-    return [watched.obstacles.length, listings];
+    return [watched.reasons.length, listings];
   };
   nft("flush ruleset");
   expect(await seen(0)).toEqual([0, 1]);
@@ -170,7 +170,7 @@ it("are read again for those who ask, when they have changed, at most once a sec
   watched.skip(generation++);
   plan = { networks: [network("br-b")] };
   expect(await seen(1)).toEqual([1, 2]);
-  expect(watched.obstacles[0]).toContain("br-b");
+  expect(watched.reasons[0]).toContain("br-b");
   generation++;
   plan = { networks: [network("br-a")] };
   expect(await seen(1000)).toEqual([0, 3]);
@@ -185,7 +185,7 @@ it.each([
   nft("flush ruleset");
   const table = parseFilter(`*filter\n:FORWARD DROP [0:0]\n:OWN - [0:0]\n${rules}\nCOMMIT\n`);
   const list = withLegacy(async (what) => nft(`list ${what}`), [[4, table]]);
-  const [text = ""] = await foreignObstacles([network("br-a")], list);
+  const [text = ""] = await foreignBlocks([network("br-a")], list);
   expect(/`(.*) &&/.exec(text)?.[1]).toBe(command);
 });
 

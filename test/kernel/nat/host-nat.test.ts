@@ -23,7 +23,7 @@ let runs: string[];
 let generation: number | null;
 let warnings: string[];
 /** Why the kernel can't be asked at the moment. */
-let trouble: string | null;
+let failure: string | null;
 /** Addresses whose connections were ended. */
 let forgotten: string[];
 
@@ -33,13 +33,13 @@ beforeEach(async () => {
   runs = [];
   generation = null;
   warnings = [];
-  trouble = null;
+  failure = null;
   forgotten = [];
   native = {
     runNftables: async (commands: string) => {
       if (commands !== "") runs.push(commands.split(" ").slice(0, 2).join(" "));
       const before = generation;
-      if (trouble !== null) return { code: 1, output: "", error: trouble, generation: before };
+      if (failure !== null) return { code: 1, output: "", error: failure, generation: before };
       const { status, stdout, stderr } = run(commands);
       if (generation !== null && status === 0 && commands !== "" && !commands.startsWith("list")) generation++;
       return { code: status ?? -1, output: stdout, error: stderr, generation: before };
@@ -47,7 +47,7 @@ beforeEach(async () => {
     links: async () => [],
     addresses: async () => [],
     forgetFlows: async (_namespace: string | null, filters: readonly FlowFilter[]) => {
-      if (trouble !== null) throw new Error(trouble);
+      if (failure !== null) throw new Error(failure);
       forgotten.push(...filters.flatMap(({ party }) => party ?? []));
       return filters.length;
     },
@@ -165,18 +165,18 @@ it("audits: puts back what somebody changed, before it was looked at and after",
 it("audits: puts back what it could not put back at first, and what could not be set at all", async () => {
   await apply("br-a");
   run("delete table inet weft");
-  trouble = "Error: Could not process rule: Cannot allocate memory";
+  failure = "Error: Could not process rule: Cannot allocate memory";
   for (let n = 0; n < 2; n++) expect(await nat.audit()).toBe(false);
-  expect(nat.warnings).toEqual([expect.stringContaining(trouble)]);
-  trouble = null;
+  expect(nat.warnings).toEqual([expect.stringContaining(failure)]);
+  failure = null;
   expect(await nat.audit()).toBe(true);
   expect([bridges(), nat.warnings]).toEqual([["br-a"], []]);
 
   run("delete table inet weft");
-  trouble = "Error: Could not process rule: Cannot allocate memory";
+  failure = "Error: Could not process rule: Cannot allocate memory";
   await apply("br-a", "br-b");
   await nat.audit();
-  trouble = null;
+  failure = null;
   expect(await nat.audit()).toBe(true);
   expect([bridges(), await nat.audit()]).toEqual([["br-a", "br-b"], false]);
 });
@@ -191,11 +191,11 @@ it("audits nothing before anything was asked for: an earlier daemon's rules are 
 });
 
 it("goes on to end connections after it could not once", async () => {
-  trouble = "EMFILE";
+  failure = "EMFILE";
   await nat.forget(["10.0.0.2"]);
   await nat.forget(["10.0.0.3"]);
   expect([warnings.length, nat.warnings]).toEqual([1, [expect.stringContaining("EMFILE")]]);
-  trouble = null;
+  failure = null;
   await nat.forget(["10.0.0.4"]);
   expect([forgotten, nat.warnings]).toEqual([["10.0.0.4"], []]);
 });

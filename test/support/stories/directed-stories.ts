@@ -216,8 +216,8 @@ const ON_ONE_HOST = [
     await changes(stage, a, "a check fails");
     a.machine.sick.clear();
     await changes(stage, a, "a check succeeds");
-    for (const obstacle of [{ state: "unhealthy", reason: "it is paused" } as const, null]) {
-      a.controller.containers.obstruct(id, obstacle);
+    for (const reason of [{ state: "unhealthy", reason: "it is paused" } as const, null]) {
+      a.controller.containers.setNotReady(id, reason);
       await changes(stage, a, "an engine reports its state");
     }
     await stage.step("a program starts", startProgram(a, id, 100));

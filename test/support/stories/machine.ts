@@ -90,7 +90,7 @@ export class Machine {
 
   #sleeper(): Sleeper {
     return {
-      obstacle: () => null,
+      whyNoSleep: () => null,
       ports: async (_, protocol) => (protocol === "tcp" ? ["80/tcp"] : []),
       sleep: async () => {},
       wake: async () => {

@@ -24,7 +24,7 @@ function hostsOf(self: { readonly isManager: boolean } | null): ReturnType<typeo
 
 it("refuses hosts that have left, whose version is older, or that can't be called", async () => {
   const hosts = hostsOf({ isManager: true });
-  expect([hosts.self, hosts.obstacle()]).toEqual(["host-a", null]);
+  expect([hosts.self, hosts.whyUnreachable()]).toEqual(["host-a", null]);
   await expect(hosts.connect("x")).rejects.toThrow("it has left the cluster");
   for (const old of ["c", "d"])
     await expect(hosts.connect(old)).rejects.toThrow("its version of Weft doesn't support faults between hosts");
@@ -32,7 +32,7 @@ it("refuses hosts that have left, whose version is older, or that can't be calle
 });
 
 it("says where the command can run", () => {
-  expect(hostsOf({ isManager: false }).obstacle()).toContain("run the command on a manager (host-a)");
-  expect(hostsOf(null).obstacle()).toContain("need a Weft cluster");
+  expect(hostsOf({ isManager: false }).whyUnreachable()).toContain("run the command on a manager (host-a)");
+  expect(hostsOf(null).whyUnreachable()).toContain("need a Weft cluster");
   expect(hostsOf(null).self).toBe("alone");
 });

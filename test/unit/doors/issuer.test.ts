@@ -6,7 +6,7 @@ import type { RenewalWindow } from "../../../src/doors/advice.ts";
 import { Certificates } from "../../../src/doors/certificates.ts";
 import { HostRows } from "../../../src/doors/host-rows.ts";
 import { Issuer, type IssuerOptions } from "../../../src/doors/issuer.ts";
-import { type KnownHost, obstacleIn, type Reply } from "../../../src/doors/reach.ts";
+import { type KnownHost, type Reply, whyUnreachableIn } from "../../../src/doors/reach.ts";
 import { renew } from "../../../src/doors/requests.ts";
 import { FIRST_PRIVATE_ENDINGS } from "../../../src/net/domain.ts";
 import { createSiteAuthority, issueForSite, permits } from "../../../src/trust/site-authority.ts";
@@ -22,7 +22,7 @@ describe("the issuer", () => {
   const authority = createSiteAuthority(START_MS);
   let rows: HostRows;
   let nowMs = 0;
-  let obstacle: string | null;
+  let reason: string | null;
   let refusal: string | null;
   /** The minutes at which the authority was asked for each name. */
   let asked: number[];
@@ -30,7 +30,7 @@ describe("the issuer", () => {
 
   const newIssuer = (more: Partial<IssuerOptions> = {}): Issuer =>
     new Issuer({
-      ...{ certificates, directory: "https://acme.example/dir", nowMs: () => nowMs, findObstacle: async () => obstacle },
+      ...{ certificates, directory: "https://acme.example/dir", nowMs: () => nowMs, whyUnreachable: async () => reason },
       ...{ endings: [], askWindow: async () => null },
       log: createLogger({ level: "silent", format: "json", to: { write() {} } }),
       async order(names, _key, take) {
@@ -49,7 +49,7 @@ describe("the issuer", () => {
 
   beforeEach(async () => {
     rows = await HostRows.open(new MemoryStore());
-    [nowMs, obstacle, refusal, asked] = [START_MS, null, null, []];
+    [nowMs, reason, refusal, asked] = [START_MS, null, null, []];
   });
 
   it("renews when a third of a certificate's time is left", async () => {
@@ -63,14 +63,14 @@ describe("the issuer", () => {
     expect(asked).toEqual([0]);
   });
 
-  it("doesn't ask while there is an obstacle, and reports one that lasts", async () => {
-    obstacle = "no address";
+  it("doesn't ask while the name is unreachable, and reports it if that lasts", async () => {
+    reason = "no address";
     const issuer = newIssuer();
     nowMs += await issuer.work(NAMES);
     expect(certificates().orderOf(NAME).problem).toBeNull();
     while (nowMs < START_MS + 10 * MINUTE_MS) nowMs += await issuer.work(NAMES);
     expect([asked, certificates().orderOf(NAME).problem]).toEqual([[], "no address"]);
-    obstacle = null;
+    reason = null;
     await issuer.work(NAMES);
     expect([asked.length, certificates().orderedNames]).toEqual([1, []]);
   });
@@ -217,6 +217,6 @@ describe("what would make a challenge fail", () => {
     ["10.0.0.1", "10.0.0.1", { kind: "refused" }, "refuses connections: open port 80"],
     ["10.0.0.1", "10.0.0.2", { kind: "silent" }, "host b is down, and 10.0.0.2 is still in the DNS of shop.example.com"],
   ])("host at %s, DNS has %s, which is %j", (own, address, reply, text) => {
-    expect(obstacleIn(NAME, new Map([[address, reply]]), hosts(own))).toEqual(text && expect.stringContaining(text));
+    expect(whyUnreachableIn(NAME, new Map([[address, reply]]), hosts(own))).toEqual(text && expect.stringContaining(text));
   });
 });

@@ -27,7 +27,7 @@ export interface ContainerDescription extends Pick<SandboxRecord, "name" | "host
  */
 export async function describeContainer(context: Context, id: Id, description: ContainerDescription): Promise<string | null> {
   const { hostname, labels, doubtful, aliases, network, extraHosts = [], exposed = [] } = description;
-  const obstacle = await context.locks.run([exclusive(`sandbox-name/${description.name}`), exclusive(sandboxLock({ id }))], async () => {
+  const reason = await context.locks.run([exclusive(`sandbox-name/${description.name}`), exclusive(sandboxLock({ id }))], async () => {
     const sandbox = context.state.sandboxes.get(id);
     if (sandbox === undefined) return null;
     const refused = refusal(context, sandbox, description.name);
@@ -56,7 +56,7 @@ export async function describeContainer(context: Context, id: Id, description: C
   });
   await settleRest(context);
   await refreshLinkingSandboxes(context, id);
-  return obstacle;
+  return reason;
 }
 
 /** Sets labels that the container's engine reports later, or that have changed. */

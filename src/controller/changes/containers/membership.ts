@@ -6,7 +6,7 @@ import { drain } from "../../apply/drain.ts";
 import { memberChanged } from "../../apply/services.ts";
 import type { Context } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
-import type { Obstacle } from "../../state/members.ts";
+import type { NotReady } from "../../state/members.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
 
 /**
@@ -44,10 +44,10 @@ export async function drainContainer(context: Context, id: Id): Promise<void> {
   if (sandbox !== undefined) await drain(context, sandbox);
 }
 
-/** Stops new connections from the service to the container while its engine reports an obstacle. Null: there is none. */
-export function obstructContainer(context: Context, id: Id, obstacle: Obstacle | null): void {
+/** Stops new connections from the service to the container while its engine reports that it isn't ready. Null: it is. */
+export function setContainerNotReady(context: Context, id: Id, notReady: NotReady | null): void {
   const sandbox = context.state.sandboxes.get(id);
-  if (sandbox === undefined || !context.members.obstruct(id, obstacle)) return;
+  if (sandbox === undefined || !context.members.setNotReady(id, notReady)) return;
   const service = context.state.services.get(sandbox.service?.id ?? "");
-  if (service !== undefined) memberChanged(context, id, context.members.state(sandbox, service.health), obstacle?.reason ?? null);
+  if (service !== undefined) memberChanged(context, id, context.members.state(sandbox, service.health), notReady?.reason ?? null);
 }

@@ -92,8 +92,8 @@ async function joinHost(context: Context, id: Id): Promise<void> {
     const network = context.state.networks.get(id);
     if (network === undefined || network.host !== undefined) return;
     try {
-      const obstacle = await hiddenBy(context, network);
-      if (obstacle !== null) throw new Error(`${obstacle}; create the network again with another --subnet`);
+      const reason = await hiddenBy(context, network);
+      if (reason !== null) throw new Error(`${reason}; create the network again with another --subnet`);
       await joinHeld(context, network);
       context.warnings.delete(WARNING_KEY + id);
     } catch (error) {
@@ -126,9 +126,9 @@ export async function requireHost(context: Context, network: NetworkRecord): Pro
   }
   if (!context.drivers.get(driver).admitsHosts?.(network))
     throw forbidden(`this host can't have an address on network ${name}, which has several subnets: create one with a single subnet`);
-  const obstacle = await hiddenBy(context, network);
-  if (obstacle !== null) {
-    throw addressInUse(`this host can't have an address on network ${name}: ${obstacle}; create the network again with another --subnet`);
+  const reason = await hiddenBy(context, network);
+  if (reason !== null) {
+    throw addressInUse(`this host can't have an address on network ${name}: ${reason}; create the network again with another --subnet`);
   }
 }
 

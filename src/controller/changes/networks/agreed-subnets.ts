@@ -7,7 +7,7 @@
 // Hosts about which nothing is known are reported to the user. They show a warning when they get the network (apply/overlaps.ts).
 
 import type { SubnetUse } from "../../../cluster/protocol.ts";
-import type { Obstacle } from "../../../ipam/obstacles.ts";
+import type { ReservedPrefix } from "../../../ipam/reserved-prefixes.ts";
 import { checkSubnets } from "../../../ipam/subnets.ts";
 import { parsePrefix } from "../../../net/prefix.ts";
 import type { IpamConfig } from "../../../records/records.ts";
@@ -24,10 +24,10 @@ const ROUNDS_MAX = 16;
  */
 export async function usedByHosts(
   context: Context,
-  choose: (used: readonly Obstacle[]) => Promise<readonly IpamConfig[]>,
+  choose: (used: readonly ReservedPrefix[]) => Promise<readonly IpamConfig[]>,
   silent = new Set<string>(),
-): Promise<readonly Obstacle[]> {
-  const used = new Map<string, Obstacle>();
+): Promise<readonly ReservedPrefix[]> {
+  const used = new Map<string, ReservedPrefix>();
   for (let round = 1; round <= ROUNDS_MAX; round++) {
     const before = used.size;
     for (const one of await usesOf(context, await choose([...used.values()]), silent))
@@ -43,7 +43,7 @@ export async function refuseUsed(context: Context, subnets: readonly IpamConfig[
   checkSubnets(prefixes, { networks: [], host: await usesOf(context, subnets, silent), joinsHost: false });
 }
 
-async function usesOf(context: Context, subnets: readonly IpamConfig[], silent: Set<string>): Promise<Obstacle[]> {
+async function usesOf(context: Context, subnets: readonly IpamConfig[], silent: Set<string>): Promise<ReservedPrefix[]> {
   const texts = subnets.map(({ subnet }) => subnet);
   if (texts.length === 0) return [];
   const prefixes = texts.map((text) => parsePrefix(text));

@@ -5,7 +5,7 @@ import { alreadyExists, forbidden, invalidArgument, unavailable, WeftError } fro
 import { shortId } from "../../../base/text.ts";
 import type { Driver, NetworkDraft } from "../../../drivers/driver.ts";
 import { DEFAULT_IPAM } from "../../../ipam/ipam.ts";
-import type { Obstacle } from "../../../ipam/obstacles.ts";
+import type { ReservedPrefix } from "../../../ipam/reserved-prefixes.ts";
 import type { IpamConfig, NetworkRecord } from "../../../records/records.ts";
 import { EGRESS_NETWORK, roleOf } from "../../../records/roles.ts";
 import { networkKey } from "../../../store/keys.ts";
@@ -84,7 +84,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
   if (!enableIpv4 && !enableIpv6) throw invalidArgument("IPv4 and IPv6 are both disabled: enable at least one");
   const id = newId(context);
   const puts: Put[] = [];
-  const choose = (used: readonly Obstacle[] = []): Promise<ChosenSubnets> => {
+  const choose = (used: readonly ReservedPrefix[] = []): Promise<ChosenSubnets> => {
     puts.length = 0;
     return chooseSubnets(context, driver, ipam, id, { ...request, enableIpv4, enableIpv6 }, puts, used);
   };
@@ -157,7 +157,7 @@ export async function freeSubnet(context: Context, driverName: string, family: 4
   const driver = context.drivers.get(driverName);
   const ipam = await context.ipam.driver(DEFAULT_IPAM);
   const request = { name: "", enableIpv4: family === 4, enableIpv6: family === 6 };
-  const choose = async (used: readonly Obstacle[] = []): Promise<readonly IpamConfig[]> =>
+  const choose = async (used: readonly ReservedPrefix[] = []): Promise<readonly IpamConfig[]> =>
     (await chooseSubnets(context, driver, ipam, newId(context), request, [], used)).subnets;
   const [free] = await choose(isOnAllHosts(context, driver) ? await usedByHosts(context, choose) : []);
   return free!.subnet;

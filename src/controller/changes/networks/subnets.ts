@@ -3,7 +3,7 @@
 import { invalidArgument } from "../../../base/errors.ts";
 import type { Driver } from "../../../drivers/driver.ts";
 import { DEFAULT_IPAM, type IpamDriver, NULL_IPAM } from "../../../ipam/ipam.ts";
-import { type HostNeeds, hostObstacles, type Obstacle } from "../../../ipam/obstacles.ts";
+import { type HostNeeds, type ReservedPrefix, reservedPrefixes } from "../../../ipam/reserved-prefixes.ts";
 import { checkSubnets } from "../../../ipam/subnets.ts";
 import { parsePrefix } from "../../../net/prefix.ts";
 import type { Id, IpamConfig, NetworkRecord } from "../../../records/records.ts";
@@ -42,7 +42,7 @@ export async function chooseSubnets(
   networkId: Id,
   request: CreateNetworkRequest & { readonly enableIpv4: boolean; readonly enableIpv6: boolean },
   puts: Put[],
-  used: readonly Obstacle[] = [],
+  used: readonly ReservedPrefix[] = [],
 ): Promise<ChosenSubnets> {
   const { enableIpv4, enableIpv6, ipam: requests = [] } = request;
   if (ipam === null) return { subnets: configurationSubnets(requests, enableIpv4, enableIpv6), needs: null };
@@ -66,7 +66,7 @@ export async function chooseSubnets(
     enableIpv6: enableIpv6 && !isAdvertised,
     ...(skips === undefined ? {} : { withoutGateway: skips }),
     networks: [...takenSubnets(context), ...ofCluster, ...context.state.setAside.subnets],
-    host: [...hostObstacles(needs), ...(driver.scope === "global" ? attachedElsewhere(context) : []), ...used],
+    host: [...reservedPrefixes(needs), ...(driver.scope === "global" ? attachedElsewhere(context) : []), ...used],
     joinsHost: driver.joinsHost({ options: request.options ?? {} }) || (request.ingress === true && context.cluster?.self != null),
     ulaGlobalId: ulaGlobalId(context, enableIpv6 && ipam.name === DEFAULT_IPAM ? puts : []),
   };

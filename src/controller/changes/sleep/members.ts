@@ -18,7 +18,7 @@ import { featureState } from "../../state/features.ts";
 import type { StopRequest, WakeCall } from "../../types.ts";
 import { findSandbox } from "../../views/sandboxes.ts";
 import { serviceOf } from "../../views/services.ts";
-import { obstacleTo, portsToLend, type WakeTarget, wayOf } from "../../views/sleep.ts";
+import { portsToLend, type WakeTarget, wayOf, whyNoSleep } from "../../views/sleep.ts";
 import { signalNumber, stopSandbox } from "../sandboxes/stop.ts";
 import { joinFor } from "../services/return-paths.ts";
 import { removePlaceholder, stopContainer, wakeContainer } from "./placeholders.ts";
@@ -56,7 +56,7 @@ export async function fallAsleep(context: Context, id: Id): Promise<void> {
     if (sandbox === undefined || settings === undefined) return;
     const way = wayOf(sandbox, settings);
     await sleeperOf(context, sandbox).prepare?.(sandbox);
-    if (obstacleTo(context, sandbox, settings) !== null) return;
+    if (whyNoSleep(context, sandbox, settings) !== null) return;
     if (way === "stop" && portsToLend(context, sandbox).length > 0) await joinFor(context, sandbox);
     const ports = (await portsOf(context, sandbox)).slice(0, ASLEEP_PORTS_MAX);
     const since = context.members.commitSleep(id);

@@ -134,7 +134,7 @@ export async function wakeContainer(context: Context, id: Id, by: string, called
   const service = serviceOf(context, placeholder);
   // For a warning that has to outlive the placeholder.
   const subject = service?.id ?? id;
-  let trouble: string | null = null;
+  let reason: string | null = null;
   try {
     const sleeper = sleeperOf(context, placeholder);
     await sleeper.wake(placeholder, "stop");
@@ -154,17 +154,17 @@ export async function wakeContainer(context: Context, id: Id, by: string, called
       await openReturnPaths(context, woken);
     }
     const failure = woken === undefined ? "ended" : await awaitListening(context, placeholder, called, () => !!running());
-    if (failure === "ended") trouble = `was woken, but its program has ended: ${outputAdvice(placeholder)}`;
+    if (failure === "ended") reason = `was woken, but its program has ended: ${outputAdvice(placeholder)}`;
     else {
       if (failure !== null) warnWhileLate(context, placeholder, woken!, failure);
       await sleeper.containers!.admit(placeholder);
     }
   } catch (error) {
-    trouble = `couldn't be woken: ${(error as Error).message}`;
-    if (isTemporary(error)) return warn(context, placeholder, trouble);
+    reason = `couldn't be woken: ${(error as Error).message}`;
+    if (isTemporary(error)) return warn(context, placeholder, reason);
   }
-  if (trouble !== null) {
-    const what = trouble;
+  if (reason !== null) {
+    const what = reason;
     if ((await withSandbox(context, id, async (held) => held.asleep !== undefined && (await sleepOn(context, held, what)))) !== false)
       return;
     warn(context, placeholder, `${what}. Start it with \`${container!.engine} start ${container!.name}\``, subject);

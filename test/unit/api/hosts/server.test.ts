@@ -7,7 +7,7 @@ import { pino } from "pino";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { connectManager, connectPeer, enrol, findShut, type ManagerConnection } from "../../../../src/api/hosts/client.ts";
 import { refusal } from "../../../../src/api/hosts/guard.ts";
-import { knock, whatIsShut } from "../../../../src/api/hosts/knock.ts";
+import { sendProbe, whatIsShut } from "../../../../src/api/hosts/port-probe.ts";
 import { type Listening, type ListenOptions, listenBetween } from "../../../../src/api/hosts/server.ts";
 import { ACCESS, BETWEEN } from "../../../../src/api/hosts/services.ts";
 import { SERVICES } from "../../../../src/api/proto.ts";
@@ -515,23 +515,23 @@ async function freePort(): Promise<number> {
   return free;
 }
 
-it("knocks at a port that is closed, and names it", async () => {
+it("probes a port that is closed, and names it", async () => {
   const word = Buffer.from("word");
-  await expect(knock("127.0.0.1", await freePort(), word)).resolves.toBeUndefined();
+  await expect(sendProbe("127.0.0.1", await freePort(), word)).resolves.toBeUndefined();
   const shut = await whatIsShut(["127.0.0.1"], await freePort(), word, "m", async () => "127.0.0.1");
   expect(shut!.map((text) => text.replace(/ port.*/, ""))).toEqual(["TCP", "UDP"]);
 });
 
 it("finds out between members which ports for overlays are closed", async () => {
   const heard = new Set([4500]);
-  const hailing = (hears: ReadonlySet<number>) => ({
-    hail: async ({ ownPorts }: { readonly ownPorts: readonly number[] }) => ownPorts.filter((one) => hears.has(one)),
+  const probing = (hears: ReadonlySet<number>) => ({
+    probeUdpPorts: async ({ ownPorts }: { readonly ownPorts: readonly number[] }) => ownPorts.filter((one) => hears.has(one)),
     ...{ vxlanPort: 4789, espPort: 4500 },
   });
-  const { port: open } = await listen({ hailing: hailing(heard), isMember: () => true, manager: () => null });
+  const { port: open } = await listen({ probing: probing(heard), isMember: () => true, manager: () => null });
   const host = { id: cluster.first.id, name: "c", addresses: ["127.0.0.1"], vxlanPort: 4789 };
   const request = { place: `127.0.0.1:${open}`, host, addresses: ["127.0.0.1"], identity: () => managerIdentity };
-  const all = hailing(new Set([4500, 4789]));
+  const all = probing(new Set([4500, 4789]));
   expect(await findShut({ ...request, needs: { plain: true, encrypted: true } }, all)).toEqual([
     "UDP port 4789 of host c (127.0.0.1) is closed to this host, but the cluster's networks need it: allow UDP to 127.0.0.1:4789",
   ]);

@@ -49,11 +49,11 @@ function host({ files, folders, ...changed }: HostChange = {}): HostAccess {
     checkPrivileges: () => {},
     checkTun: () => {},
     underlayMtu: async () => 1500,
-    nftablesObstacle: async () => null,
+    whyNoNftables: async () => null,
     shutPort: async () => null,
     clockIsSynchronised: () => true,
     askDns: async () => {},
-    knock: async () => null,
+    sendProbe: async () => null,
     connect: async () => null,
     askSocket: async () => ({}),
     echo: async (_, lengths) => echoed(lengths),
@@ -283,7 +283,7 @@ describe("checks of the host", () => {
     {
       check: "nftables",
       what: "a host without the library",
-      on: examined({ nftablesObstacle: async () => "libnftables is missing: install nftables (`apt-get install nftables`)" }),
+      on: examined({ whyNoNftables: async () => "libnftables is missing: install nftables (`apt-get install nftables`)" }),
       expected: /^problem: .*no egress.*libnftables is missing: install nftables/,
     },
     { check: "nftables", what: "nothing that the daemon says itself", on: examined({}, { daemon: served() }), expected: null },
@@ -387,13 +387,13 @@ describe("checks of peers", () => {
     ["EHOSTUNREACH", /^problem: a firewall rejects packets to UDP port 4789/],
     ["EPERM", /^problem: this host's own firewall drops/],
   ])("ports: %s is found", async (reason, expected) => {
-    expect(await found("ports of peers", on({ knock: async () => reason }))).toEqual([expect.stringMatching(expected)]);
+    expect(await found("ports of peers", on({ sendProbe: async () => reason }))).toEqual([expect.stringMatching(expected)]);
   });
 
   it("ports: those that the overlays need are tried, each once", async () => {
-    const knocked: string[] = [];
-    const knock = async (address: string, port: number) => {
-      knocked.push(`${address} ${port}`);
+    const probed: string[] = [];
+    const sendProbe = async (address: string, port: number) => {
+      probed.push(`${address} ${port}`);
       return null;
     };
     const keyed = [
@@ -407,11 +407,11 @@ describe("checks of peers", () => {
       { name: "other" },
       { name: "safe", encrypted: true, peers: keyed.map(({ address }) => ({ address, port: 4789 })) },
     ];
-    expect(await found("ports of peers", on({ knock }, { keyed, overlays }))).toEqual([]);
-    expect(knocked).toEqual([`${PEER} 4789`, `${PEER} 4500`, "2001:db8::4 4500"]);
-    knocked.length = 0;
-    await found("ports of peers", on({ knock }, { overlays: [] }));
-    expect(knocked).toEqual([`${PEER} 4789`]);
+    expect(await found("ports of peers", on({ sendProbe }, { keyed, overlays }))).toEqual([]);
+    expect(probed).toEqual([`${PEER} 4789`, `${PEER} 4500`, "2001:db8::4 4500"]);
+    probed.length = 0;
+    await found("ports of peers", on({ sendProbe }, { overlays: [] }));
+    expect(probed).toEqual([`${PEER} 4789`]);
   });
 
   it("port of this host: a firewall is named once, and for the peers of overlays without encryption only", async () => {

@@ -99,7 +99,7 @@ it("isn't started by a program that can't follow the version of its data", async
   process.env.PATH = `${join(folder, "bin")}:${before}`;
   try {
     await other.run(["127.0.0.1"]);
-    expect(other.trouble).toBe(
+    expect(other.lastError).toBe(
       "etcd 3.6.4 can't directly follow 3.5.16: install 3.5.26 or a later 3.5 on all managers first, and start it there",
     );
   } finally {

@@ -46,20 +46,20 @@ it("serves as soon as the store can be opened, and not while that is out of date
     return view;
   });
   expect(attempts).toBe(3);
-  expect(shared.trouble).toBeNull();
+  expect(shared.lastError).toBeNull();
   expect(shared.manager!.replica.store).toBe(cluster.manager.replica.store);
   warning = "nobody answers";
   await expect.poll(() => shared.manager).toBeNull();
-  expect(shared.trouble).toBe("nobody answers");
+  expect(shared.lastError).toBe("nobody answers");
   warning = null;
   await expect.poll(() => shared.manager).not.toBeNull();
-  expect(shared.trouble).toBeNull();
+  expect(shared.lastError).toBeNull();
 });
 
 it("serves a store that lacks what this host has seen only when it is told to, and by a new id", async () => {
   const { store: id, revision } = cluster.manager.replica;
   void serve({ store: id, revision: revision + 1 }, async () => partOf(cluster.options.store, ""));
-  await expect.poll(() => shared.trouble).toMatch(/lacks changes that this host has seen.*`weft cluster recover`/);
+  await expect.poll(() => shared.lastError).toMatch(/lacks changes that this host has seen.*`weft cluster recover`/);
   expect(shared.manager).toBeNull();
   await shared.accept(null);
   const next = shared.manager!.replica.store;

@@ -258,19 +258,19 @@ describe("traffic", () => {
     scene.talk(client, server, 80);
     const first = scene.next();
     const traffic = new Traffic();
-    const troubles = (second: number, more: object): unknown[] => {
+    const errors = (second: number, more: object): unknown[] => {
       const at = new Date(Date.parse(first.at) + second * 1000).toISOString();
       traffic.apply({ ...first, at, connections: first.connections.map((one) => ({ ...one, ...more })) });
       const [link] = new GraphMaker(traffic).make().links.values();
       return link!.drops.map(({ reason, count }) => [reason, count]);
     };
-    expect(troubles(0, { clientPackets: "1" })).toEqual([]);
+    expect(errors(0, { clientPackets: "1" })).toEqual([]);
     const [silent, closed] = ["no answer", "port closed"].map((cause) => ({ verdict: "failed", diagnosis: { cause, text: "why" } }));
-    expect(troubles(1, { clientPackets: "2", ...silent })).toEqual([["no answer", 1]]);
-    expect(troubles(3, { clientPackets: "3", ...silent })).toEqual([["no answer", 1]]);
-    expect(troubles(4, { number: "2", clientPackets: "1", serverPackets: "1", ended: true, ...closed })).toEqual([["port closed", 2]]);
-    expect(troubles(5, { number: "3", clientPackets: "2", serverPackets: "1" })).toEqual([["port closed", 2]]);
-    expect(troubles(6, { number: "3", clientPackets: "3", serverPackets: "2" })).toEqual([]);
+    expect(errors(1, { clientPackets: "2", ...silent })).toEqual([["no answer", 1]]);
+    expect(errors(3, { clientPackets: "3", ...silent })).toEqual([["no answer", 1]]);
+    expect(errors(4, { number: "2", clientPackets: "1", serverPackets: "1", ended: true, ...closed })).toEqual([["port closed", 2]]);
+    expect(errors(5, { number: "3", clientPackets: "2", serverPackets: "1" })).toEqual([["port closed", 2]]);
+    expect(errors(6, { number: "3", clientPackets: "3", serverPackets: "2" })).toEqual([]);
   });
 });
 

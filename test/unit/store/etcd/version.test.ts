@@ -54,6 +54,6 @@ it("follows the keys also if etcd tells its version to administrators only", asy
     timers: systemTimers,
   });
   await mirror.current();
-  expect([mirror.revision, mirror.version, mirror.trouble]).toEqual([7, "", null]);
+  expect([mirror.revision, mirror.version, mirror.lastError]).toEqual([7, "", null]);
   await mirror.close();
 });

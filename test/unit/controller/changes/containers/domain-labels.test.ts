@@ -16,7 +16,7 @@ const PASSWORD = { ann: `$2b$04$${"a".repeat(53)}` };
 let bench: Bench;
 let nowMs: number;
 /** Why there can be no door. */
-let obstacle: string | null;
+let reason: string | null;
 /** How many services had domains, each time that the door could look. */
 let seen: number[];
 let count = 0;
@@ -29,7 +29,7 @@ async function startDaemon(earlier: Partial<Pick<Bench, "store" | "namespaces">>
   await bench.controller.restore();
   doors.attach({
     check: async () => {
-      if (obstacle !== null) throw forbidden(obstacle);
+      if (reason !== null) throw forbidden(reason);
     },
     release: async () => {},
     unchangedDuring: (work) => {
@@ -76,7 +76,7 @@ async function pass(minutes: number): Promise<void> {
 }
 
 beforeEach(async () => {
-  [nowMs, obstacle, seen, exposed] = [0, null, [], []];
+  [nowMs, reason, seen, exposed] = [0, null, [], []];
   await startDaemon();
   for (const name of ["shop", "back"]) await bench.controller.networks.create({ name });
 });
@@ -303,15 +303,15 @@ describe("a refusal", () => {
   const refusals = () => bench.controller.events.kept.events.filter(({ action }) => action === "refuse");
 
   it("is reported once, and retried, also by the next daemon", async () => {
-    obstacle = "domains need Caddy";
+    reason = "domains need Caddy";
     await site("web");
     await pass(1);
     expect(bench.controller.warnings()).toEqual(["the label weft.domain of container web has no effect yet: domains need Caddy"]);
-    expect(refusals()).toMatchObject([{ type: "member", attributes: { name: "web", service: "web", reason: obstacle } }]);
+    expect(refusals()).toMatchObject([{ type: "member", attributes: { name: "web", service: "web", reason: reason } }]);
     await startDaemon({ store: bench.store, namespaces: bench.namespaces });
     await pass(0);
     expect(bench.controller.warnings()).toHaveLength(1);
-    obstacle = null;
+    reason = null;
     await pass(0);
     expect([await services(), bench.controller.warnings()]).toEqual([[`web on shop: ${SHOP} > web`], []]);
   });

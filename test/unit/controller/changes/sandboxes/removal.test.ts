@@ -41,7 +41,7 @@ it("ends a sleeping member whose shim answers a call only during the removal", a
   const { controller, programs } = await started({});
   const { networks, services, sandboxes, sleep } = controller;
   sleep.attach("program", {
-    ...{ obstacle: () => null, ports: async () => [], sleep: async () => programs.living.clear() },
+    ...{ whyNoSleep: () => null, ports: async () => [], sleep: async () => programs.living.clear() },
     wake: () => Promise.reject(unavailable("its weft-shim doesn't answer")),
     release: async () => void programs.living.add(LATE),
   });

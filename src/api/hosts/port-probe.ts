@@ -26,7 +26,7 @@ const MAPPED = /^::ffff:(?=\d+\.)/i;
 export const addressOfPeer = (peer: string): string => withoutPort(peer).replace(MAPPED, "");
 
 /** Sends the word to the address over TCP and UDP. Resolves when that is done, whether or not it arrived. */
-export async function knock(address: string, port: number, word: Uint8Array): Promise<void> {
+export async function sendProbe(address: string, port: number, word: Uint8Array): Promise<void> {
   await Promise.all([byTcp(address, port, word), byUdp(address, port, word)]);
 }
 

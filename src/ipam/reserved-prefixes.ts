@@ -60,7 +60,7 @@ export interface HostNeeds extends HostRouting {
 
 export type Claim = "used" | "attached" | "needed" | "diverted" | "routed";
 
-export interface Obstacle {
+export interface ReservedPrefix {
   readonly prefix: Prefix;
   readonly claim: Claim;
   /** Follows the prefix in a message: `, which ${who} is attached to`. */
@@ -70,11 +70,11 @@ export interface Obstacle {
 export const MAIN_TABLE = 254;
 
 /** `who`: "host b" in messages of other hosts. */
-export function hostObstacles(host: HostNeeds, who = "this host"): Obstacle[] {
-  const obstacles: Obstacle[] = [];
+export function reservedPrefixes(host: HostNeeds, who = "this host"): ReservedPrefix[] {
+  const reserved: ReservedPrefix[] = [];
   const add = (text: string, claim: Claim, what: string): void => {
     const { prefix, isShared } = read(text);
-    if (prefix !== null && isShared) obstacles.push({ prefix, claim, what });
+    if (prefix !== null && isShared) reserved.push({ prefix, claim, what });
   };
   for (const text of host.attached) add(text, "attached", ", which this host is attached to");
   for (const text of host.addresses) add(text, "attached", `, an address of ${who}`);
@@ -90,7 +90,7 @@ export function hostObstacles(host: HostNeeds, who = "this host"): Obstacle[] {
       add(destination, "routed", `, which ${who} reaches through ${gateway ?? "a tunnel"}`);
     }
   }
-  return obstacles;
+  return reserved;
 }
 
 export interface Diversion {
@@ -137,7 +137,7 @@ export function describeRoute({ destination, gateway, kind, interfaceName }: Hos
 }
 
 /** "10.0.0.0/8, which this host is attached to". A single address is shown without its length. */
-export function describeObstacle({ prefix, what }: Pick<Obstacle, "prefix" | "what">): string {
+export function describeReserved({ prefix, what }: Pick<ReservedPrefix, "prefix" | "what">): string {
   return (prefix.length === addressBits(prefix.family) ? formatAddress(prefix) : formatPrefix(prefix)) + what;
 }
 

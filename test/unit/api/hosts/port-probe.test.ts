@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import os, { type NetworkInterfaceInfo } from "node:os";
 import { expect, it } from "vitest";
-import { knock, whatIsShut } from "../../../../src/api/hosts/knock.ts";
+import { sendProbe, whatIsShut } from "../../../../src/api/hosts/port-probe.ts";
 import { replaceBuiltin } from "../../../support/builtin.ts";
 
 it("listens at the others", async () => {
@@ -13,7 +13,7 @@ it("listens at the others", async () => {
   await new Promise((done) => server.close(done));
   const word = Buffer.from("0123456789abcdef");
   const ask = async (): Promise<string> => {
-    await knock("::1", port, word);
+    await sendProbe("::1", port, word);
     return "::1";
   };
   const address = (text: string) => ({ address: text, cidr: `${text}/64`, family: "IPv6" }) as NetworkInterfaceInfo;

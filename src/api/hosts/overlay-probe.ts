@@ -5,11 +5,11 @@
 // answers in is open.
 import { randomInt } from "node:crypto";
 import { bracketed, isIpv6 } from "../../net/text.ts";
-import type { HailOptions } from "../../ports/native.ts";
+import type { UdpProbeOptions } from "../../ports/native.ts";
 
 /** How this host takes part. */
-export interface Hailing {
-  readonly hail: (options: HailOptions) => Promise<number[]>;
+export interface OverlayProbing {
+  readonly probeUdpPorts: (options: UdpProbeOptions) => Promise<number[]>;
   readonly vxlanPort: number;
   readonly espPort: number;
 }
@@ -30,14 +30,14 @@ const SOURCE_PORTS = [49_152, 65_536] as const;
 
 /** Returns this host's ports that the other host reaches. Null: this process can't find out. */
 export async function heardFrom(
-  { hail, vxlanPort, espPort }: Hailing,
+  { probeUdpPorts, vxlanPort, espPort }: OverlayProbing,
   own: string,
   other: OverlayPorts,
   word: string,
   isFirst: boolean,
 ): Promise<readonly number[] | null> {
   const time = isFirst ? { leastMs: LEAST_MS + AHEAD_MS, mostMs: MOST_MS + AHEAD_MS } : { leastMs: LEAST_MS, mostMs: MOST_MS };
-  return await hail({
+  return await probeUdpPorts({
     ...{ from: own, to: other.address, word, ...time },
     ports: [other.vxlanPort, espPort],
     sourcePorts: [randomInt(...SOURCE_PORTS), espPort],
@@ -52,14 +52,14 @@ export interface Heard {
 }
 
 /** Takes part when another host has called. `addresses`: of this host. */
-export async function answerHail(
-  hailing: Hailing | undefined,
+export async function answerProbe(
+  probing: OverlayProbing | undefined,
   addresses: readonly string[],
   other: OverlayPorts,
   word: string,
 ): Promise<{ heard: number[]; able: boolean }> {
   const own = addresses.find((one) => isIpv6(one) === isIpv6(other.address));
-  const heard = hailing === undefined || own === undefined ? null : await heardFrom(hailing, own, other, word, false);
+  const heard = probing === undefined || own === undefined ? null : await heardFrom(probing, own, other, word, false);
   return { heard: [...(heard ?? [])], able: heard !== null };
 }
 
@@ -83,7 +83,7 @@ export interface Shut {
  * other host do the same.
  */
 export async function shutForOverlays(
-  hailing: Hailing,
+  probing: OverlayProbing,
   own: string,
   other: OverlayPorts & { readonly name: string },
   word: string,
@@ -93,15 +93,15 @@ export async function shutForOverlays(
   const heard = { here: new Set<number>(), there: new Set<number>() };
   const missing = (): Shut => ({
     here: needs.here.flatMap((kind) =>
-      shut(kind === "plain" ? hailing.vxlanPort : hailing.espPort, heard.here, `of this host is closed to ${other.name}`, own),
+      shut(kind === "plain" ? probing.vxlanPort : probing.espPort, heard.here, `of this host is closed to ${other.name}`, own),
     ),
     there: needs.there.flatMap((kind) =>
-      shut(kind === "plain" ? other.vxlanPort : hailing.espPort, heard.there, `of ${other.name} is closed to this host`, other.address),
+      shut(kind === "plain" ? other.vxlanPort : probing.espPort, heard.there, `of ${other.name} is closed to this host`, other.address),
     ),
   });
   // A host that was busy for a moment gets a second chance.
   for (let tries = 2; tries > 0 && Object.values(missing()).flat().length > 0; tries--) {
-    const [here, there] = await Promise.all([heardFrom(hailing, own, other, word, true), ask()]);
+    const [here, there] = await Promise.all([heardFrom(probing, own, other, word, true), ask()]);
     if (here === null || !there.able) return { here: [], there: [] };
     for (const port of here) heard.here.add(port);
     for (const port of there.heard) heard.there.add(port);
@@ -113,7 +113,7 @@ const shut = (port: number, heard: ReadonlySet<number>, whose: string, address: 
   heard.has(port) ? [] : [`UDP port ${port} ${whose}, but the cluster's networks need it: allow UDP to ${bracketed(address)}:${port}`];
 
 /** Why two hosts can't share a network; null: they can. */
-export function familyObstacle(own: readonly string[], manager: readonly string[]): string | null {
+export function whyNoCommonFamily(own: readonly string[], manager: readonly string[]): string | null {
   const families = new Set(own.map(isIpv6));
   if (manager.some((address) => families.has(isIpv6(address)))) return null;
   const wanted = isIpv6(manager[0]!) ? "IPv6" : "IPv4";

@@ -1,6 +1,6 @@
 // What users read of the output of a container's health check.
 import { expect, it } from "vitest";
-import { obstacleIn } from "../../../src/docker/obstacles.ts";
+import { notReadyIn } from "../../../src/docker/readiness.ts";
 
 it.each([
   ["several lines", 1, "one\r\n\ttwo\u2028three\n", ' with "one two three"'],
@@ -11,6 +11,6 @@ it.each([
   // Docker calls a container unhealthy after a pause.
   ["a success", 0, "fine", ""],
 ])("an output with %s", (_, ExitCode, Output, shown) => {
-  const { reason } = obstacleIn({ Health: { Status: "unhealthy", Log: [{ ExitCode, Output }] } })!;
+  const { reason } = notReadyIn({ Health: { Status: "unhealthy", Log: [{ ExitCode, Output }] } })!;
   expect(reason).toBe(`Docker's health check fails${shown}`);
 });

@@ -1,7 +1,7 @@
 // Which subnets networks get or may have on a host, depending on `ip route`, `ip rule` and resolv.conf.
 import { expect, it } from "vitest";
 import type { SubnetPlan, SubnetRequest } from "../../../src/ipam/ipam.ts";
-import { diversionOf, type HostNeeds, type HostRoute, type HostRule, hostObstacles } from "../../../src/ipam/obstacles.ts";
+import { diversionOf, type HostNeeds, type HostRoute, type HostRule, reservedPrefixes } from "../../../src/ipam/reserved-prefixes.ts";
 import { planSubnets } from "../../../src/ipam/subnets.ts";
 import { parsePrefix } from "../../../src/net/prefix.ts";
 
@@ -36,7 +36,7 @@ function subnetOn({ host, subnet, overlay = false }: Case, ipv6 = false): string
     enableIpv4: !ipv6,
     enableIpv6: ipv6,
     networks: [],
-    host: hostObstacles({ ...needs, routes: (host.routes ?? []).map(route) }),
+    host: reservedPrefixes({ ...needs, routes: (host.routes ?? []).map(route) }),
     joinsHost: !overlay,
     ulaGlobalId: "0123456789",
   };

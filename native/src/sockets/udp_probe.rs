@@ -29,7 +29,7 @@ const NOTHING_BYTES: usize = 8 + 14;
 const RECEIVED_BYTES_MAX: usize = 256;
 
 #[napi(object, use_nullable = true)]
-pub struct HailOptions {
+pub struct UdpProbeOptions {
     /// This host's address.
     pub from: String,
     /// The other host's address.
@@ -47,11 +47,11 @@ pub struct HailOptions {
 
 /// Resolves with those of `own_ports` where the word has arrived. Rejects with EPERM if the process isn't allowed to open raw sockets.
 #[napi(catch_unwind)]
-pub fn hail(env: &Env, options: HailOptions) -> napi::Result<Object<'_>> {
-    on_thread(env, move || Hail::open(&options)?.run(&options))
+pub fn probe_udp_ports(env: &Env, options: UdpProbeOptions) -> napi::Result<Object<'_>> {
+    on_thread(env, move || UdpProbe::open(&options)?.run(&options))
 }
 
-struct Hail {
+struct UdpProbe {
     socket: OwnedFd,
     is_ipv4: bool,
     datagrams: Vec<Vec<u8>>,
@@ -59,8 +59,8 @@ struct Hail {
     object: String,
 }
 
-impl Hail {
-    fn open(options: &HailOptions) -> SystemResult<Self> {
+impl UdpProbe {
+    fn open(options: &UdpProbeOptions) -> SystemResult<Self> {
         let object = format!("{} UDP", options.to);
         let refuse = |call| SystemError::new(call, &object, Errno::EINVAL);
         let from: IpAddr = options.from.parse().map_err(|_| refuse("bind"))?;
@@ -81,7 +81,7 @@ impl Hail {
         Ok(Self { socket, is_ipv4, datagrams, said, object })
     }
 
-    fn run(&self, options: &HailOptions) -> SystemResult<Vec<u32>> {
+    fn run(&self, options: &UdpProbeOptions) -> SystemResult<Vec<u32>> {
         let start = Instant::now();
         let least = start + Duration::from_millis(options.least_ms.into());
         let end = start + Duration::from_millis(options.most_ms.into());

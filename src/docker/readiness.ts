@@ -1,5 +1,5 @@
 // Why a container can't serve, according to Docker's description of its state.
-import type { Obstacle } from "../controller/state/members.ts";
+import type { NotReady } from "../controller/state/members.ts";
 
 export interface DockerState {
   readonly Paused?: boolean;
@@ -14,7 +14,7 @@ export interface DockerState {
 const OUTPUT_MAX = 160;
 
 /** Null: it can serve. */
-export function obstacleIn({ Paused, Health }: DockerState = {}): Obstacle | null {
+export function notReadyIn({ Paused, Health }: DockerState = {}): NotReady | null {
   if (Paused) return { state: "unhealthy", reason: "it is paused" };
   if (Health?.Status === "starting") return { state: "starting", reason: "Docker's health check hasn't succeeded yet" };
   if (Health?.Status !== "unhealthy") return null;
