@@ -5,7 +5,7 @@ import { createSocket } from "node:dgram";
 
 const [address = "", name = "", seconds = "1"] = process.argv.slice(2);
 const SOCKETS = 4;
-const UNDER_WAY = 16;
+const IN_FLIGHT = 16;
 
 const labels = name.split(".").map((label) => Buffer.concat([Buffer.of(label.length), Buffer.from(label)]));
 const query = Buffer.concat([Buffer.from("123401000001000000000000", "hex"), ...labels, Buffer.of(0, 0, 1, 0, 1)]);
@@ -26,7 +26,7 @@ const sockets = await Promise.all(
   }),
 );
 const started = performance.now();
-for (const socket of sockets) for (let n = 0; n < UNDER_WAY; n++) socket.send(query);
+for (const socket of sockets) for (let n = 0; n < IN_FLIGHT; n++) socket.send(query);
 setTimeout(() => {
   over = true;
   console.log(JSON.stringify({ answers, seconds: (performance.now() - started) / 1000 }));

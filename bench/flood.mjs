@@ -71,13 +71,13 @@ async function prepare() {
 /** @param {string} subject */
 export async function measure(subject) {
   prepared ??= prepare();
-  const way = await prepared;
+  const route = await prepared;
   const flooded = FLOODED[subject];
   const [program = "", ...rest] = flooded ? inNamespace(path(flooded.network), ["python3", "-c", SEND, ...flooded.argv]) : [];
   const flood = flooded ? spawn(program, rest, { stdio: "ignore" }) : null;
   try {
-    const { gbps } = await throughput(way, 1, 3);
-    return { gbps, ...(await rtt.measure(way, { seconds: 1 })) };
+    const { gbps } = await throughput(route, 1, 3);
+    return { gbps, ...(await rtt.measure(route, { seconds: 1 })) };
   } finally {
     flood?.kill("SIGKILL");
   }

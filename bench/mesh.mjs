@@ -65,14 +65,14 @@ async function prepare() {
   await soon(() => weft("mb", ["sandbox", "create", "--netns", lab.namespacePath(MEMBER), "--service", "web", MEMBER]));
   serveHttp(lab, MEMBER);
   const path = { client: lab.namespacePath(CLIENT), server: lab.namespacePath(MEMBER), daemons };
-  const ways = {
+  const paths = {
     [MESH]: { ...path, key: MESH, title: MESH, address: "10.222.1.1", httpPort: HTTP_PORT },
     [STRAIGHT]: { ...path, key: STRAIGHT, title: STRAIGHT, address: "10.222.2.1", httpPort: DIRECT_PORT },
   };
-  for (const { client, address, httpPort } of Object.values(ways)) {
+  for (const { client, address, httpPort } of Object.values(paths)) {
     await soon(() => run(inNamespace(client, ["curl", "-sf", "-m", "1", `http://${address}:${httpPort}/`])));
   }
-  return ways;
+  return paths;
 }
 
 /**
@@ -143,13 +143,13 @@ const pin = (daemons, cores) =>
 /** @param {string} subject @param {{ seconds: number }} options */
 export async function measure(subject, { seconds }) {
   prepared ??= Promise.all([prepare(), prepareKernel()]).then(([weft, kernel]) => ({ ...weft, ...kernel }));
-  const way = /** @type {import("./topology.mjs").Subject} */ ((await prepared)[subject]);
-  const full = await throughput(way, 1, seconds);
-  const paced = await throughput(way, 1, seconds, PACE);
-  await pin(way.daemons, ["0", "1"]);
-  const apart = await throughput(way, 1, seconds, CORES).finally(() => pin(way.daemons, ["0-1", "0-1"]));
-  const before = way.daemons.map(processSeconds);
-  const requests = await newConnections(way, seconds);
+  const path = /** @type {import("./topology.mjs").Subject} */ ((await prepared)[subject]);
+  const full = await throughput(path, 1, seconds);
+  const paced = await throughput(path, 1, seconds, PACE);
+  await pin(path.daemons, ["0", "1"]);
+  const apart = await throughput(path, 1, seconds, CORES).finally(() => pin(path.daemons, ["0-1", "0-1"]));
+  const before = path.daemons.map(processSeconds);
+  const requests = await newConnections(path, seconds);
   const common = {
     gbps1: full.gbps,
     machineSecondsPerGb: full.machineSecondsPerGb,
@@ -157,8 +157,8 @@ export async function measure(subject, { seconds }) {
     pacedGbps: paced.gbps,
     requests,
   };
-  if (way.daemons.length === 0) return common;
-  const [near, far] = way.daemons.map((pid, n) => ((processSeconds(pid) - (before[n] ?? 0)) * 1e6) / (requests * seconds));
+  if (path.daemons.length === 0) return common;
+  const [near, far] = path.daemons.map((pid, n) => ((processSeconds(pid) - (before[n] ?? 0)) * 1e6) / (requests * seconds));
   return {
     ...common,
     nearSecondsPerGb: full.eachSecondsPerGb[0] ?? Number.NaN,

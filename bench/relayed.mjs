@@ -109,9 +109,9 @@ export async function measure(subject, { seconds }) {
     return { datagrams: ((await forwarded()) - before) / (LAPTOPS.length - 2) / (IDLE_MS / 1000) };
   }
   const figures = [];
-  for (const way of subject === RELAYED ? [relayed] : halves) {
-    await soon(() => run(inNamespace(way.client, ["ping", "-c", "1", "-W", "1", way.address])));
-    const { gbps, machineSecondsPerGb } = await throughput(way, 1, seconds);
+  for (const path of subject === RELAYED ? [relayed] : halves) {
+    await soon(() => run(inNamespace(path.client, ["ping", "-c", "1", "-W", "1", path.address])));
+    const { gbps, machineSecondsPerGb } = await throughput(path, 1, seconds);
     figures.push({ gbps1: gbps, machineSecondsPerGb });
   }
   return /** @type {typeof figures[0]} */ (figures.sort((a, b) => a.gbps1 - b.gbps1)[0]);

@@ -83,7 +83,7 @@ let measured = 0;
 export async function measure(subject, { seconds, rounds }) {
   prepared ??= prepare();
   const { clients, helpers } = await prepared;
-  const way = {
+  const path = {
     key: subject,
     title: subject,
     client: clients[subject] ?? "",
@@ -91,7 +91,7 @@ export async function measure(subject, { seconds, rounds }) {
     address: SERVER,
     daemons: [],
   };
-  const { gbps, machineSecondsPerGb } = await throughput(way, 1, seconds);
+  const { gbps, machineSecondsPerGb } = await throughput(path, 1, seconds);
   // They outlive the daemon, and aren't in the lab's namespaces.
   if (++measured === rounds * subjects.length) for (const pid of helpers) process.kill(pid, "SIGKILL");
   return { gbps1: gbps, machineSecondsPerGb };

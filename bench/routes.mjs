@@ -44,8 +44,8 @@ async function prepare() {
   const [server] = JSON.parse(await weft("rb", ["sandbox", "inspect", "rb1"]));
   const address = (/** @type {string} */ name) => server.NetworkSettings.Networks[name].IPAddress;
   await soon(async () => {
-    const way = await run(inNamespace(lab.namespacePath("ra"), ["ip", "route", "get", address("plain")]));
-    if (!way.includes(" dev underlay ")) throw new StepError("the hosts don't go directly", way);
+    const route = await run(inNamespace(lab.namespacePath("ra"), ["ip", "route", "get", address("plain")]));
+    if (!route.includes(" dev underlay ")) throw new StepError("the hosts don't go directly", route);
   });
   const path = { client: lab.namespacePath("ra1"), server: lab.namespacePath("rb1"), daemons };
   return {
@@ -104,7 +104,7 @@ async function prepareKernel() {
 /** @param {string} subject @param {{ seconds: number }} options */
 export async function measure(subject, { seconds }) {
   prepared ??= Promise.all([prepare(), prepareKernel()]).then(([weft, kernel]) => ({ ...weft, ...kernel }));
-  const way = /** @type {import("./topology.mjs").Subject} */ ((await prepared)[subject]);
-  const { gbps, machineSecondsPerGb, daemonSecondsPerGb } = await throughput(way, 1, seconds);
-  return { gbps1: gbps, machineSecondsPerGb, ...(way.daemons.length > 0 ? { daemonSecondsPerGb } : {}) };
+  const route = /** @type {import("./topology.mjs").Subject} */ ((await prepared)[subject]);
+  const { gbps, machineSecondsPerGb, daemonSecondsPerGb } = await throughput(route, 1, seconds);
+  return { gbps1: gbps, machineSecondsPerGb, ...(route.daemons.length > 0 ? { daemonSecondsPerGb } : {}) };
 }

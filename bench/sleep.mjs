@@ -64,12 +64,12 @@ async function change({ client }, change, state) {
     if (Date.now() > deadline) throw new StepError(`not all members are ${state} after ${CHANGED_MS / 1000} s`);
 }
 
-/** @param {string} way */
-export async function measure(way) {
+/** @param {string} mode */
+export async function measure(mode) {
   sleepers ??= await prepare();
   await change(sleepers, { noSleep: true }, "serving");
   const awakePercent = await idlePercent(sleepers);
-  await change(sleepers, { sleep: { afterMs: 1000, way } }, "asleep");
+  await change(sleepers, { sleep: { afterMs: 1000, way: mode } }, "asleep");
   await wait(CALM_MS);
   // Members that have woken stay awake, so they don't disturb the next ones.
   await change(sleepers, { sleep: { afterMs: 3_600_000 } }, "asleep");

@@ -10,7 +10,7 @@ import type { KeyService } from "../keys/key-service.ts";
 import { otherHosts } from "./cluster.ts";
 import { watchCluster } from "./connections/cluster.ts";
 import { hostWatch, watchConnections } from "./connections/watch.ts";
-import { faultsOnWay } from "./fault.ts";
+import { faultsOnPath } from "./fault.ts";
 import type { CaptureRequest__Output } from "./generated/weft/v1/CaptureRequest.ts";
 import type { FdbEntry } from "./generated/weft/v1/FdbEntry.ts";
 import type { FdbResponse } from "./generated/weft/v1/FdbResponse.ts";
@@ -196,7 +196,7 @@ export function diagnosticsHandlers(
       const names = new PortNames(controller);
       const relay = relayNames(keys.peers(), otherHosts(cluster));
       const { port, probe } = options;
-      const harm = await faultsOnWay(faults, port, probe?.kind === "echo" ? probe.destination : undefined);
+      const harm = await faultsOnPath(faults, port, probe?.kind === "echo" ? probe.destination : undefined);
       yield {
         lines: lines.map(({ packet, node, event, text }) => ({
           ...{ packet, node, event },

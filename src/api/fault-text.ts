@@ -30,11 +30,11 @@ export function effectText({ hosts, both, cut, reject, loss, delayMs, seed, port
       ? `no traffic passes between ${names(from)} and ${names(to)}${where}${told}`
       : `no traffic from ${names(from)} reaches ${names(to)}${where}${told}`;
   }
-  const way = both ? `between ${names(from)} and ${names(to)}` : `from ${names(from)} to ${names(to)}`;
+  const direction = both ? `between ${names(from)} and ${names(to)}` : `from ${names(from)} to ${names(to)}`;
   const late = `${delayMs} ms later`;
-  if (loss === 0) return `packets ${way}${where} arrive ${late}`;
+  if (loss === 0) return `packets ${direction}${where} arrive ${late}`;
   const rest = delayMs === 0 ? "" : `, and the rest arrive ${late}`;
-  return `${percent(loss)} of the packets ${way}${where} are lost${rest} (seed ${seed})`;
+  return `${percent(loss)} of the packets ${direction}${where} are lost${rest} (seed ${seed})`;
 }
 
 interface Lasting {

@@ -59,7 +59,7 @@ function atOtherHosts(all: readonly Fault[], sender: string, destination: string
  * Returns a function that completes the text of a trace step if faults on this or another host dropped or delayed the packet there.
  * `destination`: the packet's destination address, if known.
  */
-export async function faultsOnWay(faults: Faults, sender = "", destination?: string): Promise<(event: string, text: string) => string> {
+export async function faultsOnPath(faults: Faults, sender = "", destination?: string): Promise<(event: string, text: string) => string> {
   const all = (await faults.list()).filter(({ hits, both }) => hits.sends.has(sender) || (both && hits.receives.has(sender)));
   const elsewhere = atOtherHosts(all, sender, destination);
   const named = (some: readonly Fault[]): string => some.map((fault) => described(fault).origin).join("; ");

@@ -77,10 +77,10 @@ export const policyHandlers = (controller: Controller): AllHandlers["policy"] =>
       return [found, controller.policies.explainFailure(request, found.network)] as const;
     });
     const diagnosis = await failure;
-    const isOnTheWay = diagnosis?.cause === "no common network" || diagnosis?.cause === "isolated";
+    const isAboutPath = diagnosis?.cause === "no common network" || diagnosis?.cause === "isolated";
     return {
-      allowed: explained.isAllowed && !isOnTheWay && diagnosis?.cause !== "fault",
-      diagnosis: explained.isAllowed || isOnTheWay ? diagnosis : null,
+      allowed: explained.isAllowed && !isAboutPath && diagnosis?.cause !== "fault",
+      diagnosis: explained.isAllowed || isAboutPath ? diagnosis : null,
       network: explained.network.name,
       steps: explained.steps.map(({ isAllowed, ...step }) => ({ ...step, allowed: isAllowed })),
     };

@@ -5,7 +5,7 @@ import type { NodeWay__Output } from "../api/generated/weft/v1/NodeWay.ts";
 import { shortId } from "../base/text.ts";
 import { bracketed } from "../net/text.ts";
 import { DOOR_LABEL } from "../records/doors.ts";
-import { wayText } from "./cluster-state.ts";
+import { pathText } from "./cluster-state.ts";
 import { addCommand, addGroup, collect } from "./command.ts";
 import { withoutEmpty } from "./documents.ts";
 import { UsageError } from "./errors.ts";
@@ -44,7 +44,7 @@ const row = (node: ClusterNode__Output) => ({
   Role: node.role,
   Addresses: node.addresses.join(", "),
   RoundTrip: roundTripText(node.roundTripUs),
-  Way: wayText(node.way),
+  Way: pathText(node.way),
   Endpoints: node.endpoints,
   // Empty: its availability isn't "drain".
   Drain: capital(node.drain?.state ?? ""),
@@ -65,8 +65,8 @@ function registerList(parent: Command, host: CliRun): void {
     async run(session, _, flags) {
       const { nodes } = await session.client.call("cluster", "ListNodes", { filters: flags.filter ?? [] });
       // The status already shows hosts without a path.
-      const wayCell = (one: ReturnType<typeof row>): string => (one.Status === UNREACHABLE ? "" : one.Way);
-      const areAllDirect = nodes.every((one) => ["", "direct"].includes(wayCell(row(one))));
+      const pathCell = (one: ReturnType<typeof row>): string => (one.Status === UNREACHABLE ? "" : one.Way);
+      const areAllDirect = nodes.every((one) => ["", "direct"].includes(pathCell(row(one))));
       session.printList(
         nodes.map((one) => (flags.trunc && !session.quiet ? { ...row(one), ID: shortId(one.id) } : row(one))),
         {
@@ -78,7 +78,7 @@ function registerList(parent: Command, host: CliRun): void {
             one.Drain || one.Availability,
             roleText(one),
             one.RoundTrip,
-            ...(areAllDirect ? [] : [wayCell(one)]),
+            ...(areAllDirect ? [] : [pathCell(one)]),
           ],
           id: (one) => one.ID,
           whole: [0, 1, 2, 6],
@@ -98,7 +98,7 @@ function registerList(parent: Command, host: CliRun): void {
 /** The address where others reach a port of the host. */
 const at = (node: ClusterNode__Output): string => `${bracketed(node.addresses[0] ?? "")}:${node.clusterPort}`;
 
-const wayDocument = ({ kind, by, reason, roundTripUs }: NodeWay__Output) => ({
+const pathDocument = ({ kind, by, reason, roundTripUs }: NodeWay__Output) => ({
   Kind: kind,
   By: by,
   Reason: reason,
@@ -106,9 +106,9 @@ const wayDocument = ({ kind, by, reason, roundTripUs }: NodeWay__Output) => ({
 });
 
 /** "by db-1, 44 ms: its NAT changes ports" */
-function wayFact(way: NodeWay__Output): string {
-  const time = way.roundTripUs === 0 ? "" : `, ${roundTripText(way.roundTripUs)}`;
-  return `${wayText(way)}${time}${way.reason === "" ? "" : `: ${way.reason}`}`;
+function pathFact(path: NodeWay__Output): string {
+  const time = path.roundTripUs === 0 ? "" : `, ${roundTripText(path.roundTripUs)}`;
+  return `${pathText(path)}${time}${path.reason === "" ? "" : `: ${path.reason}`}`;
 }
 
 function document(node: ClusterNode__Output) {
@@ -124,7 +124,7 @@ function document(node: ClusterNode__Output) {
     Addresses: node.addresses,
     ClusterPort: node.clusterPort,
     RoundTripUs: node.roundTripUs === 0 ? null : node.roundTripUs,
-    Way: node.way === null ? null : wayDocument(node.way),
+    Way: node.way === null ? null : pathDocument(node.way),
     Relays: node.relays,
     Endpoints: node.endpoints,
     Warnings: node.warnings,
@@ -143,7 +143,7 @@ const nodeFacts = (node: ClusterNode__Output, nowMs: number): string =>
     ["availability", `${node.availability}${node.drain === null ? "" : `: ${drainText(node.drain)}`}`],
     ["addresses", `${node.addresses.join(", ")}, port ${node.clusterPort}${node.roaming ? ", not reachable from other hosts" : ""}`],
     ["round trip", node.self ? "this host" : roundTripText(node.roundTripUs) || "unknown"],
-    ...(node.way === null ? [] : [["way", wayFact(node.way)] as [string, string]]),
+    ...(node.way === null ? [] : [["way", pathFact(node.way)] as [string, string]]),
     ...(node.relays ? [["relay", "for hosts that can't reach each other"] as [string, string]] : []),
     ["endpoints", String(node.endpoints)],
     ["version", node.version],

@@ -33,4 +33,4 @@ export function clusterStateText({ state, role, follows, currentAt }: ClusterSta
 }
 
 /** "direct", "by db-1", "none"; empty: unknown, for example because the daemon is too old to report it. */
-export const wayText = (way: NodeWay__Output | null): string => (way?.kind === "relayed" ? `by ${way.by}` : (way?.kind ?? ""));
+export const pathText = (path: NodeWay__Output | null): string => (path?.kind === "relayed" ? `by ${path.by}` : (path?.kind ?? ""));

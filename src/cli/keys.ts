@@ -5,7 +5,7 @@ import type { Command } from "commander";
 import type { Association__Output } from "../api/generated/weft/v1/Association.ts";
 import type { KeyedPeer__Output } from "../api/generated/weft/v1/KeyedPeer.ts";
 import { isRoamingAddress } from "../net/roaming-address.ts";
-import { wayText } from "./cluster-state.ts";
+import { pathText } from "./cluster-state.ts";
 import { addCommand, addGroup } from "./command.ts";
 import type { CliRun } from "./session.ts";
 import { ago, amount, figure, span } from "./text.ts";
@@ -33,8 +33,8 @@ const UNANSWERED_MIN = 3;
 function silence(peer: KeyedPeer__Output, nowMs: number): string | null {
   const { heardAt, sentSince, espTransport } = peer;
   if (heardAt === "" || nowMs - Date.parse(heardAt) < SILENCE_MS || Number(sentSince) < UNANSWERED_MIN) return null;
-  const way = espTransport === "raw" ? "IP protocol 50 passes" : "UDP port 4500 is open";
-  return `${peerText(peer)} was last heard ${ago(heardAt, nowMs).toLowerCase()}, and ${sentSince} packets to it since then got no answer: check that its daemon is running, and that ${way} in both directions`;
+  const condition = espTransport === "raw" ? "IP protocol 50 passes" : "UDP port 4500 is open";
+  return `${peerText(peer)} was last heard ${ago(heardAt, nowMs).toLowerCase()}, and ${sentSince} packets to it since then got no answer: check that its daemon is running, and that ${condition} in both directions`;
 }
 
 /** Returns why nothing arrives from a peer with keys; null: something does. */
@@ -59,7 +59,7 @@ const peerRow = (peer: KeyedPeer__Output) => ({
   Remote: peer.espRemote,
   HeardAt: peer.heardAt,
   SentSince: figure(peer.sentSince),
-  Way: wayText(peer.way),
+  Way: pathText(peer.way),
 });
 
 /** Adds `weft sa`. */

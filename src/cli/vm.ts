@@ -112,9 +112,9 @@ type Card = ReturnType<typeof document>["Cards"][number];
 function words(sandbox: Sandbox__Output): string {
   const { Cards: cards, Monitor } = document(sandbox);
   const places = cards.map((card) => `${card.Addresses.join(" and ") || "no address"} on ${card.Network}`);
-  const ways = sandbox.machine?.taps ? tapWays(cards) : socketWays(cards);
-  if (sandbox.service && Monitor !== "") ways.push(["QEMU also needs this if the service has --sleep", `  ${monitorWords(Monitor)}`]);
-  const lines = ways.map(([program, text]) => `${program}:\n${text}`);
+  const usages = sandbox.machine?.taps ? tapUsages(cards) : socketUsages(cards);
+  if (sandbox.service && Monitor !== "") usages.push(["QEMU also needs this if the service has --sleep", `  ${monitorWords(Monitor)}`]);
+  const lines = usages.map(([program, text]) => `${program}:\n${text}`);
   return [`${sandbox.name} has ${places.join(", ")}. It gets this over DHCP if you start it with:`, "", ...lines, ""].join("\n");
 }
 
@@ -126,7 +126,7 @@ const device = ({ MacAddress, MTU }: Card, id: string): string =>
   `-device virtio-net-pci,netdev=${id},mac=${MacAddress}${MTU === USUAL_MTU_BYTES ? "" : `,host_mtu=${MTU}`}`;
 
 /** Both find the daemon again after it restarts, except QEMU 7, whose streams end with the daemon. */
-function socketWays(cards: readonly Card[]): [string, string][] {
+function socketUsages(cards: readonly Card[]): [string, string][] {
   const datagram = (card: Card, id: string): string =>
     `-netdev dgram,id=${id},local.type=unix,local.path=${card.Machine},remote.type=unix,remote.path=${card.Datagram} \\\n  ${device(card, id)}`;
   const stream = (card: Card, id: string): string =>
@@ -139,7 +139,7 @@ function socketWays(cards: readonly Card[]): [string, string][] {
   ];
 }
 
-function tapWays(cards: readonly Card[]): [string, string][] {
+function tapUsages(cards: readonly Card[]): [string, string][] {
   const firecracker = cards.map(({ Tap, MacAddress }, index) => ({ iface_id: `eth${index}`, guest_mac: MacAddress, host_dev_name: Tap }));
   const qemu = (card: Card, id: string): string =>
     `-netdev tap,id=${id},ifname=${card.Tap},script=no,downscript=no \\\n  ${device(card, id)}`;

@@ -14,7 +14,7 @@ import { FEATURES, namesOf, refuseLacking } from "./features.ts";
 import { type EtcdReconciler, type Founder, isManaged } from "./managed-etcd/reconciler.ts";
 import { rowOf } from "./manager/admission.ts";
 import { Manager } from "./manager/manager.ts";
-import { claimsOf, inTheWay } from "./manager/networks.ts";
+import { claimsOf, conflictsWith } from "./manager/networks.ts";
 import { firstThatAnswers, managerAt, textOf } from "./manager-place.ts";
 import type { Agent } from "./member/agent.ts";
 import { deleteRows, writeCopy } from "./member/copy.ts";
@@ -154,7 +154,7 @@ export class Joining {
     const lack = refuseLacking("this host", replica.needs, namesOf(this.#options.features ?? FEATURES));
     if (lack !== null) throw lack;
     if (cluster === null) throw invalidArgument("the backup contains no cluster: use another backup");
-    const conflicts = host.overlays().flatMap((network) => inTheWay(networks.values(), claimsOf(network)));
+    const conflicts = host.overlays().flatMap((network) => conflictsWith(networks.values(), claimsOf(network)));
     if (conflicts.length > 0) {
       const reasons = conflicts.map(({ message }) => message).join("; ");
       throw forbidden(`this host's networks conflict with the cluster's: ${reasons}. Remove them from this host first`);

@@ -3,7 +3,7 @@ import type { Clock } from "../base/clock.ts";
 import type { ClusterNeed, ClusterStatus } from "./admin.ts";
 import { FEATURES, type Feature } from "./features.ts";
 import { pathNotes, pathWarnings } from "./host-path.ts";
-import { replacementUnderWay } from "./manager/authorities.ts";
+import { replacementInProgress } from "./manager/authorities.ts";
 import { BEHIND } from "./manager/manager.ts";
 import type { Agent } from "./member/agent.ts";
 import { nameOf } from "./member/options.ts";
@@ -115,7 +115,7 @@ function warningsOf(agent: Agent): readonly string[] {
   const outdated = manager?.isBehind ? BEHIND : null;
   const idle = agent.shared?.lastError ? `this manager doesn't serve the cluster: ${agent.shared.lastError}` : null;
   const advice = agent.shared?.advice ?? null;
-  const replacement = agent.isManager ? replacementUnderWay(replica) : null;
+  const replacement = agent.isManager ? replacementInProgress(replica) : null;
   return [
     ...[agent.closedPort, agent.refusal, outdated, idle, advice, replacement].filter((text) => text !== null),
     ...cutOff,

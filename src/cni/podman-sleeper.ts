@@ -6,7 +6,7 @@ import { isPod } from "../controller/views/domain-labels.ts";
 import { DockerApi } from "../docker/api.ts";
 import { awaitHealth, type HealthConfig } from "../docker/early-health.ts";
 import { EngineSleeper, isUnknown, type StateAnswer, WAKING } from "../docker/engine-sleeper.ts";
-import type { Id, SandboxRecord, SleepWay } from "../records/records.ts";
+import type { Id, SandboxRecord, SleepMode } from "../records/records.ts";
 import { applyPodmanLabels } from "./podman-labels.ts";
 
 /** What only podman's own description of a container has. */
@@ -27,7 +27,7 @@ export class PodmanSleeper extends EngineSleeper {
   readonly #api: DockerApi;
   readonly #absence: () => string | null;
   /** Why containers can't sleep, by their sandboxes. `way`: they can in the other one. */
-  readonly #notReady = new Map<Id, { readonly text: string; readonly way?: SleepWay }>();
+  readonly #notReady = new Map<Id, { readonly text: string; readonly way?: SleepMode }>();
   /** The sandboxes of containers that were started again, and whether they still wait for their HEALTHCHECK. */
   readonly #isChecking = new Map<Id, boolean>();
 
@@ -70,10 +70,10 @@ export class PodmanSleeper extends EngineSleeper {
     this.#api.close();
   }
 
-  whyNoSleep(sandbox: SandboxRecord, way: SleepWay): string | null {
+  whyNoSleep(sandbox: SandboxRecord, mode: SleepMode): string | null {
     const noted = this.#notReady.get(sandbox.id);
-    if (noted !== undefined && (noted.way ?? way) === way) return noted.text;
-    return this.#absence() ?? this.whyNoStop(this.idOf(sandbox), way);
+    if (noted !== undefined && (noted.way ?? mode) === mode) return noted.text;
+    return this.#absence() ?? this.whyNoStop(this.idOf(sandbox), mode);
   }
 
   async prepare(sandbox: SandboxRecord): Promise<void> {

@@ -21,7 +21,7 @@ import {
   type PublishedPort,
   type SandboxRecord,
   type ServiceRecord,
-  type SleepWay,
+  type SleepMode,
 } from "../records/records.ts";
 import type { RouteKind } from "../routes/range-routes.ts";
 
@@ -223,20 +223,20 @@ export interface WakeCall {
 /** Puts one kind of members to sleep, and wakes them. Each call may be repeated, for example after a crash. */
 export interface Sleeper {
   /** Why the member can't sleep in this way, with a remedy. Null: it can. */
-  whyNoSleep(sandbox: SandboxRecord, way: SleepWay): string | null;
+  whyNoSleep(sandbox: SandboxRecord, mode: SleepMode): string | null;
   /** Finds out what `whyNoSleep` and `ports` need, just before the member falls asleep. */
   prepare?(sandbox: SandboxRecord): Promise<void>;
   /** The ports at which the member listens: "80/tcp". */
   ports(sandbox: SandboxRecord, protocol: "tcp" | "udp"): Promise<readonly string[]>;
-  sleep(sandbox: SandboxRecord, way: SleepWay): Promise<void>;
+  sleep(sandbox: SandboxRecord, mode: SleepMode): Promise<void>;
   /** Returns the member's new process, if it has one. UNAVAILABLE: a later attempt may succeed. */
-  wake(sandbox: SandboxRecord, way: SleepWay): Promise<ProcessId | null>;
+  wake(sandbox: SandboxRecord, mode: SleepMode): Promise<ProcessId | null>;
   /** Called when a stopped member has started well. */
   confirm?(sandbox: SandboxRecord): void;
   /** Prepares another attempt after a stopped member has failed to start. Reports whether there can be one. Absent: there can. */
   reset?(sandbox: SandboxRecord): Promise<boolean>;
   /** Ends the sleep without starting anything: a paused member continues, and a stopped one stays stopped. */
-  release(sandbox: SandboxRecord, way: SleepWay): Promise<void>;
+  release(sandbox: SandboxRecord, mode: SleepMode): Promise<void>;
   /** For a container engine. While a container has a placeholder, the engine reports it as not ready. */
   readonly containers?: {
     readonly engine: Engine;

@@ -162,7 +162,7 @@ export class HostUnderlay extends TrackedUnderlay {
     if (this.#isSet) return;
     const { sourceTowards, withOtherFamily, underlayMtu } = this.#interfaces;
     const address = advertised === "" ? await sourceTowards(towards ?? OUTSIDE) : canonicalAddress(advertised, "advertised address");
-    if (address === null) throw noWay(towards);
+    if (address === null) throw noRoute(towards);
     const addresses = await withOtherFamily(address);
     if (isDeepStrictEqual(this.addresses, addresses)) return;
     const mtuBytes = await underlayMtu(addresses);
@@ -192,7 +192,7 @@ export class HostUnderlay extends TrackedUnderlay {
 }
 
 /** The error for a host that can't find an address for itself. */
-function noWay(towards: readonly string[] | null): WeftError {
+function noRoute(towards: readonly string[] | null): WeftError {
   if (towards === null)
     return unavailable("this host has no default route, so it can't choose an address for other hosts: set one with --advertise-address");
   const [wanted, other] = towards.some(isIpv6) ? ["IPv6", "IPv4"] : ["IPv4", "IPv6"];

@@ -7,7 +7,7 @@ import { LengthReader, lengthFramed } from "./message.ts";
 
 /** RFC 7766 section 6.2.3 asks for a few seconds. */
 const IDLE_MS = 10_000;
-const UNDER_WAY_MAX = 32;
+const IN_FLIGHT_MAX = 32;
 
 /** Returns null if the query gets no answer. Never rejects. */
 export type Answerer = (question: Uint8Array) => Uint8Array | null | Promise<Uint8Array | null>;
@@ -17,7 +17,7 @@ export class Conversation {
   readonly #answer: Answerer;
   readonly #reader = new LengthReader();
   #waiting: Uint8Array[] = [];
-  #underWay = 0;
+  #inFlight = 0;
   #hasEnded = false;
 
   /** `onData` is called whenever the client sends something. */
@@ -27,7 +27,7 @@ export class Conversation {
     socket.on("error", () => {}); // "close" follows
     socket.setTimeout(IDLE_MS, () => {
       // An answer may take longer if upstream servers are silent.
-      if (this.#underWay === 0) socket.destroy();
+      if (this.#inFlight === 0) socket.destroy();
     });
     socket.on("data", (chunk) => {
       onData();
@@ -46,7 +46,7 @@ export class Conversation {
 
   /** Reports whether all queries are answered. */
   get idle(): boolean {
-    return this.#underWay === 0 && this.#waiting.length === 0;
+    return this.#inFlight === 0 && this.#waiting.length === 0;
   }
 
   /** A client that is waiting for an answer gets a reset. This tells libraries that the server was restarted, and they ask again. */
@@ -60,7 +60,7 @@ export class Conversation {
   /** Starts waiting queries while the limits allow it. */
   #advance(): void {
     let next = 0;
-    while (next < this.#waiting.length && this.#underWay < UNDER_WAY_MAX && !this.#socket.writableNeedDrain) {
+    while (next < this.#waiting.length && this.#inFlight < IN_FLIGHT_MAX && !this.#socket.writableNeedDrain) {
       this.#ask(this.#waiting[next++]!);
     }
     if (next > 0) this.#waiting = this.#waiting.slice(next);
@@ -75,9 +75,9 @@ export class Conversation {
       this.#send(answer);
       return;
     }
-    this.#underWay++;
+    this.#inFlight++;
     void answer.then((late) => {
-      this.#underWay--;
+      this.#inFlight--;
       this.#send(late);
       this.#advance();
     });

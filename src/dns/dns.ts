@@ -277,7 +277,7 @@ export class EmbeddedDns implements NameService {
     // As for a sandbox with a second network that has no list.
     const limits = (): LookupLimits | null => {
       const own = this.#limits(id);
-      return own !== null && this.#engineView(id)?.hasOtherWayOut ? { ...own, mayAsk: () => true } : own;
+      return own !== null && this.#engineView(id)?.hasOtherEgress ? { ...own, mayAsk: () => true } : own;
     };
     const resolver = this.#resolvers.of(id, limits);
     return {

@@ -8,7 +8,7 @@ import type { Native } from "../ports/native.ts";
 import { HEADER_BYTES } from "./message.ts";
 import { admitted, QueryLimit } from "./query-limits.ts";
 import { exchangeTcp, openInside, type SocketSource } from "./transport.ts";
-import { GUEST_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "./upstream.ts";
+import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "./upstream.ts";
 
 export type DockerResolverNative = SocketSource & Pick<Native, "connectLoopback">;
 
@@ -53,7 +53,7 @@ export class DockerResolver {
   }
 
   async #overTcp(query: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
-    const fd = await this.#native.connectLoopback(this.#namespace, GUEST_RESOLVER_ADDRESS, RESOLVER_ADDRESS, DNS_PORT);
+    const fd = await this.#native.connectLoopback(this.#namespace, CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS, DNS_PORT);
     return await exchangeTcp(RESOLVER_ADDRESS, fd, query, timeoutMs, () => true, AbortSignal.any([this.#closing.signal]));
   }
 
@@ -83,7 +83,7 @@ export class DockerResolver {
   }
 
   async #open(): Promise<Socket> {
-    const fd = await openInside(this.#native, this.#namespace, GUEST_RESOLVER_ADDRESS);
+    const fd = await openInside(this.#native, this.#namespace, CONTAINER_RESOLVER_ADDRESS);
     const socket = createSocket("udp4");
     socket.on("message", (answer) => answer.length >= HEADER_BYTES && this.#waiting.get(answer.readUInt16BE(0))?.(answer));
     socket.on("error", () => this.#drop("refused"));

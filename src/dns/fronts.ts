@@ -13,7 +13,7 @@ import type { LoopbackOptions, LoopbackService, Native } from "../ports/native.t
 import type { Id, SandboxRecord } from "../records/records.ts";
 import { DockerResolver, type DockerResolverNative } from "./docker-resolver.ts";
 import { type Answering, ResolverServer } from "./server.ts";
-import { GUEST_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "./upstream.ts";
+import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "./upstream.ts";
 
 /** The nftables table of an exclusive front. */
 export const FRONT_TABLE = "weft_dns_only";
@@ -77,7 +77,7 @@ export class Fronts {
     const place = { namespace, address: RESOLVER_ADDRESS, port: 53 };
     if (kind === "exclusive") return { ...place, table: FRONT_TABLE, exclusive: true };
     // The previous table may still be there for a moment, and only its owner can touch it.
-    return { ...place, table: `weft_names_${process.pid}_${this.#tables++}`, passing: GUEST_RESOLVER_ADDRESS };
+    return { ...place, table: `weft_names_${process.pid}_${this.#tables++}`, passing: CONTAINER_RESOLVER_ADDRESS };
   }
 
   #start({ id, namespacePath }: SandboxRecord, kind: FrontKind, opening: Promise<LoopbackService>): Promise<void> {

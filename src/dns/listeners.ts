@@ -8,7 +8,7 @@ import { type Id, isServedByEngine, type SandboxRecord } from "../records/record
 import type { NameRecords } from "./names.ts";
 import type { Resolver } from "./resolver.ts";
 import { ResolverServer } from "./server.ts";
-import { GUEST_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "./upstream.ts";
+import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "./upstream.ts";
 
 const DNS_PORT = 53;
 /** The nftables table in the sandbox's namespace. */
@@ -126,7 +126,7 @@ export class Listeners {
 
   /** A virtual machine asks through the interface that serves it, where no program needs the port. */
   #resolverAddresses(sandbox: SandboxRecord): string[] {
-    if (sandbox.machine === undefined) return [isServedByEngine(sandbox) ? GUEST_RESOLVER_ADDRESS : RESOLVER_ADDRESS];
+    if (sandbox.machine === undefined) return [isServedByEngine(sandbox) ? CONTAINER_RESOLVER_ADDRESS : RESOLVER_ADDRESS];
     const endpoints = this.#options.attachments(sandbox.id).map(({ endpoint }) => endpoint);
     const addresses = endpoints.some(({ ipv4 }) => ipv4 !== null) ? [SERVICE_IPV4] : [];
     return endpoints.some(({ ipv6 }) => ipv6 !== null) ? [...addresses, SERVICE_RESOLVER_IPV6] : addresses;

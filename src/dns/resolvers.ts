@@ -133,7 +133,7 @@ export class Resolvers {
       this.#options
         .records()
         .attachments(id)
-        .every(({ network }) => network.internal) && !this.#options.engineView(id)?.hasOtherWayOut
+        .every(({ network }) => network.internal) && !this.#options.engineView(id)?.hasOtherEgress
     );
   }
 

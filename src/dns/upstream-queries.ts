@@ -40,7 +40,7 @@ export const serversKey = (servers: readonly Server[]): string => servers.map(na
 
 export class UpstreamQueries {
   readonly #options: UpstreamQueriesOptions;
-  readonly #underWay = new Map<string, Promise<unknown>>();
+  readonly #inFlight = new Map<string, Promise<unknown>>();
   /** Until when a server that failed is asked last, on the monotonic clock. */
   readonly #avoided = new Map<string, number>();
   /** Addresses of servers whose failure was logged. */
@@ -58,12 +58,12 @@ export class UpstreamQueries {
 
   /** Runs `work`, unless work with the same key is in progress; then both callers get that result. */
   shared<T>(key: string, work: () => Promise<T>): Promise<T> {
-    const running = this.#underWay.get(key) as Promise<T> | undefined;
+    const running = this.#inFlight.get(key) as Promise<T> | undefined;
     if (running !== undefined) return running;
     const started = Promise.resolve()
       .then(work)
-      .finally(() => this.#underWay.delete(key));
-    this.#underWay.set(key, started);
+      .finally(() => this.#inFlight.delete(key));
+    this.#inFlight.set(key, started);
     return started;
   }
 

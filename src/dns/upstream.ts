@@ -39,7 +39,7 @@ export type Exchange = (
 /** The resolver's own address in a sandbox. It must not ask itself. */
 export const RESOLVER_ADDRESS = "127.0.0.11";
 /** For Docker's containers, where Docker's own resolver has the other address. `docker run --dns` names this one. */
-export const GUEST_RESOLVER_ADDRESS = "127.0.0.12";
+export const CONTAINER_RESOLVER_ADDRESS = "127.0.0.12";
 
 export function isLoopback(server: string): boolean {
   const address = tryParseAddress(server);
@@ -49,7 +49,7 @@ export function isLoopback(server: string): boolean {
 /** Also recognises ::ffff:127.0.0.11, which an IPv6 socket reaches over IPv4. */
 export function isResolver(server: string): boolean {
   const address = tryParseAddress(server);
-  return address !== null && [RESOLVER_ADDRESS, GUEST_RESOLVER_ADDRESS].includes(formatAddress(unmapped(address)));
+  return address !== null && [RESOLVER_ADDRESS, CONTAINER_RESOLVER_ADDRESS].includes(formatAddress(unmapped(address)));
 }
 
 export interface Asker {
@@ -72,13 +72,13 @@ export function upstreamServers(
   hostServers: readonly string[],
 ): Server[] {
   // Weft starts no program with capabilities in a sandbox with a list, but an engine does in its containers.
-  const isGuest = stack.kind === "given";
+  const isGivenStack = stack.kind === "given";
   const fromHost = (address: string): Server => ({ address, namespacePath: null });
-  const fromInside = (address: string): Server => ({ address, namespacePath, ...(isGuest && { isForgeable: true }) });
+  const fromInside = (address: string): Server => ({ address, namespacePath, ...(isGivenStack && { isForgeable: true }) });
   if (dns.servers.length > 0) {
     const own = dns.servers.filter((address) => !isResolver(address));
     const isInside = own.some((address) => isLoopback(address) || addresses.some((one) => isSameAddress(one, address)));
-    return own.map(isGuest && isLimited && !isClosed && !isInside ? fromHost : fromInside);
+    return own.map(isGivenStack && isLimited && !isClosed && !isInside ? fromHost : fromInside);
   }
   if (isClosed) return hostServers.filter((address) => !isLoopback(address) && !address.includes("%")).map(fromInside);
   // The LAN's server may be this sandbox, which then asks the resolver for what it doesn't know.

@@ -8,7 +8,7 @@ import type { Resolver } from "./resolver.ts";
 type Asked = Pick<Resolver, "answer">;
 
 /** Records through which a name leads to addresses, apart from its own. */
-const OTHER_WAYS = [TYPE.HTTPS, TYPE.SVCB, TYPE.SRV, TYPE.MX];
+const INDIRECT_TYPES = [TYPE.HTTPS, TYPE.SVCB, TYPE.SRV, TYPE.MX];
 const TARGETS_MAX = 10;
 
 /** The answer to a question. Null: no server has one. */
@@ -27,7 +27,7 @@ export async function whereTo(
   const type = family === 4 ? TYPE.A : TYPE.AAAA;
   const answer = await answerTo(resolver, name, type);
   if (answer === null) return null;
-  const others = isThorough ? await all(OTHER_WAYS.map((other) => answerTo(resolver, name, other))) : [];
+  const others = isThorough ? await all(INDIRECT_TYPES.map((other) => answerTo(resolver, name, other))) : [];
   const targets = new Set(others.flatMap(targetsIn).map((one) => one.name));
   const ofTargets = await all([...targets].slice(0, TARGETS_MAX).map((target) => answerTo(resolver, target, type)));
   const addresses = new Set([answer, ...others, ...ofTargets].flatMap(addressesIn));

@@ -8,7 +8,7 @@ import type { Sleeper } from "../controller/types.ts";
 import { portsAt } from "../nat/listeners.ts";
 import { canonicalAddress } from "../net/address.ts";
 import { PROTOCOLS } from "../net/port-spec.ts";
-import type { Id, PublishedPort, SandboxRecord, SleepWay } from "../records/records.ts";
+import type { Id, PublishedPort, SandboxRecord, SleepMode } from "../records/records.ts";
 import { type DockerApi, DockerRefusal } from "./api.ts";
 
 /** A container may have a stop timeout of its own. */
@@ -96,7 +96,7 @@ export abstract class EngineSleeper implements Sleeper {
     };
   }
 
-  abstract whyNoSleep(sandbox: SandboxRecord, way: SleepWay): string | null;
+  abstract whyNoSleep(sandbox: SandboxRecord, mode: SleepMode): string | null;
 
   /** Asks the engine for the container's state, and passes it to `note`. */
   protected abstract learn(container: string): Promise<void>;
@@ -179,9 +179,9 @@ export abstract class EngineSleeper implements Sleeper {
   }
 
   /** The reasons that all engines have. */
-  protected whyNoStop(container: string, way: SleepWay): string | null {
+  protected whyNoStop(container: string, mode: SleepMode): string | null {
     const [known, { name }] = [this.known.get(container), this.#options.api];
-    if (way === "pause" || known === undefined) return null;
+    if (mode === "pause" || known === undefined) return null;
     if (known.isRemovedAtEnd) return `${name} would remove it when it stops: run it without --rm, or let the service pause`;
     if (!known.hasLoosePorts || known.published.length === 0) return null;
     return `${name} would publish other ports when it starts again: choose the host's port, as in 8080:80, or let the service pause`;
@@ -192,19 +192,19 @@ export abstract class EngineSleeper implements Sleeper {
     return pid === 0 ? [] : await portsAt(pid, protocol);
   }
 
-  async sleep(sandbox: SandboxRecord, way: SleepWay): Promise<void> {
+  async sleep(sandbox: SandboxRecord, mode: SleepMode): Promise<void> {
     const container = this.idOf(sandbox);
-    await this.#post(container, way);
-    if (way === "stop") this.known.delete(container);
+    await this.#post(container, mode);
+    if (mode === "stop") this.known.delete(container);
   }
 
-  async wake(sandbox: SandboxRecord, way: SleepWay): Promise<null> {
+  async wake(sandbox: SandboxRecord, mode: SleepMode): Promise<null> {
     const container = this.idOf(sandbox);
-    await this.#post(container, way === "stop" ? "start" : "unpause").catch(async (error: Error) => {
+    await this.#post(container, mode === "stop" ? "start" : "unpause").catch(async (error: Error) => {
       const { Status, Running, Paused } = await this.#state(container);
       // podman refuses to start a container that it is still stopping.
       if (Status === "stopping") throw unavailable("it is still stopping");
-      if (way === "stop" ? !Running : Paused) throw error;
+      if (mode === "stop" ? !Running : Paused) throw error;
     });
     await this.asked(() => this.learn(container));
     return null;

@@ -51,7 +51,7 @@ export class DockerListing {
   }
 
   /** The names of the containers that use this one's namespace. */
-  guestsOf(container: string): string[] {
+  sharersOf(container: string): string[] {
     return this.#listed.filter((one) => this.#ownerOf(one)?.Id === container).map(nameOf);
   }
 

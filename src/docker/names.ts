@@ -173,7 +173,7 @@ export class DockerNames implements EngineNames {
           stopped: stopped.get(place.NetworkID) ?? [],
         })),
         dns: { servers: Dns ?? [], search: [], options: DnsOptions ?? [] },
-        hasOtherWayOut: networks.some(({ place, network }) => !records.network(place.NetworkID) && !network.Internal && !network.Ingress),
+        hasOtherEgress: networks.some(({ place, network }) => !records.network(place.NetworkID) && !network.Internal && !network.Ingress),
       };
     };
     // Docker doesn't describe a container while it starts or stops it, so the aliases may take a while.

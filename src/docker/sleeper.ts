@@ -1,7 +1,7 @@
 // What is special about putting Docker's containers to sleep: its health checks, updaters, and the tasks of a swarm.
 import type { SleeperPlace } from "../controller/changes/sleep/placeholders.ts";
 import type { NotReady } from "../controller/state/members.ts";
-import type { Id, SandboxRecord, SleepWay } from "../records/records.ts";
+import type { Id, SandboxRecord, SleepMode } from "../records/records.ts";
 import type { DockerApi } from "./api.ts";
 import { awaitHealth, type HealthConfig } from "./early-health.ts";
 import { EngineSleeper, type StateAnswer, WAKING } from "./engine-sleeper.ts";
@@ -86,20 +86,20 @@ export class DockerSleeper extends EngineSleeper {
     this.#early.delete(container);
   }
 
-  whyNoSleep(sandbox: SandboxRecord, way: SleepWay): string | null {
+  whyNoSleep(sandbox: SandboxRecord, mode: SleepMode): string | null {
     const container = this.find(sandbox) ?? "";
     if (!this.known.has(container)) return "Docker hasn't said yet which container it is";
-    const [guest] = this.#listing.guestsOf(container);
-    if (guest !== undefined) return `container ${guest} uses its network, and would lose it`;
-    if (way === "stop" && "com.docker.swarm.task.id" in sandbox.labels)
+    const [sharer] = this.#listing.sharersOf(container);
+    if (sharer !== undefined) return `container ${sharer} uses its network, and would lose it`;
+    if (mode === "stop" && "com.docker.swarm.task.id" in sandbox.labels)
       return "its swarm would replace it when it stops: let the service pause";
-    return this.whyNoStop(container, way);
+    return this.whyNoStop(container, mode);
   }
 
-  override async wake(sandbox: SandboxRecord, way: SleepWay): Promise<null> {
-    if (way === "pause") this.#resumed.add(this.idOf(sandbox));
+  override async wake(sandbox: SandboxRecord, mode: SleepMode): Promise<null> {
+    if (mode === "pause") this.#resumed.add(this.idOf(sandbox));
     this.successors.forget(this.idOf(sandbox));
-    return await super.wake(sandbox, way);
+    return await super.wake(sandbox, mode);
   }
 
   override async removed(container: string, wasMissed = false): Promise<void> {

@@ -41,14 +41,14 @@ const below = (path: string): string =>
 function siteRoute(site: Site, isReady: boolean): Route {
   const { name, path, dial, protocol, redirect, service, wakeTimeoutMs, isUp = false } = site;
   const wakes = wakeTimeoutMs === undefined ? {} : { wakes: `${wakeTimeoutMs}ms`, up: isUp };
-  const way =
+  const transport =
     redirect !== null
       ? { protocol: "redirect", redirect }
       : { callee: service, dial: dial ?? "", protocol: dial === null ? "none" : protocol, ready: isReady, ...wakes };
   return {
     group: "site",
     match: [{ host: [name], ...(path === "" ? {} : { path_regexp: { pattern: below(path) } }) }],
-    handle: [{ handler: "vars", service, private: isPrivateName(name), depth: depthOf(site), ...way }],
+    handle: [{ handler: "vars", service, private: isPrivateName(name), depth: depthOf(site), ...transport }],
   };
 }
 

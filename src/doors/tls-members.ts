@@ -88,11 +88,11 @@ export class TlsMembers {
   follow(services: readonly (readonly [ServiceRecord, readonly Asked[]])[]): void {
     const findings = new Map<string, Finding>();
     for (const [service, members] of services) {
-      for (const [way, domain] of byPort(service)) {
+      for (const [target, domain] of byPort(service)) {
         const port = portOf(service, domain);
         const isChecked = service.health?.protocol === "http" && service.health.port === port;
         for (const member of members.filter(({ isServing }) => !(isChecked && isServing))) {
-          const key = `${member.id} ${way}`;
+          const key = `${member.id} ${target}`;
           const known = this.#findings.get(key);
           const finding = known ?? { member: member.name, port, isAsking: false, fits: null };
           findings.set(key, finding);
@@ -116,8 +116,8 @@ export class TlsMembers {
 
   /** What is wrong with the member at this port, with the remedy. Null: nothing is known to be. */
   mismatch(service: ServiceRecord, member: Id, port: number): string | null {
-    for (const [way, domain] of byPort(service)) {
-      const finding = this.#findings.get(`${member} ${way}`);
+    for (const [target, domain] of byPort(service)) {
+      const finding = this.#findings.get(`${member} ${target}`);
       if (finding?.port !== port || finding.fits !== false) continue;
       const isPlain = domain.protocol === "https";
       const spec = domainSpec({ ...domain, port, protocol: isPlain ? "http" : "https" });

@@ -4,7 +4,7 @@ import type { Selector } from "../records/policies.ts";
 import { nameOf, type PlacedStation, withOutside } from "./hits.ts";
 import { ANY_PORTS, type FaultRequest } from "./request.ts";
 
-export interface Way {
+export interface Connection {
   /** The id of the network whose addresses these are. */
   readonly network: string;
   readonly client: string;
@@ -15,7 +15,11 @@ export interface Way {
 }
 
 /** Reports whether the fault lets no such connection work. */
-export function cuts(fault: FaultRequest, { network, client, server, protocol, port }: Way, inside: readonly PlacedStation[]): boolean {
+export function cuts(
+  fault: FaultRequest,
+  { network, client, server, protocol, port }: Connection,
+  inside: readonly PlacedStation[],
+): boolean {
   const { from, to, both, ports } = fault;
   if (!fault.cut && fault.loss < 1) return false;
   const isWhole = ports.protocol === "any" && ports.first === ANY_PORTS.first && ports.last === ANY_PORTS.last;

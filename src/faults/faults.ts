@@ -20,7 +20,7 @@ import type { Selector } from "../records/policies.ts";
 import { FaultElsewhere, type FaultOrder, findElsewhere, type OtherHosts } from "./across-hosts.ts";
 import { type Addresses, NO_ADDRESSES } from "./addresses.ts";
 import { checkEnds, notesOf } from "./check.ts";
-import { cuts, type Way } from "./cuts.ts";
+import { type Connection, cuts } from "./cuts.ts";
 import { doTalk, type Hits, hitsOf, type PlacedStation, type Side, spelled, withHosts } from "./hits.ts";
 import { byLabels, checkLabels, type Found, foundHere, unlabelled, withNames } from "./labels.ts";
 import { checkEffect, type FaultRequest, LONGEST_MS } from "./request.ts";
@@ -238,7 +238,7 @@ export class Faults {
   }
 
   /** The id of a fault that lets no such connection work. Null: there is none. */
-  cutting(way: Way): string | null {
+  cutting(connection: Connection): string | null {
     if (this.#active.size === 0) return null;
     if (this.#stationsInTurn === null) {
       this.#stationsInTurn = this.#stations();
@@ -246,7 +246,7 @@ export class Faults {
         this.#stationsInTurn = null;
       });
     }
-    return [...this.#active.values()].find(({ fault }) => cuts(fault, way, this.#stationsInTurn!))?.fault.id ?? null;
+    return [...this.#active.values()].find(({ fault }) => cuts(fault, connection, this.#stationsInTurn!))?.fault.id ?? null;
   }
 
   #stations(all = this.#sandboxes.stations()): PlacedStation[] {

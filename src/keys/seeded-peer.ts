@@ -26,7 +26,7 @@ import { RateLimit } from "./test-budget.ts";
 /** Time between two rotations caused by a copy of the peer. */
 const CONTEND_MS = 10_000;
 /** How long datagrams through a slow relay may take. */
-const UNDER_WAY_MS = 1000;
+const IN_FLIGHT_MS = 1000;
 /** Datagrams with unknown keys that are tested per second, and answered if the peer is behind. */
 const TESTS_PER_SECOND = 10;
 
@@ -316,7 +316,7 @@ export class SeededPeer implements Peer {
    * new key they forget the key before the first, which datagrams in flight may still use.
    */
   get #isSettled(): boolean {
-    return this.#state !== null && ring.hasFollowed(this.#state) && this.#now() - this.#sinceMs >= UNDER_WAY_MS;
+    return this.#state !== null && ring.hasFollowed(this.#state) && this.#now() - this.#sinceMs >= IN_FLIGHT_MS;
   }
 
   /**
@@ -352,8 +352,8 @@ export class SeededPeer implements Peer {
   async rotate(): Promise<void> {
     const state = this.#state;
     if (state === null) return;
-    const isUnderWay = this.#isHeard ? !ring.hasFollowed(state) : !ring.isWithinReach(state);
-    if (!this.#pending.rotation && isUnderWay) return await this.#sendDummy();
+    const isInProgress = this.#isHeard ? !ring.hasFollowed(state) : !ring.isWithinReach(state);
+    if (!this.#pending.rotation && isInProgress) return await this.#sendDummy();
     await this.#enter(ring.rotated(state));
     this.#pending.rotation = false;
     await this.#sendDummy();

@@ -19,7 +19,7 @@ import {
   SNAME_AT,
   TYPE,
 } from "../net/dhcp.ts";
-import { datagramFrame, u16, u32, type Way } from "./frames.ts";
+import { type Addressing, datagramFrame, u16, u32 } from "./frames.ts";
 import { compressedNames, type Lease, type Notice, SERVICE } from "./lease.ts";
 
 export const SERVER_PORT = 67;
@@ -137,12 +137,18 @@ function reply({ bytes, ciaddr, options, notice }: Request, lease: Lease, type: 
     writeOptions({ options: [...identity, ...content.options], search: content.search }, packetBytes - HEADERS_BYTES - OPTIONS_AT, notice),
   ]);
   const padding = Buffer.alloc(Math.max(0, MESSAGE_BYTES_MIN - message.length));
-  const way = { source: SERVICE.ipv4, ...wayTo(bytes, lease, type, ciaddr, yiaddr) };
-  return datagramFrame(way, SERVER_PORT, CLIENT_PORT, Buffer.concat([message, padding]));
+  const addressing = { source: SERVICE.ipv4, ...destinationOf(bytes, lease, type, ciaddr, yiaddr) };
+  return datagramFrame(addressing, SERVER_PORT, CLIENT_PORT, Buffer.concat([message, padding]));
 }
 
 /** RFC 2131 section 4.1. */
-function wayTo(bytes: Buffer, { mac }: Lease, type: number, ciaddr: Buffer, yiaddr: Buffer): Pick<Way, "mac" | "destination"> {
+function destinationOf(
+  bytes: Buffer,
+  { mac }: Lease,
+  type: number,
+  ciaddr: Buffer,
+  yiaddr: Buffer,
+): Pick<Addressing, "mac" | "destination"> {
   if (type === TYPE.NAK) return EVERYWHERE;
   if (!ciaddr.equals(NOWHERE)) return { mac, destination: ciaddr };
   const canReceive = (bytes.readUInt16BE(10) & FLAG_BROADCAST) === 0 && !yiaddr.equals(NOWHERE);

@@ -65,24 +65,30 @@ export function readDatagram({ protocol, content }: Packet, port: number): Buffe
 }
 
 /** Where an answer goes. The frame's source is always the service interface's MAC. */
-export interface Way {
+export interface Addressing {
   readonly mac: Uint8Array;
   readonly source: Uint8Array;
   readonly destination: Uint8Array;
 }
 
-export function datagramFrame(way: Way, sourcePort: number, destinationPort: number, data: Uint8Array): Buffer {
+export function datagramFrame(addressing: Addressing, sourcePort: number, destinationPort: number, data: Uint8Array): Buffer {
   const header = [u16(sourcePort), u16(destinationPort), u16(UDP_BYTES + data.length), u16(0)];
-  return packetFrame(way, UDP, 64, Buffer.concat([...header, data]), 6);
+  return packetFrame(addressing, UDP, 64, Buffer.concat([...header, data]), 6);
 }
 
 /** `message` starts with type and code; its checksum is computed here. */
-export function icmpv6Frame(way: Way, message: Buffer): Buffer {
+export function icmpv6Frame(addressing: Addressing, message: Buffer): Buffer {
   // A hop limit of 255 proves that no router forwarded the packet (RFC 4861 section 6.1.2).
-  return packetFrame(way, ICMPV6, 255, message, 2);
+  return packetFrame(addressing, ICMPV6, 255, message, 2);
 }
 
-function packetFrame({ mac, source, destination }: Way, protocol: number, hopLimit: number, content: Buffer, checksumAt: number): Buffer {
+function packetFrame(
+  { mac, source, destination }: Addressing,
+  protocol: number,
+  hopLimit: number,
+  content: Buffer,
+  checksumAt: number,
+): Buffer {
   // The pseudo-headers of both families have the same sum.
   const total = sum(source) + sum(destination) + content.length + protocol + sum(content);
   // 0 would mean that there is no checksum. 0xffff is equivalent.

@@ -4,7 +4,7 @@ import { canonicalAddress } from "./address.ts";
 import { ANYWHERE } from "./text.ts";
 
 /** Interfaces of container engines and hypervisors, which don't lead to other hosts. */
-const MADE_FOR_GUESTS = /^(lo|weft|docker|br-|veth|virbr|vnet|cni|podman|lxc|lxd|cali|flannel)/;
+const VIRTUAL_INTERFACES = /^(lo|weft|docker|br-|veth|virbr|vnet|cni|podman|lxc|lxd|cali|flannel)/;
 
 /** The addresses of this host's other interfaces, one for each. */
 export function addressesBeside(chosen: readonly string[]): string[] {
@@ -12,7 +12,7 @@ export function addressesBeside(chosen: readonly string[]): string[] {
     const addresses = all
       .map(({ address }) => canonicalAddress(address.replace(/%.*/, "")))
       .filter((address) => !address.startsWith("fe80:"));
-    if (MADE_FOR_GUESTS.test(name) || addresses.some((address) => chosen.includes(address))) return [];
+    if (VIRTUAL_INTERFACES.test(name) || addresses.some((address) => chosen.includes(address))) return [];
     return addresses.slice(0, 1);
   });
 }

@@ -24,7 +24,7 @@ export interface EngineView {
   readonly networks: readonly EngineNetwork[];
   readonly dns: DnsSettings;
   /** Whether a network of another driver connects it with the outside, past Weft's lists. */
-  readonly hasOtherWayOut: boolean;
+  readonly hasOtherEgress: boolean;
 }
 
 export interface EngineNames {

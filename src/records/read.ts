@@ -17,7 +17,7 @@ import {
   type PublishedPort,
   type SandboxRecord,
   type ServiceRecord,
-  SLEEP_WAYS,
+  SLEEP_MODES,
 } from "./records.ts";
 import { ROLES, roleOf } from "./roles.ts";
 import { readStack, storedStack } from "./stack.ts";
@@ -208,7 +208,7 @@ const storedSandbox = z.object({
     })
     .exactOptional(),
   asleep: row({
-    way: z.enum(SLEEP_WAYS),
+    way: z.enum(SLEEP_MODES),
     since: z.string(),
     ports: z.array(z.string()),
     wokenBy: z.string().exactOptional(),
@@ -251,7 +251,7 @@ const service = row({
     })
     .nullable(),
   drainMs: z.number().int().min(0),
-  sleep: row({ afterMs: positive, way: z.enum(SLEEP_WAYS), wakeTimeoutMs: positive, wakeBy: z.array(prefix) }).exactOptional(),
+  sleep: row({ afterMs: positive, way: z.enum(SLEEP_MODES), wakeTimeoutMs: positive, wakeBy: z.array(prefix) }).exactOptional(),
   ports: publishedPorts,
   domains: z
     .array(

@@ -212,14 +212,14 @@ export interface SandboxRecord {
   readonly asleep?: Asleep;
 }
 
-export const SLEEP_WAYS = ["stop", "pause"] as const;
-export type SleepWay = (typeof SLEEP_WAYS)[number];
+export const SLEEP_MODES = ["stop", "pause"] as const;
+export type SleepMode = (typeof SLEEP_MODES)[number];
 
 /** How many of a sleeping member's ports are stored. */
 export const ASLEEP_PORTS_MAX = 256;
 
 export interface Asleep {
-  readonly way: SleepWay;
+  readonly way: SleepMode;
   readonly since: string;
   /** Where it listened: "80/tcp". Clients of these ports wait until it listens there again. */
   readonly ports: readonly string[];
@@ -302,7 +302,7 @@ export interface ServiceRecord {
 export interface SleepSettings {
   /** A member sleeps when its clients have exchanged no data with it for this long. */
   readonly afterMs: number;
-  readonly way: SleepWay;
+  readonly way: SleepMode;
   /** How long clients wait for a member. */
   readonly wakeTimeoutMs: number;
   /** The subnets outside Weft's networks whose clients may wake it. */

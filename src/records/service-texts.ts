@@ -28,9 +28,9 @@ export function parseSleepTimeMs(what: string, text: string): number {
 
 /** "10m" or "10m,pause". */
 export function parseSleep(what: string, text: string): { readonly afterMs: number; readonly way: string } {
-  const [, after, way = "stop"] = /^([^,]+)(?:,(stop|pause))?$/.exec(text) ?? [];
+  const [, after, mode = "stop"] = /^([^,]+)(?:,(stop|pause))?$/.exec(text) ?? [];
   if (after === undefined) throw invalidArgument(`invalid ${what} "${text}": write 10m or 10m,pause`);
-  return { afterMs: parseSleepTimeMs(what, after), way };
+  return { afterMs: parseSleepTimeMs(what, after), way: mode };
 }
 
 export function checkWakeTimeout(ms: number): number {

@@ -8,7 +8,7 @@ import type { Sleeper } from "../controller/types.ts";
 import { portsAt } from "../nat/listeners.ts";
 import { processOf } from "../netns/process.ts";
 import { type ProgramHost, signalQuietly } from "../netns/programs.ts";
-import type { Id, ProcessId, SandboxRecord, SleepWay } from "../records/records.ts";
+import type { Id, ProcessId, SandboxRecord, SleepMode } from "../records/records.ts";
 
 const { SIGCONT, SIGKILL, SIGSTOP, SIGTERM } = constants.signals;
 const STAY = 40;
@@ -42,9 +42,9 @@ export class ProgramSleeper implements Sleeper {
     this.#stateDir = stateDir;
   }
 
-  whyNoSleep({ program }: SandboxRecord, way: SleepWay): string | null {
+  whyNoSleep({ program }: SandboxRecord, mode: SleepMode): string | null {
     if (!program?.process) return "Weft hasn't started its program: start members with `weft run -d`";
-    if (way === "pause" || this.#knows(program.supervisor, STAY)) return null;
+    if (mode === "pause" || this.#knows(program.supervisor, STAY)) return null;
     return "only programs that `weft run -d` of this version has started can be started again: replace it, or let the service pause";
   }
 
@@ -59,8 +59,8 @@ export class ProgramSleeper implements Sleeper {
     return program?.process ? await portsAt(program.process.pid, protocol) : [];
   }
 
-  async sleep(sandbox: SandboxRecord, way: SleepWay): Promise<void> {
-    if (way === "pause") return await this.#pause(sandbox);
+  async sleep(sandbox: SandboxRecord, mode: SleepMode): Promise<void> {
+    if (mode === "pause") return await this.#pause(sandbox);
     const { process, supervisor } = sandbox.program!;
     if (!this.#programs.alive(process!)) return;
     if (!this.#knows(supervisor, STAY)) throw notFound("its weft-shim has ended, so nothing could start it again");
@@ -73,9 +73,9 @@ export class ProgramSleeper implements Sleeper {
     await this.#ended(process, ANSWER_MS);
   }
 
-  async wake(sandbox: SandboxRecord, way: SleepWay): Promise<ProcessId | null> {
+  async wake(sandbox: SandboxRecord, mode: SleepMode): Promise<ProcessId | null> {
     const { process, supervisor } = sandbox.program!;
-    if (way === "pause") {
+    if (mode === "pause") {
       await this.#resume(sandbox);
       return null;
     }
@@ -109,8 +109,8 @@ export class ProgramSleeper implements Sleeper {
     return true;
   }
 
-  async release(sandbox: SandboxRecord, way: SleepWay): Promise<void> {
-    if (way === "pause") return await this.#resume(sandbox);
+  async release(sandbox: SandboxRecord, mode: SleepMode): Promise<void> {
+    if (mode === "pause") return await this.#resume(sandbox);
     const { process, supervisor } = sandbox.program!;
     if (this.#programs.alive(process!)) return this.confirm(sandbox); // it is waking, and its shim ends with it
     this.#signal(supervisor, SIGTERM);

@@ -155,21 +155,21 @@ describe.each(BUILDS)("faults between hosts (%s)", (build) => {
       return engine.run([{ port: from, frame }]).length === 1;
     };
     /** To 50 and 51 behind the host, and from there. */
-    const ways = (): boolean[] => [
+    const paths = (): boolean[] => [
       ...[50, 51].map((outside) => passes(1, GATEWAY, [1, outside])),
       ...[50, 51].map((outside) => passes(GATEWAY, 1, [outside, 1])),
     ];
     faultSideSet(1, 1, abi.FAULT_SIDE_SENDS, 12);
     // Sandboxes of other hosts are judged there.
     remote(engine, addressOf(family, 50), [0, 2]);
-    expect(ways()).toEqual([true, true, true, true]);
+    expect(paths()).toEqual([true, true, true, true]);
     remote(engine, addressOf(family, 50), [0, 2], 0, abi.FAULT_REMOTE_OUTSIDE);
-    expect(ways()).toEqual([false, true, true, true]);
+    expect(paths()).toEqual([false, true, true, true]);
     // The second fault hits what the host sends to port 1, and the first one goes on.
     faultSet(2, abi.FAULT_FLAG_CUT, ALL_PORTS, HOUR_MS, 0, 0, 0);
     faultSideSet(GATEWAY, 2, abi.FAULT_SIDE_SENDS, 13);
     faultSideSet(1, 2, abi.FAULT_SIDE_RECEIVES, 12);
-    expect(ways()).toEqual([false, true, false, false]);
+    expect(paths()).toEqual([false, true, false, false]);
     expect(engine.lawDifference()).toBe(0);
   });
 

@@ -74,9 +74,9 @@ async function picture(): Promise<string> {
 
 /** Lists which hosts reach each other. Each wait ends with the first answer. */
 async function expectTraffic(step: string, more: readonly (readonly [string, string])[] = []): Promise<void> {
-  const ways = [["g1", "172.17.5.2"], ["g1", "fd17::2"], ["east", "203.0.113.2"], ["c1", "192.0.2.2"], ...more] as const;
-  const reached = await Promise.all(ways.map(([from, to]) => others.get(from)!.reaches(to, ["-w", "10"], 1)));
-  expect([step, reached]).toEqual([step, ways.map(() => true)]);
+  const paths = [["g1", "172.17.5.2"], ["g1", "fd17::2"], ["east", "203.0.113.2"], ["c1", "192.0.2.2"], ...more] as const;
+  const reached = await Promise.all(paths.map(([from, to]) => others.get(from)!.reaches(to, ["-w", "10"], 1)));
+  expect([step, reached]).toEqual([step, paths.map(() => true)]);
 }
 
 const purge = (): Promise<string> =>

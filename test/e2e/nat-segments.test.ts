@@ -65,8 +65,8 @@ it("neither answers stray segments of a published port with a reset, nor lets an
   await serve(outside, 7000, "answer");
   const stray = (from: Host, address: string, port: number): Promise<string> =>
     from.must(["/usr/bin/python3", "-I", "-S", STRAY, address, String(port)]);
-  const ways = [HOST4, HOST6].flatMap((address) => [8080, 9004].map((port) => stray(outside, address, port)));
-  expect(await Promise.all(ways)).toEqual(ways.map(() => "0 still here\n"));
+  const paths = [HOST4, HOST6].flatMap((address) => [8080, 9004].map((port) => stray(outside, address, port)));
+  expect(await Promise.all(paths)).toEqual(paths.map(() => "0 still here\n"));
   const seen = lab.background(outside, ["tcpdump", "-lni", "eth0", "net 10.80.0.0/16 or net fd00:80::/32"]);
   await seen.until(/listening on/);
   expect(await Promise.all([OUTSIDE4, OUTSIDE6].map((address) => stray(a, address, 7000)))).toEqual(["0 still here\n", "0 still here\n"]);

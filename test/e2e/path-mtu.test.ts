@@ -12,7 +12,7 @@ import { expectInnerMtu, forgetPaths, INNER, NARROW, type NarrowPath, narrowPath
 import { transfer } from "../support/traffic.ts";
 
 const MTU = 1388; // fits 1500 with IPv6 and UDP
-const WAYS = [
+const VARIANTS = [
   { family: "ipv4", transport: "udp" },
   { family: "ipv6", transport: "udp" },
   { family: "ipv4", transport: "raw" },
@@ -29,7 +29,7 @@ beforeAll(async () => {
 afterAll(() => lab.dispose());
 
 /** Makes the hosts each other's only peers, with new keys, and returns the association from a to b. */
-async function key({ family, transport }: (typeof WAYS)[number]): Promise<TestAssociation> {
+async function key({ family, transport }: (typeof VARIANTS)[number]): Promise<TestAssociation> {
   const pair = [testAssociation(spi++, { transport }), testAssociation(spi++, { transport })];
   for (const i of [1, 0]) {
     const peer = OUTER[family][1 - i]!;
@@ -49,9 +49,9 @@ const known = async (): Promise<number | null> => (await outbound()).pathMtuByte
 const fits = (bytes: number): Promise<boolean> => passesWhole(path, bytes);
 const forget = (): Promise<void> => forgetPaths(path);
 
-describe.each(WAYS)("by $family, $transport", (way) => {
-  const [ours, theirs] = OUTER[way.family];
-  const overhead = (way.family === "ipv4" ? 20 : 40) + (way.transport === "udp" ? 8 : 0);
+describe.each(VARIANTS)("by $family, $transport", (variant) => {
+  const [ours, theirs] = OUTER[variant.family];
+  const overhead = (variant.family === "ipv4" ? 20 : 40) + (variant.transport === "udp" ? 8 : 0);
   /** Returns the length of the longest inner packet that fits into an outer one of this length. */
   const inner = (bytes: number): number => ((bytes - overhead - 32) & ~3) - 32;
 
@@ -59,10 +59,10 @@ describe.each(WAYS)("by $family, $transport", (way) => {
   async function forge(quotedSpi: number, sequence: number, mtuBytes: number): Promise<void> {
     const [from, to] = [(await path.router.link("ra")).address, (await path.hosts[0].link("up0")).address];
     const esp = `Raw(struct.pack("!II", ${quotedSpi}, ${sequence}) + bytes(64))`;
-    const l4 = way.transport === "udp" ? `UDP(sport=4500,dport=4500,len=1460)/${esp}` : esp;
-    const protocol = way.transport === "udp" ? 17 : 50;
+    const l4 = variant.transport === "udp" ? `UDP(sport=4500,dport=4500,len=1460)/${esp}` : esp;
+    const protocol = variant.transport === "udp" ? 17 : 50;
     const packet =
-      way.family === "ipv4"
+      variant.family === "ipv4"
         ? `IP(src="10.9.0.254",dst="${ours}")/ICMP(type=3,code=4,nexthopmtu=${mtuBytes})/` +
           `IP(src="${ours}",dst="${theirs}",flags="DF",proto=${protocol},len=1480)/${l4}`
         : `IPv6(src="fd09::fe",dst="${ours}")/ICMPv6PacketTooBig(mtu=${mtuBytes})/` +
@@ -78,7 +78,7 @@ describe.each(WAYS)("by $family, $transport", (way) => {
   }
 
   it("does not believe who quotes no datagram of ours, whatever the kernel believes; and believes who does", async () => {
-    const { spi: sent } = await key(way);
+    const { spi: sent } = await key(variant);
     await eventually("an answer to pings", () => fits(MTU));
     const { sequence } = await outbound();
     await counted("path-mtu-spi", () => forge(0xdeadbeef, 1, 1280));
@@ -99,7 +99,7 @@ describe.each(WAYS)("by $family, $transport", (way) => {
   });
 
   it("finds out how much a narrow link of a router carries, and TCP goes on through it", async () => {
-    await key(way);
+    await key(variant);
     await eventually("an answer to pings", () => fits(MTU));
     await path.router.ip(`link set rb mtu ${NARROW}`);
     try {

@@ -71,18 +71,18 @@ describe.each([
     const [host] = cluster.hosts;
     const { IPAddress, GlobalIPv6Address } = await addressesOf(b!, `${network}1`, network);
     const ranges = [`${IPAddress.replace(/\d+$/, "0")}/24`, `${GlobalIPv6Address.replace(/::.*/, "::")}/64`];
-    const ways = async (): Promise<string[]> =>
+    const paths = async (): Promise<string[]> =>
       await Promise.all(
         [IPAddress, GlobalIPv6Address].map(async (to) =>
           / proto 87 /.test(await host!.must(["ip", "route", "get", "fibmatch", to])) ? "own" : "other",
         ),
       );
-    expect(await ways()).toEqual(["own", "own"]);
+    expect(await paths()).toEqual(["own", "own"]);
     const link = (await host!.links()).find(({ ifname }) => !/^(lo|br-|rt-|ov-)/.test(ifname))!.ifname;
     await host!.ip(ranges.map((range) => `route add ${range} dev ${link} metric 1500`).join("\n"));
-    expect(await ways()).toEqual(["other", "other"]);
+    expect(await paths()).toEqual(["other", "other"]);
     await host!.ip(ranges.map((range) => `route del ${range} dev ${link} metric 1500`).join("\n"));
-    expect(await ways()).toEqual(["own", "own"]);
+    expect(await paths()).toEqual(["own", "own"]);
   });
 });
 

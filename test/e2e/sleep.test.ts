@@ -28,11 +28,11 @@ async function wiki(...flags: string[]): Promise<Host> {
 }
 
 /** Lets the member fall asleep once. Otherwise it might do so again between two clients on a busy machine. */
-async function asleep(way = "stop"): Promise<void> {
+async function asleep(mode = "stop"): Promise<void> {
   const { daemon } = world;
-  await daemon.must("service", "update", "--sleep", `1s,${way}`, "wiki");
+  await daemon.must("service", "update", "--sleep", `1s,${mode}`, "wiki");
   await fallenAsleep(daemon, member);
-  await daemon.must("service", "update", "--sleep", `1h,${way}`, "wiki");
+  await daemon.must("service", "update", "--sleep", `1h,${mode}`, "wiki");
 }
 
 const pidOf = async (): Promise<number> => (await world.daemon.sandbox(member)).program!.pid;

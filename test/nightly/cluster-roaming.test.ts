@@ -37,7 +37,7 @@ const reaches = (from: string, to: string): Promise<unknown> =>
 const addressIn = async (name: string): Promise<string> =>
   await owners.get(name)!.must("inspect", "--format", "{{.NetworkSettings.Networks.safe.IPAddress}}", name);
 
-const bothWays = async (): Promise<void> => {
+const bothDirections = async (): Promise<void> => {
   for (const server of ["on-a", "on-b"])
     for (const [from, to] of [
       ["inside", server],
@@ -74,7 +74,7 @@ describe("a laptop behind a NAT", () => {
     ] as const)
       await sandbox(on, name);
     inside = await sandbox(daemon, "inside");
-    await bothWays();
+    await bothDirections();
     expect(await inside.pings(await addressIn("on-b"), 20, 0.01)).toEqual({ sent: 20, received: 20 });
   });
 
@@ -90,12 +90,12 @@ describe("a laptop behind a NAT", () => {
     await laptop.rebind();
     await reaches("on-a", "inside");
     await laptop.rebind();
-    await bothWays();
+    await bothDirections();
   });
 
   it("goes on at another address, as in another café", async () => {
     await laptop.rebind(addressOf(30));
-    await bothWays();
+    await bothDirections();
     const [{ Remote }] = (await a.json("cluster", "keys", "ls")).filter(({ Hostname }: { Hostname: string }) => Hostname === "laptop");
     expect(Remote).toMatch(new RegExp(`^${addressOf(30)}:`));
   });
@@ -104,11 +104,11 @@ describe("a laptop behind a NAT", () => {
     await b.kill9();
     await laptop.rebind();
     await b.start();
-    await bothWays();
+    await bothDirections();
     await daemon.kill9();
     await laptop.rebind();
     await daemon.start();
-    await bothWays();
+    await bothDirections();
     // The manager has heard nothing of the end of the first connection.
     await eventually("it follows again", async () => (await daemon.json("cluster", "status")).State === "following");
   });

@@ -57,9 +57,9 @@ it("only allowed names leave, by any port and protocol, also while the daemon is
   expect(await ping("agent", "allowed.test")).toBe(0);
   const askEverywhere = async (): Promise<void> => {
     const sockets = (await inside("agent", "ss", "-Hlntu", "src", "127.0.0.11")).split("\n");
-    const ways = sockets.map((line) => [line.startsWith("tcp") ? "+tcp" : "+notcp", "-p", /127\.0\.0\.11:(\d+)/.exec(line)![1]!]);
-    expect(ways.length).toBeGreaterThanOrEqual(2);
-    const answers = await Promise.all([["+tcp"], ["+notcp"], ...ways].map((way) => dig("agent", ...way, "secret.test")));
+    const variants = sockets.map((line) => [line.startsWith("tcp") ? "+tcp" : "+notcp", "-p", /127\.0\.0\.11:(\d+)/.exec(line)![1]!]);
+    expect(variants.length).toBeGreaterThanOrEqual(2);
+    const answers = await Promise.all([["+tcp"], ["+notcp"], ...variants].map((variant) => dig("agent", ...variant, "secret.test")));
     expect(answers.join("")).toBe("");
   };
   await askEverywhere();

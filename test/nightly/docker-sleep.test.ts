@@ -58,11 +58,11 @@ async function visit(): Promise<string> {
 }
 
 /** Lets the container fall asleep once. */
-async function asleep(way = ""): Promise<void> {
-  await sleepAfter(`1s${way}`);
-  await expect.poll(status, SOON).toBe(way === "" ? "exited" : "paused");
-  await sleepAfter(`1h${way}`);
-  await expect.poll(members, SOON).toBe(way === "" ? "app-asleep asleep" : "app asleep");
+async function asleep(mode = ""): Promise<void> {
+  await sleepAfter(`1s${mode}`);
+  await expect.poll(status, SOON).toBe(mode === "" ? "exited" : "paused");
+  await sleepAfter(`1h${mode}`);
+  await expect.poll(members, SOON).toBe(mode === "" ? "app-asleep asleep" : "app asleep");
 }
 
 const HOST_NAME = /^[0-9a-f]{12}$/;

@@ -1,6 +1,6 @@
 // Captures of the underlay with an encrypted network: ESP, bare or in UDP, as tshark decodes it, or the frames inside.
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { EspPair, INNER, OUTER, SPI, type Way } from "../support/esp-pair.ts";
+import { EspPair, INNER, OUTER, SPI, type Variant } from "../support/esp-pair.ts";
 import { tsharkFields } from "../support/tshark.ts";
 
 let hosts: EspPair;
@@ -10,14 +10,14 @@ beforeEach(() => {
 });
 afterEach(() => hosts.stop());
 
-describe.each<Way>([
+describe.each<Variant>([
   { family: "ipv4", transport: "udp" },
   { family: "ipv4", transport: "raw" },
   { family: "ipv6", transport: "raw" },
-])("a capture of the underlay, ESP by $transport over $family", (way) => {
+])("a capture of the underlay, ESP by $transport over $family", (variant) => {
   it("is what was on the wire, or with the domain opened the frames inside", async () => {
-    await hosts.start(way);
-    await hosts.key(way);
+    await hosts.start(variant);
+    await hosts.key(variant);
     await hosts.namespaces.ping("s0", INNER[1], 1, 0.01);
     const datapath = hosts.datapaths[0]!;
     const stop = new AbortController();
@@ -29,11 +29,11 @@ describe.each<Way>([
     for (const [i, reader] of readers.entries()) for await (const chunk of reader) files[i]!.push(chunk);
     const [wire, opened] = files.map((chunks) => Buffer.concat(chunks)) as [Buffer, Buffer];
 
-    const [source, destination] = way.family === "ipv4" ? ["ip.src", "ip.dst"] : ["ipv6.src", "ipv6.dst"];
-    const [local, remote] = OUTER[way.family];
+    const [source, destination] = variant.family === "ipv4" ? ["ip.src", "ip.dst"] : ["ipv6.src", "ipv6.dst"];
+    const [local, remote] = OUTER[variant.family];
     const fields = ["frame.packet_flags_direction", source, destination, "esp.spi", "udp.dstport", "_ws.expert"];
     const checks = ["-o", "ip.check_checksum:TRUE", "-o", "udp.check_checksum:TRUE"];
-    const port = way.transport === "udp" ? "4500" : "";
+    const port = variant.transport === "udp" ? "4500" : "";
     const spi = SPI.map((number) => `0x${number.toString(16)}`);
     const out = ["0x00000002", local, remote, spi[0], port, ""];
     const back = ["0x00000001", remote, local, spi[1], port, ""];

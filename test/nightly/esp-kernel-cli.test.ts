@@ -6,14 +6,14 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type TestAssociation, testAssociation } from "../support/esp-hosts.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { INNER, kernelEnd, kernelErrors, kernelSide, OUTER, STREAM, type Way } from "../support/kernel-esp.ts";
+import { INNER, kernelEnd, kernelErrors, kernelSide, OUTER, STREAM, type Variant } from "../support/kernel-esp.ts";
 import type { KernelGuest } from "../support/kernel-guest.ts";
 import { formsOf } from "../support/key-forms.ts";
 import { datagramSizes, servers, transfer } from "../support/traffic.ts";
 
 const VNI = 4097;
 
-interface FileWay extends Way {
+interface FileVariant extends Variant {
   /** The name in the file. */
   readonly called: string;
   /** The associations to the guest and back. */
@@ -21,7 +21,7 @@ interface FileWay extends Way {
 }
 
 const GCM = "rfc4106(gcm(aes))";
-const WAYS: readonly FileWay[] = [
+const VARIANTS: readonly FileVariant[] = [
   { family: "ipv4", transport: "udp", esn: true, algorithm: "aes-128-gcm", called: GCM, icvBytes: [16, 16], window: 128 },
   { family: "ipv6", transport: "raw", esn: false, algorithm: "aes-256-gcm", called: "aes-256-gcm", icvBytes: [16, 16], window: 32 },
   { family: "ipv4", transport: "raw", esn: true, algorithm: "aes-256-gcm", called: GCM, icvBytes: [8, 12], window: 128 },
@@ -51,10 +51,10 @@ afterEach(() => weft?.law());
 afterAll(() => lab.dispose());
 
 /** The file from docs/peers.md. */
-function saFile(way: FileWay, ours: TestAssociation, theirs: TestAssociation): string {
+function saFile(variant: FileVariant, ours: TestAssociation, theirs: TestAssociation): string {
   const entry = ({ spi, esn, icvBytes, transport, key }: TestAssociation) => ({
     spi: `0x${spi.toString(16)}`,
-    algorithm: way.called,
+    algorithm: variant.called,
     key: Buffer.from(key.subarray(0, -4)).toString("hex"),
     salt: Buffer.from(key.subarray(-4)).toString("hex"),
     ...{ esn, icvBytes, transport },
@@ -73,17 +73,17 @@ async function expectNoErrors(): Promise<void> {
   expect(OBJECTIONS.filter((name) => drops[name]! > 0)).toEqual([]);
 }
 
-describe.each(WAYS)("$called by $transport over $family, ESN $esn, ICV of $icvBytes", (way) => {
-  const [here, there] = OUTER[way.family];
-  const serial = WAYS.indexOf(way) * 16;
-  const ours = testAssociation(0xc0000001 + serial, { ...way, icvBytes: way.icvBytes[0] });
-  const theirs = testAssociation(0xc0000002 + serial, { ...way, icvBytes: way.icvBytes[1] });
+describe.each(VARIANTS)("$called by $transport over $family, ESN $esn, ICV of $icvBytes", (variant) => {
+  const [here, there] = OUTER[variant.family];
+  const serial = VARIANTS.indexOf(variant) * 16;
+  const ours = testAssociation(0xc0000001 + serial, { ...variant, icvBytes: variant.icvBytes[0] });
+  const theirs = testAssociation(0xc0000002 + serial, { ...variant, icvBytes: variant.icvBytes[1] });
 
   beforeAll(async () => {
     await guest.run(
-      `ip link delete vx0 2>/dev/null || true\n${kernelSide({ ...{ here, there, ours, theirs, mtuBytes }, window: way.window, vni: VNI, inner: INNER[1] })}`,
+      `ip link delete vx0 2>/dev/null || true\n${kernelSide({ ...{ here, there, ours, theirs, mtuBytes }, window: variant.window, vni: VNI, inner: INNER[1] })}`,
     );
-    const added = await weft.cli(["peer", "add", "--sa-file", saFile(way, ours, theirs), there]);
+    const added = await weft.cli(["peer", "add", "--sa-file", saFile(variant, ours, theirs), there]);
     expect(added).toEqual({ code: 0, stdout: `${there}\n`, stderr: "" });
     await sandbox.ip("neigh flush all");
   });
@@ -99,19 +99,27 @@ describe.each(WAYS)("$called by $transport over $family, ESN $esn, ICV of $icvBy
   });
 
   test("what the commands show", async () => {
-    expect(await weft.must("peer", "ls")).toMatch(new RegExp(`${there} +4789 +\\* +by hand, ${way.transport} `));
+    expect(await weft.must("peer", "ls")).toMatch(new RegExp(`${there} +4789 +\\* +by hand, ${variant.transport} `));
     const shown = (await weft.json("sa", "safe")) as { Direction: string; Packets: number }[];
-    const common = { Peer: there, Algorithm: way.algorithm, Transport: way.transport, Esn: way.esn, Replayed: 0, Late: 0, Forged: 0 };
+    const common = {
+      Peer: there,
+      Algorithm: variant.algorithm,
+      Transport: variant.transport,
+      Esn: variant.esn,
+      Replayed: 0,
+      Late: 0,
+      Forged: 0,
+    };
     expect(shown).toMatchObject([
-      { ...common, Direction: "in", Spi: `0x${theirs.spi.toString(16)}`, IcvBytes: way.icvBytes[1] },
-      { ...common, Direction: "out", Spi: `0x${ours.spi.toString(16)}`, IcvBytes: way.icvBytes[0], Current: true },
+      { ...common, Direction: "in", Spi: `0x${theirs.spi.toString(16)}`, IcvBytes: variant.icvBytes[1] },
+      { ...common, Direction: "out", Spi: `0x${ours.spi.toString(16)}`, IcvBytes: variant.icvBytes[0], Current: true },
     ]);
     for (const { Packets } of shown) expect(Packets).toBeGreaterThan(100);
     const text = [weft.log, await weft.state(), JSON.stringify(shown), await weft.must("network", "inspect", "safe")].join();
     expect([ours, theirs].flatMap(({ key }) => formsOf(key)).filter((form) => text.includes(form))).toEqual([]);
   });
 
-  if (!way.esn || way.transport === "raw") return;
+  if (!variant.esn || variant.transport === "raw") return;
 
   test("a daemon that was killed goes on behind all numbers that it has used: the kernel sees no repetition", async () => {
     const before = (await weft.json("sa"))[1].Sequence as number;

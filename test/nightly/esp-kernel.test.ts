@@ -6,7 +6,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { declared, drops, ESP_VNI, type EspEnd, espEnd, type TestAssociation, testAssociation } from "../support/esp-hosts.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { INNER, kernelEnd, kernelErrors, kernelSide, OUTER, STREAM, type Way } from "../support/kernel-esp.ts";
+import { INNER, kernelEnd, kernelErrors, kernelSide, OUTER, STREAM, type Variant } from "../support/kernel-esp.ts";
 import type { KernelGuest } from "../support/kernel-guest.ts";
 import { LinkCapture } from "../support/link-capture.ts";
 import { datagramSizes, servers, transfer } from "../support/traffic.ts";
@@ -14,7 +14,7 @@ import { type EspKey, espFields } from "../support/tshark-esp.ts";
 
 const MTU = 1380;
 
-const WAYS: readonly Way[] = [
+const VARIANTS: readonly Variant[] = [
   { family: "ipv4", transport: "udp", esn: true, algorithm: "aes-128-gcm", window: 128 },
   { family: "ipv4", transport: "raw", esn: true, algorithm: "aes-256-gcm", window: 4096 },
   { family: "ipv4", transport: "udp", esn: false, algorithm: "aes-256-gcm", window: 32 },
@@ -44,29 +44,29 @@ beforeAll(async () => {
 afterAll(() => lab.dispose());
 
 /** Changes the keys of both sides. The guest's device doesn't exist meanwhile, because its kernel sends packets by itself. */
-async function key(way: Way, ours: TestAssociation, theirs: TestAssociation): Promise<void> {
-  const peer = OUTER[way.family][1];
+async function key(variant: Variant, ours: TestAssociation, theirs: TestAssociation): Promise<void> {
+  const peer = OUTER[variant.family][1];
   await guest.run("ip link delete vx0 2>/dev/null || true");
   // Either side may send at any moment, for example a router solicitation, so no side uses a key before both have it.
   await weft.datapath.declare("keys", { associations: [declared(theirs, "in", peer)] });
-  const [here, there] = OUTER[way.family];
-  await guest.run(kernelSide({ here, there, ours, theirs, window: way.window, vni: ESP_VNI, mtuBytes: MTU, inner: INNER[1] }));
+  const [here, there] = OUTER[variant.family];
+  await guest.run(kernelSide({ here, there, ours, theirs, window: variant.window, vni: ESP_VNI, mtuBytes: MTU, inner: INNER[1] }));
   await weft.datapath.declare("keys", { associations: [declared(ours, "out", peer), declared(theirs, "in", peer)] });
 }
 
-describe.each(WAYS)("$algorithm by $transport over $family, ESN $esn", (way) => {
-  const serial = WAYS.indexOf(way) * 16;
-  const ours = testAssociation(0xc0000001 + serial, way);
-  const theirs = testAssociation(0xc0000002 + serial, way);
+describe.each(VARIANTS)("$algorithm by $transport over $family, ESN $esn", (variant) => {
+  const serial = VARIANTS.indexOf(variant) * 16;
+  const ours = testAssociation(0xc0000001 + serial, variant);
+  const theirs = testAssociation(0xc0000002 + serial, variant);
   const keys: EspKey[] = [ours, theirs];
 
   beforeAll(async () => {
-    await key(way, ours, theirs);
+    await key(variant, ours, theirs);
     await weft.sandbox.ip("neigh flush all");
   });
 
   // Wireshark has no ChaCha20-Poly1305.
-  const known = way.algorithm !== "chacha20-poly1305";
+  const known = variant.algorithm !== "chacha20-poly1305";
 
   test(`ping both ways${known ? ", and tshark reads all of it with the keys" : ""}`, async () => {
     const capture = await LinkCapture.start(lab, underlay, "up0");
@@ -74,7 +74,7 @@ describe.each(WAYS)("$algorithm by $transport over $family, ESN $esn", (way) => 
     expect(await guest.run(`ping -n -c 3 -i 0.1 -w 3 ${INNER[0]}`)).toContain(" 3 received");
     const file = await capture.stop();
     if (!known) return;
-    const rows = await espFields(file, way.family, keys, "icmp", ["vxlan.vni", "esp.spi", "icmp.type"]);
+    const rows = await espFields(file, variant.family, keys, "icmp", ["vxlan.vni", "esp.spi", "icmp.type"]);
     const count = (...fields: (string | number)[]): number => rows.filter((row) => row.join() === fields.join()).length;
     const spi = ({ spi }: TestAssociation): string => `0x${spi.toString(16)}`;
     expect(count(ESP_VNI, spi(ours), 8)).toBe(3);
@@ -102,9 +102,9 @@ describe.each(WAYS)("$algorithm by $transport over $family, ESN $esn", (way) => 
 });
 
 test("what the kernel sends without ESP is dropped, and counted", async () => {
-  const way = WAYS[0]!;
-  const [ours, theirs] = [testAssociation(0xc0000101, way), testAssociation(0xc0000102, way)];
-  await key(way, ours, theirs);
+  const variant = VARIANTS[0]!;
+  const [ours, theirs] = [testAssociation(0xc0000101, variant), testAssociation(0xc0000102, variant)];
+  await key(variant, ours, theirs);
   await guest.run(`ping -n -c 1 -w 3 ${INNER[0]}`);
   await guest.run("ip xfrm policy flush");
   expect(await guest.run(`ping -n -c 3 -i 0.1 -w 1 ${INNER[0]} || true`)).toContain(" 0 received");

@@ -22,13 +22,13 @@ beforeAll(async () => {
 afterAll(() => lab.dispose());
 
 test(`${FLOWS} flows keep their order in all directions at once`, { timeout: 20 * MINUTE }, async () => {
-  const ways = [
+  const variants = [
     ["a1", "b1", 0],
     ["b1", "a1", 1],
     ["b2", "a2", 0],
     ["a1", "a2", 1],
   ] as const;
-  const outcomes = ways.map(async ([from, to, family], i) => {
+  const outcomes = variants.map(async ([from, to, family], i) => {
     const address = ADDRESSES[to]![family];
     const port = String(6000 + i);
     const receiver = lab.background(sandboxes[to]!, [...PROGRAM, "receive", address, port, String(COUNT)]);

@@ -7,13 +7,13 @@ import { type Repeated, repeat } from "../../src/base/repeat.ts";
 import { KeyMaterial } from "../../src/datapath/key-material.ts";
 import type { PeerSecret } from "../../src/keys/key-service.ts";
 import { Keys } from "../../src/keys/service.ts";
-import { EspPair, INNER, OUTER, type Way } from "../support/esp-pair.ts";
+import { EspPair, INNER, OUTER, type Variant } from "../support/esp-pair.ts";
 import { Host, Lab } from "../support/hosts.ts";
 import { LinkCapture } from "../support/link-capture.ts";
 import { MemoryStore } from "../support/memory-store.ts";
 
 const SEED = randomBytes(32);
-const WAY: Way = { family: "ipv4", transport: "udp" };
+const VARIANT: Variant = { family: "ipv4", transport: "udp" };
 
 /** What ping fills its requests with: 0x18 and on. */
 const PING_PAYLOAD = Buffer.from(Array.from({ length: 24 }, (_, i) => 0x18 + i));
@@ -35,13 +35,13 @@ afterEach(async () => {
   await hosts.stop();
 });
 
-async function startKeys(i: 0 | 1, way: Way, limits = {}): Promise<void> {
+async function startKeys(i: 0 | 1, variant: Variant, limits = {}): Promise<void> {
   keys[i] = new Keys({
     store: stores[i],
     datapath: hosts.datapaths[i]!,
     clock: systemClock,
     randomBytes: (count) => randomBytes(count),
-    underlayAddresses: [OUTER[way.family][i]!],
+    underlayAddresses: [OUTER[variant.family][i]!],
     relay: { mbit: 0, avoid: false },
     limits: { rekeyS: 43200, packetLimit: 2 ** 32, byteLimit: 2 ** 38, keepaliveS: 20, ...limits },
     log: () => {},
@@ -54,7 +54,7 @@ async function startKeys(i: 0 | 1, way: Way, limits = {}): Promise<void> {
   );
 }
 
-const seeded = ({ transport }: Way): PeerSecret => ({
+const seeded = ({ transport }: Variant): PeerSecret => ({
   kind: "seed",
   seed: new KeyMaterial(new Uint8Array(SEED)),
   transport,
@@ -62,7 +62,7 @@ const seeded = ({ transport }: Way): PeerSecret => ({
   peerId: null,
 });
 
-const addPeer = (at: 0 | 1, way: Way): Promise<void> => keys[at].setPeer(OUTER[way.family][1 - at]!, 4789, seeded(way));
+const addPeer = (at: 0 | 1, variant: Variant): Promise<void> => keys[at].setPeer(OUTER[variant.family][1 - at]!, 4789, seeded(variant));
 const isHeard = (at: 0 | 1): boolean => keys[at].peers()[0]?.heard ?? false;
 const bothHeard = (): boolean => isHeard(0) && isHeard(1);
 const index = (at: 0 | 1): number => keys[at].peers()[0]!.index!;
@@ -72,11 +72,11 @@ const askAgain = async (): Promise<void> => {
   for (const sandbox of ["s0", "s1"]) await hosts.namespaces.ip(sandbox, "neighbor", "flush", "dev", "eth0");
 };
 
-async function keyed(way: Way, limits = {}): Promise<void> {
-  await hosts.start(way);
+async function keyed(variant: Variant, limits = {}): Promise<void> {
+  await hosts.start(variant);
   for (const i of [0, 1] as const) {
-    await startKeys(i, way, limits);
-    await addPeer(i, way);
+    await startKeys(i, variant, limits);
+    await addPeer(i, variant);
   }
   await expect.poll(bothHeard, { timeout: 30_000 }).toBe(true);
   await askAgain();
@@ -89,18 +89,18 @@ async function crash(i: 0 | 1): Promise<void> {
 }
 
 async function boot(i: 0 | 1): Promise<void> {
-  await hosts.boot(i, WAY);
-  await startKeys(i, WAY);
+  await hosts.boot(i, VARIANT);
+  await startKeys(i, VARIANT);
 }
 
-describe.each<Way>([WAY, { family: "ipv6", transport: "raw" }])("a seeded pair by $transport over $family", (way) => {
+describe.each<Variant>([VARIANT, { family: "ipv6", transport: "raw" }])("a seeded pair by $transport over $family", (variant) => {
   it("talks both ways, also when one side was told first", async () => {
-    await hosts.start(way);
-    await startKeys(0, way);
-    await addPeer(0, way);
+    await hosts.start(variant);
+    await startKeys(0, variant);
+    await addPeer(0, variant);
     expect(await pings(0, 2)).toMatchObject({ received: 0 });
-    await startKeys(1, way);
-    await addPeer(1, way);
+    await startKeys(1, variant);
+    await addPeer(1, variant);
     await expect.poll(bothHeard, { timeout: 30_000 }).toBe(true);
     await askAgain();
     expect(await pings(0)).toEqual({ sent: 20, received: 20 });
@@ -113,7 +113,7 @@ describe.each<Way>([WAY, { family: "ipv6", transport: "raw" }])("a seeded pair b
 
 describe("a seeded pair", () => {
   it("goes on when one host, then both at once, have started again", async () => {
-    await keyed(WAY);
+    await keyed(VARIANT);
     expect(await pings(0)).toMatchObject({ received: 20 });
     await crash(1);
     await boot(1);
@@ -130,7 +130,7 @@ describe("a seeded pair", () => {
   });
 
   it("gets new keys when the worker has died, and says nothing in clear meanwhile", async () => {
-    await keyed(WAY);
+    await keyed(VARIANT);
     const before = index(0);
     const lab = new Lab();
     const captureOf = (name: string, link: string) => LinkCapture.start(lab, new Host(hosts.namespaces.path(name)), link);
@@ -148,7 +148,7 @@ describe("a seeded pair", () => {
   });
 
   it("loses no packet over rotations by either host", async () => {
-    await keyed(WAY);
+    await keyed(VARIANT);
     const pinging = pings(0, 300);
     for (let turn = 0; turn < 10; turn++) {
       const before = index(0);
@@ -163,7 +163,7 @@ describe("a seeded pair", () => {
     ["packets", { packetLimit: 1024 }, 1],
     ["bytes", { byteLimit: 65_536 }, 1],
   ])("changes keys before a limit of %s is reached", async (_, limits, least) => {
-    await keyed(WAY, limits);
+    await keyed(VARIANT, limits);
     const before = index(0);
     expect(await pings(0, 1200, 0.003)).toEqual({ sent: 1200, received: 1200 });
     expect(index(0)).toBeGreaterThanOrEqual(before + least);

@@ -6,7 +6,7 @@ import { Daemon, TRAPS } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 
 const lab = new Lab();
-const WAYS = [
+const VARIANTS = [
   ["a", "b", "10.84.0.12"],
   ["host", "b", "10.84.0.12"],
   ["host", "b", "fd84::12"],
@@ -42,13 +42,13 @@ test.each([
   ["replaced", () => daemon.replace()],
   ["left without its engine", () => daemon.trap()],
 ])("no datagram is lost while the daemon is %s", async (_what, happens) => {
-  const start = () => Promise.all(WAYS.map(([from, to, address]) => NumberedFlow.start(daemon, hosts[from], hosts[to], address, RATE)));
+  const start = () => Promise.all(VARIANTS.map(([from, to, address]) => NumberedFlow.start(daemon, hosts[from], hosts[to], address, RATE)));
   const [measured, forbidden] = [await start(), await start()];
   await pause(500);
   await happens();
   await pause(500);
-  for (const [i, flow] of measured.entries()) expect.soft(await flow.end(), `${WAYS[i]}`).toMatchObject({ lost: 0, doubled: 0 });
-  for (const [from, to] of WAYS) {
+  for (const [i, flow] of measured.entries()) expect.soft(await flow.end(), `${VARIANTS[i]}`).toMatchObject({ lost: 0, doubled: 0 });
+  for (const [from, to] of VARIANTS) {
     const cut = { from: [{ name: from }], to: [{ name: to }], cut: true, durationMs: 60_000 };
     for await (const _ of daemon.api.stream("fault", "Add", cut)) break;
   }
@@ -56,5 +56,6 @@ test.each([
   await pause(100);
   const interval = [returned, process.hrtime.bigint()] as const;
   await daemon.api.call("fault", "Remove", { all: true });
-  for (const [i, flow] of forbidden.entries()) expect.soft(await flow.end([interval]), `${WAYS[i]}`).toMatchObject({ late: 0, doubled: 0 });
+  for (const [i, flow] of forbidden.entries())
+    expect.soft(await flow.end([interval]), `${VARIANTS[i]}`).toMatchObject({ late: 0, doubled: 0 });
 });

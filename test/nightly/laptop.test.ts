@@ -32,7 +32,7 @@ beforeAll(async () => {
 afterAll(() => lab.dispose());
 
 /** By name: first from the laptop to each server, then from these. */
-async function bothWays(): Promise<void> {
+async function bothDirections(): Promise<void> {
   for (const name of ["on-a", "on-b"]) await guest.run(`until weft exec inside ${PING.join(" ")} ${name}; do :; done`);
   for (const [index, name] of ["on-a", "on-b"].entries()) await hears(index, name);
 }
@@ -56,7 +56,7 @@ it("joins the cluster, and its sandboxes and the servers' reach each other", asy
   const token = await a.must("cluster", "token", "worker", "-q");
   expect(await guest.run(`weft cluster join --token ${token} ${addressOf(0)}`)).toContain("has joined the cluster as a worker");
   await guest.run("weft sandbox create --network safe inside");
-  await bothWays();
+  await bothDirections();
 });
 
 it("exchanges files with the servers, and has published ports where programs of macOS and Windows are led to", async () => {
@@ -80,6 +80,6 @@ it("is there again after a reboot, without a command", async () => {
 
 it("goes on in another café", async () => {
   await cafe.rebind(addressOf(30));
-  await bothWays();
+  await bothDirections();
   for (const server of servers) await server.law();
 });

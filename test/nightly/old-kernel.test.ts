@@ -54,8 +54,8 @@ test("trains of datagrams that the kernel refuses go singly, in their order, by 
   await guest.run("ethtool -K eth0 tx off");
   const receiver = lab.background(host, ["/usr/bin/python3", "-c", RECEIVE]);
   await receiver.until(/ready/);
-  const ways = ["10.97.0.2", "00000000000000000000ffff0a610001", "fd97::2", "fd970000000000000000000000000001"];
-  expect((await guest.run(node("trains.mjs", ...ways))).match(/refused 0, errors {}/g)).toHaveLength(2);
+  const variants = ["10.97.0.2", "00000000000000000000ffff0a610001", "fd97::2", "fd970000000000000000000000000001"];
+  expect((await guest.run(node("trains.mjs", ...variants))).match(/refused 0, errors {}/g)).toHaveLength(2);
   await receiver.until(/f601[\s\S]*f601/);
   const sent = ["a1000", "b1000", "c500", "d1000", "e1000", "f601"];
   expect(receiver.stdout.trim().split(/\s+/)).toEqual(["ready", ...sent, ...sent]);
@@ -85,14 +85,14 @@ test("the kernel forwards known flows, between its sandboxes and to another host
   // Zeros aren't shown.
   const byKernel = async (): Promise<number> => Number(/kernel-forwarded +(\d+)/.exec(await weft("stats"))?.[1] ?? 0);
   let before = 0;
-  for (const [way, send] of [
+  for (const [variant, send] of [
     ["to a neighbour", () => weft(`exec one ${stream} send 10.84.0.12 ${TCP_PORT} 20000000`)],
     ["to another host", () => weft(`exec one ${stream} send 10.84.0.13 ${TCP_PORT} 20000000`)],
     ["from another host", () => transfer(far, "10.84.0.12", 20)],
   ] as const) {
     await send();
     const after = await byKernel();
-    expect(after - before, way).toBeGreaterThan(200);
+    expect(after - before, variant).toBeGreaterThan(200);
     before = after;
   }
   // Before Linux 6.7, an interface doesn't count what bpf_redirect_peer hands to it.

@@ -7,7 +7,7 @@ import { type Host, Lab } from "../support/hosts.ts";
 import { Laptop } from "../support/laptops.ts";
 import { NAT_KINDS, type NatKind, type NatKindName } from "../support/nat-kinds.ts";
 import { answeredAfter, memberOn, NETWORK, pathTo, type RoamingMember, roamingMembers } from "../support/roaming-pairs.ts";
-import { iceFindsWay, kindSeenFrom, stunServer } from "../support/traversal.ts";
+import { iceFindsPath, kindSeenFrom, stunServer } from "../support/traversal.ts";
 
 const KINDS = Object.entries(NAT_KINDS) as [NatKindName, NatKind][];
 /** Those with which a host can join. */
@@ -78,7 +78,7 @@ describe("laptops behind two routers of each kind", () => {
       const round = PAIRS.filter((_, index) => (index - Math.floor(index / OPEN.length) + OPEN.length) % OPEN.length === shift);
       await Promise.all(
         round.map(async ([one, other]) => {
-          if (await iceFindsWay(lab, [members[one]!.laptop.host, members[other]!.laptop.host], SERVERS[0])) direct.add(`${one} ${other}`);
+          if (await iceFindsPath(lab, [members[one]!.laptop.host, members[other]!.laptop.host], SERVERS[0])) direct.add(`${one} ${other}`);
         }),
       );
     }

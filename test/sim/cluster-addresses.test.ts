@@ -70,7 +70,7 @@ describe.each([
     it("is replaced by one at which others answer, until it is back", async () => {
       const host = hosts[index]!;
       const before = known();
-      world.network.hasOtherWay = true;
+      world.network.hasOtherPath = true;
       host.move(null);
       await world.time.pass(60_000);
       expect(known().map((all) => all[index])).toEqual(Array(3).fill(`${CARD}${index + 1}`));

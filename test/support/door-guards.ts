@@ -32,8 +32,8 @@ export function testGuards(caddy: () => Promise<string>): void {
   let outside: Host;
 
   async function ask(from: string, url: string, ...flags: readonly string[]): Promise<ReturnType<typeof answerIn>> {
-    const way = ["--interface", from, "--connect-to", `::${isIpv6(from) ? `[${DOOR_6}]` : DOOR}:`];
-    return answerIn((await outside.execute([...CURL, ...way, ...flags, url])).stdout);
+    const route = ["--interface", from, "--connect-to", `::${isIpv6(from) ? `[${DOOR_6}]` : DOOR}:`];
+    return answerIn((await outside.execute([...CURL, ...route, ...flags, url])).stdout);
   }
   const status = async (...request: Parameters<typeof ask>): Promise<number> => (await ask(...request)).status;
   const seen = async (...request: Parameters<typeof ask>): Promise<Seen> => JSON.parse((await ask(...request)).body);

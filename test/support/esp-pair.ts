@@ -15,7 +15,7 @@ export const OUTER = { ipv4: ["10.9.0.1", "10.9.0.2"], ipv6: ["fd09::1", "fd09::
 export const SPI = [0x80000001, 0x80000002] as const;
 const MTU = 1300;
 
-export interface Way {
+export interface Variant {
   readonly family: "ipv4" | "ipv6";
   readonly transport: "udp" | "raw";
   readonly crypto?: "native" | "wasm";
@@ -25,7 +25,7 @@ export interface Way {
 export function association(
   at: 0 | 1,
   from: 0 | 1,
-  { family, transport }: Way,
+  { family, transport }: Variant,
   more: Partial<AssociationDeclaration> = {},
 ): AssociationDeclaration {
   const direction = at === from ? "out" : "in";
@@ -51,7 +51,7 @@ export function association(
   };
 }
 
-const network = (at: 0 | 1, { family }: Way): Declaration => ({
+const network = (at: 0 | 1, { family }: Variant): Declaration => ({
   domains: [
     {
       id: "n1",
@@ -94,7 +94,7 @@ export class EspPair {
     this.namespaces = new Namespaces(tag);
   }
 
-  async start(way: Way): Promise<void> {
+  async start(variant: Variant): Promise<void> {
     for (const i of [0, 1]) {
       await this.namespaces.create(`h${i}`);
       await this.namespaces.create(`s${i}`);
@@ -104,26 +104,26 @@ export class EspPair {
       ["10.9.0.2/24", "fd09::2/64"],
     ]);
     for (const i of [0, 1] as const) {
-      await this.boot(i, way);
+      await this.boot(i, variant);
       await this.namespaces.ip(`s${i}`, "address", "add", `${INNER[i]}/24`, "dev", "eth0");
       await this.namespaces.ip(`s${i}`, "link", "set", "eth0", "up");
     }
   }
 
   /** Starts a host's data path without associations. Reuses the interfaces of an earlier data path. */
-  async boot(i: 0 | 1, way: Way): Promise<void> {
+  async boot(i: 0 | 1, variant: Variant): Promise<void> {
     const datapath = new WeftDatapath();
     this.datapaths[i] = datapath;
     datapath.onEspEvent((event) => this.events.push(event));
     await datapath.start({
       stateDir: this.#stateDir,
       auditIntervalS: 0,
-      underlayAddresses: [OUTER[way.family][i]!],
+      underlayAddresses: [OUTER[variant.family][i]!],
       underlayNamespacePath: this.namespaces.path(`h${i}`),
-      crypto: way.crypto ?? "native",
+      crypto: variant.crypto ?? "native",
       workers: WORKERS,
     });
-    await datapath.declare("net", network(i, way));
+    await datapath.declare("net", network(i, variant));
     await datapath.declare(`e${i}`, endpoint(this.namespaces, i));
   }
 
@@ -131,8 +131,8 @@ export class EspPair {
    * Declares both associations on both hosts. A host only gets its outbound association after both can receive, because the sandboxes'
    * kernels send packets on their own.
    */
-  async key(way: Way): Promise<void> {
-    const of = (at: 0 | 1) => [association(at, 0, way), association(at, 1, way)];
+  async key(variant: Variant): Promise<void> {
+    const of = (at: 0 | 1) => [association(at, 0, variant), association(at, 1, variant)];
     const both = [of(0), of(1)] as const;
     for (const at of [0, 1] as const) await this.datapaths[at]!.declare("keys", { associations: [both[at][1 - at]!] });
     for (const at of [0, 1] as const) await this.datapaths[at]!.declare("keys", { associations: both[at] });

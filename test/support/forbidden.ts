@@ -19,7 +19,7 @@ const NOWHERE = "192.0.2.1:9";
 export interface Change {
   readonly name: string;
   /** From whom to whom it forbids datagrams. */
-  readonly way: readonly [from: Name, to: Name];
+  readonly direction: readonly [from: Name, to: Name];
   readonly forbid: () => Promise<unknown>;
   readonly allow: () => Promise<unknown>;
 }
@@ -65,7 +65,7 @@ export class ForbiddenWorld {
     };
     const fault = (from: Name, to: Name): Change => ({
       name: `a fault from ${from} to ${to}`,
-      way: [from, to],
+      direction: [from, to],
       forbid: async () => {
         const request = { from: [{ name: from }], to: [{ name: to }], cut: true, durationMs: 60_000 };
         for await (const _ of daemon.api.stream("fault", "Add", request)) break;
@@ -75,28 +75,38 @@ export class ForbiddenWorld {
     return [
       {
         name: "a policy",
-        way: ["a", "b"],
+        direction: ["a", "b"],
         forbid: () => {
           const policies = [{ name: "closed", subject: { name: "b" }, ingress: { rules: [] } }];
           return daemon.api.call("policy", "Apply", { network: "lab", policies });
         },
         allow: () => daemon.api.call("policy", "Remove", { network: "lab", names: ["closed"] }),
       },
-      { name: "a list of the sender", way: ["a", "b"], forbid: update("a", { egress: [NOWHERE] }), allow: update("a", { noEgress: true }) },
-      { name: "a list of the receiver", way: ["a", "b"], forbid: update("b", { ingress: ["c"] }), allow: update("b", { noIngress: true }) },
+      {
+        name: "a list of the sender",
+        direction: ["a", "b"],
+        forbid: update("a", { egress: [NOWHERE] }),
+        allow: update("a", { noEgress: true }),
+      },
+      {
+        name: "a list of the receiver",
+        direction: ["a", "b"],
+        forbid: update("b", { ingress: ["c"] }),
+        allow: update("b", { noIngress: true }),
+      },
       fault("a", "b"),
       fault("host", "b"),
       fault("a", "host"),
       {
         name: "a disconnected network",
-        way: ["a", "b"],
+        direction: ["a", "b"],
         forbid: () => daemon.api.call("endpoint", "Disconnect", { sandbox: "b", network: "lab" }),
         allow: () => daemon.api.call("endpoint", "Connect", { sandbox: "b", attachment: { network: "lab", ipv4: ADDRESSES.b } }),
       },
-      { name: "a removed sandbox", way: ["a", "c"], forbid: () => this.#remove("c"), allow: () => this.#create("c") },
+      { name: "a removed sandbox", direction: ["a", "c"], forbid: () => this.#remove("c"), allow: () => this.#create("c") },
       {
         name: "another sandbox with the address",
-        way: ["a", "c"],
+        direction: ["a", "c"],
         forbid: () => moveTo({ c: ADDRESSES.d, d: ADDRESSES.c }),
         allow: () => moveTo(ADDRESSES),
       },
@@ -104,7 +114,7 @@ export class ForbiddenWorld {
   }
 
   /** Forbids and allows datagrams this many times. */
-  async repeat({ way: [from, to], forbid, allow }: Change, times: number): Promise<Arrivals> {
+  async repeat({ direction: [from, to], forbid, allow }: Change, times: number): Promise<Arrivals> {
     const flow = await NumberedFlow.start(this.daemon, this.hosts[from], this.hosts[to], ADDRESSES[to], RATE);
     const forbidden: [bigint, bigint][] = [];
     for (let turn = 0; turn < times; turn++) {

@@ -13,7 +13,7 @@ export const INNER = ["10.44.0.2", "10.44.0.3"] as const;
 export const STREAM = `/usr/bin/python3 ${fileURLToPath(new URL("./stream.py", import.meta.url))}`;
 
 /** How the two ends communicate. */
-export interface Way {
+export interface Variant {
   readonly family: "ipv4" | "ipv6";
   readonly transport: "udp" | "raw";
   readonly esn: boolean;

@@ -52,8 +52,12 @@ export class KubernetesNode extends ContainerdHost {
     // The control groups of pods are below the node's, in every hierarchy.
     const groups = `for one in /sys/fs/cgroup/*/; do mkdir -p $one/${this.group} || true; done`;
     // Without a default route, the kernel has no route to service addresses. kube-proxy only replaces them after routing.
-    const way = `ip -6 route add default via ${OUTSIDE_ADDRESS6}`;
-    await this.do("sh", "-ec", [way, `mkdir -p /run/kernel ${STATIC_PODS}`, ...files, "mount -t tmpfs tmpfs /var/log", groups].join("\n"));
+    const route = `ip -6 route add default via ${OUTSIDE_ADDRESS6}`;
+    await this.do(
+      "sh",
+      "-ec",
+      [route, `mkdir -p /run/kernel ${STATIC_PODS}`, ...files, "mount -t tmpfs tmpfs /var/log", groups].join("\n"),
+    );
   }
 
   async startKubelet(api: KubernetesServer): Promise<void> {

@@ -44,7 +44,7 @@ export class SimNetwork {
   /** Addresses that their hosts have lost. */
   readonly gone = new Set<string>();
   /** Whether other hosts accept connections on their second cards, and answer there. */
-  hasOtherWay = false;
+  hasOtherPath = false;
   readonly #sockets = new Map<string, (datagram: Uint8Array, from: SocketAddress) => void>();
 
   constructor(time: SimTime, random: Random) {
@@ -62,8 +62,8 @@ export class SimNetwork {
   }
 
   isCut(from: string, to: string): boolean {
-    const isOtherWay = from.startsWith(SECOND_CARDS) || to.startsWith(SECOND_CARDS);
-    if (this.gone.has(from) || this.gone.has(to) || (isOtherWay && !this.hasOtherWay)) return true;
+    const isOtherPath = from.startsWith(SECOND_CARDS) || to.startsWith(SECOND_CARDS);
+    if (this.gone.has(from) || this.gone.has(to) || (isOtherPath && !this.hasOtherPath)) return true;
     return (this.#cuts.get(`${from} ${to}`) ?? 0) > this.time.nowMs;
   }
 

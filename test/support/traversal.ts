@@ -24,7 +24,7 @@ export async function kindSeenFrom(host: Host, server: string): Promise<string> 
 }
 
 /** Reports whether ICE finds a direct path between two hosts. `server`: one of the STUN server's addresses. */
-export async function iceFindsWay(lab: Lab, hosts: readonly [Host, Host], server: string): Promise<boolean> {
+export async function iceFindsPath(lab: Lab, hosts: readonly [Host, Host], server: string): Promise<boolean> {
   const ends = hosts.map((host, index) =>
     lab.background(host, [...WITH_PARTNER, "/usr/bin/python3", ICE, server, index === 0 ? "first" : "second"]),
   );

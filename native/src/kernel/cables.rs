@@ -20,7 +20,7 @@ use crate::netlink::{LinkSettings, set_link};
 use crate::network::sysctl::disable_ipv6;
 use crate::network::tap::{TapOptions, open_numbered};
 use crate::node::error::{SystemError, SystemResult};
-use crate::node::visit::{Place, enter};
+use crate::node::visit::{Netns, enter};
 
 /// As in forward.c.
 const TAPS: u32 = 0x4000_0000;
@@ -52,7 +52,7 @@ pub fn plug(
     namespace: &str,
     wanted: &Wanted,
     settings: &LinkSettings,
-    place: &Place,
+    place: &Netns,
 ) -> SystemResult<Option<Plugged>> {
     let object = place.object(wanted.name);
     let cables = File::open(namespace).map_err(|error| SystemError::io("open", namespace, &error))?;
@@ -84,7 +84,7 @@ pub fn plug(
         let options = TapOptions { namespace: Some(namespace.to_owned()), name, persist: true, offloads: true };
         let settings =
             LinkSettings { mac: None, mtu_bytes: Some(MTU_BYTES), tx_queue_length: settings.tx_queue_length };
-        Some(open_numbered(&Place::new(Some(namespace.to_owned())), &options, &settings, cable + TAPS)?)
+        Some(open_numbered(&Netns::new(Some(namespace.to_owned())), &options, &settings, cable + TAPS)?)
     } else {
         None
     };

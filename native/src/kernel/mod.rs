@@ -40,7 +40,7 @@ use crate::netlink::LinkSettings;
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::memory::Region;
-use crate::node::visit::{Place, alone_in_namespace, enter, in_namespace, in_namespaces};
+use crate::node::visit::{Netns, alone_in_namespace, enter, in_namespace, in_namespaces};
 
 /// What a daemon has loaded: programs by their names in forward.c, and their tables.
 pub struct Kernel {
@@ -171,7 +171,7 @@ pub fn open_cables(env: &Env, cables: Vec<CableRequest>) -> napi::Result<Object<
     )
 }
 
-fn open(place: &Place, options: &CableOptions, settings: &LinkSettings) -> SystemResult<Option<Cable>> {
+fn open(place: &Netns, options: &CableOptions, settings: &LinkSettings) -> SystemResult<Option<Cable>> {
     let wanted = Wanted {
         name: &options.name,
         create: options.create,
@@ -220,7 +220,7 @@ pub fn run_kernel_program(env: &Env, frame: Uint8Array) -> napi::Result<ProgramR
 }
 
 /// How the kernel reaches what is behind a port of the engine.
-pub enum Way {
+pub enum Attachment {
     /// The index of a cable.
     Cable(u32),
     /// Sockets bound to this address of the host.
@@ -232,21 +232,21 @@ pub type Taken = HashMap<Key, u32>;
 
 /// Takes back the flows that the engine names at `log` in its memory, before the frames of the same batch are sent. `way_of`: None for
 /// ports that the kernel doesn't reach.
-pub fn take_back(memory: &Region, log: u32, way_of: impl Fn(u16) -> Option<Way>) -> Taken {
+pub fn take_back(memory: &Region, log: u32, attachment_of: impl Fn(u16) -> Option<Attachment>) -> Taken {
     let keep = |kernel: &'static Kernel| move |key: &Key, flow: &Flow| kernel.figures.keep(key, flow);
-    KERNEL.get().map_or_else(Taken::new, |kernel| kernel.tables.take_back(memory, log, way_of, keep(kernel)))
+    KERNEL.get().map_or_else(Taken::new, |kernel| kernel.tables.take_back(memory, log, attachment_of, keep(kernel)))
 }
 
 /// Returns the check of a path that the flows there need, if one is due.
-pub fn due_check(memory: &Region, log: u32, way_of: impl Fn(u16) -> Option<Way>) -> Option<Check> {
-    tables::outgoing_paths(memory, log, way_of).find_map(|(path, port)| Check::begin(path, port))
+pub fn due_check(memory: &Region, log: u32, attachment_of: impl Fn(u16) -> Option<Attachment>) -> Option<Check> {
+    tables::outgoing_paths(memory, log, attachment_of).find_map(|(path, port)| Check::begin(path, port))
 }
 
 /// Adds the flows that the engine has recorded there.
-pub fn remember(memory: &Region, log: u32, taken: &Taken, way_of: impl Fn(u16) -> Option<Way>) {
+pub fn remember(memory: &Region, log: u32, taken: &Taken, attachment_of: impl Fn(u16) -> Option<Attachment>) {
     if let Some(kernel) = KERNEL.get() {
         kernel
             .tables
-            .remember(memory, log, taken, way_of, paths::uplink_of, |key, flow| kernel.figures.keep(key, flow));
+            .remember(memory, log, taken, attachment_of, paths::uplink_of, |key, flow| kernel.figures.keep(key, flow));
     }
 }

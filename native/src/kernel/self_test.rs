@@ -24,7 +24,7 @@ use crate::netlink::{LinkSettings, bring_up};
 use crate::network::sysctl::disable_ipv6;
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::layout::VNET_HEADER_LENGTH;
-use crate::node::visit::{Place, enter};
+use crate::node::visit::{Netns, enter};
 
 const OBJECT: &str = "for the self-test";
 const INTERFACE: &str = "selftest";
@@ -53,7 +53,7 @@ pub fn pass_frames(kernel: &Kernel) -> SystemResult<()> {
     let mac = SANDBOX_MAC.map(|byte| format!("{byte:02x}")).join(":");
     let settings = LinkSettings { mac: Some(mac), mtu_bytes: None, tx_queue_length: None };
     let wanted = Wanted { name: INTERFACE, create: true, replace: false, open: true };
-    let tap = plug(kernel, &cables, &wanted, &settings, &Place::new(None))?.and_then(|plugged| plugged.tap);
+    let tap = plug(kernel, &cables, &wanted, &settings, &Netns::new(None))?.and_then(|plugged| plugged.tap);
     let tap = File::from(tap.ok_or_else(|| SystemError::new("RTM_NEWLINK", OBJECT, Errno::ENODEV))?);
     enter(&sandbox)?;
     bring_up(INTERFACE, "192.0.2.2/24", OBJECT)?;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::time::{ClockId, clock_gettime};
 
-use super::Way;
+use super::Attachment;
 use super::bpf::{delete, lookup, update};
 use super::paths::{Path, Uplink};
 use crate::node::error::{SystemError, SystemResult};
@@ -177,12 +177,12 @@ impl Tables {
         &self,
         memory: &Region,
         log: u32,
-        way_of: impl Fn(u16) -> Option<Way>,
+        attachment_of: impl Fn(u16) -> Option<Attachment>,
         replace: impl Fn(&Key, &Flow),
     ) -> HashMap<Key, u32> {
         let mut taken = HashMap::new();
         for (index, record) in records(memory, log).filter(|(_, record)| record.is_taken_back()) {
-            let Some(key) = record.key(&way_of) else { continue };
+            let Some(key) = record.key(&attachment_of) else { continue };
             if let Some(former) = self.flow(&key) {
                 replace(&key, &former);
                 let _ = delete(self.flows.as_raw_fd(), &key);
@@ -200,14 +200,14 @@ impl Tables {
         memory: &Region,
         log: u32,
         taken: &HashMap<Key, u32>,
-        way_of: impl Fn(u16) -> Option<Way>,
+        attachment_of: impl Fn(u16) -> Option<Attachment>,
         uplink_of: impl Fn(&Path) -> Option<Uplink>,
         replace: impl Fn(&Key, &Flow),
     ) {
         let now = monotonic();
         for (index, record) in records(memory, log).filter(|(_, record)| !record.is_taken_back()) {
             // A flow that the kernel can't take stays with the engine. So does one for which it has no memory.
-            if let Some((key, mut flow)) = record.read(now, &way_of, &uplink_of)
+            if let Some((key, mut flow)) = record.read(now, &attachment_of, &uplink_of)
                 && taken.get(&key).is_none_or(|last| *last < index)
             {
                 if let Some(former) = self.flow(&key) {
@@ -262,11 +262,11 @@ impl Tables {
 pub fn outgoing_paths(
     memory: &Region,
     log: u32,
-    way_of: impl Fn(u16) -> Option<Way>,
+    attachment_of: impl Fn(u16) -> Option<Attachment>,
 ) -> impl Iterator<Item = (Path, u16)> {
     records(memory, log).filter(|(_, record)| !record.is_taken_back()).filter_map(move |(_, record)| {
-        let Way::Cable(_) = way_of(record.field(KNOWN_PORT)?)? else { return None };
-        let Way::Underlay(local) = way_of(record.field(KNOWN_TO_PORT)?)? else { return None };
+        let Attachment::Cable(_) = attachment_of(record.field(KNOWN_PORT)?)? else { return None };
+        let Attachment::Underlay(local) = attachment_of(record.field(KNOWN_TO_PORT)?)? else { return None };
         Some((record.path(local)?, record.field(KNOWN_UDP_PORT)?))
     })
 }
@@ -294,10 +294,10 @@ impl Record<'_> {
         self.field(KNOWN_CHANGE) == Some(KNOWN_TAKEN_BACK as u32)
     }
 
-    fn key(&self, way_of: &impl Fn(u16) -> Option<Way>) -> Option<Key> {
-        let cable = match way_of(self.field(KNOWN_PORT)?)? {
-            Way::Cable(sender) => sender,
-            Way::Underlay(_) => FROM_VNI | self.field::<u32>(KNOWN_VNI)?,
+    fn key(&self, attachment_of: &impl Fn(u16) -> Option<Attachment>) -> Option<Key> {
+        let cable = match attachment_of(self.field(KNOWN_PORT)?)? {
+            Attachment::Cable(sender) => sender,
+            Attachment::Underlay(_) => FROM_VNI | self.field::<u32>(KNOWN_VNI)?,
         };
         Some(Key {
             cable,
@@ -322,18 +322,18 @@ impl Record<'_> {
     fn read(
         &self,
         now: Duration,
-        way_of: &impl Fn(u16) -> Option<Way>,
+        attachment_of: &impl Fn(u16) -> Option<Attachment>,
         uplink_of: &impl Fn(&Path) -> Option<Uplink>,
     ) -> Option<(Key, Flow)> {
         let (from, to) = (self.field(KNOWN_PORT)?, self.field(KNOWN_TO_PORT)?);
         let uplink = |local| uplink_of(&self.path(local)?);
-        let (receiver, local, uplink) = match (way_of(from)?, way_of(to)?) {
-            (Way::Cable(_), Way::Cable(receiver)) => (receiver, Ipv4Addr::UNSPECIFIED, Uplink::default()),
-            (Way::Cable(_), Way::Underlay(local)) => (0, local, uplink(local)?),
-            (Way::Underlay(local), Way::Cable(receiver)) => (receiver, local, uplink(local)?),
-            (Way::Underlay(_), Way::Underlay(_)) => return None,
+        let (receiver, local, uplink) = match (attachment_of(from)?, attachment_of(to)?) {
+            (Attachment::Cable(_), Attachment::Cable(receiver)) => (receiver, Ipv4Addr::UNSPECIFIED, Uplink::default()),
+            (Attachment::Cable(_), Attachment::Underlay(local)) => (0, local, uplink(local)?),
+            (Attachment::Underlay(local), Attachment::Cable(receiver)) => (receiver, local, uplink(local)?),
+            (Attachment::Underlay(_), Attachment::Underlay(_)) => return None,
         };
-        let key = self.key(way_of)?;
+        let key = self.key(attachment_of)?;
         let change = self.field::<u32>(KNOWN_CHANGE)? as u16;
         let lease = match (uplink.index, change) {
             (0, 0) => LEASE,

@@ -12,7 +12,7 @@ use super::routes::RouteConfig;
 use super::socket::Netlink;
 use super::{addresses, routes};
 use crate::node::error::{SystemError, SystemResult};
-use crate::node::visit::{Place, in_namespace, in_namespaces};
+use crate::node::visit::{Netns, in_namespace, in_namespaces};
 
 #[napi(object)]
 pub struct InterfaceConfig {
@@ -31,7 +31,7 @@ pub fn configure_interface(env: &Env, namespace: Option<String>, config: Interfa
     in_namespace(env, namespace, move |place| configure(place, &config))
 }
 
-fn configure(place: &Place, config: &InterfaceConfig) -> SystemResult<()> {
+fn configure(place: &Netns, config: &InterfaceConfig) -> SystemResult<()> {
     let object = place.object(&config.name);
     // Invalid settings are refused before anything is changed.
     let refuse = |call| SystemError::new(call, &object, Errno::EINVAL);

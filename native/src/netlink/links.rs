@@ -13,7 +13,7 @@ use super::socket::{Entry, Netlink};
 use super::wire::{Request, attributes, text_of, u16_at, u32_at};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::promise::on_thread;
-use crate::node::visit::{Place, enter, in_namespace};
+use crate::node::visit::{Netns, enter, in_namespace};
 
 pub const BODY_BYTES: usize = 16;
 pub const IFLA_INFO_KIND: u16 = 1;
@@ -63,7 +63,7 @@ pub fn delete_link(env: &Env, namespace: Option<String>, name: String) -> napi::
                 entered => entered?,
             }
         }
-        let object = Place::new(namespace).object(&name);
+        let object = Netns::new(namespace).object(&name);
         let request = Request::new(libc::RTM_DELLINK, libc::NLM_F_ACK, &body(0, 0, 0)).text(libc::IFLA_IFNAME, &name);
         match Netlink::open()?.change(request, "RTM_DELLINK", &object) {
             Err(error) if error.errno == Errno::ENODEV => Ok(()),

@@ -25,7 +25,7 @@ use super::routes::{PROTOCOL, RouteHeader};
 use super::socket::Netlink;
 use super::wire::{Request, attributes, u32_at};
 use crate::node::error::{SystemError, SystemResult};
-use crate::node::visit::{Place, in_namespace};
+use crate::node::visit::{Netns, in_namespace};
 
 const TABLE: &str = "weft_return";
 /// Before the main table, and after the rules that VPNs set.
@@ -70,7 +70,7 @@ pub fn set_return_routes(env: &Env, namespace: String, routes: Vec<ReturnRoute>)
     in_namespace(env, Some(namespace), move |place| replace(place, &routes))
 }
 
-fn replace(place: &Place, routes: &[ReturnRoute]) -> SystemResult<()> {
+fn replace(place: &Netns, routes: &[ReturnRoute]) -> SystemResult<()> {
     let object = &place.object("return routes");
     let netlink = &mut Netlink::open()?;
     let routes = routes.iter().map(|route| resolve(netlink, route, object)).collect::<SystemResult<Vec<_>>>()?;

@@ -15,7 +15,7 @@ use nix::errno::Errno;
 
 use crate::netlink::{self, Station};
 use crate::node::error::{SystemError, SystemResult, check};
-use crate::node::visit::{Place, in_namespace};
+use crate::node::visit::{Netns, in_namespace};
 use crate::sockets;
 
 const BROADCAST: [u8; 6] = [0xff; 6];
@@ -36,7 +36,7 @@ pub fn announce_addresses(
     in_namespace(env, namespace, move |place| announce(place, &name, &addresses))
 }
 
-fn announce(place: &Place, name: &str, texts: &[String]) -> SystemResult<()> {
+fn announce(place: &Netns, name: &str, texts: &[String]) -> SystemResult<()> {
     let object = place.object(name);
     let refuse = |text: &String| SystemError::new("sendto", format!("{text} on {object}"), Errno::EINVAL);
     let parse = |text: &String| text.split('/').next().and_then(|part| part.parse().ok()).ok_or_else(|| refuse(text));

@@ -18,7 +18,7 @@ use crate::netlink;
 use crate::netlink::nftables::{self, Ports, Present, Redirection};
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult, check};
-use crate::node::visit::{Place, in_coming_namespace, in_namespace, in_namespaces};
+use crate::node::visit::{Netns, in_coming_namespace, in_namespace, in_namespaces};
 use crate::sockets::address::Peer;
 use crate::sockets::{bind, local_port, open_ip, set_option};
 
@@ -69,7 +69,7 @@ pub fn open_loopback_services(env: &Env, services: Vec<LoopbackOptions>) -> napi
     in_namespaces(env, services, |one| Some(&one.namespace), open_service)
 }
 
-fn open_service(place: &Place, options: &LoopbackOptions) -> SystemResult<LoopbackService> {
+fn open_service(place: &Netns, options: &LoopbackOptions) -> SystemResult<LoopbackService> {
     let object = place.object(&format!("{} port {}", options.address, options.port));
     let refuse = || SystemError::new("bind", &object, Errno::EINVAL);
     let address: IpAddr = options.address.parse().map_err(|_| refuse())?;

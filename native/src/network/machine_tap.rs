@@ -15,7 +15,7 @@ use crate::netlink::interface_request;
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult, check};
 use crate::node::promise::on_thread;
-use crate::node::visit::Place;
+use crate::node::visit::Netns;
 use crate::sockets::filter::{ACCEPT, DROP, SKF_AD_VLAN_TAG_PRESENT, attach, statement, unless_equal};
 use crate::sockets::packet::{PACKET_IGNORE_OUTGOING, PACKET_VNET_HDR, bind_to_interface, interface_index};
 use crate::sockets::{open, set_buffers, set_option};
@@ -35,7 +35,7 @@ pub struct MachineTapOptions {
 pub fn open_machine_tap(env: &Env, options: MachineTapOptions) -> napi::Result<Object<'_>> {
     on_thread(env, move || {
         let name = &options.name;
-        match tap::create_for(name, options.owner_uid, options.mtu_bytes, &Place::new(None)) {
+        match tap::create_for(name, options.owner_uid, options.mtu_bytes, &Netns::new(None)) {
             // The machine has it open.
             Err(error) if error.errno == Errno::EBUSY => {}
             created => created?,

@@ -22,7 +22,7 @@ use super::sysctl;
 use crate::netlink;
 use crate::node::error::{SystemError, SystemResult, check};
 use crate::node::promise::on_thread;
-use crate::node::visit::Place;
+use crate::node::visit::Netns;
 
 /// ioctl_ns(2): returns the type of namespace of an nsfs file.
 const NS_GET_NSTYPE: libc::Ioctl = 0xb703;
@@ -48,7 +48,7 @@ fn create(path: &str, sysctls: &HashMap<String, String>) -> SystemResult<()> {
     let made = unshare(CloneFlags::CLONE_NEWNET)
         .map_err(|errno| SystemError::new("unshare", path, errno))
         .and_then(|()| netlink::loopback_up().map(drop))
-        .and_then(|()| sysctl::write_known(sysctls, &Place::new(Some(path.to_owned()))))
+        .and_then(|()| sysctl::write_known(sysctls, &Netns::new(Some(path.to_owned()))))
         .and_then(|()| {
             mount(Some("/proc/thread-self/ns/net"), path, None::<&str>, MsFlags::MS_BIND, None::<&str>)
                 .map_err(|errno| SystemError::new("mount", path, errno))

@@ -13,7 +13,7 @@ use napi_derive::napi;
 use nix::errno::Errno;
 
 use crate::node::error::{SystemError, SystemResult};
-use crate::node::visit::{Place, in_namespace};
+use crate::node::visit::{Netns, in_namespace};
 
 #[napi(catch_unwind)]
 pub fn write_sysctls(
@@ -25,7 +25,7 @@ pub fn write_sysctls(
 }
 
 /// Writes those values that the kernel supports, in the namespace of the calling thread.
-pub fn write_known(values: &HashMap<String, String>, place: &Place) -> SystemResult<()> {
+pub fn write_known(values: &HashMap<String, String>, place: &Netns) -> SystemResult<()> {
     write_each(values, place, |outcome| match outcome {
         Err(error) if error.errno == Errno::ENOENT => Ok(()),
         written => written,
@@ -35,12 +35,12 @@ pub fn write_known(values: &HashMap<String, String>, place: &Place) -> SystemRes
 /// Disables IPv6 on an interface, in the namespace of the calling thread. Does nothing on a kernel without IPv6.
 pub fn disable_ipv6(interface_name: &str) -> SystemResult<()> {
     let values = HashMap::from([(format!("net/ipv6/conf/{interface_name}/disable_ipv6"), "1".to_owned())]);
-    write_known(&values, &Place::new(None))
+    write_known(&values, &Netns::new(None))
 }
 
 fn write_each(
     values: &HashMap<String, String>,
-    place: &Place,
+    place: &Netns,
     judge: impl Fn(SystemResult<()>) -> SystemResult<()>,
 ) -> SystemResult<()> {
     let mut sorted: Vec<_> = values.iter().collect();

@@ -17,7 +17,7 @@ use crate::node::descriptor::{duplicate, hand_out};
 use crate::node::error::{SystemError, SystemResult, check};
 use crate::node::layout::VNET_HEADER_LENGTH;
 use crate::node::promise::on_thread;
-use crate::node::visit::{Place, in_namespace, in_namespaces};
+use crate::node::visit::{Netns, in_namespace, in_namespaces};
 use crate::sockets::{self, ethtool};
 
 // linux/if_tun.h
@@ -67,13 +67,13 @@ pub fn open_taps(env: &Env, taps: Vec<TapRequest>) -> napi::Result<Object<'_>> {
     )
 }
 
-fn open(place: &Place, options: &TapOptions, settings: Option<&LinkSettings>) -> SystemResult<OwnedFd> {
+fn open(place: &Netns, options: &TapOptions, settings: Option<&LinkSettings>) -> SystemResult<OwnedFd> {
     open_with(place, options, settings, None)
 }
 
 /// Opens a TAP that gets this index if it has to be created.
 pub fn open_numbered(
-    place: &Place,
+    place: &Netns,
     options: &TapOptions,
     settings: &LinkSettings,
     index: u32,
@@ -82,7 +82,7 @@ pub fn open_numbered(
 }
 
 fn open_with(
-    place: &Place,
+    place: &Netns,
     options: &TapOptions,
     settings: Option<&LinkSettings>,
     index: Option<u32>,
@@ -121,7 +121,7 @@ fn open_with(
 }
 
 /// Creates a persistent TAP for a user's programs, which open it themselves. EBUSY: a program has it open.
-pub fn create_for(name: &str, owner_uid: u32, mtu_bytes: u32, place: &Place) -> SystemResult<()> {
+pub fn create_for(name: &str, owner_uid: u32, mtu_bytes: u32, place: &Netns) -> SystemResult<()> {
     let object = place.object(name);
     let options = TapOptions { namespace: None, name: name.to_owned(), persist: true, offloads: false };
     let settings = LinkSettings { mac: None, mtu_bytes: Some(mtu_bytes), tx_queue_length: None };

@@ -39,9 +39,9 @@ fn waiting() -> MutexGuard<'static, Vec<(ThreadId, SyncSender<Body>)>> {
 
 /// Where a call runs, for error messages: "eth0" in the daemon's own namespace, "eth0 in /run/netns/a" in another.
 #[derive(Clone)]
-pub struct Place(Option<String>);
+pub struct Netns(Option<String>);
 
-impl Place {
+impl Netns {
     pub fn new(namespace: Option<String>) -> Self {
         Self(namespace)
     }
@@ -59,7 +59,7 @@ impl Place {
 pub fn in_namespace<T, Work>(env: &Env, namespace: Option<String>, work: Work) -> napi::Result<Object<'_>>
 where
     T: ToNapiValue + Send + 'static,
-    Work: FnOnce(&Place) -> SystemResult<T> + Send + 'static,
+    Work: FnOnce(&Netns) -> SystemResult<T> + Send + 'static,
 {
     promise(env, visit(namespace, work), |call| {
         let visitor = waiting().pop();
@@ -74,7 +74,7 @@ where
 pub fn alone_in_namespace<T, Work>(env: &Env, namespace: Option<String>, work: Work) -> napi::Result<Object<'_>>
 where
     T: ToNapiValue + Send + 'static,
-    Work: FnOnce(&Place) -> SystemResult<T> + Send + 'static,
+    Work: FnOnce(&Netns) -> SystemResult<T> + Send + 'static,
 {
     on_thread(env, visit(namespace, work))
 }
@@ -84,7 +84,7 @@ where
 pub fn in_coming_namespace<T, Work>(env: &Env, path: String, timeout: Duration, work: Work) -> napi::Result<Object<'_>>
 where
     T: ToNapiValue + Send + 'static,
-    Work: FnOnce(&Place) -> SystemResult<T> + Send + 'static,
+    Work: FnOnce(&Netns) -> SystemResult<T> + Send + 'static,
 {
     on_thread(env, move || {
         let end = Instant::now() + timeout;
@@ -101,7 +101,7 @@ where
                 Err(errno) => return Err(SystemError::new("poll", MOUNTS, errno)),
             }
         }
-        work(&Place(Some(path)))
+        work(&Netns(Some(path)))
     })
 }
 
@@ -111,7 +111,7 @@ pub fn in_namespaces<Item, T>(
     env: &Env,
     items: Vec<Item>,
     namespace: fn(&Item) -> Option<&String>,
-    work: fn(&Place, &Item) -> SystemResult<T>,
+    work: fn(&Netns, &Item) -> SystemResult<T>,
 ) -> napi::Result<Object<'_>>
 where
     Item: Send + Sync + 'static,
@@ -119,7 +119,7 @@ where
 {
     let one = move |item: &Item| {
         let path = namespace(item);
-        enter(path.map_or(HOME, String::as_str)).and_then(|()| work(&Place(path.cloned()), item)).ok()
+        enter(path.map_or(HOME, String::as_str)).and_then(|()| work(&Netns(path.cloned()), item)).ok()
     };
     on_thread(env, move || {
         let part = items.len().div_ceil(TRAVELLERS).max(1);
@@ -134,13 +134,13 @@ where
 
 fn visit<T>(
     namespace: Option<String>,
-    work: impl FnOnce(&Place) -> SystemResult<T>,
+    work: impl FnOnce(&Netns) -> SystemResult<T>,
 ) -> impl FnOnce() -> SystemResult<T> {
     move || {
         if let Some(path) = &namespace {
             enter(path)?;
         }
-        work(&Place(namespace))
+        work(&Netns(namespace))
     }
 }
 

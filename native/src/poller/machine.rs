@@ -52,13 +52,13 @@ struct State {
     owner_uid: u32,
     /// The path of the machine's datagram socket, if it has one.
     peer: PathBuf,
-    way: Option<Way>,
+    channel: Option<Channel>,
     tried: Option<Instant>,
     stream: Option<Stream>,
 }
 
 /// How datagrams reach the machine.
-enum Way {
+enum Channel {
     /// Through a socket that is connected to the machine's.
     Connected(OwnedFd),
     /// Through our own socket, because the machine's is connected to that and refuses others. The name refers to the open file.
@@ -87,7 +87,7 @@ impl Machine {
         // SAFETY: no pointers; the descriptor is open.
         check(unsafe { libc::listen(listener.as_raw_fd(), BACKLOG) }, "listen", &path.to_string_lossy())?;
         let peer = path.with_extension(PEER_EXTENSION);
-        let state = State { owner_uid, peer, way: None, tried: None, stream: None };
+        let state = State { owner_uid, peer, channel: None, tried: None, stream: None };
         Ok(Self { listener, state: RefCell::new(state) })
     }
 
@@ -167,14 +167,14 @@ impl Machine {
         }
         // The first attempt may find that the machine was restarted, or that it only accepts frames from our own socket.
         for _ in 0..3 {
-            let way = state.way()?;
+            let channel = state.channel()?;
             // SAFETY: integers and pointers; all zero is valid.
             let mut train: libc::msghdr = unsafe { zeroed() };
             train.msg_iov = pieces.as_mut_ptr();
             train.msg_iovlen = pieces.len();
-            let fd = match way {
-                Way::Connected(socket) => socket.as_raw_fd(),
-                Way::Named { name, length, .. } => {
+            let fd = match channel {
+                Channel::Connected(socket) => socket.as_raw_fd(),
+                Channel::Named { name, length, .. } => {
                     train.msg_name = (&raw mut *name).cast();
                     train.msg_namelen = *length;
                     datagrams
@@ -182,10 +182,10 @@ impl Machine {
             };
             match refused.send(fd, &train, segment, calls) {
                 Err(Errno::ECONNREFUSED | Errno::ENOTCONN | Errno::ECONNRESET | Errno::ENOENT) => {
-                    state.way = None;
+                    state.channel = None;
                     state.tried = None;
                 }
-                Err(Errno::EPERM) if matches!(state.way, Some(Way::Connected(_))) => state.name()?,
+                Err(Errno::EPERM) if matches!(state.channel, Some(Channel::Connected(_))) => state.name()?,
                 sent => return sent,
             }
         }
@@ -219,16 +219,16 @@ impl State {
         let Some(path) = path_in(name, length).filter(|path| path.is_absolute()) else { return };
         if path != self.peer {
             self.peer = path.to_owned();
-            self.way = None;
+            self.channel = None;
         }
-        if self.way.is_none() {
+        if self.channel.is_none() {
             self.tried = None;
         }
     }
 
     /// How datagrams reach the machine. Looks for it if that isn't known, but not too often.
-    fn way(&mut self) -> Result<&mut Way, Errno> {
-        if self.way.is_none() {
+    fn channel(&mut self) -> Result<&mut Channel, Errno> {
+        if self.channel.is_none() {
             if self.tried.is_some_and(|tried| tried.elapsed() < PATIENCE) {
                 return Err(Errno::ENOTCONN);
             }
@@ -241,17 +241,17 @@ impl State {
             // SAFETY: the kernel reads `length` bytes of `name`.
             let result = unsafe { libc::connect(socket.as_raw_fd(), (&raw const name).cast(), length) };
             match Errno::result(result) {
-                Ok(_) => self.way = Some(Way::Connected(socket)),
+                Ok(_) => self.channel = Some(Channel::Connected(socket)),
                 Err(Errno::EPERM) => self.name()?,
                 Err(_) => return Err(Errno::ENOTCONN),
             }
         }
-        self.way.as_mut().ok_or(Errno::ENOTCONN)
+        self.channel.as_mut().ok_or(Errno::ENOTCONN)
     }
 
     fn name(&mut self) -> Result<(), Errno> {
         let (file, name, length) = self.find()?;
-        self.way = Some(Way::Named { _file: file, name, length });
+        self.channel = Some(Channel::Named { _file: file, name, length });
         Ok(())
     }
 

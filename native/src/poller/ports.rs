@@ -11,7 +11,7 @@ use nix::errno::Errno;
 
 use super::machine::Machine;
 use super::receive::MessageLength;
-use crate::kernel::Way;
+use crate::kernel::Attachment;
 use crate::sockets;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -63,10 +63,10 @@ impl Port {
     }
 
     /// How the kernel reaches what is behind the port, without the engine.
-    pub fn way(&self) -> Option<Way> {
+    pub fn attachment(&self) -> Option<Attachment> {
         match &self.kind {
-            Kind::Udp { ipv6: false } => sockets::own_ipv4(self.receiver()).map(Way::Underlay),
-            _ if self.cable != 0 => Some(Way::Cable(self.cable)),
+            Kind::Udp { ipv6: false } => sockets::own_ipv4(self.receiver()).map(Attachment::Underlay),
+            _ if self.cable != 0 => Some(Attachment::Cable(self.cable)),
             _ => None,
         }
     }

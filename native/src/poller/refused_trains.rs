@@ -25,11 +25,11 @@ const PEERS_MAX: usize = 256;
 const MESSAGES: usize = 64;
 
 /// A peer's address and port. A policy may depend on both.
-type Place = ([u8; 16], u16);
+type Netns = ([u8; 16], u16);
 
 pub struct RefusedTrains {
     /// Peers that get no trains, and until when.
-    peers: Box<[Option<(Place, Instant)>]>,
+    peers: Box<[Option<(Netns, Instant)>]>,
     /// Whether there are any.
     in_use: bool,
     headers: Box<[libc::mmsghdr]>,
@@ -60,7 +60,7 @@ impl RefusedTrains {
         }
     }
 
-    fn slot(&mut self, place: Place) -> &mut Option<(Place, Instant)> {
+    fn slot(&mut self, place: Netns) -> &mut Option<(Netns, Instant)> {
         let mut hasher = DefaultHasher::new();
         place.hash(&mut hasher);
         &mut self.peers[hasher.finish() as usize % PEERS_MAX]
@@ -79,7 +79,7 @@ impl RefusedTrains {
         self.in_use && self.is_remembered(peer.from())
     }
 
-    fn is_remembered(&mut self, place: Place) -> bool {
+    fn is_remembered(&mut self, place: Netns) -> bool {
         let slot = self.slot(place);
         let Some((_, until)) = slot.filter(|(known, _)| *known == place) else { return false };
         if Instant::now() < until {

@@ -194,10 +194,10 @@ impl Scheduler {
     /// Sends `count` descriptors. Returns how many failed.
     pub fn flush(&mut self, env: &Env, count: u32) -> SystemResult<u32> {
         let (memory, layout) = attached(&mut self.batch, "flush", env)?;
-        let way_of = |port| self.ports.get(port)?.way();
-        let taken = kernel::take_back(memory, layout.known, way_of);
+        let attachment_of = |port| self.ports.get(port)?.attachment();
+        let taken = kernel::take_back(memory, layout.known, attachment_of);
         let forbidden = self.stats.send_errors.of(Errno::EPERM);
-        let check = kernel::due_check(memory, layout.known, way_of);
+        let check = kernel::due_check(memory, layout.known, attachment_of);
         self.transmitter.observed = check.as_ref().map(|check| check.remote());
         let refused = self.transmitter.flush(count, &self.ports, memory, layout, &mut self.stats);
         self.transmitter.observed = None;
@@ -207,7 +207,7 @@ impl Scheduler {
         // The kernel's way to other hosts passes the firewall's rules for outgoing packets only here.
         let may_leave = self.stats.send_errors.of(Errno::EPERM) == forbidden;
         kernel::remember(memory, layout.known, &taken, |port| {
-            way_of(port).filter(|way| may_leave || !matches!(way, kernel::Way::Underlay(_)))
+            attachment_of(port).filter(|attachment| may_leave || !matches!(attachment, kernel::Attachment::Underlay(_)))
         });
         self.watch_stalled();
         // The kernel often wakes the receiver of a single frame on this processor, where it would have to wait until the worker sleeps.

@@ -28,7 +28,7 @@ use super::filter::{
 use super::{bind_name, set_buffers, set_option};
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult};
-use crate::node::visit::{Place, in_namespace};
+use crate::node::visit::{Netns, in_namespace};
 
 // linux/if_packet.h
 pub const PACKET_VNET_HDR: libc::c_int = 15;
@@ -65,7 +65,7 @@ pub fn open_packet(env: &Env, options: PacketOptions) -> napi::Result<Object<'_>
     in_namespace(env, options.namespace.clone(), move |place| open(place, &options).map(hand_out))
 }
 
-fn open(place: &Place, options: &PacketOptions) -> SystemResult<OwnedFd> {
+fn open(place: &Netns, options: &PacketOptions) -> SystemResult<OwnedFd> {
     let object = place.object(&options.name);
     let index = interface_index(&options.name, &object)?;
     // With protocol 0, it receives nothing until it is bound.

@@ -16,7 +16,7 @@ use super::filter::{ACCEPT, DROP, attach, if_equal, statement};
 use super::{bind, is_ipv6, open_ip, set_buffers, set_option};
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult};
-use crate::node::visit::{Place, in_namespace};
+use crate::node::visit::{Netns, in_namespace};
 
 /// "Destination unreachable, fragmentation needed": type and code as one number.
 const FRAGMENTATION_NEEDED: u32 = 0x0304;
@@ -37,7 +37,7 @@ pub fn open_too_big(env: &Env, options: TooBigOptions) -> napi::Result<Object<'_
     in_namespace(env, options.namespace.clone(), move |place| open(place, &options).map(hand_out))
 }
 
-fn open(place: &Place, options: &TooBigOptions) -> SystemResult<OwnedFd> {
+fn open(place: &Netns, options: &TooBigOptions) -> SystemResult<OwnedFd> {
     let object = place.object(&format!("{} ICMP", options.address));
     let address: IpAddr = options.address.parse().map_err(|_| SystemError::new("bind", &object, Errno::EINVAL))?;
     let protocol = if address.is_ipv4() { libc::IPPROTO_ICMP } else { libc::IPPROTO_ICMPV6 };

@@ -14,7 +14,7 @@ use nix::errno::Errno;
 use super::{bind, open_ip, receive_outer_header, set_buffers};
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult};
-use crate::node::visit::{Place, in_namespace};
+use crate::node::visit::{Netns, in_namespace};
 
 #[napi(object, use_nullable = true)]
 pub struct RawOptions {
@@ -32,7 +32,7 @@ pub fn open_raw(env: &Env, options: RawOptions) -> napi::Result<Object<'_>> {
     in_namespace(env, options.namespace.clone(), move |place| open(place, &options).map(hand_out))
 }
 
-fn open(place: &Place, options: &RawOptions) -> SystemResult<OwnedFd> {
+fn open(place: &Netns, options: &RawOptions) -> SystemResult<OwnedFd> {
     let object = place.object(&format!("{} protocol {}", options.address, options.protocol));
     let refuse = |call| SystemError::new(call, &object, Errno::EINVAL);
     let address: IpAddr = options.address.parse().map_err(|_| refuse("bind"))?;

@@ -27,7 +27,7 @@ use super::{set_buffers, set_option};
 use crate::node::error::{SystemError, SystemResult, check};
 use crate::node::promise::on_thread;
 use crate::node::service::{Begin, Service};
-use crate::node::visit::{Place, in_namespace};
+use crate::node::visit::{Netns, in_namespace};
 
 const STACK_BYTES: usize = 64 * 1024;
 /// Room for about ten requests. A client that starts after a flood then only waits a second or two.
@@ -112,7 +112,7 @@ pub fn close_requests(env: &Env, socket: i32) -> napi::Result<Object<'_>> {
     })
 }
 
-fn open(place: &Place, name: &str, code: &[libc::sock_filter], answers_on: Option<u32>) -> SystemResult<OwnedFd> {
+fn open(place: &Netns, name: &str, code: &[libc::sock_filter], answers_on: Option<u32>) -> SystemResult<OwnedFd> {
     let object = place.object(name);
     let index = interface_index(name, &object)?;
     // With protocol 0, it receives nothing until it is bound.

@@ -13,7 +13,7 @@ use nix::errno::Errno;
 use super::{bind, open_ip, receive_outer_header, set_buffers, set_option};
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult};
-use crate::node::visit::{Place, in_namespace};
+use crate::node::visit::{Netns, in_namespace};
 
 #[napi(object, use_nullable = true)]
 pub struct UdpOptions {
@@ -33,7 +33,7 @@ pub fn open_udp(env: &Env, options: UdpOptions) -> napi::Result<Object<'_>> {
     in_namespace(env, options.namespace.clone(), move |place| open(place, &options).map(hand_out))
 }
 
-fn open(place: &Place, options: &UdpOptions) -> SystemResult<OwnedFd> {
+fn open(place: &Netns, options: &UdpOptions) -> SystemResult<OwnedFd> {
     let object = place.object(&format!("{} port {}", options.address, options.port));
     let refuse = |call| SystemError::new(call, &object, Errno::EINVAL);
     let address: IpAddr = options.address.parse().map_err(|_| refuse("bind"))?;

@@ -21,13 +21,13 @@ async function serve(docker) {
 
 /** Lists which connections succeed. @param {DockerSide} docker */
 async function reached(docker) {
-  const ways = [
+  const paths = [
     ["a container to the world", docker.within("near", ping(OUTSIDE_ADDRESS))],
     ["a container to its neighbour", docker.within("near", ask("10.141.0.2"))],
     ["the world to a published port", docker.machine.outside(ask(`${HOST_ADDRESS}:${PORT}`))],
     ["the host to a published port", docker.machine.do(ask(`127.0.0.1:${PORT}`))],
   ];
-  const lines = ways.map(async ([what, outcome]) => {
+  const lines = paths.map(async ([what, outcome]) => {
     const { code, stdout } = await /** @type {Promise<import("../machine.mjs").Outcome>} */ (outcome);
     return `${what}: ${code === 0 && stdout !== "" ? "reached" : "not reached"}`;
   });

@@ -81,11 +81,11 @@ const espDoor = (address: string): string => `${bracketed(address)}:${ESP_UDP_PO
 async function ownPort(answers: Answers, host: HostAccess): Promise<Finding[] | null> {
   const { underlay, vxlanPort: port } = answers.info;
   if (!host.isRoot) return null;
-  const ways = [...new Set(plainPeers(answers).map(({ address }) => address))].flatMap((from) =>
+  const datagrams = [...new Set(plainPeers(answers).map(({ address }) => address))].flatMap((from) =>
     underlay.filter(({ address }) => isIpv6(address) === isIpv6(from)).map(({ address: to }) => ({ from, to, port })),
   );
   const found = new Map<string, Finding>();
-  for (const datagram of ways) {
+  for (const datagram of datagrams) {
     const shut = await host.shutPort(datagram);
     if (shut === null || found.has(shut.command)) continue;
     const text = `a firewall on this host drops packets from peer ${datagram.from} to UDP port ${port}: ${shut.by}`;
@@ -153,7 +153,7 @@ async function paths(answers: Answers, host: HostAccess): Promise<Finding[] | nu
   if (mtuBytes === null || !host.isRoot) return null; // the check of the underlay reports the first
   const loads = heaviest(answers, mtuBytes);
   const peers = new Set(answers.peers.map(({ address }) => address).filter((address) => !isBehindNat(answers, address)));
-  const found = await Promise.all([...peers].map((address) => way(address, loads.get(address), host)));
+  const found = await Promise.all([...peers].map((address) => checkPath(address, loads.get(address), host)));
   return found.flat();
 }
 
@@ -175,7 +175,7 @@ function heaviest({ info, keyed, overlays, hosts }: Answers, underlayMtuBytes: n
   return loads;
 }
 
-async function way(address: string, load: Load | undefined, host: HostAccess): Promise<Finding[]> {
+async function checkPath(address: string, load: Load | undefined, host: HostAccess): Promise<Finding[]> {
   const least = isIpv6(address) ? LENGTH_MIN.ipv6 : LENGTH_MIN.ipv4;
   const [reached, { answered, pathMtuBytes, reporter }] = await Promise.all([
     attempt(host, address, [least], REACHED_MS),

@@ -29,7 +29,7 @@ import {
 import { FEATURES_MAX, isHostName, isWord, refuseHostName } from "../texts.ts";
 import { holdersOf, othersAt, ownAddresses, without } from "./holders.ts";
 import type { Ledger } from "./ledger.ts";
-import { inTheWay } from "./networks.ts";
+import { conflictsWith } from "./networks.ts";
 import type { Tokens } from "./tokens.ts";
 
 /** The longest part of a host's name that leaves room for a number. */
@@ -206,7 +206,7 @@ function checkFits(replica: Replica, request: JoinRequest, before: NodeRow | und
     );
   }
   checkVersion([...replica.managers.values()].find(counts), request.version);
-  const conflicts = request.networks.flatMap((network) => inTheWay(replica.networks.values(), network));
+  const conflicts = request.networks.flatMap((network) => conflictsWith(replica.networks.values(), network));
   if (conflicts.length === 0) return;
   throw forbidden(
     `this host's networks conflict with the cluster's: ${conflicts.map(({ message }) => message).join("; ")}. Remove them from this host first`,

@@ -41,7 +41,7 @@ export function hostsOfFormer({ cluster, nodes }: Pick<Replica, "cluster" | "nod
 const NAMES_SHOWN = 10;
 
 /** What administrators see while an authority is being replaced; null: none is. */
-export function replacementUnderWay(replica: Pick<Replica, "cluster" | "nodes">): string | null {
+export function replacementInProgress(replica: Pick<Replica, "cluster" | "nodes">): string | null {
   if ((replica.cluster?.authorities.length ?? 0) < 2) return null;
   const names = hostsOfFormer(replica).map(({ name }) => name);
   const rest = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} other hosts` : "";
@@ -75,7 +75,7 @@ export class Authorities {
     const { clock, randomBytes, log, managerSecrets } = this.#options;
     await this.#ledger.change(() => {
       const cluster = replica.cluster!;
-      const reason = replacementUnderWay(replica);
+      const reason = replacementInProgress(replica);
       if (reason !== null) throw forbidden(reason);
       return {
         checks: [CLUSTER_KEY, RING_KEY],

@@ -22,7 +22,7 @@ export function claimsOf({ name, driverState, ipam, ipamDriver }: NetworkRecord)
 }
 
 /** Returns the errors that the cluster's networks would cause for a new one, the first of each network. */
-export function inTheWay(networks: Iterable<NetworkRecord>, wanted: Claims): WeftError[] {
+export function conflictsWith(networks: Iterable<NetworkRecord>, wanted: Claims): WeftError[] {
   const found: WeftError[] = [];
   for (const network of networks) {
     const other = claimsOf(network);
@@ -56,7 +56,7 @@ export function networkRefusal(network: NetworkRecord, { networks }: Pick<Replic
   if (isDeepStrictEqual(networks.get(network.id), network)) return undefined;
   const ingress = isMesh(network) ? [...networks.values()].find(isMesh) : undefined;
   if (ingress !== undefined) return alreadyExists(`ingress network (${ingress.name}) is already present: remove it first`);
-  return inTheWay(networks.values(), claimsOf(network))[0];
+  return conflictsWith(networks.values(), claimsOf(network))[0];
 }
 
 export async function createNetwork(ledger: Ledger, network: NetworkRecord): Promise<void> {

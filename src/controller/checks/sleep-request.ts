@@ -1,7 +1,7 @@
 // Checks `--sleep`, `--wake-timeout` and `--wake-by` of a service.
 
 import { invalidArgument } from "../../base/errors.ts";
-import { type ServiceRecord, SLEEP_WAYS } from "../../records/records.ts";
+import { type ServiceRecord, SLEEP_MODES } from "../../records/records.ts";
 import { checkWakeBy, checkWakeTimeout, WAKE_TIMEOUT_MS } from "../../records/service-texts.ts";
 import { traitsOf } from "../../records/traits.ts";
 import type { SleepRequest } from "../types.ts";
@@ -22,8 +22,8 @@ export function withSleep(service: ServiceRecord, request: SleepRequest | null |
     throw invalidArgument(`service ${service.name} is ${managedAs}, which can't sleep: let the services behind it sleep`);
   if (afterMs < SECOND_MS) throw invalidArgument(`invalid idle time ${afterMs} ms: use at least 1s`);
   checkWakeTimeout(wakeTimeoutMs);
-  const way = SLEEP_WAYS.find((one) => one === (request.way ?? before?.way ?? "stop"));
-  if (way === undefined) throw invalidArgument(`invalid way to sleep ${JSON.stringify(request.way)}: use stop or pause`);
+  const mode = SLEEP_MODES.find((one) => one === (request.way ?? before?.way ?? "stop"));
+  if (mode === undefined) throw invalidArgument(`invalid way to sleep ${JSON.stringify(request.way)}: use stop or pause`);
   const wakeBy = request.wakeBy === undefined ? (before?.wakeBy ?? []) : checkWakeBy(request.wakeBy);
-  return { ...rest, sleep: { afterMs, way, wakeTimeoutMs, wakeBy } };
+  return { ...rest, sleep: { afterMs, way: mode, wakeTimeoutMs, wakeBy } };
 }

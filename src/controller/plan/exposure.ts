@@ -6,7 +6,7 @@ import type { ViewContext } from "../state/context.ts";
 import { uplinkAddresses } from "./host-conflicts.ts";
 
 /** A route that clients need: "10.2.0.0/24" via "192.0.2.1". */
-export interface WayIn {
+export interface InboundRoute {
   readonly destination: string;
   readonly gateway: string;
 }
@@ -15,10 +15,10 @@ export interface WayIn {
  * Returns a route for each subnet, through this host's address in the clients' own subnet, or else the address that other hosts use.
  * Families in which the host has no address, or no client is allowed, are left out.
  */
-export async function waysIn(
+export async function inboundRoutes(
   context: Pick<ViewContext, "drivers" | "namespaces" | "state" | "underlay">,
   { exposed = [], ipam }: Pick<NetworkRecord, "exposed" | "ipam">,
-): Promise<WayIn[]> {
+): Promise<InboundRoute[]> {
   const known = context.underlay.addresses.map((text) => formatAddress(parseAddress(text)));
   const isKnown = (text: string): boolean => known.includes(text);
   const addresses = (await uplinkAddresses(context)).map(({ address, prefix }) => ({ text: formatAddress(address), prefix }));

@@ -38,7 +38,7 @@ const arrivalOf = ({ protocol, port }: Pick<Call, "protocol" | "port">): Arrival
   port !== 0 && (protocol === "tcp" || protocol === "udp") ? { protocol, port } : null;
 
 /** Null: nothing is known that would make the call fail. */
-export const diagnose = (context: ViewContext, call: Call): Diagnosis | null => onTheWay(context, call) ?? atTheServer(context, call);
+export const diagnose = (context: ViewContext, call: Call): Diagnosis | null => onThePath(context, call) ?? atTheServer(context, call);
 
 /** A client of UDP that answers has a socket for a moment. Linux gives it a port from here on. */
 const EPHEMERAL_FIRST = 32_768;
@@ -50,7 +50,7 @@ export function diagnoseCounted(context: ViewContext, call: Call, member: Party 
   const atServer = (pid?: null): Diagnosis | null =>
     (member && atTheServer(context, call)) ?? atTheServer(context, { ...arrived, ...(pid === null && { pid }) });
   // Something has answered for an unknown address, or no packet would have been sent to it.
-  const before = (): Diagnosis | null => (arrived.server.kind === "outside" ? cutByFault(context, arrived) : onTheWay(context, arrived));
+  const before = (): Diagnosis | null => (arrived.server.kind === "outside" ? cutByFault(context, arrived) : onThePath(context, arrived));
   if (call.protocol !== "tcp") {
     if (counted.serverPackets > 0) return null;
     return before() ?? (call.port < EPHEMERAL_FIRST ? atServer() : null);
@@ -62,7 +62,7 @@ export function diagnoseCounted(context: ViewContext, call: Call, member: Party 
 }
 
 /** What keeps packets from the server. */
-function onTheWay(context: ViewContext, call: Call): Diagnosis | null {
+function onThePath(context: ViewContext, call: Call): Diagnosis | null {
   const network = context.state.networks.get(call.server.network?.id ?? "");
   if (network === undefined) return cutByFault(context, call);
   return (

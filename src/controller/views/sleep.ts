@@ -7,7 +7,7 @@ import { containsAddress, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { NO_PORT } from "../../records/published-ports.ts";
-import type { Id, MemberState, PublishedPort, SandboxRecord, ServiceRecord, SleepSettings, SleepWay } from "../../records/records.ts";
+import type { Id, MemberState, PublishedPort, SandboxRecord, ServiceRecord, SleepMode, SleepSettings } from "../../records/records.ts";
 import { viewEndpoint, viewEndpoints } from "../plan/endpoints.ts";
 import { sharesWithPeers } from "../plan/host-endpoints.ts";
 import { awayOn } from "../plan/host-paths.ts";
@@ -21,13 +21,13 @@ export const kindOf = ({ machine, engine, asleep }: SandboxRecord): string =>
   machine === undefined ? (asleep?.container?.engine ?? engine ?? "program") : "machine";
 
 /** Virtual machines always pause, because Weft couldn't start them again. */
-export const wayOf = ({ machine }: SandboxRecord, { way }: SleepSettings): SleepWay => (machine === undefined ? way : "pause");
+export const modeOf = ({ machine }: SandboxRecord, { way: mode }: SleepSettings): SleepMode => (machine === undefined ? mode : "pause");
 
 /** Why the member can't sleep; null: it can. */
 export function whyNoSleep(context: ViewContext, sandbox: SandboxRecord, settings: SleepSettings): string | null {
-  const [sleeper, way] = [context.sleepers.get(kindOf(sandbox)), wayOf(sandbox, settings)];
+  const [sleeper, mode] = [context.sleepers.get(kindOf(sandbox)), modeOf(sandbox, settings)];
   if (sleeper === undefined) return `the daemon has no connection to ${kindOf(sandbox)}`;
-  return sleeper.whyNoSleep(sandbox, way) ?? (way === "stop" ? whyNoLending(context, sandbox) : null);
+  return sleeper.whyNoSleep(sandbox, mode) ?? (mode === "stop" ? whyNoLending(context, sandbox) : null);
 }
 
 /** The ports that a container would lose when it stops. */

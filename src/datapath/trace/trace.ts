@@ -114,8 +114,8 @@ function textOf(view: DataView, at: number, names: EngineNames): { event: string
       return { event: "balanced", text: `to ${target} ${backend(a)}${place}, ${REASONS.get(b) ?? "chosen by the flow's hash"}` };
     }
     case abi.EVENT_FROM_BACKEND: {
-      const way = c === 0n ? "" : `, and goes to the gateway of host ${c & 0xffffn}`;
-      return { event: "from-backend", text: `the reply from member ${backend(a)} gets the VIP's address${way}` };
+      const onward = c === 0n ? "" : `, and goes to the gateway of host ${c & 0xffffn}`;
+      return { event: "from-backend", text: `the reply from member ${backend(a)} gets the VIP's address${onward}` };
     }
     case abi.EVENT_FROM_HOST:
       return { event: "from-host", text: `the reply from a member of ${backend(a)}` };

@@ -3,7 +3,7 @@
 import type { Rect } from "./layout.ts";
 import type { Curve, Line } from "./lines.ts";
 import type { Scene } from "./scene.ts";
-import { type Cell, cellsAround, clamp, type End, type Gate, type Step, wayThrough } from "./space.ts";
+import { type Cell, cellsAround, clamp, type End, type Gate, pathThrough, type Step } from "./space.ts";
 
 type Side = "top" | "bottom" | "left" | "right";
 const NEAR = 220;
@@ -145,14 +145,14 @@ export function curvesOf(lines: readonly Line[], { places, units, width }: Pick<
     sides.set(name, [...(sides.get(name) ?? []), tip]);
     return tip;
   };
-  const ways = lines.flatMap((line) => {
+  const paths = lines.flatMap((line) => {
     if (!places.has(line.from) || !places.has(line.to)) return [];
     // A line enters only the groups that have one of its ends.
     const entered = [groupOf(line.from), groupOf(line.to)];
     const name = entered.join("\n");
     if (!spaces.has(name)) {
-      const isInTheWay = (key: string): boolean => (groupOf(key) === undefined ? !entered.includes(key) : entered.includes(groupOf(key)));
-      const boxes = [...places].flatMap(([key, rect]) => (isInTheWay(key) ? rect : []));
+      const isBlocking = (key: string): boolean => (groupOf(key) === undefined ? !entered.includes(key) : entered.includes(groupOf(key)));
+      const boxes = [...places].flatMap(([key, rect]) => (isBlocking(key) ? rect : []));
       spaces.set(name, { boxes, cells: cellsAround(boxes, width) });
     }
     const { boxes, cells } = spaces.get(name)!;
@@ -163,12 +163,12 @@ export function curvesOf(lines: readonly Line[], { places, units, width }: Pick<
     }) as [Rect, Rect];
     const [out, into] = sidesOf(from, to, boxes);
     const isDirect = isLevel(out) || (lines.length > ROUTED_MAX && line.kind === "traffic");
-    const steps = isDirect ? [] : wayThrough(cells, endOf(from, out), endOf(to, into), lines.length > THOROUGH_MAX);
+    const steps = isDirect ? [] : pathThrough(cells, endOf(from, out), endOf(to, into), lines.length > THOROUGH_MAX);
     const [second, last] = steps.length > 1 ? [steps[1], steps.at(-1)] : [];
     return [[line.key, tipAt(line.from, out, from, to, second), tipAt(line.to, into, to, from, last), steps] as const];
   });
   for (const tips of sides.values()) spread(tips);
-  return new Map(ways.map(([key, from, to, steps]) => [key, curveOf(from, to, steps)]));
+  return new Map(paths.map(([key, from, to, steps]) => [key, curveOf(from, to, steps)]));
 }
 
 /** Returns a curve for boxes that aren't at their places yet. `from` and `to`: how far they are from there. */

@@ -106,7 +106,7 @@ interface Reached extends Step {
 }
 
 /** Returns the steps from one box to another (A*), and adds the way to its gates' loads. Empty: there is no way. */
-export function wayThrough(cells: readonly Cell[], from: End, to: End, isHasty: boolean): Step[] {
+export function pathThrough(cells: readonly Cell[], from: End, to: End, isHasty: boolean): Step[] {
   const [first, last] = [cellAt(cells, from), cellAt(cells, to)];
   if (first === undefined) return [];
   const open: Reached[] = [{ ...from, gate: undefined, cell: first, isDown: from.isBottom, before: undefined, cost: 0, estimate: 0 }];

@@ -20,8 +20,8 @@ const SWEEPS = 6;
 /** More floors than this don't fit on a screen. Some lines lead sideways then. */
 const FLOORS_MAX = 7;
 /** With more lines, the paths between boxes would take more room than the boxes. */
-const WAYS_MAX = 60;
-const WAY_WIDTH = 10;
+const LANES_MAX = 60;
+const LANE_WIDTH = 10;
 
 export interface Placed extends Unit {
   /** The middle. */
@@ -124,7 +124,7 @@ export function keepWithin(row: readonly Placed[], width: number, gap: number): 
 }
 
 /** The names of a line's passages, starting from its client. */
-const wayOf = ({ from, to }: Edge, n: number): string => `${n}\n${from}\n${to}`;
+const laneOf = ({ from, to }: Edge, n: number): string => `${n}\n${from}\n${to}`;
 
 /** Returns what is next to what, after adding the passages of lines across several floors to `levels`. */
 function connect(
@@ -145,9 +145,9 @@ function connect(
     const [first, last] = span(edge);
     const step = Math.sign(last - first);
     const keys = [edge.from];
-    for (let floor = first + step, n = 0; count <= WAYS_MAX && step !== 0 && floor !== last; floor += step, n++) {
-      const key = wayOf(edge, n);
-      levels[floor]!.push({ key, name: key, width: WAY_WIDTH, height: 0, x: 0 });
+    for (let floor = first + step, n = 0; count <= LANES_MAX && step !== 0 && floor !== last; floor += step, n++) {
+      const key = laneOf(edge, n);
+      levels[floor]!.push({ key, name: key, width: LANE_WIDTH, height: 0, x: 0 });
       keys.push(key);
     }
     keys.push(edge.to);

@@ -38,7 +38,7 @@ async function ask(name: string, { members, services = [], others = [], hasApi =
   const view: EngineView = {
     networks: [{ name: "own", neighbours, links: [], stopped }],
     dns: { servers: [], search: [], options: [] },
-    hasOtherWayOut: false,
+    hasOtherEgress: false,
   };
   const networks = [seenFrom(networkNames({ name: "shop" }, members, services), { ipv4: "10.0.0.2/24", ipv6: null })];
   const resolver = (zones: readonly NetworkNames[]): Resolver =>

@@ -119,8 +119,8 @@ describe("TCP", () => {
 
   it("resets who calls when nobody listens, when it leads nowhere, and when there is no room", async () => {
     const there = await sandbox(() => {});
-    const ways = [await held("tcp", { address: "127.0.0.1", port: 1 }), await held("tcp", null)];
-    for (const { port } of ways) expect(await ending(connect(port, "::1"))).toBe("ECONNRESET");
+    const paths = [await held("tcp", { address: "127.0.0.1", port: 1 }), await held("tcp", null)];
+    for (const { port } of paths) expect(await ending(connect(port, "::1"))).toBe("ECONNRESET");
     relay.limitRelays(0, 60_000);
     expect(await ending(connect((await held("tcp", there)).port, "::1"))).toBe("ECONNRESET");
   });

@@ -14,7 +14,7 @@ import { policyOf } from "../../../records/roles.ts";
 import { networkKey } from "../../../store/keys.ts";
 import { requireRules } from "../../apply/host-rules.ts";
 import { settle } from "../../apply/settle.ts";
-import { waysIn } from "../../plan/exposure.ts";
+import { inboundRoutes } from "../../plan/exposure.ts";
 import { commit, commitThenApply, put } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import { exclusive, networkLock } from "../../state/locks.ts";
@@ -41,7 +41,7 @@ export async function exposeNetwork(context: Context, reference: string, from: r
   });
   await otherHostsOf(context).meet([network]);
   context.log("info", "network exposed", { name: network.name, to: network.exposed });
-  return { network, routes: await waysIn(context, network), warnings: firewallWarnings(context, [network]) };
+  return { network, routes: await inboundRoutes(context, network), warnings: firewallWarnings(context, [network]) };
 }
 
 export async function hideNetwork(context: Context, reference: string): Promise<NetworkRecord> {

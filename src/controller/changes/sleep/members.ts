@@ -18,7 +18,7 @@ import { featureState } from "../../state/features.ts";
 import type { StopRequest, WakeCall } from "../../types.ts";
 import { findSandbox } from "../../views/sandboxes.ts";
 import { serviceOf } from "../../views/services.ts";
-import { portsToLend, type WakeTarget, wayOf, whyNoSleep } from "../../views/sleep.ts";
+import { modeOf, portsToLend, type WakeTarget, whyNoSleep } from "../../views/sleep.ts";
 import { signalNumber, stopSandbox } from "../sandboxes/stop.ts";
 import { joinFor } from "../services/return-paths.ts";
 import { removePlaceholder, stopContainer, wakeContainer } from "./placeholders.ts";
@@ -54,20 +54,20 @@ export async function fallAsleep(context: Context, id: Id): Promise<void> {
   const settings = sandbox && serviceOf(context, sandbox)?.sleep;
   try {
     if (sandbox === undefined || settings === undefined) return;
-    const way = wayOf(sandbox, settings);
+    const mode = modeOf(sandbox, settings);
     await sleeperOf(context, sandbox).prepare?.(sandbox);
     if (whyNoSleep(context, sandbox, settings) !== null) return;
-    if (way === "stop" && portsToLend(context, sandbox).length > 0) await joinFor(context, sandbox);
+    if (mode === "stop" && portsToLend(context, sandbox).length > 0) await joinFor(context, sandbox);
     const ports = (await portsOf(context, sandbox)).slice(0, ASLEEP_PORTS_MAX);
     const since = context.members.commitSleep(id);
     if (since === null) return;
-    const asleep = { way, since, ports };
-    if (way === "stop" && sandbox.engine !== undefined) await stopContainer(context, sandbox, asleep);
+    const asleep = { way: mode, since, ports };
+    if (mode === "stop" && sandbox.engine !== undefined) await stopContainer(context, sandbox, asleep);
     else {
       await withSandbox(context, id, async (awake) => {
         const stored = await store(context, awake, asleep);
         await sleeperOf(context, stored)
-          .sleep(stored, way)
+          .sleep(stored, mode)
           .catch(async (error: Error) => {
             await store(context, stored, null, true);
             throw error;
@@ -75,7 +75,7 @@ export async function fallAsleep(context: Context, id: Id): Promise<void> {
       });
     }
     context.warnings.delete(sleepWarning(id));
-    context.log("info", "a member of a service is asleep", { sandbox: sandbox.name, way });
+    context.log("info", "a member of a service is asleep", { sandbox: sandbox.name, way: mode });
   } catch (error) {
     if (context.state.sandboxes.has(id)) warn(context, sandbox!, `couldn't be put to sleep: ${(error as Error).message}`);
   } finally {

@@ -62,7 +62,7 @@ async function createPlaceholder(context: Context, container: NonNullable<Asleep
 function placeOf(context: Context, placeholder: Id): SleeperPlace | null {
   const { service = null, asleep } = context.state.sandboxes.get(placeholder) ?? {};
   if (service === null || asleep?.container === undefined) return null;
-  const { way, since, ports, container: former } = asleep;
+  const { way: mode, since, ports, container: former } = asleep;
   const served = context.state.endpointsOfService(service.id).flatMap(({ networkId, service: part }) => (part?.entrance ? [] : networkId));
   const networks = context.state
     .endpointsOfSandbox(placeholder)
@@ -71,7 +71,7 @@ function placeOf(context: Context, placeholder: Id): SleeperPlace | null {
   const take: SleeperPlace["take"] = async (successor, lent) => {
     const container = { ...former, id: successor };
     const id = await createPlaceholder(context, container, networks);
-    const taken = { way, since, ports, container, ...(lent.length > 0 && { lent }) };
+    const taken = { way: mode, since, ports, container, ...(lent.length > 0 && { lent }) };
     try {
       await withSandbox(context, id, (created) => store(context, { ...created, service }, taken));
     } catch (error) {

@@ -15,7 +15,7 @@ const closing = (name: string, subject: Subject): NewPolicy => ({
   ingress: [{ peers: [{ kind: "sandboxes", selector: { name: "front" } }], ports: [] }],
 });
 
-const WAYS: readonly [string, (controller: CnmController) => Promise<unknown>][] = [
+const VARIANTS: readonly [string, (controller: CnmController) => Promise<unknown>][] = [
   ["the first policy of its network", ({ policies }) => policies.apply("web", [closing("one", { name: "db" })], false)],
   [
     "a second policy",
@@ -43,7 +43,7 @@ const WAYS: readonly [string, (controller: CnmController) => Promise<unknown>][]
   ],
 ];
 
-it.each(WAYS)("judges callers of a published port after %s, and no more when it is open again", async (_, close) => {
+it.each(VARIANTS)("judges callers of a published port after %s, and no more when it is open again", async (_, close) => {
   const nat = new MemoryNat();
   const { controller, namespaces, store } = await startController({ options: { nat } });
   await controller.restore();
@@ -74,7 +74,7 @@ it.each(WAYS)("judges callers of a published port after %s, and no more when it 
   expect(nat.plan.judging ?? []).toEqual([]);
 });
 
-it.each(WAYS)("judges callers of a service's port, and relays none, after %s has closed its member", async (_, close) => {
+it.each(VARIANTS)("judges callers of a service's port, and relays none, after %s has closed its member", async (_, close) => {
   const nat = new MemoryNat();
   const { controller } = await startController({ options: { nat } });
   await controller.restore();
