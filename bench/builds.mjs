@@ -1,11 +1,11 @@
 // How much processor time do the daemons take for a GB of TCP between two hosts, and how long do responses take, compared with another
 // build of Weft? The daemons of both builds run at the same time and have traffic in turn, each of them first in every other round.
-// WEFT_OTHER names the other build's checkout. With WEFT_CABLES=1, the sandboxes of this build have cables, so the figures say what those
+// WEFT_OTHER names the other build's checkout. With WEFT_CABLES=1, the sandboxes of this build have veths, so the figures say what those
 // cost packets that the kernel doesn't forward by itself.
 import { measure as calls } from "./calls.mjs";
 import { measure as roundTrips } from "./rtt.mjs";
 import { throughput } from "./tcp.mjs";
-import { cabledPair, lab, weftPair } from "./topology.mjs";
+import { lab, vethPair, weftPair } from "./topology.mjs";
 
 const other = process.env.WEFT_OTHER;
 export const unable = other === undefined ? "is left out: it needs WEFT_OTHER=FOLDER, the checkout of another build" : null;
@@ -33,7 +33,7 @@ let pairs = [];
 export async function measure(title, options) {
   if (pairs.length === 0) {
     pairs = [
-      { prefix: "t", daemons: await (process.env.WEFT_CABLES === "1" ? cabledPair : weftPair)("t", "10.225.0") },
+      { prefix: "t", daemons: await (process.env.WEFT_CABLES === "1" ? vethPair : weftPair)("t", "10.225.0") },
       { prefix: "o", daemons: await weftPair("o", "10.224.0", other) },
     ];
   }

@@ -290,12 +290,12 @@ export async function weftPair(prefix, net, checkout) {
   return weftHosts(prefix, net, true, checkout === undefined || hasKnownFlows(checkout) ? ENGINE : []);
 }
 
-/** The same, with sandboxes on cables whose packets all pass the engine. @param {string} prefix @param {string} net */
-export async function cabledPair(prefix, net) {
+/** The same, with sandboxes on veths whose packets all pass the engine. @param {string} prefix @param {string} net */
+export async function vethPair(prefix, net) {
   const daemons = [];
   for (const [index, pid] of (await weftHosts(prefix, net, true, [])).entries()) {
     await lab.end(pid);
-    // Sandboxes keep their cables when the kernel forwards nothing.
+    // Sandboxes keep their veths when the kernel forwards nothing.
     daemons.push(await startDaemon(`${prefix}${"ab"[index]}`, `${net}.${index + 1}`, ENGINE));
   }
   return daemons;

@@ -1,19 +1,19 @@
-// Forwards known flows in the kernel: programs for tc that the addon loads (src/kernel). A cable connects a sandbox with the namespace of
-// all cables, where each has a TAP that the engine reads:
+// Forwards known flows in the kernel: programs for tc that the addon loads (src/kernel). A veth connects a sandbox with the namespace of
+// all veths, where each has a TAP that the engine reads:
 //
-//   eth0 of a sandbox ──── cable (index i) ── `cable` ┬─ known flow ──> eth0 of another sandbox, or the cable of a gateway
+//   eth0 of a sandbox ───── veth (index i) ── `cable` ┬─ known flow ──> eth0 of another sandbox, or the veth of a gateway
 //                                                     └─ all else ────> TAP (index i + TAPS) ──> engine
 //   eth0 of a sandbox <─── `engine` ── TAP <── engine
 //
-// A network's gateway is a TAP in the host's namespace, as it is without cables, because programs such as dhcpcd ignore TAPs. The cable
+// A network's gateway is a TAP in the host's namespace, as it is without veths, because programs such as dhcpcd ignore TAPs. The veth
 // beside it only carries known flows:
 //
-//   host ──> TAP of a gateway (index g) ── `gateway` ┬─ known flow ──> cable (g + TAPS to g + GATEWAYS) ── `onward` ──> eth0 of a sandbox
+//   host ──> TAP of a gateway (index g) ── `gateway` ┬─ known flow ──> veth (g + TAPS to g + GATEWAYS) ── `onward` ──> eth0 of a sandbox
 //                                                    └─ all else ────> engine
-//   host <── TAP of a gateway <── `host` ── cable (g + GATEWAYS to g + TAPS) <── `cable`
+//   host <── TAP of a gateway <── `host` ─── veth (g + GATEWAYS to g + TAPS) <── `cable`
 //
-// Known flows to and from other hosts are VXLAN, as the engine sends it to hosts without Weft. They pass a cable, the trunk, between the
-// host's namespace and that of all cables:
+// Known flows to and from other hosts are VXLAN, as the engine sends it to hosts without Weft. They pass a veth, the trunk, between the
+// host's namespace and that of all veths:
 //
 //   `cable` ─ known ─ adds headers ──> trunk ── `outward` ──> route and neighbour of the host ──> uplink
 //   uplink ── `uplink` ┬─ known flow ──> trunk ── `inward` ─ removes headers ──> eth0 of a sandbox
@@ -56,7 +56,7 @@ static void *(*const lookup)(const void *map, const void *key) = (void *)BPF_FUN
 static __u64 (*const now_ns)(void) = (void *)BPF_FUNC_ktime_get_ns;
 static long (*const pull)(struct __sk_buff *skb, __u32 length) = (void *)BPF_FUNC_skb_pull_data;
 static long (*const send_out)(__u32 interface, __u64 flags) = (void *)BPF_FUNC_redirect;
-static long (*const send_in)(__u32 cable, __u64 flags) = (void *)BPF_FUNC_redirect_peer;
+static long (*const send_in)(__u32 veth, __u64 flags) = (void *)BPF_FUNC_redirect_peer;
 static long (*const send_routed)(__u32 interface, void *next, int bytes, __u64 flags) = (void *)BPF_FUNC_redirect_neigh;
 static long (*const make_room)(struct __sk_buff *skb, __s32 bytes, __u32 mode, __u64 flags) = (void *)BPF_FUNC_skb_adjust_room;
 static long (*const change_protocol)(struct __sk_buff *skb, __u16 protocol, __u64 flags) = (void *)BPF_FUNC_skb_change_proto;
@@ -76,10 +76,10 @@ struct map {
 // Interfaces that belong together have indexes with these differences, so no table has to connect them.
 #define TAPS 0x40000000
 #define GATEWAYS 0x20000000
-/** The trunk's end in the namespace of all cables, and in that of the host. */
+/** The trunk's end in the namespace of all veths, and in that of the host. */
 #define TRUNK 0x3fffffff
 #define TRUNK_ON_HOST 0x3ffffffe
-/** Flows from other hosts have their VNI with this bit in place of a cable. */
+/** Flows from other hosts have their VNI with this bit in place of a veth. */
 #define FROM_VNI 0x80000000
 /** What the engine does with packets to a service and with the answers: another destination, or another source. */
 #define TO_MEMBER 1
@@ -95,7 +95,7 @@ struct map {
 #define BUSY_NS 10000000000
 
 struct key {
-  __u32 cable;
+  __u32 veth;
   __u32 ports;  // source and destination, as in the packet
   __u32 source[4], destination[4];  // an IPv4 address is the first word, and the others are 0
   __u32 protocol;
@@ -104,7 +104,7 @@ struct key {
 
 /** What the engine has done with a packet of a flow. */
 struct verdict {
-  __u32 cable;  // of the receiver
+  __u32 veth;  // of the receiver
   __u32 generation;
   __u32 macs[3];  // destination and source, as in the frame
   __u16 network, mtu;  // the engine's number of the bridge domain; the longest IP packet, or 0
@@ -233,8 +233,7 @@ INLINE int is_current(struct flow *flow, const struct verdict *verdict) {
 
 /** How many packets the receiver has sent back. */
 INLINE __u64 count_answers(const struct key *key, const struct verdict *verdict) {
-  struct key back = {
-      .cable = verdict->remote ? FROM_VNI | verdict->vni : verdict->cable, .protocol = key->protocol, .is_ipv6 = key->is_ipv6};
+  struct key back = {.veth = verdict->remote ? FROM_VNI | verdict->vni : verdict->veth, .protocol = key->protocol, .is_ipv6 = key->is_ipv6};
   back.ports = key->ports << 16 | key->ports >> 16;
   __builtin_memcpy(back.source, verdict->change == TO_MEMBER ? verdict->address : key->destination, 16);
   __builtin_memcpy(back.destination, verdict->change == FROM_MEMBER ? verdict->address : key->source, 16);
@@ -282,11 +281,11 @@ INLINE void count(struct flow *flow, const struct verdict *verdict, __u32 bytes,
   struct count *sender = lookup(&counts, &from), *receiver = lookup(&counts, &to);
   if (sender) {
     sender->rx_packets++;
-    sender->rx_bytes += bytes + (verdict->remote && verdict->cable ? VXLAN_LENGTH : 0);
+    sender->rx_bytes += bytes + (verdict->remote && verdict->veth ? VXLAN_LENGTH : 0);
   }
   if (receiver) {
     receiver->tx_packets++;
-    receiver->tx_bytes += bytes + (verdict->remote && !verdict->cable ? VXLAN_LENGTH : 0);
+    receiver->tx_bytes += bytes + (verdict->remote && !verdict->veth ? VXLAN_LENGTH : 0);
   }
   if (!verdict->change) return;
   __u32 number = verdict->member;
@@ -297,7 +296,7 @@ INLINE void count(struct flow *flow, const struct verdict *verdict, __u32 bytes,
   __sync_fetch_and_add(is_answer ? &member->tx_bytes : &member->rx_bytes, bytes);
 }
 
-/** Reports whether the kernel knows the frame's flow. `key` has the cable by which the frame came, and gets the rest. */
+/** Reports whether the kernel knows the frame's flow. `key` has the veth by which the frame came, and gets the rest. */
 INLINE int find_known(struct __sk_buff *skb, struct key *key, struct verdict *verdict) {
   __u32 headers = read_flow(skb, 0, key);
   struct flow *flow = headers ? find(key, verdict) : 0;
@@ -308,16 +307,16 @@ INLINE int find_known(struct __sk_buff *skb, struct key *key, struct verdict *ve
 }
 
 /**
- * Hands a frame to the other end of a cable. That is fastest without transmitting it, but before Linux 6.7 the receiving interface doesn't
+ * Hands a frame to the other end of a veth. That is fastest without transmitting it, but before Linux 6.7 the receiving interface doesn't
  * count such frames. The addon finds out which applies (src/kernel/self_test.rs).
  */
-INLINE int deliver(struct __sk_buff *skb, __u32 cable) {
+INLINE int deliver(struct __sk_buff *skb, __u32 veth) {
   __u32 first = 0;
   const __u32 *must_transmit = lookup(&transmits, &first);
-  if (must_transmit && *must_transmit) return send_out(cable, 0);
+  if (must_transmit && *must_transmit) return send_out(veth, 0);
   // The frame wasn't for the MAC of the interface that received it. Kernels from before May 2025 keep that mark, and the sandbox drops it.
   if (skb->pkt_type == PACKET_OTHERHOST) change_type(skb, PACKET_HOST);
-  return send_in(cable, 0);
+  return send_in(veth, 0);
 }
 
 /**
@@ -401,7 +400,7 @@ INLINE int send_remote(struct __sk_buff *skb, const struct key *key, const struc
 
 /** Sends a known frame to a sandbox of this host, or to the host. */
 INLINE int send_local(struct __sk_buff *skb, const struct key *key, const struct verdict *verdict) {
-  return verdict->change && translate(skb, 0, key, verdict) ? TC_ACT_SHOT : deliver(skb, verdict->cable);
+  return verdict->change && translate(skb, 0, key, verdict) ? TC_ACT_SHOT : deliver(skb, verdict->veth);
 }
 
 /** Sends a known frame where the engine would send it. */
@@ -411,7 +410,7 @@ INLINE int forward(struct __sk_buff *skb, const struct key *key, const struct ve
 
 /** For frames that a sandbox sends. */
 SECTION("tc/cable") int cable(struct __sk_buff *skb) {
-  struct key key = {.cable = skb->ifindex};
+  struct key key = {.veth = skb->ifindex};
   struct verdict verdict;
   return find_known(skb, &key, &verdict) ? forward(skb, &key, &verdict) : send_out(skb->ifindex + TAPS, 0);
 }
@@ -423,14 +422,14 @@ SECTION("tc/engine") int engine(struct __sk_buff *skb) {
 
 /** For frames that the host sends to a network. Those that aren't known take their usual way, past other programs' filters. */
 SECTION("tc/gateway") int gateway(struct __sk_buff *skb) {
-  struct key key = {.cable = skb->ifindex + GATEWAYS};
+  struct key key = {.veth = skb->ifindex + GATEWAYS};
   struct verdict verdict;
   return find_known(skb, &key, &verdict) ? send_out(skb->ifindex + TAPS, 0) : TC_ACT_UNSPEC;
 }
 
 /** For those of them that are known: the generation may have changed since, but the frame was sent before. */
 SECTION("tc/onward") int onward(struct __sk_buff *skb) {
-  struct key key = {.cable = skb->ifindex};
+  struct key key = {.veth = skb->ifindex};
   struct verdict verdict;
   return read_flow(skb, 0, &key) && find(&key, &verdict) ? forward(skb, &key, &verdict) : TC_ACT_SHOT;
 }
@@ -468,7 +467,7 @@ INLINE struct flow *find_remote(struct __sk_buff *skb, struct key *key, struct v
   __u32 length = eth->h_proto == NETWORK16(ETH_P_IP) ? NETWORK16(ip->tot_len)
                                                      : NETWORK16(((struct ipv6hdr *)ip)->payload_len) + sizeof(struct ipv6hdr);
   if (length + ETH_HLEN + sizeof(struct outer) != skb->len) return 0;
-  key->cable = FROM_VNI | NETWORK32(outer->vxlan[1]) >> 8;
+  key->veth = FROM_VNI | NETWORK32(outer->vxlan[1]) >> 8;
   struct flow *flow = find(key, verdict);
   if (!flow || !has_macs((void *)eth, verdict)) return 0;
   if (verdict->remote != outer->ip.saddr || verdict->local != outer->ip.daddr || verdict->udp_port != outer->udp.dest) return 0;
@@ -497,7 +496,7 @@ SECTION("tc/uplink") int uplink(struct __sk_buff *skb) {
   return send_in(TRUNK_ON_HOST, 0);
 }
 
-/** For known datagrams from other hosts, in the namespace of all cables. */
+/** For known datagrams from other hosts, in the namespace of all veths. */
 SECTION("tc/inward") int inward(struct __sk_buff *skb) {
   struct key key = {};
   struct verdict verdict;

@@ -87,8 +87,8 @@ export function socketPath(given: string | undefined, env: Readonly<Record<strin
 
 /** The file with the connections to services. It is next to the socket, because that folder is on an in-memory file system. */
 export const flowsPath = (socket: string): string => `${socket}.flows`;
-/** The namespace of the cables that connect sandboxes (ports/cables.ts). */
-export const cablesPath = (stateDir: string): string => join(stateDir, "cables");
+/** The namespace of the veths that connect sandboxes (ports/veths.ts). */
+export const vethsPath = (stateDir: string): string => join(stateDir, "cables");
 
 /** The file beside it with the connections of sandboxes that have an egress list. */
 export const connectionsPath = (flows: string): string => `${flows}.limits`;

@@ -132,8 +132,8 @@ function followHost({ log, teardown }: Startup, host: HostWatch, { store, datapa
     cluster.hostChanged();
   });
   teardown.push("this host's addresses", () => moves.end());
-  const cables = host.follow(["links"], "the interfaces of known flows", () => datapath.linksChanged());
-  teardown.push("interfaces of known flows", () => cables.end());
+  const links = host.follow(["links"], "the interfaces of known flows", () => datapath.linksChanged());
+  teardown.push("interfaces of known flows", () => links.end());
   const renames = host.follow(["name"], "this host's name", async () => cluster.hostChanged());
   teardown.push("this host's name", () => renames.end());
 }

@@ -1,6 +1,6 @@
 // Connects the controller with what Docker, Kubernetes and the kernel know about the capabilities of containers.
 import { OWN_NAMESPACE } from "../base/paths.ts";
-import { cablesPath } from "../config/defaults.ts";
+import { vethsPath } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import type { ContainerRights } from "../controller/state/rights.ts";
 import { DockerCapabilities } from "../docker/capabilities.ts";
@@ -20,6 +20,6 @@ export function containerRights(config: Config, kubernetes: Pick<KubernetesNode,
     },
     netAdmins: findNetAdmins,
     vethMacs: async (path) => (await native().links(path)).flatMap(({ kind, mac }) => (kind === "veth" ? mac : [])),
-    leadsToHost: (path) => native().hasNamespaceId(path, [OWN_NAMESPACE, cablesPath(config.stateDir)]),
+    leadsToHost: (path) => native().hasNamespaceId(path, [OWN_NAMESPACE, vethsPath(config.stateDir)]),
   };
 }

@@ -22,9 +22,9 @@ import { SPIN_US_DEFAULT, SPIN_US_MAX, WORKERS_MAX } from "../config/defaults.ts
 import type { SocketAddress } from "../net/socket-address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { AdoptedTaps } from "../ports/adopted-taps.ts";
-import { prepareCables } from "../ports/cables.ts";
-import { haveCables, removeUnusedCables, uplinks } from "../ports/known-flows.ts";
+import { haveVeths, removeUnusedVeths, uplinks } from "../ports/known-flows.ts";
 import { closeFds, requireAddon } from "../ports/port.ts";
+import { prepareVeths } from "../ports/veths.ts";
 import { addressBytes } from "./address-codec.ts";
 import { Calls } from "./calls.ts";
 import { Captures } from "./capture/captures.ts";
@@ -122,7 +122,7 @@ export class WeftDatapath implements DatapathService {
 
   /**
    * Compiles the engine and starts its workers, so that `start` is quick. Until then, an earlier daemon may keep forwarding. The only
-   * change on the host is the namespace of all cables, which `stop` removes if `start` wasn't called.
+   * change on the host is the namespace of all veths, which `stop` removes if `start` wasn't called.
    */
   async prepare(options: DatapathOptions): Promise<void> {
     this.#prepared = this.#prepare(options);
@@ -167,9 +167,9 @@ export class WeftDatapath implements DatapathService {
     this.#prepared = null;
     const settings = { ...prepared, addresses: options.underlayAddresses ?? prepared.addresses, startedAt: new Date().toISOString() };
     state.knownFlows.kernel = settings.kernelPath.flows;
-    state.openPorts.cables = settings.kernelPath.cables;
+    state.openPorts.veths = settings.kernelPath.veths;
     try {
-      await restoreCables(settings);
+      await restoreVeths(settings);
       await this.#supervisor.start(settings, clients);
     } catch (error) {
       state.rows.clear();
@@ -187,14 +187,14 @@ export class WeftDatapath implements DatapathService {
 
   /** If that fails, the engine forwards all traffic with other hosts. */
   async #connectUplinks(settings: Settings): Promise<void> {
-    const { cables } = settings.kernelPath;
-    if (cables === null) return;
-    const failure = await uplinks.connect(cables.namespacePath, usesUplinks(settings)).catch((error: Error) => error.message);
+    const { veths } = settings.kernelPath;
+    if (veths === null) return;
+    const failure = await uplinks.connect(veths.namespacePath, usesUplinks(settings)).catch((error: Error) => error.message);
     if (!["", this.#uplinkError].includes(failure)) this.#state.log("warn", `the kernel forwards no flows between hosts: ${failure}`);
     this.#uplinkError = failure;
   }
 
-  /** Does it again if another program has deleted the cable, or switched it off: flows with other hosts would be lost. */
+  /** Does it again if another program has deleted the veth, or switched it off: flows with other hosts would be lost. */
   async #reconnectUplinks(): Promise<void> {
     await this.#state.serially(async () => {
       const { settings } = this.#state;
@@ -240,20 +240,20 @@ export class WeftDatapath implements DatapathService {
         await prepared?.settings.kernelPath.discard();
         return;
       }
-      const { cables } = state.openPorts;
+      const { veths } = state.openPorts;
       state.settings = null;
       clearInterval(this.#auditTimer);
       this.#repair.watchParents(false);
       this.#captures.endAll();
       this.#snooping.end();
       state.knownFlows.end();
-      if (cables !== null) await uplinks.release().catch((error: Error) => state.log("warn", error.message));
+      if (veths !== null) await uplinks.release().catch((error: Error) => state.log("warn", error.message));
       await this.#supervisor.stop();
       this.waiting.close();
       await closeFds(this.#esp.forgetPorts());
       await closePorts(state.openPorts.clear(), keepInterfaces, state.log);
       await state.openPorts.closed();
-      if (cables !== null) await removeUnusedCables(cables.namespacePath).catch((error: Error) => state.log("warn", error.message));
+      if (veths !== null) await removeUnusedVeths(veths.namespacePath).catch((error: Error) => state.log("warn", error.message));
       this.#changes.reset();
       state.rows.clear();
     });
@@ -478,9 +478,9 @@ export class WeftDatapath implements DatapathService {
   }
 }
 
-/** A daemon without sandboxes removes the namespace of all cables when it ends, perhaps after this one has prepared to replace it. */
-async function restoreCables({ kernelPath: { cables } }: Settings): Promise<void> {
-  if (cables !== null && !haveCables(cables.namespacePath)) await prepareCables(cables.namespacePath);
+/** A daemon without sandboxes removes the namespace of all veths when it ends, perhaps after this one has prepared to replace it. */
+async function restoreVeths({ kernelPath: { veths } }: Settings): Promise<void> {
+  if (veths !== null && !haveVeths(veths.namespacePath)) await prepareVeths(veths.namespacePath);
 }
 
 /** Reports whether the kernel should forward flows to and from other hosts. */

@@ -1,17 +1,17 @@
 // Whether the kernel forwards known flows (known-flows.ts), or why it can't.
 //
-// Sandboxes keep their cables when the setting is switched off. The kernel's programs then only connect them with the engine.
+// Sandboxes keep their veths when the setting is switched off. The kernel's programs then only connect them with the engine.
 import { existsSync, readFileSync } from "node:fs";
-import { cablesPath } from "../config/defaults.ts";
-import type { Cables } from "../ports/cables.ts";
-import { haveCables, type KernelFlows, loadKernelFlows, removeCables } from "../ports/known-flows.ts";
+import { vethsPath } from "../config/defaults.ts";
+import { haveVeths, type KernelFlows, loadKernelFlows, removeVeths } from "../ports/known-flows.ts";
+import type { Veths } from "../ports/veths.ts";
 import type { DatapathLog, DatapathOptions, KnownFlowsInfo } from "./datapath-api.ts";
 
 export interface KernelPath {
   /** Null: the engine forwards everything. */
   readonly flows: KernelFlows | null;
-  /** Null: no sandbox has a cable. */
-  readonly cables: Cables | null;
+  /** Null: no sandbox has a veth. */
+  readonly veths: Veths | null;
   readonly info: KnownFlowsInfo;
   /** Removes what was created on the host, if the daemon doesn't start after all. */
   discard(): Promise<void>;
@@ -20,8 +20,8 @@ export interface KernelPath {
 /** What tests replace. */
 export interface KernelAccess {
   readonly load: typeof loadKernelFlows;
-  readonly haveCables: typeof haveCables;
-  readonly removeCables: typeof removeCables;
+  readonly haveVeths: typeof haveVeths;
+  readonly removeVeths: typeof removeVeths;
   readonly isRootless: boolean;
   /** Reports whether the daemon's root is only that of a user namespace, as in an unprivileged LXC container. */
   isInUserNamespace(): boolean;
@@ -42,13 +42,13 @@ function isInUserNamespace(): boolean {
 
 const HOST: KernelAccess = {
   load: loadKernelFlows,
-  haveCables,
-  removeCables,
+  haveVeths,
+  removeVeths,
   isRootless: process.env.WEFT_ROOTLESS !== undefined,
   isInUserNamespace,
 };
 
-const byEngine = (reason: string): KernelPath => ({ flows: null, cables: null, info: { by: "engine", reason }, discard: async () => {} });
+const byEngine = (reason: string): KernelPath => ({ flows: null, veths: null, info: { by: "engine", reason }, discard: async () => {} });
 
 /** Loads the kernel's programs if the user wants that, or if sandboxes need them. */
 export async function openKernelPath(
@@ -56,22 +56,22 @@ export async function openKernelPath(
   log: DatapathLog,
   access = HOST,
 ): Promise<KernelPath> {
-  const namespacePath = cablesPath(stateDir);
-  const hadCables = access.haveCables(namespacePath);
+  const namespacePath = vethsPath(stateDir);
+  const hadVeths = access.haveVeths(namespacePath);
   const off = byEngine("switched off by datapath.kernel");
-  if (!isWanted && !hadCables) return off;
+  if (!isWanted && !hadVeths) return off;
   const refused = (reason: string): KernelPath => {
-    if (hadCables) log("error", `sandboxes that were created with datapath.kernel have no network: ${reason}`);
+    if (hadVeths) log("error", `sandboxes that were created with datapath.kernel have no network: ${reason}`);
     return isWanted ? byEngine(reason) : off;
   };
   if (access.isRootless) return refused("only root can load programs into the kernel");
   const discard = async (): Promise<void> => {
-    if (!hadCables) await access.removeCables(namespacePath);
+    if (!hadVeths) await access.removeVeths(namespacePath);
   };
   try {
     const flows = await access.load(namespacePath);
-    const cables = { namespacePath, areWanted: isWanted };
-    return isWanted ? { flows, cables, info: { by: "kernel", reason: "" }, discard } : { ...off, cables };
+    const veths = { namespacePath, areWanted: isWanted };
+    return isWanted ? { flows, veths, info: { by: "kernel", reason: "" }, discard } : { ...off, veths };
   } catch (error) {
     await discard().catch(() => {}); // the reason may be that there are no namespaces
     const { code = "", message } = error as NodeJS.ErrnoException;

@@ -8,8 +8,8 @@ import { listVteps } from "./dumps.ts";
 export function knownFlowsExceptions(state: DatapathState, hasUplinks: boolean): KnownFlowsException[] {
   const { kernel } = state.knownFlows;
   if (kernel === null) return [];
-  const gateways = state.openPorts.all.flatMap(({ port, whyNoCable }) =>
-    port.kind === "tap" && whyNoCable !== undefined ? [{ to: `gateway ${port.interfaceName}`, reason: whyNoCable }] : [],
+  const gateways = state.openPorts.all.flatMap(({ port, whyNoVeth }) =>
+    port.kind === "tap" && whyNoVeth !== undefined ? [{ to: `gateway ${port.interfaceName}`, reason: whyNoVeth }] : [],
   );
   if (!hasUplinks) return gateways;
   const refused = new Map(kernel.refusedPaths().map(({ address, reason }) => [address, reason]));

@@ -10,8 +10,8 @@ export interface PortHandover {
   readonly fds: number[];
   /** The worker that reads the port, if it isn't the first. Others only send through it (placement.ts). */
   readonly worker?: number;
-  /** The index of the cable to the port's sandbox, if it has one. */
-  readonly cable?: number;
+  /** The index of the veth to the port's sandbox, if it has one. */
+  readonly veth?: number;
   /** Whether the worker that gets this only sends. */
   readonly sendsOnly?: true;
 }

@@ -5,12 +5,12 @@
 // A packet socket's interface belongs to the host: it is neither configured nor deleted, and while it is missing, the port waits.
 
 import type { AdoptedTaps } from "../ports/adopted-taps.ts";
-import { type Cables, connectGateway } from "../ports/cables.ts";
 import { areGatewaysConnected } from "../ports/known-flows.ts";
 import { closeMachinePort, openMachinePort } from "../ports/machine.ts";
 import { openPacketPort } from "../ports/packet.ts";
 import { closeFds, settleAll } from "../ports/port.ts";
 import { configureTapPort, deleteTapPort, type OpenTap, openTapPort, openTapPorts } from "../ports/tap.ts";
+import { connectGateway, type Veths } from "../ports/veths.ts";
 import type { DatapathLog } from "./datapath-api.ts";
 import type { OpenPortDeclaration, PortDeclaration, TapPortDeclaration } from "./declarations.ts";
 import type { Delta } from "./desired/delta.ts";
@@ -29,10 +29,10 @@ export interface OpenPort {
   readonly fd: number;
   /** A parent's socket for untagged frames (parent-links.ts). */
   readonly sender?: number | undefined;
-  /** The index of the cable to its sandbox, or 0. */
-  readonly cable: number;
-  /** Why a gateway has no cable although it should. */
-  readonly whyNoCable?: string;
+  /** The index of the veth to its sandbox, or 0. */
+  readonly veth: number;
+  /** Why a gateway has no veth although it should. */
+  readonly whyNoVeth?: string;
   /** Numbers the openings, because the system reuses descriptors. */
   readonly opening: number;
   /** The worker that reads it. */
@@ -62,8 +62,8 @@ export class OpenPorts {
   readonly placement = new Placement();
   /** The TAPs of the daemon that this one replaces, during the start. */
   adopted: AdoptedTaps | null = null;
-  /** Null: the kernel forwards nothing by itself, and there are no cables. */
-  cables: Cables | null = null;
+  /** Null: the kernel forwards nothing by itself, and there are no veths. */
+  veths: Veths | null = null;
   readonly #open = new Map<string, OpenPort>();
   /** The logged reason why an interface couldn't be reopened. */
   readonly #logged = new Map<string, string>();
@@ -93,16 +93,16 @@ export class OpenPorts {
     const isReady = (port: OpenPortDeclaration): port is TapPortDeclaration =>
       port.kind === "tap" && !this.#closing.has(interfaceKey(port));
     const taps = this.adopted === null ? wanted.filter(isReady) : [];
-    const opened = taps.length > 1 ? await openTapPorts(taps, this.cables) : [];
+    const opened = taps.length > 1 ? await openTapPorts(taps, this.veths) : [];
     return new Map(opened.flatMap((tap, i) => (tap === null ? [] : [[taps[i]!, tap]])));
   }
 
   async #openPort(port: OpenPortDeclaration, worker: number, opened?: OpenTap): Promise<OpenPort> {
     const open = async (): Promise<OpenTap> => {
       if (opened !== undefined) return opened;
-      if (port.kind === "packet") return { fd: await openPacketPort(port.interfaceName), cable: 0 };
-      if (port.kind === "machine") return { fd: await openMachinePort(port), cable: 0 };
-      return (await this.adopted?.take(port, this.cables)) ?? (await openTapPort(port, this.cables));
+      if (port.kind === "packet") return { fd: await openPacketPort(port.interfaceName), veth: 0 };
+      if (port.kind === "machine") return { fd: await openMachinePort(port), veth: 0 };
+      return (await this.adopted?.take(port, this.veths)) ?? (await openTapPort(port, this.veths));
     };
     return { port, ...(await open()), opening: ++openings, worker };
   }
@@ -170,7 +170,7 @@ export class OpenPorts {
         fresh.set(key, await this.#openPort(port, worker, taps.get(port)));
       } catch (error) {
         if (port.kind !== "packet" || !awaitParents) throw error;
-        fresh.set(key, { port, fd: LOST, cable: 0, opening: ++openings, worker });
+        fresh.set(key, { port, fd: LOST, veth: 0, opening: ++openings, worker });
       }
     });
     const configured = await settleAll(plan.configure, IN_PARALLEL, ({ to }) => configureTapPort(to));
@@ -257,25 +257,25 @@ export class OpenPorts {
   }
 
   /**
-   * Creates the cables of gateways again if another program has deleted them, and brings them up. Known flows between the host and
+   * Creates the veths of gateways again if another program has deleted them, and brings them up. Known flows between the host and
    * sandboxes are lost until then, because the kernel has nowhere else to send them.
    */
   async connectGateways(log: DatapathLog): Promise<void> {
     const connected = this.#connectedGateways;
     const results = await settleAll(connected, IN_PARALLEL, ({ port }) =>
-      connectGateway(this.cables!, (port as TapPortDeclaration).interfaceName),
+      connectGateway(this.veths!, (port as TapPortDeclaration).interfaceName),
     );
     for (const result of results) if (result.status === "rejected") log("warn", (result.reason as Error).message);
   }
 
   get #connectedGateways(): readonly OpenPort[] {
-    return this.all.filter(({ port, cable, fd }) => port.kind === "tap" && port.isHost === true && cable !== 0 && fd !== LOST);
+    return this.all.filter(({ port, veth, fd }) => port.kind === "tap" && port.isHost === true && veth !== 0 && fd !== LOST);
   }
 
-  /** Does so only if one of the cables is missing or down. */
+  /** Does so only if one of the veths is missing or down. */
   async checkGateways(log: DatapathLog): Promise<void> {
-    const cables = this.#connectedGateways.map(({ cable }) => cable);
-    if (!(await areGatewaysConnected(cables))) await this.connectGateways(log);
+    const veths = this.#connectedGateways.map(({ veth }) => veth);
+    if (!(await areGatewaysConnected(veths))) await this.connectGateways(log);
   }
 
   /** Forgets all ports and returns them; the caller closes the descriptors. */
@@ -289,14 +289,14 @@ export class OpenPorts {
 }
 
 /** What the poller needs to poll the port. */
-export function handoverOf({ port, fd, sender, cable, worker }: OpenPort, indexes: Indexes): PortHandover {
+export function handoverOf({ port, fd, sender, veth, worker }: OpenPort, indexes: Indexes): PortHandover {
   const kind = port.kind === "machine" && port.tap !== undefined ? "packet" : port.kind;
   return {
     port: indexes.ensure(port.id),
     kind,
     fds: sender === undefined ? [fd] : [fd, sender],
     worker,
-    ...(cable === 0 ? {} : { cable }),
+    ...(veth === 0 ? {} : { veth }),
   };
 }
 

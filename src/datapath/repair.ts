@@ -38,7 +38,7 @@ export class Repair {
     }).catch((reason: Error) => log("error", `cannot create the interface of port ${port} again: ${reason.message}`));
   }
 
-  /** Tries to open the ports that have no interface, and connects gateways whose cable another program has changed. */
+  /** Tries to open the ports that have no interface, and connects gateways whose veth another program has changed. */
   async retry(): Promise<void> {
     await this.#recreate(() => this.#state.openPorts.lost);
     await this.#state.serially(() => this.#state.openPorts.connectGateways(this.#state.log));

@@ -29,8 +29,8 @@ export function tapEndpoint(
     readonly namespacePath: string;
     readonly mtuBytes: number;
     readonly isolated: boolean;
-    /** See TapPortDeclaration.cable. */
-    readonly cable?: boolean;
+    /** See TapPortDeclaration.veth. */
+    readonly veth?: boolean;
     /** See TapPortDeclaration.isLast. */
     readonly isLast?: boolean;
   },
@@ -49,7 +49,7 @@ export function tapEndpoint(
   return {
     ports:
       card === undefined
-        ? [{ kind: "tap", id: endpoint.id, domain, ...place, mac, mtuBytes, isolated, ...(link.cable ? { cable: true } : {}) }]
+        ? [{ kind: "tap", id: endpoint.id, domain, ...place, mac, mtuBytes, isolated, ...(link.veth ? { veth: true } : {}) }]
         : cardPorts(endpoint.id, card, { domain, namespacePath: link.namespacePath, interfaceName, mac, isolated }),
     fdb: [{ domain, mac, to: { port: endpoint.id } }],
     neighbors: [

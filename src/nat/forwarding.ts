@@ -26,8 +26,8 @@ const IPV4_ALL = "ipv4/ip_forward";
 const REDIRECTS = "ipv4/conf/all/accept_redirects";
 const OURS = "2";
 const FAMILIES = ["ipv4", "ipv6"] as const;
-/** The host's ends of cables (native/src/kernel). */
-const CABLE = /^wf(cable\d+|trunk)$/;
+/** The host's ends of veths (native/src/kernel). */
+const VETH = /^wf(cable\d+|trunk)$/;
 
 type Family = (typeof FAMILIES)[number];
 
@@ -49,10 +49,10 @@ const NOTHING = { ipv4: {}, ipv6: {} } as const;
 
 /**
  * Reports whether IP packets arrive on the interface itself. Packets for members of a bridge or bond arrive on the master, and those of a
- * gateway's cable on the gateway.
+ * gateway's veth on the gateway.
  */
 function receives({ name, up, master }: LinkInfo, links: readonly LinkInfo[]): boolean {
-  return up && name !== "lo" && !CABLE.test(name) && (master === undefined || links.find(({ index }) => index === master)?.kind === "vrf");
+  return up && name !== "lo" && !VETH.test(name) && (master === undefined || links.find(({ index }) => index === master)?.kind === "vrf");
 }
 
 export class Forwarding {

@@ -2,10 +2,10 @@
 // doesn't have to open thousands of them, which would take most of the time during which sandboxes have no traffic.
 import { statSync } from "node:fs";
 import { OWN_NAMESPACE } from "../base/paths.ts";
-import { type Cables, findCable } from "./cables.ts";
 import { type AdoptedTap, native } from "./native.ts";
 import { closeFds, settleAll } from "./port.ts";
-import { cableRequestOf, configureTapPort, type OpenTap, type TapSettings, withCableBeside } from "./tap.ts";
+import { configureTapPort, type OpenTap, type TapSettings, vethRequestOf, withVethBeside } from "./tap.ts";
+import { findVeth, type Veths } from "./veths.ts";
 
 const IN_PARALLEL = 24;
 
@@ -30,16 +30,16 @@ export class AdoptedTaps {
   }
 
   /** Returns the port's TAP, which then belongs to the caller. Null if it has to be opened. */
-  async take(port: TapSettings, cables: Cables | null): Promise<OpenTap | null> {
+  async take(port: TapSettings, veths: Veths | null): Promise<OpenTap | null> {
     if (this.#fds.size === 0) return null;
-    const cable = cables === null || port.isHost === true ? null : await findCable(cables, cableRequestOf(port));
-    const namespace = statSync(cable === null ? (port.namespacePath ?? OWN_NAMESPACE) : cables!.namespacePath, { throwIfNoEntry: false });
-    const key = `${namespace?.ino} ${cable?.tap ?? port.interfaceName}`;
+    const veth = veths === null || port.isHost === true ? null : await findVeth(veths, vethRequestOf(port));
+    const namespace = statSync(veth === null ? (port.namespacePath ?? OWN_NAMESPACE) : veths!.namespacePath, { throwIfNoEntry: false });
+    const key = `${namespace?.ino} ${veth?.tap ?? port.interfaceName}`;
     const fd = this.#fds.get(key);
     if (fd === undefined) return null;
     this.#fds.delete(key);
     this.#taken.push(port);
-    return cable === null ? await withCableBeside(fd, port, cables) : { fd, cable: cable.index };
+    return veth === null ? await withVethBeside(fd, port, veths) : { fd, veth: veth.index };
   }
 
   /** Applies this version's settings to the TAPs that are in use, and closes the others. */

@@ -34,15 +34,15 @@ export interface TapOptions {
   offloads: boolean;
 }
 
-export interface CableOptions {
+export interface VethOptions {
   /** The sandbox's namespace. */
   namespace: string | null;
   name: string;
-  /** The namespace of all cables. */
-  cables: string;
+  /** The namespace of all veths. */
+  veths: string;
   /** Creates a missing interface. */
   create: boolean;
-  /** Replaces a cable with the same MAC that leads to another namespace. */
+  /** Replaces a veth with the same MAC that leads to another namespace. */
   replace: boolean;
   /** Opens the TAP. False if another process still has it open. */
   open: boolean;
@@ -290,19 +290,19 @@ export interface Native {
   openTaps(taps: { options: TapOptions; settings: LinkSettings }[]): Promise<(number | null)[]>;
   /**
    * Loads the programs that forward known flows in the kernel, and sends frames through them. Their interfaces are in the namespace
-   * `cables`, which must exist. Rejects with the kernel's reason.
+   * `veths`, which must exist. Rejects with the kernel's reason.
    */
-  loadKernelPath(cables: string): Promise<void>;
+  loadKernelPath(veths: string): Promise<void>;
   /**
-   * Lets the kernel forward known flows between the host and a network whose gateway is the TAP `name`. Null: it has no cable, and `create`
-   * is false. Returns the cable's index.
+   * Lets the kernel forward known flows between the host and a network whose gateway is the TAP `name`. Null: it has no veth, and `create`
+   * is false. Returns the veth's index.
    */
-  connectGateway(name: string, cables: string, create: boolean): Promise<number | null>;
+  connectGateway(name: string, veths: string, create: boolean): Promise<number | null>;
   /**
    * Lets the kernel forward known flows to and from other hosts, and removes what an earlier daemon has left on the host's interfaces for
    * that. Resolves with the reason why it doesn't, or with "".
    */
-  connectUplinks(cables: string): Promise<string>;
+  connectUplinks(veths: string): Promise<string>;
   /** Hosts whose flows stay with the engine, because the kernel's programs wouldn't send to them as the engine does. */
   refusedPaths(): { address: string; reason: string }[];
   /** Lets the poller ask how datagrams of this IPv4 socket leave the host. The socket receives nothing from then on. */
@@ -311,10 +311,10 @@ export interface Native {
   releaseUplinks(): Promise<void>;
   /** Reports whether netlink requests in a namespace can name one of the others. Those that don't exist are skipped. */
   hasNamespaceId(namespace: string, others: string[]): Promise<boolean>;
-  /** Connects a sandbox's interface by a cable. Null: it is a TAP, or missing and `create` is false. */
-  openCable(options: CableOptions, settings: LinkSettings): Promise<{ index: number; fd: number | null } | null>;
+  /** Connects a sandbox's interface by a veth. Null: it is a TAP, or missing and `create` is false. */
+  openVeth(options: VethOptions, settings: LinkSettings): Promise<{ index: number; fd: number | null } | null>;
   /** Does the same for many. Null also where it failed. */
-  openCables(cables: { options: CableOptions; settings: LinkSettings }[]): Promise<({ index: number; fd: number | null } | null)[]>;
+  openVeths(veths: { options: VethOptions; settings: LinkSettings }[]): Promise<({ index: number; fd: number | null } | null)[]>;
   /**
    * Takes all known flows of these bridge domains back to the engine, from this moment on. Returns the generations that the engine needs to
    * hand over flows again; nothing if no programs are loaded. `domains`: the engine's numbers.
@@ -329,7 +329,7 @@ export interface Native {
    * call returns older traffic, too.
    */
   knownFlowFigures(): Promise<Uint8Array>;
-  /** Runs the kernel's program with a frame, as if cable 1 had received it. Returns its verdict (TC_ACT_*), for tests. */
+  /** Runs the kernel's program with a frame, as if veth 1 had received it. Returns its verdict (TC_ACT_*), for tests. */
   runKernelProgram(frame: Uint8Array): { readonly verdict: number; readonly frame: Uint8Array };
   /** Duplicates the descriptors of all TAPs that another process has open. Rejects with EPERM if tracing that process isn't allowed. */
   adoptTaps(pid: number): Promise<AdoptedTap[]>;

@@ -49,8 +49,8 @@ export interface Poller {
    * alive, so deleting the namespace's path doesn't make the port fail.
    */
   addTap(port: number, fd: number): void;
-  /** Says by which cable (`openCable`) the port reaches its sandbox. The kernel forwards known flows between such ports. */
-  setCable(port: number, cable: number): void;
+  /** Says by which veth (`openVeth`) the port reaches its sandbox. The kernel forwards known flows between such ports. */
+  setVeth(port: number, veth: number): void;
   /** As `addTap`, for a socket from openPacket. `sender`, from openSiblings, sends its untagged frames. */
   addPacket(port: number, fd: number, sender?: number): void;
   /**

@@ -6,9 +6,9 @@
 // before it has its addresses would send packets without a source.
 import { existsSync } from "node:fs";
 import { unavailable } from "../base/errors.ts";
-import { type CableRequest, type Cables, connectGateway, openCable, openCables } from "./cables.ts";
 import { native } from "./native.ts";
 import { closeFds, errnoOf, portError } from "./port.ts";
+import { connectGateway, openVeth, openVeths, type VethRequest, type Veths } from "./veths.ts";
 
 /**
  * How many frames the kernel queues for the daemon. A TAP has no back pressure: any more frames are lost and counted as the interface's
@@ -25,8 +25,8 @@ export interface TapSettings {
   readonly interfaceName: string;
   readonly mac: string;
   readonly mtuBytes: number;
-  /** Whether a cable would be of use (cables.ts). */
-  readonly cable?: true;
+  /** Whether a veth would be of use (veths.ts). */
+  readonly veth?: true;
   /** Whether it is the gateway of a network. */
   readonly isHost?: true;
   /** Set if a container engine has moved it into its sandbox, and configured it. */
@@ -37,10 +37,10 @@ export interface TapSettings {
 
 export interface OpenTap {
   readonly fd: number;
-  /** The index of the cable that connects it with its sandbox, or 0 if it is in the sandbox. */
-  readonly cable: number;
-  /** Why a gateway has no cable although it should. */
-  readonly whyNoCable?: string;
+  /** The index of the veth that connects it with its sandbox, or 0 if it is in the sandbox. */
+  readonly veth: number;
+  /** Why a gateway has no veth although it should. */
+  readonly whyNoVeth?: string;
 }
 
 function where(tap: { readonly namespacePath: string | null; readonly interfaceName: string }): string {
@@ -64,25 +64,25 @@ const requestOf = ({ namespacePath: namespace, interfaceName: name, mac, mtuByte
   settings: { mac, mtuBytes, txQueueLength: TX_QUEUE_LENGTH },
 });
 
-export function cableRequestOf(tap: TapSettings): CableRequest {
+export function vethRequestOf(tap: TapSettings): VethRequest {
   const { options, settings } = requestOf(tap);
   return {
     options: { namespace: options.namespace, name: options.name },
     settings,
-    isUseful: tap.cable === true,
+    isUseful: tap.veth === true,
     mayReplace: tap.movedFrom === undefined,
   };
 }
 
-/** Reports whether the TAP is a gateway that should have a cable beside it. */
-const wantsCableBeside = (tap: TapSettings): boolean => tap.isHost === true && tap.cable === true;
+/** Reports whether the TAP is a gateway that should have a veth beside it. */
+const wantsVethBeside = (tap: TapSettings): boolean => tap.isHost === true && tap.veth === true;
 
-/** Completes an open TAP that has no cable to a sandbox. A gateway's cable is only for speed, so the gateway works without. */
-export async function withCableBeside(fd: number, tap: TapSettings, cables: Cables | null): Promise<OpenTap> {
-  if (cables === null || !wantsCableBeside(tap)) return { fd, cable: 0 };
-  return await connectGateway(cables, tap.interfaceName).then(
-    (cable) => ({ fd, cable }),
-    (error: Error) => ({ fd, cable: 0, whyNoCable: error.message }),
+/** Completes an open TAP that has no veth to a sandbox. A gateway's veth is only for speed, so the gateway works without. */
+export async function withVethBeside(fd: number, tap: TapSettings, veths: Veths | null): Promise<OpenTap> {
+  if (veths === null || !wantsVethBeside(tap)) return { fd, veth: 0 };
+  return await connectGateway(veths, tap.interfaceName).then(
+    (veth) => ({ fd, veth }),
+    (error: Error) => ({ fd, veth: 0, whyNoVeth: error.message }),
   );
 }
 
@@ -96,7 +96,7 @@ const inOrder = (a: TapSettings, b: TapSettings): number =>
  * Does `openTapPort` for many TAPs in few steps. Null where it failed: `openTapPort` returns the reason. The interfaces of one sandbox are
  * created in the order of their names, because programs take the one with the lowest index for the first.
  */
-export async function openTapPorts(taps: readonly TapSettings[], cables: Cables | null): Promise<(OpenTap | null)[]> {
+export async function openTapPorts(taps: readonly TapSettings[], veths: Veths | null): Promise<(OpenTap | null)[]> {
   const rounds: TapSettings[][] = [];
   const counts = new Map<string | null, number>();
   for (const tap of [...taps].sort(inOrder)) {
@@ -106,34 +106,34 @@ export async function openTapPorts(taps: readonly TapSettings[], cables: Cables 
     rounds[round]!.push(tap);
   }
   const opened = new Map<TapSettings, OpenTap | null>();
-  for (const round of rounds) for (const [i, tap] of (await openTogether(round, cables)).entries()) opened.set(round[i]!, tap);
+  for (const round of rounds) for (const [i, tap] of (await openTogether(round, veths)).entries()) opened.set(round[i]!, tap);
   return taps.map((tap) => opened.get(tap) ?? null);
 }
 
-async function openTogether(taps: readonly TapSettings[], cables: Cables | null): Promise<(OpenTap | null)[]> {
-  const sandboxes = cables === null ? [] : taps.filter(({ isHost }) => isHost !== true);
-  const plugged = cables === null ? [] : await openCables(cables, sandboxes.map(cableRequestOf));
+async function openTogether(taps: readonly TapSettings[], veths: Veths | null): Promise<(OpenTap | null)[]> {
+  const sandboxes = veths === null ? [] : taps.filter(({ isHost }) => isHost !== true);
+  const plugged = veths === null ? [] : await openVeths(veths, sandboxes.map(vethRequestOf));
   const opened = new Map(sandboxes.map((tap, i) => [tap, plugged[i] ?? null]));
   const others = taps.filter((tap) => (opened.get(tap) ?? null) === null);
   const fds = others.length === 0 ? [] : await native().openTaps(others.map(requestOf));
   const rest = new Map(others.map((tap, i) => [tap, fds[i] ?? null]));
   return await Promise.all(
     taps.map(async (tap) => {
-      const cable = opened.get(tap) ?? null;
-      if (cable !== null) return { fd: cable.fd!, cable: cable.index };
+      const veth = opened.get(tap) ?? null;
+      if (veth !== null) return { fd: veth.fd!, veth: veth.index };
       const fd = rest.get(tap) ?? null;
-      return fd === null ? null : await withCableBeside(fd, tap, cables);
+      return fd === null ? null : await withVethBeside(fd, tap, veths);
     }),
   );
 }
 
 /** Creates the TAP or attaches to an existing one, and sets MAC, MTU and queue length. */
-export async function openTapPort(tap: TapSettings, cables: Cables | null): Promise<OpenTap> {
+export async function openTapPort(tap: TapSettings, veths: Veths | null): Promise<OpenTap> {
   try {
-    const cable = cables === null || tap.isHost === true ? null : await openCable(cables, cableRequestOf(tap));
-    if (cable !== null) return { fd: cable.fd!, cable: cable.index };
+    const veth = veths === null || tap.isHost === true ? null : await openVeth(veths, vethRequestOf(tap));
+    if (veth !== null) return { fd: veth.fd!, veth: veth.index };
     const { options, settings } = requestOf(tap);
-    return await withCableBeside(await native().openTap(options, settings), tap, cables);
+    return await withVethBeside(await native().openTap(options, settings), tap, veths);
   } catch (error) {
     if (errnoOf(error) === "ENOENT" && !existsSync(TUN)) {
       const make = "mkdir -p /dev/net && mknod /dev/net/tun c 10 200";

@@ -12,13 +12,13 @@ import { connect } from "node:net";
 import { dirname, join, resolve } from "node:path";
 import { forbidden } from "../base/errors.ts";
 import {
-  cablesPath,
   cniPaths,
   connectionsPath,
   DEFAULT_SOCKET,
   flowsPath,
   groupsPath,
   openNamesPath,
+  vethsPath,
   waitingPath,
 } from "../config/defaults.ts";
 import { FRONT_TABLE } from "../dns/fronts.ts";
@@ -103,10 +103,10 @@ async function purgeLocked({ stateDir, socket, dockerSocket, dockerApi, native, 
     for (const table of [DNS_TABLE, FRONT_TABLE])
       await step(`name service in ${namespacePath}`, () => native.removeLoopbackService(namespacePath, table));
   }
-  // The other ends of cables disappear with it.
-  const cables = cablesPath(stateDir);
-  if (existsSync(cables)) await step("the programs on the host's interfaces", () => native.releaseUplinks());
-  await step(`network namespace ${cables}`, () => (existsSync(cables) ? native.deleteNamespace(cables) : false));
+  // The other ends of veths disappear with it.
+  const veths = vethsPath(stateDir);
+  if (existsSync(veths)) await step("the programs on the host's interfaces", () => native.releaseUplinks());
+  await step(`network namespace ${veths}`, () => (existsSync(veths) ? native.deleteNamespace(veths) : false));
   for (const path of namespacesIn(folder)) {
     const isNamespace = native.namespaceInode(path) !== null;
     const left = isNamespace ? remaining(path) : null;

@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(() => lab.dispose());
 
-/** Returns the interfaces, addresses, routes and forwarding of the host. Cables of gateways have new numbers and MACs each time. */
+/** Returns the interfaces, addresses, routes and forwarding of the host. Veths of gateways have new numbers and MACs each time. */
 async function picture(): Promise<string> {
   const look = [
     "ip -o link | sed 's/^[0-9]*: //; s/state [A-Z]*//; s/^wfcable.*/wfcable/'",

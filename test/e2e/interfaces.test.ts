@@ -25,7 +25,7 @@ async function addresses(host: Host): Promise<unknown> {
     addr_info: { local: string; prefixlen: number; scope: string }[];
   }[];
   return links.map(({ ifname, mtu, address, addr_info }) => ({
-    // The cable of a gateway is named after the gateway's number.
+    // The veth of a gateway is named after the gateway's number.
     ...(ifname.startsWith("wfcable") ? { ifname: "wfcable" } : { ifname, address }),
     mtu,
     addresses: addr_info.filter(({ scope }) => scope !== "link").map(({ local, prefixlen }) => `${local}/${prefixlen}`),

@@ -83,8 +83,8 @@ test("a published port leads to a sandbox without the engine", async () => {
   expect(engine).toBeLessThan(100);
   await daemon.must("sandbox", "rm", "c");
   await daemon.must("network", "rm", "web");
-  // The gateway's cable is deleted with it.
-  await eventually("only the other networks have cables", async () => {
+  // The gateway's veth is deleted with it.
+  await eventually("only the other networks have veths", async () => {
     const names = (await daemon.host.links()).map(({ ifname }) => ifname);
     return names.filter((name) => name.startsWith("wfcable")).length === names.filter((name) => /^(br-|weft0$)/.test(name)).length;
   });

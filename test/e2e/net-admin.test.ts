@@ -1,7 +1,7 @@
 // A program with NET_ADMIN must not reach other sandboxes' interfaces through its own, so namespaces that Weft knows nothing about get TAPs.
 // test/nightly/docker-net-admin.test.ts has Docker's containers, and kubernetes.test.ts has pods.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { cablesPath } from "../../src/config/defaults.ts";
+import { vethsPath } from "../../src/config/defaults.ts";
 import { CniRuntime } from "../support/cni.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Host, Lab } from "../support/hosts.ts";
@@ -34,7 +34,7 @@ async function given(name: string, namespace = name): Promise<Host> {
 
 /** Returns the interfaces beside the engine on which a program with only NET_ADMIN can stack one of its own. */
 async function reached(from: Host): Promise<string[]> {
-  const ends = (await new Host(cablesPath(daemon.stateDir)).links()).filter(({ ifname }) => ifname !== "lo");
+  const ends = (await new Host(vethsPath(daemon.stateDir)).links()).filter(({ ifname }) => ifname !== "lo");
   expect(ends.length).toBeGreaterThan(3);
   const script = `for end; do ip link add side link if$end link-netnsid 0 type macvlan && ip link delete side && echo $end; done; true`;
   const output = await from.must([...limitedTo("net_admin"), "sh", "-c", script, "sh", ...ends.map(({ ifindex }) => String(ifindex))]);

@@ -3,8 +3,8 @@
 import fc from "fast-check";
 import { afterAll, describe, expect, it } from "vitest";
 import { POLLER_LAYOUT } from "../../src/datapath/memory.ts";
-import { prepareCables } from "../../src/ports/cables.ts";
 import { native } from "../../src/ports/native.ts";
+import { prepareVeths } from "../../src/ports/veths.ts";
 import { PORT_MAX } from "../../wasm/shared/limits.ts";
 import { KernelPrograms } from "../support/kernel-programs.ts";
 import { type Forwarded, Hosts, type Kernel } from "../support/known-hosts.ts";
@@ -108,8 +108,8 @@ it("a frame to a service that the kernel can't encapsulate reaches the engine as
 });
 
 /**
- * Has the kernel run its programs, without interfaces. It runs them for frames from cable 1, which is that of sandbox 1 here. The others share
- * another cable, so the engine gets what they send. Counts tell where a frame goes, as the verdict is the same for all.
+ * Has the kernel run its programs, without interfaces. It runs them for frames from veth 1, which is that of sandbox 1 here. The others
+ * share another veth, so the engine gets what they send. Counts tell where a frame goes, as the verdict is the same for all.
  */
 class RealKernel implements Kernel {
   readonly #poller = new (native().Poller)();
@@ -125,7 +125,7 @@ class RealKernel implements Kernel {
       this.#poller.attach(engine.bytes, POLLER_LAYOUT);
       for (const port of PORTS) {
         this.#poller.addSender(port, this.#poller.wakeFd, false);
-        this.#poller.setCable(port, port === 1 ? 1 : 2);
+        this.#poller.setVeth(port, port === 1 ? 1 : 2);
       }
     }
     this.#poller.flush(0);
@@ -165,14 +165,14 @@ describe("known flows in the kernel", () => {
   afterAll(() => namespaces.removeAll());
 
   it("of IPv4 let no IPv6 pass", async () => {
-    await prepareCables(namespaces.path("cables"));
+    await prepareVeths(namespaces.path("cables"));
     expectFamiliesApart(new RealKernel());
   });
 
   it(
     "leave as if the engine had seen each frame",
     async () => {
-      await prepareCables(namespaces.path("cables"));
+      await prepareVeths(namespaces.path("cables"));
       expectNoDifference(new Hosts("release", new RealKernel()));
     },
     TIMEOUT_MS,
@@ -181,7 +181,7 @@ describe("known flows in the kernel", () => {
   it(
     "to and from services leave as if the engine had seen each frame",
     async () => {
-      await prepareCables(namespaces.path("cables"));
+      await prepareVeths(namespaces.path("cables"));
       expectNoDifferenceOfServices(new Hosts("release", new RealKernel()));
     },
     TIMEOUT_MS,

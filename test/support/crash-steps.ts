@@ -12,7 +12,7 @@ const STEPS = new Set([
   ...[
     "createNamespace",
     "openTap",
-    "openCable",
+    "openVeth",
     "connectGateway",
     "configureInterface",
     "openLoopbackService",
@@ -47,7 +47,7 @@ async function interfacesOf(host: Host): Promise<unknown> {
   const found = JSON.parse(links) as { ifname: string; mtu: number; addr_info: { local: string; prefixlen: number; scope: string }[] }[];
   const named = found.map(({ ifname, mtu, addr_info }) => {
     const own = addr_info.filter(({ scope }) => scope !== "link");
-    // The cable of a gateway is named after the gateway's number.
+    // The veth of a gateway is named after the gateway's number.
     return [ifname.replace(/^wfcable\d+$/, "wfcable"), mtu, own.map(({ local, prefixlen }) => `${local}/${prefixlen}`)];
   });
   const routes = `${routes4}${routes6}`.split("\n").map((line) => line.replaceAll(/ (linkdown|pref medium)/g, "").trim());

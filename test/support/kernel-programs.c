@@ -5,7 +5,7 @@
 extern long map_lookup(const void *map, const void *key);
 extern __u64 time_ns(void);
 extern long redirect(__u32 interface, __u64 flags);
-extern long redirect_peer(__u32 cable, __u64 flags);
+extern long redirect_peer(__u32 veth, __u64 flags);
 
 /** The kernel has the whole frame, and the program sees what it asked for. */
 static long pull_data(struct __sk_buff *skb, __u32 length) {

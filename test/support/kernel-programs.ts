@@ -36,7 +36,7 @@ const ETHERNET_LENGTH = 14;
 const TAG_TYPES = [0x8100, 0x88a8];
 
 type Run = (
-  ...frame: [data: number, length: number, visible: number, cable: number, hasTag: number, segment: number, isUnfinished: number]
+  ...frame: [data: number, length: number, visible: number, veth: number, hasTag: number, segment: number, isUnfinished: number]
 ) => number;
 
 let module: WebAssembly.Module | undefined;
@@ -106,7 +106,7 @@ export class KernelPrograms implements Kernel {
         return this.#nowNs;
       },
       redirect: (index: number): number => this.#send(index - TAPS, false),
-      redirect_peer: (cable: number): number => this.#send(cable, true),
+      redirect_peer: (veth: number): number => this.#send(veth, true),
     };
     new WebAssembly.Instance(compiled(), { env });
     this.#run = table.get(1) as Run;
@@ -118,7 +118,7 @@ export class KernelPrograms implements Kernel {
     return this.#view.getUint32(at, true);
   }
 
-  /** Each port has a cable of the same number. */
+  /** Each port has a veth of the same number. */
   learn(engine: Engine): void {
     for (const flow of takeKnown(engine)) {
       const key = Buffer.alloc(KEY_LENGTH);
@@ -179,8 +179,8 @@ export class KernelPrograms implements Kernel {
     for (const member of members) this.#bytes.fill(0, MEMBERS + member * COUNT_LENGTH, MEMBERS + (member + 1) * COUNT_LENGTH);
   }
 
-  #send(cable: number, isKnown: boolean): number {
-    if (isKnown) this.#sentTo = cable;
+  #send(veth: number, isKnown: boolean): number {
+    if (isKnown) this.#sentTo = veth;
     return 7;
   }
 
@@ -188,7 +188,7 @@ export class KernelPrograms implements Kernel {
     const type = this.#view.getUint32(map, true);
     if (type === MAP_LRU_HASH) return this.#flows.get(Buffer.from(this.#bytes.subarray(key, key + KEY_LENGTH)).toString("latin1")) ?? 0;
     if (type !== MAP_ARRAY) return COUNT;
-    // The map with one entry: frames are handed to a cable's other end, which is how `forward` tells known ones.
+    // The map with one entry: frames are handed to a veth's other end, which is how `forward` tells known ones.
     if (this.#view.getUint32(map + 12, true) === 1) return 0;
     const index = this.#view.getUint32(key, true);
     return this.#view.getUint32(map + 8, true) === COUNT_LENGTH ? MEMBERS + COUNT_LENGTH * index : GENERATIONS + 4 * index;

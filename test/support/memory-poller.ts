@@ -63,7 +63,7 @@ export class MemoryPoller implements Poller {
     this.#fds.set(port, [fd]);
   }
 
-  setCable(): void {}
+  setVeth(): void {}
 
   addPacket(port: number, fd: number): void {
     this.#fds.set(port, [fd]);

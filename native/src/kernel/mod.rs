@@ -5,7 +5,7 @@
 //   self_test  whether the programs work on this kernel
 //   tables     flows, generations and counts
 //   figures    what each flow has forwarded
-//   cables     connects sandboxes
+//   veths      connects sandboxes
 //   uplinks    connects other hosts
 //   paths      to which of them the programs send as the engine does
 //   this file  the functions as JavaScript sees them
@@ -14,13 +14,13 @@
 // have to agree on what maps contain, and until then the earlier programs forward what they know.
 
 mod bpf;
-mod cables;
 mod figures;
 mod object;
 pub mod paths;
 mod self_test;
 mod tables;
 mod uplinks;
+mod veths;
 
 use std::collections::HashMap;
 use std::net::Ipv4Addr;
@@ -32,10 +32,10 @@ use napi::bindgen_prelude::{BigUint64Array, Buffer, Object, Uint8Array};
 use napi_derive::napi;
 use nix::errno::Errno;
 
-use self::cables::Wanted;
 use self::figures::Figures;
 use self::paths::Check;
 use self::tables::{Flow, Key, Tables};
+use self::veths::Wanted;
 use crate::netlink::LinkSettings;
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult};
@@ -89,35 +89,35 @@ fn loaded() -> SystemResult<&'static Kernel> {
     KERNEL.get().ok_or_else(|| SystemError::new("load", "the kernel's programs", Errno::ENOSYS))
 }
 
-/// Loads and tries the programs. `cables`: the path of the namespace for cables, which has to exist.
+/// Loads and tries the programs. `veths`: the path of the namespace for veths, which has to exist.
 #[napi(catch_unwind)]
-pub fn load_kernel_path(env: &Env, cables: String) -> napi::Result<Object<'_>> {
+pub fn load_kernel_path(env: &Env, veths: String) -> napi::Result<Object<'_>> {
     alone_in_namespace(env, None, move |_| {
         if KERNEL.get().is_none() {
             let _ = KERNEL.set(load()?);
         }
-        enter(&cables)?;
-        cables::watch()
+        enter(&veths)?;
+        veths::watch()
     })
 }
 
-/// Lets the kernel forward known flows between the host and a network whose gateway is this TAP. `cables`: as above. Returns the cable's
-/// index; None: the gateway has no cable, and `create` is false.
+/// Lets the kernel forward known flows between the host and a network whose gateway is this TAP. `veths`: as above. Returns the veth's
+/// index; None: the gateway has no veth, and `create` is false.
 #[napi(catch_unwind)]
-pub fn connect_gateway(env: &Env, name: String, cables: String, create: bool) -> napi::Result<Object<'_>> {
+pub fn connect_gateway(env: &Env, name: String, veths: String, create: bool) -> napi::Result<Object<'_>> {
     in_namespace(env, None, move |_| {
         static WATCHED: Once = Once::new();
         let mut watched = Ok(());
-        WATCHED.call_once(|| watched = cables::watch_gateways());
+        WATCHED.call_once(|| watched = veths::watch_gateways());
         watched?;
-        cables::plug_gateway(loaded()?, &cables, &name, create)
+        veths::plug_gateway(loaded()?, &veths, &name, create)
     })
 }
 
-/// Lets the kernel forward known flows to and from other hosts. `cables`: as above. Returns why it doesn't, or "".
+/// Lets the kernel forward known flows to and from other hosts. `veths`: as above. Returns why it doesn't, or "".
 #[napi(catch_unwind)]
-pub fn connect_uplinks(env: &Env, cables: String) -> napi::Result<Object<'_>> {
-    in_namespace(env, None, move |_| uplinks::connect(&cables).map(str::to_owned))
+pub fn connect_uplinks(env: &Env, veths: String) -> napi::Result<Object<'_>> {
+    in_namespace(env, None, move |_| uplinks::connect(&veths).map(str::to_owned))
 }
 
 /// Removes what `connect_uplinks` has left on the host's interfaces.
@@ -128,58 +128,58 @@ pub fn release_uplinks(env: &Env) -> napi::Result<Object<'_>> {
 
 #[napi(object, use_nullable = true)]
 #[derive(Clone)]
-pub struct CableOptions {
+pub struct VethOptions {
     pub namespace: Option<String>,
     pub name: String,
-    /// The namespace for cables.
-    pub cables: String,
+    /// The namespace for veths.
+    pub veths: String,
     /// Creates a missing interface.
     pub create: bool,
-    /// Replaces a cable with the same MAC that leads to another namespace.
+    /// Replaces a veth with the same MAC that leads to another namespace.
     pub replace: Option<bool>,
     /// Opens the TAP. The daemon that is being replaced may still have it open.
     pub open: bool,
 }
 
 #[napi(object, use_nullable = true)]
-pub struct Cable {
+pub struct Veth {
     /// The index of the end that isn't in the sandbox.
     pub index: u32,
     pub fd: Option<i32>,
 }
 
 #[napi(object)]
-pub struct CableRequest {
-    pub options: CableOptions,
+pub struct VethRequest {
+    pub options: VethOptions,
     pub settings: LinkSettings,
 }
 
-/// Connects an interface of a sandbox by a cable. None: it is a TAP, or missing and not to be created.
+/// Connects an interface of a sandbox by a veth. None: it is a TAP, or missing and not to be created.
 #[napi(catch_unwind)]
-pub fn open_cable(env: &Env, options: CableOptions, settings: LinkSettings) -> napi::Result<Object<'_>> {
+pub fn open_veth(env: &Env, options: VethOptions, settings: LinkSettings) -> napi::Result<Object<'_>> {
     in_namespace(env, options.namespace.clone(), move |place| open(place, &options, &settings))
 }
 
 /// The same for many.
 #[napi(catch_unwind)]
-pub fn open_cables(env: &Env, cables: Vec<CableRequest>) -> napi::Result<Object<'_>> {
+pub fn open_veths(env: &Env, veths: Vec<VethRequest>) -> napi::Result<Object<'_>> {
     in_namespaces(
         env,
-        cables,
+        veths,
         |one| one.options.namespace.as_ref(),
         |place, one| open(place, &one.options, &one.settings),
     )
 }
 
-fn open(place: &Netns, options: &CableOptions, settings: &LinkSettings) -> SystemResult<Option<Cable>> {
+fn open(place: &Netns, options: &VethOptions, settings: &LinkSettings) -> SystemResult<Option<Veth>> {
     let wanted = Wanted {
         name: &options.name,
         create: options.create,
         replace: options.replace == Some(true),
         open: options.open,
     };
-    let plugged = cables::plug(loaded()?, &options.cables, &wanted, settings, place)?;
-    Ok(plugged.map(|one| Cable { index: one.cable, fd: one.tap.map(hand_out) }))
+    let plugged = veths::plug(loaded()?, &options.veths, &wanted, settings, place)?;
+    Ok(plugged.map(|one| Veth { index: one.veth, fd: one.tap.map(hand_out) }))
 }
 
 /// Takes all known flows of these bridge domains back. Returns their next generations.
@@ -212,7 +212,7 @@ pub struct ProgramResult {
     pub frame: Buffer,
 }
 
-/// Runs the program for frames from sandboxes with a frame from cable 1, for tests.
+/// Runs the program for frames from sandboxes with a frame from veth 1, for tests.
 #[napi(catch_unwind)]
 pub fn run_kernel_program(env: &Env, frame: Uint8Array) -> napi::Result<ProgramResult> {
     let outcome = loaded().and_then(|kernel| bpf::run(&kernel.cable, &frame));
@@ -221,8 +221,8 @@ pub fn run_kernel_program(env: &Env, frame: Uint8Array) -> napi::Result<ProgramR
 
 /// How the kernel reaches what is behind a port of the engine.
 pub enum Attachment {
-    /// The index of a cable.
-    Cable(u32),
+    /// The index of a veth.
+    Veth(u32),
     /// Sockets bound to this address of the host.
     Underlay(Ipv4Addr),
 }

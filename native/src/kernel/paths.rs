@@ -15,11 +15,11 @@ use std::time::{Duration, Instant};
 use napi_derive::napi;
 
 use super::uplinks;
-use crate::netlink::cables::{is_ethernet, name_of};
 use crate::netlink::filters::has_classes;
 use crate::netlink::ipsec::has_ipsec_policies;
 use crate::netlink::lookup::next_mac;
 use crate::netlink::socket::Netlink;
+use crate::netlink::veths::{is_ethernet, name_of};
 use crate::node::error::SystemResult;
 use crate::sockets::departures::{self, Departure, Sent};
 use crate::sockets::local_port;

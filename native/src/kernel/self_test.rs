@@ -3,8 +3,8 @@
 //
 // The test has two network namespaces of its own, which disappear with it, so it disturbs no daemon that is still running:
 //
-//   this file ── ARP request ──> TAP ── `engine` ──> cable ──> the network stack of a sandbox
-//   this file <── ARP reply ──── TAP <── `cable` ─── cable <───┘
+//   this file ── ARP request ──> TAP ── `engine` ──> veth ───> the network stack of a sandbox
+//   this file <── ARP reply ──── TAP <── `cable` ─── veth <────┘
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -15,11 +15,11 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sched::{CloneFlags, unshare};
 
-use super::cables::{Wanted, plug};
 use super::tables::{Key, Verdict};
+use super::veths::{Wanted, plug};
 use super::{Kernel, bpf};
-use crate::netlink::cables::has_received;
 use crate::netlink::socket::Netlink;
+use crate::netlink::veths::has_received;
 use crate::netlink::{LinkSettings, bring_up};
 use crate::network::sysctl::disable_ipv6;
 use crate::node::error::{SystemError, SystemResult};
@@ -43,24 +43,24 @@ fn new_namespace() -> SystemResult<(File, String)> {
     Ok((file, path))
 }
 
-/// Sends frames through a cable in both directions, and chooses how the programs deliver them. Leaves the calling thread in a namespace of
+/// Sends frames through a veth in both directions, and chooses how the programs deliver them. Leaves the calling thread in a namespace of
 /// the test.
 pub fn pass_frames(kernel: &Kernel) -> SystemResult<()> {
-    let (_cables_file, cables) = new_namespace()?;
-    // The cable's end would send packets of its own, which the sandbox counts.
+    let (_veths_file, veths) = new_namespace()?;
+    // The veth's end would send packets of its own, which the sandbox counts.
     disable_ipv6("default")?;
     let (_sandbox_file, sandbox) = new_namespace()?;
     let mac = SANDBOX_MAC.map(|byte| format!("{byte:02x}")).join(":");
     let settings = LinkSettings { mac: Some(mac), mtu_bytes: None, tx_queue_length: None };
     let wanted = Wanted { name: INTERFACE, create: true, replace: false, open: true };
-    let tap = plug(kernel, &cables, &wanted, &settings, &Netns::new(None))?.and_then(|plugged| plugged.tap);
+    let tap = plug(kernel, &veths, &wanted, &settings, &Netns::new(None))?.and_then(|plugged| plugged.tap);
     let tap = File::from(tap.ok_or_else(|| SystemError::new("RTM_NEWLINK", OBJECT, Errno::ENODEV))?);
     enter(&sandbox)?;
     bring_up(INTERFACE, "192.0.2.2/24", OBJECT)?;
     if is_answered(&tap) && has_received(&mut Netlink::open()?, INTERFACE, OBJECT)? {
         return Ok(());
     }
-    kernel.tables.transmit_on_cables()?;
+    kernel.tables.transmit_on_veths()?;
     if is_answered(&tap) {
         Ok(())
     } else {
@@ -100,13 +100,13 @@ fn is_answered(mut tap: &File) -> bool {
     false
 }
 
-/// Reports whether the program for cables puts VXLAN headers in front of a frame that is known to go to another host. Kernels before Linux
+/// Reports whether the program for veths puts VXLAN headers in front of a frame that is known to go to another host. Kernels before Linux
 /// 5.13 refuse that.
 pub fn can_encapsulate(kernel: &Kernel) -> SystemResult<bool> {
     // UDP with addresses and ports that are all 0.
     let mut frame = [0; 64];
     (frame[12], frame[14], frame[17], frame[23], frame[39]) = (0x08, 0x45, 50, libc::IPPROTO_UDP as u8, 30);
-    let key = Key { cable: 1, protocol: libc::IPPROTO_UDP as u32, ..Key::default() };
+    let key = Key { veth: 1, protocol: libc::IPPROTO_UDP as u32, ..Key::default() };
     // No port has these numbers, so nothing is counted.
     let verdict = Verdict { remote: [192, 0, 2, 1], from: u16::MAX, to: u16::MAX, ..Verdict::default() };
     let (_, sent) = kernel.tables.with_flow(key, verdict, || bpf::run(&kernel.cable, &frame))?;

@@ -48,7 +48,7 @@ const PROCESSORS: &str = "/sys/devices/system/cpu/possible";
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Key {
     /// Or FROM_VNI with the VNI, for flows from other hosts.
-    pub cable: u32,
+    pub veth: u32,
     pub ports: u32,
     pub source: [u8; 16],
     pub destination: [u8; 16],
@@ -59,7 +59,7 @@ pub struct Key {
 #[repr(C)]
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Verdict {
-    pub cable: u32,
+    pub veth: u32,
     pub generation: u32,
     pub macs: [u32; 3],
     pub network: u16,
@@ -148,8 +148,8 @@ impl Tables {
         Ok(Self { flows, counts, members, transmits: take("transmits")?, generations, processors: processors() })
     }
 
-    /// Makes the programs transmit frames on cables from now on, instead of handing them to the other end.
-    pub fn transmit_on_cables(&self) -> SystemResult<()> {
+    /// Makes the programs transmit frames on veths from now on, instead of handing them to the other end.
+    pub fn transmit_on_veths(&self) -> SystemResult<()> {
         update(self.transmits.as_raw_fd(), &0_u32, &1_u32)
             .map_err(|errno| SystemError::new("BPF_MAP_UPDATE_ELEM", "transmits", errno))
     }
@@ -265,7 +265,7 @@ pub fn outgoing_paths(
     attachment_of: impl Fn(u16) -> Option<Attachment>,
 ) -> impl Iterator<Item = (Path, u16)> {
     records(memory, log).filter(|(_, record)| !record.is_taken_back()).filter_map(move |(_, record)| {
-        let Attachment::Cable(_) = attachment_of(record.field(KNOWN_PORT)?)? else { return None };
+        let Attachment::Veth(_) = attachment_of(record.field(KNOWN_PORT)?)? else { return None };
         let Attachment::Underlay(local) = attachment_of(record.field(KNOWN_TO_PORT)?)? else { return None };
         Some((record.path(local)?, record.field(KNOWN_UDP_PORT)?))
     })
@@ -295,12 +295,12 @@ impl Record<'_> {
     }
 
     fn key(&self, attachment_of: &impl Fn(u16) -> Option<Attachment>) -> Option<Key> {
-        let cable = match attachment_of(self.field(KNOWN_PORT)?)? {
-            Attachment::Cable(sender) => sender,
+        let veth = match attachment_of(self.field(KNOWN_PORT)?)? {
+            Attachment::Veth(sender) => sender,
             Attachment::Underlay(_) => FROM_VNI | self.field::<u32>(KNOWN_VNI)?,
         };
         Some(Key {
-            cable,
+            veth,
             ports: self.field(KNOWN_TRANSPORT_PORTS)?,
             source: self.field(KNOWN_SOURCE)?,
             destination: self.field(KNOWN_DESTINATION)?,
@@ -328,9 +328,9 @@ impl Record<'_> {
         let (from, to) = (self.field(KNOWN_PORT)?, self.field(KNOWN_TO_PORT)?);
         let uplink = |local| uplink_of(&self.path(local)?);
         let (receiver, local, uplink) = match (attachment_of(from)?, attachment_of(to)?) {
-            (Attachment::Cable(_), Attachment::Cable(receiver)) => (receiver, Ipv4Addr::UNSPECIFIED, Uplink::default()),
-            (Attachment::Cable(_), Attachment::Underlay(local)) => (0, local, uplink(local)?),
-            (Attachment::Underlay(local), Attachment::Cable(receiver)) => (receiver, local, uplink(local)?),
+            (Attachment::Veth(_), Attachment::Veth(receiver)) => (receiver, Ipv4Addr::UNSPECIFIED, Uplink::default()),
+            (Attachment::Veth(_), Attachment::Underlay(local)) => (0, local, uplink(local)?),
+            (Attachment::Underlay(local), Attachment::Veth(receiver)) => (receiver, local, uplink(local)?),
             (Attachment::Underlay(_), Attachment::Underlay(_)) => return None,
         };
         let key = self.key(attachment_of)?;
@@ -343,7 +343,7 @@ impl Record<'_> {
         let mac = |word: i32| self.field(KNOWN_MACS + word * 4);
         let new_mac: [u8; 16] = self.field(KNOWN_NEW_MAC)?;
         let verdict = Verdict {
-            cable: receiver,
+            veth: receiver,
             generation: self.field(KNOWN_GENERATION)?,
             macs: [mac(0)?, mac(1)?, mac(2)?],
             network: self.field(KNOWN_DOMAIN)?,

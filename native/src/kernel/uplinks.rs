@@ -1,4 +1,4 @@
-// Known flows to and from other hosts. They pass the trunk, a cable between the host's namespace and that of all cables, and the host's
+// Known flows to and from other hosts. They pass the trunk, a veth between the host's namespace and that of all veths, and the host's
 // uplinks: the interfaces by which the routes to other hosts lead.
 //
 // The program on an uplink lets everything pass but datagrams of known flows. Whatever other programs have there stays as it is:
@@ -16,9 +16,9 @@ use std::sync::{Mutex, MutexGuard};
 use nix::errno::Errno;
 
 use super::{Kernel, bpf, loaded};
-use crate::netlink::cables::{self, End};
 use crate::netlink::filters::{Frames, attach, detach, has_others, is_attached};
 use crate::netlink::socket::Netlink;
+use crate::netlink::veths::{self, End};
 use crate::network::sysctl::disable_ipv6;
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::visit::enter;
@@ -55,14 +55,14 @@ pub fn are_connected() -> bool {
 }
 
 /// Creates the trunk, and removes the programs of earlier daemons from all uplinks. Returns why the kernel can't forward between hosts, or
-/// "". Has to run in the host's namespace, and leaves the thread in that of all cables.
+/// "". Has to run in the host's namespace, and leaves the thread in that of all veths.
 pub fn connect(namespace: &str) -> SystemResult<&'static str> {
     let kernel = loaded()?;
     *uplinks() = None;
     let claim = SocketAddr::from_abstract_name(NAME).and_then(|name| UnixDatagram::bind_addr(&name)).ok();
-    let cables = File::open(namespace).map_err(|error| SystemError::io("open", namespace, &error))?;
+    let veths = File::open(namespace).map_err(|error| SystemError::io("open", namespace, &error))?;
     let netlink = &mut Netlink::open()?;
-    let end = cables::find_numbered(netlink, TRUNK_ON_HOST, &cables, OBJECT)?;
+    let end = veths::find_numbered(netlink, TRUNK_ON_HOST, &veths, OBJECT)?;
     if matches!(end, End::Other) && claim.is_none() {
         return Ok("another daemon of this host does that");
     }
@@ -70,19 +70,19 @@ pub fn connect(namespace: &str) -> SystemResult<&'static str> {
     if !kernel.can_encapsulate {
         return Ok("that needs Linux 5.13 or newer");
     }
-    if !matches!(end, End::Cable(_)) || cables::name_of(netlink, TRUNK_ON_HOST, OBJECT)?.as_deref() != Some(NAME) {
+    if !matches!(end, End::Veth(_)) || veths::name_of(netlink, TRUNK_ON_HOST, OBJECT)?.as_deref() != Some(NAME) {
         // A trunk that leads elsewhere was left by a daemon with another state directory.
-        cables::delete(netlink, TRUNK_ON_HOST, OBJECT)?;
-        cables::create(netlink, NAME, (TRUNK_ON_HOST, TRUNK), &cables, OBJECT)?;
+        veths::delete(netlink, TRUNK_ON_HOST, OBJECT)?;
+        veths::create(netlink, NAME, (TRUNK_ON_HOST, TRUNK), &veths, OBJECT)?;
         disable_ipv6(NAME)?;
-        cables::hide(netlink, TRUNK_ON_HOST, OBJECT)?;
+        veths::hide(netlink, TRUNK_ON_HOST, OBJECT)?;
     }
     attach(netlink, TRUNK_ON_HOST, Frames::Received, &kernel.outward, "weft-outward", OBJECT)?;
-    cables::set_up(netlink, TRUNK_ON_HOST, OBJECT)?;
+    veths::set_up(netlink, TRUNK_ON_HOST, OBJECT)?;
     enter(namespace)?;
     let netlink = &mut Netlink::open()?;
     attach(netlink, TRUNK, Frames::Received, &kernel.inward, "weft-inward", OBJECT)?;
-    cables::set_up(netlink, TRUNK, OBJECT)?;
+    veths::set_up(netlink, TRUNK, OBJECT)?;
     *uplinks() = Some(Uplinks { hooks: HashMap::new(), _claim: claim });
     Ok("")
 }
@@ -91,8 +91,8 @@ pub fn connect(namespace: &str) -> SystemResult<&'static str> {
 pub fn release() -> SystemResult<()> {
     *uplinks() = None;
     let netlink = &mut Netlink::open()?;
-    // Gateways and their cables have larger indexes, or programs for frames that they send.
-    for index in cables::indexes(netlink, OBJECT)?.into_iter().filter(|index| *index < TRUNK_ON_HOST) {
+    // Gateways and their veths have larger indexes, or programs for frames that they send.
+    for index in veths::indexes(netlink, OBJECT)?.into_iter().filter(|index| *index < TRUNK_ON_HOST) {
         detach(netlink, index, Frames::Received, OBJECT)?;
     }
     Ok(())

@@ -9,7 +9,7 @@
 //   lookup     on which route packets to an address leave
 //   routing    where packets go: rules, routes and addresses
 //   configure  configures an interface by one call
-//   cables     connects sandboxes with the namespace of all cables
+//   veths      connects sandboxes with the namespace of all veths
 //   filters    runs programs for what interfaces receive
 //   flows      deletes tracked connections
 //   unanswered lists the clients that wait for an answer
@@ -20,7 +20,6 @@
 //   sandbox_watch  reports changes of interfaces and addresses in a sandbox
 
 mod addresses;
-pub mod cables;
 mod configure;
 pub mod filters;
 mod flows;
@@ -36,6 +35,7 @@ pub mod rule_watch;
 mod sandbox_watch;
 pub mod socket;
 mod unanswered;
+pub mod veths;
 pub mod wire;
 
 pub use links::{LinkSettings, interface_request};

@@ -103,10 +103,10 @@ impl Poller {
         added.map_err(|error| error.into_js(env))
     }
 
-    /// Says by which cable (`openCable`) the port reaches its sandbox.
+    /// Says by which veth (`openVeth`) the port reaches its sandbox.
     #[napi(catch_unwind)]
-    pub fn set_cable(&self, port: u32, cable: u32) {
-        self.scheduler.borrow_mut().set_cable(port, cable);
+    pub fn set_veth(&self, port: u32, veth: u32) {
+        self.scheduler.borrow_mut().set_veth(port, veth);
     }
 
     /// Receives this packet socket's frames as `port`. `sender`: from `open_siblings`.

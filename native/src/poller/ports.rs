@@ -52,8 +52,8 @@ pub struct Port {
     pub state: State,
     /// The length of the messages that a socket receives.
     pub message: MessageLength,
-    /// The index of the cable to its sandbox, or 0.
-    pub cable: u32,
+    /// The index of the veth to its sandbox, or 0.
+    pub veth: u32,
 }
 
 impl Port {
@@ -66,7 +66,7 @@ impl Port {
     pub fn attachment(&self) -> Option<Attachment> {
         match &self.kind {
             Kind::Udp { ipv6: false } => sockets::own_ipv4(self.receiver()).map(Attachment::Underlay),
-            _ if self.cable != 0 => Some(Attachment::Cable(self.cable)),
+            _ if self.veth != 0 => Some(Attachment::Veth(self.veth)),
             _ => None,
         }
     }
@@ -118,9 +118,9 @@ impl Ports {
         }
     }
 
-    pub fn set_cable(&mut self, number: u16, cable: u32) {
+    pub fn set_veth(&mut self, number: u16, veth: u32) {
         if let Some(Some(port)) = self.slots.get_mut(usize::from(number)) {
-            port.cable = cable;
+            port.veth = veth;
         }
     }
 

@@ -116,16 +116,16 @@ impl Scheduler {
         watched.map_err(|errno| SystemError::new("epoll_ctl", format!("port {port}, descriptor {}", fds[0]), errno))?;
         self.ports.insert(
             number,
-            Port { kind, fds: owned, state: State::Open, message: MessageLength::default(), cable: 0 },
+            Port { kind, fds: owned, state: State::Open, message: MessageLength::default(), veth: 0 },
             reading,
         );
         Ok(())
     }
 
-    /// Says by which cable the port reaches its sandbox. The kernel then forwards flows between such ports.
-    pub fn set_cable(&mut self, port: u32, cable: u32) {
+    /// Says by which veth the port reaches its sandbox. The kernel then forwards flows between such ports.
+    pub fn set_veth(&mut self, port: u32, veth: u32) {
         if let Ok(number) = u16::try_from(port) {
-            self.ports.set_cable(number, cable);
+            self.ports.set_veth(number, veth);
         }
     }
 

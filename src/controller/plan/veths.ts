@@ -1,4 +1,4 @@
-// Decides which sandboxes may have veths, which the fast path needs (ports/cables.ts). All others get TAPs.
+// Decides which sandboxes may have veths, which the fast path needs (ports/veths.ts). All others get TAPs.
 //
 // A veth gives its namespace an id for the namespace of its other end, and that id can't be revoked. Netlink accepts it from any program
 // with NET_ADMIN in the host's user namespace (net/core/rtnetlink.c). Such a program can delete the interfaces there, send and receive on
@@ -20,7 +20,7 @@ export function vethRisk(context: HasRights, sandbox: SandboxRecord): string | n
   return risk === undefined ? "Weft can't tell whether its programs have NET_ADMIN" : risk;
 }
 
-export const wantsVeth = ({ ports = [] }: Declaration): boolean => ports.some((port) => port.kind === "tap" && port.cable === true);
+export const wantsVeth = ({ ports = [] }: Declaration): boolean => ports.some((port) => port.kind === "tap" && port.veth === true);
 
 /** The answers may come from files, and an endpoint is declared again whenever its rules change. */
 const verdicts = new WeakMap<EndpointRecord, boolean>();
@@ -40,6 +40,6 @@ export function withSafeInterfaces(
 
 function withoutVeth(port: PortDeclaration): PortDeclaration {
   if (port.kind !== "tap") return port;
-  const { cable: _cable, ...tap } = port;
+  const { veth: _veth, ...tap } = port;
   return tap;
 }

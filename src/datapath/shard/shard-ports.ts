@@ -45,7 +45,7 @@ export class ShardPorts {
   }
 
   #add(handover: PortHandover): void {
-    const { port, kind, fds, cable, sendsOnly } = handover;
+    const { port, kind, fds, veth, sendsOnly } = handover;
     if (sendsOnly === true) this.#poller.addSender(port, fds[0]!, kind !== "tap", fds[1]);
     else if (kind === "handover") this.#poller.addHandover(port, fds[0]!);
     else if (kind === "tap") this.#poller.addTap(port, fds[0]!);
@@ -53,7 +53,7 @@ export class ShardPorts {
     else if (kind === "machine") this.#poller.addMachine(port, fds[0]!);
     else if (kind === "icmp") this.#poller.addQuiet(port, fds[0]!);
     else this.#poller.addUdp(port, [...fds]);
-    if (cable !== undefined) this.#poller.setCable(port, cable);
+    if (veth !== undefined) this.#poller.setVeth(port, veth);
     this.#framings.set(port, this.#framingOf(port, kind));
     this.#handovers.set(port, handover);
     if (kind === "handover" || this.#views.data.getUint8(PORTS + port * PORT_LENGTH + PORT_KIND) === PORT_ESP) this.#encrypted.add(port);

@@ -39,8 +39,8 @@ export interface TapPortDeclaration {
   readonly isolated: boolean;
   /** Its name in the daemon's own namespace, before a container engine moved it into the container. */
   readonly movedFrom?: string;
-  /** Whether the kernel may forward its flows, if the sandbox is connected by a cable (ports/cables.ts). */
-  readonly cable?: true;
+  /** Whether the kernel may forward its flows, if the sandbox is connected by a veth (ports/veths.ts). */
+  readonly veth?: true;
   /** Whether the interface is created after the sandbox's others, because it only leads out of the host. */
   readonly isLast?: true;
   /** Set for a station of a macvlan network: the mode determines which neighbours it reaches, and through which switch. */

@@ -69,7 +69,7 @@ export function bridgeNetwork(network: NetworkRecord): Declaration {
         ...(options.discover === null ? {} : { hostListens: true }),
       },
     ],
-    ports: [{ kind: "tap", id: port, domain, ...place, isolated: false, isHost: true, cable: true }],
+    ports: [{ kind: "tap", id: port, domain, ...place, isolated: false, isHost: true, veth: true }],
     fdb: [{ domain, mac: gatewayMac, to: { port } }],
     neighbors: neighbors(domain, gatewayMac, gatewayAddresses(network)),
   };
@@ -93,7 +93,7 @@ export function bridgeEndpoint(network: NetworkRecord, endpoint: EndpointRecord,
     namespacePath,
     mtuBytes: bridgeMtu(network.options),
     isolated: !readBridgeOptions(network.options).enableIcc,
-    cable: true,
+    veth: true,
     isLast: network.name === EGRESS_NETWORK,
   });
 }

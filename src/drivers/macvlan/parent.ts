@@ -16,8 +16,8 @@ export interface ChosenParent {
   readonly others: readonly NetworkRecord[];
 }
 
-/** The host's ends of Weft's cables and of containers' interfaces. */
-const CABLE = /^wf(cable\d+|trunk|[0-9a-f]{12})$/;
+/** The host's ends of Weft's veths and of containers' interfaces. */
+const VETH = /^wf(cable\d+|trunk|[0-9a-f]{12})$/;
 
 export async function chooseParent(
   draft: NetworkDraft,
@@ -27,7 +27,7 @@ export async function chooseParent(
   const links = await host.links();
   const names = links.map(({ name }) => name);
   const gateways = host.networks.flatMap(({ driverState }) => Object.values(driverState ?? {}));
-  const own = names.filter((name) => gateways.includes(name) || CABLE.test(name));
+  const own = names.filter((name) => gateways.includes(name) || VETH.test(name));
   const parent = options.parent === "" ? null : readParent(options.parent, names, draft.driver, own);
   if (parent === null && options.dhcp) throw invalidArgument(`${DHCP_KEY} needs a network with a DHCP server: add -o parent=`);
   const link = links.find(({ name }) => name === parent?.interfaceName);

@@ -39,7 +39,7 @@ export function gatewayPort(network: NetworkRecord, { mac, ipv4, ipv6 }: HostEnd
   const place = {
     namespacePath: null,
     interfaceName: interfaceOf(network),
-    ...(isEncryptedOverlay(network) ? {} : { cable: true as const }),
+    ...(isEncryptedOverlay(network) ? {} : { veth: true as const }),
   };
   return {
     ports: [{ kind: "tap", id: port, domain, ...place, mac, mtuBytes: interfaceMtu(network), isolated: false, isHost: true }],

@@ -88,7 +88,7 @@ describe("a bridge network", () => {
           mac: endpoint.mac,
           mtuBytes: 1500,
           isolated: false,
-          cable: true,
+          veth: true,
         },
       ],
       fdb: [{ domain: network.id, mac: endpoint.mac, to: { port: endpoint.id } }],

@@ -18,11 +18,11 @@ interface Opened extends Omit<KernelPath, "discard"> {
 
 async function opened(kernel: boolean, access: Partial<KernelAccess>): Promise<Opened> {
   const [logged, removed]: [string[], string[]] = [[], []];
-  const removeCables = async (path: string): Promise<void> => void removed.push(path);
+  const removeVeths = async (path: string): Promise<void> => void removed.push(path);
   const all = {
     load: async () => FLOWS,
-    haveCables: () => false,
-    removeCables,
+    haveVeths: () => false,
+    removeVeths,
     isRootless: false,
     isInUserNamespace: () => false,
     ...access,
@@ -33,10 +33,10 @@ async function opened(kernel: boolean, access: Partial<KernelAccess>): Promise<O
 }
 
 it("is the kernel, if it accepts the programs", async () => {
-  const cables = { namespacePath, areWanted: true };
+  const veths = { namespacePath, areWanted: true };
   expect(await opened(true, {})).toEqual({
     flows: FLOWS,
-    cables,
+    veths,
     info: { by: "kernel", reason: "" },
     logged: [],
     removed: [namespacePath],
@@ -48,7 +48,7 @@ it.each([
   ["EINVAL", "BPF_PROG_LOAD cable: unknown func: EINVAL (Invalid argument)", "this needs Linux 5.10 or newer"],
 ])("is the engine after %s, with the kernel's words and a remedy, and one line in the log", async (code, message, remedy) => {
   const { logged, info, ...rest } = await opened(true, { load: refusal(code, message) });
-  expect(rest).toEqual({ flows: null, cables: null, removed: [namespacePath] });
+  expect(rest).toEqual({ flows: null, veths: null, removed: [namespacePath] });
   expect(info).toEqual({ by: "engine", reason: expect.stringContaining(`${message}; ${remedy}`) });
   expect(logged).toEqual([expect.stringContaining(info.reason)]);
 });
@@ -66,13 +66,13 @@ it("is the engine without root", async () => {
 
 it("is the engine if the setting says so, and then the kernel isn't asked", async () => {
   const info = { by: "engine", reason: "switched off by datapath.kernel" };
-  expect(await opened(false, { load: refusal("EPERM", "asked") })).toEqual({ flows: null, cables: null, info, logged: [], removed: [] });
+  expect(await opened(false, { load: refusal("EPERM", "asked") })).toEqual({ flows: null, veths: null, info, logged: [], removed: [] });
 });
 
-it("sandboxes keep their cables when the setting is switched off, and new ones get none", async () => {
-  const { flows, cables, info, removed } = await opened(false, { haveCables: () => true });
-  expect([flows, cables, info.by, removed]).toEqual([null, { namespacePath, areWanted: false }, "engine", []]);
-  const refused = await opened(false, { haveCables: () => true, load: refusal("EPERM", "no") });
+it("sandboxes keep their veths when the setting is switched off, and new ones get none", async () => {
+  const { flows, veths, info, removed } = await opened(false, { haveVeths: () => true });
+  expect([flows, veths, info.by, removed]).toEqual([null, { namespacePath, areWanted: false }, "engine", []]);
+  const refused = await opened(false, { haveVeths: () => true, load: refusal("EPERM", "no") });
   expect(refused.logged).toEqual([expect.stringMatching(/^sandboxes that were created with datapath.kernel have no network: .* no; /)]);
   expect(refused.removed).toEqual([]);
 });

@@ -1,10 +1,10 @@
-// Cables with the real kernel: what they connect, what is left when they go, and flows that the kernel forwards without the engine.
+// Veths with the real kernel: what they connect, what is left when they go, and flows that the kernel forwards without the engine.
 import { execFileSync } from "node:child_process";
 import { basename } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type Cables, findCable, openCable, openCables, prepareCables } from "../../../src/ports/cables.ts";
 import { native } from "../../../src/ports/native.ts";
 import { closeFds } from "../../../src/ports/port.ts";
+import { findVeth, openVeth, openVeths, prepareVeths, type Veths } from "../../../src/ports/veths.ts";
 import * as abi from "../../../wasm/shared/abi.ts";
 import { testNamespaces } from "../../support/namespaces.ts";
 import { PollerRig, RIG_LAYOUT } from "../../support/poller-rig.ts";
@@ -12,11 +12,11 @@ import { PollerRig, RIG_LAYOUT } from "../../support/poller-rig.ts";
 const namespaces = testNamespaces();
 const fds: number[] = [];
 const rigs: PollerRig[] = [];
-let cables: Cables;
+let veths: Veths;
 
 beforeEach(async () => {
-  cables = { namespacePath: namespaces.path("cables"), areWanted: true };
-  await prepareCables(cables.namespacePath);
+  veths = { namespacePath: namespaces.path("cables"), areWanted: true };
+  await prepareVeths(veths.namespacePath);
 });
 
 afterEach(async () => {
@@ -36,10 +36,10 @@ async function linksIn(namespace: string): Promise<string[]> {
   return (await native().links(namespace)).map(({ name }) => name).filter((name) => name !== "lo");
 }
 
-describe("a cable", () => {
+describe("a veth", () => {
   it("connects an interface with a TAP, and is found again under any name", async () => {
     const sandbox = await namespaces.create("a");
-    const made = await openCable(cables, requestFor(sandbox, MACS.a));
+    const made = await openVeth(veths, requestFor(sandbox, MACS.a));
     fds.push(made!.fd!);
     expect((await native().links(sandbox)).find(({ name }) => name === "eth0")).toMatchObject({
       kind: "veth",
@@ -47,14 +47,14 @@ describe("a cable", () => {
       mtuBytes: 1500,
     });
     await native().configureInterface(sandbox, { name: "eth0", rename: "lan" });
-    const found = await findCable(cables, { ...requestFor(sandbox, MACS.a), options: { namespace: sandbox, name: "lan" } });
+    const found = await findVeth(veths, { ...requestFor(sandbox, MACS.a), options: { namespace: sandbox, name: "lan" } });
     expect(found).toMatchObject({ index: made!.index, tap: `t${made!.index}` });
-    expect(await linksIn(cables.namespacePath)).toContain(found!.tap);
+    expect(await linksIn(veths.namespacePath)).toContain(found!.tap);
   });
 
   it("is gone with its interface, and the poller reports the port", async () => {
     const sandbox = await namespaces.create("a");
-    const made = await openCable(cables, requestFor(sandbox, MACS.a));
+    const made = await openVeth(veths, requestFor(sandbox, MACS.a));
     fds.push(made!.fd!);
     const rig = rigFor();
     rig.poller.addTap(1, made!.fd!);
@@ -66,28 +66,28 @@ describe("a cable", () => {
       failed = rig.poller.failed();
     }
     expect(failed).toEqual([{ port: 1, error: "EBADFD" }]);
-    expect(await linksIn(cables.namespacePath)).toEqual([]);
+    expect(await linksIn(veths.namespacePath)).toEqual([]);
   });
 
   it("isn't made where none is wanted, nor in place of another interface", async () => {
     const [sandbox, other] = [await namespaces.create("a"), await namespaces.create("b")];
-    expect(await openCable({ ...cables, areWanted: false }, requestFor(sandbox, MACS.a))).toBeNull();
-    expect(await openCable(cables, requestFor(sandbox, MACS.a, false))).toBeNull();
+    expect(await openVeth({ ...veths, areWanted: false }, requestFor(sandbox, MACS.a))).toBeNull();
+    expect(await openVeth(veths, requestFor(sandbox, MACS.a, false))).toBeNull();
     expect(await linksIn(sandbox)).toEqual([]);
     fds.push(await native().openTap({ namespace: other, name: "eth0", persist: false, offloads: true }));
-    expect(await openCable(cables, requestFor(other, MACS.b))).toBeNull();
+    expect(await openVeth(veths, requestFor(other, MACS.b))).toBeNull();
     expect((await native().links(other)).find(({ name }) => name === "eth0")).toMatchObject({ kind: "tun" });
-    // A cable to another namespace, such as those that container engines create.
-    const foreign = { ...cables, namespacePath: other };
-    const theirs = await openCable(foreign, { ...requestFor(sandbox, MACS.a), options: { namespace: sandbox, name: "eth1" } });
+    // A veth to another namespace, such as those that container engines create.
+    const foreign = { ...veths, namespacePath: other };
+    const theirs = await openVeth(foreign, { ...requestFor(sandbox, MACS.a), options: { namespace: sandbox, name: "eth1" } });
     fds.push(theirs!.fd!);
-    expect(await openCable(cables, { ...requestFor(sandbox, MACS.a), options: { namespace: sandbox, name: "eth1" } })).toBeNull();
+    expect(await openVeth(veths, { ...requestFor(sandbox, MACS.a), options: { namespace: sandbox, name: "eth1" } })).toBeNull();
   });
 
   it("of many sandboxes opens in one call", async () => {
     const sandboxes = await Promise.all(["a", "b", "c"].map((label) => namespaces.create(label)));
     const requests = sandboxes.map((sandbox, i) => requestFor(i === 1 ? "/run/netns/weft-t-none" : sandbox, MACS.a));
-    const opened = await openCables(cables, requests);
+    const opened = await openVeths(veths, requests);
     fds.push(...opened.flatMap((one) => (one === null ? [] : [one.fd!])));
     expect(opened.map((one) => one !== null)).toEqual([true, false, true]);
   });
@@ -106,9 +106,9 @@ describe("a known flow", () => {
   const mapped = (text: string): string => `00000000000000000000ffff${bytesOf(text).toString("hex")}`;
   const bytesOf = (text: string): Buffer => Buffer.from(text.split(".").map(Number));
 
-  async function sandbox(label: "a" | "b"): Promise<{ cable: number; fd: number; socket: number }> {
+  async function sandbox(label: "a" | "b"): Promise<{ veth: number; fd: number; socket: number }> {
     const namespace = await namespaces.create(label);
-    const made = await openCable(cables, requestFor(namespace, MACS[label]));
+    const made = await openVeth(veths, requestFor(namespace, MACS[label]));
     const peer = label === "a" ? "b" : "a";
     await native().configureInterface(namespace, { name: "eth0", addresses: [`${ADDRESSES[label]}/24`], up: true });
     // Nobody answers ARP here.
@@ -116,7 +116,7 @@ describe("a known flow", () => {
     const options = { namespace, address: ADDRESSES[label], port: 4000, gro: false, packetInfo: false, reusePort: false };
     const socket = await native().openUdp({ ...options, receiveBufferBytes: 65536, sendBufferBytes: 65536 });
     fds.push(made!.fd!, socket);
-    return { cable: made!.index, fd: made!.fd!, socket };
+    return { veth: made!.index, fd: made!.fd!, socket };
   }
 
   /** Writes what the engine would, with a record for each of `changes` (KNOWN_*). The next flush reads it. */
@@ -151,8 +151,8 @@ describe("a known flow", () => {
     const rig = rigFor();
     rig.poller.addTap(PORT_A, a.fd);
     rig.poller.addTap(PORT_B, b.fd);
-    rig.poller.setCable(PORT_A, a.cable);
-    rig.poller.setCable(PORT_B, b.cable);
+    rig.poller.setVeth(PORT_A, a.veth);
+    rig.poller.setVeth(PORT_B, b.veth);
     rig.poller.addUdp(CLIENT, [a.socket]);
     rig.poller.addUdp(SERVER, [b.socket]);
     /** Sends a datagram from a to b, and returns the port at which it arrives: the engine's, or the server's. */

@@ -1,8 +1,8 @@
-// What happens to cables and gateways while the kernel forwards flows by them: interfaces are deleted, switched off and renamed, namespaces
+// What happens to veths and gateways while the kernel forwards flows by them: interfaces are deleted, switched off and renamed, namespaces
 // disappear, and networks are removed.
 import { basename } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { cablesPath } from "../../src/config/defaults.ts";
+import { vethsPath } from "../../src/config/defaults.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Host, Lab, must } from "../support/hosts.ts";
 import { sequence, servers } from "../support/traffic.ts";
@@ -11,14 +11,14 @@ const lab = new Lab();
 let daemon: Daemon;
 let a: Host;
 let b: Host;
-let cables: Host;
+let veths: Host;
 /** The gateway of the network. */
 let gateway = "";
 
 beforeAll(async () => {
   const args = ["--set", "datapath.kernel=true", "--set", "datapath.trustContainers=true"];
   daemon = await Daemon.start(lab, await lab.host("h"), { args });
-  cables = new Host(cablesPath(daemon.stateDir));
+  veths = new Host(vethsPath(daemon.stateDir));
   await daemon.must("network", "create", "--subnet", "10.84.0.0/24", "lab");
   for (const [i, name] of ["a", "b"].entries()) await daemon.must("sandbox", "create", "--network", `lab,ip=10.84.0.1${i + 1}`, name);
   [a, b] = (await daemon.enterAll("a", "b")) as [Host, Host];
@@ -70,19 +70,19 @@ test.each([
   await disturb(daemon.host, command());
 });
 
-const cable = "$(ip -o link | grep -o 'wfcable[0-9]*' | tail -1)";
+const veth = "$(ip -o link | grep -o 'wfcable[0-9]*' | tail -1)";
 test.each([
-  ["deleted", `ip link delete ${cable}`],
-  ["switched off", `ip link set ${cable} down`],
-  ["renamed", `c=${cable}; ip link set $c down; ip link set $c name mine1 up`],
-])("the cable of a gateway is %s", async (_what, command) => {
+  ["deleted", `ip link delete ${veth}`],
+  ["switched off", `ip link set ${veth} down`],
+  ["renamed", `c=${veth}; ip link set $c down; ip link set $c name mine1 up`],
+])("the veth of a gateway is %s", async (_what, command) => {
   await disturb(daemon.host, command);
 });
 
-/** The interfaces in the namespace of cables, and those that gateways have for them on the host. */
+/** The interfaces in the namespace of veths, and those that gateways have for them on the host. */
 async function ends(): Promise<string[]> {
   const onHost = (await daemon.host.links()).filter(({ ifname }) => /^(wfcable|mine1)/.test(ifname));
-  return [...(await cables.links()), ...onHost].map(({ ifname }) => ifname).sort();
+  return [...(await veths.links()), ...onHost].map(({ ifname }) => ifname).sort();
 }
 
 test("nothing is left of a network that is removed with its sandboxes while datagrams flow", async () => {
@@ -98,10 +98,10 @@ test("nothing is left of a network that is removed with its sandboxes while data
     await daemon.api.call("network", "Remove", { network: "gone" });
     await datagrams.end();
   }
-  await eventually("no cable is left", async () => (await ends()).join() === before.join());
+  await eventually("no veth is left", async () => (await ends()).join() === before.join());
 });
 
-test("a cable disappears with the namespace of its container, even if no daemon runs at that time", async () => {
+test("a veth disappears with the namespace of its container, even if no daemon runs at that time", async () => {
   const before = await ends();
   const namespacePath = `/run/netns/${lab.prefix}-vanishing`;
   for (const isRunning of [true, false]) {
@@ -113,7 +113,7 @@ test("a cable disappears with the namespace of its container, even if no daemon 
     // A running daemon has sockets there, for DNS.
     if (isRunning) await daemon.api.call("sandbox", "Remove", { sandbox: "v", force: true });
     else await daemon.start();
-    await eventually("its cable is gone", async () => (await ends()).join() === before.join());
+    await eventually("its veth is gone", async () => (await ends()).join() === before.join());
   }
   await daemon.api.call("sandbox", "Remove", { sandbox: "v", force: true });
   const datagrams = sequence(lab, a, "10.84.0.12", 2);

@@ -1,11 +1,11 @@
-// Connects sandboxes by cables. Each cable has an end in the sandbox, an end in the namespace of all cables, and a TAP there that the
-// engine reads. The programs pass frames between them (native/bpf/forward.c). A TAP's index is that of its cable plus TAPS, and it has the cable's
-// index in its name, so a daemon finds everything that an earlier one has left.
+// Connects sandboxes by veths. Each veth has an end in the sandbox, an end in the namespace of all veths, and a TAP there that the
+// engine reads. The programs pass frames between them (native/bpf/forward.c). A TAP's index is that of its veth plus TAPS, and it has the
+// veth's index in its name, so a daemon finds everything that an earlier one has left.
 //
-// A network's gateway stays a TAP, and gets a cable beside it for known flows. Both have fixed indexes too.
+// A network's gateway stays a TAP, and gets a veth beside it for known flows. Both have fixed indexes too.
 //
 // If a sandbox's end is deleted, alone or with its namespace, the kernel deletes the other end, and this file the TAP. The poller then
-// reports the port, as it does for a TAP in a sandbox. The cable of a deleted gateway is deleted in the same way.
+// reports the port, as it does for a TAP in a sandbox. The veth of a deleted gateway is deleted in the same way.
 
 use std::fs::File;
 use std::os::fd::OwnedFd;
@@ -13,9 +13,9 @@ use std::os::fd::OwnedFd;
 use nix::errno::Errno;
 
 use super::Kernel;
-use crate::netlink::cables::{self, End};
 use crate::netlink::filters::{Frames, attach};
 use crate::netlink::socket::Netlink;
+use crate::netlink::veths::{self, End};
 use crate::netlink::{LinkSettings, set_link};
 use crate::network::sysctl::disable_ipv6;
 use crate::network::tap::{TapOptions, open_numbered};
@@ -25,14 +25,14 @@ use crate::node::visit::{Netns, enter};
 /// As in forward.c.
 const TAPS: u32 = 0x4000_0000;
 const GATEWAYS: u32 = 0x2000_0000;
-/// How the cables of gateways are named on the host, followed by the gateway's index.
+/// How the veths of gateways are named on the host, followed by the gateway's index.
 const GATEWAY_PREFIX: &str = "wfcable";
 /// The most that the kernel accepts for a TAP. The sandbox's end has the MTU that counts.
 const MTU_BYTES: u32 = 65521;
 
 pub struct Wanted<'a> {
     pub name: &'a str,
-    /// Whether to create a missing cable.
+    /// Whether to create a missing veth.
     pub create: bool,
     /// Whether to delete a veth that has the wanted MAC but leads elsewhere: a daemon with another state directory has left it.
     pub replace: bool,
@@ -41,12 +41,12 @@ pub struct Wanted<'a> {
 }
 
 pub struct Plugged {
-    pub cable: u32,
+    pub veth: u32,
     pub tap: Option<OwnedFd>,
 }
 
-/// Connects the interface of the namespace that the calling thread is in, and leaves the thread in the namespace of all cables. None: there
-/// is no cable, and none was wanted, or there is an interface of another kind.
+/// Connects the interface of the namespace that the calling thread is in, and leaves the thread in the namespace of all veths. None: there
+/// is no veth, and none was wanted, or there is an interface of another kind.
 pub fn plug(
     kernel: &Kernel,
     namespace: &str,
@@ -55,20 +55,20 @@ pub fn plug(
     place: &Netns,
 ) -> SystemResult<Option<Plugged>> {
     let object = place.object(wanted.name);
-    let cables = File::open(namespace).map_err(|error| SystemError::io("open", namespace, &error))?;
+    let veths = File::open(namespace).map_err(|error| SystemError::io("open", namespace, &error))?;
     let netlink = &mut Netlink::open()?;
-    let mut end = cables::find(netlink, wanted.name, &cables, &object)?;
+    let mut end = veths::find(netlink, wanted.name, &veths, &object)?;
     if let (End::Other, true, Some(mac)) = (&end, wanted.replace, &settings.mac)
-        && cables::delete_with_mac(netlink, wanted.name, mac, &object)?
+        && veths::delete_with_mac(netlink, wanted.name, mac, &object)?
     {
         end = End::Missing;
     }
-    let cable = match end {
-        End::Cable(index) => index,
+    let veth = match end {
+        End::Veth(index) => index,
         End::Missing if wanted.create => {
-            cables::create(netlink, wanted.name, (0, 0), &cables, &object)?;
-            match cables::find(netlink, wanted.name, &cables, &object)? {
-                End::Cable(index) => index,
+            veths::create(netlink, wanted.name, (0, 0), &veths, &object)?;
+            match veths::find(netlink, wanted.name, &veths, &object)? {
+                End::Veth(index) => index,
                 _ => return Err(SystemError::new("RTM_NEWLINK", &object, Errno::ENODEV)),
             }
         }
@@ -80,60 +80,60 @@ pub fn plug(
     enter(namespace)?;
     let netlink = &mut Netlink::open()?;
     let tap = if wanted.open {
-        let name = format!("t{cable}");
+        let name = format!("t{veth}");
         let options = TapOptions { namespace: Some(namespace.to_owned()), name, persist: true, offloads: true };
         let settings =
             LinkSettings { mac: None, mtu_bytes: Some(MTU_BYTES), tx_queue_length: settings.tx_queue_length };
-        Some(open_numbered(&Netns::new(Some(namespace.to_owned())), &options, &settings, cable + TAPS)?)
+        Some(open_numbered(&Netns::new(Some(namespace.to_owned())), &options, &settings, veth + TAPS)?)
     } else {
         None
     };
-    attach(netlink, cable + TAPS, Frames::Received, &kernel.engine, "weft-engine", &object)?;
-    attach(netlink, cable, Frames::Received, &kernel.cable, "weft-cable", &object)?;
-    cables::set_up(netlink, cable + TAPS, &object)?;
-    cables::set_up(netlink, cable, &object)?;
-    Ok(Some(Plugged { cable, tap }))
+    attach(netlink, veth + TAPS, Frames::Received, &kernel.engine, "weft-engine", &object)?;
+    attach(netlink, veth, Frames::Received, &kernel.cable, "weft-cable", &object)?;
+    veths::set_up(netlink, veth + TAPS, &object)?;
+    veths::set_up(netlink, veth, &object)?;
+    Ok(Some(Plugged { veth, tap }))
 }
 
-/// Connects the TAP of a gateway in the daemon's namespace, and leaves the thread in the namespace of all cables. Returns the index of the
-/// cable's end there. None: there is no cable, and none was wanted, or there is no such TAP.
+/// Connects the TAP of a gateway in the daemon's namespace, and leaves the thread in the namespace of all veths. Returns the index of the
+/// veth's end there. None: there is no veth, and none was wanted, or there is no such TAP.
 pub fn plug_gateway(kernel: &Kernel, namespace: &str, name: &str, create: bool) -> SystemResult<Option<u32>> {
-    let cables = File::open(namespace).map_err(|error| SystemError::io("open", namespace, &error))?;
+    let veths = File::open(namespace).map_err(|error| SystemError::io("open", namespace, &error))?;
     let netlink = &mut Netlink::open()?;
-    let Some(gateway) = cables::tap_index(netlink, name, name)? else { return Ok(None) };
+    let Some(gateway) = veths::tap_index(netlink, name, name)? else { return Ok(None) };
     let (here, there) = (gateway + TAPS, gateway + GATEWAYS);
-    if !matches!(cables::find_numbered(netlink, here, &cables, name)?, End::Cable(_)) {
-        // A cable that leads elsewhere is from a daemon with another state directory, whose gateway is ours now.
-        cables::delete(netlink, here, name)?;
+    if !matches!(veths::find_numbered(netlink, here, &veths, name)?, End::Veth(_)) {
+        // A veth that leads elsewhere is from a daemon with another state directory, whose gateway is ours now.
+        veths::delete(netlink, here, name)?;
         if !create {
             return Ok(None);
         }
         let own = format!("{GATEWAY_PREFIX}{gateway}");
-        cables::create(netlink, &own, (here, there), &cables, name)?;
+        veths::create(netlink, &own, (here, there), &veths, name)?;
         disable_ipv6(&own)?;
-        cables::hide(netlink, here, name)?;
+        veths::hide(netlink, here, name)?;
     }
     attach(netlink, here, Frames::Received, &kernel.host, "weft-host", name)?;
-    cables::describe(netlink, here, &format!("fast path of {name}"), name)?;
-    cables::set_up(netlink, here, name)?;
+    veths::describe(netlink, here, &format!("fast path of {name}"), name)?;
+    veths::set_up(netlink, here, name)?;
     attach(netlink, gateway, Frames::Sent, &kernel.gateway, "weft-gateway", name)?;
     enter(namespace)?;
     let netlink = &mut Netlink::open()?;
     attach(netlink, there, Frames::Received, &kernel.onward, "weft-onward", name)?;
-    cables::set_up(netlink, there, name)?;
+    veths::set_up(netlink, there, name)?;
     Ok(Some(there))
 }
 
-/// Deletes TAPs whose cables are gone: those left from earlier, and from then on each one with its cable. Has to run in the namespace of
-/// all cables.
+/// Deletes TAPs whose veths are gone: those left from earlier, and from then on each one with its veth. Has to run in the namespace of
+/// all veths.
 pub fn watch() -> SystemResult<()> {
     watch_for("the cables of sandboxes", |_, _| Ok(true))
 }
 
-/// The same for cables whose gateways are gone. Has to run in the daemon's own namespace.
+/// The same for veths whose gateways are gone. Has to run in the daemon's own namespace.
 pub fn watch_gateways() -> SystemResult<()> {
     watch_for("the cables of gateways", |netlink, index| {
-        let name = cables::name_of(netlink, index, "")?;
+        let name = veths::name_of(netlink, index, "")?;
         Ok(name.is_some_and(|name| name.starts_with(GATEWAY_PREFIX)))
     })
 }
@@ -141,15 +141,15 @@ pub fn watch_gateways() -> SystemResult<()> {
 /// Deletes interfaces that belong to a missing one: those with its index plus TAPS.
 fn watch_for(object: &'static str, is_ours: fn(&mut Netlink, u32) -> SystemResult<bool>) -> SystemResult<()> {
     let delete = move |netlink: &mut Netlink, index| {
-        if is_ours(netlink, index)? { cables::delete(netlink, index, object) } else { Ok(()) }
+        if is_ours(netlink, index)? { veths::delete(netlink, index, object) } else { Ok(()) }
     };
     let sweep = move |netlink: &mut Netlink| {
-        let indexes = cables::indexes(netlink, object)?;
+        let indexes = veths::indexes(netlink, object)?;
         let orphans = indexes.iter().filter(|index| **index >= TAPS && !indexes.contains(&(**index - TAPS)));
         orphans.copied().collect::<Vec<_>>().into_iter().try_for_each(|index| delete(netlink, index))
     };
     let mut own = Netlink::open()?;
-    cables::watch(object, move |gone| {
+    veths::watch(object, move |gone| {
         let _ = match gone {
             Some(index) if index < TAPS => delete(&mut own, index + TAPS),
             Some(_) => Ok(()),

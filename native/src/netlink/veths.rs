@@ -1,4 +1,4 @@
-// Cables: pairs of veth interfaces. One end is in a sandbox, the other in the namespace that has all cables.
+// Pairs of veth interfaces. One end is in a sandbox, the other in the namespace that has all veths.
 //
 // The kernel tells where an interface's other end is, so nothing has to be stored, and it doesn't matter who has renamed or moved the
 // sandbox's end.
@@ -40,23 +40,23 @@ const NAMES: &str = "cable%d";
 /// What a sandbox has at an interface's name.
 pub enum End {
     Missing,
-    /// The index of the cable's other end.
-    Cable(u32),
+    /// The index of the veth's other end.
+    Veth(u32),
     Other,
 }
 
-/// Looks for an interface in the namespace of the calling thread. `cables`: the namespace of all cables.
-pub fn find(netlink: &mut Netlink, name: &str, cables: &File, object: &str) -> SystemResult<End> {
+/// Looks for an interface in the namespace of the calling thread. `veths`: the namespace of all veths.
+pub fn find(netlink: &mut Netlink, name: &str, veths: &File, object: &str) -> SystemResult<End> {
     let request = Request::new(libc::RTM_GETLINK, 0, &links::body(0, 0, 0)).text(libc::IFLA_IFNAME, name);
-    end_of(netlink, request, cables, object)
+    end_of(netlink, request, veths, object)
 }
 
 /// The same by the interface's index.
-pub fn find_numbered(netlink: &mut Netlink, index: u32, cables: &File, object: &str) -> SystemResult<End> {
-    end_of(netlink, Request::new(libc::RTM_GETLINK, 0, &links::body(index, 0, 0)), cables, object)
+pub fn find_numbered(netlink: &mut Netlink, index: u32, veths: &File, object: &str) -> SystemResult<End> {
+    end_of(netlink, Request::new(libc::RTM_GETLINK, 0, &links::body(index, 0, 0)), veths, object)
 }
 
-fn end_of(netlink: &mut Netlink, request: Request, cables: &File, object: &str) -> SystemResult<End> {
+fn end_of(netlink: &mut Netlink, request: Request, veths: &File, object: &str) -> SystemResult<End> {
     let entry = match netlink.ask(request, "RTM_GETLINK", object) {
         Err(error) if error.errno == Errno::ENODEV => return Ok(End::Missing),
         answer => answer?,
@@ -70,7 +70,7 @@ fn end_of(netlink: &mut Netlink, request: Request, cables: &File, object: &str) 
     else {
         return Ok(End::Other);
     };
-    Ok(if number_of(netlink, cables, object)? == Some(place) { End::Cable(index) } else { End::Other })
+    Ok(if number_of(netlink, veths, object)? == Some(place) { End::Veth(index) } else { End::Other })
 }
 
 /// Reports whether a namespace has a number for one of the others, by which netlink requests there can name it.
@@ -94,9 +94,9 @@ fn number_of(netlink: &mut Netlink, namespace: &File, object: &str) -> SystemRes
     Ok(found.and_then(|(_, value)| u32_at(value, 0)))
 }
 
-/// Creates a cable with one end in the namespace of the calling thread. Both ends are down. `indexes`: of this end and the other one; 0:
+/// Creates a veth with one end in the namespace of the calling thread. Both ends are down. `indexes`: of this end and the other one; 0:
 /// the kernel chooses.
-pub fn create(netlink: &mut Netlink, name: &str, indexes: (u32, u32), cables: &File, object: &str) -> SystemResult<()> {
+pub fn create(netlink: &mut Netlink, name: &str, indexes: (u32, u32), veths: &File, object: &str) -> SystemResult<()> {
     // By default, each end has a queue for each processor, which takes memory and brings nothing here.
     let one_queue = |kind| attribute(kind, &1_u32.to_ne_bytes());
     let peer = [
@@ -105,7 +105,7 @@ pub fn create(netlink: &mut Netlink, name: &str, indexes: (u32, u32), cables: &F
         attribute(libc::IFLA_MTU, &MTU_BYTES.to_ne_bytes()),
         one_queue(libc::IFLA_NUM_TX_QUEUES),
         one_queue(libc::IFLA_NUM_RX_QUEUES),
-        attribute(libc::IFLA_NET_NS_FD, &cables.as_raw_fd().to_ne_bytes()),
+        attribute(libc::IFLA_NET_NS_FD, &veths.as_raw_fd().to_ne_bytes()),
     ];
     let pair = nested(IFLA_INFO_DATA, &[attribute(VETH_INFO_PEER, &peer.concat())]);
     let kind = attribute(IFLA_INFO_KIND, format!("{VETH}\0").as_bytes());
