@@ -6,6 +6,7 @@
 //
 // in   ICMP packets that rewrite.readTransport has read
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { EVENT_ANSWERED } from "../shared/abi";
 import { IP_PROTOCOL_ICMP, IP_PROTOCOL_ICMPV6 } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
@@ -23,7 +24,6 @@ import * as vips from "../tables/vip";
 import { takeBackFlow } from "./taken";
 import { cross, translate } from "./translate";
 
-// @ts-ignore: decorator
 @inline export function isIcmp(protocol: u32): bool {
   return protocol == <u32>IP_PROTOCOL_ICMP || protocol == <u32>IP_PROTOCOL_ICMPV6;
 }
@@ -79,7 +79,6 @@ function setQuoted(packet: Packet, source: bool, low: u64, high: u64): void {
   if ((packet.flags & NEEDS_CHECKSUM) == 0) updateIcmp(l4, before, checksum.sum(quoted, covered));
 }
 
-// @ts-ignore: decorator
 @inline function isPortUnreachable(packet: Packet): bool {
   return <u32>packet.protocol == <u32>IP_PROTOCOL_ICMP ? icmp.isPortUnreachable(l4) : icmpv6.isPortUnreachable(l4);
 }

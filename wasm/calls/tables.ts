@@ -2,6 +2,7 @@
 // reference to an entry that is not set, and deleters also delete what refers to the entry. They check all arguments, so tables and nodes
 // can rely on them.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   DOMAIN_FLAG_HAS_VNI, DONE, PORT_MACHINE, PORT_MEMORY, PORT_PACKET, PORT_SERVICE, PORT_TAP, PORT_UPLINK, REFUSED_FULL, REFUSED_RANGE,
   REFUSED_TAKEN, REFUSED_UNKNOWN, VNI_NONE,
@@ -191,13 +192,11 @@ export function memberDelete(domain: u32, vtep: u32): void {
   if (vteps.at(vtep).learned != 0) fdb.forgetOrphans();
 }
 
-// @ts-ignore: decorator
 @inline function macOf(high: u32, low: u32): u64 {
   return (<u64>(high & 0xffff) << 32) | <u64>low;
 }
 
 /** Reports whether an endpoint may have this MAC: neither zero nor multicast. */
-// @ts-ignore: decorator
 @inline function isHostMac(mac: u64): bool {
   return mac != 0 && ((mac >> 40) & 1) == 0;
 }

@@ -1,6 +1,7 @@
 // Memory for bytes that the engine makes: header slots for what goes in front of received bytes, and scratch for whole frames. Both are
 // bump allocators. Native has sent everything in them before the next run or resume, which then calls `reset`, so nothing is freed singly.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { HEADERS, HEADERS_LENGTH, HEADER_SLOT_LENGTH, SCRATCH, SCRATCH_LENGTH } from "../shared/layout";
 import { HEADROOM, TAILROOM } from "../shared/limits";
 
@@ -11,7 +12,6 @@ let nextHeader: usize = HEADERS;
 let nextScratch: usize = SCRATCH;
 
 /** A slot of HEADER_SLOT_LENGTH bytes, not cleared, or 0 when none is left. */
-// @ts-ignore: decorator
 @inline export function headerSlot(): usize {
   const slot = nextHeader;
   if (slot == HEADERS_END) return 0;
@@ -19,7 +19,6 @@ let nextScratch: usize = SCRATCH;
   return slot;
 }
 
-// @ts-ignore: decorator
 @inline export function headerSlotsLeft(): u32 {
   return <u32>(HEADERS_END - nextHeader) / HEADER_SLOT_LENGTH;
 }
@@ -33,13 +32,11 @@ export function scratch(length: u32): usize {
   return p;
 }
 
-// @ts-ignore: decorator
 @inline export function scratchLeft(): u32 {
   return <u32>(SCRATCH_END - nextScratch);
 }
 
 /** Reports whether nothing has been allocated since `reset`. */
-// @ts-ignore: decorator
 @inline export function untouched(): bool {
   return nextHeader == <usize>HEADERS && nextScratch == <usize>SCRATCH;
 }

@@ -12,6 +12,7 @@
 //
 // Times are those of the last tick. The host replaces them by more precise ones.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   CAPTURE_DATAGRAM, CAPTURE_DATAGRAM_HEADER_LENGTH, CAPTURE_DIRECTION, CAPTURE_DOMAIN, CAPTURE_DOMAIN_NONE, CAPTURE_FRAME,
   CAPTURE_HEADER_LENGTH, CAPTURE_KIND, CAPTURE_LENGTH, CAPTURE_LOCAL_ADDRESS, CAPTURE_ORIGINAL, CAPTURE_PORT, CAPTURE_RECORD,
@@ -35,13 +36,11 @@ export function set(all: bool, snap: u32): void {
 }
 
 /** Reports whether any capture is active. This test is the only cost for traffic that isn't captured. */
-// @ts-ignore: decorator
 @inline export function armed(): bool {
   return snapLength != 0;
 }
 
 /** Reports whether all ports are captured, not just flagged ones. */
-// @ts-ignore: decorator
 @inline export function all(): bool {
   return everything;
 }

@@ -11,6 +11,7 @@
 // Both constant vectors are loaded from memory before the loop. V8 would build literals again in each iteration, which takes a third to
 // half of the time of a 1400-byte sum.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { CHECKSUM_VECTORS } from "../shared/layout";
 import { ETHERTYPE_IPV4, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as ipv4 from "../wire/ipv4";
@@ -81,7 +82,6 @@ export function sum(p: usize, length: u32): u64 {
 }
 
 /** Folds a sum to 16 bits. Data that contains its own correct checksum gives 0xffff. */
-// @ts-ignore: decorator
 @inline export function fold(total: u64): u32 {
   total = (total & 0xffffffff) + (total >> 32);
   total = (total & 0xffffffff) + (total >> 32);
@@ -91,13 +91,11 @@ export function sum(p: usize, length: u32): u64 {
 }
 
 /** The checksum field for this sum, in memory order. */
-// @ts-ignore: decorator
 @inline export function complement(total: u64): u32 {
   return ~fold(total) & 0xffff;
 }
 
 /** The same for UDP, where a zero field means "no checksum" (RFC 768). 0xffff is the same number in one's complement. */
-// @ts-ignore: decorator
 @inline export function complementNonZero(total: u64): u32 {
   const field = complement(total);
   return field == 0 ? 0xffff : field;
@@ -107,25 +105,21 @@ export function sum(p: usize, length: u32): u64 {
  * The final value of a checksum that a sandbox's kernel left partial. `offset` is the field's position in its header. Only UDP's field, at
  * offset 6, must not become 0. In TCP and ICMPv6, 0xffff would mean the same, but analysers warn about it.
  */
-// @ts-ignore: decorator
 @inline export function completed(total: u64, offset: u32): u32 {
   return offset == 6 ? complementNonZero(total) : complement(total);
 }
 
 /** Swaps the bytes of a 16-bit number that goes into a sum or a field. */
-// @ts-ignore: decorator
 @inline export function swap16(value: u32): u32 {
   return ((value & 0xff) << 8) | ((value >> 8) & 0xff);
 }
 
 /** Sum of the pseudo-header (RFC 793, RFC 8200 section 8.1) for the IPv4 header at `ip`, without the length. Add `swap16(length)`. */
-// @ts-ignore: decorator
 @inline export function pseudoIpv4(ip: usize, protocol: u32): u64 {
   return <u64>load<u32>(ip, 12) + <u64>load<u32>(ip, 16) + <u64>(protocol << 8);
 }
 
 /** The same for the IPv6 header at `ip`, which must not have a routing header: that would change the destination. */
-// @ts-ignore: decorator
 @inline export function pseudoIpv6(ip: usize, protocol: u32): u64 {
   return (
     <u64>load<u32>(ip, 8) + <u64>load<u32>(ip, 12) + <u64>load<u32>(ip, 16) + <u64>load<u32>(ip, 20) +
@@ -134,14 +128,12 @@ export function sum(p: usize, length: u32): u64 {
 }
 
 /** Sum of the pseudo-header of the packet's transport protocol, without the length. */
-// @ts-ignore: decorator
 @inline export function pseudoOf(packet: Packet): u64 {
   const ip = <usize>packet.offset + packet.l3;
   return <u32>packet.ethertype == <u32>ETHERTYPE_IPV4 ? pseudoIpv4(ip, packet.protocol) : pseudoIpv6(ip, packet.protocol);
 }
 
 /** The checksum field of a TCP or UDP packet whose checksum is unfinished: the sum of the whole pseudo-header. */
-// @ts-ignore: decorator
 @inline export function unfinishedSum(packet: Packet): u32 {
   const ip = <usize>packet.offset + packet.l3;
   const isIpv4 = <u32>packet.ethertype == <u32>ETHERTYPE_IPV4;
@@ -161,7 +153,6 @@ export function completeChecksum(packet: Packet): void {
 }
 
 /** Reports whether the TCP or UDP checksum at `l4` is right over `length` bytes, all within the frame. */
-// @ts-ignore: decorator
 @inline export function verifies(pseudo: u64, l4: usize, length: u32, protocol: u32): bool {
   // A zero UDP field means that there is no checksum to verify.
   if (protocol == IP_PROTOCOL_UDP && load<u16>(l4, 6) == 0) return false;

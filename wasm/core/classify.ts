@@ -10,6 +10,7 @@
 //
 // not here: checksums, which gro verifies where it needs to; options of any header
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   ETHERTYPE_ARP, ETHERTYPE_IPV4, ETHERTYPE_IPV6, IP_PROTOCOL_ICMP, IP_PROTOCOL_ICMPV6, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP,
 } from "../shared/protocol";
@@ -50,7 +51,6 @@ export function classify(packet: Packet): bool {
   return true;
 }
 
-// @ts-ignore: decorator
 @inline function classifyIpv4(packet: Packet, l3: u32): bool {
   const ip = <usize>packet.offset + l3;
   if (!ipv4.fits(ip, packet.length - l3)) return false;
@@ -95,7 +95,6 @@ function classifyIpv6(packet: Packet, l3: u32): bool {
 }
 
 /** Records the transport header at `l4`, which has at most `left` bytes. Returns its ports as one number, 0 if it has none. */
-// @ts-ignore: decorator
 @inline function classifyL4(packet: Packet, l4: u32, left: u32, protocol: u32): u64 {
   const header = <usize>packet.offset + l4;
   if (protocol == <u32>IP_PROTOCOL_TCP) {
@@ -126,7 +125,6 @@ export function isNeighborDiscovery(packet: Packet): bool {
 }
 
 /** A hash of two numbers. */
-// @ts-ignore: decorator
 @inline function mix(a: u64, b: u64): u32 {
   return <u32>mix64(a, b);
 }

@@ -2,6 +2,7 @@
 //
 // The host's milliseconds wrap after 49 days, but differences stay right. Ageing counts whole seconds, in some tables modulo 2^16.
 //
+// @ts-nocheck: AssemblyScript's decorators
 let lastMs: u32 = 0;
 let elapsedMs: u64 = 0; // since reset
 let started = false;
@@ -15,24 +16,20 @@ export function advance(nowMs: u32): u32 {
   return seconds() - before;
 }
 
-// @ts-ignore: decorator
 @inline export function seconds(): u32 {
   return <u32>(elapsedMs / 1000);
 }
 
-// @ts-ignore: decorator
 @inline export function quarters(): u32 {
   return <u32>(elapsedMs / 250);
 }
 
 /** Reports whether the host's clock, in milliseconds modulo 2^32, has reached this time. */
-// @ts-ignore: decorator
 @inline export function hasCome(ms: u32): bool {
   return <i32>(lastMs - ms) >= 0;
 }
 
 /** The time of the last tick. */
-// @ts-ignore: decorator
 @inline export function milliseconds(): u64 {
   return elapsedMs;
 }

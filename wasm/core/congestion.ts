@@ -9,6 +9,7 @@
 //
 // Frames without an IP header have no ECN field. They are sent as Not-ECT and accepted with any outer field.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { ETHERTYPE_IPV4, ETHERTYPE_IPV6 } from "../shared/protocol";
 import * as ipv4 from "../wire/ipv4";
 import * as ipv6 from "../wire/ipv6";
@@ -20,7 +21,6 @@ const ECT_0: u32 = 2;
 const EXPERIENCED: u32 = 3;
 
 /** The ECN field for the outer header of a frame that enters a tunnel. */
-// @ts-ignore: decorator
 @inline export function outerEcn(packet: Packet): u32 {
   if (packet.l3 == 0) return NOT_CAPABLE;
   const ip = <usize>packet.offset + packet.l3;

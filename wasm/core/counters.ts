@@ -4,6 +4,7 @@
 // Sent bytes are counted by transmit descriptor. So they include what merging, segmentation and tunnels add or remove, as the receiver's
 // count does.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   EVENT_DROP, PORT_DROPS, PORT_HANDOVER, PORT_KIND, PORT_LENGTH, PORT_MACHINE, PORT_NONE, PORT_PACKET, PORT_RX_BYTES, PORT_RX_PACKETS,
   PORT_TX_BYTES, PORT_TX_PACKETS,
@@ -25,20 +26,17 @@ const ENOBUFS: u32 = 105;
 /** Native has no room to delay another frame. */
 const EDQUOT: u32 = 122;
 
-// @ts-ignore: decorator
 @inline export function add(counter: u32, n: u64): void {
   const at = <usize>COUNTERS + (<usize>counter << 3);
   store<u64>(at, load<u64>(at) + n);
 }
 
-// @ts-ignore: decorator
 @inline function addToPort(port: u32, field: usize, n: u64): void {
   const at = <usize>PORTS + <usize>port * PORT_LENGTH + field;
   store<u64>(at, load<u64>(at) + n);
 }
 
 /** Counts a frame received by `packet.port`. The input node has checked the port. */
-// @ts-ignore: decorator
 @inline export function rx(packet: Packet): void {
   add(COUNTER_RX, 1);
   addToPort(packet.port, PORT_RX_PACKETS, 1);
@@ -46,20 +44,17 @@ const EDQUOT: u32 = 122;
 }
 
 /** Counts more bytes of a packet that `port` receives in parts. */
-// @ts-ignore: decorator
 @inline export function rxMore(port: u32, bytes: u32): void {
   addToPort(port, PORT_RX_BYTES, bytes);
 }
 
 /** Counts the packet as sent by the local port `packet.toPort`. It is in a descriptor, or in an aggregate that will become a descriptor. */
-// @ts-ignore: decorator
 @inline export function tx(packet: Packet): void {
   add(COUNTER_TX, 1);
   addToPort(packet.toPort, PORT_TX_PACKETS, 1);
 }
 
 /** Counts a packet as sent to a VTEP by the underlay port `port`. It is in a descriptor, or in a run that will become a descriptor. */
-// @ts-ignore: decorator
 @inline export function txUnderlay(port: u32): void {
   add(COUNTER_TX, 1);
   addToPort(port, PORT_TX_PACKETS, 1);
@@ -89,20 +84,17 @@ export function unsend(port: u32, packets: u32, reason: u32): void {
   }
 }
 
-// @ts-ignore: decorator
 @inline function kindOf(descriptor: usize): u32 {
   const port: u32 = load<u16>(descriptor, TX_PORT);
   return port < <u32>PORT_MAX ? load<u8>(<usize>PORTS + <usize>port * PORT_LENGTH, PORT_KIND) : PORT_NONE;
 }
 
 /** The port that counts the descriptor's packets: the port that sends them, or the uplink on a packet port. */
-// @ts-ignore: decorator
 @inline function countedAt(descriptor: usize): u32 {
   return kindOf(descriptor) == PORT_PACKET ? load<u16>(descriptor, TX_SOCKET) : load<u16>(descriptor, TX_PORT);
 }
 
 /** Bytes on the wire: a frame without its virtio-net header, a datagram without the outer headers. */
-// @ts-ignore: decorator
 @inline function bytesOf(descriptor: usize): u64 {
   const hasHeader = load<u32>(descriptor, TX_DESTINATION) == 0 && kindOf(descriptor) != PORT_MACHINE;
   return load<u32>(descriptor, TX_LENGTH) - (hasHeader ? VNET_HEADER_LENGTH : 0);

@@ -3,6 +3,7 @@
 //
 //   while (cursor.more() && <the node takes it>) { take a frame; cursor.spend(slots); cursor.advance(bytes) or cursor.next() }
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { RX_DESCRIPTOR_LENGTH } from "../shared/abi";
 import { RX_RING } from "../shared/layout";
 import { RX_CHUNK } from "../shared/nodes";
@@ -32,56 +33,47 @@ export function startChunk(slots: u32, fresh: bool): void {
 }
 
 /** Descriptors left to process. */
-// @ts-ignore: decorator
 @inline export function left(): u32 {
   return end - index;
 }
 
 /** Reports whether a descriptor is left and the chunk has room for a packet from it. */
-// @ts-ignore: decorator
 @inline export function more(): bool {
   return index < end && packetsLeft != 0;
 }
 
 /** Reports whether a packet that needs `slots` fits into the chunk. The first packet of a fresh chunk always does. */
-// @ts-ignore: decorator
 @inline export function fits(slots: u32): bool {
   return slots <= slotsLeft || (always && packetsLeft == <u32>RX_CHUNK);
 }
 
 /** The next receive descriptor. */
-// @ts-ignore: decorator
 @inline export function descriptor(): usize {
   return <usize>RX_RING + <usize>index * RX_DESCRIPTOR_LENGTH;
 }
 
 /** Bytes already taken from it. */
-// @ts-ignore: decorator
 @inline export function taken(): u32 {
   return offset;
 }
 
 /** Counts a packet as taken, with the header slots or descriptors that it may need: one per segment. */
-// @ts-ignore: decorator
 @inline export function spend(slots: u32): void {
   packetsLeft--;
   reserve(slots);
 }
 
 /** Counts more slots that the last packet may need. */
-// @ts-ignore: decorator
 @inline export function reserve(slots: u32): void {
   slotsLeft -= min(slots, slotsLeft);
 }
 
 /** Skips `bytes` of the descriptor. */
-// @ts-ignore: decorator
 @inline export function advance(bytes: u32): void {
   offset += bytes;
 }
 
 /** Moves to the next descriptor. */
-// @ts-ignore: decorator
 @inline export function next(): void {
   index++;
   offset = 0;

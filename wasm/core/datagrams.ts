@@ -6,19 +6,18 @@
 // in   the next receive descriptor, of a port that receives datagrams
 // out  its datagrams as packets, one for each call, counted as received. If the chunk is full, the next one continues there
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { RX_FLAGS, RX_FLAG_TRUNCATED, RX_LENGTH, RX_SEGMENT } from "../shared/abi";
 import { rx } from "./counters";
 import * as cursor from "./cursor";
 import { FROM_UNDERLAY, Packet, take } from "./packet";
 
 /** Reports whether the kernel truncated the receive. It can't be split then, and counts as one message. */
-// @ts-ignore: decorator
 @inline export function truncated(descriptor: usize): bool {
   return (load<u16>(descriptor, RX_FLAGS) & RX_FLAG_TRUNCATED) != 0;
 }
 
 /** Bytes per datagram in the descriptor. The last datagram may be shorter. */
-// @ts-ignore: decorator
 @inline export function segment(descriptor: usize): u32 {
   const announced: u32 = load<u16>(descriptor, RX_SEGMENT);
   return announced == 0 || truncated(descriptor) ? load<u32>(descriptor, RX_LENGTH) : announced;
@@ -28,7 +27,6 @@ import { FROM_UNDERLAY, Packet, take } from "./packet";
  * The next datagram; `left` bytes remain in the buffer. `flow` holds the start of the buffer, where native put the outer addresses, until
  * ethernet-input replaces it with the inner frame's hash.
  */
-// @ts-ignore: decorator
 @inline export function takeNext(port: u32, buffer: u32, segment: u32, left: u32): Packet {
   const packet = take();
   packet.offset = buffer + cursor.taken();

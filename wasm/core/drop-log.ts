@@ -7,6 +7,7 @@
 // not  here: ARP and neighbour discovery that was answered, which is no loss; what the kernel refuses to send, for which only the port is
 //      known
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   DROP_RECORD_DOMAIN, DROP_RECORD_FROM, DROP_RECORD_IS_ANSWER, DROP_RECORD_LENGTH, DROP_RECORD_PACKETS, DROP_RECORD_PORT,
   DROP_RECORD_PROTOCOL, DROP_RECORD_REASON, DROP_RECORD_RECEIVER, DROP_RECORD_SOURCE,
@@ -49,12 +50,10 @@ if ((DROP_LOG_MAX + 1) * DROP_RECORD_LENGTH > DROP_LOG_LENGTH) ERROR("DROP_LOG o
 @unmanaged class IndexEntry {
   record: u16; // its number + 1, 0: free
 
-  // @ts-ignore: decorator
   @inline get isFree(): bool {
     return this.record == 0;
   }
 
-  // @ts-ignore: decorator
   @inline holds(one: DropRecord): bool {
     if (this.record == 0) return false;
     const own = at(this.record - 1);
@@ -62,12 +61,10 @@ if ((DROP_LOG_MAX + 1) * DROP_RECORD_LENGTH > DROP_LOG_LENGTH) ERROR("DROP_LOG o
       own.receiverHigh == one.receiverHigh && own.sourceLow == one.sourceLow && own.receiverLow == one.receiverLow;
   }
 
-  // @ts-ignore: decorator
   @inline home(slots: u32): u32 {
     return homeOf(at(this.record - 1), slots);
   }
 
-  // @ts-ignore: decorator
   @inline moved(_from: u32, _to: u32): void {}
 }
 
@@ -77,12 +74,10 @@ if (DROP_LOG_MAX * 2 > DROP_INDEX_LENGTH / 2) ERROR("DROP_INDEX would be more th
 let noted: u32 = 0;
 let unlisted: u32 = 0;
 
-// @ts-ignore: decorator
 @inline function at(record: u32): DropRecord {
   return changetype<DropRecord>(<usize>DROP_LOG + <usize>(record * DROP_RECORD_LENGTH));
 }
 
-// @ts-ignore: decorator
 @inline function homeOf(one: DropRecord, slots: u32): u32 {
   const hash = mix64(one.sourceHigh ^ one.place, one.receiverHigh) ^ mix64(one.sourceLow, one.receiverLow);
   return <u32>((hash >> 32) * <u64>slots >> 32);

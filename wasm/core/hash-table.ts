@@ -13,15 +13,14 @@
 //
 // A table must always have a free slot: its owner counts the entries.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { SLOTS_PER_CALL } from "../shared/limits";
 
-// @ts-ignore: decorator
 @inline export function at<E>(table: usize, slot: u32): E {
   return changetype<E>(table + <usize>slot * offsetof<E>());
 }
 
 /** The entry of the key, or the free slot where it belongs. */
-// @ts-ignore: decorator
 @inline export function search<E, K>(table: usize, slots: u32, home: u32, key: K): E {
   let p = table + <usize>home * offsetof<E>();
   while (!changetype<E>(p).holds(key) && !changetype<E>(p).isFree) {
@@ -31,12 +30,10 @@ import { SLOTS_PER_CALL } from "../shared/limits";
   return changetype<E>(p);
 }
 
-// @ts-ignore: decorator
 @inline export function after(slot: u32, slots: u32): u32 {
   return slot + 1 == slots ? 0 : slot + 1;
 }
 
-// @ts-ignore: decorator
 @inline function distance(from: u32, to: u32, slots: u32): u32 {
   return to >= from ? to - from : to + slots - from;
 }
@@ -57,7 +54,6 @@ export function removeAt<E>(table: usize, slots: u32, gap: u32): void {
 }
 
 /** Removes an entry found by a search. */
-// @ts-ignore: decorator
 @inline export function remove<E>(table: usize, slots: u32, entry: E): void {
   removeAt<E>(table, slots, <u32>((changetype<usize>(entry) - table) / offsetof<E>()));
 }
@@ -89,7 +85,6 @@ export function copied(): u32 {
 }
 
 /** A hash of the key, scaled to a table of any length. */
-// @ts-ignore: decorator
 @inline export function scaled(key: u32, slots: u32): u32 {
   return <u32>((<u64>(key * 0x9e3779b1) * <u64>slots) >> 32);
 }

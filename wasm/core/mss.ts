@@ -1,5 +1,6 @@
 // Lowers the MSS option of a TCP SYN, so its sender gets segments that fit. Nodes policy and lb say what fits.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { EVENT_CLAMPED } from "../shared/abi";
 import { COUNTER_MSS_CLAMPED } from "../shared/counters";
 import { ETHERTYPE_IPV4 } from "../shared/protocol";
@@ -49,7 +50,6 @@ export function clampMss(packet: Packet, mtuBytes: u32): void {
 }
 
 /** The checksum field after one word has changed (RFC 1624 equation 3). */
-// @ts-ignore: decorator
 @inline function updated(field: u32, before: u32, after: u32): u32 {
   return checksum.complement(<u64>(~field & 0xffff) + <u64>(~before & 0xffff) + <u64>after);
 }

@@ -5,28 +5,25 @@
 //   │ key │ value │   key 0 = free
 //   └─────┴───────┘
 //
+// @ts-nocheck: AssemblyScript's decorators
 import * as table from "./hash-table";
 
 @unmanaged class Pair {
   key: u32;
   value: u32;
 
-  // @ts-ignore: decorator
   @inline get isFree(): bool {
     return this.key == 0;
   }
 
-  // @ts-ignore: decorator
   @inline holds(key: u32): bool {
     return this.key == key;
   }
 
-  // @ts-ignore: decorator
   @inline home(slots: u32): u32 {
     return table.scaled(this.key, slots);
   }
 
-  // @ts-ignore: decorator
   @inline moved(_from: u32, _to: u32): void {}
 }
 
@@ -34,7 +31,6 @@ import * as table from "./hash-table";
 export const PAIR_LENGTH = 8;
 if (offsetof<Pair>() != PAIR_LENGTH) ERROR("a Pair must be 8 bytes");
 
-// @ts-ignore: decorator
 @inline function search(index: usize, slots: u32, key: u32): Pair {
   return table.search<Pair, u32>(index, slots, table.scaled(key, slots), key);
 }

@@ -13,6 +13,7 @@
 // chunk has left the graph. Clones (floods) are descriptors of their own over the same bytes and have the flag SHARED. Their bytes must be
 // copied before they are changed.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { PACKETS, PACKETS_LENGTH } from "../shared/layout";
 
 /** The transport checksum is partial: its field only holds the sum of the pseudo-header. The sender must add the rest. */
@@ -71,13 +72,11 @@ export const PACKET_MAX: u32 = PACKETS_LENGTH / 48;
 let next: usize = PACKETS;
 
 /** Packet descriptors left for this chunk. */
-// @ts-ignore: decorator
 @inline export function free(): u32 {
   return <u32>((<usize>PACKETS + <usize>PACKETS_LENGTH - next) / SIZE);
 }
 
 /** A zeroed descriptor. The caller has checked `free()`. */
-// @ts-ignore: decorator
 @inline export function take(): Packet {
   const p = next;
   next += SIZE;
@@ -88,7 +87,6 @@ let next: usize = PACKETS;
 }
 
 /** A second descriptor for the same bytes. Both become SHARED. The caller has checked `free()`. */
-// @ts-ignore: decorator
 @inline export function clone(packet: Packet): Packet {
   packet.flags |= SHARED;
   const from = changetype<usize>(packet);
@@ -101,19 +99,16 @@ let next: usize = PACKETS;
 }
 
 /** The position in the pool, for `rewind`. */
-// @ts-ignore: decorator
 @inline export function mark(): usize {
   return next;
 }
 
 /** Frees the descriptors taken since `mark`: clones of a flood that have left the graph while other packets still wait. */
-// @ts-ignore: decorator
 @inline export function rewind(to: usize): void {
   next = to;
 }
 
 /** Frees all descriptors after the chunk has left the graph. */
-// @ts-ignore: decorator
 @inline export function reset(): void {
   next = PACKETS;
 }

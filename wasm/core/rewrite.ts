@@ -5,6 +5,7 @@
 //   transport checksum    of TCP, UDP and ICMPv6, which cover the addresses by the pseudo-header. If the sender's kernel left it partial,
 //                         the field holds the pseudo-header's sum, which changes alike. SCTP's checksum covers no address
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { IP_PROTOCOL_ICMPV6, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as mapped from "../wire/mapped";
 import * as tcp from "../wire/tcp";
@@ -21,19 +22,16 @@ export const CHECKSUMMED: u32 = tcp.CHECKSUM + 2;
 export const SOURCE: bool = true;
 export const DESTINATION: bool = false;
 
-// @ts-ignore: decorator
 @inline function isIpv4(ip: usize): bool {
   return load<u8>(ip) >> 4 == 4;
 }
 
 /** Bytes 0 to 8 of an address. IPv4 addresses are mapped. */
-// @ts-ignore: decorator
 @inline export function lowOf(ip: usize, source: bool): u64 {
   return isIpv4(ip) ? 0 : load<u64>(ip + (source ? 8 : 24));
 }
 
 /** Bytes 8 to 16. */
-// @ts-ignore: decorator
 @inline export function highOf(ip: usize, source: bool): u64 {
   return isIpv4(ip) ? mapped.upperHalf(load<u32>(ip + (source ? 12 : 16))) : load<u64>(ip + (source ? 16 : 32));
 }
@@ -76,12 +74,10 @@ export function setAddress(ip: usize, source: bool, low: u64, high: u64, l4: usi
   }
 }
 
-// @ts-ignore: decorator
 @inline function words(value: u64): u64 {
   return (value & 0xffffffff) + (value >> 32);
 }
 
-// @ts-ignore: decorator
 @inline function inverse(value: u64): u64 {
   return words(~value);
 }
@@ -112,13 +108,11 @@ export function readTransport(packet: Packet, ip: usize): bool {
 }
 
 /** Swaps the ports, as in a packet in the other direction. */
-// @ts-ignore: decorator
 @inline export function swapped(both: u32): u32 {
   return rotl<u32>(both, 16);
 }
 
 /** Replaces an address of the packet read by `readTransport`. */
-// @ts-ignore: decorator
 @inline export function set(packet: Packet, ip: usize, source: bool, low: u64, high: u64): void {
   setAddress(ip, source, low, high, l4, packet.protocol, (packet.flags & NEEDS_CHECKSUM) != 0);
 }

@@ -13,6 +13,7 @@
 //
 // A run takes room in the transmit ring when it closes. If the ring is full, its packets move from tx to the drops.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { IOVEC_BYTES, IOVEC_LENGTH, IOVEC_OFFSET } from "../shared/abi";
 import { RUNS, RUNS_LENGTH } from "../shared/layout";
 import { RUN_LENGTH_MAX, RUN_SEGMENTS_MAX, RUN_SLOTS } from "../shared/limits";
@@ -52,7 +53,6 @@ if (RUN_SLOTS > 64) ERROR("the set of open runs is one u64");
 
 let openRuns: u64 = 0; // bit i: run i is open
 
-// @ts-ignore: decorator
 @inline function at(slot: u32): Run {
   return changetype<Run>(<usize>RUNS + <usize>slot * SLOT);
 }
@@ -63,7 +63,6 @@ export const SEALED: u32 = 0x8000;
 const LOCAL: u32 = 0x4000;
 
 /** The run for a VTEP and a socket. All its datagrams have the same `tos`. Closes any other run in its slot. */
-// @ts-ignore: decorator
 @inline export function select(vtep: u32, socket: u32, port: u32, destination: usize, udpPort: u32, tos: u32): Run {
   return take(vtep * 16 + socket, (vtep << 16) | socket, port, destination, udpPort, tos);
 }
@@ -79,7 +78,6 @@ export function closePort(port: u32): void {
   if (run.datagrams != 0) close(run);
 }
 
-// @ts-ignore: decorator
 @inline function take(slot: u32, key: u32, port: u32, destination: usize, udpPort: u32, tos: u32): Run {
   const run = at(slot & (RUN_SLOTS - 1));
   if (run.key != key || run.datagrams == 0 || run.tos != tos) {
@@ -93,7 +91,6 @@ export function closePort(port: u32): void {
   return run;
 }
 
-// @ts-ignore: decorator
 @inline function piece(run: Run, offset: u32, length: u32): void {
   const next = changetype<usize>(run) + PIECES + <usize>run.iovecs * IOVEC_LENGTH;
   if (offset == run.end) {

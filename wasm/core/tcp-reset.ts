@@ -5,6 +5,7 @@
 //
 // in   a SYN, or a segment with an acknowledgement
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { ETHERTYPE_IPV4, IP_PROTOCOL_TCP } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
 import * as ipv4 from "../wire/ipv4";
@@ -46,7 +47,6 @@ export function composeReset(packet: Packet, segment: usize, isAnswer: bool): us
 }
 
 /** Length of a segment without options and data, including its IP header. */
-// @ts-ignore: decorator
 @inline export function lengthOf(isIpv4: bool): u32 {
   return (isIpv4 ? ipv4.LENGTH : ipv6.LENGTH) + tcp.LENGTH;
 }

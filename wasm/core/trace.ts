@@ -4,6 +4,7 @@
 // in   the filter of traceSet: one port or all, an address or none, and a number of packets
 // out  lines in TRACE_RING, which keeps the newest TRACE_RING_LENGTH / 32; `count` returns how many were written in all
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   EVENT_ENTER, TRACE_A, TRACE_B, TRACE_C, TRACE_DOMAIN, TRACE_ENTRY_LENGTH, TRACE_EVENT, TRACE_LENGTH, TRACE_NODE, TRACE_PACKET,
 } from "../shared/abi";
@@ -45,18 +46,15 @@ export function reset(): void {
 }
 
 /** The graph sets the running node, so drops can name it. */
-// @ts-ignore: decorator
 @inline export function enter(id: u32): void {
   node = id;
 }
 
-// @ts-ignore: decorator
 @inline export function currentNode(): u32 {
   return node;
 }
 
 /** Reports whether any packet should be traced. This test is the only cost for other traffic. */
-// @ts-ignore: decorator
 @inline export function armed(): bool {
   return budget != 0;
 }
@@ -122,7 +120,6 @@ export function line(packet: Packet, at: u32, event: u32, a: u32, b: u32, c: u64
 }
 
 /** Writes a line for the running node, if the packet is TRACED. */
-// @ts-ignore: decorator
 @inline export function mark(packet: Packet, event: u32, a: u32, b: u32, c: u64): void {
   if (packet.flags & TRACED) line(packet, node, event, a, b, c);
 }

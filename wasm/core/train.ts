@@ -11,6 +11,7 @@
 // not  here: checksums, sequence numbers and TCP options, which only gro compares. While there are captures or traces, ethernet-input makes
 //      no trains, since these show each packet at each node
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { ETHERTYPE_IPV4, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
 import * as ipv4 from "../wire/ipv4";
@@ -32,13 +33,11 @@ let unfinished: u32 = 0;
 export const NO_SUM: u32 = 0x10000;
 
 /** Ends the train. */
-// @ts-ignore: decorator
 @inline export function end(): void {
   last = null;
 }
 
 /** Lets the next packets join this packet, which ethernet-input has accepted. `unfinishedSum` is that of core/checksum, or NO_SUM. */
-// @ts-ignore: decorator
 @inline export function begin(packet: Packet, unfinishedSum: u32): void {
   if ((packet.flags & FROM_UNDERLAY) == 0 || packet.l4 == 0) return;
   last = packet;
@@ -46,7 +45,6 @@ export const NO_SUM: u32 = 0x10000;
 }
 
 /** Reports whether the packet belongs to the train, and adds it if so. The packet isn't classified yet. */
-// @ts-ignore: decorator
 @inline export function joins(packet: Packet): bool {
   const leader = last;
   if (leader === null) return false;
@@ -58,7 +56,6 @@ export const NO_SUM: u32 = 0x10000;
   return true;
 }
 
-// @ts-ignore: decorator
 @inline function mayLead(packet: Packet): bool {
   const frame: usize = packet.offset;
   const l4: u32 = packet.l4;
@@ -69,12 +66,10 @@ export const NO_SUM: u32 = 0x10000;
   return <u32>packet.protocol == <u32>IP_PROTOCOL_TCP && isData(frame + l4);
 }
 
-// @ts-ignore: decorator
 @inline function isData(header: usize): bool {
   return (tcp.flags(header) | tcp.PSH) == (tcp.ACK | tcp.PSH);
 }
 
-// @ts-ignore: decorator
 @inline function isNext(leader: Packet, packet: Packet): bool {
   const a = changetype<usize>(leader);
   const b = changetype<usize>(packet);
@@ -87,7 +82,6 @@ export const NO_SUM: u32 = 0x10000;
   );
 }
 
-// @ts-ignore: decorator
 @inline function hasSameHeaders(leader: Packet, packet: Packet): bool {
   const a: usize = leader.offset;
   const b: usize = packet.offset;
@@ -107,7 +101,6 @@ export const NO_SUM: u32 = 0x10000;
   return tcp.headerLength(a + l4) == tcp.headerLength(b + l4) && isData(b + l4) && tcp.checksumRaw(b + l4) != unfinished;
 }
 
-// @ts-ignore: decorator
 @inline function hasSameAddresses(a: usize, b: usize, l4: u32): bool {
   if (l4 == L4_IN_IPV4) return load<u64>(a, 26) == load<u64>(b, 26);
   return !v128.any_true(v128.or(v128.xor(v128.load(a, 22), v128.load(b, 22)), v128.xor(v128.load(a, 38), v128.load(b, 38))));

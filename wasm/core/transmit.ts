@@ -12,6 +12,7 @@
 // `settle` (core/counters) moves its packets to the drops, which is why a descriptor has their number. If a run or aggregate finds the ring
 // full, `unsend` does the same.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   IOVEC_BYTES, IOVEC_LENGTH, IOVEC_OFFSET, PORT_DROPS, PORT_LENGTH, PORT_TX_PACKETS, TX_DESCRIPTOR_LENGTH, TX_DESTINATION,
   TX_DELAY_MS, TX_DESTINATION_PORT, TX_ERRNO, TX_IOVEC, TX_IOVECS, TX_LENGTH, TX_PACKETS, TX_PORT, TX_SEGMENT, TX_SOCKET,
@@ -28,32 +29,27 @@ let descriptors: u32 = 0;
 let iovecs: u32 = 0;
 
 /** Empties the ring after native has sent its contents. */
-// @ts-ignore: decorator
 @inline export function rewind(): void {
   descriptors = 0;
   iovecs = 0;
 }
 
 /** Descriptors filled since `rewind`. */
-// @ts-ignore: decorator
 @inline export function filled(): u32 {
   return descriptors;
 }
 
 /** Descriptors that still fit if each has two iovecs. */
-// @ts-ignore: decorator
 @inline export function room(): u32 {
   return min<u32>(TX_RING_MAX - descriptors, (IOVEC_MAX - iovecs) >> 1);
 }
 
 /** Reports whether another descriptor with `count` iovecs fits. */
-// @ts-ignore: decorator
 @inline export function fits(count: u32): bool {
   return descriptors < <u32>TX_RING_MAX && iovecs + count <= <u32>IOVEC_MAX;
 }
 
 /** A new descriptor without iovecs, socket and destination. The caller has checked `fits`. */
-// @ts-ignore: decorator
 @inline export function begin(port: u32, segment: u32, packets: u32): usize {
   const descriptor = <usize>TX_RING + <usize>(descriptors++ * TX_DESCRIPTOR_LENGTH);
   store<u16>(descriptor, <u16>port, TX_PORT);
@@ -70,7 +66,6 @@ let iovecs: u32 = 0;
 }
 
 /** Adds `length` bytes at `offset` to the last descriptor. */
-// @ts-ignore: decorator
 @inline export function piece(descriptor: usize, offset: u32, length: u32): void {
   const iovec = <usize>IOVECS + <usize>(iovecs++ * IOVEC_LENGTH);
   store<u32>(iovec, offset, IOVEC_OFFSET);
@@ -88,7 +83,6 @@ export function pieces(descriptor: usize, from: usize, count: u32, length: u32):
 }
 
 /** Sets the destination of a descriptor of an underlay port. `address` points to the peer's 16 bytes. */
-// @ts-ignore: decorator
 @inline export function addressTo(descriptor: usize, socket: u32, address: usize, udpPort: u32, tos: u32): void {
   store<u16>(descriptor, <u16>socket, TX_SOCKET);
   store<u32>(descriptor, <u32>address, TX_DESTINATION);

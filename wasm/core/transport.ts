@@ -10,6 +10,7 @@
 //
 // not here: checksums, and lengths in the transport header.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { IP_PROTOCOL_SCTP, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as ipv4 from "../wire/ipv4";
 import * as ipv6 from "../wire/ipv6";
@@ -40,40 +41,33 @@ export function read(ip: usize, length: u32): bool {
   return true;
 }
 
-// @ts-ignore: decorator
 @inline export function protocol(): u32 {
   return protocolRead;
 }
 
 /** Both ports as loaded, for use as a key; 0 if there are none. */
-// @ts-ignore: decorator
 @inline export function ports(): u32 {
   return portsRead;
 }
 
-// @ts-ignore: decorator
 @inline export function source(): u32 {
   return <u32>bswap<u16>(<u16>portsRead);
 }
 
-// @ts-ignore: decorator
 @inline export function destination(): u32 {
   return <u32>bswap<u16>(<u16>(portsRead >> 16));
 }
 
 /** Reports whether the packet is a fragment other than the first. */
-// @ts-ignore: decorator
 @inline export function isLaterFragment(): bool {
   return laterRead;
 }
 
 /** Bytes from the IP header to the transport header. */
-// @ts-ignore: decorator
 @inline export function offset(): u32 {
   return offsetRead;
 }
 
-// @ts-ignore: decorator
 @inline export function hasPorts(protocol: u32): bool {
   return protocol == <u32>IP_PROTOCOL_TCP || protocol == <u32>IP_PROTOCOL_UDP || protocol == <u32>IP_PROTOCOL_SCTP;
 }

@@ -3,6 +3,7 @@
 //
 //   VECTORS ─> ┌ node 0 ┬ node 1 ┬ ... each: count u32, then MAX_VECTOR packet addresses u32
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { EVENT_NEXT } from "../shared/abi";
 import { VECTORS, VECTORS_LENGTH } from "../shared/layout";
 import { MAX_VECTOR, NODE_COUNT } from "../shared/nodes";
@@ -11,30 +12,25 @@ import * as trace from "./trace";
 
 const STRIDE = 4 + 4 * MAX_VECTOR;
 
-// @ts-ignore: decorator
 @inline function at(node: u32): usize {
   return <usize>VECTORS + <usize>(node * STRIDE);
 }
 
-// @ts-ignore: decorator
 @inline export function waiting(node: u32): u32 {
   return load<u32>(at(node));
 }
 
 /** Packets that `node` can still accept. Only nodes that create packets need to ask: the chunk limits all others. */
-// @ts-ignore: decorator
 @inline export function room(node: u32): u32 {
   return MAX_VECTOR - load<u32>(at(node));
 }
 
 /** The `i`th packet waiting at `node`. */
-// @ts-ignore: decorator
 @inline export function packetAt(node: u32, i: u32): Packet {
   return changetype<Packet>(<usize>load<u32>(at(node) + <usize>(4 * i), 4));
 }
 
 /** Sends a packet to `node`, which has room for it. */
-// @ts-ignore: decorator
 @inline export function send(node: u32, packet: Packet): void {
   const vector = at(node);
   const n = load<u32>(vector);
@@ -43,13 +39,11 @@ const STRIDE = 4 + 4 * MAX_VECTOR;
 }
 
 /** Sends a packet to `node`, and adds a line to its trace if it has one. */
-// @ts-ignore: decorator
 @inline export function forward(node: u32, packet: Packet): void {
   trace.mark(packet, EVENT_NEXT, node, 0, 0);
   send(node, packet);
 }
 
-// @ts-ignore: decorator
 @inline export function clear(node: u32): void {
   store<u32>(at(node), 0);
 }

@@ -1,10 +1,10 @@
 // Writes the virtio-net header that precedes each frame to a TAP or a packet socket. offload/vnet reads it.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { VNET_CHECKSUM_START, VNET_FLAG_NEEDS_CHECKSUM, VNET_GSO_SIZE } from "../shared/abi";
 import { NEEDS_CHECKSUM, Packet } from "./packet";
 
 /** Writes all ten bytes of a virtio-net header. */
-// @ts-ignore: decorator
 @inline export function writeVnetHeader(
   at: usize, flags: u32, gso: u32, headers: u32, size: u32, checksumStart: u32, checksumOffset: u32,
 ): void {
@@ -14,7 +14,6 @@ import { NEEDS_CHECKSUM, Packet } from "./packet";
 }
 
 /** Writes the packet's virtio-net header. A tag moves the headers of the frame by `shift` bytes. */
-// @ts-ignore: decorator
 @inline export function describe(packet: Packet, at: usize, shift: u32): void {
   if (packet.flags & NEEDS_CHECKSUM) {
     // hdr_len is how much the kernel keeps linear. Only super-frames need it.

@@ -1,6 +1,7 @@
 // Which bridge domains are watched. Each reading of the host renews that (src/datapath/watched), and watching ends by itself when there are
 // no more readings. While nothing is watched, packets only pay for a look at `armed`.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { WATCH_NUMBER, WATCHED_DOMAINS, WATCHED_DOMAINS_LENGTH } from "../shared/layout";
 import { DOMAIN_MAX, WATCH_S } from "../shared/limits";
 import * as clock from "./clock";
@@ -10,18 +11,15 @@ if (DOMAIN_MAX > WATCHED_DOMAINS_LENGTH * 8) ERROR("WATCHED_DOMAINS outgrows its
 let watching = false;
 let readAt: u32 = 0;
 
-// @ts-ignore: decorator
 @inline export function armed(): bool {
   return watching;
 }
 
-// @ts-ignore: decorator
 @inline export function watches(domain: u32): bool {
   return (<u32>load<u8>(<usize>WATCHED_DOMAINS + <usize>(domain >> 3)) & (1 << (domain & 7))) != 0;
 }
 
 /** Identifies the current watch, from 1 to 65535. Entries with another number are stale, even those of an engine that trapped. */
-// @ts-ignore: decorator
 @inline export function current(): u32 {
   return load<u32>(WATCH_NUMBER);
 }

@@ -1,6 +1,7 @@
 // Which of the host's workers this engine belongs to. Each worker has an engine with all tables. tables/fdb tells the others what it has
 // learned, and state/handover passes on what only the first one can handle.
 //
+// @ts-nocheck: AssemblyScript's decorators
 let number: u32 = 0;
 let count: u32 = 1;
 
@@ -11,17 +12,14 @@ export function set(own: u32, all: u32): void {
 }
 
 /** This engine's number, starting at 0. */
-// @ts-ignore: decorator
 @inline export function own(): u32 {
   return number;
 }
 
-// @ts-ignore: decorator
 @inline export function isFirst(): bool {
   return number == 0;
 }
 
-// @ts-ignore: decorator
 @inline export function areSeveral(): bool {
   return count > 1;
 }

@@ -9,6 +9,7 @@
 //   │ algorithm │ salt │       │ GHASH's H      │ expanded key; key
 //   └───────────┴──────┴───────┴────────────────┴─────
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   AEAD_AAD, AEAD_AAD_BYTES, AEAD_AAD_MAX, AEAD_ALGORITHM_AES_128_GCM, AEAD_ALGORITHM_AES_256_GCM, AEAD_ALGORITHM_CHACHA20_POLY1305,
   AEAD_BYTES, AEAD_BYTES_MAX, AEAD_DONE, AEAD_FORGED, AEAD_ICV_BYTES, AEAD_IV, AEAD_KEY, AEAD_KEYS, AEAD_KIND, AEAD_NONE, AEAD_OFFSET,
@@ -34,7 +35,6 @@ const AAD: usize = NONCE + 16;
 /** The slot whose key GCM uses. */
 let inUse: u32 = 0;
 
-// @ts-ignore: decorator
 @inline function slotAt(slot: u32): usize {
   return <usize>AEAD_SLOTS + SLOT_LENGTH * <usize>slot;
 }

@@ -11,6 +11,7 @@
 // changes (COUNTERS). Everything else in the first round is the same for 256 counters of one nonce (FIRST). MixColumns is linear, so each
 // group only adds the two.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { AES_STATE } from "../shared/layout";
 import { fromColumns, PLANES, plane, shiftedRows, toBlocks, transposed } from "./planes";
 import { subBytes } from "./sbox";
@@ -36,13 +37,11 @@ const GROUP: u32 = 8;
 const UPPER_PLACE: u8 = 11;
 const LOWER_PLACE: u8 = 15;
 
-// @ts-ignore: decorator
 @inline function xor(a: v128, b: v128): v128 {
   return v128.xor(a, b);
 }
 
 /** Writes `byte` to the eight planes at `planes`, at `place` in each, for all eight blocks. */
-// @ts-ignore: decorator
 @inline function spread(planes: usize, place: u32, byte: u32): void {
   for (let bit: u32 = 0; bit < 8; bit++) store<u8>(planes + 16 * bit + place, <u8>(0 - ((byte >> bit) & 1)));
 }
@@ -138,7 +137,6 @@ function first(upper: u32): void {
 }
 
 /** A plane of a group after the first round. `s` is this bit of the counter's S-box, and `doubled` that of its double. */
-// @ts-ignore: decorator
 @inline function afterFirst(bit: usize, s: v128, doubled: v128): v128 {
   // The four rows use the last byte of a column once, once, three times and twice.
   const once = v128.and(s, i8x16(-1, 0, 0, 0, -1, 0, 0, 0, -1, 0, 0, 0, 0, 0, 0, 0));
@@ -147,7 +145,6 @@ function first(upper: u32): void {
 }
 
 /** Writes the state after the first round, for group `group` of a span, to `state`. */
-// @ts-ignore: decorator
 @inline function begin(state: usize, group: u32): void {
   const at = COUNTERS + group;
   const s0 = v128.load_splat<u8>(at);
@@ -168,18 +165,15 @@ function first(upper: u32): void {
   v128.store(state, afterFirst(7, s7, s6), 112);
 }
 
-// @ts-ignore: decorator
 @inline function turned(a: v128): v128 {
   return v128.shuffle<i32>(a, a, 1, 2, 3, 0);
 }
 
-// @ts-ignore: decorator
 @inline function turnedTwice(a: v128): v128 {
   return v128.shuffle<i32>(a, a, 2, 3, 0, 1);
 }
 
 /** ShiftRows, MixColumns and AddRoundKey on the planes at `state`. */
-// @ts-ignore: decorator
 @inline function mix(state: usize, key: usize): void {
   // s is a plane with shifted rows, r the same with rows rotated by one. u = s + r is doubled, and also rotated by two.
   const s7 = shiftedRows(v128.load(state, 112));

@@ -3,6 +3,7 @@
 //
 // The state's sixteen vectors are local variables of one loop. V8 spills those that do not fit the registers, which costs less than fewer
 // vectors would.
+// @ts-nocheck: AssemblyScript's decorators
 
 import { CHACHA20_STATE } from "../shared/layout";
 
@@ -35,13 +36,11 @@ export function forget(): void {
   memory.fill(KEY_STREAM, 0, 512);
 }
 
-// @ts-ignore: decorator
 @inline function rotated(a: v128, by: i32): v128 {
   return v128.or(i32x4.shl(a, by), i32x4.shr_u(a, 32 - by));
 }
 
 /** Transposes 4 x 4 words, so that each block's words are adjacent. */
-// @ts-ignore: decorator
 @inline function write(to: usize, a: v128, b: v128, c: v128, d: v128): void {
   const ab = v128.shuffle<i32>(a, b, 0, 4, 1, 5);
   const cd = v128.shuffle<i32>(c, d, 0, 4, 1, 5);

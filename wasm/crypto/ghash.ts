@@ -12,6 +12,7 @@
 //
 // Eight columns are computed at a time, since their sums, the nibbles and V8's needs fill sixteen registers. Both halves are written out
 // (`columns` is inlined twice): in a loop over them, V8 first loads all tables of a block, and has no registers left.
+// @ts-nocheck: AssemblyScript's decorators
 
 import { GHASH_STATE } from "../shared/layout";
 
@@ -31,25 +32,21 @@ const GROUP: u32 = 8;
 /** Bytes of the tables for eight columns. */
 const HALF: usize = 256;
 
-// @ts-ignore: decorator
 @inline function xor(a: v128, b: v128): v128 {
   return v128.xor(a, b);
 }
 
 /** Adds the table entries for both nibbles to the sum. */
-// @ts-ignore: decorator
 @inline function added(sum: v128, upper: v128, ofUpper: v128, lower: v128, ofLower: v128): v128 {
   return xor(sum, xor(v128.swizzle(ofUpper, upper), v128.swizzle(ofLower, lower)));
 }
 
 /** Reverses the bytes of each 64-bit word, which converts a block to numbers and back. */
-// @ts-ignore: decorator
 @inline function swapped(a: v128): v128 {
   return v128.swizzle(a, i8x16(7, 6, 5, 4, 3, 2, 1, 0, 15, 14, 13, 12, 11, 10, 9, 8));
 }
 
 /** Reduces 32 bytes modulo x^128 + x^7 + x^2 + x + 1. The last byte is zero, since the product of 16 bytes by 16 has 31. */
-// @ts-ignore: decorator
 @inline function reduced(low: v128, high: v128): v128 {
   const words = swapped(high);
   // Bits that the shifts of x^7 + x^2 + x move out of a word belong to the next word. Those of the second word wrap around to the first.
@@ -63,7 +60,6 @@ const HALF: usize = 256;
  * Adds up eight columns of the blocks from `p` to `end`, with `carried` added to the first. The result goes to PRODUCT, before the next
  * eight.
  */
-// @ts-ignore: decorator
 @inline function columns(p: usize, end: usize, carried: v128, table: usize): void {
   const zero = i64x2.splat(0);
   const nibble = i8x16.splat(0x0f);
@@ -131,7 +127,6 @@ function blocks(p: usize, count: u32): void {
 }
 
 /** A column's table for four multiples of the power: bit 3 of the index is the first, bit 0 the last. */
-// @ts-ignore: decorator
 @inline function table(multiples: usize): v128 {
   const a = v128.and(v128.load_splat<u8>(multiples), i8x16(0, 0, 0, 0, 0, 0, 0, 0, -1, -1, -1, -1, -1, -1, -1, -1));
   const b = v128.and(v128.load_splat<u8>(multiples, 16), i8x16(0, 0, 0, 0, -1, -1, -1, -1, 0, 0, 0, 0, -1, -1, -1, -1));
@@ -182,7 +177,6 @@ export function start(): void {
 }
 
 /** The last `rest` (1 to 15) of `length` bytes at `p`, padded with zeros. */
-// @ts-ignore: decorator
 @inline function filledUp(p: usize, length: u32, rest: u32): v128 {
   if (length < 16) {
     v128.store(PARTIAL, i64x2.splat(0));

@@ -2,58 +2,50 @@
 // has one byte for each byte of AES's state, and in it one bit for each of the eight blocks. The state is stored by rows, while FIPS 197
 // stores it by columns: byte 4 * row + column. So a rotation of rows, which MixColumns needs twice a plane, moves 32-bit lanes, and
 // ShiftRows is one shuffle of bytes.
+// @ts-nocheck: AssemblyScript's decorators
 
 /** Bytes of eight planes. */
 export const PLANES: usize = 128;
 
-// @ts-ignore: decorator
 @inline function xor(a: v128, b: v128): v128 {
   return v128.xor(a, b);
 }
 
 /** Converts between AES's byte order (by column) and order by row. */
-// @ts-ignore: decorator
 @inline export function transposed(a: v128): v128 {
   return v128.swizzle(a, i8x16(0, 4, 8, 12, 1, 5, 9, 13, 2, 6, 10, 14, 3, 7, 11, 15));
 }
 
-// @ts-ignore: decorator
 @inline export function shiftedRows(a: v128): v128 {
   return v128.swizzle(a, i8x16(0, 1, 2, 3, 5, 6, 7, 4, 10, 11, 8, 9, 15, 12, 13, 14));
 }
 
 /** Shifts the rows, and returns AES's byte order. */
-// @ts-ignore: decorator
 @inline function toColumns(a: v128): v128 {
   return v128.swizzle(a, i8x16(0, 5, 10, 15, 1, 6, 11, 12, 2, 7, 8, 13, 3, 4, 9, 14));
 }
 
 /** The inverse. */
-// @ts-ignore: decorator
 @inline export function fromColumns(a: v128): v128 {
   return v128.swizzle(a, i8x16(0, 4, 8, 12, 13, 1, 5, 9, 10, 14, 2, 6, 7, 11, 15, 3));
 }
 
 /** The plane of bit `bit`, for eight blocks that are all `block`. */
-// @ts-ignore: decorator
 @inline export function plane(block: v128, bit: u32): v128 {
   const mask = i8x16.splat(<i8>(<u32>1 << bit));
   return i8x16.eq(v128.and(block, mask), mask);
 }
 
-// @ts-ignore: decorator
 @inline function added(state: usize, bit: usize, key: usize): v128 {
   return xor(v128.load(state + 16 * bit), v128.load(key + 16 * bit));
 }
 
 /** The bits under `mask` in which `a`, shifted by `by`, differs from `b`. Both exchange these bits. */
-// @ts-ignore: decorator
 @inline function exchanged(a: v128, b: v128, by: i32, mask: v128): v128 {
   return v128.and(v128.xor(i64x2.shr_u(a, by), b), mask);
 }
 
 /** Converts the planes to blocks in AES's byte order, and writes them to `to`. */
-// @ts-ignore: decorator
 @inline export function toBlocks(state: usize, key: usize, to: usize): void {
   const mask1 = i8x16.splat(0x55);
   const mask2 = i8x16.splat(0x33);

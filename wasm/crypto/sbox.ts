@@ -7,19 +7,17 @@
 //
 // A plane has 16 bytes, and plane b holds bit b of every byte. The eight planes stay in memory, because they and the circuit's values do
 // not fit sixteen registers.
+// @ts-nocheck: AssemblyScript's decorators
 
-// @ts-ignore: decorator
 @inline function xor(a: v128, b: v128): v128 {
   return v128.xor(a, b);
 }
 
-// @ts-ignore: decorator
 @inline function and(a: v128, b: v128): v128 {
   return v128.and(a, b);
 }
 
 /** Replaces the planes at `p` with their S-box values. The caller must still add 0x63. */
-// @ts-ignore: decorator
 @inline export function subBytes(p: usize): void {
   const x7 = v128.load(p);
   const x6 = v128.load(p, 16);

@@ -2,6 +2,7 @@
 // and a path that is narrower than expected. They wait in ESP_EVENTS (drawn in shared/abi.ts) until the host reads them after the batch.
 // When the region is full they are lost and counted. That only costs time, since what causes an event is sent again.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   ESP_EVENT_BYTES, ESP_EVENT_HEADER_LENGTH, ESP_EVENT_KIND, ESP_EVENT_LOCAL, ESP_EVENT_PORT, ESP_EVENT_SA, ESP_EVENT_SENDER, ESP_EVENT_SPI,
   RX_LOCAL_ADDRESS, RX_SENDER_ADDRESS, RX_SENDER_PORT,
@@ -17,7 +18,6 @@ export function clear(): void {
 }
 
 /** Bytes of waiting events. */
-// @ts-ignore: decorator
 @inline export function waiting(): u32 {
   return load<u32>(ESP_EVENTS) - FIRST;
 }

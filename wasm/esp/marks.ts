@@ -14,6 +14,7 @@
 //
 // not  here: associations without SA_FLAG_MARKS. Linux drops VXLAN datagrams with reserved bits
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { SA_FLAG_MARKS } from "../shared/abi";
 import { IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as tcp from "../wire/tcp";
@@ -25,23 +26,19 @@ const UNDERSTANDS: u32 = 1;
 const UNFINISHED: u32 = 2;
 
 /** The marks for a datagram sent with this association. */
-// @ts-ignore: decorator
 @inline export function marksFor(sa: SecurityAssociation, unfinished: bool): u32 {
   return (sa.flags & SA_FLAG_MARKS) == 0 ? 0 : unfinished ? UNDERSTANDS | UNFINISHED : UNDERSTANDS;
 }
 
-// @ts-ignore: decorator
 @inline export function saysUnderstands(marks: u32): bool {
   return (marks & UNDERSTANDS) != 0;
 }
 
-// @ts-ignore: decorator
 @inline export function saysUnfinished(marks: u32): bool {
   return (marks & UNFINISHED) != 0;
 }
 
 /** Position of the checksum in the packet's transport header, or 0 if the protocol's checksum is never left unfinished. */
-// @ts-ignore: decorator
 @inline export function fieldOf(packet: Packet): u32 {
   if (packet.l4 == 0) return 0;
   if (<u32>packet.protocol == <u32>IP_PROTOCOL_TCP) return tcp.CHECKSUM;

@@ -9,6 +9,7 @@
 // Each number is checked twice. The first check comes before the datagram is decrypted, so replays cost little. The second one counts: of
 // two equal datagrams in one batch, it finds the replay.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { REPLAY_WINDOWS, REPLAY_WINDOWS_LENGTH } from "../shared/layout";
 import { REPLAY_BITS, REPLAY_WINDOW, SA_MAX } from "../shared/limits";
 
@@ -22,7 +23,6 @@ export const FRESH: u32 = 0;
 export const REPLAYED: u32 = 1;
 export const LATE: u32 = 2;
 
-// @ts-ignore: decorator
 @inline function wordAt(sa: u32, sequence: u64): usize {
   return <usize>REPLAY_WINDOWS + <usize>sa * WINDOW_BYTES + (<usize>((sequence >> 6) & (WORDS - 1)) << 3);
 }

@@ -16,6 +16,7 @@
 // sequence: the last number sent, or the newest received. It survives the engine's reset, because a nonce that is used twice under one key
 // reveals the key. tables/sad continues after the last number of the former engine.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   SA_BYTE_LIMIT, SA_BYTES, SA_FIRST, SA_FLAGS, SA_FORGED, SA_ICV_BYTES, SA_LATE, SA_LENGTH, SA_MALFORMED, SA_PACKET_LIMIT, SA_PACKETS,
   SA_PORT, SA_PSEUDO, SA_REMOTE, SA_REPLAYED, SA_SEQUENCE, SA_SPI, SA_UDP_PORT, SA_USED, SA_VTEP,
@@ -71,19 +72,16 @@ if (offsetof<SecurityAssociation>("forged") != SA_FORGED) ERROR("forged is not a
 if (offsetof<SecurityAssociation>("malformed") != SA_MALFORMED) ERROR("malformed is not at SA_MALFORMED");
 
 /** Address of the 16 bytes with its remote address, for TX_DESTINATION. */
-// @ts-ignore: decorator
 @inline export function remoteOf(sa: SecurityAssociation): usize {
   return changetype<usize>(sa) + SA_REMOTE;
 }
 
 /** Reports whether its key may protect `count` more packets with a total of `length` bytes. */
-// @ts-ignore: decorator
 @inline export function allows(sa: SecurityAssociation, count: u32, length: u32): bool {
   return sa.sequence + <u64>count <= sa.packetLimit && sa.bytes + <u64>length <= sa.byteLimit;
 }
 
 /** Reports whether seven eighths of either limit are used up. */
-// @ts-ignore: decorator
 @inline export function nearlyExhausted(sa: SecurityAssociation): bool {
   return sa.sequence > sa.packetLimit - (sa.packetLimit >> 3) || sa.bytes > sa.byteLimit - (sa.byteLimit >> 3);
 }

@@ -17,6 +17,7 @@
 // in   an association that `allows` these datagrams; the VXLAN header and frame at `contentOf(start)`
 // out  the datagram in its run, and an operation in SEAL_OPS
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { EVENT_SEALED, SA_FLAG_CHECKSUM, SA_FLAG_ESN } from "../shared/abi";
 import {
   AEAD_AAD, AEAD_AAD_BYTES, AEAD_BYTES, AEAD_ICV_BYTES, AEAD_IV, AEAD_KEY, AEAD_KIND, AEAD_OFFSET, AEAD_OPS, AEAD_OP_LENGTH, AEAD_PENDING,
@@ -42,37 +43,31 @@ const FLOW_TO_PORT = 18; // the hash's upper 14 bits choose among the 2^14 ports
 let operations: u32 = 0;
 
 /** Removes all operations after they have run and their datagrams have been sent. */
-// @ts-ignore: decorator
 @inline export function rewind(): void {
   operations = 0;
 }
 
 /** Operations since `rewind`. */
-// @ts-ignore: decorator
 @inline export function filled(): u32 {
   return operations;
 }
 
 /** Operations that still fit. */
-// @ts-ignore: decorator
 @inline export function room(): u32 {
   return AEAD_OPS - operations;
 }
 
-// @ts-ignore: decorator
 @inline function plaintextLength(content: u32): u32 {
   const length = UDP_HEADER_LENGTH + content;
   return length + esp.padding(length) + esp.TRAILER_LENGTH;
 }
 
 /** Length on the wire, without the outer headers, of a datagram with `content` bytes, VXLAN header included. */
-// @ts-ignore: decorator
 @inline export function sealedLength(sa: SecurityAssociation, content: u32): u32 {
   return FRONT + plaintextLength(content) + sa.icvBytes;
 }
 
 /** Position of the VXLAN header in a datagram that begins at `start`. */
-// @ts-ignore: decorator
 @inline export function contentOf(start: usize): usize {
   return start + FRONT + UDP_HEADER_LENGTH;
 }
@@ -145,7 +140,6 @@ export function dummy(index: u32, sa: SecurityAssociation, start: usize, text: u
 }
 
 /** Counts the packet's `count` datagrams. */
-// @ts-ignore: decorator
 @inline export function account(packet: Packet, index: u32, sa: SecurityAssociation, count: u32): void {
   sa.packets += count;
   sa.bytes += packet.length;

@@ -8,6 +8,7 @@
 //
 // not here: ICMP errors and later fragments of such members belong to no flow, so faults don't hit them
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { FAULT_SIDES_LENGTH as SIDES_LENGTH, PORT_FLAG_HOST } from "../shared/abi";
 import { FAULT_ENDS, FAULT_ENDS_LENGTH } from "../shared/layout";
 import * as ethernet from "../wire/ethernet";
@@ -32,13 +33,11 @@ export function senderOf(packet: Packet): Sides {
 }
 
 /** The same for the sandbox behind `packet.toPort`. */
-// @ts-ignore: decorator
 @inline export function receiverOf(packet: Packet): Sides {
   const port: u32 = packet.toPort;
   return isByHost(packet, port) ? withAddress(packet, port, DESTINATION, FAULT_ENDS + SIDES_LENGTH) : sidesOf(port);
 }
 
-// @ts-ignore: decorator
 @inline function isByHost(packet: Packet, port: u32): bool {
   return remotes.areAny() && packet.l3 != 0 && (ports.at(port).flags & PORT_FLAG_HOST) != 0;
 }

@@ -12,6 +12,7 @@
 // in   a packet between whose ports there are faults
 // out  the same packet, as often as something of it remains
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { FAULT_FLAG_CUT, FAULT_FLAG_REJECT } from "../shared/abi";
 import { COUNTER_CLONED, DROP_ENGINE_FULL, DROP_FAULT_CUT, DROP_FAULT_LOSS } from "../shared/counters";
 import { FAULT_DELAY_MAX_MS } from "../shared/limits";
@@ -46,7 +47,6 @@ let position: u32 = 0;
 let isDivided = false;
 
 /** Reports whether there are faults between the packet's sender and `packet.toPort`, where it is about to go. */
-// @ts-ignore: decorator
 @inline export function areBetween(packet: Packet): bool {
   receiver = receiverOf(packet);
   if ((receiver.sends | receiver.receives) == 0) return false;

@@ -17,6 +17,7 @@
 // ARP and neighbour discovery pass. Other floods of these sandboxes are dropped: nobody says who receives them. Sandboxes with rules about
 // callers get none (l2-flood), nor ARP or neighbour discovery that claims another station's address.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { DOMAIN_FLAG_HOST_LISTENS, DOMAIN_FLAG_OWN_SOURCES, PORT_FLAG_HOST, PORT_UPLINK } from "../shared/abi";
 import {
   DROP_EGRESS_DENIED, DROP_EGRESS_FRAGMENT, DROP_INGRESS_DENIED, DROP_MEMBER_UNREACHABLE, DROP_SOURCE_FORGED,
@@ -101,7 +102,6 @@ function isForClosed(packet: Packet): bool {
 }
 
 /** The receiver's local port if that has limits; otherwise 0. */
-// @ts-ignore: decorator
 @inline function limitedReceiver(packet: Packet): u32 {
   const place = fdb.find(fdb.keyOf(packet.domain, ethernet.destination(packet.offset)));
   return place === null || place.vtep != 0 || ports.at(place.port).lists == 0 ? 0 : <u32>place.port;
@@ -112,13 +112,11 @@ function isRouterSolicitation(packet: Packet): bool {
   return icmpv6.type(<usize>packet.offset + packet.l4) == ndp.ROUTER_SOLICITATION;
 }
 
-// @ts-ignore: decorator
 @inline export function isIcmp(protocol: u32): bool {
   return protocol == <u32>IP_PROTOCOL_ICMP || protocol == <u32>IP_PROTOCOL_ICMPV6;
 }
 
 /** Reports whether the ICMP message at `message` is an error. */
-// @ts-ignore: decorator
 @inline export function isError(protocol: u32, message: usize): bool {
   const type = icmp.type(message);
   return protocol == <u32>IP_PROTOCOL_ICMP ? icmp.isError(type) : icmpv6.isError(type);
@@ -131,7 +129,6 @@ function portsOf(ip: usize, length: u32): u32 {
   return identifier | (identifier << 16);
 }
 
-// @ts-ignore: decorator
 @inline function tcpFlagsOf(packet: Packet): u32 {
   return packet.l4 != 0 && <u32>packet.protocol == <u32>IP_PROTOCOL_TCP ? tcp.flags(<usize>packet.offset + packet.l4) : 0;
 }
@@ -217,7 +214,6 @@ function isOwn(packet: Packet, low: u64, high: u64): bool {
 }
 
 /** Reports whether the packet goes from a sandbox to a host that relies on its source, and that is another sandbox's address. */
-// @ts-ignore: decorator
 @inline function misleadsHost(packet: Packet): bool {
   return (domains.at(packet.domain).flags & (DOMAIN_FLAG_OWN_SOURCES | DOMAIN_FLAG_HOST_LISTENS)) != 0 && isForgedForHost(packet);
 }
@@ -242,7 +238,6 @@ function concernsConnection(packet: Packet, receiver: u32, ip: usize, length: u3
 }
 
 /** Reports whether the sender may send on a connection of a sandbox with rules about callers. */
-// @ts-ignore: decorator
 @inline function isFromOtherEnd(packet: Packet, known: connections.Connection): bool {
   if ((packet.flags & ORIGINATED) != 0 || packet.port == known.port) return true;
   if (known.begun != connections.BY_SANDBOX) return isTrue(packet, known.remoteLow, known.remoteHigh);

@@ -11,6 +11,7 @@
 // which are useless without the first one, and that one is judged by its ports; and ICMP errors that quote a packet of the flow.
 // A port stands for its sandbox with all its addresses. A sandbox can't forge the port that it sends by.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { RULE_LENGTH_PORT, RULE_LIST_CALLERS } from "../shared/abi";
 import * as icmp from "../wire/icmp";
 import { isNeighborDiscovery } from "../core/classify";
@@ -37,7 +38,6 @@ export function areLinked(a: u32, b: u32): bool {
   return isLinked(a, b, ANY, ANY) || isLinked(b, a, ANY, ANY);
 }
 
-// @ts-ignore: decorator
 @inline function isLinked(client: u32, server: u32, protocol: u32, destination: u32): bool {
   return names(server, RULE_LIST_CALLERS, RULE_LENGTH_PORT, client, protocol, destination);
 }

@@ -14,6 +14,7 @@
 // A TCP connection through a VIP ends the same way if the port's RULE_LIST_UNREACHABLE names its member. That list forbids no new
 // connections: lb chooses their members, and one that answers can be reached after all.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { ETHERTYPE_IPV4, ETHERTYPE_IPV6, IP_PROTOCOL_TCP } from "../shared/protocol";
 import { RULE_LIST_CALLERS, RULE_LIST_UNREACHABLE } from "../shared/abi";
 import { COUNTER_ORIGINATED } from "../shared/counters";
@@ -117,7 +118,6 @@ function hasLostMember(one: connections.Connection): bool {
 }
 
 /** Reports whether the connection is forbidden, including by the current rules. `isCall`: a SYN opens a new one with the same ports. */
-// @ts-ignore: decorator
 @inline export function isOver(one: connections.Connection, isCall: bool): bool {
   if (ports.needsRevision() && isDue(one)) judge(one);
   return connections.isForbidden(one) && isStillOver(one, isCall);

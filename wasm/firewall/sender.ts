@@ -8,6 +8,7 @@
 //
 // So routers in sandboxes, and addresses that move as keepalived's do, can answer what they were sent, and nothing else.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { DOMAIN_FLAG_OWN_SOURCES, FDB_FLAG_STATIC, PORT_FLAG_HOST, PORT_UPLINK } from "../shared/abi";
 import { ETHERTYPE_ARP } from "../shared/protocol";
 import * as arp from "../wire/arp";
@@ -78,13 +79,11 @@ function isBorrowed(packet: Packet, low: u64, high: u64): bool {
 }
 
 /** lb may have moved the packet to the domain of a service's member. */
-// @ts-ignore: decorator
 @inline function domainOf(packet: Packet): u32 {
   return packet.flags & FROM_UNDERLAY ? packet.domain : ports.at(packet.port).domain;
 }
 
 /** Reports whether the frame comes from the station that has the MAC `owner`. */
-// @ts-ignore: decorator
 @inline function isOwner(packet: Packet, owner: u64): bool {
   return owner == ethernet.source(packet.offset) || ((packet.flags & FROM_UNDERLAY) == 0 && speaksFor(packet, owner));
 }

@@ -13,6 +13,7 @@
 // The association identifies the sender, and not the outer address, which may be that of a NAT. Captures of the port copy datagrams in
 // espPrepare, while they are still encrypted.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   ESP_EVENT_FIRST_USE, ESP_EVENT_MOVED, ESP_EVENT_TOLD, ESP_EVENT_UNKNOWN_SPI, EVENT_OPENED, PORT_ESP, PORT_FLAG_IPV4_HEADER,
   RX_DESCRIPTOR_LENGTH, RX_LENGTH, RX_OFFSET, RX_PORT, RX_SENDER_ADDRESS, RX_SENDER_PORT, SA_FLAG_ESN, SA_FLAG_MARKS, SA_FLAG_NOTIFY,
@@ -61,7 +62,6 @@ if (DROP_COUNT > 0xff) ERROR("a drop reason has the number of TO_RELAY");
 let prepared: u32 = 0; // operations of this batch
 let next: u32 = 0; // the operation of the next datagram
 
-// @ts-ignore: decorator
 @inline function operation(i: u32): usize {
   return <usize>OPEN_OPS + <usize>(i * AEAD_OP_LENGTH);
 }
@@ -223,7 +223,6 @@ function accept(packet: Packet, op: usize, buffer: u32): u32 {
 }
 
 /** Records whether the frame's checksum is unfinished, and whether the peer accepts unfinished ones. */
-// @ts-ignore: decorator
 @inline function readMarks(packet: Packet): void {
   const marks = vxlan.lastByte(packet.offset);
   const understands = <u8>saysUnderstands(marks);
@@ -232,7 +231,6 @@ function accept(packet: Packet, op: usize, buffer: u32): u32 {
   if (outbound.understands != understands && (outbound.flags & SA_FLAG_MARKS) != 0) outbound.understands = understands;
 }
 
-// @ts-ignore: decorator
 @inline function malformed(sa: SecurityAssociation): u32 {
   sa.malformed++;
   return DROP_ESP_MALFORMED;

@@ -6,6 +6,7 @@
 //      an event when the key of an association is nearly used up, or has less left than a packet needs
 // not  here: which association a VTEP has, which the control plane decides; the cipher
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { ESP_EVENT_NEARLY_EXHAUSTED, EVENT_SENT, PROBE_KEEPALIVE } from "../shared/abi";
 import { COUNTER_ORIGINATED, DROP_ENGINE_FULL, DROP_ESP_EXHAUSTED, DROP_ESP_NO_SA, DROP_NO_UNDERLAY } from "../shared/counters";
 import { NODE_ESP_ENCRYPT } from "../shared/nodes";
@@ -74,7 +75,6 @@ export function espEncrypt(): void {
 }
 
 /** The VXLAN header of a super-frame's segments. Their checksums stay unfinished if the peer accepts that. */
-// @ts-ignore: decorator
 @inline function headerOf(packet: Packet, sa: SecurityAssociation): u64 {
   return vxlan.withLastByte(vxlan.header(domains.at(packet.domain).vni), marksFor(sa, sa.understands != 0));
 }

@@ -9,6 +9,7 @@
 // When a NAT gives the sender another port, its datagrams are dropped until the relay itself hears from it. Datagrams that arrive over IPv4
 // and leave over IPv6 get 20 bytes longer, which may be too long for the interface.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { EVENT_RELAYED, RX_SENDER_ADDRESS, RX_SENDER_PORT, RX_TOS } from "../shared/abi";
 import { COUNTER_RELAYED, DROP_ESP_NO_SA, DROP_NO_UNDERLAY, DROP_RELAY_LIMIT, DROP_RELAY_SOURCE } from "../shared/counters";
 import { NODE_ESP_RELAY } from "../shared/nodes";
@@ -76,7 +77,6 @@ function pass(packet: Packet): void {
 }
 
 /** Reports whether the association, if there is one, sends to the source of the datagrams in the buffer. */
-// @ts-ignore: decorator
 @inline function isAt(sa: SecurityAssociation, buffer: usize): bool {
   return sa.used != 0 && sa.udpPort == load<u16>(buffer + RX_SENDER_PORT) &&
     sa.remoteLow == load<u64>(buffer + RX_SENDER_ADDRESS) && sa.remoteHigh == load<u64>(buffer + RX_SENDER_ADDRESS, 8);

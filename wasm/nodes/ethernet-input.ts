@@ -8,6 +8,7 @@
 //
 // Captures copy received frames here, where those of all inputs look the same.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { DIRECTION_RX, VNET_GSO_TCPV4, VNET_GSO_UDP_L4 } from "../shared/abi";
 import {
   COUNTER_MULTICAST, DROP_BAD_GSO, DROP_ECN_NOT_CAPABLE, DROP_MALFORMED_IP, DROP_RESERVED_MULTICAST, DROP_RUNT, DROP_SOURCE_MULTICAST,
@@ -90,7 +91,6 @@ export function ethernetInput(): void {
  * doesn't exist. Then the field holds the pseudo-header's sum, and super-frames arrive whole. A sandbox accepts both if its virtio-net
  * header says so. One finished checksum in 65,536 happens to look like this. It is then not verified; nothing else changes.
  */
-// @ts-ignore: decorator
 @inline function findUnfinished(packet: Packet): u32 {
   const offset = fieldOf(packet);
   if (packet.flags & MARKED) {

@@ -6,6 +6,7 @@
 //      port-output also sends ICMP errors to senders of packets that are too long for a virtual machine
 // not  here: merging towards VTEPs, which core/runs does with whole datagrams
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { DIRECTION_TX, PORT_FLAG_NO_UDP_GSO, PORT_MACHINE } from "../shared/abi";
 import { DROP_MTU_EXCEEDED } from "../shared/counters";
 import { NODE_GRO, NODE_PORT_OUTPUT, NODE_VXLAN_ENCAP } from "../shared/nodes";
@@ -60,7 +61,6 @@ function outputWithFaults(n: u32, capturing: bool): void {
   }
 }
 
-// @ts-ignore: decorator
 @inline function output(packet: Packet, capturing: bool, delayMs: u32): void {
   // Frames are captured as their sender made them, before merging.
   if (capturing && ports.captured(packet.toPort, packet.domain)) capture.copy(packet, packet.toPort, DIRECTION_TX);

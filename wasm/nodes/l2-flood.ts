@@ -16,6 +16,7 @@
 // A chunk of broadcasts in a large network may need more copies than all rings hold. So the node stops when the next copy might not fit,
 // and leaves the rest in its vector. It continues there after the output nodes have run, or native has flushed.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   DOMAIN_FLAG_ENCRYPTED, DOMAIN_FLAG_HAS_VNI, EVENT_CLONED, PORT_FLAG_ISOLATED, PORT_FLAG_NO_FLOOD, PORT_FLAG_PRIVATE, PORT_FLAG_VEPA,
   PORT_MACHINE, PORT_UPLINK, RULE_LIST_CALLERS,
@@ -152,7 +153,6 @@ function returnsTo(packet: Packet): u32 {
   return modes & PORT_FLAG_VEPA ? VEPA | BRIDGE : VEPA;
 }
 
-// @ts-ignore: decorator
 @inline function kindOf(port: ports.Port): u32 {
   return port.kind == PORT_UPLINK ? UPLINK : BRIDGE << ((<u32>port.flags & MODES) >> 5);
 }
@@ -188,7 +188,6 @@ function find(packet: Packet): bool {
 }
 
 /** Holds the target, and moves on in the list. */
-// @ts-ignore: decorator
 @inline function hold(packet: Packet): void {
   holding = true;
   if (stage == STAGE_PORTS) {

@@ -9,6 +9,7 @@
 // (tables/owner). Sandboxes get packets with such addresses, because their sender may route or balance: then the address is that of the
 // client.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   EVENT_FDB_HIT, EVENT_FDB_MISS, EVENT_TO_PORT, EVENT_TO_VTEP, PORT_FLAG_HOST, PORT_FLAG_ISOLATED, PORT_FLAG_PRIVATE, PORT_FLAG_VEPA,
   PORT_NONE, PORT_UPLINK,
@@ -73,7 +74,6 @@ export function l2Forward(): void {
 }
 
 /** Sends the packet and its followers to `node`. From there, each travels separately. */
-// @ts-ignore: decorator
 @inline function sendAll(node: u32, packet: Packet): void {
   const followers: u32 = packet.followers;
   packet.followers = 0;
@@ -81,7 +81,6 @@ export function l2Forward(): void {
   for (let n: u32 = 1; n <= followers; n++) send(node, follower(packet, n));
 }
 
-// @ts-ignore: decorator
 @inline function toVtep(packet: Packet, vtep: u32): void {
   if (packet.flags & FROM_UNDERLAY) {
     drop(packet, DROP_SPLIT_HORIZON);
@@ -94,7 +93,6 @@ export function l2Forward(): void {
   }
 }
 
-// @ts-ignore: decorator
 @inline function toPort(packet: Packet, port: u32): void {
   const target = ports.at(port);
   if (packet.port == <u16>port && (packet.flags & BALANCED) == 0) {
@@ -119,7 +117,6 @@ export function l2Forward(): void {
   }
 }
 
-// @ts-ignore: decorator
 @inline function toUplink(packet: Packet, uplink: u32): void {
   packet.toPort = <u16>uplink;
   trace.mark(packet, EVENT_TO_PORT, uplink, 0, 0);
@@ -127,7 +124,6 @@ export function l2Forward(): void {
 }
 
 /** Reports whether the receiver relies on the sender's address. The host does, and so do stations that learn addresses from frames. */
-// @ts-ignore: decorator
 @inline function isBelieved(packet: Packet, target: ports.Port): bool {
   if ((target.flags & PORT_FLAG_HOST) != 0 || <u32>packet.ethertype == <u32>ETHERTYPE_ARP) return true;
   return <u32>packet.protocol == <u32>IP_PROTOCOL_ICMPV6 && isNeighborDiscovery(packet);

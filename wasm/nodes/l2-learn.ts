@@ -12,6 +12,7 @@
 // passes and is not learned, because during a migration the other host knows first. From an uplink it is a local frame that a switch
 // returned. It is marked, and the modes of macvlan decide who gets it (l2-forward, l2-flood).
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   DOMAIN_FLAG_HOST_LISTENS, DOMAIN_FLAG_LEARNING, DOMAIN_FLAG_OWN_SOURCES, DOMAIN_FLAG_PROXY_NEIGHBORS, EVENT_LEARNED, PORT_FLAG_NO_FLOOD,
   PORT_UPLINK,
@@ -69,7 +70,6 @@ function prefetch(n: u32): void {
   }
 }
 
-// @ts-ignore: decorator
 @inline function learn(packet: Packet, key: u64): u32 {
   const learning = (domains.at(packet.domain).flags & DOMAIN_FLAG_LEARNING) != 0;
   const pinnedOnly = packet.vtep == 0 && (ports.at(packet.port).flags & PORT_FLAG_NO_FLOOD) != 0;
@@ -77,7 +77,6 @@ function prefetch(n: u32): void {
 }
 
 /** Reports whether the frame may be a request for neighbor-proxy, which only answers local sandboxes. */
-// @ts-ignore: decorator
 @inline function asks(packet: Packet, domain: domains.BridgeDomain): bool {
   if (<u32>packet.ethertype != <u32>ETHERTYPE_ARP && <u32>packet.protocol != <u32>IP_PROTOCOL_ICMPV6) return false;
   return (packet.flags & FROM_UNDERLAY) == 0 && ((domain.flags & DOMAIN_FLAG_PROXY_NEIGHBORS) != 0 || domain.vips != 0);

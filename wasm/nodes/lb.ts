@@ -30,6 +30,7 @@
 //
 // The second host chooses among its own members only, so no packet goes round in circles. A flow remembers the gateway by which it came.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   BALANCED_AFTER_REFUSAL, BALANCED_AFTER_SILENCE, BALANCED_BY_FLOW, BALANCED_BY_HASH, EVENT_BALANCED, EVENT_FROM_BACKEND, EVENT_FROM_HOST,
   VIP_FLAG_AFFINITY,
@@ -85,7 +86,6 @@ export function lb(): void {
 }
 
 /** Sends the packet to l2-forward, unless its receiver's rules forbid it. */
-// @ts-ignore: decorator
 @inline function handOn(packet: Packet): void {
   if (domains.at(packet.domain).limited == 0 || arrives(packet, NODE_PORT_OUTPUT, NODE_L2_FORWARD)) forward(NODE_L2_FORWARD, packet);
 }

@@ -18,6 +18,7 @@
 //
 // The answer has the target's MAC as its source, as if the target had sent it. So bridges on the way learn the right port.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { DOMAIN_FLAG_PROXY_NEIGHBORS, EVENT_ANSWERED } from "../shared/abi";
 import { COUNTER_PROXIED, DROP_PROXY_CONSUMED } from "../shared/counters";
 import { NODE_FIREWALL, NODE_L2_FORWARD, NODE_LB, NODE_NEIGHBOR_PROXY, NODE_PORT_OUTPUT } from "../shared/nodes";
@@ -53,7 +54,6 @@ export function neighborProxy(): void {
   clear(NODE_NEIGHBOR_PROXY);
 }
 
-// @ts-ignore: decorator
 @inline function answered(packet: Packet): bool {
   if (!ethernet.isMulticast(packet.offset) && ethernet.destination(packet.offset) != vips.MAC) return false;
   return <u32>packet.ethertype == <u32>ETHERTYPE_ARP ? answeredArp(packet) : answeredSolicitation(packet);
@@ -79,7 +79,6 @@ function answeredArp(packet: Packet): bool {
 }
 
 /** Reports whether requests for an address with this MAC are answered in the packet's domain. */
-// @ts-ignore: decorator
 @inline function answersFor(packet: Packet, mac: u64): bool {
   return mac == vips.MAC || (mac != 0 && (domains.at(packet.domain).flags & DOMAIN_FLAG_PROXY_NEIGHBORS) != 0);
 }

@@ -12,6 +12,7 @@
 // Multicast passes, but unicast only for MACs of the network. The socket's filter lets few other frames through (src/ports/packet.ts), but
 // that of the network card may be coarse, and the host has other stations on the same interface.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   PORT_FLAG_PASSTHRU, RX_FLAGS, RX_FLAG_INJECTED, RX_FLAG_VLAN, RX_FLAG_VLAN_SERVICE, RX_LENGTH, RX_OFFSET, RX_PORT, RX_VLAN_TCI,
   VNET_CHECKSUM_OFFSET, VNET_CHECKSUM_START, VNET_FLAGS, VNET_FLAG_DATA_VALID, VNET_FLAG_NEEDS_CHECKSUM, VNET_GSO_NONE, VNET_GSO_TYPE,
@@ -86,7 +87,6 @@ export function packetInput(): void {
   }
 }
 
-// @ts-ignore: decorator
 @inline function isOurs(packet: Packet): bool {
   if (ethernet.isMulticast(packet.offset) || (ports.at(packet.port).flags & PORT_FLAG_PASSTHRU) != 0) return true;
   return fdb.find(fdb.keyOf(packet.domain, ethernet.destination(packet.offset))) !== null;

@@ -10,6 +10,7 @@
 // uplink the station's tag would be the VLAN, and lead to another network. So such frames are dropped. Exceptions are priority tags with no
 // other tag behind them, and passthru, where the whole parent belongs to the station.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { DIRECTION_TX, EVENT_SENT, PORT_FLAG_PASSTHRU, PORT_PACKET, TX_SOCKET, VNET_HEADER_LENGTH } from "../shared/abi";
 import { DROP_ENGINE_FULL, DROP_PORT_DOWN, DROP_TX_RING_FULL, DROP_VLAN_FORBIDDEN } from "../shared/counters";
 import { NODE_PACKET_OUTPUT } from "../shared/nodes";
@@ -55,7 +56,6 @@ export function packetOutput(): void {
 }
 
 /** Reports whether the frame has a VLAN tag, even after priority tags. A frame that ends within a tag counts as tagged. */
-// @ts-ignore: decorator
 @inline function hasVlan(packet: Packet): bool {
   return vlan.isTag(ethernet.type(packet.offset)) && namesVlan(packet);
 }

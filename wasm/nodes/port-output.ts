@@ -4,6 +4,7 @@
 // out  a transmit descriptor for each (offload/deliver), in order; frames of virtual machines in runs (offload/plain)
 // not  here: unicast, which gro sends
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { DIRECTION_TX, PORT_MACHINE } from "../shared/abi";
 import { DROP_MTU_EXCEEDED } from "../shared/counters";
 import { NODE_PORT_OUTPUT } from "../shared/nodes";
@@ -35,7 +36,6 @@ export function portOutput(): void {
   clear(NODE_PORT_OUTPUT);
 }
 
-// @ts-ignore: decorator
 @inline function output(packet: Packet, capturing: bool, delayMs: u32): void {
   if (capturing && ports.captured(packet.toPort, packet.domain)) capture.copy(packet, packet.toPort, DIRECTION_TX);
   const port = ports.at(packet.toPort);

@@ -3,6 +3,7 @@
 //   AGGREGATES ┌ aggregate ┬ aggregate ┬ ... ┬ keys, a u32 each
 //              │ packet 0, state, iovecs of payloads
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { IOVEC_LENGTH } from "../shared/abi";
 import { AGGREGATES, AGGREGATES_LENGTH } from "../shared/layout";
 import { GRO_SEGMENTS_MAX, GRO_SLOTS } from "../shared/limits";
@@ -34,33 +35,27 @@ if (80 + GRO_SEGMENTS_MAX * IOVEC_LENGTH > 1024) ERROR("an aggregate's iovecs ou
 if (GRO_SLOTS != 32) ERROR("the set of open aggregates is one u32, its slots 8 sets of 4");
 if (1024 * GRO_SLOTS + 4 * GRO_SLOTS > AGGREGATES_LENGTH) ERROR("AGGREGATES outgrows its region");
 
-// @ts-ignore: decorator
 @inline export function at(slot: u32): Aggregate {
   return changetype<Aggregate>(<usize>AGGREGATES + STRIDE * <usize>slot);
 }
 
-// @ts-ignore: decorator
 @inline export function slotOf(aggregate: Aggregate): u32 {
   return <u32>((changetype<usize>(aggregate) - AGGREGATES) / STRIDE);
 }
 
 // Keys are hashes of flows, and never 0, which marks a closed slot. The four keys of a set are compared at once.
-// @ts-ignore: decorator
 @inline export function keyOf(packet: Packet): u32 {
   return packet.flow | 1;
 }
 
-// @ts-ignore: decorator
 @inline export function setOf(packet: Packet): u32 {
   return (packet.flow >> 8) & (SETS - 1);
 }
 
-// @ts-ignore: decorator
 @inline export function waysWith(set: u32, key: u32): i32 {
   return i32x4.bitmask(i32x4.eq(v128.load(KEYS + <usize>(set << 4)), i32x4.splat(key)));
 }
 
-// @ts-ignore: decorator
 @inline export function setKey(slot: u32, key: u32): void {
   store<u32>(KEYS + <usize>(slot << 2), key);
 }

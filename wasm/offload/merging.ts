@@ -8,6 +8,7 @@
 //
 // There is one difference: equal identifications count up after segmentation. No receiver may rely on them.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { VNET_HEADER_LENGTH } from "../shared/abi";
 import { HEADER_SLOT_LENGTH } from "../shared/layout";
 import { ETHERNET_HEADER_LENGTH, ETHERTYPE_IPV4, IP_PROTOCOL_TCP, UDP_HEADER_LENGTH, VLAN_TAG_LENGTH } from "../shared/protocol";
@@ -53,7 +54,6 @@ export function mergeable(packet: Packet): bool {
 }
 
 /** Reports whether a packet with the aggregate's hash really belongs to its flow. */
-// @ts-ignore: decorator
 @inline export function sameFlow(aggregate: Aggregate, packet: Packet): bool {
   const a: usize = aggregate.offset;
   const b: usize = packet.offset;
@@ -77,7 +77,6 @@ export function mergeable(packet: Packet): bool {
 }
 
 /** Reports whether the packet is what segmentation of the aggregate, extended by this payload, would produce next. */
-// @ts-ignore: decorator
 @inline export function follows(aggregate: Aggregate, packet: Packet): bool {
   const length = packet.length - packet.payload;
   if (
@@ -115,7 +114,6 @@ function followsTcp(aggregate: Aggregate, packet: Packet): bool {
  * Reports whether the packet's checksums are right. Always computes the IPv4 header's, and the transport checksum only if the kernel hasn't
  * checked it.
  */
-// @ts-ignore: decorator
 @inline export function hasGoodChecksum(packet: Packet): bool {
   const ip = <usize>packet.offset + packet.l3;
   if (packet.ethertype == ETHERTYPE_IPV4 && fold(sum(ip, ipv4.LENGTH)) != 0xffff) return false;

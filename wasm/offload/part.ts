@@ -3,6 +3,7 @@
 // The same fields change as between segments (offload/segment): lengths, IPv4's identification, sequence; FIN and PSH in the last part
 // only; CWR in the first only. The checksum stays unfinished: the sum of the pseudo-header.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { IP_PROTOCOL_TCP } from "../shared/protocol";
 import * as ipv4 from "../wire/ipv4";
 import * as ipv6 from "../wire/ipv6";
@@ -11,7 +12,6 @@ import * as tcp from "../wire/tcp";
 import { complement, fold, pseudoIpv4, pseudoIpv6, sum, swap16 } from "../core/checksum";
 
 /** Reports whether the IP header at `ip` is IPv4. */
-// @ts-ignore: decorator
 @inline export function isIpv4(ip: usize): bool {
   return load<u8>(ip) >> 4 == 4;
 }
@@ -20,7 +20,6 @@ import { complement, fold, pseudoIpv4, pseudoIpv6, sum, swap16 } from "../core/c
  * Adjusts length and checksum of the IP header at `ip` to `l4Length` bytes after it. Returns the unfinished checksum of TCP or UDP, the sum
  * of the pseudo-header.
  */
-// @ts-ignore: decorator
 @inline export function fitIp(ip: usize, isVersion4: bool, protocol: u32, l4Length: u32): u32 {
   let pseudo: u64;
   if (isVersion4) {

@@ -16,6 +16,7 @@
 // out  super-frames behind a VXLAN header, with unfinished checksums, at the node `to`
 // not  here: whether the headers are right, which ethernet-input checks
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { RX_TOS, VNET_GSO_TCPV4, VNET_GSO_TCPV6 } from "../shared/abi";
 import { DROP_BEGINNING_LOST, DROP_ENGINE_FULL } from "../shared/counters";
 import { BEGINNINGS, BEGINNINGS_LENGTH } from "../shared/layout";
@@ -43,7 +44,6 @@ import { HEADERS_MAX, MESSAGE_MAX } from "./whole";
   from: u32; // where the part begins in the frame's payload
   after: u32; // the next stream that collects a part
 
-  // @ts-ignore: decorator
   @inline isOf(vtep: u32, port: u32): bool {
     return <u32>this.vtep == vtep && <u32>this.port == port;
   }
@@ -58,7 +58,6 @@ import { HEADERS_MAX, MESSAGE_MAX } from "./whole";
   }
 
   /** The first piece, up to the payload. */
-  // @ts-ignore: decorator
   @inline get beginning(): usize {
     return changetype<usize>(this) + FIELDS;
   }
@@ -76,17 +75,14 @@ let collecting: u32 = 0;
 /** How many frames are incomplete. */
 let incomplete: u32 = 0;
 
-// @ts-ignore: decorator
 @inline function streamAt(at: u32): Stream {
   return changetype<Stream>(<usize>at);
 }
 
-// @ts-ignore: decorator
 @inline function workerOf(mark: u64): u32 {
   return <u32>(mark >> 21) & 7;
 }
 
-// @ts-ignore: decorator
 @inline function place(vtep: u32, port: u32, worker: u32, way: u32): Stream {
   const home = <u32>(((vtep << 19) | (port << 3) | worker) * 0x9e3779b1) >> 16;
   return changetype<Stream>(<usize>BEGINNINGS + <usize>((home + way) % SLOTS) * STRIDE);
@@ -123,7 +119,6 @@ function forget(stream: Stream, to: u32): void {
 }
 
 /** Start of the frame in its first piece. */
-// @ts-ignore: decorator
 @inline function frameIn(first: usize, mark: u64): usize {
   return first + piece.DISPLACED + (piece.piecesOf(mark) - 1) * piece.LENGTH;
 }
@@ -258,7 +253,6 @@ export function releaseOf(vtep: u32, port: u32, to: u32): void {
 }
 
 /** Reports whether any part is being collected. */
-// @ts-ignore: decorator
 @inline export function isCollecting(): bool {
   return collecting != 0;
 }
@@ -281,7 +275,6 @@ function keep(stream: Stream, at: usize, mark: u64, vtep: u32, port: u32, datagr
  * Restores the displaced bytes in `n` pieces at `at`, starting with piece `index`. `first` is the first piece, or the part of it that was
  * kept.
  */
-// @ts-ignore: decorator
 @inline function restore(at: usize, first: usize, index: u32, n: u32, size: u32): void {
   let displaced = first + piece.DISPLACED + (index - 1) * piece.LENGTH;
   for (let i: u32 = 0; i < n; i++) {
@@ -292,7 +285,6 @@ function keep(stream: Stream, at: usize, mark: u64, vtep: u32, port: u32, datagr
 }
 
 /** The VXLAN header is written last, because it may overlap `headers`. */
-// @ts-ignore: decorator
 @inline function describe(packet: Packet, mark: u64, frame: usize, headers: piece.Headers, length: u32): void {
   packet.gso = <u8>(isIpv4(frame + headers.l3) ? VNET_GSO_TCPV4 : VNET_GSO_TCPV6);
   packet.segment = headers.segment;

@@ -20,6 +20,7 @@
 // out  its datagrams in the run, or a drop
 // not  here: IPv6 routing headers, where the pseudo-header has another destination. Such packets are dropped as bad-gso
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { EVENT_SEGMENTED, VNET_GSO_UDP_L4 } from "../shared/abi";
 import { COUNTER_GSO_SEGMENTED, COUNTER_GSO_SEGMENTS, DROP_BAD_GSO, DROP_ENGINE_FULL } from "../shared/counters";
 import { HEADER_SLOT_LENGTH } from "../shared/layout";
@@ -86,7 +87,6 @@ export function consistent(packet: Packet): bool {
 }
 
 /** Sum of the IPv4 header at `ip` without the fields that differ between segments: total length, identification, checksum. */
-// @ts-ignore: decorator
 @inline function fixedIpv4(ip: usize): u64 {
   return (
     <u64>load<u16>(ip) + <u64>load<u16>(ip, 6) + <u64>load<u16>(ip, 8) + <u64>ipv4.source(ip) + <u64>ipv4.destination(ip) +
@@ -95,7 +95,6 @@ export function consistent(packet: Packet): bool {
 }
 
 /** Sum of the TCP header at `l4` without sequence, flags and checksum. */
-// @ts-ignore: decorator
 @inline function fixedTcp(l4: usize): u64 {
   return (
     <u64>load<u32>(l4) + <u64>load<u32>(l4, 8) + <u64>load<u8>(l4, 12) + <u64>load<u16>(l4, 14) + <u64>load<u16>(l4, 18) +
@@ -107,7 +106,6 @@ export function consistent(packet: Packet): bool {
  * Reports whether the segments of a plaintext super-frame are copied into scratch, and need no header slots. This is the case if they are
  * small, or if their headers don't fit into a slot (two tags, IPv6 and all TCP options).
  */
-// @ts-ignore: decorator
 @inline export function copiesSegments(packet: Packet): bool {
   return <u32>packet.segment <= COPY_MAX || ((<u32>packet.payload + 7) & ~7) + <u32>VXLAN_HEADER_LENGTH > <u32>HEADER_SLOT_LENGTH;
 }
@@ -130,7 +128,6 @@ export function segmentSealed(
 }
 
 /** Reserves room for all segments. Returns the position of the first, 0 if header slots are used, or FULL. */
-// @ts-ignore: decorator
 @inline function reserve(packet: Packet, count: u32, pieceLength: u32, copies: bool, sealedLength: u32): usize {
   if (!copies) return arena.headerSlotsLeft() < count ? FULL : 0;
   const plainLength = count * pieceLength + packet.length - <u32>packet.payload;
@@ -139,7 +136,6 @@ export function segmentSealed(
 }
 
 /** Writes the fields of an IPv4 header that differ between segments. `base` is the sum of the others. */
-// @ts-ignore: decorator
 @inline function writeIpv4(ip: usize, base: u64, identification: u32, length: u32): void {
   const total = swap16(length);
   const id = swap16(identification);
@@ -149,7 +145,6 @@ export function segmentSealed(
 }
 
 /** Writes the fields of a TCP header that differ between segments. `base` is the sum of the others and of the pseudo-header's addresses. */
-// @ts-ignore: decorator
 @inline function writeTcp(header: usize, base: u64, sequence: u32, flags: u32, length: u32, payloadSum: u64): void {
   const position = bswap<u32>(sequence);
   store<u32>(header, position, 4);
@@ -158,7 +153,6 @@ export function segmentSealed(
 }
 
 /** Writes the same fields with an unfinished checksum. `pseudo` is the sum of the pseudo-header without the length. */
-// @ts-ignore: decorator
 @inline function writeTcpUnfinished(header: usize, pseudo: u64, sequence: u32, flags: u32, length: u32): void {
   store<u32>(header, bswap<u32>(sequence), 4);
   tcp.setFlags(header, flags);
@@ -166,7 +160,6 @@ export function segmentSealed(
 }
 
 /** The same for UDP. */
-// @ts-ignore: decorator
 @inline function writeUdpUnfinished(header: usize, pseudo: u64, length: u32): void {
   const field = swap16(length);
   store<u16>(header, <u16>field, 4);
@@ -174,7 +167,6 @@ export function segmentSealed(
 }
 
 /** The same as `writeTcp` for UDP. The length counts twice: in the header and in the pseudo-header. */
-// @ts-ignore: decorator
 @inline function writeUdp(header: usize, base: u64, length: u32, payloadSum: u64): void {
   const field = swap16(length);
   store<u16>(header, <u16>field, 4);
@@ -182,13 +174,11 @@ export function segmentSealed(
 }
 
 /** The flags of a segment. Only the first segment has CWR, and only the last has FIN and PSH. */
-// @ts-ignore: decorator
 @inline function flagsOf(flags: u32, isFirst: bool, isLast: bool): u32 {
   return flags & (isLast ? 0xff : ~(tcp.FIN | tcp.PSH)) & (isFirst ? 0xff : ~tcp.CWR);
 }
 
 /** `leftOut`: bytes at the start of each datagram that aren't sent. */
-// @ts-ignore: decorator
 @inline function cut(
   packet: Packet, run: runs.Run, header: u64, index: u32, sa: SecurityAssociation, udpPort: u32, leftOut: u32,
 ): bool {

@@ -7,6 +7,7 @@
 //
 // The super-frame has NEEDS_CHECKSUM and the sum of the pseudo-header, which tells the receiver that the checksum was verified.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   IOVEC_BYTES, IOVEC_LENGTH, IOVEC_OFFSET, VNET_FLAG_NEEDS_CHECKSUM, VNET_GSO_TCPV4, VNET_GSO_TCPV6, VNET_GSO_UDP_L4, VNET_HEADER_LENGTH,
 } from "../shared/abi";
@@ -24,7 +25,6 @@ import { fitIp } from "./part";
 
 const COPY_MAX: u32 = 128;
 
-// @ts-ignore: decorator
 @inline export function addPayload(aggregate: Aggregate, packet: Packet, position: u32): void {
   const payload = packet.offset + packet.payload;
   const length = packet.length - packet.payload;

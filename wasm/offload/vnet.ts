@@ -6,6 +6,7 @@
 //           out  its NEEDS_CHECKSUM or CHECKSUM_GOOD, checksumStart, checksumOffset, gso and segment; or the reason to drop it
 // not  here: whether the offload fits the frame's headers (ethernet-input checks that after parsing them)
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   RX_FLAG_TRUNCATED, VNET_CHECKSUM_OFFSET, VNET_CHECKSUM_START, VNET_FLAGS, VNET_FLAG_DATA_VALID, VNET_FLAG_NEEDS_CHECKSUM, VNET_GSO_ECN,
   VNET_GSO_NONE, VNET_GSO_SIZE, VNET_GSO_TCPV4, VNET_GSO_TCPV6, VNET_GSO_TYPE, VNET_GSO_UDP_L4, VNET_HEADER_BYTES, VNET_HEADER_LENGTH,
@@ -24,7 +25,6 @@ const FLAGS_KNOWN: u32 = VNET_FLAG_NEEDS_CHECKSUM | VNET_FLAG_DATA_VALID;
 export const NO_REASON: u32 = 0xffffffff;
 
 /** Header slots that the frame needs to leave through a tunnel: one per segment. `length` includes the virtio-net header. */
-// @ts-ignore: decorator
 @inline function slots(header: usize, length: u32): u32 {
   if (length <= <u32>VNET_HEADER_LENGTH || load<u8>(header, VNET_GSO_TYPE) == VNET_GSO_NONE) return 1;
   return 1 + min(length / max<u32>(load<u16>(header, VNET_GSO_SIZE), 1), SEGMENTS_MAX);
@@ -34,7 +34,6 @@ export const NO_REASON: u32 = 0xffffffff;
  * Takes the next descriptor, which holds a header and a frame, as a packet. Returns null if the chunk has no room for it. `length` includes
  * the header, and may be shorter than one.
  */
-// @ts-ignore: decorator
 @inline export function take(port: u32, header: usize, length: u32): Packet | null {
   const wanted = slots(header, length);
   if (!cursor.fits(wanted)) return null;
@@ -48,7 +47,6 @@ export const NO_REASON: u32 = 0xffffffff;
 }
 
 /** Copies the offload fields into the packet. Returns the drop reason if they are wrong. */
-// @ts-ignore: decorator
 @inline export function check(packet: Packet, header: usize, descriptorFlags: u32): u32 {
   const length = packet.length;
   if (descriptorFlags & RX_FLAG_TRUNCATED) return DROP_TRUNCATED;

@@ -13,6 +13,7 @@
 // out  messages behind what the run has
 // not  here: what the other host does (offload/rejoin)
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { VNET_GSO_TCPV4, VNET_GSO_TCPV6 } from "../shared/abi";
 import { COUNTER_WHOLE_FRAMES } from "../shared/counters";
 import * as ipv4 from "../wire/ipv4";
@@ -37,7 +38,6 @@ const HEAD_MAX: u32 = piece.DISPLACED + piece.PIECES_MAX * piece.LENGTH + HEADER
 let last: u32 = 0;
 
 /** Reports whether the super-frame can be sent whole. */
-// @ts-ignore: decorator
 @inline export function isWhole(packet: Packet): bool {
   const ip = packet.gso == VNET_GSO_TCPV4 ? ipv4.LENGTH : packet.gso == VNET_GSO_TCPV6 ? ipv6.LENGTH : 0;
   return (

@@ -19,6 +19,7 @@
 // CONNECTION_LOG gets a record of each connection that begins, or whose MAC changes. The host saves these, and gives them back to the
 // next engine.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   CONNECTION_ASKED, CONNECTION_BEGUN, CONNECTION_LOCAL, CONNECTION_OWNER, CONNECTION_PORTS, CONNECTION_PROTOCOL, CONNECTION_RECORD_LENGTH,
   CONNECTION_REMOTE,
@@ -87,7 +88,6 @@ export function setEnds(onPort: u32, ownLow: u64, ownHigh: u64, otherLow: u64, o
   remoteHigh = otherHigh;
 }
 
-// @ts-ignore: decorator
 @inline function bucketOf(): usize {
   const hash = mix64(remoteLow ^ (<u64>ports << 24 | <u64>port << 8 | <u64>protocol), remoteHigh ^ localHigh);
   return <usize>CONNECTIONS + <usize>((<u32>(hash >> 32) & (BUCKETS - 1)) * WAYS * SIZE);
@@ -107,7 +107,6 @@ export function find(bothPorts: u32, ipProtocol: u32): Connection | null {
   return null;
 }
 
-// @ts-ignore: decorator
 @inline export function hasEnded(one: Connection): bool {
   return (<u32>one.state & RESET) != 0 || (<u32>one.state & FINISHED) == FINISHED;
 }
@@ -143,18 +142,15 @@ function log(one: Connection): void {
   logged++;
 }
 
-// @ts-ignore: decorator
 @inline function askedAt(one: Connection): usize {
   return <usize>ASKED_MACS + <usize>(slotOf(one) << 3);
 }
 
-// @ts-ignore: decorator
 @inline export function askedOf(one: Connection): u64 {
   return load<u64>(askedAt(one));
 }
 
 /** Records the MAC to which the sandbox sends a packet. It changes if the other end's address moves to another station. */
-// @ts-ignore: decorator
 @inline export function setAsked(one: Connection, mac: u64): void {
   if (askedOf(one) == mac) return;
   store<u64>(askedAt(one), mac);
@@ -200,7 +196,6 @@ export function touch(one: Connection, isLocal: bool, tcpFlags: u32): void {
 
 // ── connections that the rules have come to forbid ──
 
-// @ts-ignore: decorator
 @inline export function isForbidden(one: Connection): bool {
   return (<u32>one.state & FORBIDDEN) != 0;
 }
@@ -226,18 +221,15 @@ export function mayAsk(one: Connection): bool {
 }
 
 /** Slots of the table, all of them free before its first use. */
-// @ts-ignore: decorator
 @inline export function slots(): u32 {
   return cleared ? CONNECTION_MAX : 0;
 }
 
-// @ts-ignore: decorator
 @inline export function at(slot: u32): Connection {
   return changetype<Connection>(<usize>CONNECTIONS + <usize>(slot * SIZE));
 }
 
 /** The number of a connection's slot. */
-// @ts-ignore: decorator
 @inline export function slotOf(one: Connection): u32 {
   return <u32>(changetype<usize>(one) - CONNECTIONS) / SIZE;
 }

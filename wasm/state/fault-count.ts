@@ -9,6 +9,7 @@
 // An entry has the connections of one sender, or the packets of one connection. A full set forgets a connection, whose next packet then
 // begins another one.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { FAULT_COUNTS, FAULT_COUNTS_LENGTH } from "../shared/layout";
 import { mix64 } from "../core/mix";
 
@@ -23,7 +24,6 @@ const SET: u32 = 8;
 const SETS: u32 = FAULT_COUNTS_LENGTH / 16 / 8;
 if (offsetof<Count>() != 16) ERROR("Count must be 16 bytes");
 
-// @ts-ignore: decorator
 @inline function at(index: u32): Count {
   return changetype<Count>(<usize>FAULT_COUNTS + <usize>index * offsetof<Count>());
 }

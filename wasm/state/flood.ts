@@ -16,6 +16,7 @@
 //
 // VTEPs find their source by a hash, but not in a core/hash-table: where eight slots are taken, two VTEPs share a queue instead.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { COUNTER_RX, DROP_PORT_DOWN } from "../shared/counters";
 import {
   FLOOD_DOMAINS, FLOOD_DOMAINS_LENGTH, FLOOD_FRAMES, FLOOD_FRAMES_LENGTH, FLOOD_SOURCES, FLOOD_SOURCES_LENGTH,
@@ -74,12 +75,10 @@ let count: u32 = 0;
 let leaving: u32 = 0; // frames that `next` returned since `release`
 let refused: u32 = 0; // port + 1 of the last refused frame
 
-// @ts-ignore: decorator
 @inline function sourceAt(source: u32): Source {
   return changetype<Source>(<usize>FLOOD_SOURCES + <usize>source * SOURCE_LENGTH);
 }
 
-// @ts-ignore: decorator
 @inline function queueAt(domain: u32): DomainQueue {
   return changetype<DomainQueue>(<usize>FLOOD_DOMAINS + (<usize>domain << 3));
 }

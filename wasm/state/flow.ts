@@ -22,6 +22,7 @@
 // FLOW_LOG gets a record of each flow that begins, and of each that ends. The host saves these, and gives them back to the next engine: a
 // packet from a member that the engine couldn't translate would end the connection.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   FLOW_RECORD_ENDED, FLOW_RECORD_HOST, FLOW_RECORD_LENGTH, FLOW_RECORD_MEMBER, FLOW_RECORD_PORTS, FLOW_RECORD_PROTOCOL, FLOW_RECORD_VIP,
 } from "../shared/abi";
@@ -79,7 +80,6 @@ let protocol: u32 = 0;
 let hash: u64 = 0;
 
 /** Sets the key: the client's address (16 bytes as loaded), both ports as in the client's packets, and the protocol. */
-// @ts-ignore: decorator
 @inline export function seek(clientLow: u64, clientHigh: u64, portsOfClient: u32, ipProtocol: u32): void {
   low = clientLow;
   high = clientHigh;
@@ -89,17 +89,14 @@ let hash: u64 = 0;
 }
 
 /** A number that distinguishes the flow of the last `seek` from most others. */
-// @ts-ignore: decorator
 @inline export function print(): u32 {
   return <u32>hash;
 }
 
-// @ts-ignore: decorator
 @inline function bucket(): usize {
   return <usize>FLOWS + <usize>((<u32>(hash >> 32) & (BUCKETS - 1)) * WAYS * SIZE);
 }
 
-// @ts-ignore: decorator
 @inline function holds(flow: Flow): bool {
   return flow.ports == ports && flow.clientHigh == high && flow.clientLow == low && <u32>flow.protocol == protocol && flow.vip != 0;
 }
@@ -127,13 +124,11 @@ export function ofMember(domain: u32, memberLow: u64, memberHigh: u64): Flow | n
   return null;
 }
 
-// @ts-ignore: decorator
 @inline export function hasEnded(flow: Flow): bool {
   return (<u32>flow.state & RESET) != 0 || (<u32>flow.state & FINISHED) == FINISHED;
 }
 
 /** Reports whether the member has sent a packet. */
-// @ts-ignore: decorator
 @inline export function isAnswered(flow: Flow): bool {
   return (<u32>flow.state & ANSWERED) != 0;
 }
@@ -163,7 +158,6 @@ export function giveWay(flow: Flow): bool {
 }
 
 /** Reports whether the member's packets answer the client's direct packets. */
-// @ts-ignore: decorator
 @inline export function isDirect(flow: Flow): bool {
   return (<u32>flow.state & DIRECT) != 0;
 }
@@ -198,7 +192,6 @@ export function claim(backend: u32, host: u32): bool {
 }
 
 /** The hash that chooses a member for the client's flow. `affinity`: all flows of the client have the same hash. */
-// @ts-ignore: decorator
 @inline export function choiceHash(affinity: bool): u64 {
   return affinity ? mix64(low, high) : hash;
 }
@@ -229,7 +222,6 @@ export function isRefusal(flow: Flow, tcpFlags: u32): bool {
 }
 
 /** How many members refused the flow before its current one. */
-// @ts-ignore: decorator
 @inline export function refusals(flow: Flow): u32 {
   return (<u32>flow.state & REFUSALS) / REFUSAL;
 }

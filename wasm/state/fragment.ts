@@ -9,6 +9,7 @@
 // A newer packet may overwrite the entry of an older one, whose last fragments are then lost. The kernel sends all fragments of a packet
 // together, so this hardly happens.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { FRAGMENTS, FRAGMENTS_LENGTH } from "../shared/layout";
 import * as ipv4 from "../wire/ipv4";
 import * as ipv6 from "../wire/ipv6";
@@ -60,7 +61,6 @@ function printOf(domain: u32, ip: usize, protocol: u32): u64 {
   return mix64(mix64(load<u64>(ip, 8), load<u64>(ip, 16)), mix64(load<u64>(ip, 24), load<u64>(ip, 32)) ^ rest);
 }
 
-// @ts-ignore: decorator
 @inline function at(print: u64): Translation {
   return changetype<Translation>(<usize>FRAGMENTS + <usize>(<u32>print % ENTRIES * LENGTH));
 }

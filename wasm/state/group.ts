@@ -8,6 +8,7 @@
 //
 // Uplinks and the host's own ports count as routers. So do sandboxes with an egress list, because their reports can't leave.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   DOMAIN_FLAG_FLOOD_GROUPS, HEARD_DATA, HEARD_DOMAIN, HEARD_FRAME_LENGTH, HEARD_IPV6, HEARD_KIND, HEARD_LENGTH, HEARD_MESSAGE,
   HEARD_NEWCOMER, HEARD_ROUTER, HEARD_SILENT, HEARD_STATION, PLACE_ALL, PLACE_DOMAIN_SHIFT, PLACE_IPV6, PLACE_ONE, PORT_FLAG_HOST,
@@ -30,22 +31,18 @@ import * as ports from "../tables/port";
 @unmanaged class Entry {
   key: u64;
 
-  // @ts-ignore: decorator
   @inline get isFree(): bool {
     return this.key == 0;
   }
 
-  // @ts-ignore: decorator
   @inline holds(key: u64): bool {
     return this.key == key;
   }
 
-  // @ts-ignore: decorator
   @inline home(_slots: u32): u32 {
     return homeOf(this.key);
   }
 
-  // @ts-ignore: decorator
   @inline moved(_from: u32, _to: u32): void {}
 }
 
@@ -72,12 +69,10 @@ let group: u32 = 0;
 /** The domain and the family, as in a key. */
 let place: u32 = 0;
 
-// @ts-ignore: decorator
 @inline function homeOf(key: u64): u32 {
   return <u32>((mix64(key, 0) >> 32) * <u64>SLOTS >> 32);
 }
 
-// @ts-ignore: decorator
 @inline function search(last: u32, where: u32): Entry {
   const key = (<u64>last << 32) | <u64>where;
   return table.search<Entry, u64>(GROUPS, SLOTS, homeOf(key), key);
@@ -114,7 +109,6 @@ export function noteDropped(packet: Packet): void {
   if (kindOf(packet, <usize>packet.offset + ethernet.LENGTH, isIpv6) == membership.REPORT) note(packet, HEARD_SILENT, isIpv6);
 }
 
-// @ts-ignore: decorator
 @inline function snoops(packet: Packet): bool {
   return (domains.at(packet.domain).flags & DOMAIN_FLAG_FLOOD_GROUPS) == 0;
 }
@@ -131,13 +125,11 @@ function kindOf(packet: Packet, ip: usize, isIpv6: bool): u32 {
 }
 
 /** Reports whether the current flood is for the port. */
-// @ts-ignore: decorator
 @inline export function isForPort(port: u32): bool {
   return receivers == ALL || wantsAll(ports.at(port)) || wants(port);
 }
 
 /** The same for a VTEP. */
-// @ts-ignore: decorator
 @inline export function isForVtep(vtep: u32): bool {
   return receivers == ALL || receivers == ROUTERS_AND_VTEPS || wants(STATION_VTEP | vtep) || wants(STATION_VTEP);
 }

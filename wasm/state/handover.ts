@@ -7,6 +7,7 @@
 // The first worker takes them as if it had received them itself. Both count them as received and the other one also as sent, which the host
 // subtracts from the sums (COUNTER_HANDED_OVER).
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   DOMAIN_FLAG_FIRST_WORKER, HANDOVER_HEADER_LENGTH, PORT_LENGTH, PORT_TX_PACKETS, RX_HANDED_PORT, RX_HANDED_SEGMENT,
 } from "../shared/abi";
@@ -23,7 +24,6 @@ import * as ports from "../tables/port";
 const NO_VNI: u32 = 0xffffffff;
 
 /** Reports whether this engine hands datagrams over. */
-// @ts-ignore: decorator
 @inline export function isDue(): bool {
   return !workers.isFirst() && ports.handover != 0;
 }

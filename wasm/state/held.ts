@@ -13,6 +13,7 @@
 //
 // A packet counts as received when it leaves, so the law of packets holds after every batch.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   CALL_CLIENT, CALL_DOMAIN, CALL_LENGTH, CALL_PORT, CALL_PROTOCOL, CALL_VIP, VNET_HEADER_LENGTH, WAITING_FRAME, WAITING_FRAME_LENGTH,
   WAITING_HOLD, WAITING_PORT, WAITING_SLOT,
@@ -64,18 +65,15 @@ let cursor: u32 = 0;
 /** Why the packet that `next` has returned must be refused. 0: it enters node lb. */
 export let refusal: u32 = 0;
 
-// @ts-ignore: decorator
 @inline function at(index: u32): Entry {
   return changetype<Entry>(<usize>HELD + <usize>index * ENTRY);
 }
 
-// @ts-ignore: decorator
 @inline function packetOf(entry: Entry): Packet {
   return changetype<Packet>(<usize>HELD_FRAMES + <usize>entry.slot * SLOT);
 }
 
 /** Which members may get the packet. */
-// @ts-ignore: decorator
 @inline export function takersOf(packet: Packet): u32 {
   return (packet.flags & FROM_UNDERLAY) != 0 ? backends.HERE : backends.ANYWHERE;
 }

@@ -34,6 +34,7 @@
 // in   packets that gro is about to send, unless a fault is on their way
 // out  at most one record for each flow and batch; native ignores those whose ports it can't connect
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   DOMAIN_FLAG_HAS_VNI, DOMAIN_FLAG_OWN_SOURCES, FDB_FLAG_STATIC, KNOWN_AS_IT_IS, KNOWN_BACKEND, KNOWN_CHANGE, KNOWN_DESTINATION,
   KNOWN_DOMAIN, KNOWN_FROM_MEMBER, KNOWN_GENERATION, KNOWN_HEADER_LENGTH, KNOWN_IS_IPV6, KNOWN_LENGTH, KNOWN_MACS, KNOWN_MTU,
@@ -76,24 +77,20 @@ export function enable(on: bool): void {
 }
 
 /** Reports whether flows are handed over. */
-// @ts-ignore: decorator
 @inline export function areWanted(): bool {
   return enabled && !trace.armed();
 }
 
-// @ts-ignore: decorator
 @inline function slotOf(packet: Packet): usize {
   return <usize>KNOWN_FLOWS + <usize>((packet.flow >> 8 & (SLOTS - 1)) << 2);
 }
 
 /** Never 0, which marks a free slot. */
-// @ts-ignore: decorator
 @inline function keyOf(packet: Packet): u32 {
   return packet.flow | 1;
 }
 
 /** Reports whether the packet's flow has no record in this batch. Flows that share a slot may get several. */
-// @ts-ignore: decorator
 @inline export function isNew(packet: Packet): bool {
   return load<u32>(slotOf(packet)) != keyOf(packet);
 }
@@ -130,7 +127,6 @@ export function mayGoOut(packet: Packet): bool {
 }
 
 /** Reports whether the packet is TCP or UDP with nothing in front of it but Ethernet and a plain IP header, and no end of a connection. */
-// @ts-ignore: decorator
 @inline function isPlain(packet: Packet, flags: u32): bool {
   if ((packet.flags & ~flags) != 0 || <u32>packet.l3 != ethernet.LENGTH) return false;
   const ip = <u32>packet.ethertype == <u32>ETHERTYPE_IPV4 ? ipv4.LENGTH : ipv6.LENGTH;
@@ -140,7 +136,6 @@ export function mayGoOut(packet: Packet): bool {
 }
 
 /** Reports whether the domain has no uplink, and the flows of services don't change with the packet. */
-// @ts-ignore: decorator
 @inline function isSimple(packet: Packet): bool {
   return domains.at(packet.domain).uplink == 0 && original.read(packet);
 }
@@ -181,7 +176,6 @@ function isBehind(domain: u32, mac: u64, vtep: u32): bool {
   return entry !== null && <u32>entry.vtep == vtep;
 }
 
-// @ts-ignore: decorator
 @inline function isCaptured(packet: Packet): bool {
   return capture.armed() && (ports.captured(packet.port, packet.domain) || ports.captured(packet.toPort, packet.domain));
 }

@@ -15,6 +15,7 @@
 //   - packets whose sender isn't known to have the address: `takeBack` finds flows by it
 //   - a member's flows to its own service, and those of the routing mesh
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { KNOWN_AS_IT_IS, KNOWN_FROM_MEMBER, KNOWN_TO_MEMBER } from "../shared/abi";
 import { IP_PROTOCOL_TCP } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
@@ -124,7 +125,6 @@ function isSteady(flow: flows.Flow): bool {
   return flow.host == 0 && !flows.isDirect(flow) && !flows.hasEnded(flow);
 }
 
-// @ts-ignore: decorator
 @inline function isOwn(low: u64, high: u64, owner: u64): bool {
   return neighbors.find(domain, low, high) == owner;
 }

@@ -14,6 +14,7 @@
 // A router that received a run of datagrams as one (GRO) quotes the first of them with the length of all. So the first segment of a
 // super-frame is recorded, and a quoted length may be greater than the recorded one.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { PATH_PROOFS, PATH_PROOFS_LENGTH } from "../shared/layout";
 import { PATH_MTU_AGE_S, PROOF_WAIT_S, VTEP_MAX } from "../shared/limits";
 import { VXLAN_HEADER_LENGTH } from "../shared/protocol";
@@ -30,7 +31,6 @@ if (WAIT < PROOF_LENGTH) ERROR("WAIT is inside of the record");
 const STRIDE: usize = 128;
 if (VTEP_MAX * 128 > PATH_PROOFS_LENGTH) ERROR("PATH_PROOFS outgrows its region");
 
-// @ts-ignore: decorator
 @inline function at(vtep: u32): usize {
   return <usize>PATH_PROOFS + <usize>vtep * STRIDE;
 }
@@ -51,7 +51,6 @@ export function confirm(vtep: u32, bytes: u32): void {
 }
 
 /** Reports whether a proof is awaited or was found. Only VXLAN may be sent then. */
-// @ts-ignore: decorator
 @inline export function needsVxlan(vtep: u32): bool {
   return vteps.at(vtep).suspectedMtu != 0 && clock.seconds() < load<u32>(at(vtep), WAIT);
 }

@@ -11,6 +11,7 @@
 // A pair that wants more than in the last interval takes from others for a moment. `level` falls then. When half of it is used, it lowers
 // the shares until the sum is right again.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { POLLED_MS, RELAY_PAIRS, RELAY_PAIRS_LENGTH, RELAY_PAIR_INDEX, RELAY_PAIR_INDEX_LENGTH } from "../shared/layout";
 import { RELAY_MAX } from "../shared/limits";
 import { clear } from "../core/memory";
@@ -52,12 +53,10 @@ let levelMs: f64 = 0;
 let beganMs: f64 = 0; // start of the interval
 let pairs: u32 = 0;
 
-// @ts-ignore: decorator
 @inline function at(pair: u32): Pair {
   return changetype<Pair>(<usize>RELAY_PAIRS + <usize>pair * PAIR_LENGTH);
 }
 
-// @ts-ignore: decorator
 @inline function bucket(): f64 {
   return max<f64>(BUCKET_MIN, share * BUCKET_MS);
 }

@@ -10,6 +10,7 @@
 // The flow's hash chooses the slot, and a newer SYN overwrites the older one. Members refuse within a millisecond, so this hardly happens
 // in between. If it does, the client is refused.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { COUNTER_ORIGINATED } from "../shared/counters";
 import { SYNS, SYNS_LENGTH } from "../shared/layout";
 import * as ethernet from "../wire/ethernet";
@@ -30,7 +31,6 @@ if (SYNS_LENGTH % 192 != 0) ERROR("SYNS must be whole slots");
 
 let cleared = false;
 
-// @ts-ignore: decorator
 @inline function slot(): Packet {
   return changetype<Packet>(<usize>SYNS + <usize>(flows.print() % SLOTS * LENGTH));
 }

@@ -22,6 +22,7 @@
 // not here: floods, ARP and neighbour discovery; ICMP errors, which belong to other connections; frames between a virtual machine and the
 // interface that serves it
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   PORT_SERVICE, WATCHED_BEGAN, WATCHED_BY_SECOND, WATCHED_FIRST_BYTES, WATCHED_FIRST_FINISHED, WATCHED_LENGTH_EACH, WATCHED_PORTS,
   WATCHED_RESET, WATCHED_SECOND_FINISHED, WATCHED_SEEN_BEGIN, WATCHED_STATE, WATCHED_VIP,
@@ -201,28 +202,23 @@ function comesFirst(): bool {
 
 // ── the table ──
 
-// @ts-ignore: decorator
 @inline function at(slot: u32): Watched {
   return changetype<Watched>(<usize>WATCHED + <usize>(slot * SIZE));
 }
 
-// @ts-ignore: decorator
 @inline function slotOf(one: Watched): u32 {
   return <u32>(changetype<usize>(one) - WATCHED) / SIZE;
 }
 
 /** Slot `way` of the bucket at slot `bucket` and the adjacent bucket. */
-// @ts-ignore: decorator
 @inline function slotIn(bucket: u32, way: u32): u32 {
   return way < WAYS ? bucket + way : (bucket ^ WAYS) + way - WAYS;
 }
 
-// @ts-ignore: decorator
 @inline function isMarked(bits: usize, slot: u32): bool {
   return (<u32>load<u8>(bits + <usize>(slot >> 3)) & (1 << (slot & 7))) != 0;
 }
 
-// @ts-ignore: decorator
 @inline function mark(bits: usize, slot: u32): void {
   const byte = bits + <usize>(slot >> 3);
   store<u8>(byte, <u8>(<u32>load<u8>(byte) | (1 << (slot & 7))));

@@ -14,6 +14,7 @@
 //
 // A host that captures its underlay gives no answers. So it soon receives VXLAN, which can be read.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { FDB_PORT, FDB_VTEP } from "../shared/abi";
 import { COUNTER_ORIGINATED } from "../shared/counters";
 import { AGREEMENTS, AGREEMENTS_LENGTH } from "../shared/layout";
@@ -48,19 +49,16 @@ export function enable(on: bool): void {
   enabled = on;
 }
 
-// @ts-ignore: decorator
 @inline function at(vtep: u32): Agreement {
   return changetype<Agreement>(<usize>AGREEMENTS + <usize>(vtep * 16));
 }
 
 /** Reports whether the VTEP recently confirmed that it accepts whole frames. */
-// @ts-ignore: decorator
 @inline export function accepts(vtep: u32): bool {
   return enabled && clock.seconds() < at(vtep).until;
 }
 
 /** Reports whether it is time to ask the VTEP. */
-// @ts-ignore: decorator
 @inline export function isDue(vtep: u32): bool {
   return enabled && clock.seconds() >= at(vtep).askAt;
 }

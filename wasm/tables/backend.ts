@@ -26,6 +26,7 @@
 // members. Such a host has the weight of all its members, and chooses among them itself. So other hosts only need to know how many it has,
 // and the overlay needs no address for each member. A change of members is known first on their own host.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   BACKEND_ADDRESS, BACKEND_FLOWS, BACKEND_FROM_BYTES, BACKEND_IN_VIP_DOMAIN, BACKEND_IS_SPARE, BACKEND_LENGTH, BACKEND_MAC, BACKEND_ON_HOST,
   BACKEND_OPEN, BACKEND_PLACE, BACKEND_VIP, BACKEND_WEIGHT, WEIGHT_OF_SPARE,
@@ -72,12 +73,10 @@ if (offsetof<Backend>("isSpare") != BACKEND_IS_SPARE) ERROR("isSpare is not at B
 if (BACKEND_MAX * BACKEND_LENGTH > BACKENDS_LENGTH) ERROR("BACKENDS outgrows its region");
 
 /** The entry of an index below BACKEND_MAX. It may be unset. */
-// @ts-ignore: decorator
 @inline export function at(backend: u32): Backend {
   return changetype<Backend>(<usize>BACKENDS + <usize>backend * BACKEND_LENGTH);
 }
 
-// @ts-ignore: decorator
 @inline export function isSet(backend: u32): bool {
   return backend != 0 && backend < <u32>BACKEND_MAX && at(backend).used != 0;
 }
@@ -131,20 +130,17 @@ export function chooseNext(vip: u32, hash: u64, among: u32, refusing: u32, refus
   return others + spares > refusals ? choose(vip, hash, SPARE, refusing) : 0;
 }
 
-// @ts-ignore: decorator
 @inline function isAmong(member: Backend, among: u32): bool {
   if (among == SPARE) return member.isSpare != 0;
   return (member.weight == 0) == (among == LEAVING) && (among == ANYWHERE || !isHost(member));
 }
 
-// @ts-ignore: decorator
 @inline function draw(backend: Backend, hash: u64, weighted: bool): f64 {
   const drawn = (<f64>(mix64(hash ^ backend.addressLow, backend.addressHigh) >> 11) + 0.5) * (1.0 / 9007199254740992.0);
   return weighted && backend.weight != 0 ? Math.log(drawn) / <f64>backend.weight : drawn;
 }
 
 /** Reports whether the member may get new TCP connections, if only as a spare. */
-// @ts-ignore: decorator
 @inline export function takesConnections(backend: u32): bool {
   return at(backend).weight != 0 || at(backend).isSpare != 0;
 }
@@ -186,7 +182,6 @@ export function mayServe(low: u64, high: u64): bool {
 }
 
 /** Where the members are counted whose address has the same hash. */
-// @ts-ignore: decorator
 @inline function countOf(low: u64, high: u64): usize {
   return <usize>SERVING + (<usize>(mix64(low, high) >> 32) & (<usize>SERVING_LENGTH / 2 - 1)) * 2;
 }
@@ -197,13 +192,11 @@ function account(entry: Backend, by: i32): void {
 }
 
 /** The member's bridge domain. */
-// @ts-ignore: decorator
 @inline export function domainOf(backend: Backend): u32 {
   return <u32>backend.place == <u32>BACKEND_IN_VIP_DOMAIN ? vips.at(backend.vip).domain : backend.place;
 }
 
 /** Reports whether the backend represents another host with members. */
-// @ts-ignore: decorator
 @inline export function isHost(backend: Backend): bool {
   return <u32>backend.place == <u32>BACKEND_ON_HOST;
 }

@@ -14,6 +14,7 @@
 //
 // VNI_INDEX leads from a VNI to its domain. Its keys are VNI + 1, since 0 is a valid VNI.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   DOMAIN_FDB_AGE_S, DOMAIN_FDB_LIMIT, DOMAIN_FLAGS, DOMAIN_GENERATION, DOMAIN_LENGTH, DOMAIN_MTU, DOMAIN_USED, DOMAIN_VNI, VNI_NONE,
 } from "../shared/abi";
@@ -59,12 +60,10 @@ const SLOTS: u32 = VNI_INDEX_LENGTH / index.PAIR_LENGTH;
 if (DOMAIN_MAX * 2 > VNI_INDEX_LENGTH / index.PAIR_LENGTH) ERROR("VNI_INDEX would be more than half full");
 
 /** The entry of an index below DOMAIN_MAX. It may be unset. */
-// @ts-ignore: decorator
 @inline export function at(domain: u32): BridgeDomain {
   return changetype<BridgeDomain>(<usize>DOMAINS + <usize>domain * LENGTH);
 }
 
-// @ts-ignore: decorator
 @inline export function isSet(domain: u32): bool {
   return domain < <u32>DOMAIN_MAX && at(domain).used != 0;
 }

@@ -7,6 +7,7 @@
 //
 // Which address identifies the sandbox depends on where the packet comes from (faults/ends).
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   FAULT_REMOTE_ADDRESS, FAULT_REMOTE_BY_IP, FAULT_REMOTE_BY_MAC, FAULT_REMOTE_KEY, FAULT_REMOTE_LENGTH, FAULT_REMOTE_OUTSIDE,
 } from "../shared/abi";
@@ -22,25 +23,20 @@ import { Sides } from "./fault";
   low: u64; // bytes 0..8 of the address as loaded
   high: u64; // 8..16
 
-  // @ts-ignore: decorator
   @inline get isFree(): bool {
     return this.key == 0;
   }
 
-  // @ts-ignore: decorator
   @inline holds(_key: u32): bool {
     return this.key == wantedKey && this.low == wantedLow && this.high == wantedHigh;
   }
 
-  // @ts-ignore: decorator
   @inline home(_slots: u32): u32 {
     return homeOf(this.key, this.low, this.high);
   }
 
-  // @ts-ignore: decorator
   @inline moved(_from: u32, _to: u32): void {}
 
-  // @ts-ignore: decorator
   @inline copyTo(target: usize): u32 {
     memory.copy(target, changetype<usize>(this), FAULT_REMOTE_LENGTH);
     return FAULT_REMOTE_LENGTH;
@@ -60,7 +56,6 @@ let wantedKey: u32 = 0;
 let wantedLow: u64 = 0;
 let wantedHigh: u64 = 0;
 
-// @ts-ignore: decorator
 @inline function homeOf(key: u32, low: u64, high: u64): u32 {
   return <u32>(((mix64(low ^ <u64>key, high) >> 32) * <u64>SLOTS) >> 32);
 }
@@ -75,7 +70,6 @@ function search(key: u32, low: u64, high: u64): Remote {
 // ── for the data path ──
 
 /** Reports whether faults hit any sandbox on other hosts. */
-// @ts-ignore: decorator
 @inline export function areAny(): bool {
   return used != 0;
 }

@@ -12,6 +12,7 @@
 //
 // not here: later fragments have no ports, so a fault for some ports hits only the first fragment, which is enough to lose the packet
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   FAULT_DELAY_MS, FAULT_ENDS_AT_MS, FAULT_FLAG_BOTH, FAULT_FLAG_SET, FAULT_KIND, FAULT_LENGTH, FAULT_LOSS, FAULT_NAME, FAULT_RANGE,
   FAULT_RECEIVES, FAULT_SEED, FAULT_SENDS, FAULT_SIDES_LENGTH as SIDES_LENGTH, FAULT_SIDE_RECEIVES, FAULT_SIDE_SENDS,
@@ -56,12 +57,10 @@ const ALL_PORTS: u32 = 0xffff;
 let set: u64 = 0;
 let both: u64 = 0;
 
-// @ts-ignore: decorator
 @inline export function at(fault: u32): Fault {
   return changetype<Fault>(<usize>FAULTS + <usize>(fault * FAULT_LENGTH));
 }
 
-// @ts-ignore: decorator
 @inline export function sidesOf(port: u32): Sides {
   return changetype<Sides>(<usize>FAULT_SIDES + <usize>(port * SIDES_LENGTH));
 }
@@ -69,13 +68,11 @@ let both: u64 = 0;
 // ── for the data path ──
 
 /** Reports whether there are any faults. */
-// @ts-ignore: decorator
 @inline export function armed(): bool {
   return set != 0;
 }
 
 /** Reports whether there are faults on the path between the two. */
-// @ts-ignore: decorator
 @inline export function areBetween(sender: Sides, receiver: Sides): bool {
   return ((sender.sends & receiver.receives) | (sender.receives & receiver.sends & both)) != 0;
 }
@@ -94,7 +91,6 @@ export function thatHit(sender: Sides, receiver: Sides, packet: Packet): u64 {
 }
 
 /** The number for the name of the port's sandbox. */
-// @ts-ignore: decorator
 @inline export function nameOf(port: u32): u32 {
   return sidesOf(port).name;
 }
@@ -109,7 +105,6 @@ function covers(fault: Fault, packet: Packet, toServer: bool, fromServer: bool):
   return (toServer && isIn(fault.range, transport.destination())) || (fromServer && isIn(fault.range, transport.source()));
 }
 
-// @ts-ignore: decorator
 @inline function isIn(range: u32, port: u32): bool {
   return range >> 16 <= port && port <= (range & 0xffff);
 }

@@ -19,6 +19,7 @@
 // entries, and those still in use from time to time, so the others don't forget them. The host passes these on (core/news) before the batch
 // is sent. So when the answer arrives, the entry has arrived as well.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   FDB_AGE_S, FDB_ENTRY_LENGTH, FDB_FLAG_HEARD, FDB_FLAG_SHARED, FDB_FLAG_STATIC, FDB_PORT, FDB_VTEP, PORT_NONE,
 } from "../shared/abi";
@@ -43,17 +44,14 @@ import * as vteps from "./vtep";
   port: u16;
   seen: u16;
 
-  // @ts-ignore: decorator
   @inline get isFree(): bool {
     return this.key == 0;
   }
 
-  // @ts-ignore: decorator
   @inline holds(key: u64): bool {
     return this.key == key;
   }
 
-  // @ts-ignore: decorator
   @inline home(_slots: u32): u32 {
     return home(this.key);
   }
@@ -90,46 +88,38 @@ let prefetched: u64 = 0;
 let orphansFrom: u32 = 0; // slots below it have no orphans
 
 /** `mac`: the six bytes as one big-endian number. */
-// @ts-ignore: decorator
 @inline export function keyOf(domain: u32, mac: u64): u64 {
   return (<u64>domain << 48) | mac;
 }
 
-// @ts-ignore: decorator
 @inline function at(slot: u32): FdbEntry {
   return table.at<FdbEntry>(FDB, slot);
 }
 
-// @ts-ignore: decorator
 @inline function home(key: u64): u32 {
   return <u32>((key * SPREAD) >> shift);
 }
 
-// @ts-ignore: decorator
 @inline function domainOf(entry: FdbEntry): domains.BridgeDomain {
   return domains.at(<u32>(entry.key >> 48));
 }
 
 /** The entry of `key`, or the free slot where it belongs. */
-// @ts-ignore: decorator
 @inline function search(key: u64): FdbEntry {
   return table.search<FdbEntry, u64>(FDB, slots, home(key), key);
 }
 
-// @ts-ignore: decorator
 @inline export function find(key: u64): FdbEntry | null {
   const entry = search(key);
   return entry.isFree ? null : entry;
 }
 
 /** Reports whether the table is so large that searches wait for memory. Only then does `prefetch` help. */
-// @ts-ignore: decorator
 @inline export function isLarge(): bool {
   return used > CACHED_ENTRIES;
 }
 
 /** Loads the first slot of a search for `key`. The loads of successive calls wait for memory at the same time. */
-// @ts-ignore: decorator
 @inline export function prefetch(key: u64): void {
   prefetched ^= load<u64>(changetype<usize>(at(home(key)))); // the result is kept to stop compilers from omitting the load
 }
@@ -178,7 +168,6 @@ function insert(entry: FdbEntry, key: u64, port: u32, vtep: u32, now: u16): u32 
 }
 
 /** Turns a free slot into a learned entry. Reports false if there is no room. */
-// @ts-ignore: decorator
 @inline function fill(entry: FdbEntry, key: u64, port: u32, vtep: u32, now: u16): bool {
   const domain = domains.at(<u32>(key >> 48));
   if (used >= learnedMax || domain.learned >= domain.fdbLimit) return false;
@@ -324,7 +313,6 @@ export function forgetOrphans(): void {
 }
 
 /** Reports whether there may be orphans. */
-// @ts-ignore: decorator
 @inline export function hasOrphans(): bool {
   return orphansFrom < slots;
 }

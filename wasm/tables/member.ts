@@ -8,6 +8,7 @@
 //
 // This is a hash table with a list for each domain threaded through it.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { MEMBER_ENTRY_LENGTH } from "../shared/abi";
 import { MEMBERS, MEMBERS_LENGTH } from "../shared/layout";
 import { DOMAIN_MAX, MEMBER_MAX } from "../shared/limits";
@@ -20,17 +21,14 @@ import * as domains from "./bridge-domain";
   next: u32;
   previous: u32;
 
-  // @ts-ignore: decorator
   @inline get isFree(): bool {
     return this.key == 0;
   }
 
-  // @ts-ignore: decorator
   @inline holds(key: u32): bool {
     return this.key == key;
   }
 
-  // @ts-ignore: decorator
   @inline home(slots: u32): u32 {
     return table.scaled(this.key, slots);
   }
@@ -42,7 +40,6 @@ import * as domains from "./bridge-domain";
     if (this.next != 0) at(this.next - 1).previous = to + 1;
   }
 
-  // @ts-ignore: decorator
   @inline copyTo(target: usize): u32 {
     store<u32>(target, this.key);
     return MEMBER_ENTRY_LENGTH;
@@ -56,17 +53,14 @@ if (MEMBER_MAX >= MEMBERS_LENGTH / 12) ERROR("MEMBERS must keep a free slot");
 
 let count: u32 = 0;
 
-// @ts-ignore: decorator
 @inline function at(slot: u32): Member {
   return table.at<Member>(MEMBERS, slot);
 }
 
-// @ts-ignore: decorator
 @inline function keyOf(domain: u32, vtep: u32): u32 {
   return (domain << 16) | vtep;
 }
 
-// @ts-ignore: decorator
 @inline function search(key: u32): Member {
   return table.search<Member, u32>(MEMBERS, SLOTS, table.scaled(key, SLOTS), key);
 }
@@ -76,17 +70,14 @@ export function has(domain: u32, vtep: u32): bool {
 }
 
 /** The list of a domain: `for (let m = first(domain); m != 0; m = next(m)) vtepOf(m)`. */
-// @ts-ignore: decorator
 @inline export function first(domain: u32): u32 {
   return domains.at(domain).firstMember;
 }
 
-// @ts-ignore: decorator
 @inline export function next(member: u32): u32 {
   return at(member - 1).next;
 }
 
-// @ts-ignore: decorator
 @inline export function vtepOf(member: u32): u32 {
   return at(member - 1).key & 0xffff;
 }

@@ -6,6 +6,7 @@
 //   │ address        │ domain:16 │ MAC:48     │      │   IPv4 as ::ffff:a.b.c.d; a free slot has 0 for domain and MAC
 //   └────────────────┴────────────────────────┴──────┘
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { NEIGHBOR_ENTRY_LENGTH } from "../shared/abi";
 import { NEIGHBOR_KEY, NEIGHBORS, NEIGHBORS_LENGTH } from "../shared/layout";
 import { NEIGHBOR_SLOTS } from "../shared/limits";
@@ -20,31 +21,25 @@ import * as domains from "./bridge-domain";
   key: u64; // domain << 48 | MAC
   pad: u64;
 
-  // @ts-ignore: decorator
   @inline get isFree(): bool {
     return this.key == 0;
   }
 
-  // @ts-ignore: decorator
   @inline get domain(): u32 {
     return <u32>(this.key >> 48);
   }
 
-  // @ts-ignore: decorator
   @inline holds(wanted: Neighbor): bool {
     return this.addressHigh == wanted.addressHigh && this.addressLow == wanted.addressLow && this.domain == wanted.domain;
   }
 
-  // @ts-ignore: decorator
   @inline home(slots: u32): u32 {
     const x = (this.addressLow * 0x9e3779b97f4a7c15) ^ (this.addressHigh + (<u64>this.domain << 20));
     return <u32>(((x * 0xd6e8feb86659fd93) >> 32) * <u64>slots >> 32);
   }
 
-  // @ts-ignore: decorator
   @inline moved(_from: u32, _to: u32): void {}
 
-  // @ts-ignore: decorator
   @inline copyTo(target: usize): u32 {
     memory.copy(target, changetype<usize>(this), NEIGHBOR_ENTRY_LENGTH);
     return NEIGHBOR_ENTRY_LENGTH;
@@ -60,7 +55,6 @@ if (NEIGHBOR_SLOTS * NEIGHBOR_ENTRY_LENGTH > NEIGHBORS_LENGTH) ERROR("NEIGHBORS 
 
 let used: u32 = 0;
 
-// @ts-ignore: decorator
 @inline function at(slot: u32): Neighbor {
   return table.at<Neighbor>(NEIGHBORS, slot);
 }

@@ -7,6 +7,7 @@
 // A frame claims its IP source, or what it says by ARP or neighbour discovery. Tagged frames are not of the network whose addresses are
 // known.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { FDB_FLAG_STATIC } from "../shared/abi";
 import { ETHERTYPE_ARP, ETHERTYPE_IPV4, ETHERTYPE_IPV6, IP_PROTOCOL_ICMPV6 } from "../shared/protocol";
 import * as arp from "../wire/arp";
@@ -54,7 +55,6 @@ function advertisesOwn(packet: Packet): bool {
   return isHere6(packet.domain, ndp.target(message));
 }
 
-// @ts-ignore: decorator
 @inline function isHere6(domain: u32, address: usize): bool {
   return isHere(domain, load<u64>(address), load<u64>(address, 8));
 }

@@ -5,6 +5,7 @@
 //   IP │ UDP │ VXLAN │ frame
 //   IP │ UDP, unless ESP uses protocol 50 │ SPI .. IV │ UDP, VXLAN, frame, padding to 4, trailer │ ICV
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { TRANSLATED, TRANSLATED_LENGTH } from "../shared/layout";
 import { VTEP_MAX } from "../shared/limits";
 import { ESP_HEADER_LENGTH, ESP_IV_LENGTH, ESP_TRAILER_LENGTH, UDP_HEADER_LENGTH, VXLAN_HEADER_LENGTH } from "../shared/protocol";
@@ -23,7 +24,6 @@ let translated: u32 = 0; // entries of TRANSLATED
 const INNER: u32 = UDP_HEADER_LENGTH + VXLAN_HEADER_LENGTH + ESP_TRAILER_LENGTH;
 
 /** Bytes before a plaintext frame to `vtep`. */
-// @ts-ignore: decorator
 @inline export function plainOverhead(vtep: u32): u32 {
   return (vteps.isIpv4(vtep) ? ipv4.LENGTH : ipv6.LENGTH) + <u32>UDP_HEADER_LENGTH + <u32>VXLAN_HEADER_LENGTH;
 }

@@ -17,6 +17,7 @@
 // `errors` and `second` limit ICMP errors. Each port has its own limit, so that one sandbox can't use up the errors by which its neighbours
 // learn their path MTU.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   DOMAIN_FLAG_CAPTURE, PORT_DOMAIN, PORT_DROPS, PORT_ESP, PORT_FLAG_CAPTURE, PORT_FLAGS, PORT_HANDOVER, PORT_KIND, PORT_LENGTH, PORT_LISTS,
   PORT_MTU, PORT_NONE, PORT_OWNER, PORT_PACKET, PORT_PARENT, PORT_PATH_MTU, PORT_RX_BYTES, PORT_RX_PACKETS, PORT_SERVES, PORT_SERVICE,
@@ -95,36 +96,30 @@ let isNew: bool = false;
 let isForAll: bool = false;
 
 /** The entry of an index below PORT_MAX. It is unset if its kind is PORT_NONE. */
-// @ts-ignore: decorator
 @inline export function at(port: u32): Port {
   return changetype<Port>(<usize>PORTS + <usize>port * PORT_LENGTH);
 }
 
-// @ts-ignore: decorator
 @inline export function isSet(port: u32): bool {
   return port < <u32>PORT_MAX && at(port).kind != PORT_NONE;
 }
 
 /** Reports whether ports of this kind carry other hosts' tunnels, and so are in no domain. */
-// @ts-ignore: decorator
 @inline export function isUnderlay(kind: u32): bool {
   return kind == PORT_UNDERLAY || kind == PORT_ESP || kind == PORT_PATH_MTU || kind == PORT_HANDOVER;
 }
 
 /** Reports whether the port exists and sends ESP. */
-// @ts-ignore: decorator
 @inline export function isEsp(port: u32): bool {
   return isSet(port) && at(port).kind == PORT_ESP;
 }
 
 /** Reports whether ports of this kind are in the list of their bridge domain. */
-// @ts-ignore: decorator
 @inline export function isBridged(kind: u32): bool {
   return !isUnderlay(kind) && kind != PORT_PACKET && kind != PORT_SERVICE;
 }
 
 /** The input node for ports of this kind. tap-input also drops anything received by unknown ports. */
-// @ts-ignore: decorator
 @inline function inputOf(kind: u32): u32 {
   if (kind == PORT_UNDERLAY) return NODE_UNDERLAY_INPUT;
   if (kind == PORT_ESP) return NODE_ESP_DECRYPT;
@@ -133,7 +128,6 @@ let isForAll: bool = false;
 }
 
 /** The input node for the next receive descriptor. */
-// @ts-ignore: decorator
 @inline export function nextInput(): u32 {
   const port: u32 = load<u16>(cursor.descriptor(), RX_PORT);
   return inputOf(isSet(port) ? at(port).kind : PORT_NONE);
@@ -222,12 +216,10 @@ export function narrow(port: u32): void {
 }
 
 /** Reports whether the open connections of any port must be judged again. */
-// @ts-ignore: decorator
 @inline export function needsRevision(): bool {
   return isForSome;
 }
 
-// @ts-ignore: decorator
 @inline export function isNarrowed(port: u32): bool {
   return isForAll || at(port).narrowed == revision;
 }
@@ -239,7 +231,6 @@ export function takeNarrowed(): bool {
   return was;
 }
 
-// @ts-ignore: decorator
 @inline export function hasNarrowed(): bool {
   return isNew;
 }

@@ -10,6 +10,7 @@
 // Bits 29 and 30 of an SPI count the keys of one session, and are 0 here: new keys need no new entry. Sender and receiver are the addresses
 // of VTEPs. These may come and go while an entry stands, so the order doesn't matter.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   RELAY_BYTES, RELAY_LENGTH, RELAY_PACKETS, RELAY_RECEIVER, RELAY_SENDER, RELAY_SPI, RELAY_SPI_MASK,
 } from "../shared/abi";
@@ -39,18 +40,15 @@ if (RELAY_MAX * 2 > RELAY_INDEX_LENGTH / index.PAIR_LENGTH) ERROR("RELAY_INDEX w
 const SLOTS: u32 = RELAY_INDEX_LENGTH / index.PAIR_LENGTH;
 
 /** The entry of an index below RELAY_MAX. It may be unset. */
-// @ts-ignore: decorator
 @inline export function at(relay: u32): Relay {
   return changetype<Relay>(<usize>RELAYS + <usize>relay * RELAY_LENGTH);
 }
 
 /** Address of the 16 bytes with the sender's address. */
-// @ts-ignore: decorator
 @inline export function senderOf(relay: u32): usize {
   return changetype<usize>(at(relay)) + RELAY_SENDER;
 }
 
-// @ts-ignore: decorator
 @inline export function receiverOf(relay: u32): usize {
   return changetype<usize>(at(relay)) + RELAY_RECEIVER;
 }

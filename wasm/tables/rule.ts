@@ -14,6 +14,7 @@
 // A search looks for the address with each length that any prefix has. There are few different ones, and this happens once for a
 // connection.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   RULE_ADDRESS, RULE_ENTRY_LENGTH, RULE_FIRST, RULE_FLAG_OUTSIDE, RULE_FLAGS, RULE_LAST, RULE_LENGTH, RULE_LENGTH_GROUP, RULE_LENGTH_PORT,
   RULE_LIST, RULE_LIST_UNREACHABLE, RULE_PORT, RULE_PORT_GROUPS, RULE_PORT_INSIDE, RULE_PROTOCOL,
@@ -45,28 +46,23 @@ export const ANY: u32 = 0xffffffff;
   pad: u16;
   pad2: u32;
 
-  // @ts-ignore: decorator
   @inline get isFree(): bool {
     return this.port == 0;
   }
 
-  // @ts-ignore: decorator
   @inline holds(wanted: Rule): bool {
     const a = changetype<usize>(this);
     const b = changetype<usize>(wanted);
     return !v128.any_true(v128.or(v128.xor(v128.load(a), v128.load(b)), v128.xor(v128.load(a, 16), v128.load(b, 16))));
   }
 
-  // @ts-ignore: decorator
   @inline home(slots: u32): u32 {
     const port: u32 = isGroup(this.port) ? RULE_PORT_GROUPS : this.port;
     return homeOf(port, this.list, this.length, this.addressLow, this.addressHigh, slots);
   }
 
-  // @ts-ignore: decorator
   @inline moved(_from: u32, _to: u32): void {}
 
-  // @ts-ignore: decorator
   @inline copyTo(target: usize): u32 {
     memory.copy(target, changetype<usize>(this), RULE_ENTRY_LENGTH);
     return RULE_ENTRY_LENGTH;
@@ -89,7 +85,6 @@ if (RULE_MAX * 4 > RULES_LENGTH / RULE_ENTRY_LENGTH * 3) ERROR("RULES would be m
 
 let used: u32 = 0;
 
-// @ts-ignore: decorator
 @inline function at(slot: u32): Rule {
   return table.at<Rule>(RULES, slot);
 }
@@ -98,19 +93,16 @@ let used: u32 = 0;
  * Rules with the same port, list and prefix are adjacent, whatever their protocols and ports. So are rules of all groups with the same
  * prefix.
  */
-// @ts-ignore: decorator
 @inline function homeOf(port: u32, list: u32, length: u32, low: u64, high: u64, slots: u32): u32 {
   const place = (<u64>port << 16) | (<u64>list << 8) | <u64>length;
   return <u32>((mix64(low ^ place, high) >> 32) * <u64>slots >> 32);
 }
 
 /** The first `bits` bits of eight bytes, as loaded. */
-// @ts-ignore: decorator
 @inline function mask(bits: u32): u64 {
   return bits == 0 ? 0 : bits >= 64 ? u64.MAX_VALUE : bswap<u64>(u64.MAX_VALUE << (64 - <u64>bits));
 }
 
-// @ts-ignore: decorator
 @inline function countOf(length: u32): usize {
   return <usize>RULE_COUNTS + <usize>(4 * length);
 }
@@ -176,7 +168,6 @@ export function names(port: u32, list: u32, length: u32, number: u32, protocol: 
 }
 
 /** Reports whether the rule applies to this protocol and port. A rule without ports applies to all protocols. */
-// @ts-ignore: decorator
 @inline function covers(rule: Rule, protocol: u32, destination: u32): bool {
   if (rule.protocol != 0 && <u32>rule.protocol != protocol) return false;
   return <u32>rule.first <= destination && destination <= <u32>rule.last;
@@ -195,7 +186,6 @@ export function isGroup(port: u32): bool {
 }
 
 /** The group or port that a rule names in place of an address. */
-// @ts-ignore: decorator
 @inline export function numberIn(low: u64): u32 {
   return bswap<u32>(<u32>low);
 }

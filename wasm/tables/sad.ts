@@ -5,6 +5,7 @@
 // sequence number may be sent twice under one key. So `claim` continues after the last number of the former engine, and keeps the replay
 // window of an inbound association.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { SA_FLAG_OUTBOUND, SA_LENGTH } from "../shared/abi";
 import { SAD, SAD_LENGTH, SPI_INDEX, SPI_INDEX_LENGTH } from "../shared/layout";
 import { SA_MAX } from "../shared/limits";
@@ -20,12 +21,10 @@ const SLOTS: u32 = SPI_INDEX_LENGTH / index.PAIR_LENGTH;
 const SKIP: u64 = 1 << 20;
 
 /** The entry of an index below SA_MAX. It may be unset. */
-// @ts-ignore: decorator
 @inline export function at(sa: u32): SecurityAssociation {
   return changetype<SecurityAssociation>(<usize>SAD + <usize>sa * SA_LENGTH);
 }
 
-// @ts-ignore: decorator
 @inline export function isSet(sa: u32): bool {
   return sa != 0 && sa < <u32>SA_MAX && at(sa).used != 0;
 }

@@ -9,6 +9,7 @@
 //
 // An entry is one field, which changes between two batches. So each packet is sent by either the old association or the new one.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { SPD_ENTRY_LENGTH, SPD_SA } from "../shared/abi";
 import { SPD, SPD_LENGTH } from "../shared/layout";
 import { VTEP_MAX } from "../shared/limits";
@@ -17,7 +18,6 @@ const ENTRY: usize = SPD_ENTRY_LENGTH;
 if (VTEP_MAX * SPD_ENTRY_LENGTH > SPD_LENGTH) ERROR("SPD outgrows its region");
 
 /** The association for `vtep`, an index below VTEP_MAX; 0 if there is none. */
-// @ts-ignore: decorator
 @inline export function outbound(vtep: u32): u32 {
   return load<u16>(<usize>SPD + <usize>vtep * ENTRY, SPD_SA);
 }

@@ -4,6 +4,7 @@
 // UPLINK_INDEX leads from parent and VLAN to the uplink. VLAN 0 stands for frames without a tag or with a priority tag. A domain's entry
 // names its uplink, so frames for unknown stations go there without a flood.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { PORT_UPLINK } from "../shared/abi";
 import { UPLINK_INDEX, UPLINK_INDEX_LENGTH } from "../shared/layout";
 import { PORT_MAX } from "../shared/limits";
@@ -14,7 +15,6 @@ import * as ports from "./port";
 const SLOTS: u32 = UPLINK_INDEX_LENGTH / index.PAIR_LENGTH;
 if (PORT_MAX * 2 > UPLINK_INDEX_LENGTH / index.PAIR_LENGTH) ERROR("UPLINK_INDEX would be more than half full");
 
-// @ts-ignore: decorator
 @inline function keyOf(parent: u32, vid: u32): u32 {
   return (parent << 16) | (vid + 1);
 }

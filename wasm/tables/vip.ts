@@ -9,6 +9,7 @@
 // An IPv4 address is stored as ::ffff:a.b.c.d. The members form a list (tables/backend). VIP_INDEX leads from an address to its VIP. Its
 // hash leaves out the domain, so a search may find the VIP of any domain.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import {
   GATEWAY_MAC_HIGH, GATEWAY_MAC_LOW, VIP_ADDRESS, VIP_DOMAIN, VIP_FLAGS, VIP_HOLD_SHIFT, VIP_LENGTH, VIP_MAC_HIGH, VIP_MAC_LOW,
   VIP_USED,
@@ -55,64 +56,53 @@ if (VIP_MAX * VIP_LENGTH > VIPS_LENGTH) ERROR("VIPS outgrows its region");
 @unmanaged class IndexEntry {
   vip: u16; // 0: free
 
-  // @ts-ignore: decorator
   @inline get isFree(): bool {
     return this.vip == 0;
   }
 
-  // @ts-ignore: decorator
   @inline holds(one: Wanted): bool {
     const entry = at(this.vip);
     if (entry.addressHigh != one.high || entry.addressLow != one.low) return false;
     return one.domain == ANY_DOMAIN || <u32>entry.domain == one.domain;
   }
 
-  // @ts-ignore: decorator
   @inline home(slots: u32): u32 {
     return homeOf(at(this.vip).addressLow, at(this.vip).addressHigh, slots);
   }
 
-  // @ts-ignore: decorator
   @inline moved(_from: u32, _to: u32): void {}
 }
 
 const SLOTS: u32 = VIP_INDEX_LENGTH / 2;
 if (VIP_MAX * 2 > VIP_INDEX_LENGTH / 2) ERROR("VIP_INDEX would be more than half full");
 
-// @ts-ignore: decorator
 @inline export function gatewayOf(host: u32): u64 {
   return GATEWAY | <u64>host;
 }
 
-// @ts-ignore: decorator
 @inline export function isGateway(mac: u64): bool {
   return mac >> 16 == GATEWAY >> 16;
 }
 
 /** The number of the host whose gateway has the MAC, or 0. */
-// @ts-ignore: decorator
 @inline export function hostOf(mac: u64): u32 {
   return isGateway(mac) ? <u32>mac & 0xffff : 0;
 }
 
 /** The entry of an index below VIP_MAX. It may be unset. */
-// @ts-ignore: decorator
 @inline export function at(vip: u32): Vip {
   return changetype<Vip>(<usize>VIPS + <usize>vip * VIP_LENGTH);
 }
 
-// @ts-ignore: decorator
 @inline export function isSet(vip: u32): bool {
   return vip != 0 && vip < <u32>VIP_MAX && at(vip).used != 0;
 }
 
 /** The seconds for which new connections wait while no member serves. 0: they are refused. */
-// @ts-ignore: decorator
 @inline export function holdS(vip: u32): u32 {
   return <u32>at(vip).flags >> VIP_HOLD_SHIFT;
 }
 
-// @ts-ignore: decorator
 @inline function homeOf(low: u64, high: u64, slots: u32): u32 {
   return <u32>((mix64(low, high) >> 32) * <u64>slots >> 32);
 }

@@ -13,6 +13,7 @@
 // VTEP_INDEX leads from a sender's address to its VTEP. An index entry has only the number, and the address is compared in the VTEP's
 // entry.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { VTEP_ADDRESS, VTEP_LENGTH, VTEP_LINK_MTU, VTEP_PATH_MTU, VTEP_PORT, VTEP_UDP_PORT, VTEP_USED } from "../shared/abi";
 import { VTEPS, VTEPS_LENGTH, VTEP_INDEX, VTEP_INDEX_LENGTH } from "../shared/layout";
 import { VTEP_MAX } from "../shared/limits";
@@ -52,23 +53,19 @@ const LENGTH: usize = VTEP_LENGTH;
 @unmanaged class IndexEntry {
   vtep: u16; // 0 = free, as no VTEP has this number
 
-  // @ts-ignore: decorator
   @inline get isFree(): bool {
     return this.vtep == 0;
   }
 
-  // @ts-ignore: decorator
   @inline holds(address: usize): bool {
     const entry = at(this.vtep);
     return entry.addressHigh == load<u64>(address, 8) && entry.addressLow == load<u64>(address);
   }
 
-  // @ts-ignore: decorator
   @inline home(slots: u32): u32 {
     return homeOf(at(this.vtep).addressLow, at(this.vtep).addressHigh, slots);
   }
 
-  // @ts-ignore: decorator
   @inline moved(_from: u32, _to: u32): void {}
 }
 
@@ -79,27 +76,22 @@ if (VTEP_MAX * 2 > VTEP_INDEX_LENGTH / 2) ERROR("VTEP_INDEX would be more than h
 let narrowed = false; // some entry has a value that expires
 
 /** The entry of an index below VTEP_MAX. It may be unset. TX_DESTINATION refers to its first 16 bytes, the address. */
-// @ts-ignore: decorator
 @inline export function at(vtep: u32): Vtep {
   return changetype<Vtep>(<usize>VTEPS + <usize>vtep * LENGTH);
 }
 
-// @ts-ignore: decorator
 @inline export function isSet(vtep: u32): bool {
   return vtep != 0 && vtep < <u32>VTEP_MAX && at(vtep).used != 0;
 }
 
-// @ts-ignore: decorator
 @inline function homeOf(low: u64, high: u64, slots: u32): u32 {
   return <u32>(((((low * 0x9e3779b97f4a7c15) ^ high) * 0xd6e8feb86659fd93) >> 32) * <u64>slots >> 32);
 }
 
-// @ts-ignore: decorator
 @inline function search(address: usize): IndexEntry {
   return table.search<IndexEntry, usize>(VTEP_INDEX, SLOTS, homeOf(load<u64>(address), load<u64>(address, 8), SLOTS), address);
 }
 
-// @ts-ignore: decorator
 @inline export function isIpv4(vtep: u32): bool {
   return mapped.isIpv4(at(vtep).addressLow, at(vtep).addressHigh);
 }
@@ -137,7 +129,6 @@ export function remove(vtep: u32): void {
 }
 
 /** The longest IP packet on the path to `vtep`, according to its link and to ICMP errors; 0: as much as the network needs. */
-// @ts-ignore: decorator
 @inline export function pathBytes(vtep: u32, encrypted: bool): u32 {
   const entry = at(vtep);
   const learned = encrypted ? entry.pathMtu : entry.plainMtu;

@@ -5,6 +5,7 @@
 //   │ hardware │ protocol │ hlen │ plen │ op │ sender MAC     │ sender IP    │ target MAC     │ target IP    │
 //   └──────────┴──────────┴──────┴──────┴────┴────────────────┴──────────────┴────────────────┴──────────────┘
 //
+// @ts-nocheck: AssemblyScript's decorators
 export const LENGTH: u32 = 28;
 const OPERATION = 6;
 const SENDER_MAC = 8;
@@ -19,27 +20,22 @@ const ETHERNET_IPV4: u64 = 0x0000040600080100; // bytes 0..6: hardware 1, protoc
 const PREFIX_MASK: u64 = 0x0000ffffffffffff;
 
 /** Reports whether `length` bytes at `p` hold ARP for Ethernet and IPv4. */
-// @ts-ignore: decorator
 @inline export function fits(p: usize, length: u32): bool {
   return length >= LENGTH && (load<u64>(p) & PREFIX_MASK) == ETHERNET_IPV4;
 }
 
-// @ts-ignore: decorator
 @inline export function operation(p: usize): u32 {
   return <u32>bswap<u16>(load<u16>(p, OPERATION));
 }
 
-// @ts-ignore: decorator
 @inline export function senderMac(p: usize): u64 {
   return bswap<u64>(load<u64>(p, SENDER_MAC)) >> 16;
 }
 
-// @ts-ignore: decorator
 @inline export function senderIp(p: usize): u32 {
   return load<u32>(p, SENDER_IP);
 }
 
-// @ts-ignore: decorator
 @inline export function targetIp(p: usize): u32 {
   return load<u32>(p, TARGET_IP);
 }

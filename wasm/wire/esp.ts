@@ -20,6 +20,7 @@
 // On UDP port 4500 (RFC 3948) a datagram has the same bytes. Four zero bytes in the place of the SPI mean IKE, and a single byte 0xff keeps
 // a NAT's mapping.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { ESP_HEADER_LENGTH, ESP_IV_LENGTH, ESP_TRAILER_LENGTH } from "../shared/protocol";
 
 export const LENGTH: u32 = ESP_HEADER_LENGTH;
@@ -30,40 +31,33 @@ const IV = 8;
 const KEEPALIVE: u32 = 0xff;
 
 /** Reports whether `length` bytes have room for header, IV, an empty payload's trailer and an ICV of `icvBytes`. */
-// @ts-ignore: decorator
 @inline export function fits(length: u32, icvBytes: u32): bool {
   return length >= LENGTH + IV_LENGTH + 4 + icvBytes;
 }
 
-// @ts-ignore: decorator
 @inline export function isKeepalive(p: usize, length: u32): bool {
   return length == 1 && load<u8>(p) == KEEPALIVE;
 }
 
-// @ts-ignore: decorator
 @inline export function writeKeepalive(p: usize): void {
   store<u8>(p, <u8>KEEPALIVE);
 }
 
-// @ts-ignore: decorator
 @inline export function spi(p: usize): u32 {
   return bswap<u32>(load<u32>(p));
 }
 
 /** The 32 bits of the sequence number that are sent. */
-// @ts-ignore: decorator
 @inline export function sequence(p: usize): u32 {
   return bswap<u32>(load<u32>(p, SEQUENCE));
 }
 
 /** The IV as loaded: both sides treat it as eight bytes. */
-// @ts-ignore: decorator
 @inline export function iv(p: usize): u64 {
   return load<u64>(p, IV);
 }
 
 /** Writes SPI, the lower half of the sequence number, and the whole number as the IV. So an IV never repeats under a key. */
-// @ts-ignore: decorator
 @inline export function write(p: usize, spi: u32, sequence: u64): void {
   store<u32>(p, bswap<u32>(spi));
   store<u32>(p, bswap<u32>(<u32>sequence), SEQUENCE);
@@ -71,13 +65,11 @@ const KEEPALIVE: u32 = 0xff;
 }
 
 /** Bytes of padding for a payload of `length`. */
-// @ts-ignore: decorator
 @inline export function padding(length: u32): u32 {
   return (0 - (length + TRAILER_LENGTH)) & 3;
 }
 
 /** Writes padding and trailer at `p`, the end of the payload: at most five bytes. */
-// @ts-ignore: decorator
 @inline export function writeTrailer(p: usize, padding: u32, nextHeader: u32): void {
   store<u32>(p, 0x00030201);
   store<u8>(p + <usize>padding, <u8>padding);
@@ -85,7 +77,6 @@ const KEEPALIVE: u32 = 0xff;
 }
 
 /** The next header of a decrypted packet, whose `length` bytes at `p` end with the trailer. */
-// @ts-ignore: decorator
 @inline export function nextHeader(p: usize, length: u32): u32 {
   return load<u8>(p + <usize>(length - 1));
 }

@@ -5,6 +5,7 @@
 //   │ type │ code │ checksum │ MTU       │ the offending packet, as much as 1280 bytes in all allow
 //   └──────┴──────┴──────────┴───────────┴──────────────────────────────────────────────────────
 //
+// @ts-nocheck: AssemblyScript's decorators
 export const LENGTH: u32 = 8;
 const CODE = 1;
 const CHECKSUM = 2;
@@ -18,54 +19,45 @@ export const PACKET_TOO_BIG: u32 = 2;
 export const ECHO_REQUEST: u32 = 128;
 export const ECHO_REPLY: u32 = 129;
 
-// @ts-ignore: decorator
 @inline export function type(p: usize): u32 {
   return load<u8>(p);
 }
 
-// @ts-ignore: decorator
 @inline export function code(p: usize): u32 {
   return load<u8>(p, CODE);
 }
 
-// @ts-ignore: decorator
 @inline export function isPortUnreachable(p: usize): bool {
   return type(p) == DESTINATION_UNREACHABLE && code(p) == CODE_PORT_UNREACHABLE;
 }
 
 /** The MTU in a "packet too big". */
-// @ts-ignore: decorator
 @inline export function mtu(p: usize): u32 {
   return bswap<u32>(load<u32>(p, MTU));
 }
 
 /** Reports whether the message is an error, as types below 128 are (section 2.1). Errors must not cause other errors. */
-// @ts-ignore: decorator
 @inline export function isError(type: u32): bool {
   return type < 128;
 }
 
 /** Writes the header with a checksum of 0. */
-// @ts-ignore: decorator
 @inline export function writePacketTooBig(p: usize, mtuBytes: u32): void {
   store<u32>(p, PACKET_TOO_BIG);
   store<u32>(p, bswap<u32>(mtuBytes), MTU);
 }
 
 /** Writes the header of a "port unreachable" with a checksum of 0. */
-// @ts-ignore: decorator
 @inline export function writePortUnreachable(p: usize): void {
   store<u64>(p, DESTINATION_UNREACHABLE | (CODE_PORT_UNREACHABLE << 8));
 }
 
 /** Writes the header of a "communication administratively prohibited" with a checksum of 0. */
-// @ts-ignore: decorator
 @inline export function writeProhibited(p: usize): void {
   store<u64>(p, DESTINATION_UNREACHABLE | (CODE_PROHIBITED << 8));
 }
 
 /** `sum` is in memory order. */
-// @ts-ignore: decorator
 @inline export function setChecksumRaw(p: usize, sum: u32): void {
   store<u16>(p, <u16>sum, CHECKSUM);
 }

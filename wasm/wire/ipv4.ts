@@ -12,6 +12,7 @@
 //   |                    Destination Address                        |
 //   +---------------------------------------------------------------+
 //
+// @ts-nocheck: AssemblyScript's decorators
 export const LENGTH: u32 = 20;
 const TOTAL_LENGTH = 2;
 const IDENTIFICATION = 4;
@@ -29,20 +30,17 @@ const OFFSET_MASK: u32 = 0x1fff;
 /**
  * Reports whether `length` bytes at `p` hold the header and everything up to its total length. Any further bytes are padding of the frame.
  */
-// @ts-ignore: decorator
 @inline export function fits(p: usize, length: u32): bool {
   if (length < LENGTH || load<u8>(p) >> 4 != 4) return false;
   return LENGTH <= headerLength(p) && headerLength(p) <= totalLength(p) && totalLength(p) <= length;
 }
 
 /** 20 to 60. */
-// @ts-ignore: decorator
 @inline export function headerLength(p: usize): u32 {
   return (<u32>load<u8>(p) & 15) << 2;
 }
 
 /** The ECN field: two bits of the TOS byte (RFC 3168). */
-// @ts-ignore: decorator
 @inline export function ecn(p: usize): u32 {
   return load<u8>(p, 1) & 3;
 }
@@ -58,59 +56,49 @@ export function setEcn(p: usize, ecn: u32): void {
   store<u16>(p, <u16>~sum, CHECKSUM);
 }
 
-// @ts-ignore: decorator
 @inline export function totalLength(p: usize): u32 {
   return <u32>bswap<u16>(load<u16>(p, TOTAL_LENGTH));
 }
 
-// @ts-ignore: decorator
 @inline export function identification(p: usize): u32 {
   return <u32>bswap<u16>(load<u16>(p, IDENTIFICATION));
 }
 
 /** The flags and fragment offset word. */
-// @ts-ignore: decorator
 @inline export function fragment(p: usize): u32 {
   return <u32>bswap<u16>(load<u16>(p, FRAGMENT));
 }
 
 /** Reports whether the packet is a fragment, including the first. */
-// @ts-ignore: decorator
 @inline export function isFragment(p: usize): bool {
   return (fragment(p) & (FLAG_MORE_FRAGMENTS | OFFSET_MASK)) != 0;
 }
 
 /** Reports whether the packet is a fragment other than the first. It has no transport header. */
-// @ts-ignore: decorator
 @inline export function isLaterFragment(p: usize): bool {
   return (fragment(p) & OFFSET_MASK) != 0;
 }
 
-// @ts-ignore: decorator
 @inline export function protocol(p: usize): u32 {
   return load<u8>(p, PROTOCOL);
 }
 
 /** Network order, as loaded. */
-// @ts-ignore: decorator
 @inline export function source(p: usize): u32 {
   return load<u32>(p, SOURCE);
 }
 
 /** Network order, as loaded. */
-// @ts-ignore: decorator
 @inline export function destination(p: usize): u32 {
   return load<u32>(p, DESTINATION);
 }
 
 /** Source and destination as one number, for use as a key. */
-// @ts-ignore: decorator
 @inline export function addresses(p: usize): u64 {
   return load<u64>(p, SOURCE);
 }
 
 /** Reports whether `address` (as loaded) can belong to a host: not 0.0.0.0/8, loopback, multicast, reserved or broadcast. */
-// @ts-ignore: decorator
 @inline export function isHost(address: u32): bool {
   const first = address & 0xff;
   return first != 0 && first != 127 && first < 224;
@@ -120,7 +108,6 @@ export function setEcn(p: usize, ecn: u32): void {
  * Writes everything except addresses and checksum, without options and fragmentation. Identification 0 is allowed with DF (RFC 6864 section
  * 4.1).
  */
-// @ts-ignore: decorator
 @inline export function write(p: usize, totalLength: u32, protocol: u32, ttl: u32): void {
   store<u32>(p, 0x45);
   setTotalLength(p, totalLength);
@@ -130,38 +117,31 @@ export function setEcn(p: usize, ecn: u32): void {
   setChecksumRaw(p, 0);
 }
 
-// @ts-ignore: decorator
 @inline export function setTotalLength(p: usize, length: u32): void {
   store<u16>(p, bswap<u16>(<u16>length), TOTAL_LENGTH);
 }
 
-// @ts-ignore: decorator
 @inline export function setIdentification(p: usize, identification: u32): void {
   store<u16>(p, bswap<u16>(<u16>identification), IDENTIFICATION);
 }
 
-// @ts-ignore: decorator
 @inline export function setTtl(p: usize, ttl: u32): void {
   store<u8>(p, <u8>ttl, TTL);
 }
 
-// @ts-ignore: decorator
 @inline export function setProtocol(p: usize, protocol: u32): void {
   store<u8>(p, <u8>protocol, PROTOCOL);
 }
 
 /** `sum` is in memory order. */
-// @ts-ignore: decorator
 @inline export function setChecksumRaw(p: usize, sum: u32): void {
   store<u16>(p, <u16>sum, CHECKSUM);
 }
 
-// @ts-ignore: decorator
 @inline export function setSource(p: usize, address: u32): void {
   store<u32>(p, address, SOURCE);
 }
 
-// @ts-ignore: decorator
 @inline export function setDestination(p: usize, address: u32): void {
   store<u32>(p, address, DESTINATION);
 }

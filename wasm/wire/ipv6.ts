@@ -16,6 +16,7 @@
 //
 // Not here: jumbograms (RFC 2675; payload length 0 means an empty packet). AH and ESP count as transport protocols.
 //
+// @ts-nocheck: AssemblyScript's decorators
 export const LENGTH: u32 = 40;
 const PAYLOAD_LENGTH = 4;
 const NEXT_HEADER = 6;
@@ -30,102 +31,84 @@ export const EXTENSION_DESTINATION: u32 = 60;
 export const EXTENSION_LENGTH_MIN: u32 = 8;
 
 /** Reports whether `length` bytes at `p` hold the header and the full payload. */
-// @ts-ignore: decorator
 @inline export function fits(p: usize, length: u32): bool {
   return length >= LENGTH && load<u8>(p) >> 4 == 6 && LENGTH + payloadLength(p) <= length;
 }
 
-// @ts-ignore: decorator
 @inline export function payloadLength(p: usize): u32 {
   return <u32>bswap<u16>(load<u16>(p, PAYLOAD_LENGTH));
 }
 
 /** The ECN field: two bits of the traffic class (RFC 3168). */
-// @ts-ignore: decorator
 @inline export function ecn(p: usize): u32 {
   return (load<u8>(p, 1) >> 4) & 3;
 }
 
-// @ts-ignore: decorator
 @inline export function setEcn(p: usize, ecn: u32): void {
   store<u8>(p, (load<u8>(p, 1) & 0xcf) | <u8>(ecn << 4), 1);
 }
 
-// @ts-ignore: decorator
 @inline export function nextHeader(p: usize): u32 {
   return load<u8>(p, NEXT_HEADER);
 }
 
-// @ts-ignore: decorator
 @inline export function hopLimit(p: usize): u32 {
   return load<u8>(p, HOP_LIMIT);
 }
 
 /** Address of the 16 source bytes. */
-// @ts-ignore: decorator
 @inline export function source(p: usize): usize {
   return p + SOURCE;
 }
 
 /** Address of the 16 destination bytes. */
-// @ts-ignore: decorator
 @inline export function destination(p: usize): usize {
   return p + DESTINATION;
 }
 
 /** Reports whether the 16 bytes at `address` can belong to a host: not unspecified, loopback (::/127) or multicast. */
-// @ts-ignore: decorator
 @inline export function isHost(address: usize): bool {
   return load<u8>(address) != 0xff && !(load<u64>(address) == 0 && (load<u64>(address, 8) & 0xfeffffffffffffff) == 0);
 }
 
 /** Reports whether the 16 bytes at `address` are ::. */
-// @ts-ignore: decorator
 @inline export function isUnspecified(address: usize): bool {
   return (load<u64>(address) | load<u64>(address, 8)) == 0;
 }
 
-// @ts-ignore: decorator
 @inline export function isMulticast(address: usize): bool {
   return load<u8>(address) == 0xff;
 }
 
 /** Reports whether `next` is an extension header that `extensionLength` can skip. */
-// @ts-ignore: decorator
 @inline export function isExtension(next: u32): bool {
   return next == EXTENSION_HOP_BY_HOP || next == EXTENSION_ROUTING || next == EXTENSION_FRAGMENT || next == EXTENSION_DESTINATION;
 }
 
 /** Length of the extension header at `p`. At least 8 bytes of it must exist. */
-// @ts-ignore: decorator
 @inline export function extensionLength(p: usize, kind: u32): u32 {
   return kind == EXTENSION_FRAGMENT ? 8 : (<u32>load<u8>(p, 1) + 1) << 3;
 }
 
-// @ts-ignore: decorator
 @inline export function extensionNext(p: usize): u32 {
   return load<u8>(p);
 }
 
 /** The offset in a fragment header, in bytes. */
-// @ts-ignore: decorator
 @inline export function fragmentOffset(p: usize): u32 {
   return <u32>bswap<u16>(load<u16>(p, 2)) & 0xfff8;
 }
 
 /** Reports whether a fragment header belongs to a fragmented packet. An atomic fragment (RFC 6946) is complete. */
-// @ts-ignore: decorator
 @inline export function isPiece(p: usize): bool {
   return (<u32>bswap<u16>(load<u16>(p, 2)) & 0xfff9) != 0;
 }
 
-// @ts-ignore: decorator
 @inline export function setPayloadLength(p: usize, length: u32): void {
   store<u16>(p, bswap<u16>(<u16>length), PAYLOAD_LENGTH);
 }
 
 /** Writes everything except the addresses, with traffic class and flow label 0. */
-// @ts-ignore: decorator
 @inline export function write(p: usize, payloadLength: u32, nextHeader: u32, hopLimit: u32): void {
   store<u32>(p, 0x60);
   store<u16>(p, bswap<u16>(<u16>payloadLength), PAYLOAD_LENGTH);

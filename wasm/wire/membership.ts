@@ -4,6 +4,7 @@
 //   MLDv2 report   │ type │ code │ checksum │ ... │ count │ records from byte 8 on
 //   a record       │ type │ words of data │ sources │ group │ 16 B for each source │ data
 //
+// @ts-nocheck: AssemblyScript's decorators
 export const NONE: u32 = 0;
 export const QUERY: u32 = 1;
 /** A station joins or leaves. */
@@ -16,13 +17,11 @@ export const ROUTER: u32 = 4;
 const LENGTH_MIN: u32 = 8;
 const RECORD_LENGTH: u32 = 20;
 
-// @ts-ignore: decorator
 @inline export function isGroup(address: usize, isIpv6: bool): bool {
   return isIpv6 ? load<u8>(address) == 0xff : load<u8>(address) >> 4 == 0xe;
 }
 
 /** 224.0.0.0/24, and IPv6 groups whose scope is the link or less. */
-// @ts-ignore: decorator
 @inline export function isLinkLocal(group: usize, isIpv6: bool): bool {
   return isIpv6 ? (load<u8>(group, 1) & 0xf) <= 2 : (load<u32>(group) & 0xffffff) == 224;
 }

@@ -5,6 +5,7 @@
 //   │ type │ code │ checksum │ flags:3       │ target address │ option: type, length / 8, MAC  │ 32
 //   └──────┴──────┴──────────┴───────────────┴────────────────┴────────────────────────────────┘
 //
+// @ts-nocheck: AssemblyScript's decorators
 export const ROUTER_SOLICITATION: u32 = 133;
 export const SOLICITATION: u32 = 135;
 export const ADVERTISEMENT: u32 = 136;
@@ -45,7 +46,6 @@ export function setMacs(p: usize, length: u32, mac: u64): void {
 }
 
 /** Address of the 16 target bytes. */
-// @ts-ignore: decorator
 @inline export function target(p: usize): usize {
   return p + TARGET;
 }
@@ -59,7 +59,6 @@ export function writeAdvertisement(p: usize, target: usize, mac: u64): void {
 }
 
 /** `sum` is in memory order. */
-// @ts-ignore: decorator
 @inline export function setChecksumRaw(p: usize, sum: u32): void {
   store<u16>(p, <u16>sum, CHECKSUM);
 }

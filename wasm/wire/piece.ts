@@ -15,6 +15,7 @@
 //
 // The VNI is in network order, as in VXLAN, and all other numbers are little-endian.
 //
+// @ts-nocheck: AssemblyScript's decorators
 import { PIECE_FLAG } from "../shared/abi";
 import { VXLAN_HEADER_LENGTH } from "../shared/protocol";
 
@@ -43,29 +44,24 @@ export const ANSWERS: u64 = 0x02000000 | PIECE_FLAG;
 }
 
 /** Reports whether the datagram of `length` bytes at `p` is a piece, a question or an answer. */
-// @ts-ignore: decorator
 @inline export function isOne(p: usize, length: u32): bool {
   return <u32>load<u8>(p) == FLAG && length > LENGTH;
 }
 
 /** The mark of a frame's first piece. */
-// @ts-ignore: decorator
 @inline export function markOf(frame: u32, vni: u32, pieces: u32): u64 {
   return <u64>(FLAG | (frame << 8)) | (<u64>(bswap<u32>(vni << 8) | (pieces << 24)) << 32);
 }
 
-// @ts-ignore: decorator
 @inline export function indexOf(mark: u64): u32 {
   return <u32>(mark >> 24) & 0xff;
 }
 
-// @ts-ignore: decorator
 @inline export function piecesOf(mark: u64): u32 {
   return <u32>(mark >> 56);
 }
 
 /** The frame's headers, as described by the first piece at `p`. */
-// @ts-ignore: decorator
 @inline export function headers(p: usize): Headers {
   return changetype<Headers>(p + BEHIND);
 }
@@ -76,7 +72,6 @@ export function is(p: usize, length: u32, mark: u64): bool {
 }
 
 /** The number of the question or answer at `p`. */
-// @ts-ignore: decorator
 @inline export function questionOf(p: usize): u64 {
   return load<u64>(p, BEHIND);
 }

@@ -13,6 +13,7 @@
 //   |                    [Options], Data                            |
 //   +---------------------------------------------------------------+
 //
+// @ts-nocheck: AssemblyScript's decorators
 export const LENGTH: u32 = 20;
 const SEQUENCE = 4;
 const ACKNOWLEDGEMENT = 8;
@@ -34,50 +35,41 @@ export const OPTION_MSS: u32 = 2;
 export const OPTION_MSS_LENGTH: u32 = 4;
 
 /** Reports whether `length` bytes at `p` hold the header with its options. */
-// @ts-ignore: decorator
 @inline export function fits(p: usize, length: u32): bool {
   return length >= LENGTH && headerLength(p) >= LENGTH && headerLength(p) <= length;
 }
 
 /** 20 to 60. */
-// @ts-ignore: decorator
 @inline export function headerLength(p: usize): u32 {
   return (<u32>load<u8>(p, DATA_OFFSET) >> 4) << 2;
 }
 
 /** Both ports as loaded, for use as a key. */
-// @ts-ignore: decorator
 @inline export function ports(p: usize): u32 {
   return load<u32>(p);
 }
 
-// @ts-ignore: decorator
 @inline export function sequence(p: usize): u32 {
   return bswap<u32>(load<u32>(p, SEQUENCE));
 }
 
-// @ts-ignore: decorator
 @inline export function setSequence(p: usize, sequence: u32): void {
   store<u32>(p, bswap<u32>(sequence), SEQUENCE);
 }
 
-// @ts-ignore: decorator
 @inline export function acknowledgement(p: usize): u32 {
   return bswap<u32>(load<u32>(p, ACKNOWLEDGEMENT));
 }
 
-// @ts-ignore: decorator
 @inline export function flags(p: usize): u32 {
   return load<u8>(p, FLAGS);
 }
 
 /** As loaded: bytes in network order. */
-// @ts-ignore: decorator
 @inline export function checksumRaw(p: usize): u32 {
   return load<u16>(p, CHECKSUM);
 }
 
-// @ts-ignore: decorator
 @inline export function setFlags(p: usize, flags: u32): void {
   store<u8>(p, <u8>flags, FLAGS);
 }
@@ -127,7 +119,6 @@ export function isWithoutProgram(reset: usize): bool {
 }
 
 /** `sum` is in memory order. */
-// @ts-ignore: decorator
 @inline export function setChecksumRaw(p: usize, sum: u32): void {
   store<u16>(p, <u16>sum, CHECKSUM);
 }
