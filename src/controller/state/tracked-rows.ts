@@ -1,10 +1,12 @@
 // The cluster's rows as the plan reads them: each read is tracked (src/base/tracked.ts). A cluster of Weft and one of Kubernetes report
 // their changes in the same form, and this is the one place that turns these into announcements.
+
 import { isDeepStrictEqual } from "node:util";
 import { Input, KeyedInputs } from "../../base/tracked.ts";
 import type { ReplicaChanges } from "../../cluster/replica.ts";
 import type { EndpointRow, NodeId, NodeRow, RangeRow } from "../../cluster/rows.ts";
 import type { ClusterView, Self } from "../../cluster/view.ts";
+import { mayBeDoor } from "../../records/doors.ts";
 import type { Id } from "../../records/records.ts";
 
 /** The fields of a host's row that say where its endpoints are. */
@@ -39,6 +41,8 @@ export class TrackedRows implements PlanRows {
   readonly #view: PlanRows;
   readonly #self = new Input();
   readonly #otherNodes = new Input();
+  /** A host only has members of the front door while it may run one (cluster/other-hosts.ts). */
+  readonly #doorHosts = new Input();
   readonly #distances = new Input();
   readonly #node = new KeyedInputs<NodeId>();
   readonly #endpointsOf = new KeyedInputs<Id>();
@@ -76,6 +80,7 @@ export class TrackedRows implements PlanRows {
 
   membersOf(service: Id): readonly EndpointRow[] {
     this.#membersOf.read(service);
+    this.#doorHosts.read();
     return this.#view.membersOf(service);
   }
 
@@ -98,6 +103,7 @@ export class TrackedRows implements PlanRows {
     for (const [id, { before, after }] of nodes) {
       const isReached = isReachedAnew(before, after);
       if (isReached || hasOtherDuties(before, after)) this.#node.changed(id);
+      if ((before !== null && mayBeDoor(before)) !== (after !== null && mayBeDoor(after))) this.#doorHosts.changed();
       if (!isReached) continue;
       this.#otherNodes.changed();
       this.#newHosts?.add(id);

@@ -93,10 +93,10 @@ it("a change recomputes only the owners that it concerns", { timeout: 120_000 },
     a host claims a range: 1, 1
     a host joins: 7, 7
     it gets a label: 1, 1
-    it gets a door: 1, 1
+    it gets a door: 4, 9
     it is renamed: 3, 3
     it drains: 1, 1
-    it leaves: 5, 10
+    it leaves: 6, 11
     a host is down: 2, 7
     a path is lost: 2, 7
     all members there announce that they leave: 2, 7
