@@ -18,14 +18,15 @@ beforeAll(async () => {
   await run(["sh", "-c", 'gunzip -c "$1" > "$2"', "sh", join(OUTPUT, packed), image]);
   cluster = await KubernetesCluster.boot();
   const api = await cluster.startControlPlane();
-  for (const node of cluster.nodes) {
+  const start = async (node: KubernetesCluster["nodes"][number]): Promise<void> => {
     // systemd does that on ordinary hosts.
     await node.do("mount", "--make-rshared", "/");
     await node.startContainerd();
     await node.importArchive(image, IMAGE);
     await node.startKubelet(api);
     await node.startProxy(api, "nftables");
-  }
+  };
+  await Promise.all(cluster.nodes.map(start));
 }, 600_000);
 afterAll(() => cluster?.end(), 60_000);
 

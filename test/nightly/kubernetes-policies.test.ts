@@ -8,8 +8,12 @@ import type { KubernetesCluster } from "../support/kubernetes-cluster.ts";
 import { runningCluster } from "../support/kubernetes-network.ts";
 
 const HOUR_MS = 3_600_000;
-/** All of them, which takes a quarter of an hour. */
-const FOCUS = "Netpol";
+/** One of each kind of rule and of change. `npm run nightly` runs all 47, which takes five times as long. */
+const KINDS = [
+  ...["default-deny-all", "Multiple PodSelectors", "except clause", "egress access on one named port", "Egress specified together"],
+  ...["UDP should enforce policy based on Ports", "updated policy", "they are deleted", "to updated pod", "from updated namespace"],
+];
+const FOCUS = `Netpol.*(${KINDS.join("|")})`;
 /** SCTP needs a module of the kernel, and the names of tests that need it say so. */
 const SKIPPED = "SCTPConnectivity";
 
@@ -41,7 +45,7 @@ it(
     const { code } = await outcome(["nsenter", `--net=/proc/${node!.machine.init}/ns/net`, ...run], { timeoutMs: 4 * HOUR_MS });
     const text = readFileSync(log, "utf8");
     const [, ran = 0, failed = 0] = (/Ran (\d+) of .*\n.*?(\d+) Failed/.exec(text) ?? []).map(Number);
-    expect(ran).toBeGreaterThan(0);
+    expect(ran).toBeGreaterThanOrEqual(focus === FOCUS ? KINDS.length : 1);
     const failures = new Set(text.split("\n").filter((line) => line.includes("[FAIL]")));
     expect({ code, failed, failures: [...failures] }).toEqual({ code: 0, failed: 0, failures: [] });
   },
