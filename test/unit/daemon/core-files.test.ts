@@ -48,6 +48,6 @@ it("a daemon is not, even before it has a secret", () => {
   const [socket, state] = [join(folder, "weft.sock"), join(folder, "state")];
   const daemon = `exec unshare --net ${WEFT} daemon --state-dir ${state} --socket ${socket} --set bridge.enabled=false --set datapath.kernel=false`;
   // The shell's process becomes the daemon.
-  const end = `(until [ -S ${socket} ]; do sleep 0.05; done; kill -ABRT $$) &`;
+  const end = `(until [ -S ${socket} ]; do kill -0 $$ || exit; sleep 0.05; done; kill -ABRT $$) &`;
   expect(dumps("/bin/sh", "-c", `${end} ${daemon}`)).toBe(false);
 }, 60_000);
