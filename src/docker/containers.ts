@@ -305,7 +305,7 @@ export class DockerContainers {
     else if (!this.#unnamed.has(id)) {
       this.#unnamed.add(id);
       const container = bare(Name);
-      this.#options.log.warn({ container, reason: reason }, "a container can only be found by its aliases, until its name is free");
+      this.#options.log.warn({ container, reason }, "a container can only be found by its aliases, until its name is free");
     }
     if (endpoint.stopSignal !== null) return;
     // Only once, because users can choose another service later.

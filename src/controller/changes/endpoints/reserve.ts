@@ -85,7 +85,7 @@ async function reserveEndpoint(
   interfaceNames: Set<string>,
   original: AttachRequest,
 ): Promise<ReservedEndpoint> {
-  const { state, ipam } = context;
+  const { state } = context;
   const driver = context.drivers.get(network.driver);
   const { options, linkLocal, links, mac: requestedMac } = checkEndpoint(context, { request, network, driver });
   if (state.endpointsOfSandbox(sandbox.id).some(({ networkId }) => networkId === network.id)) {
@@ -93,39 +93,11 @@ async function reserveEndpoint(
       `endpoint with name ${sandbox.name} already exists in network ${network.name}: sandbox ${sandbox.name} is attached to it`,
     );
   }
-  const hasAddresses = driver.addressSpace !== null;
-  const isByDhcp = usesDhcp(context, sandbox, network, original);
-  const untilMs = systemClock.monotonicMs() + (isByDhcp ? DHCP_PATIENCE_MS : 0);
-  const chooseMac = async (): Promise<string | null> => {
-    if (isByDhcp || hasAdvertisedIpv6(network))
-      return driver.onlyMac?.(network) ?? (await lastingMac(context, network, sandbox.name, untilMs));
-    return hasAddresses && (await ipam.requiresMac(network.id)) ? randomMac(context.randomBytes) : null;
-  };
-  const mac = requestedMac ?? (await chooseMac());
-  const isOnHostLink = mac !== null && driver.linkOf !== undefined;
-  const hostMacs = new Set(isOnHostLink ? (await context.namespaces.hostLinks()).map((link) => link.mac) : []);
-  const wanted = { ipv4: request.ipv4 || null, ipv6: request.ipv6 || null, mac };
-  const take = isServedByEngine(sandbox) ? takeLeased : requestAddresses;
-  const station = isByDhcp ? stationOf(context, network, mac!, sandbox.name) : null;
-  const preferred = { ipv4: request.ipv4 === DHCP ? undefined : request.ipv4, ipv6: wanted.ipv6 };
-  const byDhcp = station && (await leaseAddresses(context, network, station, preferred, untilMs));
-  const lease = byDhcp ?? (hasAddresses ? await take(context, network, wanted) : { ipv4: null, ipv6: null, puts: [] });
-  const giveBack = async (): Promise<void> => {
-    await ipam.releaseAddresses(network.id, lease);
-    if (byDhcp !== null) await context.dhcp!.release(station!, byDhcp.leased);
-  };
+  const { mac, hostMacs, lease, byDhcp, giveBack } = await takeAddresses(context, sandbox, network, { request, original, requestedMac });
   const reservation = (address: string): string => `${driver.linkOf?.(network) ?? network.id} ${address}`;
   let endpoint: EndpointRecord;
   try {
-    for (const address of linkLocal) {
-      if (reservationsOf(context).has(reservation(address))) throw linkLocalInUse(address, network, "a sandbox that is joining");
-    }
-    const neighbours = endpointsOnLink(context, network);
-    refuseUsedLinkLocal(linkLocal, network, neighbours);
-    const takenMacs = new Set(neighbours.flatMap((neighbour) => neighbour.mac ?? []));
-    for (const text of reservationsOf(context)) {
-      if (text.startsWith(reservation(""))) takenMacs.add(text.slice(reservation("").length));
-    }
+    const takenMacs = checkLink(context, network, linkLocal, reservation);
     const id = newId(context);
     // Docker 28 chooses a MAC for each container by itself.
     const isMacChosen = requestedMac !== null && !isServedByEngine(sandbox);
@@ -146,7 +118,7 @@ async function reserveEndpoint(
       ipv4: lease.ipv4,
       ipv6: lease.ipv6,
       requested: {
-        ipv4: isByDhcp ? null : ifRequested(original.ipv4, lease.ipv4),
+        ipv4: byDhcp !== null ? null : ifRequested(original.ipv4, lease.ipv4),
         ipv6: ifRequested(original.ipv6, lease.ipv6),
         linkLocal,
       },
@@ -179,6 +151,73 @@ async function reserveEndpoint(
       await giveBack();
     },
   };
+}
+
+/** Throws if another endpoint on the link has or has reserved one of the link-local addresses. Returns the MACs that aren't free there. */
+function checkLink(
+  context: Context,
+  network: NetworkRecord,
+  linkLocal: readonly string[],
+  reservation: (address: string) => string,
+): Set<string> {
+  for (const address of linkLocal) {
+    if (reservationsOf(context).has(reservation(address))) throw linkLocalInUse(address, network, "a sandbox that is joining");
+  }
+  const neighbours = endpointsOnLink(context, network);
+  refuseUsedLinkLocal(linkLocal, network, neighbours);
+  const takenMacs = new Set(neighbours.flatMap((neighbour) => neighbour.mac ?? []));
+  for (const text of reservationsOf(context)) {
+    if (text.startsWith(reservation(""))) takenMacs.add(text.slice(reservation("").length));
+  }
+  return takenMacs;
+}
+
+interface TakenAddresses {
+  /** Null: the driver chooses it. */
+  readonly mac: string | null;
+  /** The MACs of the host's interfaces, if the endpoint shares a link with them. */
+  readonly hostMacs: ReadonlySet<string>;
+  readonly lease: Awaited<ReturnType<typeof requestAddresses>>;
+  /** Null: the addresses are from IPAM. */
+  readonly byDhcp: Awaited<ReturnType<typeof leaseAddresses>> | null;
+  giveBack(): Promise<void>;
+}
+
+/** Takes the endpoint's addresses from IPAM or a DHCP server. Both may need its MAC. */
+async function takeAddresses(
+  context: Context,
+  sandbox: Pick<SandboxRecord, "id" | "name" | "engine" | "machine">,
+  network: NetworkRecord,
+  {
+    request,
+    original,
+    requestedMac,
+  }: { readonly request: AttachRequest; readonly original: AttachRequest; readonly requestedMac: string | null },
+): Promise<TakenAddresses> {
+  const { ipam } = context;
+  const driver = context.drivers.get(network.driver);
+  const hasAddresses = driver.addressSpace !== null;
+  const isByDhcp = usesDhcp(context, sandbox, network, original);
+  const untilMs = systemClock.monotonicMs() + (isByDhcp ? DHCP_PATIENCE_MS : 0);
+  const chooseMac = async (): Promise<string | null> => {
+    if (isByDhcp || hasAdvertisedIpv6(network))
+      return driver.onlyMac?.(network) ?? (await lastingMac(context, network, sandbox.name, untilMs));
+    return hasAddresses && (await ipam.requiresMac(network.id)) ? randomMac(context.randomBytes) : null;
+  };
+  const mac = requestedMac ?? (await chooseMac());
+  const isOnHostLink = mac !== null && driver.linkOf !== undefined;
+  const hostMacs = new Set(isOnHostLink ? (await context.namespaces.hostLinks()).map((link) => link.mac) : []);
+  const wanted = { ipv4: request.ipv4 || null, ipv6: request.ipv6 || null, mac };
+  const take = isServedByEngine(sandbox) ? takeLeased : requestAddresses;
+  const station = isByDhcp ? stationOf(context, network, mac!, sandbox.name) : null;
+  const preferred = { ipv4: request.ipv4 === DHCP ? undefined : request.ipv4, ipv6: wanted.ipv6 };
+  const byDhcp = station && (await leaseAddresses(context, network, station, preferred, untilMs));
+  const lease = byDhcp ?? (hasAddresses ? await take(context, network, wanted) : { ipv4: null, ipv6: null, puts: [] });
+  const giveBack = async (): Promise<void> => {
+    await ipam.releaseAddresses(network.id, lease);
+    if (byDhcp !== null) await context.dhcp!.release(station!, byDhcp.leased);
+  };
+  return { mac, hostMacs, lease, byDhcp, giveBack };
 }
 
 /** The network card that attaches a virtual machine to a network with this MTU. */

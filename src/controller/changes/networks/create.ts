@@ -59,16 +59,42 @@ function checkEgressNetwork({ name, driver, internal, configOnly }: CreateNetwor
   }
 }
 
+/** Throws if the request is invalid, or this host can't create such a network. */
+function checkedDriver(context: Context, requested: CreateNetworkRequest): Driver {
+  checkRequest(requested);
+  const driver = context.drivers.get(requested.configOnly ? CONFIGURATION_DRIVER : requested.driver || DEFAULT_DRIVER);
+  checkScope(requested, driver);
+  const whyNoManager = driver.scope === "global" ? (context.cluster?.whyNoManager() ?? null) : null;
+  if (whyNoManager !== null) throw forbidden(`network ${requested.name} can't be created here: ${whyNoManager}`);
+  return driver;
+}
+
+function familiesOf(request: CreateNetworkRequest): Pick<NetworkRecord, "enableIpv4" | "enableIpv6"> {
+  const enableIpv4 = request.enableIpv4 ?? true;
+  // An IPv6 subnet enables IPv6. Only an explicit false contradicts this, and planSubnets refuses it.
+  const enableIpv6 = request.enableIpv6 ?? (request.ipam ?? []).some(({ subnet }) => subnet?.includes(":"));
+  if (!enableIpv4 && !enableIpv6) throw invalidArgument("IPv4 and IPv6 are both disabled: enable at least one");
+  return { enableIpv4, enableIpv6 };
+}
+
+/** Repeats `create` while other hosts take the subnets that it has chosen. */
+async function retryOvertaken(create: () => Promise<NetworkRecord>): Promise<NetworkRecord> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await create();
+    } catch (error) {
+      if (!(error instanceof Overtaken)) throw error;
+      if (attempt === ATTEMPTS) throw error.reason;
+    }
+  }
+}
+
 /** Creates any network, even a predefined one. */
 export async function createNetwork(context: Context, given: CreateNetworkRequest): Promise<NetworkRecord> {
   const requested = withFamilyOptions(given);
   const { state } = context;
   const { name } = requested;
-  checkRequest(requested);
-  const driver = context.drivers.get(requested.configOnly ? CONFIGURATION_DRIVER : requested.driver || DEFAULT_DRIVER);
-  checkScope(requested, driver);
-  const whyNoManager = driver.scope === "global" ? (context.cluster?.whyNoManager() ?? null) : null;
-  if (whyNoManager !== null) throw forbidden(`network ${name} can't be created here: ${whyNoManager}`);
+  const driver = checkedDriver(context, requested);
   const refuseTaken = (): void => {
     if (state.networkByName(name) !== undefined) throw alreadyExists(`network with name ${name} already exists`);
     state.setAside.refuseName("network", name);
@@ -78,10 +104,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
   const configuration = state.networkByName(requested.configFrom ?? "");
   const request = withPlainLists(withConfiguration(requested, configuration));
   const ipam = requested.configOnly ? null : await findIpamDriver(context, driver, request);
-  const enableIpv4 = request.enableIpv4 ?? true;
-  // An IPv6 subnet enables IPv6. Only an explicit false contradicts this, and planSubnets refuses it.
-  const enableIpv6 = request.enableIpv6 ?? (request.ipam ?? []).some(({ subnet }) => subnet?.includes(":"));
-  if (!enableIpv4 && !enableIpv6) throw invalidArgument("IPv4 and IPv6 are both disabled: enable at least one");
+  const { enableIpv4, enableIpv6 } = familiesOf(request);
   const id = newId(context);
   const puts: Put[] = [];
   const choose = (used: readonly ReservedPrefix[] = []): Promise<ChosenSubnets> => {
@@ -102,15 +125,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
       throw unavailable(`configuration network "${requested.configFrom}" has just changed: try again`);
     }
     if (chosenByPlugin !== null) refuseOverlaps(context, chosenByPlugin.subnets);
-    for (let attempt = 1; ; attempt++) {
-      const chosen = chosenByPlugin ?? (await choose(used));
-      try {
-        return await createChosen(chosen);
-      } catch (error) {
-        if (!(error instanceof Overtaken)) throw error;
-        if (attempt === ATTEMPTS) throw error.reason;
-      }
-    }
+    return await retryOvertaken(async () => createChosen(chosenByPlugin ?? (await choose(used))));
   };
   const createChosen = async ({ subnets, needs }: ChosenSubnets): Promise<NetworkRecord> => {
     const draft: NetworkDraft = {
