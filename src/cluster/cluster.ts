@@ -127,6 +127,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
       // When a host leaves, its rows are removed with it.
       isConnected: () => !this.#isLeaving && this.isConnected,
       call: (request) => this.#call(request, true),
+      published: async (networkId) => await this.#agent?.publishSoon(networkId),
       failed: (error) => {
         options.log.info({ err: error }, "cannot release an address in the cluster yet");
         this.#agent?.publishLater();

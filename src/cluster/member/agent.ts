@@ -1,10 +1,12 @@
 // The agent: this host as a running member of its cluster. On a manager, the rows are those of the store itself; other hosts follow a
 // manager.
+
 import { isDeepStrictEqual } from "node:util";
 import { within } from "../../base/clock.ts";
 import { unavailable } from "../../base/errors.ts";
 import { type Repeated, repeat } from "../../base/repeat.ts";
 import { RELAY_MBIT_MANAGER } from "../../config/defaults.ts";
+import type { Id } from "../../records/records.ts";
 import { partOf } from "../../store/part.ts";
 import { fingerprint } from "../../trust/authority.ts";
 import type { Identity } from "../../trust/credentials.ts";
@@ -498,6 +500,11 @@ export class Agent {
   /** Resolves when a manager has everything that has changed on this host's part of the cluster's networks, or can't have it. */
   async publishChanges(): Promise<void> {
     await this.#publisher?.changed();
+  }
+
+  /** The same for one network. It gives up waiting after a moment, because a user doesn't depend on it. */
+  async publishSoon(networkId: Id): Promise<void> {
+    await within(this.#options.timers, ASK_MS, Promise.resolve(this.#publisher?.changed([networkId]))).catch(() => {});
   }
 
   #started(): ClusterHost {

@@ -25,6 +25,8 @@ export interface PoolsOptions {
   readonly stored: () => readonly NetworkAddress[];
   /** Reports whether a manager is available immediately. */
   readonly isConnected: () => boolean;
+  /** Resolves when a manager knows which endpoints this host has on the network, or can't be told soon. */
+  readonly published: (networkId: Id) => Promise<void>;
   /** Called when an address couldn't be released. */
   readonly failed: (error: Error) => void;
 }
@@ -117,8 +119,10 @@ export class ClusterPools implements NetworkPools {
     const addresses = addressesOf(networkId, leased);
     for (const one of addresses) this.#held.delete(keyOf(one));
     // A removed network has no addresses. Without a manager, the next complete publication releases them.
-    if (addresses.length === 0 || !this.#options.replica()?.networks.has(networkId) || !this.#options.isConnected()) return;
-    await this.#options.call((link) => link.release(addresses)).catch(this.#options.failed);
+    const { replica, isConnected, call, published, failed } = this.#options;
+    if (!replica()?.networks.has(networkId) || !isConnected()) return;
+    // The user's next command may remove the network on a manager, which refuses while it has the endpoint's row.
+    await Promise.all([published(networkId), addresses.length > 0 && call((link) => link.release(addresses)).catch(failed)]);
   }
 
   usage(networkId: Id): Readonly<Record<string, PoolUsage>> {

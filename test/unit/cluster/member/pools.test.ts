@@ -1,4 +1,4 @@
-// How many addresses of a cluster's network are in use, as managers and workers count them.
+// How many addresses of a cluster's network are in use, as managers and workers count them, and when one counts as released.
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { addressesOf, ClusterPools } from "../../../../src/cluster/member/pools.ts";
 import type { NetworkAddress } from "../../../../src/cluster/protocol.ts";
@@ -22,6 +22,7 @@ const usage = (replica: Replica, stored: readonly NetworkAddress[]) =>
     stored: () => stored,
     isConnected: () => true,
     call: () => Promise.reject(new Error("nothing is asked")),
+    published: async () => {},
     failed: () => {},
   }).usage(web.id);
 
@@ -42,4 +43,30 @@ it("counts the same on a worker, which has no rows of addresses, as on the manag
   expect(usage(copy, own)).toEqual(usage(replica, own));
   expect(usage(copy, own)).toMatchObject({ "10.1.0.0/24": { ipsInUse: 4 } }); // with those of the subnet and of broadcasts
   expect(usage(copy, [])).toMatchObject({ "10.1.0.0/24": { ipsInUse: 3 } }); // another host doesn't know the service's
+});
+
+it("releases an endpoint's addresses only when the manager also knows that the endpoint is gone", async () => {
+  const { node, link } = await cluster.join("b", 2);
+  const claimed = await link.claim(any);
+  const row = endpointRow(node, web, "one", claimed.ipv4, claimed.ipv6);
+  await link.publish({ endpoints: [row], removed: [], complete: false, addresses: [] });
+  let released: Promise<unknown> = Promise.resolve();
+  const pools = new ClusterPools({
+    ...{ replica: () => cluster.manager.replica, endpointsOf: () => [], stored: () => [], isConnected: () => true, failed: () => {} },
+    call: (request) => {
+      const answer = request(link);
+      released = answer;
+      return answer;
+    },
+    // The publication is slower than the release.
+    published: async (networkId) => {
+      await Promise.resolve();
+      await released;
+      await new Promise(setImmediate);
+      await link.publish({ endpoints: [], removed: [{ networkId, id: row.id }], complete: false, addresses: [] });
+    },
+  });
+  await pools.releaseAddresses(web.id, claimed);
+  expect([...cluster.manager.replica.endpointsOf(web.id).keys()]).toEqual([]);
+  expect([...cluster.manager.replica.addressesOf(web.id).keys()]).toEqual([]);
 });
