@@ -32,6 +32,8 @@ export const DOORS = "doors";
  * as one host lacks this, all pairs have keys, because that host expects them.
  */
 export const PARTS = "parts";
+/** Hosts call each other at public addresses (sites.ts). All hosts need this once a manager can only be reached there. */
+export const PUBLIC = "public-addresses";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -118,6 +120,13 @@ export const FEATURES: readonly Feature[] = [
     // Earlier versions can't create a network with an option that they don't know.
     ...{ name: "snooping", what: `networks with option ${SNOOPING}` },
     userIn: networksWith(SNOOPING),
+  },
+  {
+    ...{ name: PUBLIC, what: "managers in another private network than the first one" },
+    userIn: (key, value) => {
+      const { role, isRoaming, name } = ((key.startsWith("node/") && value) || {}) as Readonly<Record<string, unknown>>;
+      return role === "manager" && isRoaming === true ? `manager ${name}` : null;
+    },
   },
 ];
 

@@ -178,7 +178,7 @@ export class Joining {
       );
       return await Promise.race([answer ?? [], pause(timers, ANSWER_MS).then(() => [])]);
     };
-    const [living] = force ? [] : (await Promise.all(managers.flatMap(placesOf).map(answers))).flat();
+    const [living] = force ? [] : (await Promise.all(managers.flatMap((node) => placesOf(node)).map(answers))).flat();
     if (living !== undefined) {
       throw forbidden(
         `a manager of this cluster answers at ${living}: join it with a token instead. With --force, this host takes over from it, and changes since the backup are lost`,

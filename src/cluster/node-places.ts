@@ -3,15 +3,16 @@ import { isRoamingAddress, roamingAddress } from "../net/roaming-address.ts";
 import { bracketed, isIpv6, withoutPort } from "../net/text.ts";
 import { RELAY } from "./features.ts";
 import type { Replica } from "./replica.ts";
-import type { NodeRow } from "./rows.ts";
+import type { NodeRow, PublicAddress } from "./rows.ts";
+import { callAddresses, canCall, isAtOwnAddresses, isSameSite, type Located } from "./sites.ts";
 
-/** The addresses at which others can reach the host. Empty: it is behind a NAT, or another host now has its address. */
-const calledAt = ({ addresses, isRoaming }: Pick<NodeRow, "addresses" | "isRoaming">): readonly string[] =>
-  isRoaming ? [] : addresses.filter((address) => !isRoamingAddress(address));
+type Callable = Located & Pick<NodeRow, "clusterPort">;
 
-/** Empty: others can't reach the host. */
-export const placesOf = (host: Pick<NodeRow, "addresses" | "clusterPort" | "isRoaming">): string[] =>
-  calledAt(host).map((address) => `${bracketed(address)}:${host.clusterPort}`);
+export const placeOf = ({ address, clusterPort }: Pick<PublicAddress, "address" | "clusterPort">): string =>
+  `${bracketed(address)}:${clusterPort}`;
+
+/** Where `from` reaches the host. Empty: it can't. Without `from`: all places that a host elsewhere may try. */
+export const placesOf = (host: Callable, from?: Located): string[] => callAddresses(host, from).map(placeOf);
 
 /**
  * Sorts places for a host with these addresses in the cluster: first those of a family that it has there. For the other family, its route
@@ -23,11 +24,14 @@ export const nearFamilyFirst = (places: readonly string[], own: readonly string[
 };
 
 /** Reports whether another host now has this host's address, and its new address is unknown. */
-export const isLost = (host: Pick<NodeRow, "addresses" | "isRoaming">): boolean => !host.isRoaming && calledAt(host).length === 0;
+export const isLost = ({ addresses, isRoaming }: Pick<NodeRow, "addresses" | "isRoaming">): boolean =>
+  !isRoaming && addresses.every(isRoamingAddress);
 
-/** The addresses that other hosts' overlays and keys use for this host. */
-export const tunnelAddresses = (host: Pick<NodeRow, "number" | "addresses" | "isRoaming">): readonly string[] =>
-  host.isRoaming ? host.addresses.map((address) => roamingAddress(host.number, isIpv6(address) ? 6 : 4)) : calledAt(host);
+/** The addresses by which the overlays and keys of `from` know the host. Those of another private network get placeholders. */
+export const tunnelAddresses = (host: Located & Pick<NodeRow, "number">, from?: Located): readonly string[] =>
+  isAtOwnAddresses(host, from)
+    ? host.addresses.filter((address) => !isRoamingAddress(address))
+    : host.addresses.map((address) => roamingAddress(host.number, isIpv6(address) ? 6 : 4));
 
 /**
  * The address at which a host reaches another host's overlays. Null: they have no family in common. Both sides must choose the same family,
@@ -39,20 +43,24 @@ export function overlayAddress(own: readonly string[], other: readonly string[])
   return (isAgreed ? common[0] : common.find((address) => !isIpv6(address))) ?? null;
 }
 
+/** Reports whether neither host can connect to the other. */
+export const areApart = (one: Callable, other: Callable): boolean =>
+  (one.isRoaming === true || other.isRoaming === true) && !canCall(one, other) && !canCall(other, one);
+
 /**
  * The address that a host's overlays use for another host. Null: the traffic can't get there. If neither host can connect to the other, or
  * they have no family in common, only ESP passes, through a relay. Such hosts get placeholder addresses that no host has.
  */
 export function peerAddress(
   own: readonly string[],
-  self: Pick<NodeRow, "isRoaming"> | undefined,
-  other: Pick<NodeRow, "number" | "addresses" | "isRoaming" | "features">,
+  self: Callable | undefined,
+  other: Callable & Pick<NodeRow, "number">,
   isEncrypted: boolean,
 ): string | null {
-  const roaming = [self, other].filter((one) => one?.isRoaming).length;
-  if ((roaming > 0 && !isEncrypted) || isLost(other)) return null;
-  const address = overlayAddress(own, tunnelAddresses(other));
-  if (roaming < 2 && address !== null) return address;
+  const isNear = self === undefined ? !other.isRoaming : isSameSite(self, other);
+  if ((!isNear && !isEncrypted) || isLost(other)) return null;
+  const address = overlayAddress(own, tunnelAddresses(other, self));
+  if (address !== null && (isNear || self === undefined || !areApart(self, other))) return address;
   if (!isEncrypted || !other.features?.includes(RELAY) || own.length === 0) return null;
   return address ?? roamingAddress(other.number, isIpv6(own[0]!) ? 6 : 4);
 }
@@ -66,4 +74,5 @@ export function holderOf<T extends Pick<NodeRow, "number">>(one: T, other: T, is
   return one.number < other.number ? one : other;
 }
 
-export const managerAddresses = ({ managers }: Replica): string[] => [...managers.values()].flatMap(placesOf);
+export const managerAddresses = ({ managers }: Replica, from?: Located): string[] =>
+  [...managers.values()].flatMap((manager) => placesOf(manager, from));

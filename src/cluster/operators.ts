@@ -69,10 +69,10 @@ export class Operators {
   }
 
   calledHosts(): readonly CalledHost[] {
-    const { identity, membership } = this.#requireManager("what other hosts do is shown");
+    const { identity, membership, node: self } = this.#requireManager("what other hosts do is shown");
     const { addresses } = membership.self;
     return this.nodes().map(({ node, isSelf, state }) => {
-      const [place = null] = nearFamilyFirst(placesOf(node), addresses);
+      const [place = null] = nearFamilyFirst(placesOf(node, self), addresses);
       return { id: node.id, name: node.name, isSelf, place, isAway: ["down", "unreachable"].includes(state), identity };
     });
   }

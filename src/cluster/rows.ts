@@ -109,6 +109,27 @@ const drain = row({
 });
 export type NodeDrain = Readonly<z.infer<typeof drain>>;
 
+const publicAddress = row({
+  address,
+  /** The ports that lead to the host's cluster port and to its ESP. A router may forward other ones. */
+  clusterPort: port,
+  espPort: port,
+  /** A DNS name that follows the address when it changes. Absent: none is known. */
+  name: z.string().min(1).max(253).exactOptional(),
+});
+export type PublicAddress = Readonly<z.infer<typeof publicAddress>>;
+
+/** See sites.ts. Earlier versions have none of these. */
+export const hostLocation = z.object({
+  /** Where hosts of other sites reach it. Absent: they can't, or only at its own addresses. */
+  public: publicAddress.exactOptional(),
+  /** The site that a roaming host has found itself in. */
+  site: z.int().min(0).exactOptional(),
+  /** Whether the private addresses of the first site lead nowhere from this host. */
+  isRemote: z.literal(true).exactOptional(),
+});
+export type HostLocation = Readonly<z.infer<typeof hostLocation>>;
+
 const node = row({
   id: nodeId,
   number: z.int().min(1),
@@ -118,10 +139,9 @@ const node = row({
   labels: z.record(z.string(), z.string()),
   /** Where its VTEP, its ESP and its cluster port can be reached: at most one address per family. */
   addresses: z.array(address).min(1),
-  /**
-   * Whether it is behind a NAT or a firewall that blocks incoming connections: only it can open connections to others. Absent: it isn't.
-   */
+  /** Whether the hosts without this mark can't reach it at these addresses, for example because it is behind a NAT. See sites.ts. */
   isRoaming: z.literal(true).exactOptional(),
+  ...hostLocation.shape,
   vxlanPort: port,
   clusterPort: port,
   /** SHA-256 of the certificates that it may present. A new one is added before the old one is removed. */
@@ -343,6 +363,7 @@ export const readStoreId = (value: Json): string => readStoreMark(value).id;
 export const readCluster = (value: Json): ClusterRow => readBy(cluster, value);
 export const readNeeds = (value: Json): Needs => readBy(needs, value);
 export const readNode = (value: Json): NodeRow => readBy(node, value);
+export const readLocation = (value: Json): HostLocation => readBy(hostLocation, value);
 export const readInUse = (value: Json): InUse => readBy(inUse, value);
 export const readDrain = (value: Json): NodeDrain => readBy(drain, value);
 export const readRemoved = (value: Json): RemovedRow => readBy(removed, value);

@@ -14,7 +14,7 @@ import { isHostName, refuseHostName } from "./texts.ts";
 
 /** The serving manager, as far as this host knows. */
 export function servingNode({ manager, node, session, replica }: Agent): NodeRow | undefined {
-  return manager === null ? [...replica.nodes.values()].find((one) => placesOf(one).includes(session!.follows)) : node;
+  return manager === null ? [...replica.nodes.values()].find((one) => placesOf(one, node).includes(session!.follows)) : node;
 }
 
 /** This host's description in the daemon's settings. */

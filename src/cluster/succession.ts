@@ -110,7 +110,7 @@ export class Succession {
       );
     }
     const { name } = next.node;
-    const [place] = placesOf(next.node);
+    const [place] = placesOf(next.node, agent.node);
     const last = { store: agent.replica.store, revision: await manager.pause() };
     try {
       await wire.standings!.takeOver(place!, agent.identity, last).catch((error: unknown) => {
@@ -179,7 +179,7 @@ export class Succession {
     const { wire, timers } = this.#options;
     const { standings } = wire;
     if (standings === undefined) return null;
-    const answers = placesOf(node).map((place) => standings.ask(place, agent.identity, true));
+    const answers = placesOf(node, agent.node).map((place) => standings.ask(place, agent.identity, true));
     const first = Promise.any(answers).catch(() => null);
     return await within(timers, ANSWER_MS, first);
   }

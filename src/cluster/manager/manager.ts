@@ -344,8 +344,9 @@ export class Manager {
   /** Reports whether the host neither follows this manager nor answers where the cluster knows it. */
   async #isAway(host: NodeRow): Promise<boolean> {
     const { answersAt, timers } = this.#options;
-    if (answersAt === undefined || host.isRoaming || this.isFollowedBy(host.id)) return false;
-    const answers = placesOf(host).map((place) => answersAt(place, host.id));
+    const places = placesOf(host, this.replica.nodes.get(this.self ?? ""));
+    if (answersAt === undefined || (host.isRoaming && places.length === 0) || this.isFollowedBy(host.id)) return false;
+    const answers = places.map((place) => answersAt(place, host.id));
     const late = pause(timers, AWAY_MS).then(() => [false]);
     return !(await Promise.race([Promise.all(answers), late])).includes(true);
   }

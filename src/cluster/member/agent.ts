@@ -17,6 +17,7 @@ import type { HostFacts, ManagerLink, Standing } from "../protocol.ts";
 import { known, Replica, type ReplicaChanges } from "../replica.ts";
 import type { NodeRow, SharedStore } from "../rows.ts";
 import { withSealedRing } from "../sealed-store.ts";
+import type { Located } from "../sites.ts";
 import { isNewerStore } from "../store-id.ts";
 import type { ClusterHost } from "../view.ts";
 import type { LastRevision } from "../wire.ts";
@@ -193,9 +194,17 @@ export class Agent {
     return placesOf({ addresses: this.membership.self.addresses, clusterPort: this.#options.clusterPort });
   }
 
+  /** Where this host is now, which its row lacks until it follows a manager. */
+  get located(): Located & Pick<NodeRow, "clusterPort"> {
+    const { clusterPort, features = FEATURES } = this.#options;
+    const { addresses, number, location } = this.membership.self;
+    const isRoaming = this.node === undefined ? location?.isRemote : this.node.isRoaming;
+    return { addresses, number, clusterPort, features: namesOf(features), ...location, ...(isRoaming ? { isRoaming } : {}) };
+  }
+
   /** The places in this host's row that it has left. */
   get #formerPlaces(): readonly string[] {
-    return this.node === undefined ? [] : placesOf(this.node).filter((place) => !this.#ownPlaces.includes(place));
+    return this.node === undefined ? [] : placesOf(this.node, this.node).filter((place) => !this.#ownPlaces.includes(place));
   }
 
   /** Which rows this host has, for others that look for the serving manager. */
@@ -219,7 +228,7 @@ export class Agent {
       isGuess: (place) =>
         this.#formerPlaces.includes(place) &&
         !managers.includes(place) &&
-        ![...this.replica.managers.values()].some((node) => node.id !== self.id && placesOf(node).includes(place)),
+        ![...this.replica.managers.values()].some((node) => node.id !== self.id && placesOf(node, this.located).includes(place)),
       connect: async (place) => {
         const session = Buffer.from(randomBytes(SESSION_BYTES)).toString("hex");
         const own = this.#ownPlaces.includes(place) ? this.shared?.manager : null;
@@ -293,7 +302,7 @@ export class Agent {
   /** "192.0.2.1:7946", from the rows and from what this host was told when it joined. */
   get managerAddresses(): readonly string[] {
     const { managers, addresses } = this.membership.self;
-    return nearFamilyFirst([...new Set([...managerAddresses(this.replica), ...managers, ...this.#search.found])], addresses);
+    return nearFamilyFirst([...new Set([...managerAddresses(this.replica, this.located), ...managers, ...this.#search.found])], addresses);
   }
 
   /** Reports whether this host serves the cluster or stands by. */
@@ -451,7 +460,7 @@ export class Agent {
   }
 
   #announce(): Announcements | null {
-    const { wire, random, timers, clusterPort } = this.#options;
+    const { wire, random, timers } = this.#options;
     const { identity, replica } = this;
     if (wire.standings === undefined) return null;
     const { id, addresses } = this.membership.self;
@@ -461,7 +470,7 @@ export class Agent {
       const isAlone = [...replica.nodes.values()].every((node) => node.role !== "manager" || node.id === id);
       return this.manager ?? (hasMoved || isAlone ? (this.shared?.manager ?? null) : null);
     };
-    return announce({ wire: wire.standings, manager, self: id, places: placesOf({ addresses, clusterPort }), identity, random, timers });
+    return announce({ wire: wire.standings, manager, self: id, location: () => this.located, identity, random, timers });
   }
 
   /** A manager that this host follows may have moved before the connection to its old place breaks. */
@@ -469,7 +478,7 @@ export class Agent {
     const nowMs = this.#options.clock.monotonicMs();
     if (this.session === null || from?.role === "worker" || nowMs - this.#heardMs < HEARD_MS) return;
     const { follows } = this.session;
-    const known = from === undefined ? [] : placesOf(from);
+    const known = from === undefined ? [] : placesOf(from, this.located);
     // This host's manager would know the new address if it received changes. Its etcd may have been at the old address.
     if (from !== undefined && this.#ownPlaces.includes(follows) && !places.some((place) => known.includes(place))) this.#moved = places;
     // An unknown manager may have been created from a backup.

@@ -5,7 +5,8 @@ import { type Repeated, repeat } from "../../base/repeat.ts";
 import type { Identity } from "../../trust/credentials.ts";
 import type { Manager } from "../manager/manager.ts";
 import { placesOf } from "../node-places.ts";
-import type { NodeId } from "../rows.ts";
+import type { NodeId, NodeRow } from "../rows.ts";
+import type { Located } from "../sites.ts";
 import type { StandingWire } from "../wire.ts";
 
 export interface AnnouncementOptions {
@@ -13,8 +14,8 @@ export interface AnnouncementOptions {
   /** Null: nobody has to be told at the moment. */
   readonly manager: () => Manager | null;
   readonly self: NodeId;
-  /** Where this manager is reached: "192.0.2.1:7946". */
-  readonly places: readonly string[];
+  /** This manager's current location, which its row may lack. */
+  readonly location: () => Located & Pick<NodeRow, "clusterPort">;
   readonly identity: () => Identity;
   /** 0 <= n < 1 */
   readonly random: () => number;
@@ -30,7 +31,7 @@ export interface Announcements extends Repeated {
   now(): Promise<void>;
 }
 
-export function announce({ wire, manager, self, places, identity, random, timers }: AnnouncementOptions): Announcements {
+export function announce({ wire, manager, self, location, identity, random, timers }: AnnouncementOptions): Announcements {
   const tell = async (): Promise<void> => {
     const current = manager();
     if (current === null) return;
@@ -38,7 +39,10 @@ export function announce({ wire, manager, self, places, identity, random, timers
     const first = Math.floor(random() * lost.length);
     const told = [...lost.slice(first), ...lost.slice(0, first)].slice(0, TOLD_AT_ONCE);
     // A host that is down is told later.
-    await Promise.allSettled(told.flatMap(placesOf).map((place) => wire.announce(place, identity, places)));
+    const own = location();
+    await Promise.allSettled(
+      told.flatMap((node) => placesOf(node, own).map((place) => wire.announce(place, identity, placesOf(own, node)))),
+    );
   };
   return { ...repeat(tell, ROUND_MS, () => {}, timers), now: tell };
 }

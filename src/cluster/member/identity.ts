@@ -1,4 +1,5 @@
 // Who this host is in its cluster, as it is stored: its names and numbers apart from its secrets. Only the certificate is ever sent.
+
 import { z } from "zod";
 import { WeftError } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
@@ -6,6 +7,7 @@ import { readBy } from "../../records/read.ts";
 import { CLUSTER_SELF_KEY as SELF_KEY } from "../../store/keys.ts";
 import type { Json, Put, Store } from "../../store/store.ts";
 import type { RandomBytes } from "../random-id.ts";
+import { hostLocation } from "../rows.ts";
 
 const self = z.object({
   clusterId: z.string().min(1),
@@ -18,10 +20,18 @@ const self = z.object({
   home: z.array(z.string()).min(1).optional(),
   /** Whether they were chosen with --advertise-address. */
   isAdvertised: z.literal(true).optional(),
+  /** What --advertise-address names instead, if that is a public address or a DNS name. */
+  advertised: z.object({ host: z.string().min(1), clusterPort: z.int(), espPort: z.int() }).optional(),
+  /** What this host has last found out about its public address and its site: see locator.ts. */
+  location: hostLocation.optional(),
+  /** Whether it has joined with --roaming. Absent: an earlier version stored this. */
+  roams: z.boolean().optional(),
   authorities: z.array(z.string()).min(1),
   certificate: z.string(),
   /** Where managers were reachable when this host joined. The rows have newer addresses, but those may be outdated too. */
   managers: z.array(z.string()),
+  /** The DNS names by which it has joined: "db-1.example:7946". They may still lead to a manager when its address has changed. */
+  managerNames: z.array(z.string()).optional(),
   /** How often this host has started as a member. Stored before its first use, so a restart outbids old claims about the host. */
   life: z.int().min(0),
   /** Random numbers of the latest starts. Managers use them to tell this host from another one with a copy of its state directory. */

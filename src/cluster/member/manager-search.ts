@@ -1,9 +1,11 @@
 // Finds managers that this host's rows don't name: those that were promoted while it was cut off. Other hosts are asked, first the one that
 // has the newest rows according to gossip.
+
 import { placesOf } from "../node-places.ts";
 import type { Standing } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
 import type { NodeId, NodeRow } from "../rows.ts";
+import { canCall } from "../sites.ts";
 import { isNewerStore } from "../store-id.ts";
 
 export interface SearchOptions {
@@ -55,14 +57,15 @@ export class ManagerSearch {
   }
 
   async #askHost(host: NodeRow): Promise<Standing | null> {
-    const [place] = placesOf(host);
+    const { replica, self } = this.#options;
+    const [place] = placesOf(host, replica.nodes.get(self));
     return place === undefined ? null : await this.ask(place, false);
   }
 
   /** To be called when no known manager answers. Asks one host, and a different one next time. */
   async search(): Promise<void> {
     const { replica, self, random, newest } = this.#options;
-    const others = [...replica.nodes.values()].filter(({ id, isRoaming }) => id !== self && !isRoaming);
+    const others = [...replica.nodes.values()].filter((node) => node.id !== self && canCall(replica.nodes.get(self), node));
     const asked = newest() ?? others[Math.floor(random() * others.length)];
     const standing = asked === undefined ? null : await this.#askHost(asked);
     this.#found = new Set([...this.#found, ...(standing?.managers ?? [])].slice(0, PLACES_MAX));

@@ -113,7 +113,7 @@ export class OwnPlace {
     const isAtHome = atHome.some((address) => addresses.includes(address));
     // The state of earlier versions doesn't distinguish home from an address that replaced it.
     if (isAtHome && (self.home !== undefined || this.#isConfirmed)) return await this.#settle(nodes, self, atHome[0]!);
-    const others = nodes.filter(({ id }) => id !== self.id).flatMap((node) => placesOf(node));
+    const others = nodes.filter(({ id }) => id !== self.id).flatMap(placesFrom(nodes, self));
     const route = await interfaces.sourceTowards([...[...managers, ...others, ...self.managers].map(withoutPort), ...OUTSIDE]);
     const own = [...new Set([...atHome.slice(0, 1), ...here.slice(0, 1)])];
     const all = route === null || [...atHome, ...here].includes(route) ? own : [...own, route];
@@ -194,18 +194,26 @@ export class OwnPlace {
   }
 
   /** Where some of the other hosts are. One of them may now have this host's old address. */
-  async #asked(nodes: readonly NodeRow[], { id }: StoredSelf): Promise<string[]> {
+  async #asked(nodes: readonly NodeRow[], self: StoredSelf): Promise<string[]> {
     const { interfaces, random, managers } = this.#options;
+    const { id } = self;
+    const reachedAt = placesFrom(nodes, self);
     const some = (count: number, isManager: boolean): NodeRow[] => {
-      const found = nodes.filter((node) => node.id !== id && (node.role === "manager") === isManager && placesOf(node).length > 0);
+      const found = nodes.filter((node) => node.id !== id && (node.role === "manager") === isManager && reachedAt(node).length > 0);
       const first = Math.floor(random() * found.length);
       return [...found.slice(first), ...found.slice(0, first)].slice(0, count);
     };
     const asked = [...some(MANAGERS_ASKED, true), ...some(OTHERS_ASKED, false), ...nodes.filter((node) => node.id === id)];
-    const places = [...new Set([...managers.slice(0, MANAGERS_ASKED), ...asked.flatMap((node) => placesOf(node))])];
+    const places = [...new Set([...managers.slice(0, MANAGERS_ASKED), ...asked.flatMap(reachedAt)])];
     const own = await interfaces.present(places.map(withoutPort));
     return places.filter((place) => !own.includes(withoutPort(place)));
   }
+}
+
+/** Returns a function that says where this host reaches another. */
+function placesFrom(nodes: readonly NodeRow[], { id }: StoredSelf): (node: NodeRow) => string[] {
+  const own = nodes.find((node) => node.id === id);
+  return (node) => placesOf(node, own);
 }
 
 /** The hosts of the cluster, from this host's copy of the rows. */

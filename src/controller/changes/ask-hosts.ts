@@ -3,8 +3,10 @@
 //
 // A row may be some seconds old, so up to four hosts are asked anyway: all in a small cluster, and otherwise those whose rows show a
 // conflict. Hosts without a row, such as those with earlier versions, are always asked. If they don't answer, they are named.
+
 import { systemTimers, within } from "../../base/clock.ts";
 import type { InUse, NodeRow } from "../../cluster/rows.ts";
+import { isStationary } from "../../cluster/sites.ts";
 import type { UseLink } from "../../cluster/wire.ts";
 import { callPlace } from "../plan/other-hosts.ts";
 import type { Context } from "../state/context.ts";
@@ -30,7 +32,7 @@ export interface HostAnswer<T> {
 }
 
 /**
- * `unknown` receives the names of hosts about which nothing is known. Those that it has already aren't asked again. Roaming hosts don't
+ * `unknown` receives the names of hosts about which nothing is known. Those that it has already aren't asked again. Laptops don't
  * count, because what they use changes with their place. Call this without locks, because two hosts may ask each other at the same time.
  */
 export async function askHosts<T extends object>(context: Context, question: Question<T>, unknown: Set<string>): Promise<HostAnswer<T>[]> {
@@ -38,7 +40,7 @@ export async function askHosts<T extends object>(context: Context, question: Que
   if (cluster === undefined) return [];
   const distances = cluster.distances();
   const isUp = ({ id }: NodeRow): boolean => distances.get(id) !== Number.POSITIVE_INFINITY;
-  const hosts = cluster.otherNodes().filter((node) => !node.isRoaming && !unknown.has(node.name) && (question.isForGood || isUp(node)));
+  const hosts = cluster.otherNodes().filter((node) => isStationary(node) && !unknown.has(node.name) && (question.isForGood || isUp(node)));
   let confirmations = CONFIRMED_MAX;
   const answers = hosts.map(async (node): Promise<HostAnswer<T>[]> => {
     const inUse = cluster.inUseBy(node);

@@ -3,6 +3,7 @@
 // The plan is always complete, and nat/ finds out what has changed. For unchanged sandboxes, it contains the same objects as last time,
 // which makes that comparison cheap.
 
+import { callAddresses, isAtOwnAddresses } from "../../cluster/sites.ts";
 import type { Departure, NatPlan, OwnAddress, Publication, RelayedPorts, Station } from "../../nat/types.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
@@ -133,8 +134,9 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
 /** Where other hosts are reached, which only this daemon may use. */
 function otherHosts({ cluster, state }: Pick<PlanContext, "cluster" | "state">): Pick<NatPlan, "tunnels" | "calls" | "callPort"> {
   const [tunnels, calls] = [new Map<string, SocketAddress>(), new Map<string, SocketAddress>()];
+  const self = cluster?.node(cluster.self?.id ?? "");
   for (const node of cluster?.otherNodes() ?? []) {
-    const places = keyedPlaces(node);
+    const places = keyedPlaces(node, self);
     for (const { key, place } of places.tunnels) tunnels.set(key, place);
     for (const { key, place } of places.calls) calls.set(key, place);
   }
@@ -145,7 +147,7 @@ function otherHosts({ cluster, state }: Pick<PlanContext, "cluster" | "state">):
   return {
     tunnels: [...tunnels.values()],
     calls: [...calls.values()],
-    callPort: cluster?.node(cluster.self?.id ?? "")?.clusterPort || null,
+    callPort: self?.clusterPort || null,
   };
 }
 
@@ -157,15 +159,16 @@ interface KeyedAddress {
 const keyed = (address: string, port: number): KeyedAddress => ({ key: `${address} ${port}`, place: { address, port } });
 
 type HostSocketAddresses = Readonly<Record<"tunnels" | "calls", readonly KeyedAddress[]>>;
-const knownPlaces = new WeakMap<ReachedHost, HostSocketAddresses>();
+const knownPlaces = new WeakMap<ReachedHost, HostSocketAddresses & { readonly self: ReachedHost | undefined }>();
 
-/** Returns the same objects as long as the host's row is the same. */
-function keyedPlaces(node: ReachedHost): HostSocketAddresses {
+/** Returns the same objects as long as the rows of both hosts are the same. */
+function keyedPlaces(node: ReachedHost, self: ReachedHost | undefined): HostSocketAddresses {
   let places = knownPlaces.get(node);
-  if (places === undefined) {
-    const at = (port: number): KeyedAddress[] => (node.isRoaming ? [] : node.addresses.map((address) => keyed(address, port)));
+  if (places === undefined || places.self !== self) {
+    const tunnels = isAtOwnAddresses(node, self) ? node.addresses.map((address) => keyed(address, node.vxlanPort)) : [];
     // Kubernetes nodes have no port for calls.
-    places = { tunnels: at(node.vxlanPort), calls: node.clusterPort === 0 ? [] : at(node.clusterPort) };
+    const calls = node.clusterPort === 0 ? [] : callAddresses(node, self).map(({ address, clusterPort }) => keyed(address, clusterPort));
+    places = { self, tunnels, calls };
     knownPlaces.set(node, places);
   }
   return places;

@@ -1,11 +1,11 @@
 // What this host needs to reach endpoints on the cluster's other hosts: a VTEP, a MAC behind it and the addresses.
 
 import { someOf } from "../../base/text.ts";
-import { isLost, overlayAddress, peerAddress } from "../../cluster/node-places.ts";
+import { isLost, overlayAddress, peerAddress, placeOf } from "../../cluster/node-places.ts";
 import type { EndpointRow, NodeRow } from "../../cluster/rows.ts";
+import { callAddresses, isSameSite } from "../../cluster/sites.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import type { RemoteHost } from "../../drivers/driver.ts";
-import { bracketed } from "../../net/text.ts";
 import type { Id, NetworkRecord, PeerRecord, SandboxRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -38,14 +38,27 @@ export function vtepAddress(context: UnderlayContext, node: ReachedHost, isEncry
 
 /** Where this host reaches the other one: "192.0.2.1:7946". Null: it can't. */
 export function callPlace(context: UnderlayContext, node: ReachedHost): string | null {
-  const address = node.isRoaming ? null : overlayAddress(selfOf(context)?.addresses ?? context.underlay.addresses, node.addresses);
-  return address === null ? null : `${bracketed(address)}:${node.clusterPort}`;
+  const self = selfOf(context);
+  const known = callAddresses(node, self);
+  const address = overlayAddress(
+    self?.addresses ?? context.underlay.addresses,
+    known.map((one) => one.address),
+  );
+  return address === null ? null : placeOf(known.find((one) => one.address === address)!);
+}
+
+/** Reports whether this host is behind a NAT, and no other host is in its private network. */
+function isAlone(context: Pick<PlanContext, "cluster">): boolean {
+  const self = selfOf(context);
+  return self?.isRoaming === true && !context.cluster!.otherNodes().some((node) => isSameSite(self, node));
 }
 
 /** Why the network reaches no sandbox on other hosts; null: it does, as far as this host's location is concerned. */
 export function roamingWarning(context: Pick<PlanContext, "cluster" | "drivers">, network: NetworkRecord): string | null {
-  if (!network.cluster || !selfOf(context)?.isRoaming || isEncrypted(context, network)) return null;
-  return `network ${network.name} can't reach other hosts from here: it isn't encrypted, and only encrypted networks pass the NAT or firewall in front of this host. Create it again with --opt encrypted`;
+  if (!network.cluster || !isAlone(context) || isEncrypted(context, network)) return null;
+  const barrier =
+    selfOf(context)!.public !== undefined ? "cross the internet to this host" : "pass the NAT or firewall in front of this host";
+  return `network ${network.name} can't reach other hosts from here: it isn't encrypted, and only encrypted networks ${barrier}. Create it again with --opt encrypted`;
 }
 
 /**
@@ -54,7 +67,7 @@ export function roamingWarning(context: Pick<PlanContext, "cluster" | "drivers">
  */
 export function missingHosts(context: UnderlayContext & Pick<PlanContext, "drivers">, network: NetworkRecord): string | null {
   const { cluster } = context;
-  if (!network.cluster || isMesh(network) || selfOf(context)?.isRoaming || isEncrypted(context, network)) return null;
+  if (!network.cluster || isMesh(network) || isAlone(context) || isEncrypted(context, network)) return null;
   const [plain, encrypted] = [cluster?.distances(), cluster?.distances(true)];
   const isFar = ({ id }: ReachedHost): boolean =>
     plain?.get(id) === Number.POSITIVE_INFINITY && encrypted?.get(id) !== Number.POSITIVE_INFINITY;

@@ -10,7 +10,7 @@ import { mayBeDoor } from "../../records/doors.ts";
 import type { Id } from "../../records/records.ts";
 
 /** The fields of a host's row that say where its endpoints are. */
-const LOCATION = ["number", "addresses", "isRoaming", "vxlanPort", "features", "exchangeKey"] as const;
+const LOCATION = ["number", "addresses", "isRoaming", "public", "site", "isRemote", "vxlanPort", "features", "exchangeKey"] as const;
 /** All fields that tunnels, keys and routes are computed from. */
 const REACH = [...LOCATION, "name", "clusterPort", "relays", "mtuBytes"] as const;
 /** These decide whether a host drains, and whether it may run a front door. */

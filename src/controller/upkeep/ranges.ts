@@ -1,5 +1,6 @@
 // Keeps the host's routes to other hosts' ranges up to date, after each change of networks, hosts, kernel routes and ping results. So
 // routes that another program has removed come back.
+
 import { isDeepStrictEqual } from "node:util";
 import { systemTimers, type Timers } from "../../base/clock.ts";
 import { type Caused, paced } from "../../base/repeat.ts";
@@ -7,6 +8,7 @@ import { SerialQueue } from "../../base/serial-queue.ts";
 import { Tracked } from "../../base/tracked.ts";
 import { DIRECT } from "../../cluster/features.ts";
 import type { RangeRow } from "../../cluster/rows.ts";
+import { isSameSite } from "../../cluster/sites.ts";
 import type { NearRange } from "../../nat/types.ts";
 import { formatPrefix } from "../../net/prefix.ts";
 import { isIpv6 } from "../../net/text.ts";
@@ -69,7 +71,8 @@ export async function rangesOfCluster(context: RangeContext): Promise<Ranges> {
   }
   const others = networks.length === 0 ? [] : (cluster?.otherNodes() ?? []);
   // Earlier versions refuse packets that aren't encapsulated.
-  const near = others.filter(({ isRoaming, features }) => !isRoaming && features?.includes(DIRECT));
+  const self = cluster?.node(cluster.self?.id ?? "");
+  const near = others.filter((node) => (self === undefined ? !node.isRoaming : isSameSite(self, node)) && node.features?.includes(DIRECT));
   const narrow = near.filter(({ mtuBytes }) => mtuBytes !== undefined && mtuBytes < underlay.mtuBytes);
   // Another host only accepts plain packets in the families in which it knows this one.
   const isShared = (address: string): boolean => underlay.addresses.some((own) => isIpv6(own) === isIpv6(address));

@@ -58,7 +58,13 @@ describe("a host's row", () => {
 });
 
 describe("the address by which a host knows another one", () => {
-  const host = (number: number, addresses: string[], rest: Partial<NodeRow> = {}) => ({ number, addresses, features: [RELAY], ...rest });
+  const host = (number: number, addresses: string[], rest: Partial<NodeRow> = {}) => ({
+    number,
+    addresses,
+    clusterPort: 7946,
+    features: [RELAY],
+    ...rest,
+  });
   const roaming = { isRoaming: true } as const;
   const [office, laptop] = [host(1, ["192.0.2.1"]), host(2, ["10.0.2.15"], roaming)];
   const [six, both] = [host(3, ["2001:db8::3"]), host(4, ["2001:db8::4", "192.0.2.4"])];
