@@ -6,6 +6,7 @@ import { findNode } from "../cluster/find-node.ts";
 import type { HostPath } from "../cluster/host-path.ts";
 import { holderOf, tunnelAddresses } from "../cluster/node-places.ts";
 import type { Availability, NodeRole, NodeRow, TokenRow } from "../cluster/rows.ts";
+import { isStationary } from "../cluster/sites.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
 import { roamingAddress } from "../net/roaming-address.ts";
 import type { ClusterAuthorityResponse } from "./generated/weft/v1/ClusterAuthorityResponse.ts";
@@ -72,7 +73,18 @@ export const pathMessage = (path: HostPath): NodeWay => ({
   roundTripUs: path.kind === "none" ? 0 : microseconds(path.roundTripMs),
 });
 
-const nodeMessage = ({ node, state, stateSince, roundTripMs, path, isSelf, serves, endpoints, warnings }: NodeView): ClusterNode => ({
+const nodeMessage = ({
+  node,
+  state,
+  stateSince,
+  roundTripMs,
+  path,
+  scope,
+  isSelf,
+  serves,
+  endpoints,
+  warnings,
+}: NodeView): ClusterNode => ({
   id: node.id,
   name: node.name,
   role: node.role,
@@ -91,8 +103,9 @@ const nodeMessage = ({ node, state, stateSince, roundTripMs, path, isSelf, serve
   endpoints,
   warnings: [...warnings],
   drain: node.availability === "drain" ? drainMessage(node.drain) : null,
-  roaming: node.isRoaming ?? false,
-  way: path === null ? null : pathMessage(path),
+  roaming: !isStationary(node),
+  way: path === null ? null : { ...pathMessage(path), scope: (path.kind === "direct" && scope) || "" },
+  publicAddress: node.public ?? null,
   relays: node.relays ?? false,
 });
 
@@ -132,12 +145,13 @@ function tokenRequest({ role, ttlS, uses }: CreateTokenRequest__Output): TokenRe
 /** The names of the cluster's other hosts, by the addresses that overlays use for them. */
 export function otherHosts(cluster: ClusterAdmin): ReadonlyMap<string, string> {
   if (cluster.status().state === "alone") return new Map();
-  const others = cluster.nodes().filter(({ isSelf }) => !isSelf);
+  const nodes = cluster.nodes();
+  const [self, others] = [nodes.find(({ isSelf }) => isSelf)?.node, nodes.filter(({ isSelf }) => !isSelf)];
   const away = new Set(others.filter(({ state }) => state === "down").map(({ node }) => node));
   const holders = new Map<string, NodeRow>();
   for (const { node } of others) {
     // Hosts without a common family use the placeholder address derived from its number.
-    for (const address of [...tunnelAddresses(node), roamingAddress(node.number, 4), roamingAddress(node.number, 6)])
+    for (const address of [...tunnelAddresses(node, self), roamingAddress(node.number, 4), roamingAddress(node.number, 6)])
       holders.set(
         address,
         holderOf(holders.get(address) ?? node, node, (one) => away.has(one)),
@@ -187,15 +201,15 @@ function hostHandlers(
 export function clusterHandlers(cluster: ClusterAdmin, doors: Pick<DoorAdmin, "warningsAboutHost">): AllHandlers["cluster"] {
   const status = (): ClusterStatusResponse => clusterStatusMessage(cluster.status());
   return {
-    async Init({ advertiseAddress, store }) {
-      const token = await cluster.init({ advertiseAddress, ...(store === null ? {} : { store }) });
+    async Init({ advertiseAddress, advertiseEspPort, store }) {
+      const token = await cluster.init({ advertiseAddress, advertiseEspPort, ...(store === null ? {} : { store }) });
       const founded = status();
       const advice = advertiseAddress === "" ? choiceAdvice(founded.managerAddresses ?? [], cluster.otherAddresses()) : [];
       return { status: { ...founded, warnings: [...(founded.warnings ?? []), ...advice] }, token };
     },
-    async Join({ token, managers, advertiseAddress, roaming: isRoaming }) {
+    async Join({ token, managers, roaming: isRoaming, ...advertising }) {
       if (managers.length === 0) throw invalidArgument("no manager address: specify at least one, such as 192.0.2.1:7946");
-      const warnings = await cluster.join({ token: token.trim(), managers, advertiseAddress, isRoaming });
+      const warnings = await cluster.join({ token: token.trim(), managers, isRoaming, ...advertising });
       const joined = status();
       return { status: { ...joined, warnings: [...(joined.warnings ?? []), ...warnings] } };
     },

@@ -1,7 +1,9 @@
 // weft node: the hosts of the cluster. Commands, flags and fields are those of `docker node`; fields that Docker doesn't have come last.
+
 import type { Command } from "commander";
 import type { ClusterNode__Output } from "../api/generated/weft/v1/ClusterNode.ts";
 import type { NodeWay__Output } from "../api/generated/weft/v1/NodeWay.ts";
+import type { PublicAddress__Output } from "../api/generated/weft/v1/PublicAddress.ts";
 import { shortId } from "../base/text.ts";
 import { bracketed } from "../net/text.ts";
 import { DOOR_LABEL } from "../records/doors.ts";
@@ -45,6 +47,9 @@ const row = (node: ClusterNode__Output) => ({
   Addresses: node.addresses.join(", "),
   RoundTrip: roundTripText(node.roundTripUs),
   Way: pathText(node.way),
+  // "private" or "public" for a direct path. Empty: neither host has to do with public addresses.
+  Scope: node.way?.scope ?? "",
+  PublicAddress: node.publicAddress?.address ?? "",
   Endpoints: node.endpoints,
   // Empty: its availability isn't "drain".
   Drain: capital(node.drain?.state ?? ""),
@@ -65,7 +70,7 @@ function registerList(parent: Command, host: CliRun): void {
     async run(session, _, flags) {
       const { nodes } = await session.client.call("cluster", "ListNodes", { filters: flags.filter ?? [] });
       // The status already shows hosts without a path.
-      const pathCell = (one: ReturnType<typeof row>): string => (one.Status === UNREACHABLE ? "" : one.Way);
+      const pathCell = (one: ReturnType<typeof row>): string => (one.Status === UNREACHABLE ? "" : one.Scope || one.Way);
       const areAllDirect = nodes.every((one) => ["", "direct"].includes(pathCell(row(one))));
       session.printList(
         nodes.map((one) => (flags.trunc && !session.quiet ? { ...row(one), ID: shortId(one.id) } : row(one))),
@@ -98,18 +103,29 @@ function registerList(parent: Command, host: CliRun): void {
 /** The address where others reach a port of the host. */
 const at = (node: ClusterNode__Output): string => `${bracketed(node.addresses[0] ?? "")}:${node.clusterPort}`;
 
-const pathDocument = ({ kind, by, reason, roundTripUs }: NodeWay__Output) => ({
+const pathDocument = ({ kind, by, reason, roundTripUs, scope }: NodeWay__Output) => ({
   Kind: kind,
   By: by,
   Reason: reason,
+  Scope: scope,
   RoundTripUs: roundTripUs === 0 ? null : roundTripUs,
 });
 
 /** "by db-1, 44 ms: its NAT changes ports" */
 function pathFact(path: NodeWay__Output): string {
   const time = path.roundTripUs === 0 ? "" : `, ${roundTripText(path.roundTripUs)}`;
-  return `${pathText(path)}${time}${path.reason === "" ? "" : `: ${path.reason}`}`;
+  const scope = path.scope === "" ? "" : `, between ${path.scope} addresses`;
+  return `${pathText(path)}${scope}${time}${path.reason === "" ? "" : `: ${path.reason}`}`;
 }
+
+const publicDocument = ({ address, clusterPort, espPort, name }: PublicAddress__Output) => ({
+  ...{ Address: address, ClusterPort: clusterPort, EspPort: espPort, Name: name },
+});
+
+const publicFact = ({ address, clusterPort, espPort, name }: PublicAddress__Output): [string, string] => [
+  "public address",
+  `${address}${name === "" ? "" : ` (${name})`}, port ${clusterPort}, ESP port ${espPort}`,
+];
 
 function document(node: ClusterNode__Output) {
   const whole = {
@@ -129,9 +145,10 @@ function document(node: ClusterNode__Output) {
     Endpoints: node.endpoints,
     Warnings: node.warnings,
     Roaming: node.roaming,
+    PublicAddress: node.publicAddress && publicDocument(node.publicAddress),
     Drain: node.drain === null ? null : drainDocument(node.drain),
   };
-  return withoutEmpty(whole, ["ManagerStatus", "Drain"]);
+  return withoutEmpty(whole, ["ManagerStatus", "Drain", "PublicAddress"]);
 }
 
 const nodeFacts = (node: ClusterNode__Output, nowMs: number): string =>
@@ -142,6 +159,7 @@ const nodeFacts = (node: ClusterNode__Output, nowMs: number): string =>
     ["role", node.role !== "manager" ? node.role : node.serves ? "manager, serving the cluster" : "manager, standby"],
     ["availability", `${node.availability}${node.drain === null ? "" : `: ${drainText(node.drain)}`}`],
     ["addresses", `${node.addresses.join(", ")}, port ${node.clusterPort}${node.roaming ? ", not reachable from other hosts" : ""}`],
+    ...(node.publicAddress === null ? [] : [publicFact(node.publicAddress)]),
     ["round trip", node.self ? "this host" : roundTripText(node.roundTripUs) || "unknown"],
     ...(node.way === null ? [] : [["way", pathFact(node.way)] as [string, string]]),
     ...(node.relays ? [["relay", "for hosts that can't reach each other"] as [string, string]] : []),

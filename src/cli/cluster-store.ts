@@ -1,10 +1,12 @@
 // weft cluster store: where the cluster state is stored, which is the list of networks, addresses, names and hosts.
+
 import { chmodSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import type { ClusterStoreStatusResponse__Output } from "../api/generated/weft/v1/ClusterStoreStatusResponse.ts";
 import type { EtcdStore } from "../api/generated/weft/v1/EtcdStore.ts";
+import { type AddressFlags, advertisingOf, withAddress } from "./cluster-address.ts";
 import { clusterDocument } from "./cluster-state.ts";
 import { addCommand, addGroup } from "./command.ts";
 import { UsageError } from "./errors.ts";
@@ -154,19 +156,18 @@ function registerBackup(parent: Command, host: CliRun): void {
   });
 }
 
-interface RestoreFlags {
-  readonly advertiseAddress?: string;
+interface RestoreFlags extends AddressFlags {
   readonly force?: boolean;
 }
 
 const listed = (what: string, names: readonly string[]): string => (names.length === 0 ? "" : `Restored ${what}: ${names.join(", ")}\n`);
 
 function registerRestore(parent: Command, host: CliRun): void {
-  addCommand<RestoreFlags>(parent, host, {
+  const command = addCommand<RestoreFlags>(parent, host, {
     usage: "restore <file>",
     summary: "Restore networks and services that the cluster has lost or, on a host without a cluster, the whole cluster; - for stdin",
     examples: ["weft cluster store restore /var/backups/weft.json", "age -d weft.age | weft cluster store restore -"],
-    async run(session, [path = ""], { advertiseAddress = "", force = false }) {
+    async run(session, [path = ""], { force = false, ...flags }) {
       const document =
         path === "-"
           ? await session.host.readInput()
@@ -174,7 +175,7 @@ function registerRestore(parent: Command, host: CliRun): void {
               throw new UsageError(`cannot read ${path}: ${error.message}`);
             });
       const { status, networks, services, warnings } = await session.client.call("cluster", "RestoreStore", {
-        ...{ document, advertiseAddress, force },
+        ...{ document, force, ...advertisingOf(flags) },
       });
       session.reportWarnings(warnings);
       const nothing =
@@ -186,7 +187,6 @@ function registerRestore(parent: Command, host: CliRun): void {
         () => `${nothing}${listed("networks", networks)}${listed("services", services)}`,
       );
     },
-  })
-    .option("--advertise-address <address>", "address at which other hosts reach this one, when restoring a whole cluster")
-    .option("-f, --force", "restore the whole cluster even if one of its managers answers");
+  }).option("-f, --force", "restore the whole cluster even if one of its managers answers");
+  withAddress(command);
 }

@@ -1,8 +1,10 @@
 // weft cluster: creates, joins and leaves a cluster, and shows its state. cluster-tokens.ts has the tokens, cluster-store.ts the place of
 // its state, cluster-authority.ts the key that signs certificates, and keys.ts the keys of encrypted networks.
-import { type Command, Option } from "commander";
+
+import type { Command } from "commander";
 import type { ClusterStatusResponse__Output } from "../api/generated/weft/v1/ClusterStatusResponse.ts";
 import { decodeText } from "../base/text-input.ts";
+import { type AddressFlags, advertisingOf, reachText, withAddress } from "./cluster-address.ts";
 import { registerAuthority } from "./cluster-authority.ts";
 import { clusterDocument, clusterStateText } from "./cluster-state.ts";
 import { type EtcdFlags, etcdOf, registerStore, withEtcdFiles } from "./cluster-store.ts";
@@ -30,21 +32,6 @@ export function register(program: Command, host: CliRun): void {
     add(cluster, host);
 }
 
-interface AddressFlags {
-  readonly advertiseAddress?: string;
-  readonly advertiseAddr?: string;
-}
-
-const withAddress = (command: Command): Command =>
-  command
-    .option(
-      "--advertise-address <address>",
-      "address at which other hosts reach this one (default: the setting underlayAddresses, else the address that this host uses towards the manager or the internet)",
-    )
-    .addOption(new Option("--advertise-addr <address>", "Docker's name of --advertise-address").hideHelp());
-
-const addressOf = ({ advertiseAddress, advertiseAddr }: AddressFlags): string => advertiseAddress ?? advertiseAddr ?? "";
-
 interface InitFlags extends AddressFlags, EtcdFlags {
   readonly store?: string;
 }
@@ -55,13 +42,14 @@ function registerInit(parent: Command, host: CliRun): void {
     summary: "Create a cluster with this host as its first manager, and print the command for other hosts to join",
     examples: [
       "weft cluster init",
-      "weft cluster init --advertise-address 192.0.2.1",
+      "weft cluster init --advertise-address 198.51.100.7      # an own address, or the public one of a cloud VM",
+      "weft cluster init --advertise-address home.example:17946 --advertise-esp-port 14500",
       "weft cluster init --store managed-etcd     # automatic failover, with three managers",
       "weft cluster init --store https://192.0.2.1:2379,https://192.0.2.2:2379 --store-ca ca.pem --store-cert weft.pem --store-key weft.key",
     ],
     async run(session, _, flags) {
       const { status, token } = await session.client.call("cluster", "Init", {
-        advertiseAddress: addressOf(flags),
+        ...advertisingOf(flags),
         store: etcdOf(flags.store, "--store", flags),
       });
       const { managerAddresses, warnings } = status!;
@@ -73,7 +61,8 @@ function registerInit(parent: Command, host: CliRun): void {
           { ...clusterDocument(status!), Token: token, JoinCommand: command },
           () =>
             `This host is the first manager of a new cluster. To add another host, run this command on it within a day:\n\n    ${command}\n\n` +
-            "After that, `weft cluster token worker` prints a new one.\n",
+            "After that, `weft cluster token worker` prints a new one.\n" +
+            reachText(managerAddresses, token, flags),
         );
     },
   }).option(
@@ -119,7 +108,7 @@ function registerJoin(parent: Command, host: CliRun): void {
       const { status } = await session.client.call("cluster", "Join", {
         token: await tokenOf(session, flags),
         managers: [...managers],
-        advertiseAddress: addressOf(flags),
+        ...advertisingOf(flags),
         roaming: flags.roaming ?? false,
       });
       session.reportWarnings(status!.warnings);

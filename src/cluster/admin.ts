@@ -1,7 +1,9 @@
 // What administrators do with a cluster: the interface between the API and this host's cluster.
+
 import { forbidden, type WeftError } from "../base/errors.ts";
 import type { EtcdMemberStatus } from "../store/etcd/members.ts";
 import type { Identity } from "../trust/credentials.ts";
+import type { Advertising } from "./advertised.ts";
 import type { HostPath } from "./host-path.ts";
 import type { NodeUpdate, TokenRequest } from "./protocol.ts";
 import type { NodeId, NodeRole, NodeRow, SharedStore, TokenRow } from "./rows.ts";
@@ -50,6 +52,8 @@ export interface NodeView {
   readonly roundTripMs: number | null;
   /** The path of this host's traffic to it. Null: it is this host, it is down, or nothing is known. */
   readonly path: HostPath | null;
+  /** Which addresses a direct path uses. Null or absent: neither host has to do with public addresses. */
+  readonly scope?: "private" | "public" | null;
   readonly isSelf: boolean;
   /** Whether it is the serving manager, as far as this host knows. */
   readonly serves: boolean;
@@ -117,20 +121,21 @@ export interface Restored {
 
 export interface ClusterAdmin {
   /**
-   * `advertiseAddress` empty: the daemon's underlay addresses. `store`: the etcd that all managers share; absent: this host has the
+   * `store`: the etcd that all managers share; absent: this host has the
    * cluster's rows. Returns a token for workers.
    */
-  init(request: { readonly advertiseAddress: string; readonly store?: SharedStoreAccess }): Promise<string>;
+  init(request: Advertising & { readonly store?: SharedStoreAccess }): Promise<string>;
   /** Addresses of other interfaces that others could use for this host. Empty: there are none, or the settings name its addresses. */
   otherAddresses(): readonly string[];
   /** Returns what the administrator should know. */
-  join(request: {
-    readonly token: string;
-    readonly managers: readonly string[];
-    readonly advertiseAddress: string;
-    /** Whether other hosts can't connect to this one. Weft detects a NAT without this setting. */
-    readonly isRoaming?: boolean;
-  }): Promise<readonly string[]>;
+  join(
+    request: Advertising & {
+      readonly token: string;
+      readonly managers: readonly string[];
+      /** Whether other hosts can't connect to this one. Weft detects a NAT without this setting. */
+      readonly isRoaming?: boolean;
+    },
+  ): Promise<readonly string[]>;
   /** Returns warnings. */
   leave(force: boolean): Promise<readonly string[]>;
   /** Makes this standby manager serve the cluster. Returns what may be missing. */
@@ -140,7 +145,7 @@ export interface ClusterAdmin {
   /**
    * In a cluster: restores networks and services. Outside: recreates the backup's cluster. `force`: even if one of its managers answers.
    */
-  restore(request: { readonly document: Buffer; readonly advertiseAddress: string; readonly force: boolean }): Promise<Restored>;
+  restore(request: Advertising & { readonly document: Buffer; readonly force: boolean }): Promise<Restored>;
   /** Moves the cluster state to this etcd; null: to this host's file. Returns what remains to be done. */
   moveStore(place: SharedStoreAccess | null): Promise<readonly string[]>;
   authority(): ClusterAuthority;

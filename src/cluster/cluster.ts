@@ -353,9 +353,9 @@ export class Cluster implements ClusterView, ClusterAdmin {
 
   // ── for administrators ──
 
-  async init({ advertiseAddress, store }: Parameters<ClusterAdmin["init"]>[0]): Promise<string> {
+  async init({ store, ...advertising }: Parameters<ClusterAdmin["init"]>[0]): Promise<string> {
     return await this.#change(async (host) => {
-      await this.#joining.found(host, advertiseAddress, store);
+      await this.#joining.found(host, advertising, store);
       return (await this.createToken({ role: "worker", ttlS: DAY_S, uses: null })).token;
     });
   }
@@ -389,10 +389,10 @@ export class Cluster implements ClusterView, ClusterAdmin {
     return { document, warnings: isCurrent ? [] : [warning] };
   }
 
-  async restore({ document, advertiseAddress, force }: Parameters<ClusterAdmin["restore"]>[0]): Promise<Restored> {
+  async restore({ document, force, ...advertising }: Parameters<ClusterAdmin["restore"]>[0]): Promise<Restored> {
     const backup = readBackup(document);
     if (this.#agent === null) {
-      const warnings = await this.#change((host) => this.#joining.restore(host, advertiseAddress, backup, force));
+      const warnings = await this.#change((host) => this.#joining.restore(host, advertising, backup, force));
       const { networks, services } = this.#require().replica;
       const names = [...networks.values()].map(({ name }) => name);
       return { networks: names, services: [...services.values()].map(({ service }) => service.name), warnings };
@@ -447,7 +447,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   async testPorts(): Promise<void> {
-    await this.#agent?.port.overlays?.all();
+    await Promise.all([this.#agent?.locating?.locator.check(), this.#agent?.port.overlays?.all()]);
   }
 
   authority(): ClusterAuthority {

@@ -1,4 +1,5 @@
 // How this host enters a cluster: as its first host, through a manager that admits it, or from a backup. A refused host is unchanged.
+
 import { pause, waitUntil } from "../base/clock.ts";
 import { forbidden, invalidArgument, unavailable, WeftError } from "../base/errors.ts";
 import { canonicalAddress, tryParseAddress } from "../net/address.ts";
@@ -9,6 +10,7 @@ import type { Identity } from "../trust/credentials.ts";
 import { createExchangeKey } from "../trust/secrets.ts";
 import { parseToken } from "../trust/token.ts";
 import type { ClusterAdmin, SharedStoreAccess } from "./admin.ts";
+import { type AdvertisedOptions, type Advertising, publicAddressOf, readAdvertised } from "./advertised.ts";
 import { type Backup, replicaOf } from "./backup.ts";
 import { FEATURES, namesOf, refuseLacking } from "./features.ts";
 import { type EtcdReconciler, type Founder, isManaged } from "./managed-etcd/reconciler.ts";
@@ -25,14 +27,17 @@ import { placesOf } from "./node-places.ts";
 import { roleWarnings } from "./operators.ts";
 import { type JoinRequest, signedPart } from "./protocol.ts";
 import { newHexId } from "./random-id.ts";
-import { CLUSTER_KEY, ENDPOINT_PREFIX, nodeKey as rowKeyOf, type SharedStore, STORE_KEY } from "./rows.ts";
+import { locateRestored } from "./restored-site.ts";
+import { CLUSTER_KEY, ENDPOINT_PREFIX, NEEDS_KEY, nodeKey as rowKeyOf, type SharedStore, STORE_KEY } from "./rows.ts";
 import { withSealedRing } from "./sealed-store.ts";
+import { isStationary } from "./sites.ts";
 import { unreadableRows } from "./status.ts";
 import { nextStoreId } from "./store-id.ts";
 import { isHostName, refuseHostName } from "./texts.ts";
 import type { ClusterHost } from "./view.ts";
+import type { ManagerAddress, Reach } from "./wire.ts";
 
-export interface JoiningOptions extends AgentOptions {
+export interface JoiningOptions extends AgentOptions, Pick<AdvertisedOptions, "whereIs"> {
   readonly underlayAddresses: readonly string[];
   /** Reports whether this host has the address. */
   readonly isOwnAddress?: (address: string) => boolean;
@@ -80,10 +85,9 @@ export class Joining {
   }
 
   /**
-   * Creates a cluster from this host and its overlays. `advertised` empty: the daemon's underlay addresses. `place`: the etcd that gets the
-   * rows; absent: this host has them.
+   * Creates a cluster from this host and its overlays. `place`: the etcd that gets the rows; absent: this host has them.
    */
-  async found(host: ClusterHost, advertised: string, place?: SharedStoreAccess): Promise<void> {
+  async found(host: ClusterHost, advertised: Advertising, place?: SharedStoreAccess): Promise<void> {
     const { etcd, openSharedStore, randomBytes } = this.#options;
     if (place === undefined) return await this.#found(host, advertised);
     if (openSharedStore === undefined) throw unavailable("this host can't keep rows in etcd");
@@ -103,9 +107,10 @@ export class Joining {
   }
 
   /** `open` creates the store that gets the rows; absent: they are in this host's file. */
-  async #found(host: ClusterHost, advertised: string, open?: (founder: Founder) => Promise<NewStore>): Promise<void> {
+  async #found(host: ClusterHost, advertised: Advertising, open?: (founder: Founder) => Promise<NewStore>): Promise<void> {
     const { clock, store, randomBytes } = this.#options;
-    const addresses = await this.#addresses(advertised, null);
+    const { addresses, outside, stored: place } = await this.#choose(advertised, null);
+    const location = outside && { location: { public: outside } };
     await deleteRows(partOf(store, ROWS)); // a crash may have left some
     const authority = createAuthority("weft-cluster");
     const [nodeKey, exchange] = [createNodeKey(), createExchangeKey()];
@@ -120,15 +125,14 @@ export class Joining {
     let agent: Agent;
     try {
       const founded = await Manager.found(sharedRows === null ? options : { ...options, store: sharedRows, isStoreShared: true }, {
-        node: { ...this.#description(addresses), publicKey: nodeKey.publicKey, exchangeKey: exchange.publicKey },
+        node: { ...this.#description(addresses), ...location, publicKey: nodeKey.publicKey, exchangeKey: exchange.publicKey },
         authority: authority.certificate,
         ...{ id, networks, addresses: [], endpoints: [], sharedStore: shared?.place },
       });
       const { store: storeId, revision, cluster } = founded.manager.replica;
       await founded.manager.close();
       const { number, name } = founded.node;
-      const place = firstPlace(addresses, advertised);
-      const self = { clusterId: cluster!.id, id, number, name, ...place, authorities, certificate: founded.certificate };
+      const self = { clusterId: cluster!.id, id, number, name, ...place, ...location, authorities, certificate: founded.certificate };
       // This host follows the shared rows, and needs a copy to know where they are.
       if (sharedRows !== null) await writeCopy(partOf(store, ROWS), await sharedRows.list(""), { store: storeId, revision });
       agent = await this.#begin(host, { self: { ...self, managers: [], life: 0, joinedAt: clock.nowIso() }, secrets });
@@ -147,7 +151,7 @@ export class Joining {
    * Recreates the cluster of a backup, with this host as its manager. The other hosts follow as soon as they find it. `force`: even if a
    * manager of the cluster answers. Returns what the administrator should know.
    */
-  async restore(host: ClusterHost, advertised: string, backup: Backup, force: boolean): Promise<readonly string[]> {
+  async restore(host: ClusterHost, advertised: Advertising, backup: Backup, force: boolean): Promise<readonly string[]> {
     const { clock, timers, store, randomBytes, wire } = this.#options;
     const replica = replicaOf(backup);
     const { nodes, cluster, networks, unreadable } = replica;
@@ -159,7 +163,7 @@ export class Joining {
       const reasons = conflicts.map(({ message }) => message).join("; ");
       throw forbidden(`this host's networks conflict with the cluster's: ${reasons}. Remove them from this host first`);
     }
-    const addresses = await this.#addresses(advertised, null);
+    const { addresses, outside, stored } = await this.#choose(advertised, null);
     const authority = certificateFor(backup.authorityKey, cluster.authorities);
     if (authority === undefined)
       throw invalidArgument("the backup's key doesn't belong to any of its cluster's authorities: use another backup");
@@ -184,9 +188,12 @@ export class Joining {
         `a manager of this cluster answers at ${living}: join it with a token instead. With --force, this host takes over from it, and changes since the backup are lost`,
       );
     }
-    const description = { ...this.#description(addresses), publicKey: nodeKey.publicKey, exchangeKey: exchange.publicKey };
+    const named = { ...this.#description(addresses), publicKey: nodeKey.publicKey, exchangeKey: exchange.publicKey };
     // The host as it was before it lost its state, or the host that it replaces.
-    const former = [...nodes.values()].filter(({ name }) => name === description.name).map((node) => node.id);
+    const former = [...nodes.values()].filter(({ name }) => name === named.name).map((node) => node.id);
+    const others = [...nodes.values()].filter((node) => !former.includes(node.id));
+    const { needs, ...located } = await locateRestored({ wire, identity, addresses, outside, others, needs: replica.needs });
+    const description = { ...named, ...located };
     const isFormer = (key: string, value: unknown): boolean =>
       former.some((one) => key === rowKeyOf(one) || (value as { readonly node?: unknown } | null)?.node === one);
     const number = cluster.nextNumber + NUMBERS_SKIPPED;
@@ -198,9 +205,15 @@ export class Joining {
       puts: [
         ...Object.entries(backup.rows)
           // The hosts publish their endpoints again.
-          .filter(([key, value]) => !isFormer(key, value) && !(key.startsWith(ENDPOINT_PREFIX) && unreadable.has(key)))
+          .filter(
+            ([key, value]) =>
+              !isFormer(key, value) &&
+              (key !== NEEDS_KEY || needs === replica.needs) &&
+              !(key.startsWith(ENDPOINT_PREFIX) && unreadable.has(key)),
+          )
           .map(([key, value]) => ({ key, value: value as Json })),
         { key: CLUSTER_KEY, value: { ...known, nextNumber: number + 1 } as unknown as Json },
+        ...(needs === replica.needs ? [] : [{ key: NEEDS_KEY, value: needs }]),
         { key: STORE_KEY, value: { id: nextStoreId([backup.store], randomBytes) } },
         { key: rowKeyOf(id), value: rowOf(description, place) as unknown as Json },
       ],
@@ -208,7 +221,7 @@ export class Joining {
     const { authorities, id: clusterId } = cluster;
     const self = { clusterId, id, number, name: description.name, authorities: [...authorities], certificate, managers: [] };
     const agent = await this.#begin(host, {
-      self: { ...self, ...firstPlace(addresses, advertised), life: 0, joinedAt: place.joinedAt },
+      self: { ...self, ...stored, location: located.location, life: 0, joinedAt: place.joinedAt },
       secrets: { key: nodeKey.privateKey, exchangeKey: exchange.privateKey, authorityKey: backup.authorityKey },
     });
     await host.follow();
@@ -217,23 +230,20 @@ export class Joining {
   }
 
   /** Returns what the administrator should know. */
-  async join(host: ClusterHost, { token, managers: named, advertiseAddress, isRoaming = false }: JoinOrder): Promise<readonly string[]> {
+  async join(host: ClusterHost, { token, managers: named, isRoaming = false, ...advertising }: JoinOrder): Promise<readonly string[]> {
     const { authority, secret } = parseToken(token);
-    if (named.length === 0) throw invalidArgument("no manager: specify the address of one, as `weft cluster token` prints it");
-    const { wire, clock, store, clusterPort, isOwnAddress } = this.#options;
-    const places = named.map((text) => managerAt(text, clusterPort));
-    const own = places.find(
-      ({ host, port }) => port === clusterPort && tryParseAddress(host) !== null && isOwnAddress?.(canonicalAddress(host)),
-    );
-    if (own !== undefined) {
-      throw invalidArgument(
-        `${own.host} is an address of this host itself: use an address at which it reaches the manager. If the manager has ${own.host} too, as behind the NAT of virtual machines, set underlayAddresses on the manager to its other address, and restart its daemon`,
-      );
-    }
-    const addresses = await this.#addresses(
-      advertiseAddress,
+    const { wire, clock, store, clusterPort } = this.#options;
+    const places = this.#managersAt(named);
+    const {
+      addresses,
+      outside: advertised,
+      stored,
+    } = await this.#choose(
+      advertising,
       places.map((place) => place.host),
     );
+    if (isRoaming && advertised !== undefined)
+      throw invalidArgument("--roaming is for a host that others can't reach: leave it out, or leave out the public --advertise-address");
     if (this.#attempt?.token !== token) this.#attempt = { token, nodeKey: createNodeKey(), exchange: createExchangeKey() };
     const { nodeKey, exchange } = this.#attempt;
     const asking = {
@@ -245,30 +255,58 @@ export class Joining {
       })),
     };
     // A manager that stands by also answers, but can't admit hosts.
-    const admission = await firstThatAnswers(places, async (manager) => {
+    const admitted = await firstThatAnswers(places, async (manager) => {
       const certificate = await wire.greet(manager, authority);
       const place = { manager: textOf(manager), authority: certificate };
-      const reach = (await wire.findReach?.({ ...place, secret, addresses, port: clusterPort, isRoaming })) ?? { shut: [], isRoaming };
+      const asked = { ...place, secret, addresses, port: clusterPort, isRoaming, advertised };
+      const reach: Reach = (await wire.findReach?.(asked)) ?? { shut: [], isRoaming };
       if (reach.shut.length > 0) return reach.shut;
-      const request: JoinRequest = reach.isRoaming ? { ...asking, isRoaming: true } : asking;
-      return await wire.enrol(place.manager, certificate, { ...request, signature: signText(signedPart(request), nodeKey.privateKey) });
+      const request: JoinRequest = {
+        ...asking,
+        ...(reach.isRoaming && { isRoaming: true }),
+        ...(reach.location && { location: reach.location }),
+      };
+      const signature = signText(signedPart(request), nodeKey.privateKey);
+      return { reach, admission: await wire.enrol(place.manager, certificate, { ...request, signature }) };
     });
-    if (!("node" in admission)) throw unavailable(`this host can't join yet: ${admission.join("; ")}`);
+    if (!("admission" in admitted)) throw unavailable(`this host can't join yet: ${admitted.join("; ")}`);
+    const { reach, admission } = admitted;
     const { clusterId, authorities, node, certificate, managers, managerSecrets } = admission;
     await deleteRows(partOf(store, ROWS));
     const { id, number, name } = node;
-    const self = { clusterId, id, number, name, authorities: [...authorities], certificate, managers: [...managers] };
+    const self = { clusterId, id, number, name, authorities: [...authorities], certificate, roams: isRoaming };
+    const known = {
+      managers: [...new Set([...(reach.place === undefined ? [] : [reach.place]), ...managers])],
+      managerNames: places.filter((place) => tryParseAddress(place.host) === null).map(textOf),
+    };
     const agent = await this.#begin(host, {
-      self: { ...self, ...firstPlace(addresses, advertiseAddress), life: 0, joinedAt: clock.nowIso() },
+      self: { ...self, ...known, ...stored, location: reach.location, life: 0, joinedAt: clock.nowIso() },
       secrets: { key: nodeKey.privateKey, exchangeKey: exchange.privateKey, authorityKey: managerSecrets?.authorityKey ?? null },
     });
     this.#attempt = null;
     await this.#firstRows(agent);
     // If another host had the address, the manager first checks who answers there. Its status reports if that takes longer.
     if (!node.isRoaming) await agent.known(({ nodes }) => nodes.get(id)?.addresses.join() === addresses.join());
+    // Its first sandboxes should find the hosts of its own private network there.
+    if (node.isRoaming && [...agent.replica.nodes.values()].some((one) => one.public !== undefined)) await agent.locating?.locator.check();
     await host.follow();
-    if (node.isRoaming) return [ROAMING];
-    return managerSecrets === null ? [] : roleWarnings(node, agent.replica);
+    const warnings = managerSecrets === null ? [] : roleWarnings(node, agent.replica);
+    return isStationary(agent.located) ? warnings : [ROAMING];
+  }
+
+  /** Leaves out addresses that this host has itself: a manager at another provider may have the same private one. */
+  #managersAt(named: readonly string[]): ManagerAddress[] {
+    if (named.length === 0) throw invalidArgument("no manager: specify the address of one, as `weft cluster token` prints it");
+    const { clusterPort, isOwnAddress } = this.#options;
+    const all = named.map((text) => managerAt(text, clusterPort));
+    const places = all.filter(
+      ({ host, port }) => port !== clusterPort || tryParseAddress(host) === null || !isOwnAddress?.(canonicalAddress(host)),
+    );
+    if (places.length > 0) return places;
+    const { host } = all[0]!;
+    throw invalidArgument(
+      `${host} is an address of this host itself: use an address at which it reaches the manager, such as its public one. If the manager has ${host} too, as behind the NAT of virtual machines, set underlayAddresses on the manager to its other address, and restart its daemon`,
+    );
   }
 
   /** Waits for the first rows, so that the cluster's networks can be used when `join` returns. */
@@ -289,6 +327,14 @@ export class Joining {
     const { nodeName: name, vxlanPort, clusterPort, version, features = FEATURES } = this.#options;
     if (!isHostName(name)) throw refuseHostName(name);
     return { name, addresses, vxlanPort, clusterPort, version, features: namesOf(features) };
+  }
+
+  /** Chooses this host's addresses. `outside`: the public one that the user has specified. `stored`: for its membership. */
+  async #choose(advertising: Advertising, towards: readonly string[] | null) {
+    const advertised = await readAdvertised(this.#options, advertising);
+    const addresses = await this.#addresses(advertised.own, towards);
+    const stored = { ...firstPlace(addresses, advertised.own), ...(advertised.stored && { advertised: advertised.stored }) };
+    return { addresses, stored, outside: publicAddressOf(advertised, addresses) };
   }
 
   async #addresses(advertised: string, towards: readonly string[] | null): Promise<string[]> {

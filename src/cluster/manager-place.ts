@@ -1,22 +1,18 @@
 // Where managers are, as users write it.
+
 import { invalidArgument, WeftError } from "../base/errors.ts";
-import { canonicalAddress, tryParseAddress } from "../net/address.ts";
+import { tryHostAndPort } from "../net/host-and-port.ts";
 import { bracketed } from "../net/text.ts";
 import type { ManagerAddress } from "./wire.ts";
 
 export const textOf = ({ host, port }: ManagerAddress): string => `${bracketed(host)}:${port}`;
 
-/** "192.0.2.1", "192.0.2.1:7946", "[2001:db8::1]:7946", "2001:db8::1", "a.example". */
 export function managerAt(text: string, standard: number): ManagerAddress {
-  const [, bracketed, plain, port] = /^(?:\[([0-9a-f:.]+)\]|([^:[\]\s]+))(?::(\d{1,5}))?$/i.exec(text) ?? [];
-  const host = bracketed ?? plain ?? (tryParseAddress(text) === null ? undefined : canonicalAddress(text));
-  const number = port === undefined ? standard : Number(port);
-  if (host === undefined || number < 1 || number > 65535) {
-    throw invalidArgument(
-      `invalid manager ${JSON.stringify(text)}: use an address or a name, with a port if it isn't ${standard}: 192.0.2.1:${standard}`,
-    );
-  }
-  return { host, port: number };
+  const place = tryHostAndPort(text, standard);
+  if (place !== null) return place;
+  throw invalidArgument(
+    `invalid manager ${JSON.stringify(text)}: use an address or a name, with a port if it isn't ${standard}: 192.0.2.1:${standard}`,
+  );
 }
 
 /** Asks one after another. If none answers, throws the last one's error. */

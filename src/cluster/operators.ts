@@ -1,5 +1,6 @@
 // What administrators do with a cluster's hosts and tokens, on any manager. The serving manager stores it, and this host's copy has it when
 // the command ends.
+
 import { isDeepStrictEqual } from "node:util";
 import { forbidden, notFound } from "../base/errors.ts";
 import { fingerprint } from "../trust/authority.ts";
@@ -11,6 +12,7 @@ import { nearFamilyFirst, placesOf } from "./node-places.ts";
 import type { ManagerLink, NodeUpdate } from "./protocol.ts";
 import type { Replica } from "./replica.ts";
 import type { NodeId, NodeRow, TokenRow } from "./rows.ts";
+import { scopeOf } from "./sites.ts";
 import { servingNode } from "./status.ts";
 
 export interface OperatorsOptions {
@@ -109,6 +111,7 @@ export class Operators {
 
   #view(node: NodeRow, all = this.#options.agent().liveness?.seen()): NodeView {
     const seen = all?.get(node.number);
+    const self = this.#options.agent().node;
     const isSelf = node.id === this.#options.agent().membership.self.id;
     return {
       node,
@@ -116,6 +119,7 @@ export class Operators {
       stateSince: seen?.since ?? "",
       roundTripMs: seen?.roundTripMs ?? null,
       path: seen?.path ?? null,
+      scope: self === undefined ? null : scopeOf(self, node),
       isSelf,
       serves: isServing(node, this.#options.agent()),
       endpoints: this.#options.agent().replica.endpointCounts.get(node.id) ?? 0,

@@ -8,10 +8,23 @@
 //
 // Each host's store decides what the host has; the rows are its publication. So the next complete publication repairs whatever a crash
 // between two steps has left.
+
 import { WeftError } from "../base/errors.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
-import type { Availability, EndpointRow, InUse, NodeDrain, NodeId, NodeRole, NodeRow, RingRow, ServiceRow, TokenRow } from "./rows.ts";
+import type {
+  Availability,
+  EndpointRow,
+  HostLocation,
+  InUse,
+  NodeDrain,
+  NodeId,
+  NodeRole,
+  NodeRow,
+  RingRow,
+  ServiceRow,
+  TokenRow,
+} from "./rows.ts";
 
 export interface RowChange {
   readonly key: string;
@@ -60,6 +73,8 @@ export interface HostFacts {
   readonly relays?: boolean;
   /** As in the host's row. Absent or empty: it has none. */
   readonly caddy?: string;
+  /** As in the host's row. Absent: it has no public address and no site. */
+  readonly location?: HostLocation;
 }
 
 export interface FollowRequest extends HostFacts {
@@ -300,6 +315,7 @@ export interface JoinRequest {
   readonly addresses: readonly string[];
   /** As in the host's row. */
   readonly isRoaming?: true;
+  readonly location?: HostLocation;
   readonly vxlanPort: number;
   readonly clusterPort: number;
   readonly version: string;

@@ -6,8 +6,9 @@
 //
 // The hosts that aren't `isRoaming` are the first site. All others have that mark even if they accept connections, because versions that
 // don't know sites then treat them correctly: they wait for such a host to call, and only send it encrypted traffic.
+
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
-import { addressRange, parseAddress } from "../net/address.ts";
+import { isPrivateAddress } from "../net/address.ts";
 import { isRoamingAddress } from "../net/roaming-address.ts";
 import { PUBLIC } from "./features.ts";
 import type { HostLocation, NodeRow, PublicAddress } from "./rows.ts";
@@ -17,17 +18,13 @@ export type Located = Pick<NodeRow, "addresses" | "isRoaming" | "features"> & Ho
 
 export const FIRST_SITE = 0;
 
-/** Reports whether the address is only valid within one network: RFC 1918, RFC 6598 and RFC 4193. */
-export const isPrivateAddress = (address: string): boolean =>
-  ["private", "carrierGradeNat", "uniqueLocal"].includes(addressRange(parseAddress(address)));
-
 /** Undefined: the host is in none. A host with a public address in front of a private one starts a site with its own number. */
 export function siteOf({ isRoaming, site, public: outside, addresses, number }: Located): number | undefined {
   if (!isRoaming) return FIRST_SITE;
   return site ?? (outside !== undefined && isPrivateAddress(addresses[0]!) ? number : undefined);
 }
 
-export const knowsSites = ({ features }: Pick<Located, "features">): boolean => features?.includes(PUBLIC) === true;
+export const knowsSites = ({ features }: { readonly features?: readonly string[] }): boolean => features?.includes(PUBLIC) === true;
 
 /** Reports whether the two hosts reach each other at their own addresses. */
 export function isSameSite(one: Located, other: Located): boolean {

@@ -1,13 +1,15 @@
 // What this host knows about its cluster, how current that is, and what is wrong.
+
 import type { Clock } from "../base/clock.ts";
 import type { ClusterNeed, ClusterStatus } from "./admin.ts";
+import { nameIn } from "./advertised.ts";
 import { FEATURES, type Feature } from "./features.ts";
 import { pathNotes, pathWarnings } from "./host-path.ts";
 import { replacementInProgress } from "./manager/authorities.ts";
 import { BEHIND } from "./manager/manager.ts";
 import type { Agent } from "./member/agent.ts";
 import { nameOf } from "./member/options.ts";
-import { managerAddresses, placesOf } from "./node-places.ts";
+import { placeOf, placesOf } from "./node-places.ts";
 import type { Replica } from "./replica.ts";
 import { ENDPOINT_PREFIX, type NodeId, type NodeRow } from "./rows.ts";
 import { isHostName, refuseHostName } from "./texts.ts";
@@ -32,7 +34,7 @@ export function statusOf(agent: Agent | null, damage: string | null, settings: S
     return { state: "alone", ...alone, warnings: damage === null ? [] : [damage], notes: [], managerAddresses: [], needs: [] };
   const { replica, session, membership } = agent;
   const nodes = [...replica.nodes.values()];
-  const managers = managerAddresses(replica);
+  const managers = joinAddresses(agent);
   const paths = agent.liveness?.encryptedPaths() ?? [];
   return {
     state: session?.state ?? "following",
@@ -49,6 +51,7 @@ export function statusOf(agent: Agent | null, damage: string | null, settings: S
       ...(settings.etcd?.lastError ? [settings.etcd.lastError] : []),
       ...nameWarnings(replica, membership.self.id, nameOf(settings)),
       ...addressWarnings(replica, membership.self),
+      ...(agent.locating?.locator.warning ? [agent.locating.locator.warning] : []),
       ...pathWarnings(paths),
       ...(agent.port.overlays?.warnings ?? []),
     ],
@@ -57,6 +60,18 @@ export function statusOf(agent: Agent | null, damage: string | null, settings: S
     managerAddresses: managers.length > 0 ? managers : agent.managerAddresses,
     needs: needsOf(replica, settings.features ?? FEATURES),
   };
+}
+
+/** Where new hosts find the managers. DNS names stand for their addresses, so that the hosts remember them. */
+function joinAddresses({ replica, membership: { self } }: Agent): string[] {
+  return [...replica.managers.values()].flatMap((node) => {
+    const [outside, places] = [node.public, placesOf(node)];
+    const advertised = node.id === self.id ? self.advertised : undefined;
+    const name = outside?.name ?? nameIn(advertised);
+    if (name === undefined) return places;
+    const named = `${name}:${(outside ?? advertised)!.clusterPort}`;
+    return [named, ...places.filter((place) => outside === undefined || place !== placeOf(outside))];
+  });
 }
 
 /** What has to be removed before a host can run an earlier version. */

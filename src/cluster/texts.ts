@@ -1,10 +1,13 @@
 // Checks the texts and lists that hosts publish about themselves. Every host of the cluster stores them, people see them in terminals, and
 // scripts read them line by line. So managers limit their size, or a stolen worker could fill all disks, and refuse line breaks and escape
 // sequences. Hosts check their own texts first, with clearer errors.
+
 import { invalidArgument, type WeftError } from "../base/errors.ts";
+import { isHostAddress } from "../net/host-address.ts";
 import { PORT_MAX } from "../net/port-spec.ts";
 import type { HostFacts } from "./protocol.ts";
-import type { EndpointRow, NodeRow } from "./rows.ts";
+import type { EndpointRow, HostLocation, NodeRow } from "./rows.ts";
+import { locationOf } from "./sites.ts";
 
 /** As the setting nodeName requires. Kernel host names may be one character longer, and may have letters of other languages. */
 const HOST_NAME = /^[\p{L}\p{N}_][\p{L}\p{N}_.-]{0,63}$/u;
@@ -53,6 +56,13 @@ export function acceptable(facts: HostFacts, before: NodeRow): HostFacts & { rea
     authority: isWord(authority) ? authority : "",
     features: features.filter(isWord).slice(0, FEATURES_MAX),
   };
+}
+
+/** The location without a public address that would make others call themselves, or a name that isn't one. */
+export function acceptableLocation({ public: outside, ...rest }: HostLocation = {}): HostLocation {
+  if (outside === undefined || !isHostAddress(outside.address)) return locationOf(rest);
+  const { address, clusterPort, espPort, name = "" } = outside;
+  return locationOf({ ...rest, public: { address, clusterPort, espPort, ...(/^[\w.-]+$/.test(name) ? { name } : {}) } });
 }
 
 /** Why no host can have this row; null: it is valid. */

@@ -5,7 +5,54 @@ import type { Id, PublishedPort } from "../records/records.ts";
 import type { Identity } from "../trust/credentials.ts";
 import type { Manager } from "./manager/manager.ts";
 import type { Admission, EndpointUse, JoinRequest, LeavingEndpoint, ManagerLink, PortAnswer, Standing, SubnetUse } from "./protocol.ts";
-import type { NodeId, NodeRole, NodeRow } from "./rows.ts";
+import type { HostLocation, NodeId, NodeRole, NodeRow, PublicAddress } from "./rows.ts";
+import type { Located } from "./sites.ts";
+
+/** Where a host is now, which its row may lack. */
+export type CurrentHost = Located & Pick<NodeRow, "id" | "number" | "clusterPort">;
+
+/** Where a host has reached another. */
+export type ReachedAt = Pick<PublicAddress, "address" | "clusterPort" | "name">;
+
+/** Asks a host of another site where this one is. */
+export interface LocateRequest {
+  /** The port to try at the address that the call comes from. 0: none. */
+  readonly port: number;
+  /** If the call comes from this address, nothing needs to be tried. */
+  readonly known: string;
+  /** Further places to try: "198.51.100.7:7946". */
+  readonly places: readonly string[];
+  /** Where the caller has reached the host, if that isn't in the host's row. */
+  readonly reached?: ReachedAt;
+}
+
+export interface LocateAnswer {
+  /** The address that the call comes from. */
+  readonly seen: string;
+  /** The places at which the caller has answered. */
+  readonly answered: readonly string[];
+}
+
+/** How hosts find out where they and their managers are. `peer`: a host's id, or any manager. */
+export interface LocatingWire {
+  /** Empty: the name has no address, or no name server answers. */
+  resolve(name: string): Promise<readonly string[]>;
+  /** Reports within seconds whether the peer's certificate is at the place. */
+  answers(place: string, identity: () => Identity, peer: NodeId | "manager"): Promise<boolean>;
+  locate(place: string, identity: () => Identity, peer: NodeId | "manager", request: LocateRequest): Promise<LocateAnswer>;
+}
+
+/** What a host says about where it is, and where others are. */
+export interface LocatingAnswers {
+  self(): CurrentHost;
+  /** `fingerprint` and `node`: from the caller's certificate. */
+  locate(
+    caller: { readonly fingerprint: string; readonly node: NodeId; readonly seen: string },
+    request: LocateRequest,
+  ): Promise<LocateAnswer>;
+  /** A joining host has reached this one at a public address. */
+  reachedAt(place: ReachedAt): Promise<void>;
+}
 
 /** What every host answers itself. */
 export interface PeerAnswers {
@@ -14,6 +61,8 @@ export interface PeerAnswers {
   /** Where overlays reach the caller. Null: they can't. */
   callerAt(fingerprint: string): Pick<NodeRow, "addresses" | "vxlanPort"> | null;
   standing(): Standing;
+  /** Absent: this host doesn't know public addresses. */
+  readonly locating?: LocatingAnswers;
   /**
    * Lets this host serve the rows instead of the manager that asks, which has stopped changing them. Resolves when that is certain; the
    * host starts serving a moment later. Rejects if this host's copy doesn't get the last changes.
@@ -101,19 +150,26 @@ export interface ReachRequest {
   readonly port: number;
   /** Whether the user has specified that others can't connect to this host. */
   readonly isRoaming: boolean;
+  /** The public address that the user has specified. */
+  readonly advertised?: PublicAddress | undefined;
 }
 
 export interface Reach {
   /** Closed ports that the host needs, described in sentences. */
   readonly shut: readonly string[];
-  /** Whether others can't connect to this host. */
+  /** As in the host's row. */
   readonly isRoaming: boolean;
+  readonly location?: HostLocation;
+  /** Where the manager has answered, if it is in another site. */
+  readonly place?: string;
 }
 
 export interface PortsRequest {
   /** "192.0.2.2:7946" */
   readonly place: string;
-  readonly host: Pick<NodeRow, "id" | "name" | "addresses" | "vxlanPort">;
+  readonly host: Pick<NodeRow, "id" | "name" | "addresses" | "vxlanPort" | "clusterPort">;
+  /** If the two are in different sites: this host's cluster port, and the public addresses whose ports must be open. */
+  readonly apart?: { readonly port: number; readonly here: PublicAddress | undefined; readonly there: PublicAddress | undefined };
   /** Of this host. */
   readonly addresses: readonly string[];
   /** What the two share: networks with encryption, and without. */
@@ -137,6 +193,8 @@ export interface ClusterWire {
   readonly probes?: ProbeWire;
   /** Finds out which traffic passes between this host and a manager. Absent: the manager isn't asked. */
   findReach?(request: ReachRequest): Promise<Reach>;
+  /** Absent: hosts only have their own addresses. */
+  readonly locating?: LocatingWire;
   /** Absent: the cluster has one manager. */
   readonly standings?: StandingWire;
   /** `place`: "192.0.2.1:7946". Connects when first used. Absent: other hosts can't be asked. */

@@ -1,12 +1,13 @@
 // Creates this host's part of a cluster, which talks to other hosts over gRPC. It is loaded when the host enters a cluster, so other hosts
 // don't pay for it.
+
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import type { OverlayProbing } from "../api/hosts/overlay-probe.ts";
 import type { ListenOptions } from "../api/hosts/server.ts";
-import { systemClock, systemTimers } from "../base/clock.ts";
-import { invalidArgument } from "../base/errors.ts";
+import { systemClock, systemTimers, within } from "../base/clock.ts";
+import { invalidArgument, unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { Cluster } from "../cluster/cluster.ts";
 import { EtcdReconciler } from "../cluster/managed-etcd/reconciler.ts";
@@ -16,11 +17,14 @@ import type { ClusterWire } from "../cluster/wire.ts";
 import { VERSION } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
+import { whereIs } from "../host/addresses.ts";
 import { addressesBeside, isOwnAddress } from "../net/own-addresses.ts";
+import { resolveName } from "../net/resolve-name.ts";
 import { native } from "../ports/native.ts";
 import type { EtcdAccess } from "../store/etcd/client.ts";
 import { EtcdServer } from "../store/etcd-server/server.ts";
 import type { Store } from "../store/store.ts";
+import { isAnswered } from "../trust/is-answered.ts";
 import { probeWire } from "./probe-wire.ts";
 import type { HostUnderlay } from "./underlay.ts";
 
@@ -60,6 +64,7 @@ export function createCluster(
     },
     ...{ underlayAddresses: underlay.addresses, vxlanPort: config.vxlanPort },
     isOwnAddress,
+    whereIs,
     otherAddresses: config.underlayAddresses.length > 0 ? () => [] : addressesBeside,
     chooseUnderlay: (advertised, towards) => underlay.choose(datapath, advertised, towards),
     ...{ clusterPort: config.cluster.port, version: VERSION, relayMbit: config.relay.mbit, caddy },
@@ -99,6 +104,8 @@ function readPem(path: string): Buffer {
 
 /** How long a manager may take to say which cluster it belongs to. */
 const GREETING_MS = 5000;
+/** Long enough for the other host to call back in vain. */
+const LOCATE_MS = 5000;
 
 function wireTo(log: Logger, probing: OverlayProbing, served: Pick<ListenOptions, "faults" | "watch">): ClusterWire {
   const client = () => import("../api/hosts/client.ts");
@@ -118,6 +125,19 @@ function wireTo(log: Logger, probing: OverlayProbing, served: Pick<ListenOptions
         await peer.announce(places).finally(() => peer.close());
       },
     },
+    locating: {
+      resolve: resolveName,
+      answers: (place, identity, peer) => {
+        const { authority, certificate } = identity();
+        return isAnswered({ ...managerAt(place, 0), authority, own: certificate, peer });
+      },
+      locate: async (place, identity, node, request) => {
+        const peer = (await client()).connectPeer(place, identity, node === "manager" ? node : { node });
+        const answer = await within(systemTimers, LOCATE_MS, peer.locate(request)).finally(() => peer.close());
+        if (answer === null) throw unavailable(`host ${place} hasn't answered for ${LOCATE_MS / 1000} s`);
+        return answer;
+      },
+    },
     askUses: async (place, identity) => (await client()).connectPeer(place, identity),
     async listen(options) {
       const { listenBetween } = await import("../api/hosts/server.ts");
@@ -131,7 +151,7 @@ function wireTo(log: Logger, probing: OverlayProbing, served: Pick<ListenOptions
       return await fetchAuthority({ ...manager, authority, signal: AbortSignal.timeout(GREETING_MS) });
     },
     async findReach(request) {
-      return await (await client()).findReach(request, probing);
+      return await (await import("../api/hosts/reach.ts")).findReach(request, probing);
     },
     async findShut(request) {
       return await (await client()).findShut(request, probing);

@@ -85,7 +85,8 @@ export class Datagrams {
   post(kind: Kind, member: GossipMember, purpose: Purpose = {}): void {
     const { self, tuning, members, news, verdicts } = this.#parts;
     const known = members.peek(member);
-    const own = { address: purpose.address ?? known.address ?? member.addresses[0]!, port: member.port };
+    const address = purpose.address ?? known.address ?? member.addresses[0]!;
+    const own = { address, port: member.ports?.[address] ?? member.port };
     const place = member.isRoaming ? (purpose.place ?? known.place) : own;
     if (place === null) return;
     const claimed = purpose.claimed ?? known;

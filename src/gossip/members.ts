@@ -14,6 +14,8 @@ export interface GossipMember {
   /** IPv4 or IPv6 in canonical form (src/net/address.ts), the preferred address first. */
   readonly addresses: readonly string[];
   readonly port: number;
+  /** By address, where a router forwards another port. */
+  readonly ports?: Readonly<Record<string, number>>;
   /** Whether nothing reaches its addresses, because it is behind a NAT. Answers go to wherever its newest datagram came from. */
   readonly isRoaming?: boolean;
   /** Its newest life, if the list contains it. Two hosts that know each other's life trust each other from the first datagram on. */

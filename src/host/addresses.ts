@@ -63,3 +63,12 @@ export async function withOtherFamily(address: string): Promise<string[]> {
   );
   return other === undefined ? [address] : [address, other.address];
 }
+
+/** Finds out whether this host has the address, or is attached to its subnet. */
+export async function whereIs(address: string): Promise<"here" | "subnet" | "elsewhere"> {
+  const own = await native().addresses(null);
+  if (own.some((one) => one.address === address)) return "here";
+  const isBeside = (one: AddressInfo): boolean =>
+    containsAddress(prefixOf(parseAddress(one.address), one.prefixLength), parseAddress(address));
+  return own.some(isBeside) ? "subnet" : "elsewhere";
+}

@@ -66,6 +66,8 @@ export interface PeerAbility {
   readonly relays: boolean;
   /** Its own addresses, where hosts in the same subnet can reach it. */
   readonly nearby: readonly string[];
+  /** Where it accepts ESP from this host, if that isn't just its address: at a public one in front of it. */
+  readonly places?: readonly SocketAddress[];
 }
 
 /** One direction between two other hosts whose ESP this host relays. */

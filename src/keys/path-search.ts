@@ -40,6 +40,8 @@ export class PathSearch {
   readonly #scores = new Map<string, string>();
   #shown = "";
   #own = "";
+  /** The peer's public places that the search knows. */
+  #places = "";
 
   constructor(host: Pick<PeerHost, "directory" | "randomTag">, peer: PathSearch["peer"], home: SocketAddress) {
     this.#host = host;
@@ -121,11 +123,16 @@ export class PathSearch {
     }
     const paths = this.#paths!;
     paths.follow(this.#relays());
+    const places = JSON.stringify(ability.places ?? []);
+    if (this.#places !== places) for (const place of ability.places ?? []) paths.heardOf(place);
+    this.#places = places;
     const own = host.ownPlaces();
     const text = JSON.stringify(own);
     if (this.#own !== text) paths.searchAgain();
     this.#own = text;
-    return this.#noted(paths.tick(nowMs, { isBusy, isApart: ability.apart }, ability.nearby.map(homeOf), own));
+    return this.#noted(
+      paths.tick(nowMs, { isBusy, isApart: ability.apart }, [...(ability.places ?? []), ...ability.nearby.map(homeOf)], own),
+    );
   }
 
   /** Each pair has its own order, which both ends compute, so that pairs are distributed among the relays. */
@@ -146,6 +153,7 @@ export class PathSearch {
     const paths = new Paths(this.#host.randomTag());
     for (const place of [this.#home, this.#followed]) if (!isNowhere(place)) paths.heardOf(place);
     this.#paths = paths;
+    this.#places = "";
     return paths;
   }
 

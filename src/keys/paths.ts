@@ -8,9 +8,8 @@
 //
 // A host uses a path only while its pings come back on it. What it receives doesn't count, because that proves only the other direction. So
 // each host chooses for itself. Pings follow the traffic: idle pairs send none.
-import { addressRange, parseAddress } from "../net/address.ts";
+import { isHostAddress } from "../net/host-address.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
-import { isNowhere } from "./liveness.ts";
 import type { Note, Refusal } from "./notes.ts";
 
 export interface RelayAddress {
@@ -150,10 +149,6 @@ export interface ChosenPath {
   /** Whether its pings come back, if any were sent. */
   readonly works: boolean;
 }
-
-/** Whether another host can be there, so that a peer can't make this host send to its own programs or to everyone on a link. */
-const isOfHost = (place: SocketAddress): boolean => !isNowhere(place) && !NOT_OF_HOSTS.includes(addressRange(parseAddress(place.address)));
-const NOT_OF_HOSTS = ["loopback", "linkLocal", "multicast", "broadcast", "unspecified"];
 
 const keyOf = ({ address, port }: SocketAddress): string => `${address} ${port}`;
 
@@ -352,7 +347,7 @@ export class Paths {
   takePlaces({ asks, shifts, places }: Note & { readonly kind: "places" }, own: OwnSocketAddresses): Outgoing[] {
     this.peerShifts = shifts;
     this.hasSearched = true;
-    for (const place of places) if (isOfHost(place)) this.heardOf(place);
+    for (const place of places) if (isHostAddress(place.address)) this.heardOf(place);
     if (this.#current?.relay === null) return [];
     this.#rounds = ROUNDS;
     return asks ? this.#tellPlaces(own, false) : [];

@@ -52,6 +52,8 @@ export class SeededPeer implements Peer {
   /** Where ESP is sent, and which part of that is stored. */
   #remote: SocketAddress;
   #storedRemote: SocketAddress;
+  /** The peer's public place, as last known. Null: it has none. */
+  #public: SocketAddress | null = null;
   #isHeard = false;
   #since: string | null = null;
   #sinceMs = 0;
@@ -122,6 +124,7 @@ export class SeededPeer implements Peer {
         await this.#go(search.registered(relay, refusal, this.#now()));
       },
       greet: async () => {
+        await this.#followPublic();
         if (isNowhere(this.#remote)) await this.#seek();
         else await this.#sendDummy();
       },
@@ -291,12 +294,26 @@ export class SeededPeer implements Peer {
     if (this.#state === null) return;
     const now = this.#now();
     await this.#catchUp();
+    await this.#followPublic();
     await this.#seek();
     // While the peer hasn't answered with the current key, a rotation would only make it harder for the two hosts to find each other.
     const isDue = now - this.#sinceMs >= this.#host.limits.rekeyS * 1000;
     if (isDue && ring.hasFollowed(this.#state)) await this.rotate();
     if (!this.#isHeard && this.#probes.takeDummy(now)) await this.#sendDummy();
     await this.#keepNatOpen(now);
+  }
+
+  /** A peer of another site has a placeholder address. ESP goes to its public one instead, unless it has shown a better way. */
+  async #followPublic(): Promise<void> {
+    const [before, place] = [this.#public, this.#host.directory.abilityOf(this.address)?.places?.[0] ?? null];
+    this.#public = place;
+    if (place === null || this.#state === null || !isNowhere(this.#home) || this.#search?.place || isSameRemote(place, this.#remote))
+      return;
+    const isNew = before === null || !isSameRemote(before, place);
+    const isLeft = isNew && (!this.#isHeard || (before !== null && isSameRemote(before, this.#remote)));
+    if (!isLeft && !isNowhere(this.#remote)) return;
+    await this.#enter(this.#state, place);
+    await this.#sendDummy();
   }
 
   /** Looks for a path if one has to be found. */

@@ -106,3 +106,7 @@ export function addressRange(address: Address): string {
 function fromBytes(bytes: readonly number[]): bigint {
   return bytes.reduce((value, byte) => (value << 8n) | BigInt(byte), 0n);
 }
+
+/** Reports whether the address is only valid within one network: RFC 1918, RFC 6598 and RFC 4193. */
+export const isPrivateAddress = (address: string): boolean =>
+  ["private", "carrierGradeNat", "uniqueLocal"].includes(addressRange(parseAddress(address)));

@@ -1,32 +1,24 @@
-// This host's requests to others in its cluster. Errors of the other host arrive as the WeftErrors that it threw; if it can't be reached,
-// they are UNAVAILABLE and say why.
+// This host's requests to others in its cluster.
+
 import { randomBytes } from "node:crypto";
-import { Client, Metadata, type ServiceError, status } from "@grpc/grpc-js";
-import { unavailable, WeftError } from "../../base/errors.ts";
-import { callWithin } from "../../base/grpc-time-limit.ts";
+import type { WeftError } from "../../base/errors.ts";
+import { managerAt } from "../../cluster/manager-place.ts";
 import { overlayAddress } from "../../cluster/node-places.ts";
-import {
-  type Admission,
-  ConnectionLost,
-  type FollowRequest,
-  type JoinRequest,
-  type ManagerLink,
-  type Standing,
-} from "../../cluster/protocol.ts";
+import type { Admission, FollowRequest, HostFacts, JoinRequest, ManagerLink, Standing } from "../../cluster/protocol.ts";
 import type { EndpointRow } from "../../cluster/rows.ts";
-import type { PortsRequest, Reach, ReachRequest, UseLink } from "../../cluster/wire.ts";
+import type { LocateAnswer, LocateRequest, PortsRequest, UseLink } from "../../cluster/wire.ts";
 import type { FaultLink } from "../../faults/across-hosts.ts";
-import { bracketed, isIpv6 } from "../../net/text.ts";
+import { isIpv6 } from "../../net/text.ts";
 import type { PeerRole } from "../../trust/authority.ts";
-import { channelCredentials, type ExactPeer, type Identity, type Trust } from "../../trust/credentials.ts";
+import type { ExactPeer, Identity } from "../../trust/credentials.ts";
 import { faultRequest } from "../fault-request.ts";
 import type { ClaimRequest } from "../generated/weft/v1/ClaimRequest.ts";
 import type { ClaimResponse__Output } from "../generated/weft/v1/ClaimResponse.ts";
 import type { FollowConnectionsResponse__Output } from "../generated/weft/v1/FollowConnectionsResponse.ts";
 import type { WatchConnectionsRequest } from "../generated/weft/v1/WatchConnectionsRequest.ts";
 import { selectorMessage } from "../policy-messages.ts";
-import type { MethodsOf, RequestOf, ResponseOutOf } from "../proto.ts";
-import { fromFailure, fromStatus } from "../status.ts";
+import { fromFailure } from "../status.ts";
+import { ANSWER_MS, Caller, type Series } from "./caller.ts";
 import {
   admissionOf,
   batchesOf,
@@ -38,163 +30,10 @@ import {
   rowChangeMessage,
   tokenRowOf,
 } from "./messages.ts";
-import { ALL_PORTS, type OverlayProbing, shutForOverlays, whyNoCommonFamily } from "./overlay-probe.ts";
-import { whatIsShut } from "./port-probe.ts";
-import { KEEPALIVE } from "./server.ts";
-import { BETWEEN, SESSION_METADATA } from "./services.ts";
+import { type OverlayProbing, shutForOverlays } from "./overlay-probe.ts";
+import { shutAtPublic } from "./public-probe.ts";
 
-/** Managers answer within milliseconds, unless their disk is slow. */
-const ANSWER_MS = 10_000;
 const WORD_BYTES = 16;
-const RECEIVE_MAX_BYTES = 64 * 1024 * 1024;
-
-interface Definition {
-  readonly path: string;
-  readonly requestSerialize: (value: unknown) => Buffer;
-  readonly responseDeserialize: (bytes: Buffer) => unknown;
-}
-
-type Services = typeof BETWEEN;
-type Methods<S extends keyof Services> = MethodsOf<Services[S]>;
-
-const definitionOf = (service: keyof Services, method: string): Definition =>
-  (BETWEEN[service] as unknown as Record<string, Definition>)[method]!;
-
-interface Series<Q> {
-  send(request: Q): void;
-  /** Announces that no more requests follow. What was sent is still answered. */
-  end(): void;
-}
-
-/** A connection to one host. */
-class Caller {
-  readonly #client: Client;
-  readonly #peer: string;
-  readonly #metadata = new Metadata();
-  #isClosed = false;
-
-  /** `address`: "192.0.2.1:7946" */
-  constructor(address: string, trust: () => Trust, peer: PeerRole | ExactPeer, session: string | null = null) {
-    if (session !== null) this.#metadata.set(SESSION_METADATA, session);
-    this.#peer = `${peer === "manager" ? "manager" : "host"} ${address}`;
-    this.#client = new Client(address, channelCredentials(trust, peer), {
-      ...KEEPALIVE,
-      "grpc.max_receive_message_length": RECEIVE_MAX_BYTES,
-      // The connection belongs to this identity, and its failures to this client.
-      "grpc.use_local_subchannel_pool": 1,
-      // Hosts reach each other directly. The environment's proxy is meant for web traffic.
-      "grpc.enable_http_proxy": 0,
-    });
-  }
-
-  call<S extends keyof Services, M extends keyof Methods<S> & string>(
-    service: S,
-    method: M,
-    request: RequestOf<Methods<S>[M]>,
-  ): Promise<ResponseOutOf<Methods<S>[M]>> {
-    const { path, requestSerialize, responseDeserialize } = definitionOf(service, method);
-    return new Promise((done, fail) => {
-      this.refuseClosed();
-      callWithin(
-        ANSWER_MS,
-        (answered) =>
-          this.#client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request as unknown, this.#metadata, answered),
-        (error, response) => {
-          if (error) fail(this.#explain(error));
-          else done(response as ResponseOutOf<Methods<S>[M]>);
-        },
-      );
-    });
-  }
-
-  /** Ends without an error only when `signal` aborts. */
-  async *stream<S extends keyof Services, M extends keyof Methods<S> & string>(
-    service: S,
-    method: M,
-    request: RequestOf<Methods<S>[M]>,
-    signal: AbortSignal,
-  ): AsyncGenerator<ResponseOutOf<Methods<S>[M]>, void, undefined> {
-    this.refuseClosed();
-    const { path, requestSerialize, responseDeserialize } = definitionOf(service, method);
-    const call = this.#client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request as unknown, this.#metadata);
-    const cancel = (): void => call.cancel();
-    signal.addEventListener("abort", cancel, { once: true });
-    if (signal.aborted) cancel();
-    try {
-      for await (const response of call) yield response as ResponseOutOf<Methods<S>[M]>;
-      if (!signal.aborted) throw unavailable(`${this.#peer} is stopping and closed the connection: use another host`);
-    } catch (error) {
-      if (!signal.aborted) throw error instanceof WeftError ? error : this.#explain(error as ServiceError);
-    } finally {
-      signal.removeEventListener("abort", cancel);
-      call.cancel();
-    }
-  }
-
-  /**
-   * Starts a stream of requests, where a message costs a fraction of a separate call. `answered` gets each response, and `ended` the reason
-   * why no more will come.
-   */
-  series<S extends keyof Services, M extends keyof Methods<S> & string>(
-    service: S,
-    method: M,
-    answered: (response: ResponseOutOf<Methods<S>[M]>) => void,
-    ended: (reason: WeftError) => void,
-  ): Series<RequestOf<Methods<S>[M]>> {
-    const { path, requestSerialize, responseDeserialize } = definitionOf(service, method);
-    const call = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, this.#metadata);
-    let isOver = false;
-    const end = (reason: WeftError): void => {
-      if (isOver) return; // after an error, grpc-js also reports that the stream has ended
-      isOver = true;
-      ended(reason);
-    };
-    call.on("data", answered);
-    call.on("error", (error: ServiceError) => end(this.#explain(error)));
-    call.on("end", () => end(new ConnectionLost(`${this.#peer} closed the connection`, true)));
-    return { send: (request) => void call.write(request), end: () => void call.end() };
-  }
-
-  /** Throws if the connection was closed, which may happen while its user waits for something else. */
-  refuseClosed(): void {
-    if (this.#isClosed) throw new ConnectionLost(`${this.#peer} can't be reached: the connection was closed`, false);
-  }
-
-  /** The error for a request that got no answer. */
-  silence(): WeftError {
-    return unavailable(
-      `${this.#peer} hasn't answered for ${ANSWER_MS / 1000} s: check that it is running, and that firewalls allow this TCP port`,
-    );
-  }
-
-  close(): void {
-    this.#isClosed = true;
-    this.#client.close();
-  }
-
-  #explain(error: ServiceError): WeftError {
-    const known = fromStatus(error);
-    if (known !== undefined) return known;
-    const details = error.details ?? error.message;
-    if (error.code === status.DEADLINE_EXCEEDED) return this.silence();
-    if (error.code === status.UNIMPLEMENTED) {
-      return unavailable(
-        `${this.#peer} doesn't support this call, because it runs a different version of Weft: install the same version on both hosts`,
-      );
-    }
-    if (error.code === status.UNAVAILABLE || error.code === status.CANCELLED) {
-      return new ConnectionLost(`${this.#peer} can't be reached: ${reasonIn(details)}`, !details.startsWith(UNCONNECTED));
-    }
-    return new WeftError("INTERNAL", `${this.#peer}: ${status[error.code] ?? "UNKNOWN"}: ${details}`);
-  }
-}
-
-/** The start of grpc-js' reason if a request wasn't sent. */
-const UNCONNECTED = "No connection established";
-
-/** grpc-js' reason for a failed connection, without the words around it. */
-const reasonIn = (details: string): string =>
-  details.replace(/^No connection established\. Last error: (?:Error: )?/, "").replace(/\.? Resolution note: *$/, "");
 
 /** Address claims share one stream, because a gRPC call takes four times as long as a message, and each new sandbox waits for its claim. */
 class Claims {
@@ -243,13 +82,18 @@ class Claims {
   }
 }
 
+const factsMessage = <T extends HostFacts>({ location, ...host }: T) => ({
+  ...host,
+  addresses: [...host.addresses],
+  attached: [...(host.attached ?? [])],
+  features: [...(host.features ?? [])],
+  location: location === undefined ? "" : JSON.stringify(location),
+});
+
 const followMessage = (request: FollowRequest) => ({
-  ...request,
-  addresses: [...request.addresses],
+  ...factsMessage(request),
   starts: [...request.starts],
-  attached: [...(request.attached ?? [])],
   missing: [...(request.missing ?? [])],
-  features: [...(request.features ?? [])],
   part: partMessage(request.part),
 });
 
@@ -274,13 +118,7 @@ export function connectManager(address: string, identity: () => Identity, sessio
         yield batch;
       }
     },
-    describe: async (host) =>
-      void (await caller.call("manager", "Describe", {
-        ...host,
-        addresses: [...host.addresses],
-        attached: [...(host.attached ?? [])],
-        features: [...(host.features ?? [])],
-      })),
+    describe: async (host) => void (await caller.call("manager", "Describe", factsMessage(host))),
     async claim({ networkId, ipv4, ipv6, forService = false }) {
       const claimed = await claims.claim({ networkId, ipv4: ipv4 ?? "", ipv6: ipv6 ?? "", forService });
       return { ipv4: claimed.ipv4 || null, ipv6: claimed.ipv6 || null };
@@ -347,73 +185,12 @@ export async function enrol(address: string, authority: string, request: JoinReq
   }
 }
 
-/** The alternative for a host whose ports others can't reach. */
-const OR_ROAM = "or join with --roaming, if you can't change the firewall";
-
-/** Has a manager test this host's ports, and finds out what is closed, in both directions. */
-export async function findReach(
-  { manager, authority, secret, addresses, port, isRoaming: isNamedRoaming }: ReachRequest,
-  probing: OverlayProbing,
-): Promise<Reach> {
-  const caller = new Caller(manager, () => ({ authority }), "manager");
-  const word = randomBytes(WORD_BYTES);
-  let other = { addresses: [] as readonly string[], vxlanPort: 0 };
-  let isRoaming = isNamedRoaming;
-  let seen = "";
-  const probedFrom = new Set<string>();
-  try {
-    const ask = async (): Promise<string> => {
-      const { address, ...rest } = await caller.call("enrolment", "Knock", { secret, port, word });
-      other = rest;
-      seen = address;
-      return address;
-    };
-    const found = await whatIsShut(addresses, port, word, manager, ask, probedFrom);
-    isRoaming ||= found === null;
-    const shut = isRoaming ? [] : (found ?? []);
-    if (other.addresses.length === 0) return { shut, isRoaming };
-    const reason = whyNoCommonFamily(addresses, other.addresses);
-    if (reason !== null || shut.length > 0) return { shut: reason === null ? [...shut, OR_ROAM] : [reason], isRoaming };
-  } finally {
-    caller.close();
-  }
-  // Overlays go to the manager's own address, which may differ from the address that the user specified.
-  const address = overlayAddress(addresses, other.addresses)!;
-  // The manager connects to the address from which this host's calls come, which may be a temporary IPv6 address.
-  const own = [...(isRoaming ? [] : [seen]), ...addresses].find((one) => isIpv6(one) === isIpv6(address))!;
-  const direct = new Caller(`${bracketed(address)}:${/\d+$/.exec(manager)![0]}`, () => ({ authority }), "manager");
-  const request = { secret, word: word.toString("hex"), vxlanPort: probing.vxlanPort };
-  // Only ESP crosses a NAT, and only as replies.
-  const needs = isRoaming ? { here: [], there: ["encrypted"] as const } : ALL_PORTS;
-  try {
-    const ask = async () =>
-      await direct.call("enrolment", "Hail", request).catch((error: Error) => {
-        const isAway = error instanceof WeftError && error.code === "UNAVAILABLE" && !manager.startsWith(`${bracketed(address)}:`);
-        throw isAway ? unavailable(behindNat(manager, address, error)) : error;
-      });
-    const { here, there } = await shutForOverlays(
-      probing,
-      own,
-      { ...other, address, name: `manager ${address}` },
-      request.word,
-      needs,
-      ask,
-    );
-    // Without a NAT, the manager connects from an address that it has in the cluster.
-    const [translated] = other.addresses.some((one) => probedFrom.has(one)) ? [] : probedFrom;
-    const isNat = here.length > 0 && translated !== undefined;
-    return { shut: isNat ? [managerBehindNat(translated, address)] : [...here, ...there], isRoaming };
-  } finally {
-    direct.close();
-  }
-}
-
-/** The same between two members. */
+/** Finds out which ports for overlays are closed between two members, in both directions. */
 export async function findShut(
-  { place, host, addresses, needs, identity }: PortsRequest,
+  { place, host, addresses, needs, identity, apart }: PortsRequest,
   probing: OverlayProbing,
 ): Promise<readonly string[] | null> {
-  const address = overlayAddress(addresses, host.addresses);
+  const address = apart === undefined ? overlayAddress(addresses, host.addresses) : managerAt(place, 0).host;
   const own = addresses.find((one) => address !== null && isIpv6(one) === isIpv6(address));
   if (address === null || own === undefined) return null;
   const word = randomBytes(WORD_BYTES).toString("hex");
@@ -422,6 +199,13 @@ export async function findShut(
   const kinds = (["plain", "encrypted"] as const).filter((kind) => needs[kind]);
   const ask = () => caller.call("peer", "Hail", { secret: new Uint8Array(), word, vxlanPort: probing.vxlanPort });
   try {
+    if (apart !== undefined) {
+      const ends = [
+        { address: own, port: apart.port, public: apart.here },
+        { ...other, port: host.clusterPort, public: apart.there },
+      ] as const;
+      return await shutAtPublic(probing, ...ends, (word, publicProbe) => caller.call("peer", "Hail", { word, publicProbe }));
+    }
     const { here, there } = await shutForOverlays(probing, own, other, word, { here: kinds, there: kinds }, ask);
     return [...here, ...there];
   } catch {
@@ -431,16 +215,6 @@ export async function findShut(
   }
 }
 
-const OWN_ADDRESS = "A manager needs an address on one of its own interfaces that all hosts can reach";
-
-/** `seen`: the address from which the manager connects to this host. */
-const managerBehindNat = (seen: string, address: string): string =>
-  `the manager connects from ${seen}, but the cluster has it at ${address}: it is behind a NAT, which overlays can't cross. ${OWN_ADDRESS}: make a host that has one the manager, or connect the hosts by a VPN and set underlayAddresses on the manager to its address there`;
-
-/** Why a host can't join with an address where the manager answers. */
-const behindNat = (manager: string, address: string, { message }: Error): string =>
-  `this host reaches the manager at ${manager}, but not at ${address}, where the cluster has it (${message}): the manager is behind a NAT or a firewall. ${OWN_ADDRESS}: allow TCP and UDP to ${address}, or make another host the manager`;
-
 export interface PeerConnection extends UseLink {
   /** What faults ask other hosts to do. */
   readonly faults: Omit<FaultLink, "close">;
@@ -448,6 +222,7 @@ export interface PeerConnection extends UseLink {
   ping(): Promise<void>;
   sync(states: Uint8Array): Promise<Uint8Array>;
   standing(): Promise<Standing>;
+  locate(request: LocateRequest): Promise<LocateAnswer>;
   /** Asks the host to serve the rows instead of this one. */
   takeOver(last: { readonly store: string; readonly revision: number }): Promise<void>;
   /** Tells the host where it can reach this one, a manager. */
@@ -466,6 +241,8 @@ export function connectPeer(address: string, identity: () => Identity, peer: Pee
       const { store, revision, serves, managers } = await caller.call("peer", "Standing", {});
       return { store, revision: Number(revision), serves, managers };
     },
+    locate: ({ places, reached, ...request }) =>
+      caller.call("peer", "Locate", { ...request, places: [...places], reached: reached === undefined ? "" : JSON.stringify(reached) }),
     takeOver: async (last) => void (await caller.call("peer", "TakeOver", last)),
     refusedPorts: (service, ports) => caller.call("peer", "RefusedPorts", { service, ports: JSON.stringify(ports) }),
     usedSubnets: async (subnets) => (await caller.call("peer", "UsedSubnets", { subnets: [...subnets] })).uses,

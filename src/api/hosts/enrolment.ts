@@ -1,16 +1,19 @@
 // EnrolmentService: what a host may ask before it is a member. Its token shows that it may.
+
 import { unavailable } from "../../base/errors.ts";
 import type { Manager } from "../../cluster/manager/manager.ts";
 import type { Handlers } from "../calls.ts";
-import { joinRequestOf } from "./messages.ts";
+import { joinRequestOf, reachedAtOf } from "./messages.ts";
 import { answerProbe } from "./overlay-probe.ts";
 import type { PeerOptions } from "./peer.ts";
 import { addressOfPeer, sendProbe } from "./port-probe.ts";
+import { answerPublicProbe } from "./public-probe.ts";
 import type { BETWEEN } from "./services.ts";
 
-type Options = Pick<PeerOptions, "addresses" | "probing" | "manager">;
+type Options = Pick<PeerOptions, "addresses" | "port" | "probing" | "manager" | "answers">;
 
-export function enrolmentHandlers({ manager, addresses, probing }: Options): Handlers<typeof BETWEEN.enrolment> {
+export function enrolmentHandlers(options: Options): Handlers<typeof BETWEEN.enrolment> {
+  const { manager, addresses, probing, answers } = options;
   // The guard accepted the call, but the host may have been demoted in between.
   const serving = (): Manager => {
     const current = manager();
@@ -26,12 +29,16 @@ export function enrolmentHandlers({ manager, addresses, probing }: Options): Han
       serving().checkToken(secret);
       const address = addressOfPeer(connection.getPeer());
       await sendProbe(address, port, word);
-      return { address, ...(probing === undefined ? {} : { addresses: [...addresses], vxlanPort: probing.vxlanPort }) };
+      const host = answers.locating === undefined ? "" : JSON.stringify(answers.locating.self());
+      return { address, host, ...(probing === undefined ? {} : { addresses: [...addresses], vxlanPort: probing.vxlanPort }) };
     },
-    async Hail({ secret, word, vxlanPort }, { connection }) {
+    async Hail({ secret, word, vxlanPort, publicProbe, reached }, { connection }) {
       serving().checkToken(secret);
       const address = addressOfPeer(connection.getPeer());
-      return await answerProbe(probing, addresses, { address, vxlanPort }, word);
+      if (publicProbe === null) return await answerProbe(probing, addresses, { address, vxlanPort }, word);
+      const heard = await answerPublicProbe(options, address, word, publicProbe);
+      if (reached !== "") await answers.locating?.reachedAt(reachedAtOf(reached));
+      return heard;
     },
   };
 }

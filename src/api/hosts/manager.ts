@@ -11,6 +11,7 @@ import {
   drainOf,
   endpointMessages,
   inUseOf,
+  locationIn,
   networkOf,
   partOf,
   publicationOf,
@@ -66,12 +67,12 @@ export function managerHandlers(manager: () => Manager | null, log: Logger): Han
     return current.linkFor(node?.id ?? "", String(session), print);
   };
   return {
-    async *Follow({ revision, life, part, ...request }, context) {
-      const known = { ...request, ...partOf(part), revision: Number(revision), life: Number(life) };
+    async *Follow({ revision, life, part, location, ...request }, context) {
+      const known = { ...request, ...locationIn(location), ...partOf(part), revision: Number(revision), life: Number(life) };
       for await (const batch of linkOf(context).follow(known, context.signal)) yield* batchMessages(batch);
     },
-    async Describe(facts, context) {
-      await linkOf(context).describe(facts);
+    async Describe({ location, ...facts }, context) {
+      await linkOf(context).describe({ ...facts, ...locationIn(location) });
       return {};
     },
     async Claim({ id, networkId, ipv4, ipv6, forService }, context) {

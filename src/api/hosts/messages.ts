@@ -1,4 +1,5 @@
 // The cluster's protocol as messages, in both directions. Rows are sent as JSON, because their schema is the store's.
+
 import { z } from "zod";
 import { invalidArgument, WeftError } from "../../base/errors.ts";
 import type {
@@ -13,12 +14,15 @@ import type {
 } from "../../cluster/protocol.ts";
 import {
   type EndpointRow,
+  type HostLocation,
+  hostLocation,
   type InUse,
   type NodeDrain,
   type NodeRow,
   readDrain,
   readEndpoint,
   readInUse,
+  readLocation,
   readNetwork,
   readNode,
   readRing,
@@ -27,7 +31,8 @@ import {
   type ServiceRow,
   type TokenRow,
 } from "../../cluster/rows.ts";
-import { readPorts } from "../../records/read.ts";
+import type { CurrentHost, ReachedAt } from "../../cluster/wire.ts";
+import { address, readPorts } from "../../records/read.ts";
 import type { Id, NetworkRecord, PublishedPort } from "../../records/records.ts";
 import type { EndpointsResponse } from "../generated/weft/v1/EndpointsResponse.ts";
 import type { EnrolRequest } from "../generated/weft/v1/EnrolRequest.ts";
@@ -177,12 +182,33 @@ export const updateOf = (text: string): NodeUpdate => read("the change to the ho
 export const tokenRowOf = (text: string): TokenRow => read("the token", text, readToken);
 export const nodeRowOf = (text: string): NodeRow => read("the host", text, readNode);
 
+// ── where hosts are ──
+
+/** An empty text: the host has no public address and no site. */
+export const locationIn = (text: string): { readonly location?: HostLocation } =>
+  text === "" ? {} : { location: read("the location of the host", text, readLocation) };
+
+const reachedAt = hostLocation.shape.public.unwrap().omit({ espPort: true });
+export const reachedAtOf = (text: string): ReachedAt => read("the public address", text, (value) => reachedAt.parse(value));
+
+const currentHost = hostLocation.extend({
+  id: z.string(),
+  number: z.int(),
+  addresses: z.array(address).min(1),
+  clusterPort: z.int(),
+  isRoaming: z.literal(true).exactOptional(),
+  features: z.array(z.string()).exactOptional(),
+});
+export const currentHostOf = (text: string): CurrentHost | null =>
+  text === "" ? null : read("the location of the manager", text, (value) => currentHost.parse(value));
+
 // ── joining ──
 
 const host = z.object({
   name: z.string().min(1).max(255),
   addresses: z.array(z.string()),
   isRoaming: z.literal(true).exactOptional(),
+  location: hostLocation.exactOptional(),
   vxlanPort: z.int(),
   clusterPort: z.int(),
   version: z.string(),

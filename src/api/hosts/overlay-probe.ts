@@ -26,7 +26,11 @@ const MOST_MS = 2000;
 /** The other host receives the call, and starts, a little later. */
 const AHEAD_MS = 300;
 /** Tunnels send from high ports, one for each flow (RFC 7348 section 5). */
-const SOURCE_PORTS = [49_152, 65_536] as const;
+export const SOURCE_PORTS = [49_152, 65_536] as const;
+
+/** How long a host sends and listens. `isFirst`: it has called the other. */
+export const probeTimes = (isFirst: boolean): Pick<UdpProbeOptions, "leastMs" | "mostMs"> =>
+  isFirst ? { leastMs: LEAST_MS + AHEAD_MS, mostMs: MOST_MS + AHEAD_MS } : { leastMs: LEAST_MS, mostMs: MOST_MS };
 
 /** Returns this host's ports that the other host reaches. Null: this process can't find out. */
 export async function heardFrom(
@@ -36,9 +40,8 @@ export async function heardFrom(
   word: string,
   isFirst: boolean,
 ): Promise<readonly number[] | null> {
-  const time = isFirst ? { leastMs: LEAST_MS + AHEAD_MS, mostMs: MOST_MS + AHEAD_MS } : { leastMs: LEAST_MS, mostMs: MOST_MS };
   return await probeUdpPorts({
-    ...{ from: own, to: other.address, word, ...time },
+    ...{ from: own, to: other.address, word, ...probeTimes(isFirst) },
     ports: [other.vxlanPort, espPort],
     sourcePorts: [randomInt(...SOURCE_PORTS), espPort],
     ownPorts: [vxlanPort, espPort],

@@ -1,4 +1,5 @@
 // PeerService: what the members of a cluster ask each other.
+
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { overlayAddress } from "../../cluster/node-places.ts";
 import type { PeerAnswers } from "../../cluster/wire.ts";
@@ -10,8 +11,10 @@ import type { FollowConnectionsResponse } from "../generated/weft/v1/FollowConne
 import type { WatchConnectionsRequest__Output } from "../generated/weft/v1/WatchConnectionsRequest.ts";
 import { selectorOf } from "../policy.ts";
 import { type Membership, refusal } from "./guard.ts";
-import { portsOf } from "./messages.ts";
+import { portsOf, reachedAtOf } from "./messages.ts";
 import { answerProbe, type OverlayProbing } from "./overlay-probe.ts";
+import { addressOfPeer } from "./port-probe.ts";
+import { answerPublicProbe } from "./public-probe.ts";
 import { BETWEEN } from "./services.ts";
 
 const NAME_MAX = 128;
@@ -22,6 +25,8 @@ export type HostWatch = (selection: WatchConnectionsRequest__Output, signal: Abo
 export interface PeerOptions extends Membership {
   /** Of this host. */
   readonly addresses: readonly string[];
+  /** 0: any free port, the same at all addresses. */
+  readonly port: number;
   readonly answers: PeerAnswers;
   /** How this host finds out whether overlay traffic passes. Absent: it can't. */
   readonly probing?: OverlayProbing;
@@ -31,10 +36,25 @@ export interface PeerOptions extends Membership {
   readonly faults?: Pick<ForeignFaults, "begin" | "end" | "find" | "renew">;
 }
 
-export function peerHandlers({ answers, addresses, probing, watch, faults, ...membership }: PeerOptions): Handlers<typeof BETWEEN.peer> {
+export function peerHandlers(options: PeerOptions): Handlers<typeof BETWEEN.peer> {
+  const { answers, addresses, probing, watch, faults, ...membership } = options;
   return {
     Ping: async () => ({}),
-    async Hail({ word }, { connection }) {
+    async Locate({ reached, ...request }, { connection }) {
+      if (answers.locating === undefined) throw unavailable("this host doesn't call others back");
+      const caller = {
+        fingerprint: callerOf(connection) ?? "",
+        node: holderOf(connection)?.node ?? "",
+        seen: addressOfPeer(connection.getPeer()),
+      };
+      const { seen, answered } = await answers.locating.locate(caller, {
+        ...request,
+        ...(reached === "" ? {} : { reached: reachedAtOf(reached) }),
+      });
+      return { seen, answered: [...answered] };
+    },
+    async Hail({ word, publicProbe }, { connection }) {
+      if (publicProbe !== null) return await answerPublicProbe(options, addressOfPeer(connection.getPeer()), word, publicProbe);
       const caller = answers.callerAt(callerOf(connection) ?? "");
       const address = caller === null ? null : overlayAddress(addresses, caller.addresses);
       if (caller === null || address === null) return { heard: [], able: false };

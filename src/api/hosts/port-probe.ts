@@ -77,19 +77,31 @@ function besides(addresses: readonly string[]): string[] {
   });
 }
 
-/**
- * Listens on the host's own ports while `ask` has a manager connect to them. `ask` returns the address that the manager sees. Returns what
- * is closed, in full sentences. Null: there is a NAT between the two, so the manager can't connect to this host at all. `callers` collects
- * the addresses that the manager connected from.
- */
-export async function whatIsShut(
-  addresses: readonly string[],
-  port: number,
-  word: Uint8Array,
-  manager: string,
-  ask: () => Promise<string>,
-  callers = new Set<string>(),
-): Promise<string[] | null> {
+export interface Probe {
+  /** Of this host, with its cluster port. */
+  readonly addresses: readonly string[];
+  readonly port: number;
+  /** The port that should lead there through a NAT. Undefined: the user hasn't said that one does. */
+  readonly publicPort?: number | undefined;
+  readonly word: Uint8Array;
+  readonly manager: string;
+  /** Has the manager connect to this port, and returns the address at which it sees this host. */
+  readonly ask: (port: number) => Promise<string>;
+  /** Collects the addresses that the manager connected from. */
+  readonly callers?: Set<string>;
+}
+
+export interface Probed {
+  /** The address at which the manager sees this host. */
+  readonly seen: string;
+  /** Whether there is a NAT in front of this host. */
+  readonly isTranslated: boolean;
+  /** What is closed, in full sentences. */
+  readonly shut: readonly string[];
+}
+
+/** Listens on the host's own ports while a manager connects to them. */
+export async function whatIsShut({ addresses, port, publicPort, word, manager, ask, callers = new Set() }: Probe): Promise<Probed> {
   const heard = new Set<"TCP" | "UDP">();
   const hear = (how: "TCP" | "UDP", bytes: Uint8Array, from: string): void => {
     if (!Buffer.from(word).equals(bytes)) return;
@@ -98,6 +110,8 @@ export async function whatIsShut(
   };
   const shut = (how: "TCP" | "UDP", seen: string): string =>
     `${how} port ${port} of this host is closed to manager ${manager}: allow ${how} to ${bracketed(seen)}:${port}`;
+  const shutOutside = (how: "TCP" | "UDP", seen: string): string =>
+    `inbound ${how} port ${publicPort ?? port} of this host's public address ${seen} is closed to manager ${manager}: allow it in the security group or firewall, or forward it on the router to port ${port} of ${addresses[0]}`;
   const own = [...addresses, ...besides(addresses)];
   const opened: (() => void)[] = [];
   const open = async (address: string): Promise<void> => {
@@ -120,17 +134,21 @@ export async function whatIsShut(
         if (addresses.includes(address) || error.code !== "EADDRNOTAVAIL") throw error;
       });
     }
-    for (let attempt = 1; ; attempt++) {
-      const seen = await ask();
-      if (!own.includes(seen)) {
-        if (!(await isOwn(seen))) return null;
-        return [
-          `manager ${manager} sees this host at ${seen}, not at ${addresses.join(" or ")}: set that address with --advertise-address`,
-        ];
+    for (let attempt = 1, asked = publicPort ?? port; ; attempt++) {
+      const seen = await ask(asked);
+      const isTranslated = !own.includes(seen);
+      if (isTranslated && (await isOwn(seen))) {
+        const text = `manager ${manager} sees this host at ${seen}, not at ${addresses.join(" or ")}: set that address with --advertise-address`;
+        return { seen, isTranslated: false, shut: [text] };
       }
+      if (!isTranslated) asked = port;
       for (let waited = 0; heard.size < 2 && waited < ARRIVAL_MS; waited += 20) await wait(20);
-      if (heard.size < 2 && attempt < ATTEMPTS) await wait(FORWARDER_MS);
-      else return (["TCP", "UDP"] as const).filter((how) => !heard.has(how)).map((how) => shut(how, seen));
+      // Most NATs let nothing in, and their hosts shouldn't wait for that.
+      if (heard.size < 2 && attempt < ATTEMPTS && (!isTranslated || publicPort !== undefined)) await wait(FORWARDER_MS);
+      else {
+        const closed = (["TCP", "UDP"] as const).filter((how) => !heard.has(how));
+        return { seen, isTranslated, shut: closed.map((how) => (isTranslated ? shutOutside : shut)(how, seen)) };
+      }
     }
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;

@@ -17,8 +17,6 @@ import { BETWEEN } from "./services.ts";
 import { Strangers } from "./strangers.ts";
 
 export interface ListenOptions extends PeerOptions {
-  /** 0: any free port, the same at all addresses. */
-  readonly port: number;
   /** Read for each new connection. */
   readonly identity: () => Identity;
 }

@@ -58,6 +58,7 @@ export const ACCESS: Readonly<Record<string, Access | undefined>> = {
   [BETWEEN.manager.RemoveNode.path]: { by: "managers", at: "managers" },
   [BETWEEN.peer.Ping.path]: { by: "members", at: "all" },
   [BETWEEN.peer.Hail.path]: { by: "members", at: "all" },
+  [BETWEEN.peer.Locate.path]: { by: "certified", at: "all" },
   [BETWEEN.peer.Sync.path]: { by: "members", at: "all" },
   [BETWEEN.peer.Standing.path]: { by: "certified", at: "all" },
   [BETWEEN.peer.TakeOver.path]: { by: "members", at: "all" },

@@ -1,6 +1,8 @@
 // Admits a host: checks its token, then whether it fits the other hosts, and writes nothing before that. A host whose attempt failed
 // halfway gets the same place when it asks again.
+
 import { isDeepStrictEqual } from "node:util";
+import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
 import type { Clock } from "../../base/clock.ts";
 import { addressInUse, alreadyExists, forbidden, invalidArgument, WeftError } from "../../base/errors.ts";
 import { canonicalAddress } from "../../net/address.ts";
@@ -26,7 +28,7 @@ import {
   type TokenRow,
   tokenKey,
 } from "../rows.ts";
-import { FEATURES_MAX, isHostName, isWord, refuseHostName } from "../texts.ts";
+import { acceptableLocation, FEATURES_MAX, isHostName, isWord, refuseHostName } from "../texts.ts";
 import { holdersOf, othersAt, ownAddresses, without } from "./holders.ts";
 import type { Ledger } from "./ledger.ts";
 import { conflictsWith } from "./networks.ts";
@@ -56,10 +58,10 @@ export interface AdmissionOptions {
 /** A host's description of itself when it joins or creates a cluster. */
 export type NewHost = Omit<JoinRequest, "secret" | "networks" | "signature">;
 
-/** All hosts must be able to connect to managers. */
-export const refuseRoaming = (name: string): WeftError =>
+/** All hosts must be able to connect to managers. `then`: what follows once the ports are open. */
+export const refuseRoaming = (name: string, port: number, then: string): WeftError =>
   forbidden(
-    `host ${name} can't be a manager, because other hosts can't connect to it through its NAT or firewall: let it join as a worker`,
+    `host ${name} can't be a manager, because other hosts can't connect to it through its NAT or firewall, or it joins with --roaming: allow or forward TCP and UDP port ${port} and UDP port ${ESP_UDP_PORT} to it, and ${then}`,
   );
 
 export const refuseToken = (reason: string): WeftError => new WeftError("PERMISSION_DENIED", `this host can't join: ${reason}`);
@@ -70,7 +72,8 @@ export async function admit(ledger: Ledger, tokens: Tokens, options: AdmissionOp
   const place = () => {
     const token = tokens.valid(request.secret, (used) => earlierAttempt(ledger, request, used)?.isRepeated === true, refuseToken);
     const { before, isRepeated } = earlierAttempt(ledger, request, token) ?? { before: undefined, isRepeated: false };
-    if (request.isRoaming && token.role === "manager") throw refuseRoaming(request.name);
+    if (request.isRoaming && request.location?.public === undefined && token.role === "manager")
+      throw refuseRoaming(request.name, request.clusterPort, "join again. Or let it join as a worker");
     checkFits(replica, request, before, away);
     return { before, token, isRepeated };
   };
@@ -104,7 +107,7 @@ export async function admit(ledger: Ledger, tokens: Tokens, options: AdmissionOp
     authorities: replica.cluster!.authorities,
     node,
     certificate: issued.certificate,
-    managers: managerAddresses(replica),
+    managers: managerAddresses(replica, node),
     managerSecrets: role === "manager" ? options.managerSecrets() : null,
   };
 }
@@ -154,6 +157,7 @@ export function rowOf(host: NewHost, place: Pick<NodeRow, "id" | "role" | "numbe
   const row = {
     ...{ ...place, availability: "active", labels: {}, addresses, name, vxlanPort, clusterPort, version, publicKey, exchangeKey },
     ...(host.isRoaming ? { isRoaming: true } : {}),
+    ...acceptableLocation(host.location),
     ...(features.length === 0 ? {} : { features: [...features] }),
   };
   try {

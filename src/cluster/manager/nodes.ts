@@ -1,4 +1,5 @@
 // The hosts of the cluster: changes by administrators, what hosts publish about themselves, and their removal with everything they have.
+
 import { isDeepStrictEqual } from "node:util";
 import { forbidden, notFound, unavailable, WeftError } from "../../base/errors.ts";
 import { formatPrefix, tryParsePrefix } from "../../net/prefix.ts";
@@ -19,7 +20,8 @@ import {
   RING_KEY,
   readRemoved,
 } from "../rows.ts";
-import { acceptable, isWord, namesIn } from "../texts.ts";
+import { canCall, knowsSites, locationOf } from "../sites.ts";
+import { acceptable, acceptableLocation, isWord, namesIn } from "../texts.ts";
 import { refuseRoaming } from "./admission.ts";
 import { othersAt, ownAddresses, settled } from "./holders.ts";
 import type { Ledger } from "./ledger.ts";
@@ -86,7 +88,7 @@ export class Nodes {
   async update(id: NodeId, { availability, labelsAdd = {}, labelsRemove = [], role }: NodeUpdate): Promise<NodeRow> {
     return await this.#ledger.change(() => {
       const before = this.#known(id);
-      if (role === "manager" && before.isRoaming) throw refuseRoaming(before.name);
+      if (role === "manager" && before.role !== "manager") this.#refuseUnreachable(before);
       const kept = Object.entries(before.labels).filter(([name]) => !labelsRemove.includes(name));
       const labels = Object.fromEntries([...kept, ...Object.entries(labelsAdd)]);
       const { drain, ...rest } = before;
@@ -215,6 +217,13 @@ export class Nodes {
     });
   }
 
+  /** A manager must accept connections from the first site and from all other managers. */
+  #refuseUnreachable(node: NodeRow): void {
+    const managers = [...this.#ledger.replica.managers.values()];
+    if (node.public !== undefined || (!node.isRoaming && managers.every((manager) => canCall(manager, node)))) return;
+    throw refuseRoaming(node.name, node.clusterPort, "run `weft doctor` there, which tests them. Then repeat this command");
+  }
+
   #known(id: NodeId): NodeRow {
     const node = this.#ledger.replica.nodes.get(id);
     if (node === undefined) throw notFound(`host ${id} not found in the cluster: list all hosts with \`weft node ls\``);
@@ -235,7 +244,7 @@ const changed = (before: NodeRow, after: NodeRow): [string, NodeRow][] =>
 
 /** The host's row with what its daemon supports now, and with its ports and its link. */
 function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
-  const { authority, features, relays, caddy, ...known } = before;
+  const { authority, features, relays, caddy, public: outside, site, isRemote, ...known } = before;
   const { vxlanPort, clusterPort, version, attached = [], mtuBytes = 0 } = facts;
   const subnets = attached.flatMap((text) => tryParsePrefix(text) ?? []).slice(0, ATTACHED_MAX);
   return {
@@ -243,6 +252,8 @@ function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
     ...(mtuBytes > 0 ? { attached: subnets.map(formatPrefix), mtuBytes } : {}), // earlier versions don't send it
     ...(facts.authority ? { authority: facts.authority } : {}),
     ...(facts.features?.length ? { features: [...facts.features] } : {}),
+    // Others have no other way to a manager, even while it runs a version that doesn't report this.
+    ...(before.role === "manager" && before.isRoaming && !knowsSites(facts) ? locationOf(before) : acceptableLocation(facts.location)),
     ...(facts.relays ? { relays: true } : {}),
     ...(facts.caddy && isWord(facts.caddy) ? { caddy: facts.caddy } : {}),
   };

@@ -15,12 +15,12 @@ import { Manager } from "../manager/manager.ts";
 import { managerAddresses, nearFamilyFirst, placesOf } from "../node-places.ts";
 import type { HostFacts, ManagerLink, Standing } from "../protocol.ts";
 import { known, Replica, type ReplicaChanges } from "../replica.ts";
-import type { NodeRow, SharedStore } from "../rows.ts";
+import type { HostLocation, NodeRow, SharedStore } from "../rows.ts";
 import { withSealedRing } from "../sealed-store.ts";
-import type { Located } from "../sites.ts";
+import { isStationary } from "../sites.ts";
 import { isNewerStore } from "../store-id.ts";
 import type { ClusterHost } from "../view.ts";
-import type { LastRevision } from "../wire.ts";
+import type { CurrentHost, LastRevision } from "../wire.ts";
 import { type Announcements, announce } from "./announcements.ts";
 import { ClusterPort } from "./cluster-port.ts";
 import { hasOnlyLabels, StoredCopy } from "./copy.ts";
@@ -28,6 +28,7 @@ import { Description } from "./description.ts";
 import { type Membership, nextLife } from "./identity.ts";
 import { InUseReports } from "./in-use-reports.ts";
 import type { Liveness } from "./liveness.ts";
+import { Locating } from "./locating.ts";
 import { ManagerSearch } from "./manager-search.ts";
 import { type AgentOptions, managerOptions, nameOf, ROWS } from "./options.ts";
 import { OwnKeys } from "./own-keys.ts";
@@ -66,6 +67,8 @@ export class Agent {
   #publisher: Publisher | null = null;
   #reports: InUseReports | null = null;
   readonly port: ClusterPort;
+  /** Null: hosts only have their own addresses. */
+  readonly locating: Locating | null;
   #comparisons: Repeated | null = null;
   #announcements: Announcements | null = null;
   /** Where a manager is that has moved, while this host's own manager doesn't get the news. */
@@ -135,6 +138,15 @@ export class Agent {
     this.#description = new Description({
       ...{ facts: () => this.#facts, node: () => this.node, call: this.call, session: this.session, log: options.log },
     });
+    this.locating = Locating.of(options, {
+      ...{ replica, session: this.session, identity: this.identity },
+      self: () => this.membership.self,
+      located: () => this.located,
+      isManager: () => this.isManager,
+      distances: () => this.liveness?.distances(false) ?? new Map(),
+      moved: (location) => this.#relocate(location),
+      found: (place) => this.#seek([place]),
+    });
     this.port = this.#newPort();
     this.#renewal = new Renewal({
       ...{ keys, replica, manager, log: options.log, call: this.call },
@@ -144,7 +156,7 @@ export class Agent {
         this.#followStore();
         this.hostChanged(); // managers relay by default
       },
-      introduce: () => this.#description.send(),
+      introduce: () => void this.#description.send(),
     });
     replica.onChange((changes) => {
       events.changed(changes);
@@ -157,11 +169,12 @@ export class Agent {
       this.#renewal.changed(changes);
       // A manager of an earlier version drops them when it changes anything else in this host's row.
       const own = changes.nodes.get(keys.membership.self.id);
-      if (own?.before?.features !== undefined && own.after !== null && own.after.features === undefined) this.#description.send();
+      if (own?.before?.features !== undefined && own.after !== null && own.after.features === undefined) void this.#description.send();
       const isNameFree = [...changes.nodes.values()].some(
         ({ before, after }) => before?.name === options.nodeName && after?.name !== before.name,
       );
-      if (isNameFree && this.node !== undefined && nameOf(options) !== "" && this.node.name !== options.nodeName) this.#description.send();
+      if (isNameFree && this.node !== undefined && nameOf(options) !== "" && this.node.name !== options.nodeName)
+        void this.#description.send();
     });
   }
 
@@ -195,11 +208,11 @@ export class Agent {
   }
 
   /** Where this host is now, which its row lacks until it follows a manager. */
-  get located(): Located & Pick<NodeRow, "clusterPort"> {
+  get located(): CurrentHost {
     const { clusterPort, features = FEATURES } = this.#options;
-    const { addresses, number, location } = this.membership.self;
+    const { id, addresses, number, location } = this.membership.self;
     const isRoaming = this.node === undefined ? location?.isRemote : this.node.isRoaming;
-    return { addresses, number, clusterPort, features: namesOf(features), ...location, ...(isRoaming ? { isRoaming } : {}) };
+    return { id, addresses, number, clusterPort, features: namesOf(features), ...location, ...(isRoaming ? { isRoaming } : {}) };
   }
 
   /** The places in this host's row that it has left. */
@@ -250,6 +263,7 @@ export class Agent {
         this.#search.forget();
         this.#followsMovedManager = this.#moved.length > 0;
         this.#moved = [];
+        this.locating?.locator.doubt();
         // Others may know this host by an address that it no longer has.
         void this.#announcements?.now();
         void this.#publisher?.all();
@@ -376,16 +390,17 @@ export class Agent {
     this.#unwatch = publisher.follow(store);
     this.#reports = new InUseReports({
       ...{ store, inUse: () => host.inUse(), call: this.call, timers },
-      isHeard: () => this.isConnected && this.node?.isRoaming !== true && this.keepsInUse,
+      isHeard: () => this.isConnected && (this.node === undefined || isStationary(this.node)) && this.keepsInUse,
       failed: (error) => log.info({ err: error }, "cannot tell the manager yet which subnets and ports this host uses"),
     });
     this.#followStore();
     this.session?.start();
     if (this.manager !== null) {
-      this.#description.send();
+      void this.#description.send();
       void this.#renewal.follow();
     }
     this.#announcements = this.#announce();
+    this.locating?.start();
     this.#comparisons = repeat(
       async () => {
         const { size } = this.replica.nodes;
@@ -417,6 +432,7 @@ export class Agent {
       manager: () => this.serving,
       whyIdle: () => this.shared?.lastError ?? null,
       standing: () => this.standing,
+      ...(this.locating && { locating: this.locating }),
       takeOver: this.#events.takeOver,
       uses: async (endpoints) => await this.#started().uses(endpoints),
       refusedPorts: async (service, ports) => await this.#started().refusedPorts(service, ports),
@@ -436,7 +452,7 @@ export class Agent {
 
   get #facts(): HostFacts {
     const { vxlanPort, clusterPort, version, features = FEATURES } = this.#options;
-    const { addresses } = this.membership.self;
+    const { addresses, location } = this.membership.self;
     const { signer } = this.#keys;
     const authority = signer === undefined ? "" : fingerprint(signer);
     return {
@@ -449,8 +465,16 @@ export class Agent {
       features: namesOf(features),
       relays: this.relayMbit > 0,
       caddy: this.#options.caddy?.() ?? "",
+      ...(location && { location }),
       ...this.#host?.link(),
     };
+  }
+
+  /** This host has another public address or site. Hosts that have lost it learn that from its announcements. */
+  async #relocate(location: HostLocation): Promise<void> {
+    await this.#keys.change(({ self, secrets }) => ({ self: { ...self, location }, secrets }));
+    await within(this.#options.timers, ASK_MS, this.#description.send());
+    void this.#announcements?.now();
   }
 
   /** Tells the manager about this host, if anything has changed since the last time. */
@@ -484,8 +508,12 @@ export class Agent {
     // An unknown manager may have been created from a backup.
     else if (follows !== "" && (from === undefined || places.includes(follows) || !known.includes(follows))) return;
     this.#heardMs = nowMs;
+    this.#seek(places);
+  }
+
+  #seek(places: readonly string[]): void {
     this.#search.add(places);
-    this.session.seekManager(places);
+    this.session?.seekManager(places);
   }
 
   /** Follows its own manager again as soon as that has received what the other manager was told. */
@@ -538,6 +566,7 @@ export class Agent {
 
   async stop(): Promise<void> {
     this.#unwatch();
+    this.locating?.end();
     await this.#announcements?.end();
     await this.#comparisons?.end();
     await this.session?.stop();

@@ -3,12 +3,14 @@
 //
 // Each host tries one other at a time, and only those that it has networks in common with. So the traffic of a host doesn't grow with the
 // cluster. While all ports are open, it tests two hosts a minute: a firewall that closes a port closes it for most of the others too.
+
 import type { Clock, Timers } from "../../base/clock.ts";
 import { type Repeated, repeat } from "../../base/repeat.ts";
 import type { Identity } from "../../trust/credentials.ts";
 import { nearFamilyFirst, placesOf } from "../node-places.ts";
 import type { Replica } from "../replica.ts";
-import type { NodeId, NodeRow } from "../rows.ts";
+import type { NodeId, NodeRow, PublicAddress } from "../rows.ts";
+import { isAtOwnAddresses, isSameSite, isStationary, knowsSites } from "../sites.ts";
 import type { ClusterWire, PortsRequest } from "../wire.ts";
 
 export interface ClosedPortsOptions {
@@ -109,20 +111,22 @@ export class ClosedPorts {
     const sinceMs = ({ id }: NodeRow): number => this.#tested.get(id)?.atMs ?? Number.MIN_SAFE_INTEGER;
     const own = replica.nodes.get(self)?.number ?? 0;
     const behind = ({ number }: NodeRow): number => (number - own) >>> 0;
-    if (replica.nodes.get(self)?.isRoaming) return []; // firewalls only let answers in
+    const here = replica.nodes.get(self);
+    if (here !== undefined && !isStationary(here)) return []; // firewalls only let answers in
     return [...replica.nodes.values()]
       .filter((node) => {
         const last = this.#tested.get(node.id);
         const isOld = last === undefined || nowMs - last.atMs >= ageMs(last);
-        const isNear = node.id !== self && placesOf(node).length > 0 && distances.get(node.id) !== Number.POSITIVE_INFINITY;
+        const isNear = node.id !== self && placesOf(node, here).length > 0 && distances.get(node.id) !== Number.POSITIVE_INFINITY;
         return isNear && isOld && this.#needs(node) !== null;
       })
       .sort((one, other) => sinceMs(one) - sinceMs(other) || behind(one) - behind(other));
   }
 
   /** Which networks the two share. Null: none. */
-  #needs({ id }: NodeRow): PortsRequest["needs"] | null {
+  #needs(node: NodeRow): PortsRequest["needs"] | null {
     const { replica, self } = this.#options;
+    const { id } = node;
     const needs = { encrypted: false, plain: false };
     for (const { id: network, driver, options } of replica.networks.values()) {
       const nodes = replica.hostsOn(network);
@@ -130,7 +134,11 @@ export class ClosedPorts {
       const isEncrypted = options.encrypted !== undefined && !/^(0|f|false)$/i.test(options.encrypted);
       needs[isEncrypted ? "encrypted" : "plain"] = true;
     }
-    return needs.encrypted || needs.plain ? needs : null;
+    const here = replica.nodes.get(self);
+    if (here === undefined || isSameSite(here, node)) return needs.encrypted || needs.plain ? needs : null;
+    // Between sites, only public addresses need open ports. Those of managers are needed by all hosts, as relays.
+    const isTested = knowsSites(node) && (here.public ?? node.public) !== undefined;
+    return isTested && (needs.encrypted || [here, node].some(({ role }) => role === "manager")) ? { encrypted: true, plain: false } : null;
   }
 
   #note({ id }: NodeRow, shut: readonly string[]): void {
@@ -138,10 +146,14 @@ export class ClosedPorts {
   }
 
   async #ask(node: NodeRow): Promise<readonly string[]> {
-    const { wire, addresses, identity } = this.#options;
-    const [place] = nearFamilyFirst(placesOf(node), addresses);
+    const { wire, addresses, identity, replica, self } = this.#options;
+    const here = replica.nodes.get(self);
+    const [place] = nearFamilyFirst(placesOf(node, here), addresses);
     const needs = this.#needs(node);
     if (place === undefined || needs === null) return [];
-    return (await wire.findShut!({ place, host: node, addresses, needs, identity }).catch(() => null)) ?? [];
+    const at = (host: NodeRow, from: NodeRow): PublicAddress | undefined => (isAtOwnAddresses(host, from) ? undefined : host.public);
+    const isNear = here === undefined || isSameSite(here, node);
+    const apart = isNear ? {} : { apart: { port: here.clusterPort, here: at(here, node), there: at(node, here) } };
+    return (await wire.findShut!({ place, host: node, addresses, needs, identity, ...apart }).catch(() => null)) ?? [];
   }
 }

@@ -1,11 +1,13 @@
 // The cluster's port on this host. Over TCP, it answers other hosts, and serves them if this host is the manager. Over UDP, the hosts probe
 // each other.
+
 import type { Timers } from "../../base/clock.ts";
+import { isRoamingAddress } from "../../net/roaming-address.ts";
 import type { Manager } from "../manager/manager.ts";
-import { placesOf } from "../node-places.ts";
 import type { Standing } from "../protocol.ts";
 import type { NodeId, NodeRow } from "../rows.ts";
-import type { ClusterWire, LastRevision, PeerAnswers } from "../wire.ts";
+import { isSameSite } from "../sites.ts";
+import type { ClusterWire, LastRevision, LocatingAnswers, PeerAnswers } from "../wire.ts";
 import { ClosedPorts } from "./closed-ports.ts";
 import { Liveness, type LivenessOptions } from "./liveness.ts";
 
@@ -17,6 +19,8 @@ export interface ClusterPortOptions extends Omit<LivenessOptions, "wire" | "port
   readonly manager: () => Manager | null;
   readonly whyIdle: () => string | null;
   readonly standing: () => Standing;
+  /** Absent: hosts only have their own addresses. */
+  readonly locating?: LocatingAnswers;
   /** `from`: the manager that is about to stop serving. */
   readonly takeOver: (from: NodeRow | undefined, last: LastRevision) => Promise<void>;
   readonly uses: PeerAnswers["uses"];
@@ -86,9 +90,14 @@ export class ClusterPort {
         sync: (print, states) => this.liveness?.answer(this.#holderOf(print)?.id ?? "", states) ?? new Uint8Array(),
         callerAt: (print) => {
           const caller = this.#holderOf(print);
-          return caller === undefined || placesOf(caller).length === 0 ? null : caller;
+          return caller === undefined ||
+            caller.addresses.every(isRoamingAddress) ||
+            !isSameSite(caller, this.#options.replica.nodes.get(self.id) ?? caller)
+            ? null
+            : caller;
         },
         standing,
+        ...(this.#options.locating && { locating: this.#options.locating }),
         takeOver: (print, last) => takeOver(this.#holderOf(print), last),
         uses,
         refusedPorts,

@@ -38,18 +38,19 @@ export class Description {
     // A manager of an earlier version doesn't store which subnets this host is attached to. To tell it anything, this host has to follow it
     // again.
     const heard = (host: HostFacts): HostFacts => (node()?.mtuBytes === undefined ? { ...host, attached: [], mtuBytes: 0 } : host);
-    if (this.#told !== null && !isDeepStrictEqual(heard(this.#told), heard(facts()))) this.send();
+    if (this.#told !== null && !isDeepStrictEqual(heard(this.#told), heard(facts()))) void this.send();
   }
 
   /** Sends the description again if this host's own store has refused it. */
   retry(): void {
-    if (this.#isRefused) this.send();
+    if (this.#isRefused) void this.send();
   }
 
-  send(): void {
+  /** Resolves when the manager has it, or has failed to take it. */
+  async send(): Promise<void> {
     const { call, session, log } = this.#options;
     this.#isRefused = false;
-    call((link) => link.describe(this.take())).catch((error: Error) => {
+    await call((link) => link.describe(this.take())).catch((error: Error) => {
       // A manager of an earlier version learns it when this host follows it again.
       session?.leaveManager();
       this.#isRefused = session === null;

@@ -1,6 +1,7 @@
 // Which hosts of the cluster are alive, and how far away they are: the sockets, timers and rows around src/gossip.
 //
 // Nothing depends on this alone. A host that is down keeps its rows, and its names lead to it as long as no other host has them.
+
 import { isDeepStrictEqual } from "node:util";
 import type { Clock, Timers } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
@@ -12,10 +13,11 @@ import type { Identity } from "../../trust/credentials.ts";
 import type { NodeState } from "../admin.ts";
 import { RELAY } from "../features.ts";
 import { type HostPath, type HostWithPath, leads, pathWarnings, TOO_OLD } from "../host-path.ts";
-import { isLost, placesOf } from "../node-places.ts";
+import { areApart, isLost, placesOf } from "../node-places.ts";
 import { newsMs } from "../protocol.ts";
 import type { Replica, ReplicaChanges } from "../replica.ts";
 import type { NodeId, NodeRow, RingRow } from "../rows.ts";
+import { callAddresses, isAtOwnAddresses, locationOf } from "../sites.ts";
 import { generationIn, generationOf, stampOf } from "../store-id.ts";
 import type { DatagramSocket, ProbeWire } from "../wire.ts";
 import type { StoredSelf } from "./identity.ts";
@@ -136,13 +138,20 @@ export class Liveness {
     if (replica.ring !== this.#ring && !isFirst) this.#gossip.setRing(keysOf(replica.ring));
     this.#ring = replica.ring;
     for (const { after } of nodes.values()) if (after !== null) this.#byNumber.set(after.number, after);
-    if (
-      !isFirst &&
-      [...nodes.values()].every(({ before, after }) => before && after && isDeepStrictEqual(memberOf(before), memberOf(after)))
-    )
-      return;
+    const self = this.#self;
+    const isSame = ({ before, after }: { readonly before: NodeRow | null; readonly after: NodeRow | null }): boolean =>
+      before !== null &&
+      after !== null &&
+      isDeepStrictEqual(memberOf(before, self), memberOf(after, self)) &&
+      // Where this host is decides where it reaches all others.
+      (after !== self || isDeepStrictEqual([locationOf(before), before.features], [locationOf(after), after.features]));
+    if (!isFirst && [...nodes.values()].every(isSame)) return;
     this.#byNumber = new Map([...replica.nodes.values()].map((node) => [node.number, node]));
-    this.#gossip.setMembers(Array.from(replica.nodes.values(), memberOf));
+    this.#gossip.setMembers(Array.from(replica.nodes.values(), (node) => memberOf(node, self)));
+  }
+
+  get #self(): NodeRow | undefined {
+    return this.#options.replica.nodes.get(this.#options.self.id);
   }
 
   #report(node: NodeRow, state: NodeState): void {
@@ -191,12 +200,10 @@ export class Liveness {
     return new Map((this.#gossip?.members() ?? []).map((member) => [member.number, this.#view(member, paths, iso)]));
   }
 
-  /**
-   * Reports whether this host can only learn from others that the member is alive. Neither of two roaming hosts can connect to the other.
-   */
+  /** Reports whether this host can only learn from others that the member is alive. */
   #isFar({ number, viaOthersOnly }: Pick<MemberView, "number" | "viaOthersOnly">): boolean {
-    const { replica, self } = this.#options;
-    return viaOthersOnly || (this.#byNumber.get(number)?.isRoaming === true && replica.nodes.get(self.id)?.isRoaming === true);
+    const [self, node] = [this.#self, this.#byNumber.get(number)];
+    return viaOthersOnly || (self !== undefined && node !== undefined && areApart(self, node));
   }
 
   #stateOf(member: MemberView, paths = this.#options.paths()): NodeState {
@@ -248,7 +255,11 @@ export class Liveness {
     const encrypted = this.#encryptedPath(member, paths);
     const path = this.#pathOf(member, encrypted);
     const roundTripMs = member.roundTripMs ?? (path === null || path.kind === "none" ? null : path.roundTripMs);
-    const remedy = `allow TCP and UDP port ${this.#options.port} between it and this host, in both directions`;
+    const [outside] = node === undefined || isAtOwnAddresses(node, this.#self) ? [] : callAddresses(node, this.#self);
+    const remedy =
+      outside === undefined
+        ? `allow TCP and UDP port ${this.#options.port} between it and this host, in both directions`
+        : `allow inbound TCP and UDP port ${outside.clusterPort} at its public address ${outside.address}`;
     const warnings =
       node !== undefined && isLost(node)
         ? [
@@ -280,15 +291,20 @@ export class Liveness {
 
   async #ask<T>(number: number, ask: (place: string, node: NodeId) => Promise<T>): Promise<T> {
     const node = this.#byNumber.get(number);
-    const [place] = node === undefined ? [] : placesOf(node);
+    const [place] = node === undefined ? [] : placesOf(node, this.#self);
     if (node === undefined || place === undefined) throw new Error(`member ${number} is gone, or can't be reached`);
     return await ask(place, node.id);
   }
 }
 
-const memberOf = ({ number, addresses, clusterPort, isRoaming }: NodeRow): GossipMember => ({
-  ...{ number, addresses, port: clusterPort, isRoaming: isRoaming === true },
-});
+function memberOf(node: NodeRow, self: NodeRow | undefined): GossipMember {
+  const { number, addresses, clusterPort: port } = node;
+  const calls = node.id === self?.id ? [] : callAddresses(node, self);
+  if (calls.length === 0) return { number, addresses, port, isRoaming: !isAtOwnAddresses(node, self) };
+  const forwarded = calls.filter(({ clusterPort }) => clusterPort !== port);
+  const ports = forwarded.length === 0 ? {} : { ports: Object.fromEntries(forwarded.map((one) => [one.address, one.clusterPort])) };
+  return { number, addresses: calls.map(({ address }) => address), port, isRoaming: false, ...ports };
+}
 
 function keysOf({ position, keys }: RingRow): Ring {
   const [previous, current, next] = keys.map((key) => new Uint8Array(Buffer.from(key, "base64")));

@@ -30,7 +30,7 @@ describe("a cluster", () => {
   it("is made, with a token for the first workers", async () => {
     expect(await api.client.call("cluster", "Status", {})).toMatchObject({ state: "alone", clusterId: "", nodes: 0 });
     const { status, token } = await api.client.call("cluster", "Init", { advertiseAddress: "192.0.2.1" });
-    expect(api.cluster.requests[0]).toEqual({ init: { advertiseAddress: "192.0.2.1" } });
+    expect(api.cluster.requests[0]).toEqual({ init: { advertiseEspPort: 0, advertiseAddress: "192.0.2.1" } });
     expect(token).toBe(SECRET);
     expect(status).toMatchObject({ state: "following", role: "manager", nodes: 1, managers: 1, revision: "7" });
     expect(status!.managerAddresses).toEqual(["192.0.2.1:7946", "[2001:db8::1]:7946"]);
@@ -48,7 +48,7 @@ describe("a cluster", () => {
   it("is joined at a manager, and left", async () => {
     const request = { token: ` ${SECRET}\n`, managers: ["db-1"], advertiseAddress: "" };
     expect((await api.client.call("cluster", "Join", request)).status).toMatchObject({ role: "worker", follows: "db-1", nodes: 2 });
-    expect(api.cluster.requests).toEqual([{ join: { ...request, isRoaming: false, token: SECRET } }]);
+    expect(api.cluster.requests).toEqual([{ join: { ...request, advertiseEspPort: 0, isRoaming: false, token: SECRET } }]);
     api.cluster.warned = ["one"];
     expect(await api.client.call("cluster", "Leave", { force: true })).toEqual({ warnings: ["one"] });
     await expect(api.client.call("cluster", "ListNodes", {})).rejects.toMatchObject({

@@ -29,13 +29,13 @@ describe("weft cluster", () => {
     const { code, stdout, stderr } = await weft("cluster init --advertise-address 192.0.2.1");
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
     expect(stdout.split("\n")).toContain(`    ${JOIN}`);
-    expect(api.cluster.requests[0]).toEqual({ init: { advertiseAddress: "192.0.2.1" } });
+    expect(api.cluster.requests[0]).toEqual({ init: { advertiseEspPort: 0, advertiseAddress: "192.0.2.1" } });
   });
 
   it("init takes Docker's flag, and prints JSON or the token alone", async () => {
     const { stdout } = await weft("cluster init --advertise-addr 192.0.2.1 --format json");
     expect(JSON.parse(stdout)).toMatchObject({ State: "following", Role: "manager", Nodes: 1, Token: SECRET, JoinCommand: JOIN });
-    expect(api.cluster.requests[0]).toEqual({ init: { advertiseAddress: "192.0.2.1" } });
+    expect(api.cluster.requests[0]).toEqual({ init: { advertiseEspPort: 0, advertiseAddress: "192.0.2.1" } });
     expect((await weft("cluster init -q")).stdout).toBe(`${SECRET}\n`);
   });
 
@@ -44,14 +44,16 @@ describe("weft cluster", () => {
     expect(await weft(`cluster init --store https://a:2379,https://b:2379 ${files}`)).toMatchObject({ code: 0, stderr: "" });
     const [authorityFile, keyFile] = ["ca.pem", "weft.key"].map((name) => resolve(name));
     const store = { endpoints: ["https://a:2379", "https://b:2379"], authorityFile, certificateFile: "/etc/weft.pem", keyFile };
-    expect(api.cluster.requests[0]).toEqual({ init: { advertiseAddress: "", store } });
+    expect(api.cluster.requests[0]).toEqual({ init: { advertiseEspPort: 0, advertiseAddress: "", store } });
   });
 
   it("join takes what init prints", async () => {
     const words = JOIN.replaceAll("'", "").split(" ").slice(1);
     expect(await weft(words)).toMatchObject({ code: 0, stdout: "This host has joined the cluster as a worker.\n", stderr: "" });
     const managers = ["192.0.2.1:7946", "[2001:db8::1]:7946"];
-    expect(api.cluster.requests).toEqual([{ join: { token: SECRET, managers, advertiseAddress: "", isRoaming: false } }]);
+    expect(api.cluster.requests).toEqual([
+      { join: { advertiseEspPort: 0, token: SECRET, managers, advertiseAddress: "", isRoaming: false } },
+    ]);
     await weft([...words, "--roaming"]);
     expect(api.cluster.requests[1]).toMatchObject({ join: { isRoaming: true } });
   });
@@ -152,7 +154,7 @@ describe("weft cluster", () => {
     const document = '{"kind":"weft-cluster-backup"}';
     expect((await weft("cluster store backup -")).stdout).toBe(document);
     expect((await weft(["cluster", "store", "restore", path])).stdout).toBe("Restored networks: shop, later\n");
-    expect(api.cluster.requests.at(-1)).toEqual({ restore: { document, advertiseAddress: "", force: false } });
+    expect(api.cluster.requests.at(-1)).toEqual({ restore: { advertiseEspPort: 0, document, advertiseAddress: "", force: false } });
     const refused = await weft(["cluster", "store", "backup", join(folder, "none/backup.json")]);
     expect(refused).toMatchObject({ code: 2, stderr: expect.stringMatching(/cannot write .*none\/backup\.json/) });
   });
@@ -329,7 +331,7 @@ describe("weft node", () => {
     expect(stdout).toMatch(/ laptop-c .* none\n/);
     expect((await weft(["node", "ls", "--filter", "name=laptop", "--format", "{{.Way}}"])).stdout).toBe("by db-1\nnone\n");
     const [document] = JSON.parse((await weft("node inspect laptop-b")).stdout);
-    expect(document.Way).toEqual({ Kind: "relayed", By: "db-1", Reason: path.reason, RoundTripUs: 44_000 });
+    expect(document.Way).toEqual({ Kind: "relayed", Scope: "", By: "db-1", Reason: path.reason, RoundTripUs: 44_000 });
     expect((await weft("node inspect --pretty laptop-b")).stdout).toMatch(/\nway +by db-1, 44 ms: its NAT changes ports\n/);
   });
 

@@ -1,15 +1,18 @@
 // Gives pairs of hosts the keys of encrypted networks (plan/key-pairs.ts). Both derive the same seed from their own secret key and the
 // other's public one, so keys needn't be distributed, and no third host can read the traffic of two others.
+
 import { pause, systemTimers } from "../../../base/clock.ts";
 import { RELAY } from "../../../cluster/features.ts";
 import { holderOf } from "../../../cluster/node-places.ts";
 import type { NodeRow } from "../../../cluster/rows.ts";
+import { callAddresses, isAtOwnAddresses } from "../../../cluster/sites.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
 import { KeyMaterial } from "../../../datapath/key-material.ts";
 import type { PeerAbility } from "../../../keys/key-service.ts";
 import { parseAddress } from "../../../net/address.ts";
 import { containsAddress } from "../../../net/prefix.ts";
 import { isRoamingAddress } from "../../../net/roaming-address.ts";
+import { isIpv6 } from "../../../net/text.ts";
 import { clusterPeerKey } from "../../../store/keys.ts";
 import { forgetKeys } from "../../changes/peers.ts";
 import { encryptedNetworks, keyPartners } from "../../plan/key-pairs.ts";
@@ -34,15 +37,20 @@ export async function followAbilities(context: Context, cluster: ClusterView): P
   const { keys } = context;
   if (keys === undefined || context.state.clusterPeers.size === 0) return;
   const { attached } = context;
-  const isSelfRoaming = cluster.node(cluster.self?.id ?? "")?.isRoaming === true;
+  const self = cluster.node(cluster.self?.id ?? "");
   // Many laptops have the same private address, so it is only meaningful to hosts on the same link.
   const isNear = (text: string): boolean =>
     !attached.addresses.includes(text) && attached.subnets.some((subnet) => containsAddress(subnet, parseAddress(text)));
   const able = [...hostsByAddress(context, cluster)].filter(([, { features }]) => features?.includes(RELAY));
-  const abilities = able.map(([address, { relays = false, addresses, isRoaming = false }]): [string, PeerAbility] => {
-    // A host that accepts connections has such a placeholder address if there is no common family.
-    const apart = isRoamingAddress(address) && (isSelfRoaming || !isRoaming);
-    return [address, { apart, relays, nearby: addresses.filter((one) => !isRoamingAddress(one) && isNear(one)) }];
+  const abilities = able.map(([address, node]): [string, PeerAbility] => {
+    const isOfPair = (one: { readonly address: string }): boolean => isIpv6(one.address) === isIpv6(address);
+    const calls = callAddresses(node, self).filter((one) => isOfPair(one) && one.address !== address);
+    const isCalled = self === undefined ? node.isRoaming : !isAtOwnAddresses(node, self) && callAddresses(self, node).some(isOfPair);
+    // A host that accepts connections at its own address has such a placeholder if there is no common family.
+    const apart = isRoamingAddress(address) && calls.length === 0 && !isCalled;
+    const nearby = node.addresses.filter((one) => !isRoamingAddress(one) && isNear(one));
+    const places = calls.length === 0 ? {} : { places: calls.map((one) => ({ address: one.address, port: one.espPort })) };
+    return [address, { apart, relays: node.relays ?? false, nearby, ...places }];
   });
   await attempt(context, "updating which hosts relay traffic", () => keys.setAbilities(new Map(abilities)));
 }

@@ -19,7 +19,7 @@ it("listens at the others", async () => {
   const address = (text: string) => ({ address: text, cidr: `${text}/64`, family: "IPv6" }) as NetworkInterfaceInfo;
   const restore = replaceBuiltin(os, "networkInterfaces", () => ({ lo: [address("::1"), address("::2")] }));
   try {
-    expect(await whatIsShut(["::1"], port, word, "m", ask)).toEqual([]);
+    expect(await whatIsShut({ addresses: ["::1"], port, word, manager: "m", ask })).toEqual({ seen: "::1", isTranslated: false, shut: [] });
   } finally {
     restore();
   }

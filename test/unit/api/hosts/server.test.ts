@@ -518,8 +518,8 @@ async function freePort(): Promise<number> {
 it("probes a port that is closed, and names it", async () => {
   const word = Buffer.from("word");
   await expect(sendProbe("127.0.0.1", await freePort(), word)).resolves.toBeUndefined();
-  const shut = await whatIsShut(["127.0.0.1"], await freePort(), word, "m", async () => "127.0.0.1");
-  expect(shut!.map((text) => text.replace(/ port.*/, ""))).toEqual(["TCP", "UDP"]);
+  const { shut } = await whatIsShut({ addresses: ["127.0.0.1"], port: await freePort(), word, manager: "m", ask: async () => "127.0.0.1" });
+  expect(shut.map((text) => text.replace(/ port.*/, ""))).toEqual(["TCP", "UDP"]);
 });
 
 it("finds out between members which ports for overlays are closed", async () => {
@@ -529,7 +529,7 @@ it("finds out between members which ports for overlays are closed", async () => 
     ...{ vxlanPort: 4789, espPort: 4500 },
   });
   const { port: open } = await listen({ probing: probing(heard), isMember: () => true, manager: () => null });
-  const host = { id: cluster.first.id, name: "c", addresses: ["127.0.0.1"], vxlanPort: 4789 };
+  const host = { id: cluster.first.id, name: "c", addresses: ["127.0.0.1"], vxlanPort: 4789, clusterPort: open };
   const request = { place: `127.0.0.1:${open}`, host, addresses: ["127.0.0.1"], identity: () => managerIdentity };
   const all = probing(new Set([4500, 4789]));
   expect(await findShut({ ...request, needs: { plain: true, encrypted: true } }, all)).toEqual([

@@ -1,0 +1,91 @@
+// Tests the UDP ports of public addresses, between hosts of different sites. As in overlay-probe.ts, both send a word at the same time. But
+// here it comes from random ports: a security group or router must let in the first datagram, because a laptop can't be called first.
+import { randomBytes, randomInt } from "node:crypto";
+import type { PublicAddress } from "../../cluster/rows.ts";
+import { isIpv6 } from "../../net/text.ts";
+import { type Heard, type OverlayProbing, probeTimes, SOURCE_PORTS } from "./overlay-probe.ts";
+
+/** What the calling host asks of the other. */
+export interface PublicProbe {
+  /** Where to send the word, at the address that the call comes from. */
+  readonly ports: number[];
+  /** Whether the caller sends it too. */
+  readonly listens: boolean;
+}
+
+/** One of the two hosts. */
+export interface ProbedEnd {
+  readonly address: string;
+  /** Its own cluster port. */
+  readonly port: number;
+  /** Undefined: it needs no open ports. */
+  readonly public: PublicAddress | undefined;
+}
+
+const WORD_BYTES = 16;
+
+const portsOf = (outside: PublicAddress | undefined): number[] => (outside === undefined ? [] : [outside.clusterPort, outside.espPort]);
+
+async function exchange(
+  probing: OverlayProbing,
+  own: Omit<ProbedEnd, "public">,
+  to: string,
+  word: string,
+  probe: PublicProbe,
+  isFirst: boolean,
+) {
+  const ports = probe.ports.slice(0, 2);
+  return await probing
+    .probeUdpPorts({
+      ...{ from: own.address, to, word, ports, ...probeTimes(isFirst) },
+      sourcePorts: ports.map(() => randomInt(...SOURCE_PORTS)),
+      ownPorts: probe.listens ? [own.port, probing.espPort] : [],
+    })
+    .catch(() => null);
+}
+
+/** Takes part when another host has called from `caller`. `addresses` and `port`: of this host. */
+export async function answerPublicProbe(
+  { probing, addresses, port }: { readonly probing?: OverlayProbing; readonly addresses: readonly string[]; readonly port: number },
+  caller: string,
+  word: string,
+  probe: PublicProbe,
+): Promise<{ heard: number[]; able: boolean }> {
+  const address = addresses.find((one) => isIpv6(one) === isIpv6(caller));
+  const heard =
+    probing === undefined || address === undefined ? null : await exchange(probing, { address, port }, caller, word, probe, false);
+  return { heard: [...(heard ?? [])], able: heard !== null };
+}
+
+/** Returns in sentences which public ports of the two hosts are closed to the other. `name`: "host db-1". */
+export async function shutAtPublic(
+  probing: OverlayProbing,
+  own: ProbedEnd,
+  other: ProbedEnd & { readonly name: string },
+  ask: (word: string, probe: PublicProbe) => Promise<Heard>,
+): Promise<string[]> {
+  const word = randomBytes(WORD_BYTES).toString("hex");
+  const heard = { here: new Set<number>(), there: new Set<number>() };
+  const shut = (end: ProbedEnd, arrived: ReadonlySet<number>, whose: string, whom: string): string[] =>
+    portsOf(end.public).flatMap((port, index) => {
+      const inside = [end.port, probing.espPort][index]!;
+      const remedy = `allow it in the security group or firewall, or forward it on the router to port ${inside}`;
+      return arrived.has(inside) ? [] : `inbound UDP port ${port} of ${whose} is closed to ${whom}: ${remedy}`;
+    });
+  const missing = (): string[] => [
+    ...shut(own, heard.here, `this host's public address ${own.public?.address}`, other.name),
+    ...shut(other, heard.there, other.name, "this host"),
+  ];
+  const probes = {
+    here: { ports: portsOf(other.public), listens: own.public !== undefined },
+    there: { ports: portsOf(own.public), listens: other.public !== undefined },
+  };
+  // A host that was busy for a moment gets a second chance.
+  for (let tries = 2; tries > 0 && missing().length > 0; tries--) {
+    const [here, there] = await Promise.all([exchange(probing, own, other.address, word, probes.here, true), ask(word, probes.there)]);
+    if (here === null || !there.able) return [];
+    for (const port of here) heard.here.add(port);
+    for (const port of there.heard) heard.there.add(port);
+  }
+  return missing();
+}

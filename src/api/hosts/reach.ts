@@ -1,0 +1,195 @@
+// Finds out, before a host joins, how it and a manager reach each other: at their own addresses or at public ones, and which ports are
+// closed. Nothing is stored until all is well.
+
+import { randomBytes } from "node:crypto";
+import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
+import { unavailable, WeftError } from "../../base/errors.ts";
+import { managerAt } from "../../cluster/manager-place.ts";
+import { overlayAddress, placeOf } from "../../cluster/node-places.ts";
+import type { HostLocation, PublicAddress } from "../../cluster/rows.ts";
+import { FIRST_SITE, locationOf, siteOf } from "../../cluster/sites.ts";
+import type { CurrentHost, Reach, ReachedAt, ReachRequest } from "../../cluster/wire.ts";
+import { isPrivateAddress, tryParseAddress } from "../../net/address.ts";
+import { isHostAddress } from "../../net/host-address.ts";
+import { resolveName } from "../../net/resolve-name.ts";
+import { bracketed, isIpv6 } from "../../net/text.ts";
+import { isAnswered } from "../../trust/is-answered.ts";
+import { Caller } from "./caller.ts";
+import { currentHostOf } from "./messages.ts";
+import { ALL_PORTS, type OverlayProbing, shutForOverlays, whyNoCommonFamily } from "./overlay-probe.ts";
+import { type Probed, whatIsShut } from "./port-probe.ts";
+import { shutAtPublic } from "./public-probe.ts";
+
+const WORD_BYTES = 16;
+/** The alternative for a host whose ports others can't reach. */
+const OR_ROAM = "or join with --roaming, if you can't change the firewall";
+
+/** What a manager has found when it called back, and what it says about itself. */
+interface Knocked extends Probed {
+  readonly addresses: readonly string[];
+  readonly vxlanPort: number;
+  /** Null: its version doesn't know public addresses. */
+  readonly host: CurrentHost | null;
+  /** The addresses that it connected from. */
+  readonly callers: ReadonlySet<string>;
+}
+
+async function knock({ manager, authority, secret, addresses, port, advertised }: ReachRequest): Promise<Knocked> {
+  const caller = new Caller(manager, () => ({ authority }), "manager");
+  const word = randomBytes(WORD_BYTES);
+  const callers = new Set<string>();
+  let other = { addresses: [] as readonly string[], vxlanPort: 0, host: "" };
+  try {
+    const ask = async (at: number): Promise<string> => {
+      const { address, ...rest } = await caller.call("enrolment", "Knock", { secret, port: at, word });
+      other = rest;
+      return address;
+    };
+    const probed = await whatIsShut({ addresses, port, publicPort: advertised?.clusterPort, word, manager, ask, callers });
+    return { ...probed, ...other, host: currentHostOf(other.host), callers };
+  } finally {
+    caller.close();
+  }
+}
+
+/** The address behind the place that the user has specified, with its name if it was one. */
+async function reachedAt({ manager, authority, addresses }: ReachRequest, { id }: CurrentHost): Promise<ReachedAt | null> {
+  const { host, port } = managerAt(manager, 0);
+  if (tryParseAddress(host) !== null) return { address: host, clusterPort: port };
+  const found = await resolveName(host);
+  for (const address of addresses.flatMap((own) => found.filter((one) => isIpv6(one) === isIpv6(own))))
+    if (found.length === 1 || (await isAnswered({ host: address, port, authority, peer: id })))
+      return { address, clusterPort: port, name: host };
+  return null;
+}
+
+export async function findReach(request: ReachRequest, probing: OverlayProbing): Promise<Reach> {
+  const { manager, authority, addresses, advertised } = request;
+  const knocked = await knock(request);
+  const { host, isTranslated } = knocked;
+  if (host === null && advertised !== undefined)
+    return refused([`manager ${manager} has a version of Weft without public addresses: upgrade it, or leave out --advertise-address`]);
+  const reached = host && (await reachedAt(request, host));
+  if (host === null || reached === null || !isHostAddress(reached.address)) return await directReach(request, knocked, probing);
+  const own = overlayAddress(addresses, host.addresses);
+  const isOwnPlace = host.addresses.includes(reached.address);
+  // Two providers may use the same private address, so only the certificate shows who is there.
+  const answersAt = (address: string, port: number): Promise<boolean> => isAnswered({ host: address, port, authority, peer: host.id });
+  const isNear = isOwnPlace || (own !== null && !addresses.includes(own) && (await answersAt(own, host.clusterPort)));
+  // Both are in one private network, and the call has left it and come back.
+  if (isNear && !isOwnPlace && isTranslated)
+    return await findReach({ ...request, manager: placeOf({ address: own!, clusterPort: host.clusterPort }) }, probing);
+  const reason = whyRefused(request, knocked, isNear);
+  if (reason.length > 0) return refused(reason);
+  const isRoaming = request.isRoaming || isTranslated || !isNear || host.isRoaming === true;
+  const location = locationBehind(request, knocked, host, { isNear, isRoaming });
+  if (isNear && !host.isRoaming && (advertised === undefined || !isTranslated))
+    return { ...(await directReach(request, knocked, probing)), location };
+  const known = host.public;
+  const isKnown =
+    !isNear && known !== undefined && (known.address === reached.address || (await answersAt(known.address, known.clusterPort)));
+  const standard = { address: isNear ? (own ?? reached.address) : reached.address, espPort: (!isNear && known?.espPort) || ESP_UDP_PORT };
+  const there = isKnown ? known : { ...standard, clusterPort: isNear ? host.clusterPort : reached.clusterPort };
+  const here = isTranslated ? advertised : !isNear && !request.isRoaming ? location.public : undefined;
+  const isNews = !isNear && there.address === reached.address;
+  const shut = await hail(request, probing, { here, there, port: host.clusterPort }, isNews ? reached : null);
+  return { shut, isRoaming, location, place: placeOf(there) };
+}
+
+const refused = (shut: readonly string[]): Reach => ({ shut, isRoaming: false });
+
+/** What keeps the host from joining as the user has asked. */
+function whyRefused({ manager, advertised, isRoaming }: ReachRequest, { seen, shut, isTranslated }: Knocked, isNear: boolean): string[] {
+  if (advertised !== undefined && advertised.address !== seen && (isTranslated || !isNear)) {
+    const named = advertised.name === undefined ? advertised.address : `${advertised.address}, where ${advertised.name} leads`;
+    return [`manager ${manager} sees this host at ${seen}, not at ${named}: advertise that address, or leave out --advertise-address`];
+  }
+  if (shut.length === 0 || isRoaming) return [];
+  if (!isTranslated) return [...shut, OR_ROAM];
+  return advertised === undefined ? [] : [...shut, "or leave out --advertise-address, and join as a worker that needs no open port"];
+}
+
+/** What the new host's row says about where it is. */
+function locationBehind(
+  { addresses, port, advertised, isRoaming: roams }: ReachRequest,
+  { seen, shut, isTranslated }: Knocked,
+  manager: CurrentHost,
+  { isNear, isRoaming }: { readonly isNear: boolean; readonly isRoaming: boolean },
+): HostLocation {
+  const isRemote = siteOf(manager) === FIRST_SITE ? !isNear : manager.isRemote === true;
+  const isBeside = isNear && !isTranslated && !roams && isPrivateAddress(addresses[0]!);
+  const site = isBeside && isRoaming ? siteOf(manager) : undefined;
+  const address = isTranslated ? seen : addresses.find((own) => isIpv6(own) === isIpv6(seen));
+  const isOpen = isRoaming && !roams && site === undefined && shut.length === 0 && address !== undefined && isHostAddress(address);
+  const outside = advertised ?? (isOpen ? { address, clusterPort: port, espPort: ESP_UDP_PORT } : undefined);
+  return locationOf({ ...(outside && { public: outside }), ...(site === undefined ? {} : { site }), ...(isRemote && { isRemote }) });
+}
+
+interface Ends {
+  /** Undefined: this host needs no open ports. */
+  readonly here: PublicAddress | undefined;
+  readonly there: PublicAddress;
+  /** The manager's own cluster port. */
+  readonly port: number;
+}
+
+/** Tests the UDP ports between two sites, and tells the manager where it was reached. */
+async function hail(request: ReachRequest, probing: OverlayProbing, { here, there, port }: Ends, reached: ReachedAt | null) {
+  const { authority, secret, addresses } = request;
+  const own = addresses.find((address) => isIpv6(address) === isIpv6(there.address));
+  if (own === undefined) return [whyNoCommonFamily(addresses, [there.address])!];
+  const caller = new Caller(placeOf(there), () => ({ authority }), "manager");
+  try {
+    return await shutAtPublic(
+      probing,
+      { address: own, port: request.port, public: here },
+      { name: `manager ${there.address}`, address: there.address, port, public: there },
+      (word, publicProbe) =>
+        caller.call("enrolment", "Hail", { secret, word, publicProbe, reached: reached ? JSON.stringify(reached) : "" }),
+    );
+  } finally {
+    caller.close();
+  }
+}
+
+/** For a manager that is called at its own addresses. */
+async function directReach(request: ReachRequest, knocked: Knocked, probing: OverlayProbing): Promise<Reach> {
+  const { manager, authority, secret, addresses } = request;
+  const { seen, callers, vxlanPort } = knocked;
+  const isRoaming = request.isRoaming || knocked.isTranslated;
+  const shut = isRoaming ? [] : knocked.shut;
+  if (knocked.addresses.length === 0) return { shut, isRoaming };
+  const reason = whyNoCommonFamily(addresses, knocked.addresses);
+  if (reason !== null || shut.length > 0) return { shut: reason === null ? [...shut, OR_ROAM] : [reason], isRoaming };
+  // Overlays go to the manager's own address, which may differ from the address that the user specified.
+  const address = overlayAddress(addresses, knocked.addresses)!;
+  // The manager connects to the address from which this host's calls come, which may be a temporary IPv6 address.
+  const own = [...(isRoaming ? [] : [seen]), ...addresses].find((one) => isIpv6(one) === isIpv6(address))!;
+  const port = knocked.host?.clusterPort ?? managerAt(manager, 0).port;
+  const direct = new Caller(placeOf({ address, clusterPort: port }), () => ({ authority }), "manager");
+  const word = randomBytes(WORD_BYTES).toString("hex");
+  // Only ESP crosses a NAT, and only as replies.
+  const needs = isRoaming ? { here: [], there: ["encrypted"] as const } : ALL_PORTS;
+  const remedy = knocked.host === null ? UPGRADE : BY_PUBLIC;
+  try {
+    const ask = async () =>
+      await direct.call("enrolment", "Hail", { secret, word, vxlanPort: probing.vxlanPort }).catch((error: Error) => {
+        const isAway = error instanceof WeftError && error.code === "UNAVAILABLE" && !manager.startsWith(`${bracketed(address)}:`);
+        if (!isAway) throw error;
+        throw unavailable(
+          `this host reaches the manager at ${manager}, but not at ${address}, where the cluster has it (${error.message}): the manager is behind a NAT or a firewall. ${remedy}, or allow TCP and UDP to ${address}`,
+        );
+      });
+    const { here, there } = await shutForOverlays(probing, own, { address, vxlanPort, name: `manager ${address}` }, word, needs, ask);
+    // Without a NAT, the manager connects from an address that it has in the cluster.
+    const [translated] = knocked.addresses.some((one) => callers.has(one)) ? [] : callers;
+    if (here.length === 0 || translated === undefined) return { shut: [...here, ...there], isRoaming };
+    const nat = `the manager connects from ${translated}, but the cluster has it at ${address}: it is behind a NAT, which unencrypted overlays can't cross. Join with --roaming, and use encrypted networks`;
+    return { shut: [nat], isRoaming };
+  } finally {
+    direct.close();
+  }
+}
+
+const UPGRADE = "Upgrade Weft there, so that it can use its public address";
+const BY_PUBLIC = "Join through its public address";

@@ -1,0 +1,46 @@
+// The options that say where other hosts reach this one, for `init`, `join` and `store restore`, and what `init` says about that.
+
+import { type Command, InvalidArgumentError, Option } from "commander";
+import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
+import { isPrivateAddress, tryParseAddress } from "../net/address.ts";
+import { tryHostAndPort } from "../net/host-and-port.ts";
+import { isOwnAddress } from "../net/own-addresses.ts";
+import { PORT_MAX } from "../net/port-spec.ts";
+
+export interface AddressFlags {
+  readonly advertiseAddress?: string;
+  readonly advertiseAddr?: string;
+  readonly advertiseEspPort?: number;
+}
+
+function portIn(text: string): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= PORT_MAX) return Number(text);
+  throw new InvalidArgumentError(`Use a port from 1 to ${PORT_MAX}.`);
+}
+
+export const withAddress = (command: Command): Command =>
+  command
+    .option(
+      "--advertise-address <address>",
+      "address or DNS name at which other hosts reach this one, which may be a public one in front of it; add :PORT if a router forwards another port (default: the setting underlayAddresses, else the address that this host uses towards the manager or the internet)",
+    )
+    .option("--advertise-esp-port <port>", `public port that a router forwards to UDP port ${ESP_UDP_PORT} of this host`, portIn)
+    .addOption(new Option("--advertise-addr <address>", "Docker's name of --advertise-address").hideHelp());
+
+export const advertisingOf = ({ advertiseAddress, advertiseAddr, advertiseEspPort = 0 }: AddressFlags) => ({
+  advertiseAddress: advertiseAddress ?? advertiseAddr ?? "",
+  advertiseEspPort,
+});
+
+/** What hosts elsewhere need to join a new manager, as a paragraph. Empty: they can use the command as it is. */
+export function reachText(managers: readonly string[], token: string, flags: AddressFlags): string {
+  const places = managers.flatMap((text) => tryHostAndPort(text, 0) ?? []);
+  const [first] = places;
+  if (first === undefined) return "";
+  const ports = `TCP and UDP port ${first.port} and UDP port ${flags.advertiseEspPort ?? ESP_UDP_PORT}`;
+  const open = `allow inbound ${ports}\nin its security group, or forward them on its router`;
+  const isAddress = ({ host }: typeof first): boolean => tryParseAddress(host) !== null;
+  if (!isAddress(first) || !isOwnAddress(first.host)) return `\nHosts elsewhere reach this one at ${first.host}: ${open}.\n`;
+  if (!isPrivateAddress(first.host)) return "";
+  return `\n${first.host} is a private address. For hosts elsewhere, ${open}. They then join through its public address or DNS name:\n\n    weft cluster join --token ${token} PUBLIC-ADDRESS:${first.port}\n`;
+}
