@@ -3,6 +3,7 @@
 //
 //   found      a new cluster, or one whose rows move into etcd, starts with one member on this host
 //   retire     this host is about to leave, so another manager takes its place first
+
 import { isDeepStrictEqual } from "node:util";
 import { type Clock, pause, type Timers } from "../../base/clock.ts";
 import { unavailable } from "../../base/errors.ts";
@@ -18,6 +19,7 @@ import { type Authority, createAuthority, createNodeKey, issueCertificate } from
 import { open, seal, storageKeyOf } from "../../trust/secrets.ts";
 import { newHexId, type RandomBytes } from "../random-id.ts";
 import type { NodeId, SharedStore } from "../rows.ts";
+import { advertisedAddresses, memberAddresses } from "./addresses.ts";
 import { nextStep, type Situation, shallJoin } from "./plan.ts";
 import { Absences, findAbsent, findLoss, type Managed, managersOf, type ReconcilerView } from "./view.ts";
 
@@ -148,8 +150,27 @@ export class EtcdReconciler {
 
   /** Where the voting members are. */
   memberUrls({ endpoints }: SharedStore): readonly string[] {
-    const known = this.#voters.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
+    const known = this.#voters.flatMap((member) => this.#clientUrls(member).slice(0, 1));
     return known.length > 0 ? known : endpoints;
+  }
+
+  /** Where this host reaches the member. A public address may not be reachable from behind it. */
+  #clientUrls({ name, clientUrls }: EtcdMember): readonly string[] {
+    const { view, server } = this.#options;
+    const seen = view();
+    const host = seen?.nodes.find(({ id }) => id === name);
+    if (seen?.store === undefined || host?.public === undefined) return clientUrls;
+    if (name === seen.self) return server.loopback === null ? [] : [server.loopback];
+    return urlsOf(memberAddresses(host, seen.located), seen.store.managed.ports.client);
+  }
+
+  /** The addresses at which the other members call this host's. A manager that is demoted needs them until it has given up its member. */
+  #advertised({ self, located, nodes }: ReconcilerView): readonly string[] {
+    const members = new Set(this.#known?.members.map(({ name }) => name));
+    return advertisedAddresses(
+      located,
+      nodes.filter(({ id, role }) => id !== self && (role === "manager" || members.has(id))),
+    );
   }
 
   /** Where this host reaches the store, with its own member first. */
@@ -157,9 +178,10 @@ export class EtcdReconciler {
     const { server, view } = this.#options;
     const { client: port } = store.managed!.ports;
     const own = server.member?.prefix === store.prefix ? [server.loopback!] : [];
-    const voters = this.#voters.filter(({ id }) => id !== server.member?.id).flatMap(({ clientUrls }) => clientUrls);
-    const managers = (view()?.nodes ?? []).filter((node) => node.role === "manager" && node.id !== view()?.self);
-    const others = managers.flatMap(({ addresses }) => urlsOf(addresses, port));
+    const voters = this.#voters.filter(({ id }) => id !== server.member?.id).flatMap((member) => this.#clientUrls(member));
+    const seen = view();
+    const managers = (seen?.nodes ?? []).filter((node) => node.role === "manager" && node.id !== seen?.self);
+    const others = managers.flatMap((node) => urlsOf(memberAddresses(node, seen!.located), port));
     // A learner doesn't answer requests.
     return [...new Set([...(this.#isOwnReady ? own : []), ...voters, ...own, ...others, ...(own.length > 0 ? [] : store.endpoints)])];
   }
@@ -282,30 +304,29 @@ export class EtcdReconciler {
     if (this.#founding !== null) return;
     // The managers have abandoned the store that these data belong to.
     if (server.member !== null && server.member.prefix !== store.prefix) await server.remove();
-    this.#identify({ ...seen, store });
+    const advertised = this.#advertised(seen);
+    this.#identify({ ...seen, store }, advertised);
     if (server.member === null && seen.authorityKey === null) {
       if (server.exists) await server.remove();
       return this.#explain(null);
     }
     // A member that has stopped may have been removed, which the others know.
     const { hasEnded } = server;
-    if (!hasEnded && server.member !== null) await server.run(addresses);
-    const managers = managersOf(seen.nodes)
-      .map(({ id }) => id)
-      .join();
+    if (!hasEnded && server.member !== null) await server.run(addresses, advertised);
+    const managers = [...managersOf(seen.nodes).map(({ id }) => id), ...advertised].join();
     if (!hasEnded && managers === this.#managers && clock.monotonicMs() < this.#nextMs) return;
     this.#managers = managers;
     const at = await this.#survey(store);
-    const isSettled = at !== null && (await this.#step({ ...seen, store }, at));
+    const isSettled = at !== null && (await this.#step({ ...seen, store }, at, advertised));
     this.#nextMs = clock.monotonicMs() + (isSettled ? REST_MS : 0);
-    if (hasEnded && server.member !== null) await server.run(addresses);
+    if (hasEnded && server.member !== null) await server.run(addresses, advertised);
     const silence = at === null ? (this.loss ?? `the cluster's etcd doesn't answer at ${this.endpoints(store).join(", ")}`) : null;
     const damage = at === null && server.damage !== null ? incurable(server.damage) : null;
     this.#explain(damage ?? server.lastError ?? silence ?? this.#inability(seen) ?? this.#delay ?? findAbsent(seen, this.#voters));
   }
 
   /** Issues a certificate with the key that the managers share, if this host has none or its addresses have changed. */
-  #identify({ self, addresses, authorityKey, store }: Managed): void {
+  #identify({ self, authorityKey, store }: Managed, addresses: readonly string[]): void {
     const { server } = this.#options;
     const { authority, sealedKey } = store.managed;
     if (authorityKey === null || server.isKnownAs(authority, addresses)) return;
@@ -349,14 +370,14 @@ export class EtcdReconciler {
   }
 
   /** Takes the next step. Reports whether nothing is left to do for now. `at`: the member that answered. */
-  async #step(seen: Managed, at: string): Promise<boolean> {
+  async #step(seen: Managed, at: string, advertised: readonly string[]): Promise<boolean> {
     const { server, log } = this.#options;
     const { members, leader, keys, isFull } = this.#known!;
     if (isFull && leader === server.member?.id) {
       await this.#client.makeRoom(server.loopback!, leader);
       log.warn("the cluster's etcd was full: deleted its history to make room for changes");
     }
-    const { self, store, addresses, nodes } = seen;
+    const { self, store, nodes } = seen;
     const isCandidate = seen.authorityKey !== null && !this.#isRetiring && this.#inability(seen) === null;
     const ownKey = store.prefix + CANDIDATES + self;
     if (isCandidate && !keys.includes(self)) {
@@ -371,14 +392,14 @@ export class EtcdReconciler {
       isAway: (id) => !nodes.some((node) => node.id === id) || seen.awaySince(id) !== null,
       isLongAway: this.#absences.follow(seen, this.#options.clock.monotonicMs()),
     };
-    const urls = urlsOf(addresses, store.managed.ports.peer);
+    const urls = urlsOf(advertised, store.managed.ports.peer);
     const own = server.member === null ? undefined : members.find(({ id }) => id === server.member!.id);
     if (server.member !== null && own === undefined) {
       log.info("this host no longer has a member in the cluster's etcd");
       await server.forget();
       return false;
     }
-    if (own === undefined) return !isCandidate || !(await this.#join(seen, at, situation, urls));
+    if (own === undefined) return !isCandidate || !(await this.#join(seen, at, situation, advertised));
     this.#delay = null;
     if (server.damage !== null) {
       // Only a majority without this member can have answered. A new member gets the same data from it.
@@ -403,7 +424,8 @@ export class EtcdReconciler {
   }
 
   /** Reports whether this host has become a learner, or has to try again. */
-  async #join({ self, store, addresses }: Managed, at: string, situation: Situation, urls: readonly string[]): Promise<boolean> {
+  async #join({ self, store, addresses }: Managed, at: string, situation: Situation, advertised: readonly string[]): Promise<boolean> {
+    const urls = urlsOf(advertised, store.managed.ports.peer);
     const { server, clock, log } = this.#options;
     const { members } = situation;
     // What this host has started, or had before it lost its data. A member that returns without its data would break its promises to the
@@ -439,7 +461,7 @@ export class EtcdReconciler {
       .join();
     server.remember({ prefix: store.prefix, id: added.id, name: self, state: "existing", initialCluster, ports: store.managed.ports });
     log.info("joining the cluster's etcd");
-    await server.run(addresses);
+    await server.run(addresses, advertised);
     return true;
   }
 

@@ -1,12 +1,15 @@
 // What the reconciler of the managers' etcd knows of the cluster, and what follows from it.
+
 import type { EtcdMember } from "../../store/etcd-server/members.ts";
 import type { Agent } from "../member/agent.ts";
 import type { ManagedEtcd, NodeId, NodeRow, SharedStore } from "../rows.ts";
+import type { CurrentHost } from "../wire.ts";
 
 /** This host's view of its cluster. */
 export interface ReconcilerView {
   readonly self: NodeId;
   readonly addresses: readonly string[];
+  readonly located: CurrentHost;
   /** Where the cluster's rows are. Undefined: not in an etcd that the managers run. */
   readonly store: (SharedStore & { readonly managed: ManagedEtcd }) | undefined;
   readonly nodes: readonly NodeRow[];
@@ -28,6 +31,7 @@ export function reconcilerView(agent: Agent | null): ReconcilerView | null | und
   return {
     self: membership.self.id,
     addresses: membership.self.addresses,
+    located: agent.located,
     store: store?.managed === undefined ? undefined : { ...store, managed: store.managed },
     nodes: [...replica.nodes.values()],
     authorityKey: isRemoved ? null : membership.secrets.authorityKey,

@@ -129,12 +129,14 @@ export class EtcdServer {
     }
   };
 
-  /** Reports whether the certificate is from this authority, and names all addresses. */
+  /** Reports whether the certificate is from this authority, and names exactly these addresses. */
   isKnownAs(authority: string, addresses: readonly string[]): boolean {
     try {
       const { authority: own, certificate } = this.tls();
       const parsed = new X509Certificate(certificate);
-      return own.toString() === authority && [...addresses, ...LOOPBACK].every((address) => parsed.checkIP(address) !== undefined);
+      const wanted = [...addresses, ...LOOPBACK];
+      const hasNoOthers = parsed.subjectAltName?.match(/IP Address:/g)?.length === wanted.length;
+      return own.toString() === authority && hasNoOthers && wanted.every((address) => parsed.checkIP(address) !== undefined);
     } catch {
       return false;
     }
@@ -154,19 +156,19 @@ export class EtcdServer {
     this.member = member;
   }
 
-  /** Starts the member. Restarts it if it has ended or the host has other addresses. */
-  async run(addresses: readonly string[]): Promise<void> {
+  /** Starts the member. Restarts it if it has ended or the host has other addresses. `advertised`: where the others reach it. */
+  async run(addresses: readonly string[], advertised: readonly string[] = addresses): Promise<void> {
     const { name, state, initialCluster, prefix, ports, version = "" } = this.member!;
-    const [peers, clients] = [urlsOf(addresses, ports.peer).join(), urlsOf(addresses, ports.client).join()];
-    if (this.#process.isRunning && this.#listening !== peers) await this.#process.stop();
-    this.#listening = peers;
+    const listening = JSON.stringify([addresses, advertised]);
+    if (this.#process.isRunning && this.#listening !== listening) await this.#process.stop();
+    this.#listening = listening;
     const [authority, certificate, key] = ["authority.pem", "member.pem", "member.key"].map((file) => this.#path(file));
     const options = {
       name,
-      "listen-peer-urls": peers,
-      "initial-advertise-peer-urls": peers,
-      "listen-client-urls": [urlsOf(LOOPBACK.slice(0, 1), ports.client), clients].join(),
-      "advertise-client-urls": clients,
+      "listen-peer-urls": urlsOf(addresses, ports.peer).join(),
+      "initial-advertise-peer-urls": urlsOf(advertised, ports.peer).join(),
+      "listen-client-urls": urlsOf([LOOPBACK[0]!, ...addresses], ports.client).join(),
+      "advertise-client-urls": urlsOf(advertised, ports.client).join(),
       "initial-cluster": initialCluster,
       "initial-cluster-state": state,
       "initial-cluster-token": prefix,
