@@ -1,5 +1,6 @@
 // Runs the commands of the guides on hosts with Weft's package (test/support/pages.ts), and expects what the pages show. README.md and docs/recipes.md
-// are run by test/e2e/pages.test.ts. `npm test -- test/nightly/pages.test.ts -u` writes new output into the pages, and `-t dns.md` runs one.
+// are run by test/e2e/pages.test.ts, and docs/nat.md by test/e2e/clouds.test.ts.
+// `npm test -- test/nightly/pages.test.ts -u` writes new output into the pages, and `-t dns.md` runs one.
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, it, vi } from "vitest";
@@ -111,13 +112,13 @@ const PROGRAMS: Readonly<Record<string, (host: SystemdHost) => Promise<void>>> =
 };
 
 const PAGES = readdirSync(join(ROOT, "docs"))
-  .filter((name) => name.endsWith(".md") && name !== "recipes.md")
+  .filter((name) => name.endsWith(".md") && !["nat.md", "recipes.md"].includes(name))
   .map((name) => `docs/${name}`);
 
 /** Pages that have no commands, or only those of pages-not-run.ts. */
 const WITHOUT_COMMANDS = [
   ...["api", "benchmarks", "compare", "datapath", "desktops", "differences-from-docker", "glossary", "gvproxy"],
-  ...["kubernetes", "limits", "map", "nat", "rootless"],
+  ...["kubernetes", "limits", "map", "rootless"],
 ].map((name) => `docs/${name}.md`);
 
 const labs: Lab[] = [];

@@ -16,7 +16,7 @@ export interface PageHost {
   type(command: string): Promise<{ readonly code: number; readonly output: string }>;
 }
 
-/** By the letter in the prompt. */
+/** By the name in the prompt. */
 export type PageHosts = Readonly<Record<string, PageHost>>;
 
 export interface Step {
@@ -33,7 +33,7 @@ export interface Block {
 }
 
 const HEADING_OR_BLOCK = /^#+ (?<heading>.*)$|^(?<indent> *)```(?<language>.*)\n(?<text>[\s\S]*?)^ *```$/gm;
-const PROMPT = /^(?<host>[a-z]?)\$ (?<command>(?:.*\\\n)*.*)\n(?<output>(?:(?![a-z]?\$ ).*\n)*)/gm;
+const PROMPT = /^(?<host>[a-z]*)\$ (?<command>(?:.*\\\n)*.*)\n(?<output>(?:(?![a-z]*\$ ).*\n)*)/gm;
 /** A line, including continuations after a backslash or within quotes. A comment may contain an apostrophe. */
 const LINE = /(?:(?<!\S)#.*|\\[\s\S]|'[^']*'|"(?:\\[\s\S]|[^"\\])*"|[^\n'"\\])+/g;
 
@@ -67,7 +67,7 @@ export function blocksOf(path: string): Block[] {
   for (const { index, groups } of readFileSync(join(ROOT, path), "utf8").matchAll(HEADING_OR_BLOCK)) {
     const { heading, indent, language = "", text = "" } = groups!;
     section = heading ?? section;
-    if (heading !== undefined || (WITHOUT_COMMANDS.has(language) && !/^ *[a-z]?\$ /m.test(text))) continue;
+    if (heading !== undefined || (WITHOUT_COMMANDS.has(language) && !/^ *[a-z]*\$ /m.test(text))) continue;
     const all = language === "console" && indent === "" ? typed(text, index + "```console\n".length) : lines(text);
     const steps = all.filter(isRun);
     if (steps.length > 0) blocks.push({ section, steps });
