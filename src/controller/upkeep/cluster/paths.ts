@@ -1,5 +1,7 @@
 // Tells the engine which hosts have a link with a smaller MTU than this host's. Overlays have one MTU, so packets for such a host may be
 // too long. Its switch drops them and reports nothing; the engine tells the sandbox that sends them.
+import type { NodeRow } from "../../../cluster/rows.ts";
+import { scopeOf } from "../../../cluster/sites.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
 import type { PathDeclaration } from "../../../datapath/declarations.ts";
 import { leastMtu } from "../../../datapath/tables/paths.ts";
@@ -10,17 +12,22 @@ import type { Context } from "../../state/context.ts";
 type PathContext = Pick<Context, "cluster" | "datapath" | "keys" | "log" | "underlay">;
 
 const OWNER = "paths to other hosts";
+/** Clouds have jumbo frames inside a private network, and their gateways may drop them without an ICMP error. */
+const INTERNET_MTU = 1500;
 
 /** One path for each address by which this host knows the other's VTEP. A relay on the path may have the narrowest link. */
 function narrowPaths(context: PathContext, cluster: ClusterView): PathDeclaration[] {
   const [nodes, own] = [cluster.otherNodes(), context.underlay.mtuBytes];
-  if (nodes.every(({ mtuBytes = own }) => mtuBytes >= own)) return [];
+  const self = cluster.node(cluster.self?.id ?? "");
+  // Hosts with earlier versions don't report their MTU.
+  const mtuOf = (node: NodeRow): number =>
+    Math.min(node.mtuBytes ?? own, own > INTERNET_MTU && self !== undefined && scopeOf(self, node) === "public" ? INTERNET_MTU : own);
+  if (nodes.every((node) => mtuOf(node) >= own)) return [];
   const paths = new Map<string, PathDeclaration>();
   for (const node of nodes) {
     for (const encrypted of [false, true]) {
       const address = vtepAddress(context, node, encrypted);
-      // Hosts with earlier versions don't report it.
-      if (address !== null) paths.set(address, { address, port: node.vxlanPort, mtuBytes: node.mtuBytes ?? Number.POSITIVE_INFINITY });
+      if (address !== null) paths.set(address, { address, port: node.vxlanPort, mtuBytes: mtuOf(node) });
     }
   }
   const relays = new Map(
