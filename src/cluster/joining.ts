@@ -288,7 +288,8 @@ export class Joining {
     // If another host had the address, the manager first checks who answers there. Its status reports if that takes longer.
     if (!node.isRoaming) await agent.known(({ nodes }) => nodes.get(id)?.addresses.join() === addresses.join());
     // Its first sandboxes should find the hosts of its own private network there.
-    if (node.isRoaming && [...agent.replica.nodes.values()].some((one) => one.public !== undefined)) await agent.locating?.locator.check();
+    if (node.isRoaming && [...agent.replica.nodes.values()].some((one) => one.public !== undefined))
+      await agent.locating?.locator.checkSite();
     await host.follow();
     const warnings = managerSecrets === null ? [] : roleWarnings(node, agent.replica);
     return isStationary(agent.located) ? warnings : [ROAMING];

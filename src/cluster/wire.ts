@@ -12,7 +12,7 @@ import type { Located } from "./sites.ts";
 export type CurrentHost = Located & Pick<NodeRow, "id" | "number" | "clusterPort">;
 
 /** Where a host has reached another. */
-export type ReachedAt = Pick<PublicAddress, "address" | "clusterPort" | "name">;
+export type ReachedAt = Pick<PublicAddress, "address" | "clusterPort">;
 
 /** Asks a host of another site where this one is. */
 export interface LocateRequest {

@@ -188,7 +188,7 @@ export const nodeRowOf = (text: string): NodeRow => read("the host", text, readN
 export const locationIn = (text: string): { readonly location?: HostLocation } =>
   text === "" ? {} : { location: read("the location of the host", text, readLocation) };
 
-const reachedAt = hostLocation.shape.public.unwrap().omit({ espPort: true });
+const reachedAt = hostLocation.shape.public.unwrap().pick({ address: true, clusterPort: true });
 export const reachedAtOf = (text: string): ReachedAt => read("the public address", text, (value) => reachedAt.parse(value));
 
 const currentHost = hostLocation.extend({

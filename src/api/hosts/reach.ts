@@ -52,14 +52,13 @@ async function knock({ manager, authority, secret, addresses, port, advertised }
   }
 }
 
-/** The address behind the place that the user has specified, with its name if it was one. */
+/** The address behind the place that the user has specified. */
 async function reachedAt({ manager, authority, addresses }: ReachRequest, { id }: CurrentHost): Promise<ReachedAt | null> {
   const { host, port } = managerAt(manager, 0);
   if (tryParseAddress(host) !== null) return { address: host, clusterPort: port };
   const found = await resolveName(host);
   for (const address of addresses.flatMap((own) => found.filter((one) => isIpv6(one) === isIpv6(own))))
-    if (found.length === 1 || (await isAnswered({ host: address, port, authority, peer: id })))
-      return { address, clusterPort: port, name: host };
+    if (found.length === 1 || (await isAnswered({ host: address, port, authority, peer: id }))) return { address, clusterPort: port };
   return null;
 }
 

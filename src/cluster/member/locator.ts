@@ -96,19 +96,31 @@ export class Locator {
     });
   }
 
+  /** Finds the site now, for a host that has just joined: that has tested its public address. */
+  async checkSite(): Promise<void> {
+    await this.#lookForSite(this.#others());
+  }
+
+  /** The hosts that can be asked. */
+  #others(): NodeRow[] {
+    const { replica, self } = this.#options;
+    return [...replica.nodes.values()].filter((node) => node.id !== self().id && knowsSites(node));
+  }
+
   /** Another host has reached this one at the place, and at none in its row. */
-  async reachedAt({ address, clusterPort, name }: ReachedAt): Promise<void> {
+  async reachedAt({ address, clusterPort }: ReachedAt): Promise<void> {
     const { self, clock } = this.#options;
-    const { addresses, location = {}, advertised } = self();
-    const known = location.public;
-    if (!this.#isOutside(address) || addresses.includes(address)) return;
-    if (known?.address === address) {
-      if (known.name === undefined && name !== undefined) await this.#move({ ...location, public: { ...known, name } });
-    } else if (clock.monotonicMs() - this.#confirmedMs >= CONFIRMED_MS) {
-      const named = nameIn(advertised) ?? name ?? known?.name;
-      const espPort = advertised?.espPort ?? ESP_UDP_PORT;
-      await this.#move({ ...location, public: { address, clusterPort, espPort, ...(named === undefined ? {} : { name: named }) } });
-    }
+    const { addresses, location = {} } = self();
+    if (!this.#isOutside(address) || addresses.includes(address) || location.public?.address === address) return;
+    if (clock.monotonicMs() - this.#confirmedMs < CONFIRMED_MS) return;
+    await this.#move({ ...location, public: this.#publicAt(address, clusterPort) });
+  }
+
+  /** The name by which another host has joined may mean something else here, so only an advertised one goes into the row. */
+  #publicAt(address: string, clusterPort: number): PublicAddress {
+    const { advertised } = this.#options.self();
+    const name = nameIn(advertised);
+    return { address, clusterPort, espPort: advertised?.espPort ?? ESP_UDP_PORT, ...(name === undefined ? {} : { name }) };
   }
 
   #isOutside(address: string): boolean {
@@ -124,9 +136,9 @@ export class Locator {
   }
 
   async #look(): Promise<void> {
-    const { self, replica, clock, isManager, located } = this.#options;
+    const { self, replica, clock, isManager } = this.#options;
     if (this.#isEnded || self().roams || !replica.nodes.has(self().id)) return;
-    const others = [...replica.nodes.values()].filter((node) => node.id !== self().id && knowsSites(node));
+    const others = this.#others();
     const sites = [...new Set(others.map((node) => `${siteOf(node)} ${node.public !== undefined}`))].sort().join();
     const nowMs = clock.monotonicMs();
     const isFull = sites !== this.#sites || this.warning !== null || nowMs - this.#checkedMs >= fullCheckMs(replica.nodes.size);
@@ -137,7 +149,12 @@ export class Locator {
     const outside = await this.#findPublic(others, isFull);
     // Another host may have reported a newer address in the meantime.
     if (self().location?.public === before) await this.#move(withField(self().location, "public", outside));
-    if (!isFull || !located().isRoaming) return;
+    if (isFull) await this.#lookForSite(others);
+  }
+
+  async #lookForSite(others: readonly NodeRow[]): Promise<void> {
+    const { self, located } = this.#options;
+    if (self().roams || !located().isRoaming) return;
     const site = await findSite({ ...this.#options, roams: self().roams, hosts: this.#nearestFirst(others) });
     await this.#move(withField(self().location, "site", site));
   }
@@ -157,11 +174,10 @@ export class Locator {
     const { self, located, wire, clock, isManager } = this.#options;
     const { addresses, advertised, location } = self();
     const known = location?.public;
-    const name = nameIn(advertised) ?? known?.name;
+    const name = nameIn(advertised);
     const isOwn = known !== undefined && addresses.includes(known.address);
     const clusterPort = (isOwn ? undefined : known?.clusterPort) ?? advertised?.clusterPort ?? located().clusterPort;
-    const espPort = advertised?.espPort ?? ESP_UDP_PORT;
-    const at = (address: string): PublicAddress => ({ address, clusterPort, espPort, ...(name === undefined ? {} : { name }) });
+    const at = (address: string): PublicAddress => this.#publicAt(address, clusterPort);
     const resolved = name === undefined ? [] : await wire.resolve(name);
     const named = resolved.filter((address) => this.#isOutside(address) && !addresses.includes(address)).slice(0, 1);
     const isNameNew = named.length > 0 && named[0] !== this.#named;
