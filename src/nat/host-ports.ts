@@ -103,7 +103,7 @@ export class HostPorts {
       if (code === "EADDRNOTAVAIL") {
         const allow = `sysctl net.ipv${isIpv6(wish.hostAddress) ? 6 : 4}.ip_nonlocal_bind=1`;
         throw addressInUse(
-          `${what}: cannot assign requested address: use an address of this host. If it gets this one later, as a standby, run \`${allow}\``,
+          `${what}: cannot assign requested address: use an address of this host. Behind a NAT, as in a cloud, use its private address or none: visitors of the public one arrive there. If the host gets this address later, as a standby, run \`${allow}\``,
         );
       }
       throw unavailable(`${what}: ${message}`);

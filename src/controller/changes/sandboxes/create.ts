@@ -16,6 +16,7 @@ import { type CheckedSandbox, checkOwner, checkSandbox, refuseUsedNamespace } fr
 import { egressRequest } from "../../plan/egress.ts";
 import type { EndpointView } from "../../plan/endpoints.ts";
 import { unknownNames } from "../../plan/limits.ts";
+import { atOwnAddresses } from "../../plan/public-ports.ts";
 import { attempt, commitThenApply, put } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
 import { exclusive, type LockRequest, networkLock, PORTS_LOCK, sandboxLock, serviceLock, shared } from "../../state/locks.ts";
@@ -99,7 +100,8 @@ async function createHeld(
   // Only now, because an address can take a minute.
   return await context.locks.run([exclusive(PORTS_LOCK)], async () => {
     try {
-      const ports = await choosePorts(context, request, networks).catch(async (error: Error) => {
+      const publish = atOwnAddresses(context, request.publish);
+      const ports = await choosePorts(context, { ...request, publish }, networks).catch(async (error: Error) => {
         for (const { release } of reserved) await release();
         throw error;
       });

@@ -15,6 +15,7 @@ import { limitsOf, publishesPorts } from "../../checks/sandbox-request.ts";
 import { viewEndpoints } from "../../plan/endpoints.ts";
 import { unknownNames } from "../../plan/limits.ts";
 import { adoptedProgram } from "../../plan/programs.ts";
+import { atOwnAddresses, publishedAs } from "../../plan/public-ports.ts";
 import { commit, commitThenApply, put } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import { exclusive, PORTS_LOCK, sandboxLock, serviceLock, shared } from "../../state/locks.ts";
@@ -55,8 +56,11 @@ async function updateHeld(context: Context, sandbox: SandboxRecord, request: Upd
   if (publishesPorts({ publish: publishAdd }, sandbox.stack.kind === "shared") && isOnHost) {
     throw invalidArgument("ports can't be published in host network mode: programs on the host's stack are reachable at their own ports");
   }
-  const kept = publishRemove.reduce((ports, spec) => withoutPorts(ports, spec, name), [...sandbox.ports]);
-  const added = await choosePorts(context, { publish: publishAdd }, endpoints, { id, kept });
+  const kept = publishedAs(context, publishRemove, sandbox.ports).reduce(
+    (ports, spec) => withoutPorts(ports, spec, name),
+    [...sandbox.ports],
+  );
+  const added = await choosePorts(context, { publish: atOwnAddresses(context, publishAdd) }, endpoints, { id, kept });
   const membership = changedMembership(context, sandbox, request);
   const isChecked = (context.state.services.get(membership?.id ?? "")?.health ?? null) !== null;
   const program = request.availability === "active" ? await adoptedProgram(context, sandbox, isChecked) : sandbox.program;

@@ -26,6 +26,7 @@ import {
 } from "../../checks/service-request.ts";
 import { withSleep } from "../../checks/sleep-request.ts";
 import { viewEndpoint } from "../../plan/endpoints.ts";
+import { atOwnAddresses, publishedAs } from "../../plan/public-ports.ts";
 import { isShared, refuseLocalNetwork, refuseWorker, rowAfter, rowOf } from "../../plan/shared-services.ts";
 import { attempt, commit, commitThenApply, put, withdrawThenCommit } from "../../state/commit.ts";
 import { type Context, newId, sleepWarning } from "../../state/context.ts";
@@ -68,7 +69,7 @@ export async function createService(context: Context, request: CreateServiceRequ
   const draft = withDomains(context, { ...checked, cluster: isShared(planned) }, { domainAdd, passwordAdd, auth });
   refuseWorker(context, draft, "created");
   if (domainAdd.length > 0) await checkDoors(context, null, draft);
-  await withAgreedPorts(context, draft, request.publish, (publish) =>
+  await withAgreedPorts(context, draft, atOwnAddresses(context, request.publish, draft.cluster), (publish) =>
     withEntrance(context, publish.length > 0, planned, (networks) =>
       context.locks.run(locksFor(draft, networks, publish.length > 0), async () => {
         refuseTakenServiceName(context, name);
@@ -120,9 +121,9 @@ async function changeService(context: Context, id: Id, reference: string, reques
     const draft = withDomains(context, { ...withSettings(service, request), cluster: isShared([...kept, ...joined]) }, request);
     refuseLocalNetwork(service, joined);
     if (request.domainAdd?.length) await checkDoors(context, service, draft);
-    const { publishRemove = [] } = request;
+    const publishRemove = publishedAs(context, request.publishRemove ?? [], service.ports, draft.cluster);
     const keptPorts = publishRemove.reduce((ports, spec) => withoutPorts(ports, spec, service.name), [...service.ports]);
-    await withAgreedPorts(context, draft, request.publishAdd, async (publishAdd) => {
+    await withAgreedPorts(context, draft, atOwnAddresses(context, request.publishAdd, draft.cluster), async (publishAdd) => {
       const publishes = keptPorts.length + publishAdd.length > 0;
       checkPublishing(service.mode, [...keptPorts, ...publishAdd]);
       await withEntrance(context, publishes, [...kept, ...joined], async (networks) => {
