@@ -4,6 +4,8 @@ import { documentPath } from "../base/paths.ts";
 import { someOf } from "../base/text.ts";
 import type { NodeView } from "../cluster/admin.ts";
 import { DOORS } from "../cluster/features.ts";
+import type { NodeRow } from "../cluster/rows.ts";
+import { isSameSite } from "../cluster/sites.ts";
 import { mayBeDoor } from "../records/doors.ts";
 import { isUsable, NEEDED } from "./caddy.ts";
 import type { KnownHost } from "./reach.ts";
@@ -21,14 +23,19 @@ export interface DoorHostView extends KnownHost {
 }
 
 /** The hosts in the order in which they joined. `caddy`: this host's, which its row may not have yet. */
-export const clusterHosts = (nodes: readonly NodeView[], caddy: string | undefined): DoorHostView[] =>
-  nodes
+export function clusterHosts(nodes: readonly NodeView[], caddy: string | undefined): DoorHostView[] {
+  const self = nodes.find(({ isSelf }) => isSelf)?.node;
+  const isNear = (node: NodeRow): boolean =>
+    self !== undefined && (node.public?.address === self.public?.address || isSameSite(self, node));
+  return nodes
     .toSorted((a, b) => a.node.number - b.node.number)
     .map(({ node, state, isSelf }) => ({
       ...{ name: node.name, addresses: node.addresses, isSelf, isDown: !isSelf && (state === "down" || state === "unreachable") },
       ...{ isManager: node.role === "manager", mayBeDoor: mayBeDoor(node), isAble: isSelf || (node.features?.includes(DOORS) ?? false) },
       caddy: isSelf ? caddy : node.caddy,
+      ...(node.public && { public: { address: node.public.address, name: node.public.name, isNear: isNear(node) } }),
     }));
+}
 
 export const loneHost = (name: string, caddy: string | undefined): DoorHostView => ({
   ...{ name, caddy, isSelf: true, isDown: false, isManager: true, mayBeDoor: true, isAble: true },

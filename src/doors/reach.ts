@@ -4,9 +4,9 @@ import { randomBytes } from "node:crypto";
 import { Resolver } from "node:dns/promises";
 import { get as getPlain, type IncomingMessage } from "node:http";
 import { get as getSecure } from "node:https";
-import ipaddr from "ipaddr.js";
 import { someOf } from "../base/text.ts";
-import { canonicalAddress } from "../net/address.ts";
+import { isPrivateAddress } from "../cluster/sites.ts";
+import { canonicalAddress, isGlobalAddress } from "../net/address.ts";
 import { domainText } from "../net/domain.ts";
 import { bracketed, isIpv6 } from "../net/text.ts";
 import { NOTHING_HERE } from "./config.ts";
@@ -17,6 +17,8 @@ const BODY_MAX = 1024;
 export interface KnownHost {
   readonly name: string;
   readonly addresses: readonly string[];
+  /** The address in front of its NAT, and a DNS name that follows it. `isNear`: the issuer is behind that NAT, or one beside it. */
+  readonly public?: { readonly address: string; readonly name?: string | undefined; readonly isNear: boolean };
   readonly isDown: boolean;
   /** The warning about its firewall, which drops visitors. The issuer's own requests don't pass there. */
   readonly firewall?: string | null;
@@ -27,21 +29,35 @@ export type Reply =
   | { readonly kind: "door" | "early" | "redirect" | "refused" | "silent" }
   | { readonly kind: "other"; readonly server: string };
 
-const isPublic = (address: string): boolean => ipaddr.parse(address).range() === "unicast";
+const addressesOfHost = (host: KnownHost): readonly string[] => [...(host.public ? [host.public.address] : []), ...host.addresses];
+
+/** Tells where a name should lead. Private addresses only count if no host is known to have one in front of them. */
+function whereToPoint(name: string, hosts: readonly KnownHost[]): string {
+  const up = hosts.filter(({ isDown }) => !isDown);
+  const hasPublic = up.some((host) => host.public !== undefined);
+  const isOutside = (host: KnownHost, address: string): boolean => address === host.public?.address || !isPrivateAddress(address);
+  const ours = someOf([...new Set(up.flatMap((host) => addressesOfHost(host).filter((one) => !hasPublic || isOutside(host, one))))]);
+  const alias = up.map((host) => host.public?.name).find((one) => one !== undefined && one !== name);
+  const byAlias = alias === undefined ? "" : `. A CNAME record for ${alias} also follows when the address changes`;
+  return `point it to ${ourHostsOf(hosts)}${ours === "" ? "" : ` (${ours})`}, or to a public address that leads there${byAlias}`;
+}
+
+const ourHostsOf = (hosts: readonly KnownHost[]): string => (hosts.length > 1 ? "a host of this cluster" : "this host");
 
 /** Hosts without a public address are behind a router, which may pass on its public one only from outside. */
 const mayBeRouter = (address: string, hosts: readonly KnownHost[]): boolean =>
-  isPublic(address) && !hosts.some(({ addresses }) => addresses.some((one) => isIpv6(one) === isIpv6(address) && isPublic(one)));
+  isGlobalAddress(address) &&
+  !hosts.some((host) => addressesOfHost(host).some((one) => isIpv6(one) === isIpv6(address) && isGlobalAddress(one)));
 
 /** Returns what would make the authority fail; null if nothing is known to. `replies`: by address. */
 export function whyUnreachableIn(asked: string, replies: ReadonlyMap<string, Reply>, hosts: readonly KnownHost[]): string | null {
   const name = domainText({ name: asked, path: "" });
-  const ours = someOf(hosts.flatMap(({ addresses, isDown }) => (isDown ? [] : addresses)));
-  const ourHosts = hosts.length > 1 ? "a host of this cluster" : "this host";
-  const pointIt = `point it to ${ourHosts}${ours === "" ? "" : ` (${ours})`}, or to a public address that leads there`;
+  const pointIt = whereToPoint(asked, hosts);
   if (replies.size === 0) return `${name} has no address in DNS yet: ${pointIt}`;
   for (const [address, reply] of replies) {
-    const host = hosts.find(({ addresses }) => addresses.includes(address));
+    // Hosts behind one router share its address.
+    const owners = hosts.filter((one) => addressesOfHost(one).includes(address));
+    const host = owners.find(({ isDown }) => !isDown) ?? owners[0];
     const { firewall = null } = host ?? (hosts.length === 1 && reply.kind !== "other" ? hosts[0]! : {});
     if (firewall !== null && (host !== undefined || reply.kind === "door" || mayBeRouter(address, hosts))) return firewall;
     if (reply.kind === "door") continue;
@@ -50,14 +66,18 @@ export function whyUnreachableIn(asked: string, replies: ReadonlyMap<string, Rep
       return `${bracketed(address)}:80 redirects the challenge for ${name} to HTTPS, where it reaches no door. If that is your proxy, let it pass on /.well-known/acme-challenge/ by HTTP, or list it in the setting door.trust and let it accept any certificate. Otherwise ${pointIt}`;
     if (host === undefined) {
       if (reply.kind === "silent" && mayBeRouter(address, hosts)) continue;
-      return `${name} leads to ${address}, which isn't ${ourHosts} and has no door at port 80: ${pointIt}`;
+      return `${name} leads to ${address}, which isn't ${ourHostsOf(hosts)} and has no door at port 80: ${pointIt}`;
     }
     const place = `${bracketed(address)}:80 (host ${host.name})`;
     if (reply.kind === "other")
       return `${place} answers for ${name} with ${reply.server || "another program"} instead of a door: stop that, let it pass the name on to the door, or remove the address from DNS`;
     if (host.isDown)
       return `host ${host.name} is down, and ${address} is still in the DNS of ${name}: start it, or remove the address there`;
-    return `${place} ${reply.kind === "silent" ? "doesn't answer" : "refuses connections"}: open port 80 in its firewall`;
+    const isTranslated = !host.addresses.includes(address);
+    // Many routers pass on their public address only from outside.
+    if (reply.kind === "silent" && isTranslated && host.public!.isNear) continue;
+    const also = isTranslated ? ", and in the router or security group in front of it" : "";
+    return `${place} ${reply.kind === "silent" ? "doesn't answer" : "refuses connections"}: open port 80 in its firewall${also}`;
   }
   return null;
 }
