@@ -94,11 +94,17 @@ const authText = ({ service, port, path }: ForwardAuth): string => `http://${ser
 
 interface Surroundings extends Pick<ServiceView, "networks" | "portPlaces" | "warnings"> {
   readonly members: ServiceMember[];
+  readonly ingressWarnings?: readonly string[];
 }
 
 function serviceMessage(
   record: ServiceView["service"],
-  { networks, portPlaces, members, warnings }: Surroundings = { networks: [], portPlaces: [], members: [], warnings: [] },
+  { networks, portPlaces, members, warnings, ingressWarnings = [] }: Surroundings = {
+    networks: [],
+    portPlaces: [],
+    members: [],
+    warnings: [],
+  },
 ): Service {
   return {
     id: record.id,
@@ -119,6 +125,7 @@ function serviceMessage(
     })),
     members,
     warnings: [...warnings],
+    ingressWarnings: [...ingressWarnings],
     cluster: record.cluster,
     domains: (record.domains ?? []).map(domainMessage),
     passwordUsers: Object.keys(record.passwords ?? {}).sort(),

@@ -321,8 +321,10 @@ function registerMembers(parent: Command, host: CliRun): void {
     ],
     async run(session, references, flags) {
       const members: ShownMember[] = [];
+      const warnings = new Set<string>();
       await session.forEach(references, async (reference) => {
-        const { members: found, refusedClient, lastVisitor } = await inspect(session, reference, flags.filter);
+        const { members: found, refusedClient, lastVisitor, ingressWarnings } = await inspect(session, reference, flags.filter);
+        for (const text of ingressWarnings) warnings.add(text);
         members.push(...found.map((one) => ({ ...one, refusedClient, lastVisitor })));
       });
       const hasHosts = members.some(({ host }) => host !== "");
@@ -359,6 +361,7 @@ function registerMembers(parent: Command, host: CliRun): void {
           whole: [0, 1],
         },
       );
+      session.reportWarnings([...warnings]);
     },
   })
     .option("-f, --filter <key=value>", "filter by id, name, node, state or desired-state (running, shutdown); repeatable", collect)

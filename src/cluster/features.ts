@@ -34,6 +34,8 @@ export const DOORS = "doors";
 export const PARTS = "parts";
 /** Hosts call each other at public addresses (sites.ts). All hosts need this once a manager can only be reached there. */
 export const PUBLIC = "public-addresses";
+/** A network in use becomes encrypted. All hosts need this at that moment, but not afterwards. */
+export const ENCRYPTS_LATER = "encrypts-later";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -89,6 +91,10 @@ export const FEATURES: readonly Feature[] = [
   },
   {
     ...{ name: PARTS, what: "keys for only some pairs of hosts" },
+    userIn: () => null,
+  },
+  {
+    ...{ name: ENCRYPTS_LATER, what: "networks that become encrypted" },
     userIn: () => null,
   },
   {

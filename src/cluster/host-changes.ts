@@ -5,7 +5,7 @@ import { unavailable, WeftError } from "../base/errors.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
 import { FEATURES } from "./features.ts";
-import { networkRefusal } from "./manager/networks.ts";
+import { hasChange, networkRefusal } from "./manager/networks.ts";
 import { serviceRefusal } from "./manager/services.ts";
 import type { Agent } from "./member/agent.ts";
 import { addressesOf, type ClusterPools } from "./member/pools.ts";
@@ -38,9 +38,8 @@ export class HostChanges {
 
   async changeNetwork(change: NetworkChange): Promise<void> {
     const { call, agent } = this.#options;
-    const { after } = change;
     await call((link) => link.changeNetwork(change), true);
-    await agent().known(({ networks }) => isDeepStrictEqual(networks.get(after.id)?.policies, after.policies));
+    await agent().known(({ networks }) => hasChange(networks.get(change.after.id), change));
   }
 
   async removeNetwork({ id }: NetworkRecord): Promise<void> {

@@ -68,7 +68,7 @@ export interface ClusterView {
   whyNoManager(): string | null;
   /** Stores the network for all hosts. */
   createNetwork(network: NetworkRecord): Promise<void>;
-  /** Changes its policies on all hosts. */
+  /** Changes its policies on all hosts, or encrypts it. */
   changeNetwork(change: NetworkChange): Promise<void>;
   /** Removes it from all hosts. Rejects with FORBIDDEN if one of them has an endpoint on it. */
   removeNetwork(network: NetworkRecord): Promise<void>;

@@ -37,6 +37,8 @@ export interface CreateNetworkRequest {
   attachable?: boolean;
   scope?: string;
   ingress?: boolean;
+  /** Whether Weft creates this ingress network by itself. */
+  isAutomatic?: boolean;
   configOnly?: boolean;
   /** Name of a configuration-only network. */
   configFrom?: string;
@@ -397,6 +399,8 @@ export interface ServiceView {
   readonly portPlaces: readonly (readonly SocketAddress[])[];
   readonly members: readonly ServiceMemberView[];
   readonly warnings: readonly string[];
+  /** Those of the warnings that concern the path of its published ports between hosts. */
+  readonly ingressWarnings: readonly string[];
 }
 
 /** What a list of services shows. It takes far less time than the full views if there are thousands of members. */

@@ -163,6 +163,8 @@ export interface Driver {
   readonly hasPeers: boolean;
   /** Reports whether the network's frames leave the host encrypted. If so, only peers with keys take part. Absent: never. */
   encrypts?(network: NetworkRecord): boolean;
+  /** Returns the same network with encryption, and with an MTU that leaves room for it. Absent: its networks can't change that way. */
+  encrypted?(network: NetworkRecord, host: DriverHost): NetworkRecord;
   /** Returns options that the driver has chosen. Users see them next to those that they set. */
   chosenOptions?(network: NetworkRecord): Readonly<Record<string, string>>;
   /** Returns warnings for the network's user, in full sentences. */

@@ -103,6 +103,9 @@ export function addressRange(address: Address): string {
   return ipaddr.fromByteArray([...addressBytes(address)]).range();
 }
 
+/** Reports whether the internet routes the address. Private ones and those for documentation aren't routed. */
+export const isGlobalAddress = (text: string): boolean => addressRange(parseAddress(text)) === "unicast";
+
 function fromBytes(bytes: readonly number[]): bigint {
   return bytes.reduce((value, byte) => (value << 8n) | BigInt(byte), 0n);
 }

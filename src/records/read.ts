@@ -96,6 +96,7 @@ const storedNetwork = row({
   internal: z.boolean(),
   attachable: z.boolean(),
   ingress: z.boolean().default(false),
+  isAutomatic: z.boolean().exactOptional(),
   configOnly: z.boolean().default(false),
   configFrom: z.string().nullable().default(null),
   ipamDriver: z.string(),

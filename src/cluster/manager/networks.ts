@@ -2,14 +2,16 @@
 // therefore writes one common guard row, and whatever compares networks checks it.
 import { isDeepStrictEqual } from "node:util";
 import { addressInUse, alreadyExists, forbidden, invalidArgument, notFound, unavailable, type WeftError } from "../../base/errors.ts";
+import { someOf } from "../../base/text.ts";
 import { DEFAULT_IPAM, NULL_IPAM } from "../../ipam/ipam.ts";
 import { parsePrefix, prefixesOverlap } from "../../net/prefix.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import type { Json } from "../../store/store.ts";
+import { ENCRYPTS_LATER } from "../features.ts";
 import type { JoinRequest, NetworkChange } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
-import { NETWORKS_GUARD, networkGuard, networkKey, rangeKey } from "../rows.ts";
+import { CLUSTER_KEY, NETWORKS_GUARD, networkGuard, networkKey, nodeKey, rangeKey } from "../rows.ts";
 import type { Ledger } from "./ledger.ts";
 import { forgottenMarks, markGone, markOf } from "./removal-marks.ts";
 
@@ -75,8 +77,34 @@ export async function createNetwork(ledger: Ledger, network: NetworkRecord): Pro
   });
 }
 
-/** Copies the policies, the only part that can change. */
+const isEncrypted = ({ driverState }: NetworkRecord): boolean => driverState.encrypted === true;
+
+/** Reports whether the stored network has the change. */
+export const hasChange = (stored: NetworkRecord | undefined, { before, after }: NetworkChange): boolean =>
+  isEncrypted(after) && !isEncrypted(before)
+    ? stored === undefined || isEncrypted(stored)
+    : isDeepStrictEqual(stored?.policies, after.policies);
+
+/** Rejects with FORBIDDEN if a host couldn't follow. */
+async function encryptNetwork(ledger: Ledger, { id, name, options, driverState }: NetworkRecord): Promise<void> {
+  const key = networkKey(id);
+  await ledger.change(() => {
+    const { networks, nodes } = ledger.replica;
+    const current = networks.get(id);
+    if (current === undefined) throw notFound(`network ${name} was removed from the cluster`);
+    // Each manager may ask for it.
+    if (isEncrypted(current)) return { checks: [key], puts: [], deletes: [], result: undefined };
+    const unable = [...nodes.values()].flatMap((node) => (node.features?.includes(ENCRYPTS_LATER) ? [] : node.name));
+    if (unable.length > 0) throw forbidden(`network ${name} can't become encrypted yet: upgrade Weft on ${someOf(unable.sort())}`);
+    const changed = { ...current, options, driverState } as unknown as Json;
+    // No host may join or be downgraded at the same time.
+    return { checks: [key, CLUSTER_KEY, ...Array.from(nodes.keys(), nodeKey)], puts: [[key, changed]], deletes: [], result: undefined };
+  });
+}
+
+/** Encrypts a plain network, or copies the policies. Nothing else can change. */
 export async function changeNetwork(ledger: Ledger, { before, after }: NetworkChange): Promise<void> {
+  if (isEncrypted(after) && !isEncrypted(before)) return await encryptNetwork(ledger, after);
   const { id, name } = before;
   const key = networkKey(id);
   await ledger.change(() => {

@@ -178,7 +178,8 @@ function behindMesh(
     const host = cluster!.node(node);
     if (host === undefined || reachedAt(context, network, host) === null) return [];
     seen.add(sandbox);
-    return [{ ...one, place: null, node: host.number, isAway: one.isAway || isAway(node, endpoint.networkId) }];
+    // Clients don't cross the member's own networks, so it doesn't matter whether these reach its host.
+    return [{ ...one, place: null, node: host.number, isAway: leaves(context, one.row) || isAway(node, endpoint.networkId) }];
   });
   const weights = new Map<number, number>();
   const own: BackendDeclaration[] = [];

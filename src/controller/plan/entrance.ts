@@ -16,7 +16,6 @@ import {
 import { isMesh } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { isGuarded } from "./limits.ts";
-import { isEncrypted } from "./peers.ts";
 import { type PublishTarget, placesOf, publicationsOf, publishTargets, relaysOf, translationOf } from "./publications.ts";
 import { returningAddresses } from "./return-routes.ts";
 
@@ -88,22 +87,7 @@ export function entranceWarnings(context: Records, service: ServiceRecord, membe
       `the published ports of service ${service.name} lead nowhere, because the host has no route to its networks: add a bridge network that isn't internal`,
     ];
   }
-  return [
-    ...plainEntrance(context, service),
-    ...unrelayedEntrance(context, service),
-    ...members.flatMap((sandbox) => missedEntrance(context, service, sandbox) ?? []),
-  ];
-}
-
-/** Warns if a service on encrypted networks gets unencrypted traffic from clients on other hosts. */
-function plainEntrance(context: Records, service: ServiceRecord): string[] {
-  const networks = context.state.endpointsOfService(service.id).flatMap(({ networkId }) => context.state.networks.get(networkId) ?? []);
-  const ingress = networks.find(isMesh);
-  if (ingress === undefined || isEncrypted(context, ingress) || !networks.some((network) => isEncrypted(context, network))) return [];
-  return [
-    `connections to the published ports of service ${service.name} cross network ${ingress.name} between hosts unencrypted: withdraw the published ports, ` +
-      `and create this network again with \`weft network create -d overlay --ingress --opt encrypted ${ingress.name}\``,
-  ];
+  return [...unrelayedEntrance(context, service), ...members.flatMap((sandbox) => missedEntrance(context, service, sandbox) ?? [])];
 }
 
 /**

@@ -10,13 +10,17 @@ import type { ClusterView } from "../../cluster/view.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
+import { becomesEncrypted } from "./own-overlays.ts";
 import { isEncrypted } from "./peers.ts";
 import { joinsOtherHosts } from "./ranges.ts";
 
-type PairContext = Pick<ViewContext, "drivers" | "state">;
+type PairContext = Pick<ViewContext, "cluster" | "drivers" | "state">;
 
+/** Includes those that are about to be encrypted on this host. */
 export const encryptedNetworks = (context: PairContext): NetworkRecord[] =>
-  [...context.state.networks.values()].filter((network) => network.cluster && isEncrypted(context, network));
+  [...context.state.networks.values()].filter(
+    (network) => network.cluster && (isEncrypted(context, network) || becomesEncrypted(context, network)),
+  );
 
 /** The hosts that have something on the network, including this one. */
 function hostsOn(context: PairContext, cluster: ClusterView, network: NetworkRecord): Set<NodeId> {

@@ -7,10 +7,10 @@ import { callAddresses, isSameSite } from "../../cluster/sites.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import type { RemoteHost } from "../../drivers/driver.ts";
 import type { Id, NetworkRecord, PeerRecord, SandboxRecord } from "../../records/records.ts";
-import { isMesh } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import type { ReachedHost } from "../state/tracked-rows.ts";
+import { isOwnOverlay } from "./own-overlays.ts";
 import { isEncrypted } from "./peers.ts";
 import { rangesOfHost } from "./ranges.ts";
 
@@ -53,12 +53,26 @@ function isAlone(context: Pick<PlanContext, "cluster">): boolean {
   return self?.isRoaming === true && !context.cluster!.otherNodes().some((node) => isSameSite(self, node));
 }
 
+/** Reports whether it is a plain network whose sandboxes talk across hosts. Front doors don't talk to each other. */
+const needsOtherHosts = (context: Pick<PlanContext, "drivers">, network: NetworkRecord): boolean =>
+  network.cluster && !isOwnOverlay(network) && !isEncrypted(context, network);
+
 /** Why the network reaches no sandbox on other hosts; null: it does, as far as this host's location is concerned. */
 export function roamingWarning(context: Pick<PlanContext, "cluster" | "drivers">, network: NetworkRecord): string | null {
-  if (!network.cluster || !isAlone(context) || isEncrypted(context, network)) return null;
+  if (!needsOtherHosts(context, network) || !isAlone(context)) return null;
   const barrier =
     selfOf(context)!.public !== undefined ? "cross the internet to this host" : "pass the NAT or firewall in front of this host";
   return `network ${network.name} can't reach other hosts from here: it isn't encrypted, and only encrypted networks ${barrier}. Create it again with --opt encrypted`;
+}
+
+/** The names of the hosts that only encrypted networks reach from here. */
+export function unreachedHosts(context: UnderlayContext): string[] {
+  const { cluster } = context;
+  const [plain, encrypted] = [cluster?.distances(), cluster?.distances(true)];
+  const isFar = ({ id }: ReachedHost): boolean =>
+    plain?.get(id) === Number.POSITIVE_INFINITY && encrypted?.get(id) !== Number.POSITIVE_INFINITY;
+  const others = (cluster?.otherNodes() ?? []).filter((node) => !isLost(node));
+  return others.flatMap((node) => (vtepAddress(context, node, false) === null || isFar(node) ? node.name : [])).sort();
 }
 
 /**
@@ -66,15 +80,9 @@ export function roamingWarning(context: Pick<PlanContext, "cluster" | "drivers">
  * problem.
  */
 export function missingHosts(context: UnderlayContext & Pick<PlanContext, "drivers">, network: NetworkRecord): string | null {
-  const { cluster } = context;
-  if (!network.cluster || isMesh(network) || isAlone(context) || isEncrypted(context, network)) return null;
-  const [plain, encrypted] = [cluster?.distances(), cluster?.distances(true)];
-  const isFar = ({ id }: ReachedHost): boolean =>
-    plain?.get(id) === Number.POSITIVE_INFINITY && encrypted?.get(id) !== Number.POSITIVE_INFINITY;
-  const others = (cluster?.otherNodes() ?? []).filter((node) => !isLost(node));
-  const missing = others.filter((node) => vtepAddress(context, node, false) === null || isFar(node));
-  if (missing.length === 0) return null;
-  const names = someOf(missing.map(({ name }) => name).sort());
+  if (!needsOtherHosts(context, network) || isAlone(context)) return null;
+  const names = someOf(unreachedHosts(context));
+  if (names === "") return null;
   return `network ${network.name} can't reach ${names}: it isn't encrypted, and only encrypted networks get there. If they need it, create it again with --opt encrypted`;
 }
 

@@ -8,7 +8,7 @@ import type { Id, NetworkRecord } from "../../records/records.ts";
 import { DEFAULT_BRIDGE, DEFAULT_NETWORK } from "../../records/roles.ts";
 import { overlapWarning } from "../plan/host-conflicts.ts";
 import { lanWarnings } from "../plan/lan.ts";
-import { clusterPeers, missingHosts, roamingWarning } from "../plan/other-hosts.ts";
+import { clusterPeers } from "../plan/other-hosts.ts";
 import { admissiblePeers, isEncrypted, leftOut, leftOutText } from "../plan/peers.ts";
 import type { ViewContext } from "../state/context.ts";
 import { enginesOf } from "../state/engines.ts";
@@ -16,6 +16,7 @@ import { byName, resolve } from "../state/names.ts";
 import { unaskedHostsOf } from "../state/unasked-hosts.ts";
 import type { NetworkView } from "../types.ts";
 import { firewallWarnings } from "./firewalls.ts";
+import { plainWarnings } from "./plain-networks.ts";
 
 /** `reference`: a name, an id, or the unique start of an id. */
 export function findNetwork({ state }: Pick<ViewContext, "state">, reference: string): NetworkRecord {
@@ -100,14 +101,14 @@ export function inspectNetwork(context: ViewContext, reference: string): Network
   const subnets = addressSpaceOf(context, network) === null ? {} : context.ipam.usage(network.id);
   const chosenOptions = driver.chosenOptions?.(network) ?? {};
   const overlap = overlapWarning(context, network.id);
-  const reason = roamingWarning(context, network);
   const late = unaskedWarning(
     context,
     network.id,
     network.ipam.map(({ subnet }) => subnet),
   );
   const warnings = [
-    ...[overlap, reason, late, missingHosts(context, network)].filter((text) => text !== null),
+    ...[overlap, late].filter((text) => text !== null),
+    ...plainWarnings(context, network),
     ...(driver.warnings?.(network) ?? []),
     ...enginesOf(context).plugins.flatMap((one) => one.networkWarning?.(network) ?? []),
     ...lanWarnings(context, network.id),

@@ -14,6 +14,7 @@ import type { ServiceMemberView, ServiceSummary, ServiceView } from "../types.ts
 import { domainWarnings } from "./doors.ts";
 import { faultsOf, unhealthyMember } from "./member-faults.ts";
 import { unaskedWarning } from "./networks.ts";
+import { ingressWarnings } from "./plain-networks.ts";
 import { sleepWarnings } from "./sleep.ts";
 import { type Figures, readFigures, trafficAt, trafficOf } from "./traffic.ts";
 
@@ -128,6 +129,7 @@ export function viewService(context: ViewContext, service: ServiceRecord, figure
   const vips = vipsOf(context, service);
   const members = shownMembers(context, service).sort(byName);
   const elsewhere = membersElsewhere(context, service.id);
+  const ofIngress = ingressWarnings(context, service);
   return {
     service,
     networks: viewNetworks(context, vips),
@@ -136,11 +138,13 @@ export function viewService(context: ViewContext, service: ServiceRecord, figure
       ...members.map((sandbox) => viewMember(context, service, sandbox, vips, figures)),
       ...elsewhere.map((member) => viewRemoteMember(context, member, vips, figures)),
     ].sort((a, b) => byName(a.sandbox, b.sandbox)),
+    ingressWarnings: ofIngress,
     warnings: [
       ...localWarnings(
         service,
         vips.map(({ networkId }) => state.networks.get(networkId)!),
       ),
+      ...ofIngress,
       ...entranceWarnings(context, service, members),
       ...domainWarnings(context, service, members),
       ...members.flatMap((sandbox) => faultsOf(context, sandbox).map(({ text }) => text)),

@@ -58,6 +58,16 @@ export function overlayMtu(underlay: Underlay, encrypted = false): number {
 
 const hasIpv6 = ({ addresses }: Underlay): boolean => addresses.some((address) => parseAddress(address).family === 6);
 
+/**
+ * By default, a network only carries packets that fit on all hosts, because not every sender of longer packets understands ICMP errors.
+ * With IPv6, it always carries 1280 bytes, so one narrow link doesn't take IPv6 away from all hosts.
+ */
+function commonMtu(host: DriverHost, encrypted: boolean, enableIpv6: boolean): number {
+  const { underlay, mtuElsewhere = Number.POSITIVE_INFINITY } = host;
+  const ipv6 = hasIpv6(underlay) || (encrypted && host.hasIpv6Alone === true);
+  return Math.max(innerLength(Math.min(underlay.mtuBytes, mtuElsewhere), { ipv6, encrypted }), enableIpv6 ? MTU_MIN_IPV6 : MTU_MIN);
+}
+
 export class OverlayDriver implements Driver {
   readonly name = "overlay";
   readonly stateSchema = overlaySchema;
@@ -106,12 +116,7 @@ export class OverlayDriver implements Driver {
     }
     if (options.encrypted) requireCipher(draft.name, host);
     const fitting = overlayMtu(host.underlay, options.encrypted);
-    // By default, the network only carries packets that fit on all hosts, because not every sender of longer packets understands ICMP
-    // errors. With IPv6, it always carries 1280 bytes, so one narrow link doesn't take IPv6 away from all hosts.
-    const { underlay, mtuElsewhere = Number.POSITIVE_INFINITY } = host;
-    const ipv6 = hasIpv6(underlay) || (options.encrypted && host.hasIpv6Alone === true);
-    const everywhere = innerLength(Math.min(underlay.mtuBytes, mtuElsewhere), { ipv6, encrypted: options.encrypted });
-    const mtuBytes = options.mtuBytes ?? Math.min(fitting, Math.max(everywhere, draft.enableIpv6 ? MTU_MIN_IPV6 : MTU_MIN));
+    const mtuBytes = options.mtuBytes ?? Math.min(fitting, commonMtu(host, options.encrypted, draft.enableIpv6));
     if (mtuBytes > fitting) {
       throw invalidArgument(
         `MTU ${mtuBytes} is too large: the underlay's is ${host.underlay.mtuBytes}, which leaves ${fitting} inside ${options.encrypted ? "VXLAN in ESP" : "VXLAN"}; lower ${MTU_KEY} or raise the MTU of the underlay`,
@@ -137,6 +142,13 @@ export class OverlayDriver implements Driver {
 
   encrypts(network: NetworkRecord): boolean {
     return isEncryptedOverlay(network);
+  }
+
+  encrypted(network: NetworkRecord, host: DriverHost): NetworkRecord {
+    requireCipher(network.name, host);
+    const state = overlayState(network);
+    const mtuBytes = Math.min(state.mtuBytes, commonMtu(host, true, network.enableIpv6));
+    return { ...network, options: { ...network.options, encrypted: "" }, driverState: { ...state, mtuBytes, encrypted: true } };
   }
 
   /** Shows the VNIs, in Docker's form, and the MTU if the network is encrypted or its MTU isn't the one that this host's link suggests. */

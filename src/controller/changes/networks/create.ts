@@ -141,6 +141,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
       internal: request.internal ?? false,
       attachable: request.attachable ?? false,
       ingress: request.ingress ?? false,
+      ...(request.ingress && isShared && { isAutomatic: request.isAutomatic ?? false }),
       configOnly: request.configOnly ?? false,
       configFrom: request.configFrom || null,
       ipamDriver: ipam?.name ?? (request.ipamDriver || DEFAULT_IPAM),

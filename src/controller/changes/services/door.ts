@@ -11,6 +11,7 @@ import { DOOR, DOOR_LABELS, DOOR_NETWORK, type DoorBinding, isDoor, USUAL_BINDIN
 import { textOf } from "../../../records/published-ports.ts";
 import type { NetworkRecord, PublishedPort, ServiceRecord } from "../../../records/records.ts";
 import { isElsewhere } from "../../apply/service-ports.ts";
+import { areHostsFar } from "../../plan/own-overlays.ts";
 import { isEncrypted } from "../../plan/peers.ts";
 import type { Context } from "../../state/context.ts";
 import { addressesOfService, doorService, servicesWithDomains } from "../../views/doors.ts";
@@ -111,11 +112,11 @@ async function movePorts(context: Context, { id, labels, ports, cluster }: Servi
   await updateService(context, id, { publishAdd: added.map(specOf), labelAdd, labelRemove: PLACE_LABEL in labelAdd ? [] : [PLACE_LABEL] });
 }
 
-/** It is encrypted if a network behind it is, because the network `ingress` may be created after its example. */
+/** It is also encrypted if a network behind it is, because the network `ingress` may be created after its example. */
 async function createDoorNetwork(context: Context, isShared: boolean): Promise<NetworkRecord> {
   const behind = servicesWithDomains(context).flatMap(({ id }) => addressesOfService(context, id));
   const options = {
-    ...(isShared && behind.some(({ network }) => isEncrypted(context, network)) && { encrypted: "" }),
+    ...(isShared && (areHostsFar(context) || behind.some(({ network }) => isEncrypted(context, network))) && { encrypted: "" }),
     // Rules that open another firewall for it still apply when the network is created again.
     ...(!isShared && !context.host.hasLink(GATEWAY) && { "com.docker.network.bridge.name": GATEWAY }),
   };

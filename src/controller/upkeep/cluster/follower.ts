@@ -15,8 +15,10 @@ import type { Id, NetworkRecord } from "../../../records/records.ts";
 import { remoteDeclarations } from "../../apply/other-hosts.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
 import { otherHostsOf } from "../../changes/endpoints/meeting.ts";
+import { encryptNetwork } from "../../changes/networks/encrypt.ts";
 import { encryptedNetworks } from "../../plan/key-pairs.ts";
 import { remoteOwner, vtepAddress } from "../../plan/other-hosts.ts";
+import { becomesEncrypted, lacksEncryption } from "../../plan/own-overlays.ts";
 import { isEncrypted } from "../../plan/peers.ts";
 import { attempt } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
@@ -40,6 +42,8 @@ export class ClusterFollower {
   readonly #queue = new SerialQueue();
   /** Endpoints of other hosts that have changed since the last step, by id; null: they were removed. */
   #endpoints = new Map<Id, EndpointRow | null>();
+  /** The networks that this host has asked the serving manager to encrypt. */
+  readonly #encrypting = new Set<Id>();
   #isWaiting = false;
   #isOver = false;
 
@@ -129,7 +133,7 @@ export class ClusterFollower {
     if (!cluster?.self || networks.length === 0) return;
     const meet = async (): Promise<void> => {
       await cluster.awaitEndpointsOf(networks.map(({ id }) => id));
-      if (!networks.some((network) => isEncrypted(this.#context, network))) {
+      if (!networks.some((network) => isEncrypted(this.#context, network) || becomesEncrypted(this.#context, network))) {
         if (this.#endpoints.size > 0) await this.#declareEndpoints();
         return;
       }
@@ -164,6 +168,7 @@ export class ClusterFollower {
     this.#due = new Due();
     try {
       if (due.all || due.hosts) await this.#followHosts(cluster);
+      if (due.all || due.networks.size > 0) await this.#prepareEncryption(cluster, due);
       for (const id of due.policies) await followPolicies(this.#context, cluster, due, id);
       if (due.all || due.networks.size + due.services.size > 0) {
         await followRecords(this.#context, cluster, due, (network) => {
@@ -174,10 +179,30 @@ export class ClusterFollower {
       if (due.all || due.hosts || due.paths) await this.#paths.follow(cluster);
       await this.#declareEndpoints();
       this.#drain.follow();
+      if (due.all || due.hosts || due.networks.size + due.services.size > 0) void this.#encryptOwnOverlays(cluster);
     } catch (error) {
       this.#due.all = true;
       log("error", "cannot apply the state of the cluster on this host", { error: (error as Error).message });
     }
+  }
+
+  /** Steps don't wait for this, because the serving manager may not answer. The next comparison repeats what fails. */
+  async #encryptOwnOverlays(cluster: ClusterView): Promise<void> {
+    if (!cluster.self?.isManager || !cluster.isConnected) return;
+    const context = this.#context;
+    const plain = [...context.state.networks.values()].filter((one) => !this.#encrypting.has(one.id) && lacksEncryption(context, one));
+    for (const { id } of plain) this.#encrypting.add(id);
+    for (const network of plain) {
+      await attempt(context, `encrypting network ${network.name}`, () => encryptNetwork(context, network));
+      this.#encrypting.delete(network.id);
+    }
+  }
+
+  /** A network that becomes encrypted gets its keys first. Without them, it would lose the other hosts, and the connections to them. */
+  async #prepareEncryption(cluster: ClusterView, due: Due): Promise<void> {
+    if (![...this.#context.state.networks.values()].some((network) => becomesEncrypted(this.#context, network))) return;
+    await this.#keys.follow(cluster);
+    due.all = true;
   }
 
   async #followHosts(cluster: ClusterView): Promise<void> {

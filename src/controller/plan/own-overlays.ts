@@ -1,0 +1,64 @@
+// The overlays that Weft creates for a cluster by itself: `ingress`, and the network of the front doors. Users have chosen nothing about
+// them, so Weft encrypts them whenever that is needed, also after it has created them. They never become plain again.
+import { ENCRYPTS_LATER } from "../../cluster/features.ts";
+import type { NodeRow } from "../../cluster/rows.ts";
+import { isSameSite } from "../../cluster/sites.ts";
+import { isGlobalAddress } from "../../net/address.ts";
+import { hasDomains } from "../../records/domains.ts";
+import { DOOR_NETWORK, isDoor } from "../../records/doors.ts";
+import type { NetworkRecord, ServiceRecord } from "../../records/records.ts";
+import { isMesh } from "../../records/roles.ts";
+import type { ViewContext } from "../state/context.ts";
+import { isEncrypted } from "./peers.ts";
+
+export const INGRESS_NETWORK = "ingress";
+
+type Records = Pick<ViewContext, "cluster" | "drivers" | "state">;
+
+/** Reports whether Weft has created the network. Earlier versions didn't record that, but always gave `ingress` the same settings. */
+export function isOwnOverlay(network: NetworkRecord): boolean {
+  const { cluster, name, enableIpv6, options, labels, isAutomatic } = network;
+  if (!isMesh(network)) return cluster && name === DOOR_NETWORK && isDoor(network);
+  return isAutomatic ?? (name === INGRESS_NETWORK && enableIpv6 && Object.keys({ ...options, ...labels }).length === 0);
+}
+
+function allHosts({ cluster }: Pick<Records, "cluster">): readonly NodeRow[] {
+  const self = cluster?.node(cluster.self?.id ?? "");
+  return self === undefined ? [] : [self, ...cluster!.otherNodes()];
+}
+
+/** Reports whether plain traffic wouldn't reach all hosts, or might cross the internet. */
+export function areHostsFar(context: Pick<Records, "cluster">): boolean {
+  const hosts = allHosts(context);
+  if (hosts.some(({ addresses }) => addresses.some(isGlobalAddress))) return true;
+  return hosts.some((one) => one.isRoaming && hosts.some((other) => other !== one && !isSameSite(one, other)));
+}
+
+/** Reports whether one of the service's own networks is encrypted. */
+export const isOnEncrypted = (context: Pick<Records, "drivers" | "state">, { id }: ServiceRecord): boolean =>
+  context.state.endpointsOfService(id).some(({ networkId, service }) => {
+    const network = context.state.networks.get(networkId);
+    return !service?.entrance && network !== undefined && isEncrypted(context, network);
+  });
+
+/** Reports whether clients of a service on an encrypted network come through `ingress`. */
+const leadsToEncrypted = (context: Records): boolean =>
+  [...context.state.services.values()].some(
+    (one) => one.cluster && (one.ports.length > 0 || hasDomains(one)) && isOnEncrypted(context, one),
+  );
+
+/** Reports whether the network is one of Weft's own, and is plain although it shouldn't be. */
+export const lacksEncryption = (context: Records, network: NetworkRecord): boolean =>
+  isOwnOverlay(network) && !isEncrypted(context, network) && (areHostsFar(context) || (isMesh(network) && leadsToEncrypted(context)));
+
+/** The names of the hosts whose version keeps a network from becoming encrypted. */
+export const outdatedHosts = (context: Pick<Records, "cluster">): string[] =>
+  allHosts(context)
+    .flatMap(({ name, features }) => (features?.includes(ENCRYPTS_LATER) ? [] : name))
+    .sort();
+
+/** Reports whether the cluster has encrypted the network, and this host has yet to follow. */
+export const becomesEncrypted = (context: Pick<Records, "cluster" | "drivers">, network: NetworkRecord): boolean =>
+  isOwnOverlay(network) &&
+  !isEncrypted(context, network) &&
+  (context.cluster?.networks() ?? []).some((row) => row.id === network.id && isEncrypted(context, row));
