@@ -229,7 +229,15 @@ print(n, sizes)`;
     await a!.must("network", "rm", "ingress");
     await a!.must("service", "create", "--network", "front", "-p", "8401:80", "open");
     const late = await a!.cli(["service", "create", "--network", "vault", "-p", "8400:80", "sealed"]);
-    expect(late).toMatchObject({
+    expect(late).toMatchObject({ code: 0, stderr: expect.not.stringContaining("unencrypted") });
+    expect((await a!.json("network", "inspect", "ingress"))[0].Options).toHaveProperty("encrypted");
+  });
+
+  it("warns if the user's own ingress network is plain, and that of the service isn't", async () => {
+    await a!.must("service", "rm", "open", "sealed");
+    await a!.must("network", "rm", "ingress");
+    await a!.must("network", "create", "-d", "overlay", "--ingress", "ingress");
+    expect(await a!.cli(["service", "create", "--network", "vault", "-p", "8400:80", "sealed"])).toMatchObject({
       code: 0,
       stderr: expect.stringMatching(/service sealed cross network ingress between hosts unencrypted/),
     });

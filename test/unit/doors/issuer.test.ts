@@ -2,9 +2,11 @@
 // has a real one.
 import { beforeEach, describe, expect, it } from "vitest";
 import { createLogger } from "../../../src/base/log.ts";
+import type { NodeView } from "../../../src/cluster/admin.ts";
 import type { RenewalWindow } from "../../../src/doors/advice.ts";
 import { Certificates } from "../../../src/doors/certificates.ts";
 import { HostRows } from "../../../src/doors/host-rows.ts";
+import { clusterHosts } from "../../../src/doors/hosts.ts";
 import { Issuer, type IssuerOptions } from "../../../src/doors/issuer.ts";
 import { type KnownHost, type Reply, whyUnreachableIn } from "../../../src/doors/reach.ts";
 import { renew } from "../../../src/doors/requests.ts";
@@ -218,5 +220,26 @@ describe("what would make a challenge fail", () => {
     ["10.0.0.1", "10.0.0.2", { kind: "silent" }, "host b is down, and 10.0.0.2 is still in the DNS of shop.example.com"],
   ])("host at %s, DNS has %s, which is %j", (own, address, reply, text) => {
     expect(whyUnreachableIn(NAME, new Map([[address, reply]]), hosts(own))).toEqual(text && expect.stringContaining(text));
+  });
+
+  const node = (number: number, name: string, address: string, more: object) => ({
+    ...{ isSelf: number === 1, state: "ready" },
+    node: { number, name, addresses: [address], labels: {}, features: ["public-addresses"], ...more },
+  });
+  const behindNats = [
+    node(1, "home", "192.168.1.2", { public: { address: PUBLIC, name: "home.example.net" } }),
+    node(2, "pi", "192.168.1.3", {}),
+    node(3, "vm", "172.31.0.5", { isRoaming: true, public: { address: OTHER_PUBLIC } }),
+  ] as unknown as NodeView[];
+
+  it.each<[string, Reply, string | null]>([
+    [PUBLIC, { kind: "silent" }, null],
+    [PUBLIC, { kind: "other", server: "nginx" }, `${PUBLIC}:80 (host home) answers for shop.example.com with nginx`],
+    [OTHER_PUBLIC, { kind: "silent" }, "(host vm) doesn't answer: open port 80 in its firewall, and in the router or security group"],
+    ["100.0.0.3", { kind: "silent" }, `point it to a host of this cluster (${PUBLIC}, ${OTHER_PUBLIC}), or`],
+    ["100.0.0.3", { kind: "refused" }, "A CNAME record for home.example.net"],
+  ])("hosts behind NATs, DNS has %s, which is %j", (address, reply, text) => {
+    const known = clusterHosts(behindNats, undefined);
+    expect(whyUnreachableIn(NAME, new Map([[address, reply]]), known)).toEqual(text && expect.stringContaining(text));
   });
 });

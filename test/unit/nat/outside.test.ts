@@ -63,7 +63,9 @@ it("relays TCP and UDP of both families, from the address that was asked for", a
 it("says which port is taken, and which can't be had", () => {
   const other = new HostPorts(native(), 100, true);
   expect(() => other.reserve(at("127.9.9.8", "tcp"))).toThrow("failed to bind host port 127.9.9.8:9099/tcp: address already in use");
-  expect(() => other.reserve(at("192.0.2.77", "tcp"))).toThrow("cannot assign requested address: use an address of this host");
+  expect(() => other.reserve(at("192.0.2.77", "tcp"))).toThrow(
+    "cannot assign requested address: use an address of this host. Behind a NAT, as in a cloud, use its private address or none",
+  );
   other.close();
 });
 
