@@ -4,6 +4,7 @@ import { ENCRYPTS_LATER } from "../../cluster/features.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
 import { isSameSite } from "../../cluster/sites.ts";
 import { isGlobalAddress } from "../../net/address.ts";
+import { isIpv6 } from "../../net/text.ts";
 import { hasDomains } from "../../records/domains.ts";
 import { DOOR_NETWORK, isDoor } from "../../records/doors.ts";
 import type { NetworkRecord, ServiceRecord } from "../../records/records.ts";
@@ -31,6 +32,8 @@ function allHosts({ cluster }: Pick<Records, "cluster">): readonly NodeRow[] {
 export function areHostsFar(context: Pick<Records, "cluster">): boolean {
   const hosts = allHosts(context);
   if (hosts.some(({ addresses }) => addresses.some(isGlobalAddress))) return true;
+  // Only encrypted traffic is relayed between a host without IPv4 and one without IPv6.
+  if ([true, false].every((ipv6) => hosts.some(({ addresses }) => addresses.every((one) => isIpv6(one) === ipv6)))) return true;
   return hosts.some((one) => one.isRoaming && hosts.some((other) => other !== one && !isSameSite(one, other)));
 }
 

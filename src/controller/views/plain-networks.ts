@@ -5,7 +5,7 @@ import { isIpv6 } from "../../net/text.ts";
 import type { NetworkRecord, ServiceRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import { missingHosts, roamingWarning, unreachedHosts, vtepAddress } from "../plan/other-hosts.ts";
-import { isOnEncrypted, isOwnOverlay, outdatedHosts } from "../plan/own-overlays.ts";
+import { isOnEncrypted, isOwnOverlay, lacksEncryption, outdatedHosts } from "../plan/own-overlays.ts";
 import { isEncrypted } from "../plan/peers.ts";
 import type { ViewContext } from "../state/context.ts";
 
@@ -18,7 +18,7 @@ function acrossInternet(context: Records, network: NetworkRecord): string[] {
     address !== null && [address, ...underlay.addresses.filter((own) => isIpv6(own) === isIpv6(address))].some(isGlobalAddress);
   // Nodes of Kubernetes, which have no port for calls, can't encrypt.
   const hosts = (network.cluster ? (cluster?.otherNodes() ?? []) : []).filter(({ clusterPort }) => clusterPort !== 0);
-  const peers = drivers.get(network.driver).hasPeers ? [...state.peers.values()] : [];
+  const peers = drivers.get(network.driver).hasPeers && !isMesh(network) && !isOwnOverlay(network) ? [...state.peers.values()] : [];
   const exposed = new Set([
     ...hosts.flatMap((node) => (isExposed(vtepAddress(context, node, false)) ? node.name : [])),
     ...peers.flatMap(({ networkId, address }) => ((networkId ?? network.id) === network.id && isExposed(address) ? address : [])),
@@ -28,7 +28,7 @@ function acrossInternet(context: Records, network: NetworkRecord): string[] {
 
 /** How a plain ingress network, or one of Weft's own, becomes encrypted. */
 function remedy(context: Records, network: NetworkRecord): string {
-  if (!isOwnOverlay(network))
+  if (!lacksEncryption(context, network))
     return `To encrypt it, withdraw the published ports, and create it again with \`weft network create -d overlay --ingress --opt encrypted ${network.name}\``;
   const outdated = outdatedHosts(context);
   return outdated.length === 0

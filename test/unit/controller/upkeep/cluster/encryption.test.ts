@@ -69,11 +69,12 @@ describe("the network ingress", () => {
   it.each<[string, () => unknown]>([
     ["a host is behind a NAT", () => cluster.joinRoaming()],
     ["a host has a routable address", () => moveB(ROUTABLE)],
+    ["two hosts have no address family in common", () => moveB("fd00::2")],
   ])("is created encrypted if %s, even with a released host", async (_, arrange) => {
     await restart(b, RELEASED);
     await arrange();
     await publish("web", "front", "8000:80");
-    expect(inEngine(a)).toEqual(ENCRYPTED);
+    expect(ingress(a).encrypted).toBe(true);
   });
 
   it("is encrypted before a service on an encrypted network gets its port", async () => {
