@@ -80,6 +80,7 @@ const nodeMessage = ({
   roundTripMs,
   path,
   scope,
+  isElsewhere = false,
   isSelf,
   serves,
   endpoints,
@@ -106,6 +107,7 @@ const nodeMessage = ({
   roaming: !isStationary(node),
   way: path === null ? null : { ...pathMessage(path), scope: (path.kind === "direct" && scope) || "" },
   publicAddress: node.public ?? null,
+  elsewhere: isElsewhere,
   relays: node.relays ?? false,
 });
 

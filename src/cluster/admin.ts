@@ -54,6 +54,8 @@ export interface NodeView {
   readonly path: HostPath | null;
   /** Which addresses a direct path uses. Null or absent: neither host has to do with public addresses. */
   readonly scope?: "private" | "public" | null;
+  /** Whether its own addresses don't lead to it from this host. */
+  readonly isElsewhere?: boolean;
   readonly isSelf: boolean;
   /** Whether it is the serving manager, as far as this host knows. */
   readonly serves: boolean;

@@ -12,7 +12,7 @@ import { nearFamilyFirst, placesOf } from "./node-places.ts";
 import type { ManagerLink, NodeUpdate } from "./protocol.ts";
 import type { Replica } from "./replica.ts";
 import type { NodeId, NodeRow, TokenRow } from "./rows.ts";
-import { scopeOf } from "./sites.ts";
+import { isAtOwnAddresses, scopeOf } from "./sites.ts";
 import { servingNode } from "./status.ts";
 
 export interface OperatorsOptions {
@@ -120,6 +120,7 @@ export class Operators {
       roundTripMs: seen?.roundTripMs ?? null,
       path: seen?.path ?? null,
       scope: self === undefined ? null : scopeOf(self, node),
+      isElsewhere: !isSelf && !isAtOwnAddresses(node, self),
       isSelf,
       serves: isServing(node, this.#options.agent()),
       endpoints: this.#options.agent().replica.endpointCounts.get(node.id) ?? 0,

@@ -69,7 +69,7 @@ export async function shutAtPublic(
   const shut = (end: ProbedEnd, arrived: ReadonlySet<number>, whose: string, whom: string): string[] =>
     portsOf(end.public).flatMap((port, index) => {
       const inside = [end.port, probing.espPort][index]!;
-      const remedy = `allow it in the security group or firewall, or forward it on the router to port ${inside}`;
+      const remedy = `allow it in the security group or firewall, or forward it on the router to port ${inside}. If it is open, allow it outbound on ${whom}`;
       return arrived.has(inside) ? [] : `inbound UDP port ${port} of ${whose} is closed to ${whom}: ${remedy}`;
     });
   const missing = (): string[] => [

@@ -70,6 +70,8 @@ export interface ClusterHost {
   readonly name: string;
   readonly address: string;
   readonly clusterPort: number;
+  /** Whether it is in another private network, and the address is its public one. */
+  readonly isElsewhere?: boolean;
 }
 
 export interface Overlay {

@@ -112,24 +112,33 @@ export async function answersOf(client: ApiClient): Promise<Answers> {
     client.call("sandbox", "List", {}),
   ]);
   const shared = networks.filter(({ configOnly }) => !configOnly);
-  const members = await membersOf(client, info);
+  const { members, distant } = await membersOf(client, info);
   const overlays = await Promise.all(
     shared.map(async ({ id }) => overlayOf(await client.call("network", "Inspect", { network: id }), members)),
   );
   const containers = sandboxes.flatMap(({ name, engine }) => (engine === "docker" ? name : []));
-  return { info, containers, peers: [...fixed, ...members], keyed, overlays, hosts: members };
+  return { info, containers, peers: [...fixed, ...members], keyed, overlays, hosts: [...members, ...distant] };
 }
 
-/** The cluster's other hosts that this host can connect to, each with the address that its overlays use. */
-async function membersOf(client: ApiClient, { status, underlay }: InfoResponse__Output): Promise<(Peer & ClusterHost)[]> {
+/**
+ * The cluster's other hosts that this host can connect to: `members` with the address that their overlays use, and those of other private
+ * networks with their public one.
+ */
+async function membersOf(client: ApiClient, { status, underlay }: InfoResponse__Output) {
   const { cluster } = status!;
-  if (cluster === null || cluster.state === "alone") return [];
-  const { nodes } = await client.call("cluster", "ListNodes", {});
-  const families = new Set(underlay.map(({ address }) => isIpv6(address)));
-  return nodes.flatMap(({ self, name, addresses, vxlanPort: port, clusterPort, joinedAt: createdAt, roaming, way }) => {
-    const address = addresses.find((one) => families.has(isIpv6(one)));
-    return self || roaming || way?.kind === "relayed" || address === undefined ? [] : [{ name, address, port, clusterPort, createdAt }];
+  const { nodes } = cluster === null || cluster.state === "alone" ? { nodes: [] } : await client.call("cluster", "ListNodes", {});
+  const isCallable = (address: string): boolean => underlay.some((own) => isIpv6(own.address) === isIpv6(address));
+  const near = nodes.filter(({ self, roaming, elsewhere, way }) => !self && !roaming && !elsewhere && way?.kind !== "relayed");
+  const members = near.flatMap(({ name, addresses, vxlanPort: port, clusterPort, joinedAt: createdAt }): (Peer & ClusterHost)[] => {
+    const address = addresses.find(isCallable);
+    return address === undefined ? [] : [{ name, address, port, clusterPort, createdAt }];
   });
+  const distant = nodes.flatMap(({ name, elsewhere, publicAddress: outside }): ClusterHost[] =>
+    elsewhere && outside !== null && isCallable(outside.address)
+      ? [{ name, address: outside.address, clusterPort: outside.clusterPort, isElsewhere: true }]
+      : [],
+  );
+  return { members, distant };
 }
 
 function overlayOf({ network, peers }: InspectNetworkResponse__Output, members: readonly Peer[]): Overlay {

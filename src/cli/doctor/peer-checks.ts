@@ -42,7 +42,7 @@ type PeerCheck = (answers: Answers, host: HostAccess) => Promise<readonly Findin
 
 function ofPeers(check: PeerCheck): Check["run"] {
   return async ({ daemon, host }: Examined) =>
-    daemon instanceof WeftError || daemon.peers.length === 0 ? null : await check(daemon, host);
+    daemon instanceof WeftError || daemon.peers.length + daemon.hosts.length === 0 ? null : await check(daemon, host);
 }
 
 // ── ports ──
@@ -125,12 +125,15 @@ function shut({ address, port }: Door, reason: string | null): Finding[] {
 async function clusterPorts({ hosts }: Answers, host: HostAccess): Promise<Finding[] | null> {
   if (hosts.length === 0) return null;
   const found = await Promise.all(
-    hosts.map(async ({ name, address, clusterPort: port }) => {
+    hosts.map(async ({ name, address, clusterPort: port, isElsewhere }) => {
       const reason = await host.connect(address, port);
       if (reason === null) return [];
       const rule = `${isIpv6(address) ? "ip6tables" : "iptables"} -I INPUT -p tcp --dport ${port} -j ACCEPT`;
       const text = `TCP port ${port} of host ${name} (${address}) can't be reached (${reason}), so the two hosts can't exchange cluster updates`;
-      return [problem(text, `check that its daemon is running; if it is, open the port there or on the path: \`${rule}\``)];
+      const remedy = isElsewhere
+        ? "allow the port inbound in its security group or forward it on its router, and allow it outbound on this host"
+        : `open the port there or on the path: \`${rule}\``;
+      return [problem(text, `check that its daemon is running; if it is, ${remedy}`)];
     }),
   );
   return found.flat();

@@ -576,8 +576,14 @@ describe("what the daemon is asked", () => {
       expect(await answersOf(api.client)).toMatchObject({ hosts: [], peers: [{ address: "192.0.2.9" }] });
       await api.cluster.init({ advertiseAddress: "" });
       api.cluster.add("db-1");
+      // Its own address may be another machine's here, so nothing is sent there.
+      const cloud = api.cluster.add("cloud", { isElsewhere: true });
+      Object.assign(cloud.node, { isRoaming: true, public: { address: "198.51.100.7", clusterPort: 17946, espPort: 4500 } });
       const { hosts, peers, overlays } = await answersOf(api.client);
-      expect(hosts).toMatchObject([{ name: "db-1", address: "192.0.2.2", clusterPort: 7946 }]);
+      expect(hosts).toMatchObject([
+        { name: "db-1", address: "192.0.2.2", clusterPort: 7946 },
+        { name: "cloud", address: "198.51.100.7", clusterPort: 17946 },
+      ]);
       expect(peers.map(({ address, port }) => `${address} ${port}`)).toEqual(["192.0.2.9 4789", "192.0.2.2 4789"]);
       expect(overlays[0]!.peers.map(({ address }) => address)).toEqual(["192.0.2.9", "192.0.2.2"]);
     } finally {
