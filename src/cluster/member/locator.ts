@@ -44,10 +44,12 @@ export interface LocatorOptions {
 }
 
 const LOOK_MS = 5000;
-/** Nothing tells a manager that its router has got another address. Workers notice it when their session breaks. */
+/** Nothing tells a manager that its router has got another address. */
 const MANAGER_MS = 10_000;
 /** Between two full checks, which cost another host two connections. */
 const fullCheckMs = (hosts: number): number => Math.max(60_000, 3000 * hosts);
+/** A worker notices that when its session breaks, unless its manager is in the same site. Also, no host may have answered so far. */
+const workerMs = (hosts: number): number => fullCheckMs(hosts) / 3;
 /** For this long after another host has confirmed the public address, nothing else counts. */
 const CONFIRMED_MS = 2 * MANAGER_MS;
 const WITNESSES = 3;
@@ -142,7 +144,8 @@ export class Locator {
     const sites = [...new Set(others.map((node) => `${siteOf(node)} ${node.public !== undefined}`))].sort().join();
     const nowMs = clock.monotonicMs();
     const isFull = sites !== this.#sites || this.warning !== null || nowMs - this.#checkedMs >= fullCheckMs(replica.nodes.size);
-    if (!isFull && !(isManager() && self().location?.public !== undefined && nowMs - this.#askedMs >= MANAGER_MS)) return;
+    const isDue = nowMs - this.#askedMs >= (isManager() ? MANAGER_MS : workerMs(replica.nodes.size));
+    if (!isFull && !(isDue && self().location?.public !== undefined)) return;
     this.#askedMs = nowMs;
     if (isFull) [this.#checkedMs, this.#sites] = [nowMs, sites];
     const before = self().location?.public;
