@@ -45,11 +45,14 @@ export class Story {
   readonly #pending = new Map<Promise<unknown>, { readonly what: string; readonly hosts: ReadonlyMap<SimHost, SimProcess> }>();
   readonly violations: string[] = [];
   counts: Record<string, number> = {};
+  /** What a host joins by. */
+  managerFor = (_: SimHost): string => this.manager.address;
   #names = 0;
 
-  /** `managers`: how many of the hosts are managers, including the first. */
-  static async begin(seed: number, managers = 1): Promise<Story> {
+  /** `managers`: how many of the hosts are managers, including the first. `arrange` runs before they start. */
+  static async begin(seed: number, managers = 1, arrange: (story: Story) => void = () => {}): Promise<Story> {
     const story = new Story(seed);
+    arrange(story);
     const { world, manager, hosts } = story;
     for (const host of hosts) await world.finish(`the start of ${host.name}`, host.start());
     const token = await world.finish("init", manager.cluster!.init({ advertiseAddress: "" }));
@@ -68,7 +71,7 @@ export class Story {
   }
 
   async join(host: SimHost, token: string): Promise<void> {
-    await host.cluster!.join({ token, managers: [this.manager.address], advertiseAddress: "" });
+    await host.cluster!.join({ token, managers: [this.managerFor(host)], advertiseAddress: "" });
   }
 
   /** Starts an operation that may fail. `done` is called if it succeeds. */
@@ -335,7 +338,7 @@ export class Story {
     const { world } = this;
     world.network.mend();
     for (const host of this.hosts) {
-      host.move(host.address);
+      if (host.privateAddress === null) host.move(host.address);
       host.isFull = () => false;
       host.process.lastsFor = Number.POSITIVE_INFINITY;
     }
@@ -415,7 +418,8 @@ export class Story {
     const networks = under("network/").map((key) => key.slice("network/".length));
     for (const host of this.hosts) {
       const { state } = host.cluster!.status();
-      if (host.knownAt.join() !== host.address) found.push(`${host.name} is at ${host.knownAt.join()} in the cluster`);
+      if (host.knownAt.join() !== (host.privateAddress ?? host.address))
+        found.push(`${host.name} is at ${host.knownAt.join()} in the cluster`);
       if (state !== "following") found.push(`${host.name} is ${state}: ${host.cluster!.status().warnings.join()}`);
       if (host !== this.manager) found.push(...(await copyDifferences(host, rows)));
       const own = [...host.controller!.state.networks.keys()].sort();

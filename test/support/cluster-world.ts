@@ -73,6 +73,8 @@ export class SimHost {
   readonly world: World;
   readonly name: string;
   readonly address: string;
+  /** What it has instead of `address` behind a NAT (sim-clouds.ts). */
+  privateAddress: string | null = null;
   /** How far the host's wall clock is ahead of the world's time. */
   aheadMs = 0;
   process!: SimProcess;

@@ -3,21 +3,35 @@
 import { createHash, X509Certificate } from "node:crypto";
 import { unavailable, WeftError } from "../../src/base/errors.ts";
 import type { Batch, ManagerLink } from "../../src/cluster/protocol.ts";
-import type { ClusterWire, Connection, ListenOptions, ProbeWire } from "../../src/cluster/wire.ts";
+import type { ClusterWire, Connection, ListenOptions, LocatingWire, ProbeWire, Reach, ReachRequest } from "../../src/cluster/wire.ts";
 import type { SocketAddress } from "../../src/net/socket-address.ts";
-import { fingerprint } from "../../src/trust/authority.ts";
+import { fingerprint, PEER_NAMES } from "../../src/trust/authority.ts";
 import { holderIn, type Identity } from "../../src/trust/credentials.ts";
 import type { Random } from "./random.ts";
+import type { SimClouds } from "./sim-clouds.ts";
 import type { SimProcess } from "./sim-process.ts";
 import type { SimTime } from "./sim-time.ts";
 
 const ANSWER_MS = 10_000;
+/** How long a host waits for a certificate at an address. */
+const CERTIFICATE_MS = 2500;
 const KEEPALIVE_MS = 5000;
 /** How long a kernel tries to send data that a program left behind. */
 const ORPHAN_MS = 60_000;
 
 /** The prefix of the addresses of the hosts' second cards. */
 export const SECOND_CARDS = "203.0.113.";
+
+/** Where packets for an address arrive. */
+export interface SimPath {
+  readonly to: string;
+  /** Their source address there. */
+  readonly seen: string;
+  /** Reports whether a NAT no longer passes them. */
+  readonly isGone: () => boolean;
+}
+
+type Once = <T>(place: string, identity: (() => Identity) | null, ask: (server: Listening, seen: string) => Promise<T>) => Promise<T>;
 
 interface Listening extends ListenOptions {
   readonly process: SimProcess;
@@ -36,6 +50,7 @@ export class SimNetwork {
   /** When blocked traffic can pass again, by "from to". */
   readonly #cuts = new Map<string, number>();
   readonly #fingerprints = new Map<string, string>();
+  readonly #names = new Map<string, string>();
   readonly #trusted = new Map<string, boolean>();
   /** Additional delay of each message. */
   slowMs = 0;
@@ -45,6 +60,8 @@ export class SimNetwork {
   readonly gone = new Set<string>();
   /** Whether other hosts accept connections on their second cards, and answer there. */
   hasOtherPath = false;
+  /** Null: all hosts are on one link. */
+  clouds: SimClouds | null = null;
   readonly #sockets = new Map<string, (datagram: Uint8Array, from: SocketAddress) => void>();
 
   constructor(time: SimTime, random: Random) {
@@ -79,6 +96,12 @@ export class SimNetwork {
     return known;
   }
 
+  #namesIn(certificate: string): string {
+    const known = this.#names.get(certificate) ?? new X509Certificate(certificate).subjectAltName ?? "";
+    this.#names.set(certificate, known);
+    return known;
+  }
+
   /** Throws as TLS does if either side doesn't trust the other's certificate. */
   shake(client: Identity, server: Identity): void {
     if (!this.#trusts(client, server)) throw unavailable("the server's certificate is from another cluster");
@@ -102,19 +125,60 @@ export class SimNetwork {
     return 0.1 + this.random.below(3) + this.random.below(this.slowMs + 1);
   }
 
+  #path(from: string, to: string, isDatagram = false): SimPath {
+    return this.clouds?.path(from, to, isDatagram) ?? { to, seen: from, isGone: () => false };
+  }
+
+  /** What hosts behind NATs need besides. The tests of ports at joining aren't simulated, only their result. */
+  #locatingOf(clouds: SimClouds, address: string, once: Once): Pick<ClusterWire, "locating" | "findReach"> {
+    const expect = (server: Listening, peer: string): void => {
+      const name = peer === "manager" ? PEER_NAMES.manager : `${peer}.${PEER_NAMES.node}`;
+      if (!this.#namesIn(server.identity().certificate).includes(name)) throw unavailable("another host answers there");
+    };
+    const locating: LocatingWire = {
+      resolve: async (name) => [clouds.names.get(name) ?? []].flat(),
+      answers: (place, identity, peer) =>
+        Promise.race([
+          once(place, identity, async (server) => expect(server, peer)).then(
+            () => true,
+            () => false,
+          ),
+          this.time.sleep(CERTIFICATE_MS).then(() => false),
+        ]),
+      locate: (place, identity, peer, request) =>
+        once(place, identity, (server, seen) => {
+          expect(server, peer);
+          const { certificate } = identity();
+          const caller = { fingerprint: this.fingerprint(certificate), node: holderIn(certificate).node, seen };
+          return server.answers.locating!.locate(caller, request);
+        }),
+    };
+    const findReach = ({ manager, port: clusterPort }: ReachRequest): Promise<Reach> =>
+      once(manager, null, async ({ answers }, seen) => {
+        const vm = clouds.vmOf(address);
+        if (seen === vm.private) return { shut: [], isRoaming: false };
+        const reached = clouds.names.get(hostOf(manager)) ?? hostOf(manager);
+        await answers.locating!.reachedAt({ address: reached, clusterPort });
+        const outside = vm.isOpen ? { public: { address: seen, clusterPort, espPort: 4500 } } : {};
+        return { shut: [], isRoaming: true, location: { ...outside, isRemote: true }, place: `${reached}:${clusterPort}` };
+      });
+    return { locating, findReach };
+  }
+
   /** Datagrams that can't pass are lost. */
-  #probesOf(own: () => readonly string[], process: SimProcess): ProbeWire {
+  #probesOf(own: () => string, process: SimProcess): ProbeWire {
     const nobody = async (): Promise<never> => {
       throw unavailable("only datagrams pass here");
     };
     return {
       open: async (_, port, receive) => {
-        const address = own()[0]!;
+        const address = own();
         this.#sockets.set(address, (datagram, from) => process.isAlive && receive(datagram, from));
         return {
-          send: (datagram, to) => {
-            if (this.isCut(address, to)) return;
-            this.time.after(this.latencyMs(), () => this.#sockets.get(to)?.(datagram, { address, port }));
+          send: (datagram, target) => {
+            const { to, seen, isGone } = this.#path(address, target, true);
+            if (isGone() || this.isCut(address, to)) return;
+            this.time.after(this.latencyMs(), () => this.#sockets.get(to)?.(datagram, { address: seen, port }));
           },
           close: async () => void this.#sockets.delete(address),
         };
@@ -126,34 +190,38 @@ export class SimNetwork {
 
   /** `own`: the host's current addresses. It connects to others from the first one. */
   wireOf(address: string, process: SimProcess, own = (): readonly string[] => [address]): ClusterWire {
+    const keyOf = (one: string): string => (this.clouds === null ? one : address);
+    const from = (): string => keyOf(own()[0]!);
     const connect = (manager: string, identity: (() => Identity) | null, session: string): SimConnection => {
-      const connection = new SimConnection(this, process, own()[0]!, hostOf(manager), identity, session);
+      const connection = new SimConnection(this, process, from(), this.#path(from(), hostOf(manager)), identity, session);
       this.#connections.add(connection);
       connection.whenOver(() => this.#connections.delete(connection));
       return connection;
     };
-    const once = async <T>(manager: string, identity: (() => Identity) | null, ask: (server: Listening) => Promise<T>): Promise<T> => {
+    const once: Once = async (manager, identity, ask) => {
       const connection = connect(manager, null, "");
       try {
         return await connection.ask((server) => {
           if (identity !== null) this.shake(identity(), server.identity());
-          return ask(server);
+          return ask(server, connection.path.seen);
         });
       } finally {
         connection.close();
       }
     };
     return {
-      ...(this.hasProbes ? { probes: this.#probesOf(own, process) } : {}),
+      ...(this.hasProbes ? { probes: this.#probesOf(from, process) } : {}),
+      ...(this.clouds === null ? {} : this.#locatingOf(this.clouds, address, once)),
       listen: async (options) => {
         const missing = options.addresses.find((one) => !own().includes(one));
         if (missing !== undefined) throw unavailable(`${missing} is none of this host's addresses`);
         const listening = { ...options, process };
-        for (const one of options.addresses) this.listening.set(one, listening);
+        const keys = options.addresses.map(keyOf);
+        for (const one of keys) this.listening.set(one, listening);
         return {
           close: async () => {
-            for (const one of options.addresses) if (this.listening.get(one) === listening) this.listening.delete(one);
-            if (process.isAlive) for (const one of options.addresses) this.reset(one);
+            for (const one of keys) if (this.listening.get(one) === listening) this.listening.delete(one);
+            if (process.isAlive) for (const one of keys) this.reset(one);
           },
         };
       },
@@ -188,6 +256,7 @@ export class SimNetwork {
 }
 
 class SimConnection implements Connection {
+  readonly path: SimPath;
   readonly #network: SimNetwork;
   readonly #client: SimProcess;
   readonly #from: string;
@@ -200,11 +269,12 @@ class SimConnection implements Connection {
   /** When the last message in each direction arrives. Messages can't overtake each other. */
   readonly #lastMs = new Map<string, number>();
 
-  constructor(network: SimNetwork, client: SimProcess, from: string, to: string, identity: (() => Identity) | null, session: string) {
+  constructor(network: SimNetwork, client: SimProcess, from: string, path: SimPath, identity: (() => Identity) | null, session: string) {
     this.#network = network;
     this.#client = client;
     this.#from = from;
-    this.#to = to;
+    this.path = path;
+    this.#to = path.to;
     this.#identity = identity;
     this.#session = session;
     this.#over.signal.addEventListener("abort", () => {
@@ -345,7 +415,7 @@ class SimConnection implements Connection {
     this.#lastMs.set(direction, atMs);
     const startedMs = time.nowMs;
     const attempt = (): void => {
-      if (!this.#network.isCut(from, to)) arrive();
+      if (!this.path.isGone() && !this.#network.isCut(from, to)) arrive();
       else if (time.nowMs - startedMs < ORPHAN_MS) time.after(Math.max(200, time.nowMs - startedMs), attempt);
     };
     time.after(atMs - time.nowMs, attempt);
@@ -354,7 +424,7 @@ class SimConnection implements Connection {
   #keepAlive(wasSilent: boolean): void {
     this.#network.time.after(KEEPALIVE_MS, () => {
       if (this.#over.signal.aborted) return;
-      const isSilent = this.#network.isCut(this.#from, this.#to) || this.#network.isCut(this.#to, this.#from);
+      const isSilent = this.path.isGone() || this.#network.isCut(this.#from, this.#to) || this.#network.isCut(this.#to, this.#from);
       if (isSilent && wasSilent) this.break("it doesn't answer any longer");
       else this.#keepAlive(isSilent);
     });
