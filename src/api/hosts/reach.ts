@@ -71,13 +71,14 @@ export async function findReach(request: ReachRequest, probing: OverlayProbing):
   const reached = host && (await reachedAt(request, host));
   if (host === null || reached === null || !isHostAddress(reached.address)) return await directReach(request, knocked, probing);
   const own = overlayAddress(addresses, host.addresses);
+  if (own === null) return refused([whyNoCommonFamily(addresses, host.addresses)!]);
   const isOwnPlace = host.addresses.includes(reached.address);
   // Two providers may use the same private address, so only the certificate shows who is there.
   const answersAt = (address: string, port: number): Promise<boolean> => isAnswered({ host: address, port, authority, peer: host.id });
-  const isNear = isOwnPlace || (own !== null && !addresses.includes(own) && (await answersAt(own, host.clusterPort)));
+  const isNear = isOwnPlace || (!addresses.includes(own) && (await answersAt(own, host.clusterPort)));
   // Both are in one private network, and the call has left it and come back.
   if (isNear && !isOwnPlace && isTranslated)
-    return await findReach({ ...request, manager: placeOf({ address: own!, clusterPort: host.clusterPort }) }, probing);
+    return await findReach({ ...request, manager: placeOf({ address: own, clusterPort: host.clusterPort }) }, probing);
   const reason = whyRefused(request, knocked, isNear);
   if (reason.length > 0) return refused(reason);
   const isRoaming = request.isRoaming || isTranslated || !isNear || host.isRoaming === true;
@@ -87,7 +88,7 @@ export async function findReach(request: ReachRequest, probing: OverlayProbing):
   const known = host.public;
   const isKnown =
     !isNear && known !== undefined && (known.address === reached.address || (await answersAt(known.address, known.clusterPort)));
-  const standard = { address: isNear ? (own ?? reached.address) : reached.address, espPort: (!isNear && known?.espPort) || ESP_UDP_PORT };
+  const standard = { address: isNear ? own : reached.address, espPort: (!isNear && known?.espPort) || ESP_UDP_PORT };
   const there = isKnown ? known : { ...standard, clusterPort: isNear ? host.clusterPort : reached.clusterPort };
   const here = isTranslated ? advertised : !isNear && !request.isRoaming ? location.public : undefined;
   const isNews = !isNear && there.address === reached.address;
