@@ -117,6 +117,23 @@ it.each(["9ff34374", "3af883dc", "f6c00dad"])("waits for the upgrade of a host w
   expect((await a.cli(["service", "ps", "far"])).stderr).toBe("");
 });
 
+it.each(["9ff34374", "f6c00dad"])("encrypts the network that a manager with %s has created", async (commit) => {
+  let weft = earlierWeft(commit);
+  const cluster = await clusterHosts(lab, 0);
+  const old = await Daemon.start(lab, await hostOnLink(lab, cluster.link, 0, "old"), {
+    nodeName: "old",
+    get weft() {
+      return weft;
+    },
+  });
+  await old.must("cluster", "init", "--advertise-address", addressOf(0));
+  await plainService(old, old, await hostOnLink(lab, cluster.link, 9, "client"));
+  await old.sigterm();
+  weft = WEFT;
+  await old.start();
+  await answers((await joinLaptop(cluster, old)).host, LAPTOP_ADDRESS, 8000, "near");
+});
+
 it("keeps front doors open, and lets a host behind a NAT pass on visitors", async () => {
   const doors = await DoorHosts.start(lab, 2, { withCaddy: [0] });
   await join(doors.cluster);
