@@ -27,11 +27,12 @@ export const nearFamilyFirst = (places: readonly string[], own: readonly string[
 export const isLost = ({ addresses, isRoaming }: Pick<NodeRow, "addresses" | "isRoaming">): boolean =>
   !isRoaming && addresses.every(isRoamingAddress);
 
-/** The addresses by which the overlays and keys of `from` know the host. Those of another private network get placeholders. */
+const placeholdersOf = ({ number, addresses }: Pick<NodeRow, "number" | "addresses">): string[] =>
+  addresses.map((address) => roamingAddress(number, isIpv6(address) ? 6 : 4));
+
+/** The addresses by which the overlays of `from` know the host. Those of another private network get placeholders. */
 export const tunnelAddresses = (host: Located & Pick<NodeRow, "number">, from?: Located): readonly string[] =>
-  isAtOwnAddresses(host, from)
-    ? host.addresses.filter((address) => !isRoamingAddress(address))
-    : host.addresses.map((address) => roamingAddress(host.number, isIpv6(address) ? 6 : 4));
+  isAtOwnAddresses(host, from) ? host.addresses.filter((address) => !isRoamingAddress(address)) : placeholdersOf(host);
 
 /**
  * The address at which a host reaches another host's overlays. Null: they have no family in common. Both sides must choose the same family,
@@ -59,7 +60,8 @@ export function peerAddress(
 ): string | null {
   const isNear = self === undefined ? !other.isRoaming : isSameSite(self, other);
   if ((!isNear && !isEncrypted) || isLost(other)) return null;
-  const address = overlayAddress(own, tunnelAddresses(other, self));
+  // Keys are found by this address. Managers only check the addresses of the first site, so another host could claim its neighbour's.
+  const address = overlayAddress(own, isEncrypted && other.isRoaming ? placeholdersOf(other) : tunnelAddresses(other, self));
   if (address !== null && (isNear || self === undefined || !areApart(self, other))) return address;
   if (!isEncrypted || !other.features?.includes(RELAY) || own.length === 0) return null;
   return address ?? roamingAddress(other.number, isIpv6(own[0]!) ? 6 : 4);

@@ -32,8 +32,8 @@ it.each<[from: Name, to: Name, places: string[], encrypted: string, plain: strin
   ["gcp", "aws", ["198.51.100.7:7946"], "240.0.0.1", null],
   ["aws", "gcp", ["198.51.100.130:7946"], "240.0.0.4", null],
   ["gcp", "awsClosed", [], "240.0.0.2", null],
-  ["gcpClosed", "gcp", ["172.31.0.5:7946"], "172.31.0.5", "172.31.0.5"],
-  ["gcp", "gcpClosed", ["172.31.0.6:7946"], "172.31.0.6", "172.31.0.6"],
+  ["gcpClosed", "gcp", ["172.31.0.5:7946"], "240.0.0.4", "172.31.0.5"],
+  ["gcp", "gcpClosed", ["172.31.0.6:7946"], "240.0.0.5", "172.31.0.6"],
   ["hetzner", "hetzner2", ["192.0.2.7:7946"], "240.0.0.7", null],
   ["laptop", "home", ["203.0.113.20:17946"], "240.0.0.8", null],
   ["visitor", "aws", ["172.31.0.5:7946", "198.51.100.7:7946"], "172.31.0.5", null],
@@ -64,6 +64,17 @@ it("gives each host different addresses for all others, although private ones re
     const others = Object.values(HOSTS).filter((other) => other !== self);
     const known = [...self.addresses, ...others.map((other) => peerAddress(self.addresses, self, other, true))];
     expect(new Set(known).size).toBe(known.length);
+  }
+});
+
+it("gives a host that claims the site and address of another none of that host's keys", () => {
+  const { aws, awsClosed, gcp, gcpClosed } = HOSTS;
+  for (const [self, victim, site] of [
+    [aws, awsClosed, 0],
+    [gcp, gcpClosed, 4],
+  ] as const) {
+    const claimant = host(11, victim.addresses[0]!, { ...REMOTE, site });
+    expect(peerAddress(self.addresses, self, claimant, true)).not.toBe(peerAddress(self.addresses, self, victim, true));
   }
 });
 
