@@ -10,7 +10,7 @@ const METHODS = Object.entries(BETWEEN).flatMap(([service, methods]) =>
 
 const names = (service: keyof typeof BETWEEN, methods: string): string[] => methods.split(" ").map((method) => `${service}.${method}`);
 const FOR_STRANGERS = names("enrolment", "Join Knock Hail");
-const FOR_REMOVED = [...FOR_STRANGERS, ...names("peer", "Standing Announce")];
+const FOR_REMOVED = [...FOR_STRANGERS, ...names("peer", "Standing Announce Locate")];
 const FOR_WORKERS = [
   ...FOR_REMOVED,
   ...names("manager", "Follow Describe Claim Release ClaimRanges ReleaseRanges Publish ReportDrain ReportInUse"),
