@@ -54,7 +54,7 @@ export class SimNetwork {
   readonly #trusted = new Map<string, boolean>();
   /** Additional delay of each message. */
   slowMs = 0;
-  /** Whether hosts probe each other, using only datagrams. */
+  /** Whether hosts probe each other. Without `clouds`, they use only datagrams. */
   hasProbes = false;
   /** Addresses that their hosts have lost. */
   readonly gone = new Set<string>();
@@ -130,7 +130,11 @@ export class SimNetwork {
   }
 
   /** What hosts behind NATs need besides. The tests of ports at joining aren't simulated, only their result. */
-  #locatingOf(clouds: SimClouds, address: string, once: Once): Pick<ClusterWire, "locating" | "findReach"> {
+  #locatingOf(
+    clouds: SimClouds,
+    address: string,
+    once: Once,
+  ): Required<Pick<ClusterWire, "locating" | "findReach">> & Pick<ProbeWire, "ping"> {
     const expect = (server: Listening, peer: string): void => {
       const name = peer === "manager" ? PEER_NAMES.manager : `${peer}.${PEER_NAMES.node}`;
       if (!this.#namesIn(server.identity().certificate).includes(name)) throw unavailable("another host answers there");
@@ -162,7 +166,7 @@ export class SimNetwork {
         const outside = vm.isOpen ? { public: { address: seen, clusterPort, espPort: 4500 } } : {};
         return { shut: [], isRoaming: true, location: { ...outside, isRemote: true }, place: `${reached}:${clusterPort}` };
       });
-    return { locating, findReach };
+    return { locating, findReach, ping: (place, identity, node) => once(place, identity, async (server) => expect(server, node)) };
   }
 
   /** Datagrams that can't pass are lost. */
@@ -209,9 +213,10 @@ export class SimNetwork {
         connection.close();
       }
     };
+    const behindNat = this.clouds === null ? null : this.#locatingOf(this.clouds, address, once);
     return {
-      ...(this.hasProbes ? { probes: this.#probesOf(from, process) } : {}),
-      ...(this.clouds === null ? {} : this.#locatingOf(this.clouds, address, once)),
+      ...(this.hasProbes ? { probes: { ...this.#probesOf(from, process), ...(behindNat && { ping: behindNat.ping }) } } : {}),
+      ...(behindNat && { locating: behindNat.locating, findReach: behindNat.findReach }),
       listen: async (options) => {
         const missing = options.addresses.find((one) => !own().includes(one));
         if (missing !== undefined) throw unavailable(`${missing} is none of this host's addresses`);
