@@ -205,7 +205,10 @@ describe("in a cluster", () => {
     const down = { Cause: "no answer", Diagnosis: "far-1 is on host b, which is down, or can't be reached from here" };
     await expect.poll(explained, { timeout: 60_000 }).toMatchObject(down);
     expect(await call()).not.toBe(0);
-    expect(await domainRow(a, "far.internal")).toMatchObject({ Open: false, Problem: "service far has no member that serves" });
+    expect(await domainRow(a, "far.internal")).toMatchObject({
+      Open: false,
+      Problem: "service far has no member that serves: far-1 is unreachable",
+    });
     await doors.cluster.link.ip("link set port1 up");
     await expect.poll(explained, { timeout: 60_000 }).toMatchObject({ Cause: "" });
     await expect.poll(call, { timeout: 30_000 }).toBe(0);
