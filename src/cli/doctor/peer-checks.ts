@@ -3,8 +3,11 @@
 //
 // VXLAN has no answers. So a peer's firewall is found from here only if it rejects packets; a firewall that drops them silently is found by
 // `weft doctor` on the peer, which reads the rules there.
+
 import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
 import { WeftError } from "../../base/errors.ts";
+import { INTERNET_MTU } from "../../net/internet-mtu.ts";
+import { isRoamingAddress } from "../../net/roaming-address.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
 import { innerLength, outerLength } from "../../net/tunnel-length.ts";
 import type { EchoOutcome } from "../../ports/native.ts";
@@ -156,6 +159,12 @@ async function paths(answers: Answers, host: HostAccess): Promise<Finding[] | nu
   if (mtuBytes === null || !host.isRoot) return null; // the check of the underlay reports the first
   const loads = heaviest(answers, mtuBytes);
   const peers = new Set(answers.peers.map(({ address }) => address).filter((address) => !isBehindNat(answers, address)));
+  // Overlays know the hosts of other private networks by placeholders.
+  const [far] = [...loads.values()].filter(({ address }) => isRoamingAddress(address)).sort((a, b) => b.bytes - a.bytes);
+  for (const { address } of far === undefined ? [] : answers.hosts.filter(({ isElsewhere }) => isElsewhere)) {
+    peers.add(address);
+    loads.set(address, { ...far!, address, bytes: Math.min(far!.bytes, INTERNET_MTU), isMember: true });
+  }
   const found = await Promise.all([...peers].map((address) => checkPath(address, loads.get(address), host)));
   return found.flat();
 }

@@ -1,10 +1,12 @@
 // Tells the engine which hosts have a link with a smaller MTU than this host's. Overlays have one MTU, so packets for such a host may be
 // too long. Its switch drops them and reports nothing; the engine tells the sandbox that sends them.
+
 import type { NodeRow } from "../../../cluster/rows.ts";
 import { scopeOf } from "../../../cluster/sites.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
 import type { PathDeclaration } from "../../../datapath/declarations.ts";
 import { leastMtu } from "../../../datapath/tables/paths.ts";
+import { INTERNET_MTU } from "../../../net/internet-mtu.ts";
 import { vtepAddress } from "../../plan/other-hosts.ts";
 import { attempt } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
@@ -12,8 +14,6 @@ import type { Context } from "../../state/context.ts";
 type PathContext = Pick<Context, "cluster" | "datapath" | "keys" | "log" | "underlay">;
 
 const OWNER = "paths to other hosts";
-/** Clouds have jumbo frames inside a private network, and their gateways may drop them without an ICMP error. */
-const INTERNET_MTU = 1500;
 
 /** One path for each address by which this host knows the other's VTEP. A relay on the path may have the narrowest link. */
 function narrowPaths(context: PathContext, cluster: ClusterView): PathDeclaration[] {

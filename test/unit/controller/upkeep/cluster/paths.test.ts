@@ -11,14 +11,14 @@ it("keeps jumbo frames inside a private network", async () => {
     ...{ features: [RELAY, PUBLIC], mtuBytes: 9001, ...rest },
   });
   const remote = { isRoaming: true, isRemote: true, public: { address: "198.51.100.130", clusterPort: 7946, espPort: 4500 } } as const;
-  const [self, ...others] = [host(1), host(2), host(3, remote), host(4, { ...remote, mtuBytes: 1460 })];
+  const [self, ...others] = [host(1), host(2), host(3, remote), host(4, { ...remote, mtuBytes: 1420 })];
   const cluster = { self: { id: "1" }, node: () => self, otherNodes: () => others } as unknown as ClusterView;
   const declared: unknown[] = [];
   const datapath = { declare: async (_: string, declaration: unknown) => void declared.push(declaration) };
   await new HostPaths({ cluster, datapath, underlay: { mtuBytes: 9001 } } as never).follow(cluster);
   const paths = [
-    { address: "240.0.0.3", port: 4789, mtuBytes: 1500 },
-    { address: "240.0.0.4", port: 4789, mtuBytes: 1460 },
+    { address: "240.0.0.3", port: 4789, mtuBytes: 1460 },
+    { address: "240.0.0.4", port: 4789, mtuBytes: 1420 },
   ];
   expect(declared).toEqual([{ paths }]);
 });
