@@ -33,14 +33,15 @@ export const advertisingOf = ({ advertiseAddress, advertiseAddr, advertiseEspPor
 });
 
 /** What hosts elsewhere need to join a new manager, as a paragraph. Empty: they can use the command as it is. */
-export function reachText(managers: readonly string[], token: string, flags: AddressFlags): string {
+export function reachText(managers: readonly string[], token: string, flags: AddressFlags & { readonly store?: string }): string {
   const places = managers.flatMap((text) => tryHostAndPort(text, 0) ?? []);
   const [first] = places;
   if (first === undefined) return "";
   const ports = `TCP and UDP port ${first.port} and UDP port ${flags.advertiseEspPort ?? ESP_UDP_PORT}`;
   const open = `allow inbound ${ports}\nin its security group, or forward them on its router`;
+  const etcd = flags.store === "managed-etcd" ? "Managers elsewhere also need etcd's TCP ports, by default 7947 and 7948.\n" : "";
   const isAddress = ({ host }: typeof first): boolean => tryParseAddress(host) !== null;
-  if (!isAddress(first) || !isOwnAddress(first.host)) return `\nHosts elsewhere reach this one at ${first.host}: ${open}.\n`;
+  if (!isAddress(first) || !isOwnAddress(first.host)) return `\nHosts elsewhere reach this one at ${first.host}: ${open}.\n${etcd}`;
   if (!isPrivateAddress(first.host)) return "";
-  return `\n${first.host} is a private address. For hosts elsewhere, ${open}. They then join through its public address or DNS name:\n\n    weft cluster join --token ${token} PUBLIC-ADDRESS:${first.port}\n`;
+  return `\n${first.host} is a private address. For hosts elsewhere, ${open}. They then join through its public address or DNS name:\n\n    weft cluster join --token ${token} PUBLIC-ADDRESS:${first.port}\n${etcd && `\n${etcd}`}`;
 }

@@ -6,6 +6,7 @@ import { forbidden, notFound } from "../base/errors.ts";
 import { fingerprint } from "../trust/authority.ts";
 import { formatToken, hashSecret, parseToken } from "../trust/token.ts";
 import type { CalledHost, NodeView, TokenRequest } from "./admin.ts";
+import { whyNoMember } from "./managed-etcd/addresses.ts";
 import { validTokens } from "./manager/tokens.ts";
 import type { Agent } from "./member/agent.ts";
 import { nearFamilyFirst, placesOf } from "./node-places.ts";
@@ -142,7 +143,8 @@ const isServing = ({ id, role }: NodeRow, agent: Agent): boolean =>
   agent.replica.cluster?.store === undefined ? id === servingNode(agent)?.id : role === "manager";
 
 /** What an administrator should know after giving the host this role. */
-export function roleWarnings({ name, role }: NodeRow, replica: Replica): string[] {
+export function roleWarnings(node: NodeRow, replica: Replica): string[] {
+  const { name, role } = node;
   if (role === "worker") {
     return [
       `host ${name} had the key that signs the cluster's certificates. If you no longer trust that host, removing it isn't enough: replace the key with \`weft cluster ca --rotate\``,
@@ -150,6 +152,8 @@ export function roleWarnings({ name, role }: NodeRow, replica: Replica): string[
   }
   const store = replica.cluster?.store;
   if (store?.managed !== undefined) {
+    const shared = whyNoMember(node, managersOf(replica), new Set());
+    if (shared !== null) return [`host ${name} gets no vote in the cluster's etcd, because ${shared}`];
     return managersOf(replica).length !== 2
       ? []
       : [

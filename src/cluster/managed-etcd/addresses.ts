@@ -5,7 +5,7 @@
 // Its certificate names just these. Two providers may use the same private address, and etcd doesn't check on all paths that a message is
 // meant for the member that receives it. This way, TLS fails first.
 import type { NodeRow } from "../rows.ts";
-import { callAddresses, isAtOwnAddresses } from "../sites.ts";
+import { callAddresses, isAtOwnAddresses, type Located } from "../sites.ts";
 import type { CurrentHost } from "../wire.ts";
 
 /** `peers`: the other hosts that have a member, or may get one. */
@@ -25,3 +25,22 @@ export function advertisedAddresses(self: CurrentHost, peers: readonly NodeRow[]
 
 /** Where this host reaches the member of another. */
 export const memberAddresses = (host: NodeRow, self: CurrentHost): string[] => callAddresses(host, self).map(({ address }) => address);
+
+/**
+ * Why a manager can have no member; null: it can. The members' ports are the same everywhere, so a router forwards them to only one of the
+ * managers behind it: the one that has a member, or else the first. `members`: the hosts that have one.
+ */
+export function whyNoMember(
+  self: Located & Pick<NodeRow, "id" | "number">,
+  managers: readonly NodeRow[],
+  members: ReadonlySet<string>,
+): string | null {
+  if (self.public === undefined || members.has(self.id)) return null;
+  const others = managers.filter(({ id }) => id !== self.id);
+  if (others.every((other) => isAtOwnAddresses(self, other))) return null;
+  const first = others.find(
+    (other) => other.public?.address === self.public!.address && (members.has(other.id) || other.number < self.number),
+  );
+  if (first === undefined) return null;
+  return `it shares the public address ${self.public.address} with manager ${first.name}, and a router forwards etcd's ports to only one host: promote a host with a public address of its own instead`;
+}

@@ -19,7 +19,8 @@ import { type Authority, createAuthority, createNodeKey, issueCertificate } from
 import { open, seal, storageKeyOf } from "../../trust/secrets.ts";
 import { newHexId, type RandomBytes } from "../random-id.ts";
 import type { NodeId, SharedStore } from "../rows.ts";
-import { advertisedAddresses, memberAddresses } from "./addresses.ts";
+import { isAtOwnAddresses } from "../sites.ts";
+import { advertisedAddresses, memberAddresses, whyNoMember } from "./addresses.ts";
 import { nextStep, type Situation, shallJoin } from "./plan.ts";
 import { Absences, findAbsent, findLoss, type Managed, managersOf, type ReconcilerView } from "./view.ts";
 
@@ -320,7 +321,13 @@ export class EtcdReconciler {
     const isSettled = at !== null && (await this.#step({ ...seen, store }, at, advertised));
     this.#nextMs = clock.monotonicMs() + (isSettled ? REST_MS : 0);
     if (hasEnded && server.member !== null) await server.run(addresses, advertised);
-    const silence = at === null ? (this.loss ?? `the cluster's etcd doesn't answer at ${this.endpoints(store).join(", ")}`) : null;
+    const { peer, client } = store.managed.ports;
+    const isApart = managersOf(seen.nodes).some((node) => node.id !== seen.self && !isAtOwnAddresses(node, seen.located));
+    const opening = isApart
+      ? `: allow inbound TCP ports ${peer} and ${client} on all managers, in their security groups or routers too`
+      : "";
+    const silence =
+      at === null ? (this.loss ?? `the cluster's etcd doesn't answer at ${this.endpoints(store).join(", ")}${opening}`) : null;
     const damage = at === null && server.damage !== null ? incurable(server.damage) : null;
     this.#explain(damage ?? server.lastError ?? silence ?? this.#inability(seen) ?? this.#delay ?? findAbsent(seen, this.#voters));
   }
@@ -359,8 +366,11 @@ export class EtcdReconciler {
   }
 
   /** Why this manager can't have a member; null: it can. */
-  #inability({ authorityKey }: ReconcilerView): string | null {
+  #inability({ authorityKey, located, nodes }: ReconcilerView): string | null {
     if (authorityKey === null) return null;
+    const members = new Set([...(this.#known?.members ?? []), this.#options.server.member].flatMap((member) => member?.name ?? []));
+    const shared = whyNoMember(located, managersOf(nodes), members);
+    if (shared !== null) return `this manager gets no vote in the cluster's etcd, because ${shared}`;
     try {
       findEtcd();
       return null;

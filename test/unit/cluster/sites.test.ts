@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { PUBLIC, RELAY } from "../../../src/cluster/features.ts";
-import { advertisedAddresses } from "../../../src/cluster/managed-etcd/addresses.ts";
+import { advertisedAddresses, whyNoMember } from "../../../src/cluster/managed-etcd/addresses.ts";
 import { areApart, peerAddress, placesOf } from "../../../src/cluster/node-places.ts";
 import type { NodeRow } from "../../../src/cluster/rows.ts";
 import { scopeOf } from "../../../src/cluster/sites.ts";
@@ -90,5 +90,16 @@ describe("a member of etcd", () => {
     ["with a public address on its interface", hetzner, [aws], ["192.0.2.6"]],
   ])("%s lists only what they need", (_, self, peers, addresses) => {
     expect(advertisedAddresses(self, peers)).toEqual(addresses);
+  });
+
+  it("runs on only one of the managers behind a router, if others are elsewhere", () => {
+    const first = { ...HOSTS.home, name: "nas" };
+    const second = host(11, "192.168.1.3", { ...REMOTE, site: first.number, ...at(first.public!.address) });
+    const all = [aws, first, second];
+    expect(whyNoMember(second, all, new Set())).toMatch(/shares the public address 203.0.113.20 with manager nas/);
+    expect(whyNoMember(first, all, new Set())).toBeNull();
+    expect(whyNoMember(second, [first, second], new Set())).toBeNull();
+    const hasMember = new Set([second.id]);
+    expect([second, first].map((one) => whyNoMember(one, all, hasMember) === null)).toEqual([true, false]);
   });
 });
