@@ -1,6 +1,6 @@
 // Where managers are, as users write it.
 
-import { invalidArgument, WeftError } from "../base/errors.ts";
+import { invalidArgument, unavailable, WeftError } from "../base/errors.ts";
 import { tryHostAndPort } from "../net/host-and-port.ts";
 import { bracketed } from "../net/text.ts";
 import type { ManagerAddress } from "./wire.ts";
@@ -15,16 +15,16 @@ export function managerAt(text: string, standard: number): ManagerAddress {
   );
 }
 
-/** Asks one after another. If none answers, throws the last one's error. */
+/** Asks one after another. If none answers, throws all reasons, because the last place may be private to another network. */
 export async function firstThatAnswers<T>(managers: readonly ManagerAddress[], ask: (manager: ManagerAddress) => Promise<T>): Promise<T> {
-  let last: unknown;
+  const errors: WeftError[] = [];
   for (const manager of managers) {
     try {
       return await ask(manager);
     } catch (error) {
       if (!(error instanceof WeftError) || error.code !== "UNAVAILABLE") throw error;
-      last = error;
+      errors.push(error);
     }
   }
-  throw last;
+  throw errors.length === 1 ? errors[0] : unavailable([...new Set(errors.map(({ message }) => message))].join("; "));
 }

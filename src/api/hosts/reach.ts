@@ -102,7 +102,9 @@ const refused = (shut: readonly string[]): Reach => ({ shut, isRoaming: false })
 function whyRefused({ manager, advertised, isRoaming }: ReachRequest, { seen, shut, isTranslated }: Knocked, isNear: boolean): string[] {
   if (advertised !== undefined && advertised.address !== seen && (isTranslated || !isNear)) {
     const named = advertised.name === undefined ? advertised.address : `${advertised.address}, where ${advertised.name} leads`;
-    return [`manager ${manager} sees this host at ${seen}, not at ${named}: advertise that address, or leave out --advertise-address`];
+    return [
+      `manager ${manager} sees this host at ${seen}, not at ${named}: advertise that address, or leave out --advertise-address. If this host has two lines, route its traffic to the cluster through the one that forwards its ports`,
+    ];
   }
   if (shut.length === 0 || isRoaming) return [];
   if (!isTranslated) return [...shut, OR_ROAM];
