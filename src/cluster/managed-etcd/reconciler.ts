@@ -22,7 +22,7 @@ import type { NodeId, SharedStore } from "../rows.ts";
 import { isAtOwnAddresses } from "../sites.ts";
 import { advertisedAddresses, memberAddresses, whyNoMember } from "./addresses.ts";
 import { nextStep, type Situation, shallJoin } from "./plan.ts";
-import { Absences, findAbsent, findLoss, type Managed, managersOf, type ReconcilerView } from "./view.ts";
+import { Absences, findAbsent, findLoss, findVoteless, type Managed, managersOf, type ReconcilerView } from "./view.ts";
 
 export interface ReconcilerOptions {
   readonly server: EtcdServer;
@@ -329,7 +329,15 @@ export class EtcdReconciler {
     const silence =
       at === null ? (this.loss ?? `the cluster's etcd doesn't answer at ${this.endpoints(store).join(", ")}${opening}`) : null;
     const damage = at === null && server.damage !== null ? incurable(server.damage) : null;
-    this.#explain(damage ?? server.lastError ?? silence ?? this.#inability(seen) ?? this.#delay ?? findAbsent(seen, this.#voters));
+    this.#explain(
+      damage ??
+        server.lastError ??
+        silence ??
+        this.#inability(seen) ??
+        this.#delay ??
+        findAbsent(seen, this.#voters) ??
+        findVoteless(seen, this.#voters),
+    );
   }
 
   /** Issues a certificate with the key that the managers share, if this host has none or its addresses have changed. */

@@ -3,6 +3,7 @@
 import type { EtcdMember } from "../../store/etcd-server/members.ts";
 import type { Agent } from "../member/agent.ts";
 import type { ManagedEtcd, NodeId, NodeRow, SharedStore } from "../rows.ts";
+import { isSameSite } from "../sites.ts";
 import type { CurrentHost } from "../wire.ts";
 
 /** This host's view of its cluster. */
@@ -77,6 +78,20 @@ export function findAbsent(seen: ReconcilerView, voters: readonly EtcdMember[]):
   const spare = voters.length - away.length - Math.floor(voters.length / 2) - 1;
   const risk = spare === 0 ? "losing another one stops all changes" : `losing ${spare + 1} more stops all changes`;
   return `manager ${first.name} is down (${sinceText(first.since)}) and has one of the ${voters.length} votes in the cluster's etcd, so ${risk}: start it. If it is gone for good, run \`weft node rm --force ${first.name}\``;
+}
+
+/** Names the managers of other sites that are up and should have a vote, but have none. They may be unable to tell this host why. */
+export function findVoteless(seen: ReconcilerView, voters: readonly Pick<EtcdMember, "name">[]): string | null {
+  const managers = managersOf(seen.nodes);
+  if (managers.length < 3 || voters.length === 0 || voters.length >= 3) return null;
+  const lacks = (node: NodeRow): boolean =>
+    node.id !== seen.self &&
+    !isSameSite(node, seen.located) &&
+    seen.awaySince(node.id) === null &&
+    !voters.some(({ name }) => name === node.id);
+  const names = managers.filter(lacks).map(({ name }) => name);
+  if (names.length === 0) return null;
+  return `only ${voters.length} of the ${managers.length} managers can vote in the cluster's etcd, so it can't lose any of them: if this lasts, \`weft cluster status\` on ${names.join(" and ")} says why`;
 }
 
 /**

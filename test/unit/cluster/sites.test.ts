@@ -1,8 +1,10 @@
 // Where one host reaches another, for each kind of place that two hosts can be in.
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { PUBLIC, RELAY } from "../../../src/cluster/features.ts";
 import { advertisedAddresses, whyNoMember } from "../../../src/cluster/managed-etcd/addresses.ts";
+import { findVoteless } from "../../../src/cluster/managed-etcd/view.ts";
 import { areApart, peerAddress, placesOf } from "../../../src/cluster/node-places.ts";
 import type { NodeRow } from "../../../src/cluster/rows.ts";
 import { scopeOf } from "../../../src/cluster/sites.ts";
@@ -101,5 +103,14 @@ describe("a member of etcd", () => {
     expect(whyNoMember(second, [first, second], new Set())).toBeNull();
     const hasMember = new Set([second.id]);
     expect([second, first].map((one) => whyNoMember(one, all, hasMember) === null)).toEqual([true, false]);
+  });
+
+  it("is missed on the first manager while those of other sites have none", () => {
+    const nodes = Object.entries({ aws, gcp, hetzner }).map(([name, node]): NodeRow => ({ ...node, name, role: "manager" }));
+    const seen = { self: aws.id, addresses: aws.addresses, located: aws, store: undefined, nodes, authorityKey: "", awaySince: () => null };
+    const voters = nodes.map(({ id }) => ({ name: id }));
+    expect(findVoteless(seen, voters.slice(0, 1))).toMatch(/^only 1 of the 3 managers can vote .* on gcp and hetzner says why$/);
+    expect(findVoteless(seen, voters)).toBeNull();
+    expect(findVoteless({ ...seen, nodes: nodes.slice(0, 2) }, voters.slice(0, 1))).toBeNull();
   });
 });
