@@ -246,8 +246,8 @@ describe("what goes wrong", () => {
     await controller.networks.create({ name: "net", ipamDriver: "slow" });
     await slow.stop();
     const boxed = controller.sandboxes.create({ name: "box", networks: [{ network: "net" }] });
-    const again = await plugins.start("slow"); // its books are empty, as a plugin's without a disk
-    await expect(boxed).rejects.toThrow("remote: unknown pool plocal/10.77.0.0/24");
+    // Its books are empty, as a plugin's without a disk. It may answer before this test learns that it has started.
+    const [again] = await Promise.all([plugins.start("slow"), expect(boxed).rejects.toThrow("remote: unknown pool plocal/10.77.0.0/24")]);
     await again.stop();
     const { controller: impatient } = await world({ retryMs: 0 });
     writeFileSync(join(plugins.folder, "gone.spec"), `unix://${plugins.folder}/nowhere.sock\n`);
