@@ -24,6 +24,9 @@ import { heldNetwork, withAllEndpoints } from "../../views/networks.ts";
 /** How many calls are about to put sandboxes on a network, which keep this host on it. */
 const hostUsersOf = featureState(() => new Map<Id, number>());
 
+/** The networks that this host is leaving. Their records already lack its endpoint, but the cluster may still have its address. */
+const departuresOf = featureState(() => new Map<Id, Promise<unknown>>());
+
 const WARNING_KEY = "host on ";
 
 /**
@@ -199,15 +202,20 @@ function isUsed(context: Pick<Context, "drivers" | "egress" | "features" | "stat
 /** Removes this host from those networks where it has no sandboxes left. The next start retries failures. */
 export async function leaveUnused(context: Context, ids: Iterable<Id>): Promise<void> {
   const { state, warnings } = context;
+  const departures = departuresOf(context);
   for (const id of ids) {
     const found = state.networks.get(id);
     if (found === undefined || isUsed(context, found)) continue;
     warnings.delete(WARNING_KEY + id);
+    // Another call may have started. The user's next command may remove the network, which a manager refuses until that has finished.
+    if (departures.has(id)) await departures.get(id);
     if (found.host === undefined) continue;
     await context.locks.run([exclusive(networkLock({ id }))], async () => {
       const network = state.networks.get(id);
       if (network?.host === undefined || isUsed(context, network)) return;
-      await attempt(context, `taking this host off network ${network.name}`, () => leaveHeld(context, network));
+      const departure = attempt(context, `taking this host off network ${network.name}`, () => leaveHeld(context, network));
+      departures.set(id, departure);
+      await departure.finally(() => departures.delete(id));
     });
   }
 }
