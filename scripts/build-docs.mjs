@@ -77,7 +77,7 @@ const options = (command, without = []) =>
     .flatMap(({ flags, description }) => item(syntax(flags), description));
 
 /** Options of every command. weft(1) describes them. */
-const COMMON = ["--socket", "--format", "--quiet", "--help"];
+const COMMON = ["--host", "--socket", "--format", "--quiet", "--help"];
 
 /** The commands that do something: the command itself, or its subcommands. @param {Command} command @returns {readonly Command[]} */
 const leaves = (command) => (command.commands.length === 0 ? [command] : command.commands.flatMap(leaves));

@@ -3,6 +3,7 @@ import { fstatSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
 import { type CliHost, runCli } from "./cli/index.ts";
+import { IS_CLIENT_PACKAGE } from "./config/defaults.ts";
 import { native } from "./ports/native.ts";
 
 // `weft network ls | head -1` closes the pipe early, which isn't a failure.
@@ -11,6 +12,13 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   process.stderr.write(`weft: cannot write to stdout: ${error.message}\n`);
   process.exit(1);
 });
+
+/** Calls `closed` at the end of standard input, unless data comes first. */
+function watchByReading(closed: () => void): void {
+  const { stdin } = process;
+  stdin.once("end", closed).once("data", () => stdin.off("end", closed).pause());
+  stdin.on("error", closed).unref();
+}
 
 const host: CliHost = {
   env: process.env,
@@ -40,8 +48,16 @@ const host: CliHost = {
     const controller = new AbortController();
     const input = fstatSync(0);
     const canClose = input.isFIFO() || input.isSocket();
-    // Reading would consume the rest of a script that arrives on the same input.
-    if (canClose && !native().watchInput(0, () => controller.abort())) controller.abort();
+    if (!canClose) return controller.signal;
+    // Reading consumes the rest of a script that arrives on the same input, but only the addon can watch without it.
+    if (IS_CLIENT_PACKAGE) watchByReading(() => controller.abort());
+    else if (!native().watchInput(0, () => controller.abort())) controller.abort();
+    return controller.signal;
+  },
+  outputClosed() {
+    const controller = new AbortController();
+    const output = fstatSync(1);
+    if (output.isFIFO() || output.isSocket()) native().watchInput(1, () => controller.abort());
     return controller.signal;
   },
   async runDaemon(flags) {

@@ -45,7 +45,7 @@ export function programEnvironment() {
 }
 
 /** Returns the packages with all their dependencies, whatever is installed or conflicts with them. @param {string[]} packages */
-async function withDependencies(packages) {
+export async function withDependencies(packages) {
   const empty = ["-o", "Dir::State::status=/dev/null", "-o", "Dir::Cache::pkgcache="];
   const plan = () => run(["apt-get", "-s", "-q", ...empty, "install", "--no-install-recommends", ...packages]);
   const text = await plan().catch(async () => {
@@ -59,7 +59,7 @@ async function withDependencies(packages) {
  * Unpacks the packages that are `own`, and the others if the machine lacks them.
  * @param {string} root @param {string[]} names @param {(name: string) => boolean} own
  */
-async function unpack(root, names, own) {
+export async function unpack(root, names, own) {
   const installed = (await run(["dpkg-query", "--show", "--showformat", `\${db:Status-Status} \${Package}\n`])).split("\n");
   await run(["apt-get", "-q", "download", ...names.filter((name) => own(name) || !installed.includes(`installed ${name}`))], { cwd: root });
   for (const file of readdirSync(root).filter((name) => name.endsWith(".deb"))) {

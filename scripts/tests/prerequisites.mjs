@@ -11,6 +11,7 @@ import { composePackages, dockerPackages } from "../oracle/packages.mjs";
 import { ROOT, report, step } from "../steps.mjs";
 import { cniTool, oldestCaddy, policyOracle } from "./go-programs.mjs";
 import { sourcesOf } from "./imports.mjs";
+import { sshServer } from "./ssh-server.mjs";
 
 /**
  * @typedef {object} Prerequisite
@@ -37,6 +38,7 @@ const FIXED = [
   { use: /guest-(boot|kernel)\.mjs"/, name: "Debian's kernel", seconds: 20, make: () => guestKernel() },
   { use: /\boldestKernel\(/, name: "the oldest kernel", seconds: 20, make: oldestKernel },
   { use: /\betcdServer\(|build\/etcd\b/, name: "etcd", seconds: 5, make: etcdServer },
+  { use: /\bsshServer\(/, name: "OpenSSH's server", seconds: 10, make: sshServer },
   { use: /\bdockerPackages\(/, name: "Docker", seconds: 15, make: dockerPackages },
   { use: /\bcomposePackages\(/, name: "Docker Compose", seconds: 5, make: composePackages },
   {

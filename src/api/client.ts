@@ -1,13 +1,16 @@
 // The API's client: typed calls by service and method. A failed call throws the WeftError that the daemon threw. If the daemon can't be
 // reached, the error is UNAVAILABLE or PERMISSION_DENIED, and its message says what to do.
 //
-// Calls have no time limit, but connecting has one, because gRPC would wait forever for a server that doesn't answer.
-import { statSync } from "node:fs";
+// Calls have no time limit, but connecting has one, because gRPC would wait forever for a server that doesn't answer. For a daemon on
+// another host, that time starts after the login. All calls share one ssh, and the first call after its end starts another.
 import { Client, connectivityState, credentials, type ServiceError, status } from "@grpc/grpc-js";
 import { unavailable, WeftError } from "../base/errors.ts";
+import type { SshHost } from "../remote/host.ts";
+import type { SshOptions } from "../remote/ssh.ts";
+import type { Tunnel } from "../remote/tunnel.ts";
 import { type MethodsOf, type RequestOf, type ResponseOutOf, SERVICES, type Services } from "./proto.ts";
-import { isService, startCommand } from "./start-command.ts";
 import { fromStatus } from "./status.ts";
+import { unreachable } from "./unreachable.ts";
 
 interface Definition {
   readonly path: string;
@@ -17,6 +20,26 @@ interface Definition {
 
 type Methods<S extends keyof Services> = MethodsOf<Services[S]>;
 
+/** A daemon on another host. */
+export interface RemoteDaemon {
+  readonly host: SshHost;
+  /** On that host. Default: the one that `weft` uses there. */
+  readonly socketPath?: string | undefined;
+  readonly ssh?: SshOptions;
+}
+
+export interface CallOptions {
+  /** Ends the wait for the answer, and the call throws the signal's reason. The daemon may still do the work. */
+  readonly signal?: AbortSignal | undefined;
+  readonly greetingMs?: number;
+}
+
+interface Channel {
+  readonly client: Client;
+  /** Null: the daemon is on this host. */
+  readonly tunnel: Tunnel | null;
+}
+
 /** Large tables come in chunks far smaller than this. */
 const RECEIVE_MAX_BYTES = 64 * 1024 * 1024;
 
@@ -24,45 +47,61 @@ const RECEIVE_MAX_BYTES = 64 * 1024 * 1024;
 const GREETING_MS = 10_000;
 const RECONNECT_MS = 50;
 
-export class ApiClient {
-  readonly #socketPath: string;
-  readonly #client: Client;
-  readonly #greetingMs: number;
+const grpcClient = (path: string): Client =>
+  new Client(`unix:${path}`, credentials.createInsecure(), {
+    "grpc.max_receive_message_length": RECEIVE_MAX_BYTES,
+    // Otherwise a failed connection of another client in this process would delay this one.
+    "grpc.use_local_subchannel_pool": 1,
+    // Connecting to a local socket is cheap, and clients that wait for a starting daemon should notice it immediately.
+    "grpc.initial_reconnect_backoff_ms": RECONNECT_MS,
+    "grpc.max_reconnect_backoff_ms": RECONNECT_MS,
+  });
 
-  /** Connects at the first call. `socketPath` can start with unix://. */
-  constructor(socketPath: string, greetingMs = GREETING_MS) {
+/** Rejects with the signal's reason if it aborts first. */
+function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return work;
+  return new Promise((done, fail) => {
+    const aborted = (): void => fail(signal.reason);
+    signal.addEventListener("abort", aborted, { once: true });
+    if (signal.aborted) aborted();
+    void work.then(done, fail).finally(() => signal.removeEventListener("abort", aborted));
+  });
+}
+
+export class ApiClient {
+  readonly #daemon: string | RemoteDaemon;
+  readonly #greetingMs: number;
+  readonly #closed = new AbortController();
+  #channel: Channel | undefined;
+  #login: Promise<Channel> | undefined;
+
+  /** Connects at the first call. `daemon`: the path of a socket, which can start with unix://, or another host. */
+  constructor(daemon: string | RemoteDaemon, greetingMs = GREETING_MS) {
     this.#greetingMs = greetingMs;
-    this.#socketPath = socketPath.replace(/^unix:(\/\/)?/, "");
-    this.#client = new Client(`unix:${this.#socketPath}`, credentials.createInsecure(), {
-      "grpc.max_receive_message_length": RECEIVE_MAX_BYTES,
-      // Otherwise a failed connection of another client in this process would delay this one.
-      "grpc.use_local_subchannel_pool": 1,
-      // Connecting to a local socket is cheap, and clients that wait for a starting daemon should notice it immediately.
-      "grpc.initial_reconnect_backoff_ms": RECONNECT_MS,
-      "grpc.max_reconnect_backoff_ms": RECONNECT_MS,
-    });
+    this.#daemon = typeof daemon === "string" ? daemon.replace(/^unix:(\/\/)?/, "") : daemon;
   }
 
-  call<S extends keyof Services, M extends keyof Methods<S> & string>(
+  async call<S extends keyof Services, M extends keyof Methods<S> & string>(
     service: S,
     method: M,
     request: RequestOf<Methods<S>[M]>,
-    greetingMs = this.#greetingMs,
+    { signal, greetingMs = this.#greetingMs }: CallOptions = {},
   ): Promise<ResponseOutOf<Methods<S>[M]>> {
-    const definition = this.#definition(service, method);
-    return new Promise((done, fail) => {
-      const call = this.#client.makeUnaryRequest(
-        definition.path,
-        definition.requestSerialize,
-        definition.responseDeserialize,
-        request as unknown,
-        (error, response) => {
-          const late = greeting();
-          if (error) fail(late ?? this.#explain(error));
-          else done(response as ResponseOutOf<Methods<S>[M]>);
-        },
-      );
-      const greeting = this.#expectGreeting(call, greetingMs);
+    signal?.throwIfAborted();
+    const { path, requestSerialize, responseDeserialize } = this.#definition(service, method);
+    const channel = this.#current() ?? (await unlessAborted(this.#loggedIn(), signal));
+    return await new Promise((done, fail) => {
+      const call = channel.client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request as unknown, (error, response) => {
+        const late = greeting();
+        signal?.removeEventListener("abort", cancel);
+        if (!error) done(response as ResponseOutOf<Methods<S>[M]>);
+        else if (signal?.aborted) fail(signal.reason);
+        else if (late !== undefined) fail(late);
+        else void this.#explain(error, channel).then(fail);
+      });
+      const greeting = this.#expectGreeting(channel, call, greetingMs);
+      const cancel = (): void => call.cancel();
+      signal?.addEventListener("abort", cancel, { once: true });
     });
   }
 
@@ -73,21 +112,27 @@ export class ApiClient {
     request: RequestOf<Methods<S>[M]>,
     signal?: AbortSignal,
   ): AsyncGenerator<ResponseOutOf<Methods<S>[M]>, void, undefined> {
-    const definition = this.#definition(service, method);
-    const call = this.#client.makeServerStreamRequest(
-      definition.path,
-      definition.requestSerialize,
-      definition.responseDeserialize,
-      request as unknown,
-    );
-    const greeting = this.#expectGreeting(call, this.#greetingMs);
+    const { path, requestSerialize, responseDeserialize } = this.#definition(service, method);
+    const isAborted = (): boolean => signal?.aborted === true;
+    if (isAborted()) return;
+    let channel: Channel;
+    try {
+      channel = this.#current() ?? (await unlessAborted(this.#loggedIn(), signal));
+    } catch (error) {
+      if (isAborted()) return;
+      throw error;
+    }
+    const call = channel.client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request as unknown);
+    const greeting = this.#expectGreeting(channel, call, this.#greetingMs);
     const cancel = (): void => call.cancel();
     signal?.addEventListener("abort", cancel, { once: true });
-    if (signal?.aborted) cancel();
+    if (isAborted()) cancel();
     try {
       for await (const response of call) yield response as ResponseOutOf<Methods<S>[M]>;
     } catch (error) {
-      if (signal?.aborted !== true) throw greeting() ?? this.#explain(error as ServiceError);
+      const reason = isAborted() ? undefined : (greeting() ?? (await this.#explain(error as ServiceError, channel)));
+      // The ctrl-c that aborts the signal may have ended ssh first.
+      if (!isAborted()) throw reason;
     } finally {
       greeting();
       signal?.removeEventListener("abort", cancel);
@@ -95,16 +140,64 @@ export class ApiClient {
     }
   }
 
+  /** Also ends a login. */
   close(): void {
-    this.#client.close();
+    this.#closed.abort();
+    this.#drop();
+  }
+
+  #drop(): void {
+    this.#channel?.client.close();
+    this.#channel?.tunnel?.close();
+    this.#channel = undefined;
+  }
+
+  /** Returns undefined if a login has to come first. */
+  #current(): Channel | undefined {
+    if (this.#closed.signal.aborted) throw this.#closedError();
+    if (typeof this.#daemon === "string") this.#channel ??= { client: grpcClient(this.#daemon), tunnel: null };
+    return this.#channel?.tunnel?.isOver ? undefined : this.#channel;
+  }
+
+  #loggedIn(): Promise<Channel> {
+    this.#login ??= this.#logIn(this.#daemon as RemoteDaemon).finally(() => {
+      this.#login = undefined;
+    });
+    return this.#login;
+  }
+
+  async #logIn({ host, socketPath, ssh }: RemoteDaemon): Promise<Channel> {
+    // Its ssh is ending, and calls still wait to learn why.
+    this.#channel?.client.close();
+    const { signal } = this.#closed;
+    const { openTunnel } = await import("../remote/tunnel.ts");
+    const tunnel = await openTunnel(host, socketPath, { ...ssh, signal }).catch((error: unknown) => {
+      throw signal.aborted ? this.#closedError() : error;
+    });
+    this.#channel = { client: grpcClient(tunnel.path), tunnel };
+    if (!signal.aborted) return this.#channel;
+    this.#drop();
+    throw this.#closedError();
+  }
+
+  /** "the weft daemon at unix:///run/weft/weft.sock", "the weft daemon on db-1" */
+  get #name(): string {
+    return `the weft daemon ${typeof this.#daemon === "string" ? `at unix://${this.#daemon}` : `on ${this.#daemon.host.name}`}`;
+  }
+
+  #closedError(): WeftError {
+    return unavailable(`the connection to ${this.#name} was closed by this program: connect again`);
   }
 
   /** Cancels the call if the server doesn't greet in time. Returns a function to call when the call ends; it returns that error. */
-  #expectGreeting(call: { cancel(): void }, ms: number): () => WeftError | undefined {
+  #expectGreeting({ client }: Channel, call: { cancel(): void }, ms: number): () => WeftError | undefined {
     let late: WeftError | undefined;
     const timer = setTimeout(() => {
-      if (this.#client.getChannel().getConnectivityState(false) === connectivityState.READY) return;
-      late = unresponsive(this.#socketPath, ms);
+      if (client.getChannel().getConnectivityState(false) === connectivityState.READY) return;
+      // The connection was accepted, possibly only by the kernel, and nothing has come since.
+      late = unavailable(
+        `${this.#name} hasn't answered for ${ms / 1000} s: it is stopped or stuck, or another program listens there; end that process, or set the right socket with --socket`,
+      );
       call.cancel();
     }, ms);
     return () => {
@@ -117,61 +210,22 @@ export class ApiClient {
     return (SERVICES[service] as unknown as Record<string, Definition>)[method]!;
   }
 
-  #explain(error: ServiceError): WeftError {
+  async #explain(error: ServiceError, { tunnel }: Channel): Promise<WeftError> {
     const known = fromStatus(error);
     if (known !== undefined) return known;
+    if (this.#closed.signal.aborted) return this.#closedError();
+    const lost = tunnel?.isOver ? await tunnel.ended : null;
+    if (lost !== null) return lost;
     const details = error.details ?? error.message;
-    if (error.code === status.UNAVAILABLE) return unreachable(this.#socketPath, details);
-    // This program only cancels streams, which then end without an error. So the daemon cancelled the call, because it stopped.
-    if (error.code === status.CANCELLED) {
-      return unavailable(`the weft daemon at unix://${this.#socketPath} stopped or restarted during the call: run the command again`);
-    }
+    if (error.code === status.UNAVAILABLE && typeof this.#daemon === "string") return unreachable(this.#daemon, details);
+    // A call that this program cancels doesn't get here. So the daemon cancelled it, because it stopped.
+    if (error.code === status.CANCELLED || error.code === status.UNAVAILABLE)
+      return unavailable(`${this.#name} stopped or restarted during the call: run the command again`);
     if (error.code === status.UNIMPLEMENTED) {
       return unavailable(
-        `the weft daemon at unix://${this.#socketPath} doesn't support this call, because its version differs from this program's: compare them with \`weft version\`, and restart the daemon`,
+        `${this.#name} doesn't support this call, because its version differs from this program's: compare them with \`weft version\`, and restart the daemon`,
       );
     }
     return new WeftError("INTERNAL", `${status[error.code] ?? "UNKNOWN"}: ${details}`);
-  }
-}
-
-/** Explains why no daemon answered, based on gRPC's details. */
-function unreachable(socketPath: string, details: string): WeftError {
-  if (/^\w+:\/\//.test(socketPath))
-    return unavailable(
-      `cannot reach the weft daemon at ${socketPath}: it only has a Unix socket; run weft on its host, for example over ssh`,
-    );
-  const at = `unix://${socketPath}`;
-  if (/EACCES|EPERM/.test(details)) {
-    return new WeftError("PERMISSION_DENIED", `no permission to talk to the weft daemon at ${at}: run as root`);
-  }
-  if (/ECONNREFUSED|ENOENT|ENOTDIR/.test(details)) {
-    if (isOtherFile(socketPath))
-      return unavailable(`cannot reach the weft daemon at ${at}: this isn't a socket; set the right one with --socket`);
-    return unavailable(`cannot reach the weft daemon at ${at}: is it running? start it with \`${startCommand(socketPath)}\``);
-  }
-  // The server accepted the connection, but doesn't speak HTTP/2 or closed it.
-  if (/No connection established/.test(details)) {
-    if (isService(socketPath))
-      return unavailable(`cannot reach the weft daemon at ${at}: it is stopping or can't start; \`systemctl status weft\` shows why`);
-    return unavailable(
-      `cannot reach the weft daemon at ${at}: it is stopping, or another program listens there; try again, or set the right socket with --socket`,
-    );
-  }
-  return unavailable(`the weft daemon at ${at} ended during the call: its log shows why`);
-}
-
-/** The connection was accepted, possibly only by the kernel, and nothing has come since. */
-const unresponsive = (socketPath: string, ms: number): WeftError =>
-  unavailable(
-    `the weft daemon at unix://${socketPath} hasn't answered for ${ms / 1000} s: it is stopped or stuck, or another program listens there; end that process, or set the right socket with --socket`,
-  );
-
-/** Reports whether the path exists and isn't a socket. */
-function isOtherFile(path: string): boolean {
-  try {
-    return !statSync(path).isSocket();
-  } catch {
-    return false;
   }
 }

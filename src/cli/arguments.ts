@@ -10,7 +10,7 @@
 import type { Command } from "commander";
 import { UsageError } from "./errors.ts";
 
-const GLOBAL_OPTIONS_WITH_VALUE = ["--socket", "--format"];
+const GLOBAL_OPTIONS_WITH_VALUE = ["-H", "--host", "--socket", "--format"];
 
 /** Docker's short commands, with their full names here. */
 export const SHORTCUTS: Readonly<Record<string, readonly string[]>> = {

@@ -2,9 +2,10 @@
 import { Command } from "commander";
 import { listWords } from "../base/text.ts";
 import { UsageError } from "./errors.ts";
+import { type RemoteUse, remoteOf, runElsewhere } from "./remote.ts";
 import { type CliRun, CliSession, type GlobalOptions } from "./session.ts";
 
-const GLOBAL_NAMES = ["socket", "format", "quiet"] as const;
+const GLOBAL_NAMES = ["host", "overSsh", "socket", "format", "quiet"] as const;
 
 /** Help texts are wrapped if at least this much width is left for them. */
 const HELP_WIDTH_MIN = 24;
@@ -12,6 +13,7 @@ const HELP_WIDTH_MIN = 24;
 /** Adds what all commands share: the global options, and that errors are thrown. */
 export function prepared(command: Command): Command {
   return command
+    .option("-H, --host <host>", "use the daemon of this host, over ssh: [USER@]HOST or ssh://USER@HOST:PORT (default: $WEFT_HOST)")
     .option("--socket <path>", "the daemon's socket (default: $WEFT_SOCKET, else /run/weft/weft.sock)")
     .option("--format <format>", "output format: table, json or a Go template such as '{{.Name}}'")
     .option("-q, --quiet", "print only ids")
@@ -34,27 +36,42 @@ export interface CommandDefinition<O> {
   readonly examples: readonly string[];
   /** Whether the command never connects to the daemon. It then starts twice as fast, because it doesn't load the API's client. */
   readonly isLocal?: boolean;
+  /** What the command does with -H. Default: "api", for which test/unit/cli/remote.test.ts has to list it. */
+  readonly remote?: RemoteUse;
   run(session: CliSession, args: readonly string[], options: O): Promise<void>;
 }
 
-const EXAMPLES = new WeakMap<Command, readonly string[]>();
+const DEFINITIONS = new WeakMap<Command, Pick<CommandDefinition<never>, "examples" | "remote">>();
 
 /** Returns the lines of a command's examples, for its man page. */
-export const examplesOf = (command: Command): readonly string[] => EXAMPLES.get(command) ?? [];
+export const examplesOf = (command: Command): readonly string[] => DEFINITIONS.get(command)?.examples ?? [];
+
+/** Returns what a command has declared about -H. */
+export const remoteUseOf = (command: Command): RemoteUse | undefined => DEFINITIONS.get(command)?.remote;
+
+/** "cluster store move" */
+export const fullName = (command: Command): string =>
+  command.parent?.parent ? `${fullName(command.parent)} ${command.name()}` : command.name();
 
 /** Adds a command and returns it, so the caller can add its options. */
 export function addCommand<O extends object>(parent: Command, host: CliRun, definition: CommandDefinition<O>): Command {
   const [name, ...parameters] = definition.usage.split(" ");
   const command = prepared(new Command(name)).description(definition.summary).copyInheritedSettings(parent);
   for (const parameter of parameters) command.argument(parameter);
-  EXAMPLES.set(command, definition.examples);
+  DEFINITIONS.set(command, definition);
   const examples = definition.examples.map((line) => (line === "" ? "" : `  ${line}`));
   command.addHelpText("after", `\nExamples:\n${examples.join("\n")}\n`);
   command.action(async () => {
-    const { ApiClient } = definition.isLocal ? { ApiClient: undefined } : await import("../api/client.ts");
-    const session = new CliSession(host, globalOptions(command), (path) => new ApiClient!(path));
+    const { remote: use = "api" } = definition;
+    const options = globalOptions(command);
+    const remote = remoteOf(fullName(command), use, options, host.env);
+    const isClient = !definition.isLocal && (use !== "there" || remote === null);
+    const { ApiClient } = isClient ? await import("../api/client.ts") : { ApiClient: undefined };
+    const session = new CliSession(host, options, remote, (daemon) => new ApiClient!(daemon));
     try {
-      await definition.run(session, command.args, command.opts() as O);
+      const code = use === "there" ? await runElsewhere(session, fullName(command), command.opts()) : null;
+      if (code === null) await definition.run(session, command.args, command.opts() as O);
+      else host.exitCode = code;
     } finally {
       session.close();
     }

@@ -46,6 +46,7 @@ export function register(program: Command, host: CliRun): void {
       "weft daemon --settings --config F        # checks the file F, and lists the resulting values",
     ],
     isLocal: true,
+    remote: "refused",
     async run(session, _, flags) {
       if (flags.yes && !flags.purge) throw new UsageError("-y only works with --purge: use both, or neither");
       const {

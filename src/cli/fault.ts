@@ -2,7 +2,7 @@
 //
 // A fault lasts as long as its command. The command ends with a signal, or when its standard input closes, which the system does when a
 // test is killed.
-import { userInfo } from "node:os";
+import { hostname, userInfo } from "node:os";
 import type { Command } from "commander";
 import { effectText } from "../api/fault-text.ts";
 import type { AddFaultRequest } from "../api/generated/weft/v1/AddFaultRequest.ts";
@@ -24,7 +24,8 @@ async function hold(session: CliSession, flags: CommonFlags, request: AddFaultRe
   const { host, client } = session;
   const lasts = flags.for === undefined ? null : durationMs(flags.for);
   if (lasts === 0) throw new UsageError(`invalid --for "${flags.for}": use a time longer than 0, such as 30s`);
-  const by = `${userInfo().username} (process ${process.ppid})`;
+  // A process id would mean another process on the daemon's host.
+  const by = `${userInfo().username} (${session.remote === null ? `process ${process.ppid}` : `on ${hostname()}`})`;
   const wanted: AddFaultRequest = { ...request, ...portsOf(flags.port), durationMs: lasts ?? 0, by };
   const interrupted = host.interrupted();
   const closed = lasts === null ? host.inputClosed() : null;

@@ -22,6 +22,7 @@ export function register(program: Command, host: CliRun): void {
       "sudo ln -s $(command -v weft) /usr/local/libexec/podman/gvproxy      # podman machine starts it from then on",
     ],
     isLocal: true,
+    remote: "ignored",
     async run(session, _, { version, ...flags }) {
       if (version) return session.print(`gvproxy version ${GVPROXY_VERSION}, by Weft\n`);
       session.host.exitCode = await host.runGvproxy(flags, session.options.socket);

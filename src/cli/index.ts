@@ -1,12 +1,14 @@
 // The command line: takes argv and returns an exit code. 0: success. 1: the daemon refused, or the command failed; the reason is on stderr.
-// 2: the command line is wrong. 78: the daemon's configuration is wrong, as in sysexits.h, so systemd doesn't start it again. `run` returns
-// the exit code of its program, and as in Docker 125 if it fails itself.
+// 2: the command line is wrong. 78: the daemon's configuration is wrong, as in sysexits.h, so systemd doesn't start it again. 77: another
+// host has refused this user. `run` returns the exit code of its program, and as in Docker 125 if it fails itself.
 //
 // Only the module of the command that argv names is loaded, because loading all of them takes noticeably long.
-import { Command, CommanderError } from "commander";
+import { Command, CommanderError, Option } from "commander";
 import { documentPath } from "../base/paths.ts";
 import { printable } from "../base/text-output.ts";
 import { ConfigError, VERSION } from "../config/defaults.ts";
+import { EXIT_REFUSED, SshError } from "../remote/errors.ts";
+import { decodedWords, OVER_SSH } from "../remote/words.ts";
 import { commandIndex, shortcutsText, withFullName, withPlainOptions } from "./arguments.ts";
 import { noteRepeated, prepared } from "./command.ts";
 import { withRemedy } from "./docker-words.ts";
@@ -109,7 +111,12 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
   },
 };
 
-const COMMANDS: Readonly<Record<string, CommandEntry>> = Object.assign({}, ...Object.values(GROUPS));
+/** Commands that only Weft itself runs, over ssh. Help, man pages and completion leave them out. */
+const HIDDEN: Readonly<Record<string, Pick<CommandEntry, "load">>> = {
+  "dial-stdio": { load: () => import("./dial-stdio.ts") },
+};
+
+const COMMANDS: Readonly<Record<string, Pick<CommandEntry, "load">>> = Object.assign({}, ...Object.values(GROUPS), HIDDEN);
 
 /** Returns the command's name, before commander has any definitions. */
 const commandName = (argv: readonly string[]): string | undefined => argv[commandIndex(argv)];
@@ -119,6 +126,7 @@ export async function programFor(argv: readonly string[], host: CliRun): Promise
   const program = prepared(new Command("weft"))
     .description("Container and VM networking in a single userspace daemon")
     .version(VERSION, "-V, --version")
+    .addOption(new Option(OVER_SSH).hideHelp())
     .configureOutput({
       writeOut: (text) => void host.stdout.write(text),
       writeErr: (text) => void host.stderr.write(text.replace(/^error: /, "weft: ")),
@@ -157,13 +165,20 @@ function exitCodeOf(error: unknown, host: CliHost): number {
   }
   if (error instanceof ReportedError) return EXIT_FAILED;
   host.stderr.write(`weft: ${printable(error instanceof Error ? error.message : String(error))}\n`);
+  if (error instanceof SshError && error.reason === "refused") return EXIT_REFUSED;
   if (error instanceof ConfigError) return error.onCommandLine ? EXIT_USAGE : EXIT_CONFIG;
   return error instanceof UsageError ? EXIT_USAGE : EXIT_FAILED;
 }
 
 /** Runs one command line and returns the exit code. */
-export async function runCli(words: readonly string[], host: CliHost): Promise<number> {
-  const run: CliRun = { ...host, exitCode: 0 };
+export async function runCli(given: readonly string[], host: CliHost): Promise<number> {
+  let words: readonly string[];
+  try {
+    words = decodedWords(given);
+  } catch (error) {
+    return exitCodeOf(error, host);
+  }
+  const run: CliRun = { ...host, exitCode: 0, words };
   if (words[0] === COMPLETE) {
     const { complete } = await import("./completion/candidates.ts");
     return await complete(words.slice(2), run, (line) => programFor(line, run));
@@ -177,6 +192,8 @@ export async function runCli(words: readonly string[], host: CliHost): Promise<n
     return run.exitCode;
   } catch (error) {
     const code = exitCodeOf(error, host);
-    return code !== 0 && commandName(argv) === "run" ? EXIT_RUN_FAILED : code;
+    // The laptop needs to know of a refusal, and then ends with 125 itself.
+    const isForLaptop = code === EXIT_REFUSED && argv.includes(OVER_SSH);
+    return code !== 0 && commandName(argv) === "run" && !isForLaptop ? EXIT_RUN_FAILED : code;
   }
 }

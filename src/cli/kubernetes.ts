@@ -24,6 +24,7 @@ export function register(program: Command, host: CliRun): void {
       "weft kubernetes manifest --packages | kubectl apply -f -     # if Weft's package is installed on each node",
     ],
     isLocal: true,
+    remote: "ignored",
     async run(session, _, { image, packages = false, podCidr, encapsulate, set = [] }) {
       if ((image === undefined) !== packages) {
         throw new UsageError(

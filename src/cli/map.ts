@@ -63,7 +63,7 @@ export function register(program: Command, host: CliRun): void {
       "weft map                                               # until ctrl-c",
       "weft map --port 8080 --no-open",
       "weft map --cluster                                     # all hosts; works only on a manager",
-      "ssh -t -L 9470:127.0.0.1:9470 db-1 sudo weft map       # the map of another host: open the address that it prints",
+      "weft map -H db-1                                       # the map of another host, in your browser",
     ],
     async run(session, _, { port = PORT, open, cluster = false }) {
       // Without a daemon there is nothing to show, and the error says what to do.

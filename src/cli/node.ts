@@ -126,7 +126,7 @@ async function waitUntilServing(session: CliSession, waitMs: number): Promise<St
     try {
       const leftMs = deadline - performance.now();
       const attemptMs = waitMs === 0 ? ATTEMPT_MAX_MS : Math.min(ATTEMPT_MAX_MS, Math.max(ATTEMPT_MIN_MS, Math.round(leftMs)));
-      const status = await session.client.call("node", "Status", {}, attemptMs);
+      const status = await session.client.call("node", "Status", {}, { greetingMs: attemptMs });
       if (status.state === "serving" || waitMs === 0) return status;
       throw unavailable(`the weft daemon is ${status.state}`);
     } catch (error) {
@@ -163,7 +163,8 @@ function registerVersion(program: Command, host: CliRun): void {
       const { commit, time } = readBuild();
       const client = { Version: VERSION, NodeVersion: process.version, GitCommit: commit, BuildTime: time };
       const daemon = await session.client.call("node", "Version", {}).catch((error: WeftError) => {
-        if (error.code !== "UNAVAILABLE") throw error;
+        // Nothing else would say what is wrong with another host.
+        if (error.code !== "UNAVAILABLE" || session.remote !== null) throw error;
         return undefined;
       });
       const document = { ...client, Client: client, Daemon: daemon === undefined ? null : versionDocument(daemon) };

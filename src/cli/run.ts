@@ -178,6 +178,7 @@ export function register(program: Command, host: CliRun): void {
         "weft run --rm -e MODE=test -e LANG --env-file app.env -- env",
         "weft run --rm --egress 'github.com,*.example.com:443' --user agent -- ./agent   # reaches only these, and lists what else it tried",
       ],
+      remote: "there",
       async run(session, argv, flags) {
         const logBytes = logSize(flags.logOpt);
         await (flags.detach ? background(session, argv, flags, logBytes) : foreground(session, argv, flags));

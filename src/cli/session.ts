@@ -2,12 +2,14 @@
 //
 // `--format table`, the default, is for reading. `json` is for programs; a list is one JSON array. Anything else is a Go template that is
 // applied to each object, and `table {{.A}}\t{{.B}}` prints the results as a table. `-q` only prints ids.
-import type { ApiClient } from "../api/client.ts";
+import type { ApiClient, RemoteDaemon } from "../api/client.ts";
 import { WeftError } from "../base/errors.ts";
 import { printable } from "../base/text-output.ts";
-import { type DaemonFlags, socketPath } from "../config/defaults.ts";
+import { type DaemonFlags, DEFAULT_SOCKET, socketPath } from "../config/defaults.ts";
 import type { GvproxyFlags } from "../config/gvproxy.ts";
-import { ReportedError, UsageError } from "./errors.ts";
+import type { SshHost } from "../remote/host.ts";
+import type { SshOptions } from "../remote/ssh.ts";
+import { noHostError, ReportedError, UsageError } from "./errors.ts";
 import { HEADING_FUNCTIONS } from "./template/functions.ts";
 import { compileTemplate } from "./template/template.ts";
 import { METHODS } from "./template/values.ts";
@@ -17,7 +19,7 @@ import { table } from "./text.ts";
 export interface CliHost {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly stdout: { write(text: string | Uint8Array): unknown };
-  readonly stderr: { write(text: string): unknown };
+  readonly stderr: { write(text: string | Uint8Array): unknown };
   readonly stdoutIsTerminal: boolean;
   /** The width of the terminal; undefined: there is no terminal, or its width is unknown. */
   readonly columns: number | undefined;
@@ -34,6 +36,8 @@ export interface CliHost {
    * Reads nothing, and ignores an input with unread data.
    */
   inputClosed(): AbortSignal;
+  /** Returns a signal that aborts when nobody reads standard output any more. Only on a host with the whole of Weft. */
+  outputClosed(): AbortSignal;
   /** Runs the daemon until it stops, and returns its exit code. */
   runDaemon(flags: DaemonFlags): Promise<number>;
   /** Runs as gvproxy until it is stopped, and returns the exit code. */
@@ -46,9 +50,14 @@ export interface CliHost {
 export interface CliRun extends CliHost {
   /** The exit code if the command succeeds. `weft run` sets it to the program's. */
   exitCode: number;
+  /** The command line after "weft". */
+  readonly words: readonly string[];
 }
 
 export interface GlobalOptions {
+  readonly host?: string;
+  /** Whether a laptop runs this command here. */
+  readonly overSsh?: boolean;
   readonly socket?: string;
   readonly format?: string;
   readonly quiet?: boolean;
@@ -68,12 +77,15 @@ export interface ListView<T> {
 export class CliSession {
   readonly host: CliRun;
   readonly options: GlobalOptions;
-  readonly #connect: (socketPath: string) => ApiClient;
+  /** The host of -H or WEFT_HOST; null: the daemon is on this computer. */
+  readonly remote: SshHost | null;
+  readonly #connect: (daemon: string | RemoteDaemon) => ApiClient;
   #client: ApiClient | undefined;
 
-  constructor(host: CliRun, options: GlobalOptions, connect: (socketPath: string) => ApiClient) {
+  constructor(host: CliRun, options: GlobalOptions, remote: SshHost | null, connect: (daemon: string | RemoteDaemon) => ApiClient) {
     this.host = host;
     this.options = options;
+    this.remote = remote;
     this.#connect = connect;
   }
 
@@ -85,12 +97,21 @@ export class CliSession {
     return this.options.format || "table";
   }
 
+  /** The socket of this computer's daemon. Throws on systems that have none, unless the user has named a socket. */
   get socketPath(): string {
-    return socketPath(this.options.socket, this.host.env);
+    const path = socketPath(this.options.socket, this.host.env);
+    if (path === DEFAULT_SOCKET && process.platform !== "linux") throw noHostError();
+    return path;
+  }
+
+  /** How commands start ssh. */
+  get sshOptions(): SshOptions {
+    return { env: this.host.env, outlivesInterrupt: true, onStderr: (text) => void this.host.stderr.write(text) };
   }
 
   get client(): ApiClient {
-    this.#client ??= this.#connect(this.socketPath);
+    const { remote: host, options } = this;
+    this.#client ??= this.#connect(host === null ? this.socketPath : { host, socketPath: options.socket, ssh: this.sshOptions });
     return this.#client;
   }
 

@@ -46,6 +46,7 @@ function registerCreate(parent: Command, host: CliRun): void {
       "weft vm create --network shop --owner alice db                                # Alice's programs may use its sockets",
       "weft vm create --network shop --tap db                                        # for Firecracker, Cloud Hypervisor and libvirt",
     ],
+    remote: "there",
     async run(session, [given], flags) {
       const request = createRequest(given ?? flags.name, flags, {});
       const machine = { ownerUid: ownerOf(flags.owner, session.host.env), mtuBytes: flags.mtu ?? 0, taps: flags.tap ?? false };
@@ -161,6 +162,7 @@ function registerList(parent: Command, host: CliRun): void {
     usage: "ls",
     summary: "List virtual machines",
     examples: ["weft vm ls", "weft vm ls --format json"],
+    remote: "there",
     async run(session) {
       const nowMs = Date.now();
       const rows = (await listVms(session)).map((one) => ({ ...sandboxRow(one, nowMs), Owner: one.machine!.ownerUid }));
@@ -179,6 +181,7 @@ function registerShow(parent: Command, host: CliRun): void {
     usage: "show <vm>",
     summary: "Show how to start a virtual machine with its network cards",
     examples: ["weft vm show db", "weft vm show --format '{{(index .Cards 0).Datagram}}' db"],
+    remote: "there",
     async run(session, [reference]) {
       const { sandbox } = await session.client.call("sandbox", "Inspect", { sandbox: reference! });
       requireMachine(sandbox!);
@@ -192,6 +195,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
     usage: "update <name>",
     summary: "Change a virtual machine's --egress and --ingress lists; other connections stay open",
     examples: ["weft vm update --ingress web:5432 db", "weft vm update --no-egress db"],
+    remote: "there",
     async run(session, [reference], flags) {
       const { sandbox } = await session.client.call("sandbox", "Update", { sandbox: reference!, ...changedLists(flags) });
       session.reportWarnings(sandbox!.warnings);
@@ -206,6 +210,7 @@ function registerRemove(parent: Command, host: CliRun): void {
     usage: "rm <vm...>",
     summary: "Disconnect virtual machines from their networks; the machines keep running",
     examples: ["weft vm rm db"],
+    remote: "there",
     run: (session, references, { force = false }) =>
       session.forEach(references, async (reference) => {
         const { sandbox } = await session.client.call("sandbox", "Inspect", { sandbox: reference });

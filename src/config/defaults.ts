@@ -6,8 +6,12 @@ import { dirname, join, resolve } from "node:path";
 import { WeftError } from "../base/errors.ts";
 import { ROOT } from "../base/paths.ts";
 
+const PACKAGE = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as { name: string; version: string };
+
 /** Weft's version, from package.json. */
-export const VERSION = (JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as { version: string }).version;
+export const VERSION = PACKAGE.version;
+/** Whether this is the package for laptops, which has neither the daemon nor the addon. */
+export const IS_CLIENT_PACKAGE = PACKAGE.name === "weft-cli";
 
 /** The commit that a build was made from. Both fields are empty if the sources weren't a checkout. */
 export interface Build {

@@ -15,6 +15,7 @@ export interface CliResult {
 
 export interface CliSetting {
   readonly socketPath?: string;
+  readonly env?: Readonly<Record<string, string>>;
   readonly columns?: number;
   readonly rows?: number;
   readonly terminal?: boolean;
@@ -31,14 +32,14 @@ export async function cli(argv: readonly string[], setting: CliSetting = {}): Pr
   let daemon: DaemonFlags | undefined;
   let gvproxy: GvproxyFlags | undefined;
   const host: CliHost = {
-    env: setting.socketPath === undefined ? {} : { WEFT_SOCKET: setting.socketPath },
+    env: { ...setting.env, ...(setting.socketPath === undefined ? {} : { WEFT_SOCKET: setting.socketPath }) },
     stdout: {
       write(text) {
         stdout.push(Buffer.from(text as string));
         setting.onOutput?.(String(text));
       },
     },
-    stderr: { write: (text) => stderr.push(text) },
+    stderr: { write: (text) => stderr.push(Buffer.from(text).toString()) },
     stdoutIsTerminal: setting.terminal ?? false,
     columns: setting.columns,
     size: () => (setting.columns === undefined ? null : { columns: setting.columns, rows: setting.rows ?? 24 }),
@@ -46,6 +47,7 @@ export async function cli(argv: readonly string[], setting: CliSetting = {}): Pr
     readInput: async () => Buffer.from(setting.typed ?? ""),
     interrupted: () => setting.interrupted ?? new AbortController().signal,
     inputClosed: () => new AbortController().signal,
+    outputClosed: () => new AbortController().signal,
     async runDaemon(flags) {
       daemon = flags;
       return 0;

@@ -14,7 +14,7 @@ const REMOVED: readonly RegExp[] = [
   // With the first, every start of Node takes twice as long.
   /^(NODE_EXTRA_CA_CERTS|SSL_CERT_(FILE|DIR)|CURL_CA_BUNDLE)$/,
   // They would lead tests to the user's own daemons.
-  /^WEFT_(SOCKET|STATE_DIR)$/,
+  /^WEFT_(HOST|SOCKET|STATE_DIR)$/,
   /^(DOCKER|COMPOSE|CONTAINERS?|CONTAINERD|CNI|ETCD|ETCDCTL|KUBERNETES)_/,
   /^(KUBECONFIG|NOTIFY_SOCKET|SSH_AUTH_SOCK|DBUS_SESSION_BUS_ADDRESS|DISPLAY|WAYLAND_DISPLAY)$/,
   // Weft gives sockets to the user behind sudo, and opens a browser for that user.

@@ -2,6 +2,7 @@
 // meaning follows from its name in these definitions: `<network>` is the name of a network, `<file>` is left to the shell.
 import type { Command, Option } from "commander";
 import { socketPath } from "../../config/defaults.ts";
+import { chosenHost } from "../../remote/host.ts";
 import { PROGRAM_COMMANDS, SHORTCUTS, withFullName } from "../arguments.ts";
 import type { CliRun } from "../session.ts";
 import { filterKeys, filterValues } from "./filters.ts";
@@ -31,6 +32,8 @@ const PROGRAM_NAME = 2;
 
 /** How long the daemon may take. The user has pressed a key and is waiting. */
 const ANSWER_MS = 500;
+/** The same for another host, including the login. */
+const REMOTE_ANSWER_MS = 2000;
 
 /** Objects that the daemon knows, by the name of the argument or of the option's value. */
 const OBJECTS: Readonly<Record<string, readonly Find[]>> = {
@@ -110,7 +113,8 @@ interface Cursor {
   readonly optionsOver: boolean;
   /** The option whose value comes next. */
   readonly option: Option | undefined;
-  /** The value of --socket. */
+  /** The values of -H and --socket. */
+  readonly host: string | undefined;
   readonly socket: string | undefined;
 }
 
@@ -131,9 +135,11 @@ function placeOf(program: Command, words: readonly string[]): Cursor {
   let count = 0;
   let optionsOver = false;
   let option: Option | undefined;
+  let host: string | undefined;
   let socket: string | undefined;
   for (const word of words) {
     if (option !== undefined) {
+      if (option.long === "--host") host = word;
       if (option.long === "--socket") socket = word;
       option = undefined;
     } else if (word === "--") {
@@ -141,6 +147,7 @@ function placeOf(program: Command, words: readonly string[]): Cursor {
     } else if (/^-./.test(word) && !optionsOver) {
       const before = optionBefore(command, word);
       if (before?.required) option = before;
+      host = /^(?:--host=|-H=?)(.+)/.exec(word)?.[1] ?? host;
       if (word.startsWith("--socket=")) socket = word.slice("--socket=".length);
     } else {
       const next = command.commands.find((one) => one.name() === word || one.aliases().includes(word));
@@ -149,7 +156,7 @@ function placeOf(program: Command, words: readonly string[]): Cursor {
       optionsOver ||= count > 0 && PROGRAM_COMMANDS.includes(command.name());
     }
   }
-  return { command, count, optionsOver, option, socket };
+  return { command, count, optionsOver, option, host, socket };
 }
 
 /** "network rm" */
@@ -172,18 +179,28 @@ const optionsOf = (command: Command): Candidate[] =>
     .map(({ long, short, description }) => ({ text: long ?? short!, about: description }));
 
 /** Asks the daemon. If it is down, there are no candidates, because an error would disturb the user's typing. */
-async function objects(finds: readonly Find[], path: string): Promise<Candidate[]> {
+async function objects(finds: readonly Find[], { host: given, socket }: Cursor, env: CliRun["env"]): Promise<Candidate[]> {
   const { ApiClient } = await import("../../api/client.ts");
-  const client = new ApiClient(path);
-  // A call can't be cancelled, and would keep the process alive.
-  const late = setTimeout(() => process.exit(PRINTED), ANSWER_MS).unref();
+  let client: InstanceType<typeof ApiClient> | undefined;
+  let late: NodeJS.Timeout | undefined;
   try {
-    return (await Promise.all(finds.map((find) => find(client)))).flat();
+    const host = chosenHost(given, env);
+    // ssh must ask for no password. The variables also reach the ssh for a jump host, which the setting doesn't.
+    const ssh = { settings: ["BatchMode=yes"], env: { ...env, SSH_ASKPASS_REQUIRE: "force", SSH_ASKPASS: "false" } };
+    const asked = new ApiClient(host === null ? socketPath(socket, env) : { host, socketPath: socket, ssh });
+    client = asked;
+    // A call that has reached the daemon would keep the process alive.
+    const giveUp = (): void => {
+      asked.close();
+      process.exit(PRINTED);
+    };
+    late = setTimeout(giveUp, host === null ? ANSWER_MS : REMOTE_ANSWER_MS).unref();
+    return (await Promise.all(finds.map((find) => find(asked)))).flat();
   } catch {
     return [];
   } finally {
     clearTimeout(late);
-    client.close();
+    client?.close();
   }
 }
 
@@ -197,9 +214,9 @@ export async function complete(
 ): Promise<number> {
   const line = withFullName(words.slice(words[0] === "help" ? 1 : 0, -1));
   const place = placeOf(await programFor(line), line);
-  const { command, count, optionsOver, socket } = place;
+  const { command, count, optionsOver } = place;
   const current = words.at(-1) ?? "";
-  const ask = (finds: readonly Find[]): Promise<Candidate[]> => objects(finds, socketPath(socket, run.env));
+  const ask = (finds: readonly Find[]): Promise<Candidate[]> => objects(finds, place, run.env);
   const print = (candidates: readonly Candidate[], prefix = ""): number => {
     for (const { text, about = "" } of candidates) {
       if (`${prefix}${text}`.startsWith(current)) run.stdout.write(`${prefix}${text}${about && `\t${about}`}\n`);

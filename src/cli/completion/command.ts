@@ -91,6 +91,7 @@ export function register(program: Command, host: CliRun): void {
       "source <(weft completion bash)                       # in ~/.bashrc; for zsh, after compinit in ~/.zshrc",
     ],
     isLocal: true,
+    remote: "ignored",
     async run(session, [shell]) {
       if (!Object.hasOwn(SCRIPTS, shell!)) throw new UsageError(`unknown shell "${shell}": use bash, zsh or fish`);
       session.print(SCRIPTS[shell!]!);

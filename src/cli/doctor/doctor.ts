@@ -35,6 +35,7 @@ export function register(program: Command, host: CliRun): void {
       "weft doctor --format 'table {{.Level}}\\t{{.Check}}\\t{{.Remedy}}'",
     ],
     isLocal: true,
+    remote: "there",
     async run(session, _, flags) {
       const examined = await examine(session, flags);
       const checks = isElsewhere(examined) ? HOST_CHECKS.filter(({ isOfNetwork }) => !isOfNetwork) : [...HOST_CHECKS, ...PEER_CHECKS];

@@ -117,10 +117,12 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   purge: ["dns", "docker", "nat", "netns", "records", "routes", "store"],
   // The CLI is a client: what it knows of the daemon is the API. Programs in sandboxes are its own children. `weft doctor` also examines
   // the host as a daemon would, which may not be able to start.
-  cli: ["api", "netns", "nat", "dns", "policy", "map", "records"],
+  cli: ["api", "netns", "nat", "dns", "policy", "map", "records", "remote"],
+  // Weft on another host, over the system's ssh. It passes bytes on, and knows no call of the API.
+  remote: [],
   // The page of `weft map`, and the server that the command is for it. Readings come from the command.
   map: ["api"],
-  api: ["controller", "cluster", "trust", "records", "datapath", "keys", "faults", "doors"],
+  api: ["controller", "cluster", "trust", "records", "datapath", "keys", "faults", "doors", "remote"],
   // What Docker asks of a driver, over the same controller as the API.
   docker: ["controller", "records", "store", "nat"],
   // The same for the runtimes of CNI and for podman, which has Docker's API.

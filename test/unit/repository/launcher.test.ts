@@ -1,10 +1,12 @@
 // bin/weft: how it starts Node, and one sentence that says what is needed if Node is missing or too old.
 import { spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
+import { PROGRAM_COMMANDS } from "../../../src/cli/arguments.ts";
+import { type CliRun, programFor } from "../../../src/cli/index.ts";
 
 const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -45,4 +47,58 @@ it("prefers the Node of Debian's package, whose daemon trusts the host's certifi
   const { stdout } = spawnSync(join(installed, "bin/weft"), ["daemon"], { encoding: "utf8" });
   const options = "--inspect-port=0.0.0.1 --use-openssl-ca --max-semi-space-size=4";
   expect(stdout).toBe(`${installed}/bin/node ${options} -- ${installed}/bin/start.cjs daemon\n`);
+});
+
+describe("for an ordinary user", () => {
+  const installed = join(folder, "rootless");
+  /** Returns which program bin/weft starts. */
+  const started = (argv: readonly string[], env: Record<string, string> = {}): string =>
+    spawnSync(join(installed, "bin/weft"), argv, {
+      encoding: "utf8",
+      env: { PATH: `${installed}/bin:${process.env.PATH}`, ...env },
+      // Root owns "/", which bin/weft looks at first.
+      ...(process.getuid!() === 0 ? { uid: 65_534 } : {}),
+    }).stdout.trim();
+
+  beforeAll(() => {
+    chmodSync(folder, 0o755);
+    for (const name of ["bin", "build"]) mkdirSync(join(installed, name), { recursive: true });
+    copyFileSync(join(ROOT, "bin/weft"), join(installed, "bin/weft"));
+    writeFileSync(join(installed, "build/weft.cjs"), "");
+    for (const name of ["node", "rootless"]) writeFileSync(join(installed, "bin", name), `#!/bin/sh\necho ${name}\n`, { mode: 0o755 });
+  });
+
+  it.each([
+    ["ps", "rootless"],
+    ["-H db-1 ps", "node"],
+    ["ps -qHdb-1", "node"],
+    ["network ls --host=db-1", "node"],
+    ["run --name a -p80 -ditH db-1 sh", "node"],
+    ["__complete -- -H db-1 rm", "node"],
+    ["run --rm -- curl -H a", "rootless"],
+    ["run -p80 curl -H a", "rootless"],
+    ["run -e -H -ite A curl --host a", "rootless"],
+    ["sandbox exec a curl -H a", "rootless"],
+  ])("`weft %s` starts %s", (line, program) => {
+    expect(started(line.split(" "))).toBe(program);
+  });
+
+  it("WEFT_HOST doesn't count for what a laptop has started", () => {
+    const lines = [["ps"], ["dial-stdio"], ["--over-ssh", "doctor"], ["--encoded", "--over-ssh", "run", "a%20b"]];
+    expect(lines.map((line) => started(line, { WEFT_HOST: "db-1" }))).toEqual(["node", "rootless", "rootless", "rootless"]);
+  });
+
+  it("knows which options of run and exec have a value", async () => {
+    const commands = [
+      ...(await programFor(["run"], {} as CliRun)).commands,
+      ...(await programFor(["sandbox"], {} as CliRun)).commands[0]!.commands,
+    ];
+    for (const command of commands.filter((one) => PROGRAM_COMMANDS.includes(one.name()))) {
+      for (const { short, long, required } of command.options) {
+        for (const flag of [short, long].filter((one) => one !== undefined && long !== "--host")) {
+          expect([flag, started([command.name(), flag!, "word", "-H", "db-1"])]).toEqual([flag, required ? "node" : "rootless"]);
+        }
+      }
+    }
+  });
 });

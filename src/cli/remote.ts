@@ -1,0 +1,66 @@
+// What -H and WEFT_HOST mean for a command, on the laptop and on the host.
+import { unavailable, WeftError } from "../base/errors.ts";
+import { IS_CLIENT_PACKAGE } from "../config/defaults.ts";
+import { chosenHost, HOST_VARIABLE, type SshHost } from "../remote/host.ts";
+import type { Streams } from "../remote/run-there.ts";
+import { noHostError, UsageError } from "./errors.ts";
+import type { CliSession, GlobalOptions } from "./session.ts";
+
+/**
+ * - `api`: runs here, and calls the host's daemon. It must not send the daemon paths or process ids of this computer.
+ * - `there`: needs the host's files or processes, so the whole command line runs there.
+ * - `own`: runs here, and uses `session.remote` itself.
+ * - `ignored`: has nothing to do with another host, or is what runs on it. -H is refused, and WEFT_HOST has no effect.
+ * - `refused`: the same, but a user might think that it acts on the host. So WEFT_HOST is refused, too.
+ */
+export type RemoteUse = "api" | "there" | "own" | "ignored" | "refused";
+
+/** Returns the host that the command uses; null: this computer. Throws UsageError. */
+export function remoteOf(
+  command: string,
+  use: RemoteUse,
+  { host, overSsh }: GlobalOptions,
+  env: Readonly<Record<string, string | undefined>>,
+): SshHost | null {
+  if (overSsh || (use === "ignored" && host === undefined)) return null;
+  let remote: SshHost | null;
+  try {
+    remote = chosenHost(host, env);
+  } catch (error) {
+    throw error instanceof WeftError ? new UsageError(error.message) : error;
+  }
+  if (remote === null || (use !== "ignored" && use !== "refused")) return remote;
+  const remedy = host === undefined ? `unset ${HOST_VARIABLE}` : "leave out -H";
+  throw new UsageError(`weft ${command} only works on this computer: ${remedy}, or log in to ${remote.name} and run it there`);
+}
+
+/** Throws unless this installation can run the daemon and programs in sandboxes. */
+export function requireWholeWeft(command: string): void {
+  if (process.platform !== "linux") throw noHostError();
+  if (!IS_CLIENT_PACKAGE) return;
+  throw unavailable(`the package weft-cli can't run weft ${command} itself: name a host with -H or WEFT_HOST, or install the package weft`);
+}
+
+/**
+ * For a command that needs the host itself: runs it on the other host, or as root for a laptop's user. Returns its exit code, or null if
+ * this process has to do the work.
+ */
+export async function runElsewhere(session: CliSession, command: string, streams: Streams): Promise<number | null> {
+  const { host, remote } = session;
+  if (remote !== null) {
+    const { runThere } = await import("../remote/run-there.ts");
+    return await runThere(remote, host.words, streams, session.sshOptions);
+  }
+  requireWholeWeft(command);
+  if (!session.options.overSsh) return null;
+  const [{ rerunWithSudo }, { followLaptop }, { MARKER }] = await Promise.all([
+    import("../remote/sudo.ts"),
+    import("../remote/run-there.ts"),
+    import("../remote/marker.ts"),
+  ]);
+  const code = await rerunWithSudo(session.socketPath, host.words);
+  if (code !== null) return code;
+  followLaptop(streams, host.outputClosed);
+  host.stdout.write(MARKER);
+  return null;
+}

@@ -1,0 +1,72 @@
+// Why Weft didn't start on a host, from the exit code of ssh and from what ssh, the login shell and Weft have printed.
+import { type ErrorCode, WeftError } from "../base/errors.ts";
+import type { SshHost } from "./host.ts";
+
+/** The host's Weft has refused this user, and its message says why. EX_NOPERM of sysexits.h. */
+export const EXIT_REFUSED = 77;
+/** ssh's own failures. All other codes are those of the command. */
+export const EXIT_SSH = 255;
+const EXIT_NOT_FOUND = 127;
+
+const CODES = {
+  /** ssh didn't reach the host. */
+  unreachable: "UNAVAILABLE",
+  /** The host refused the key or the password, or ssh refused the host's key. */
+  login: "PERMISSION_DENIED",
+  /** This computer has no ssh, or the host has no Weft that is new enough. */
+  missing: "UNAVAILABLE",
+  /** Weft on the host refused this user. */
+  refused: "PERMISSION_DENIED",
+  /** Weft on the host failed, for example because no daemon runs. */
+  failed: "UNAVAILABLE",
+  /** The connection broke after the login. */
+  lost: "UNAVAILABLE",
+} as const satisfies Record<string, ErrorCode>;
+
+export type SshFailure = keyof typeof CODES;
+
+export class SshError extends WeftError {
+  readonly reason: SshFailure;
+
+  constructor(reason: SshFailure, message: string) {
+    super(CODES[reason], message);
+    this.reason = reason;
+  }
+
+  /** Whether another attempt would fail too, until somebody changes something. */
+  get isFinal(): boolean {
+    return this.reason === "login" || this.reason === "missing" || this.reason === "refused";
+  }
+}
+
+/** The start of a line that Weft has printed, and not ssh or the shell. bin/weft says "weft needs Node ...". */
+export const WEFTS_LINE = /^weft(?:: (?!Command not found)| (?=needs ))/m;
+const LOGIN_REFUSED = /Permission denied [(]|Host key verification failed|Too many authentication failures/;
+
+/** Returns the last message of Weft, without "weft: ". */
+function lastMessage(text: string): string | undefined {
+  const line = text.split(/\r?\n/).findLast((one) => WEFTS_LINE.test(one));
+  return line?.replace(/^weft: /, "");
+}
+
+/** The error for an ssh that ended before Weft was ready. `code` null: a signal ended it. `text`: its stderr. */
+export function startError({ name }: SshHost, code: number | null, text: string): SshError {
+  const message = lastMessage(text);
+  if (code === EXIT_SSH || code === null)
+    return new SshError(LOGIN_REFUSED.test(text) ? "login" : "unreachable", `cannot log in to ${name}: \`ssh ${name}\` must work first`);
+  if (code === EXIT_REFUSED) return new SshError("refused", message ?? `${name} has refused this login: ask its administrator`);
+  const needs = `${name} needs Weft 0.3 or newer`;
+  if (message !== undefined)
+    return /^unknown (command|option) /.test(message) ? new SshError("missing", needs) : new SshError("failed", `${name}: ${message}`);
+  // csh ends with 1.
+  if (code === EXIT_NOT_FOUND || text.includes("weft: Command not found"))
+    return new SshError("missing", `${needs}: install it, or add its folder to the PATH that \`ssh ${name} printenv PATH\` shows`);
+  return new SshError(
+    "missing",
+    `Weft didn't start on ${name}, where the login ended with ${code}: \`ssh ${name} weft version\` must work first`,
+  );
+}
+
+/** The error for an ssh that ended after Weft was ready. */
+export const lostError = ({ name }: SshHost): SshError =>
+  new SshError("lost", `lost the connection to ${name}: check that \`ssh ${name}\` works, and run the command again`);

@@ -1,0 +1,50 @@
+// On the host: a user who logs in from a laptop, and may not open the daemon's socket, runs the same command again with sudo. No password
+// can be typed there, so sudo must allow it without one.
+import { spawn, spawnSync } from "node:child_process";
+import { accessSync, constants } from "node:fs";
+import { hostname, constants as os, userInfo } from "node:os";
+import { join, resolve } from "node:path";
+import { ROOT } from "../base/paths.ts";
+import { DEFAULT_SOCKET } from "../config/defaults.ts";
+import { SshError } from "./errors.ts";
+
+const SUDO = ["-n", "--", join(ROOT, "bin", "weft")];
+const SIGNALLED = 128;
+
+/** Reports whether permissions keep this user from the socket. A socket that doesn't exist is no reason for sudo. */
+function isClosed(socketPath: string): boolean {
+  try {
+    accessSync(socketPath, constants.W_OK);
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === "EACCES";
+  }
+}
+
+/** sudo's own refusal has the exit code 1, as many failures of the command have. So it is asked first. */
+function checkSudo(): void {
+  const { status, stderr } = spawnSync("sudo", [...SUDO, "--version"], { stdio: ["ignore", "ignore", "pipe"], encoding: "utf8" });
+  if (status === 0) return;
+  // sudo has its own PATH.
+  const noNode = /^weft needs Node [^;\n]*/m.exec(stderr ?? "")?.[0];
+  if (noNode !== undefined) throw new SshError("failed", `with sudo, ${noNode}: install Node for all users, or Weft's Debian package`);
+  const user = `${userInfo().username}@${hostname()}`;
+  throw new SshError("refused", `${user} may not use the daemon: allow sudo without a password`);
+}
+
+/**
+ * Returns null if this process should do the work itself. Otherwise runs `weft WORDS...` as root, with the same streams and socket, and
+ * returns its exit code. Throws SshError if sudo refuses, for which the command line's exit code is 77.
+ */
+export async function rerunWithSudo(socketPath: string, words: readonly string[]): Promise<number | null> {
+  if (process.getuid?.() === 0 || !isClosed(socketPath)) return null;
+  checkSudo();
+  // sudo drops WEFT_SOCKET.
+  const socket = socketPath === DEFAULT_SOCKET ? [] : ["--socket", resolve(socketPath)];
+  const child = spawn("sudo", [...SUDO, ...socket, ...words], { stdio: "inherit" });
+  // A terminal sends these to the command too, which decides what follows.
+  for (const signal of ["SIGINT", "SIGQUIT"] as const) process.on(signal, () => {});
+  return await new Promise((done, fail) => {
+    child.once("error", fail).once("exit", (code, signal) => done(code ?? SIGNALLED + os.signals[signal!]));
+  });
+}

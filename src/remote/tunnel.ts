@@ -1,0 +1,84 @@
+// Connects gRPC's client to a daemon on another host. `weft dial-stdio` there joins its input and output to the daemon's socket.
+//
+// grpc-js only connects to addresses, not to streams. So it gets a socket in a private folder, or on Windows a named pipe, which other
+// users can't write to. That takes one connection, and is removed as soon as it has it. A TCP port would be open to all users of the
+// computer.
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { unavailable } from "../base/errors.ts";
+import { EXIT_SSH, lostError, type SshError } from "./errors.ts";
+import type { SshHost } from "./host.ts";
+import { openWeft, type SshOptions } from "./ssh.ts";
+
+export const DIAL_COMMAND = "dial-stdio";
+
+/** A socket's path has at most 103 bytes on macOS. */
+const FOLDER_MAX_BYTES = 85;
+
+export interface Tunnel {
+  /** Where gRPC connects. */
+  readonly path: string;
+  /** Whether the daemon's output has ended. */
+  readonly isOver: boolean;
+  /** Resolves when ssh has ended: with an error if it lost the host, and with null if the daemon closed the connection. */
+  readonly ended: Promise<SshError | null>;
+  close(): void;
+}
+
+/** Returns a path for a socket that only this user can connect to. */
+function privatePath(): { readonly path: string; remove(): void } {
+  if (process.platform === "win32") return { path: `\\\\.\\pipe\\weft-${randomBytes(16).toString("hex")}`, remove() {} };
+  const folder = mkdtempSync(join(Buffer.byteLength(tmpdir()) > FOLDER_MAX_BYTES ? "/tmp" : tmpdir(), "weft-"));
+  return { path: join(folder, "api"), remove: () => rmSync(folder, { recursive: true, force: true }) };
+}
+
+/** `socketPath`: on the host; undefined: the one that its `weft` uses. Throws SshError if the login fails. */
+export async function openTunnel(host: SshHost, socketPath: string | undefined, options: SshOptions): Promise<Tunnel> {
+  const weft = await openWeft(host, [...(socketPath ? ["--socket", socketPath] : []), DIAL_COMMAND], options);
+  const { stdin, stdout } = weft.child;
+  const server = createServer();
+  let place: ReturnType<typeof privatePath> | undefined;
+  let isOver = false;
+  const stopListening = (): void => {
+    server.close();
+    place?.remove();
+  };
+  const close = (): void => {
+    isOver = true;
+    stopListening();
+    stdout.unpipe();
+    weft.release();
+  };
+  stdout.once("end", () => {
+    isOver = true;
+  });
+  server.once("connection", (socket) => {
+    stopListening();
+    socket.on("error", () => {}).pipe(stdin);
+    stdout.pipe(socket);
+    socket.once("close", () => {
+      isOver = true;
+      stdin.end();
+      stdout.resume();
+    });
+  });
+  try {
+    place = privatePath();
+    await once(server.listen(place.path), "listening");
+  } catch (error) {
+    close();
+    throw unavailable(`cannot create a socket for ${host.name}: ${(error as Error).message}: set TMPDIR to a folder that you may write to`);
+  }
+  return {
+    path: place.path,
+    get isOver() {
+      return isOver;
+    },
+    ended: weft.ended.then((code) => (code === EXIT_SSH || code === null ? lostError(host) : null)),
+    close,
+  };
+}
