@@ -76,11 +76,12 @@ export function register(program: Command, host: CliRun): void {
       session.printObject({ URL: server.url }, () => `${server.url}\n`);
       if (!session.quiet) session.report("anyone with this address can see the map until you press ctrl-c");
       const browser = open && session.host.stdoutIsTerminal ? browserOf(session.host.env) : undefined;
-      browser?.open(server.linkFor(browser.uid));
+      const forget = browser?.open(server);
       await new Promise((done) => {
         if (over.aborted) done(undefined);
         over.addEventListener("abort", done, { once: true });
       });
+      forget?.();
       await server.close();
     },
   })

@@ -1,11 +1,11 @@
 // The server of `weft map`: who gets the page, and who the connections.
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { Server, ServerCredentials, type ServerWritableStream } from "@grpc/grpc-js";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { SERVICES } from "../../../src/api/proto.ts";
 import { browserOf } from "../../../src/map/browser.ts";
 import { type MapServer, serveMap } from "../../../src/map/serve.ts";
@@ -115,6 +115,20 @@ it.each([
   ["sudo", { WAYLAND_DISPLAY: "wayland-0", SUDO_USER: "ada", SUDO_UID: "1000" }, 0, 1000],
 ])("opens a browser as the user who has it: %s", (_, env, uid, expected) => {
   expect(browserOf(env, uid)?.uid).toBe(expected);
+});
+
+it("on macOS, gives the browser a private file that leads to the map", async () => {
+  const bin = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));
+  onTestFinished(() => rmSync(bin, { recursive: true }));
+  writeFileSync(join(bin, "open"), '#!/bin/sh\necho "$*" >"$0.new" && /bin/mv "$0.new" "$0.got"\n', { mode: 0o755 });
+  const forget = browserOf({ PATH: bin }, 501, "darwin")!.open(server);
+  await expect.poll(() => existsSync(join(bin, "open.got"))).toBe(true);
+  const path = readFileSync(join(bin, "open.got"), "utf8").trim();
+  expect(path).not.toContain(secret);
+  expect(readFileSync(path, "utf8")).toContain(`content="0; url=${server.url}"`);
+  expect(statSync(dirname(path)).mode & 0o077).toBe(0);
+  forget();
+  expect(existsSync(dirname(path))).toBe(false);
 });
 
 it("names the port that is taken", async () => {
