@@ -6,7 +6,7 @@
 // write there leaves it for the next ones. What the build leaves for daemons lacks most functions, because none has served yet. A modification time
 // of 0 marks it, and the first daemon that has served replaces it: soon after its start, because V8 discards the code of functions that aren't called any more.
 "use strict";
-const { readFileSync, renameSync, statSync, writeFileSync } = require("fs");
+const { existsSync, readFileSync, renameSync, statSync, writeFileSync } = require("fs");
 const Module = require("module");
 const { dirname, join } = require("path");
 const { setFlagsFromString } = require("v8");
@@ -17,9 +17,11 @@ const NEEDED = [20, 19];
 const SERVED_MS = 5000;
 /** V8 collects a daemon's garbage when there is so much of it, compared with what is in use. By itself it waits for up to three times as much. */
 const GARBAGE_PERCENT = 30;
-const IS_DAEMON = process.argv.includes("daemon") || process.argv[2] === "gvproxy";
+const DAEMON_BUNDLE = join(__dirname, "../build/weft-daemon.cjs");
+/** The package weft-cli has no daemon, and its command says so. */
+const IS_DAEMON = (process.argv.includes("daemon") || process.argv[2] === "gvproxy") && existsSync(DAEMON_BUNDLE);
 /** Commands start faster without the code of the daemon, which the other bundle has as well. */
-const BUNDLE = join(__dirname, IS_DAEMON ? "../build/weft-daemon.cjs" : "../build/weft.cjs");
+const BUNDLE = IS_DAEMON ? DAEMON_BUNDLE : join(__dirname, "../build/weft.cjs");
 
 const [major, minor] = process.versions.node.split(".").map(Number);
 if (major < NEEDED[0] || (major === NEEDED[0] && minor < NEEDED[1])) {

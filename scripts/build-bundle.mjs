@@ -5,6 +5,7 @@
 //   worker.cjs         the datapath's thread
 //   store-worker.cjs   the store's thread
 //   lmdb.cjs           LMDB, with its addon lmdb.node
+//   client/            the client library of the package weft-cli, its types, and the licences of that package
 //   modules/           files that bundled packages read while they run
 //   LICENSES           the licences of all bundled packages
 //   weft.cdx.json      a list of these and of the addon's crates, for scanners
@@ -13,11 +14,12 @@
 // so V8 reads half as much code for each command. Packages are a tenth of the size, install without a network, and are the same for Debian,
 // npm and containers.
 import { execFileSync } from "node:child_process";
-import { copyFileSync, cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { compileFunction } from "node:vm";
 import { rolldown } from "rolldown";
 import { billOfMaterials } from "./bill-of-materials.mjs";
+import { writeClientEntries } from "./build-client.mjs";
 import { licenseTexts } from "./licenses.mjs";
 import { ROOT, StepError } from "./steps.mjs";
 
@@ -26,10 +28,13 @@ const MODULES = join(ROOT, "node_modules");
 const ENTRIES = {
   "weft.cjs": "build/dist/src/main.js",
   "weft-daemon.cjs": "build/dist/src/main.js",
+  "client/index.cjs": "build/dist/src/api/library.js",
   "worker.cjs": "build/dist/src/datapath/shard/worker.js",
   "store-worker.cjs": "build/dist/src/store/lmdb-worker.js",
   "lmdb.cjs": "node_modules/lmdb/dist/index.cjs",
 };
+/** The bundles of weft-cli. */
+const CLIENTS = ["weft.cjs", "client/index.cjs"];
 /** Folders that bundled packages expect relative to themselves. */
 const PACKAGE_FILES = ["grpc-health-check/proto", "@grpc/reflection/build/proto/grpc"];
 
@@ -82,10 +87,11 @@ const lateModules = (code) => code.replaceAll(/(__commonJSMin\()\((\([\w$, ]*\) 
 /** V8 reads an ASCII file in half the time. @param {string} code */
 const toAscii = (code) => code.replaceAll(/[^\0-\x7f]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
 
-/** Returns the files of all bundled modules. */
+/** Returns the files of each bundle's modules. */
 async function bundle() {
-  /** @type {Set<string>} */
-  const files = new Set();
+  /** @type {Map<string, string[]>} */
+  const files = new Map();
+  mkdirSync(join(OUTPUT, "client"), { recursive: true });
   for (const [file, entry] of Object.entries(ENTRIES)) {
     const modules = await rolldown({
       input: join(ROOT, entry),
@@ -93,7 +99,7 @@ async function bundle() {
       external: ["lmdb", /\.node$/, ...(file === "weft.cjs" ? [/daemon\/daemon\.js$/] : [])],
       // A bundler can't follow this package's other format.
       resolve: { alias: { "jsonc-parser": join(MODULES, "jsonc-parser/lib/esm/main.js") } },
-      plugins: [ownFolders, lmdbAddon, ...(file === "weft.cjs" ? [clientsOnly] : [])],
+      plugins: [ownFolders, lmdbAddon, ...(CLIENTS.includes(file) ? [clientsOnly] : [])],
       // Does for other modules what lateModules does.
       optimization: { pifeForModuleWrappers: false },
       logLevel: "warn",
@@ -104,7 +110,7 @@ async function bundle() {
       comments: { jsdoc: false },
       paths: { lmdb: "./lmdb.cjs" },
     });
-    for (const id of output[0].moduleIds) files.add(id);
+    files.set(file, output[0].moduleIds);
     const code = toAscii(lateModules(output[0].code));
     compileFunction(code.replace(/^#!.*/, ""), [], { filename: file }); // throws if the replacements have broken the syntax
     writeFileSync(join(OUTPUT, file), code);
@@ -136,15 +142,18 @@ function copyPackageFiles() {
 /** "node_modules/a/node_modules/@b/c/index.js" -> "node_modules/a/node_modules/@b/c" @param {string} file */
 const packageFolder = (file) => /^.*[/]node_modules[/](?:@[^/]+[/])?[^/]+/.exec(file.split(sep).join("/"))?.[0];
 
-/** Returns the packages that contain the files. @param {Set<string>} files @returns {import("./licenses.mjs").Package[]} */
+/** Returns the packages that contain the files. @param {string[]} files @returns {import("./licenses.mjs").Package[]} */
 function packagesOf(files) {
-  const folders = new Set([...files].map(packageFolder).filter((folder) => folder !== undefined));
+  const folders = new Set(files.map(packageFolder).filter((folder) => folder !== undefined));
   return [...folders].map((folder) => ({ folder, ...JSON.parse(readFileSync(join(folder, "package.json"), "utf8")) }));
 }
 
 const addon = copyAddon();
 copyPackageFiles();
-const packages = packagesOf((await bundle()).add(join(addon, "package.json")));
+const bundled = await bundle();
+writeClientEntries(join(OUTPUT, "client"));
+writeFileSync(join(OUTPUT, "client/LICENSES"), licenseTexts(packagesOf(CLIENTS.flatMap((file) => bundled.get(file) ?? []))));
+const packages = packagesOf([...[...bundled.values()].flat(), join(addon, "package.json")]);
 writeFileSync(join(OUTPUT, "LICENSES"), licenseTexts(packages));
 writeFileSync(join(OUTPUT, "weft.cdx.json"), billOfMaterials(packages));
 execFileSync(process.execPath, [join(ROOT, "bin/code-cache.cjs")], { stdio: "inherit" });

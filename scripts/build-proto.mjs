@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import protobuf from "protobufjs";
+import { libraryTypes } from "./library-types.mjs";
 
 const ROOT = join(import.meta.dirname, "..");
 /** `longs`: how 64-bit integers are represented, matching the code that uses the types (src/api/proto.ts, src/store/etcd/client.ts). */
@@ -16,11 +17,16 @@ const APIS = [
 const files = (folder, ending) => readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(ending));
 
 /** @param {string} folder below ROOT */
-function schema(folder) {
+function load(folder) {
   const root = new protobuf.Root();
   root.resolvePath = (_, target) => join(ROOT, folder, target);
-  root.loadSync(files(join(ROOT, folder), ".proto"));
-  const text = JSON.stringify(JSON.stringify(root.toJSON()));
+  // The mode keeps comments that start with two slashes.
+  return root.loadSync(files(join(ROOT, folder), ".proto"), { alternateCommentMode: true });
+}
+
+/** @param {string} folder below ROOT */
+function schema(folder) {
+  const text = JSON.stringify(JSON.stringify(load(folder).toJSON()));
   return `// The .proto files of ${folder}/, as protobufjs writes them.\nexport const SCHEMA =\n  ${text};\n`;
 }
 
@@ -51,6 +57,8 @@ function generate({ folder, target, longs }) {
       );
     }
     writeFileSync(join(scratch, "schema.ts"), schema(folder));
+    if (folder === "proto")
+      writeFileSync(join(scratch, "library.ts"), libraryTypes(/** @type {protobuf.Namespace} */ (load(folder).lookup("weft.v1"))));
     rmSync(join(ROOT, target), { recursive: true, force: true });
     renameSync(scratch, join(ROOT, target));
   } finally {

@@ -45,8 +45,13 @@ const STAGES = [
   {
     key: "proto",
     name: "API types (protobuf)",
-    inputs: ["proto", "src/store/etcd/rpc.proto", "scripts/build-proto.mjs", NPM_TOOLS],
-    outputs: ["src/api/generated/network.ts", "src/api/generated/schema.ts", "src/store/etcd/generated/schema.ts"],
+    inputs: ["proto", "src/store/etcd/rpc.proto", "scripts/build-proto.mjs", "scripts/library-types.mjs", NPM_TOOLS],
+    outputs: [
+      "src/api/generated/network.ts",
+      "src/api/generated/schema.ts",
+      "src/api/generated/library.ts",
+      "src/store/etcd/generated/schema.ts",
+    ],
     command: ["node", "scripts/build-proto.mjs"],
   },
   {
@@ -66,6 +71,7 @@ const STAGES = [
       "package.json",
       "native/Cargo.lock",
       "scripts/build-bundle.mjs",
+      "scripts/build-client.mjs",
       "scripts/bill-of-materials.mjs",
       "bin/code-cache.cjs",
       NPM_TOOLS,
@@ -79,6 +85,7 @@ const STAGES = [
       "lmdb.cjs",
       "lmdb.node",
       "modules",
+      "client/index.cjs",
       "LICENSES",
       "weft.cdx.json",
     ].map((name) => `build/${name}`),

@@ -1,5 +1,6 @@
 // `npm run package`: builds Weft and packs it into build/packages: a tarball for npm, on Debian a .deb, and a container image. All contain
-// what `files` in package.json lists. `npm run package -- deb` makes only the .deb and the tarball.
+// what `files` in package.json lists. `npm run package -- deb` makes only the .deb and the tarball. weft-cli, for
+// laptops and programs, is a second tarball (package-client.mjs).
 //
 // The .deb brings its own Node, since Debian 12 and Ubuntu have none that is new enough. The first run fetches it; the others need no
 // network. The Caddy for domains is a package of its own (package-caddy.mjs).
@@ -24,6 +25,7 @@ import { gzipSync } from "node:zlib";
 import { billWithNode } from "./bill-of-materials.mjs";
 import { build } from "./build.mjs";
 import { makeCaddyDeb } from "./package-caddy.mjs";
+import { makeClientTarball } from "./package-client.mjs";
 import { makeImage } from "./package-image.mjs";
 import { caddyFor } from "./release/caddy.mjs";
 import { nodeFor } from "./release/inputs.mjs";
@@ -199,7 +201,7 @@ export async function makeDeb(tarball, architecture, node, output = OUTPUT, comp
   return name;
 }
 
-const KINDS = ["npm", "deb", "image", "caddy"];
+const KINDS = ["npm", "cli", "deb", "image", "caddy"];
 
 /** @param {string[]} wanted */
 async function main(wanted) {
@@ -213,6 +215,7 @@ async function main(wanted) {
   mkdirSync(OUTPUT, { recursive: true });
   // The others are made from it.
   const tarball = await step("npm tarball", makeTarball);
+  if (wanted.includes("cli")) await step("npm tarball of weft-cli", () => makeClientTarball(OUTPUT));
   if (wanted.includes("deb")) {
     const pack = async () => await makeDeb(tarball, debianArchitecture(), await nodeFor(debianArchitecture()));
     await step("Debian package, with Node", () => (existsSync("/usr/bin/dpkg-deb") ? pack() : "needs dpkg-deb"));

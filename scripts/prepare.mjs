@@ -8,7 +8,7 @@ import { report } from "./steps.mjs";
 function whyUnbuildable() {
   // npm passes --global on to the npm that prepares the package. That npm then links the temporary folder instead of installing into it.
   if (process.env.npm_config_global === "true") {
-    return "npm can't install from git with --global: in a clone, run `npm run package` and `npm install --global build/packages/weft-*.tgz`";
+    return "npm can't install from git with --global: in a clone, run `npm run package` and `npm install --global build/packages/weft-[0-9]*.tgz`";
   }
   const missing = ["cargo", "cc", "clang"].filter((program) => spawnSync(program, ["--version"], { stdio: "ignore" }).error !== undefined);
   if (missing.length === 0) return null;

@@ -1,8 +1,10 @@
 // The entry point of bin/weft: passes the arguments and the process's streams to the CLI, and exits with its code.
 import { fstatSync } from "node:fs";
+import { Socket } from "node:net";
 import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
 import { type CliHost, runCli } from "./cli/index.ts";
+import { requireWholeWeft } from "./cli/remote.ts";
 import { IS_CLIENT_PACKAGE } from "./config/defaults.ts";
 import { native } from "./ports/native.ts";
 
@@ -13,11 +15,23 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   process.exit(1);
 });
 
-/** Calls `closed` at the end of standard input, unless data comes first. */
+/** Calls `closed` at the end of a pipe or socket at standard input, unless data comes first. */
 function watchByReading(closed: () => void): void {
   const { stdin } = process;
+  if (!(stdin instanceof Socket) || stdin.isTTY) return;
   stdin.once("end", closed).once("data", () => stdin.off("end", closed).pause());
   stdin.on("error", closed).unref();
+}
+
+/** Reports whether another program has the other end. */
+function canClose(fd: number): boolean {
+  const stream = fstatSync(fd);
+  return stream.isFIFO() || stream.isSocket();
+}
+
+function loadDaemon() {
+  requireWholeWeft();
+  return import("./daemon/daemon.ts");
 }
 
 const host: CliHost = {
@@ -46,30 +60,26 @@ const host: CliHost = {
   },
   inputClosed() {
     const controller = new AbortController();
-    const input = fstatSync(0);
-    const canClose = input.isFIFO() || input.isSocket();
-    if (!canClose) return controller.signal;
     // Reading consumes the rest of a script that arrives on the same input, but only the addon can watch without it.
     if (IS_CLIENT_PACKAGE) watchByReading(() => controller.abort());
-    else if (!native().watchInput(0, () => controller.abort())) controller.abort();
+    else if (canClose(0) && !native().watchInput(0, () => controller.abort())) controller.abort();
     return controller.signal;
   },
   outputClosed() {
     const controller = new AbortController();
-    const output = fstatSync(1);
-    if (output.isFIFO() || output.isSocket()) native().watchInput(1, () => controller.abort());
+    if (canClose(1)) native().watchInput(1, () => controller.abort());
     return controller.signal;
   },
   async runDaemon(flags) {
-    const { runDaemon } = await import("./daemon/daemon.ts");
+    const { runDaemon } = await loadDaemon();
     return runDaemon(flags);
   },
   async runGvproxy(flags, socket) {
-    const { runGvproxy } = await import("./daemon/daemon.ts");
+    const { runGvproxy } = await loadDaemon();
     return runGvproxy(flags, socket);
   },
   async purgeDaemon(flags, say) {
-    const { purgeDaemon } = await import("./daemon/daemon.ts");
+    const { purgeDaemon } = await loadDaemon();
     return purgeDaemon(flags, say);
   },
 };

@@ -8,6 +8,7 @@ import { billForArm64 } from "../bill-of-materials.mjs";
 import { build } from "../build.mjs";
 import { makeDeb, makeTarball, OUTPUT, packImage } from "../package.mjs";
 import { makeCaddyDeb } from "../package-caddy.mjs";
+import { makeClientTarball } from "../package-client.mjs";
 import { ROOT, report, run, StepError, step } from "../steps.mjs";
 import { debianSystem } from "./debian-system.mjs";
 import { MOUNTS, mountedCaddy, mountedNode } from "./inputs.mjs";
@@ -68,6 +69,7 @@ try {
   mkdirSync(OUTPUT, { recursive: true });
   writeFileSync(join(OUTPUT, `release-notes-${version}.md`), notes);
   const tarball = await step("npm tarball", makeTarball);
+  await step("npm tarball of weft-cli", () => makeClientTarball(OUTPUT));
   for (const architecture of ARCHITECTURES) {
     await step(`Debian package for ${architecture}`, () => makeDeb(tarball, architecture, mountedNode(architecture)));
     await step(`Caddy's package for ${architecture}`, () => makeCaddyDeb(architecture, mountedCaddy(architecture), OUTPUT));

@@ -4,7 +4,7 @@
 // Calls have no time limit, but connecting has one, because gRPC would wait forever for a server that doesn't answer. For a daemon on
 // another host, that time starts after the login. All calls share one ssh, and the first call after its end starts another.
 import { Client, connectivityState, credentials, type ServiceError, status } from "@grpc/grpc-js";
-import { unavailable, WeftError } from "../base/errors.ts";
+import { invalidArgument, unavailable, WeftError } from "../base/errors.ts";
 import type { SshHost } from "../remote/host.ts";
 import type { SshOptions } from "../remote/ssh.ts";
 import type { Tunnel } from "../remote/tunnel.ts";
@@ -72,6 +72,8 @@ export class ApiClient {
   readonly #daemon: string | RemoteDaemon;
   readonly #greetingMs: number;
   readonly #closed = new AbortController();
+  /** gRPC's own `close` lets them go on. */
+  readonly #calls = new Set<{ cancel(): void }>();
   #channel: Channel | undefined;
   #login: Promise<Channel> | undefined;
 
@@ -99,7 +101,7 @@ export class ApiClient {
         else if (late !== undefined) fail(late);
         else void this.#explain(error, channel).then(fail);
       });
-      const greeting = this.#expectGreeting(channel, call, greetingMs);
+      const greeting = this.#watch(channel, call, greetingMs);
       const cancel = (): void => call.cancel();
       signal?.addEventListener("abort", cancel, { once: true });
     });
@@ -123,7 +125,7 @@ export class ApiClient {
       throw error;
     }
     const call = channel.client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request as unknown);
-    const greeting = this.#expectGreeting(channel, call, this.#greetingMs);
+    const greeting = this.#watch(channel, call, this.#greetingMs);
     const cancel = (): void => call.cancel();
     signal?.addEventListener("abort", cancel, { once: true });
     if (isAborted()) cancel();
@@ -140,9 +142,10 @@ export class ApiClient {
     }
   }
 
-  /** Also ends a login. */
+  /** Also ends calls that are under way, and a login. */
   close(): void {
     this.#closed.abort();
+    for (const call of this.#calls) call.cancel();
     this.#drop();
   }
 
@@ -190,8 +193,9 @@ export class ApiClient {
   }
 
   /** Cancels the call if the server doesn't greet in time. Returns a function to call when the call ends; it returns that error. */
-  #expectGreeting({ client }: Channel, call: { cancel(): void }, ms: number): () => WeftError | undefined {
+  #watch({ client }: Channel, call: { cancel(): void }, ms: number): () => WeftError | undefined {
     let late: WeftError | undefined;
+    this.#calls.add(call);
     const timer = setTimeout(() => {
       if (client.getChannel().getConnectivityState(false) === connectivityState.READY) return;
       // The connection was accepted, possibly only by the kernel, and nothing has come since.
@@ -202,6 +206,7 @@ export class ApiClient {
     }, ms);
     return () => {
       clearTimeout(timer);
+      this.#calls.delete(call);
       return late;
     };
   }
@@ -217,6 +222,8 @@ export class ApiClient {
     const lost = tunnel?.isOver ? await tunnel.ended : null;
     if (lost !== null) return lost;
     const details = error.details ?? error.message;
+    const [, mistake] = /^Request message serialization failure: \.?(.*)/s.exec(details) ?? [];
+    if (mistake !== undefined) return invalidArgument(`invalid request: ${mistake}: compare it with the message in proto/weft/v1`);
     if (error.code === status.UNAVAILABLE && typeof this.#daemon === "string") return unreachable(this.#daemon, details);
     // A call that this program cancels doesn't get here. So the daemon cancelled it, because it stopped.
     if (error.code === status.CANCELLED || error.code === status.UNAVAILABLE)

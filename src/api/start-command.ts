@@ -1,6 +1,6 @@
 // The command that starts a daemon on this host, for remedies: systemd's if a package's service is installed, or else the program itself.
 import { existsSync } from "node:fs";
-import { DEFAULT_SOCKET } from "../config/defaults.ts";
+import { DEFAULT_SOCKET } from "../config/socket.ts";
 
 /** This folder exists if systemd is running (sd_booted(3)). */
 const SYSTEMD = "/run/systemd/system";

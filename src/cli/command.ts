@@ -69,7 +69,7 @@ export function addCommand<O extends object>(parent: Command, host: CliRun, defi
     const { ApiClient } = isClient ? await import("../api/client.ts") : { ApiClient: undefined };
     const session = new CliSession(host, options, remote, (daemon) => new ApiClient!(daemon));
     try {
-      const code = use === "there" ? await runElsewhere(session, fullName(command), command.opts()) : null;
+      const code = use === "there" ? await runElsewhere(session, command.opts()) : null;
       if (code === null) await definition.run(session, command.args, command.opts() as O);
       else host.exitCode = code;
     } finally {

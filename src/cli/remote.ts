@@ -1,9 +1,10 @@
 // What -H and WEFT_HOST mean for a command, on the laptop and on the host.
 import { unavailable, WeftError } from "../base/errors.ts";
 import { IS_CLIENT_PACKAGE } from "../config/defaults.ts";
+import { noHostError } from "../config/socket.ts";
 import { chosenHost, HOST_VARIABLE, type SshHost } from "../remote/host.ts";
 import type { Streams } from "../remote/run-there.ts";
-import { noHostError, UsageError } from "./errors.ts";
+import { UsageError } from "./errors.ts";
 import type { CliSession, GlobalOptions } from "./session.ts";
 
 /**
@@ -35,23 +36,25 @@ export function remoteOf(
 }
 
 /** Throws unless this installation can run the daemon and programs in sandboxes. */
-export function requireWholeWeft(command: string): void {
+export function requireWholeWeft(): void {
   if (process.platform !== "linux") throw noHostError();
-  if (!IS_CLIENT_PACKAGE) return;
-  throw unavailable(`the package weft-cli can't run weft ${command} itself: name a host with -H or WEFT_HOST, or install the package weft`);
+  if (IS_CLIENT_PACKAGE)
+    throw unavailable(
+      "the package weft-cli has no daemon and starts no programs: install the package weft, or name a host that has it, with -H or WEFT_HOST",
+    );
 }
 
 /**
  * For a command that needs the host itself: runs it on the other host, or as root for a laptop's user. Returns its exit code, or null if
  * this process has to do the work.
  */
-export async function runElsewhere(session: CliSession, command: string, streams: Streams): Promise<number | null> {
+export async function runElsewhere(session: CliSession, streams: Streams): Promise<number | null> {
   const { host, remote } = session;
   if (remote !== null) {
     const { runThere } = await import("../remote/run-there.ts");
     return await runThere(remote, host.words, streams, session.sshOptions);
   }
-  requireWholeWeft(command);
+  requireWholeWeft();
   if (!session.options.overSsh) return null;
   const [{ rerunWithSudo }, { followLaptop }, { MARKER }] = await Promise.all([
     import("../remote/sudo.ts"),

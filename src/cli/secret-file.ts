@@ -22,7 +22,8 @@ async function readPrivate(session: CliSession, flag: string, path: string, what
   try {
     file = await open(path, "r");
     const { mode, size } = await file.stat();
-    if ((mode & OTHERS) !== 0)
+    // Windows has no such modes.
+    if ((mode & OTHERS) !== 0 && process.platform !== "win32")
       session.report(
         `warning: ${path} has mode 0${(mode & 0o777).toString(8)}: other users of this host can read the ${what}; run chmod 600 ${path}`,
       );

@@ -5,11 +5,12 @@
 import type { ApiClient, RemoteDaemon } from "../api/client.ts";
 import { WeftError } from "../base/errors.ts";
 import { printable } from "../base/text-output.ts";
-import { type DaemonFlags, DEFAULT_SOCKET, socketPath } from "../config/defaults.ts";
+import type { DaemonFlags } from "../config/defaults.ts";
 import type { GvproxyFlags } from "../config/gvproxy.ts";
+import { localSocketPath } from "../config/socket.ts";
 import type { SshHost } from "../remote/host.ts";
 import type { SshOptions } from "../remote/ssh.ts";
-import { noHostError, ReportedError, UsageError } from "./errors.ts";
+import { ReportedError, UsageError } from "./errors.ts";
 import { HEADING_FUNCTIONS } from "./template/functions.ts";
 import { compileTemplate } from "./template/template.ts";
 import { METHODS } from "./template/values.ts";
@@ -99,9 +100,7 @@ export class CliSession {
 
   /** The socket of this computer's daemon. Throws on systems that have none, unless the user has named a socket. */
   get socketPath(): string {
-    const path = socketPath(this.options.socket, this.host.env);
-    if (path === DEFAULT_SOCKET && process.platform !== "linux") throw noHostError();
-    return path;
+    return localSocketPath(this.options.socket, this.host.env);
   }
 
   /** How commands start ssh. */

@@ -49,7 +49,8 @@ export class ConfigError extends WeftError {
 
 // ── locations ──
 
-export const DEFAULT_SOCKET = "/run/weft/weft.sock";
+export { DEFAULT_SOCKET, SOCKET_VARIABLE, socketPath } from "./socket.ts";
+
 export const DEFAULT_STATE_DIR = "/var/lib/weft";
 export const DEFAULT_CONFIG = "/etc/weft/weft.json";
 /** Docker's port for the same purpose. */
@@ -67,7 +68,6 @@ export const RELAY_MBIT_MAX = 100_000;
 export const DOCKER_PLUGIN = "/run/docker/plugins/weft.sock";
 export const DOCKER_API = "/var/run/docker.sock";
 export const PODMAN_API = "/run/podman/podman.sock";
-export const SOCKET_VARIABLE = "WEFT_SOCKET";
 /** The state directory of a user's daemon (bin/rootless). */
 export const STATE_VARIABLE = "WEFT_STATE_DIR";
 
@@ -82,11 +82,6 @@ export function hostsConfig(
 ): string | undefined {
   const isOther = stateDir !== undefined || set.some((pair) => pair.startsWith("stateDir=")) || Boolean(env[STATE_VARIABLE]);
   return !isOther && exists(DEFAULT_CONFIG) ? DEFAULT_CONFIG : undefined;
-}
-
-/** The daemon's socket: the given one, $WEFT_SOCKET, or the default. "unix:///a" and "unix:/a" mean "/a". */
-export function socketPath(given: string | undefined, env: Readonly<Record<string, string | undefined>>): string {
-  return (given || env[SOCKET_VARIABLE] || DEFAULT_SOCKET).replace(/^unix:(\/\/)?/, "");
 }
 
 /** The file with the connections to services. It is next to the socket, because that folder is on an in-memory file system. */

@@ -27,6 +27,7 @@ it("makes the same bytes in another folder", () => {
   run("git", "clone", "--quiet", ROOT, clone);
   const sums = readFileSync(join(release, "SHA256SUMS"), "utf8");
   for (const ending of ["_amd64.deb", "_arm64.deb", ".tgz", "-amd64.tar.gz", "-arm64.tar.gz"]) expect(sums).toContain(`${ending}\n`);
+  expect(sums).toContain(`weft-cli-${VERSION}.tgz\n`);
   for (const architecture of ["amd64", "arm64"]) expect(sums).toContain(`weft-caddy_${VERSION}_${architecture}.deb\n`);
   expect(readFileSync(join(releaseOf(clone), "SHA256SUMS"), "utf8")).toBe(sums);
 });

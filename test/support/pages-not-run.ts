@@ -35,6 +35,16 @@ export const NOT_RUN: readonly NotRun[] = [
     ],
   },
   {
+    page: "docs/api.md",
+    reason: "test/e2e/client-package.test.ts installs the package, and runs the example",
+    commands: ["npm install --save-dev vitest path/to/weft-cli-*.tgz", "npx vitest run"],
+  },
+  {
+    page: "docs/cli.md",
+    reason: "test/e2e/remote.test.ts and test/nightly/remote.test.ts have a host with sshd",
+    commands: ["weft -H db-1 service ls", "export WEFT_HOST=db-1", "weft policy apply --network shop -f policy.yaml", "weft map --cluster"],
+  },
+  {
     page: "docs/macvlan.md",
     reason: "test/nightly/lan-dhcp.test.ts has a DHCP server",
     commands: ["weft sandbox create --network lan --ip dhcp nas"],
@@ -110,7 +120,8 @@ export const NOT_RUN: readonly NotRun[] = [
     commands: [
       "npm run package",
       "apt install ./build/packages/weft*.deb",
-      "npm install --global build/packages/weft-*.tgz",
+      "npm install --global build/packages/weft-[0-9]*.tgz",
+      "npm install --global build/packages/weft-cli-*.tgz",
       "weft daemon",
       "npm run build",
       "npm run demo",
@@ -148,7 +159,7 @@ export const NOT_RUN: readonly NotRun[] = [
   {
     page: "docs/map.md",
     reason: "the map stays until it is stopped, and needs a browser: test/unit/map and test/nightly/map.test.ts have both",
-    commands: ["weft map", "weft map --cluster", "ssh -t -L 9470:127.0.0.1:9470 db-1 sudo weft map"],
+    commands: ["weft map", "weft map --cluster", "weft map -H db-1"],
   },
   {
     page: "docs/peers.md",

@@ -1,0 +1,63 @@
+// What programs import from the package weft-cli: the API's services as objects, over the same client that the command line uses. Methods
+// and types come from the .proto files, so a new call needs nothing here.
+import { invalidArgument } from "../base/errors.ts";
+import { localSocketPath } from "../config/socket.ts";
+import { chosenHost, parseHost } from "../remote/host.ts";
+import { ApiClient, type RemoteDaemon } from "./client.ts";
+import type { CallOptions, Services } from "./generated/library.ts";
+import { SERVICES } from "./proto.ts";
+
+export { WeftError } from "../base/errors.ts";
+
+/** Without `host` and `socket`, WEFT_HOST and WEFT_SOCKET decide, as for the command line. */
+export interface ConnectOptions {
+  /** A host that the system's ssh reaches: "db-1", "me@db-1", "ssh://me@db-1:2222". */
+  readonly host?: string | undefined;
+  /** The path of the daemon's socket; with `host`, on that host. */
+  readonly socket?: string | undefined;
+  /** Ends the attempt to connect, which otherwise waits for as long as ssh asks the user. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface Weft extends Services {
+  /** Ends the connection. Until then, one over ssh keeps the process alive. */
+  close(): void;
+}
+
+function daemonOf(options: ConnectOptions): string | RemoteDaemon {
+  const forms = 'write connect(), connect({ host: "db-1" }) or connect({ socket: "/run/weft/weft.sock" })';
+  if (typeof options !== "object") throw invalidArgument(`invalid options ${JSON.stringify(options)}: ${forms}`);
+  const { host, socket, signal: _, ...others } = options;
+  const [unknown] = Object.keys(others);
+  if (unknown !== undefined) throw invalidArgument(`unknown option ${unknown}: ${forms}`);
+  if (socket === "") throw invalidArgument(`invalid socket "": ${forms}`);
+  if (host !== undefined) return { host: parseHost(host, "host"), socketPath: socket };
+  const chosen = socket === undefined ? chosenHost(undefined, process.env) : null;
+  return chosen === null ? localSocketPath(socket, process.env) : { host: chosen };
+}
+
+function methodsOf(client: ApiClient, service: keyof Services): object {
+  const methods = Object.entries(SERVICES[service]).map(([name, { responseStream }]) => {
+    // The generated types relate names, requests and responses.
+    const [method, key] = [name as never, name.replace(/^./, (letter) => letter.toLowerCase())];
+    const call = (request = {}, { signal }: CallOptions = {}): unknown =>
+      responseStream
+        ? client.stream(service, method, request as never, signal)
+        : client.call(service, method, request as never, { signal });
+    return [key, call];
+  });
+  return Object.fromEntries(methods);
+}
+
+/** Connects to a daemon, and resolves once it has answered. A call after a lost connection connects again. Throws WeftError. */
+export async function connect(options: ConnectOptions = {}): Promise<Weft> {
+  const client = new ApiClient(daemonOf(options));
+  try {
+    await client.call("node", "Version", {}, { signal: options.signal });
+  } catch (error) {
+    client.close();
+    throw error;
+  }
+  const services = (Object.keys(SERVICES) as (keyof typeof SERVICES)[]).map((name) => [name, methodsOf(client, name)]);
+  return { ...(Object.fromEntries(services) as Services), close: () => client.close() };
+}
