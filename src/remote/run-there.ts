@@ -1,6 +1,6 @@
 // Commands that need the host itself, such as `weft run`, run there through ssh. Both ends are here.
 //
-// On a terminal, ssh gives the command one, and passes on ctrl-c and the window's size. Otherwise ssh passes on no signal, and its end
+// With -t, ssh gives the command a terminal, and passes on ctrl-c and the window's size. Otherwise ssh passes on no signal, and its end
 // sends none. So the command's input carries the names of signals, unless its program reads that input (-i). And when ssh ends, the host's
 // end sends itself SIGTERM.
 import type { Socket } from "node:net";
@@ -24,8 +24,8 @@ export interface Streams {
 
 /** Runs the command with the streams of this process, and returns its exit code. Throws SshError. */
 export async function runThere(host: SshHost, words: readonly string[], streams: Streams, options: SshOptions): Promise<number> {
-  // A terminal would merge stderr into stdout, and change line breaks.
-  const terminal = isatty(0) && (streams.tty === true || (isatty(1) && isatty(2)));
+  // Not without -t: a terminal merges stderr into stdout, and ssh would stop a command that runs in the background to read it.
+  const terminal = streams.tty === true && isatty(0);
   let isLost = false;
   const onStderr = (text: string | Uint8Array): void => {
     isLost = /^(Connection to .* closed by remote host|Timeout, server .* not responding|client_loop: .*)\.?\r?\n$/m.test(String(text));
