@@ -1,6 +1,6 @@
 // Why Weft didn't start on a host, from the exit code of ssh and from what ssh, the login shell and Weft have printed.
 import { type ErrorCode, WeftError } from "../base/errors.ts";
-import type { SshHost } from "./host.ts";
+import { loginOf, type SshHost } from "./host.ts";
 
 /** The host's Weft has refused this user, and its message says why. EX_NOPERM of sysexits.h. */
 export const EXIT_REFUSED = 77;
@@ -50,23 +50,24 @@ function lastMessage(text: string): string | undefined {
 }
 
 /** The error for an ssh that ended before Weft was ready. `code` null: a signal ended it. `text`: its stderr. */
-export function startError({ name }: SshHost, code: number | null, text: string): SshError {
+export function startError(host: SshHost, code: number | null, text: string): SshError {
+  const [name, login] = [host.name, loginOf(host)];
   const message = lastMessage(text);
   if (code === EXIT_SSH || code === null)
-    return new SshError(LOGIN_REFUSED.test(text) ? "login" : "unreachable", `cannot log in to ${name}: \`ssh ${name}\` must work first`);
+    return new SshError(LOGIN_REFUSED.test(text) ? "login" : "unreachable", `cannot log in to ${name}: \`ssh ${login}\` must work first`);
   if (code === EXIT_REFUSED) return new SshError("refused", message ?? `${name} has refused this login: ask its administrator`);
   const needs = `${name} needs Weft 0.3 or newer`;
   if (message !== undefined)
     return /^unknown (command|option) /.test(message) ? new SshError("missing", needs) : new SshError("failed", `${name}: ${message}`);
   // csh ends with 1.
   if (code === EXIT_NOT_FOUND || text.includes("weft: Command not found"))
-    return new SshError("missing", `${needs}: install it, or add its folder to the PATH that \`ssh ${name} printenv PATH\` shows`);
+    return new SshError("missing", `${needs}: install it, or add its folder to the PATH that \`ssh ${login} printenv PATH\` shows`);
   return new SshError(
     "missing",
-    `Weft didn't start on ${name}, where the login ended with ${code}: \`ssh ${name} weft version\` must work first`,
+    `Weft didn't start on ${name}, where the login ended with ${code}: \`ssh ${login} weft version\` must work first`,
   );
 }
 
 /** The error for an ssh that ended after Weft was ready. */
-export const lostError = ({ name }: SshHost): SshError =>
-  new SshError("lost", `lost the connection to ${name}: check that \`ssh ${name}\` works, and run the command again`);
+export const lostError = (host: SshHost): SshError =>
+  new SshError("lost", `lost the connection to ${host.name}: check that \`ssh ${loginOf(host)}\` works, and run the command again`);

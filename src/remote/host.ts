@@ -8,7 +8,7 @@ import { invalidArgument } from "../base/errors.ts";
 export const HOST_VARIABLE = "WEFT_HOST";
 
 export interface SshHost {
-  /** For messages, and as `ssh` takes it: "db-1", "me@db-1", "ssh://me@db-1:2222". */
+  /** For messages: "db-1", "me@db-1", "ssh://me@db-1:2222". */
   readonly name: string;
   /** A name, or an address without brackets. */
   readonly hostname: string;
@@ -48,6 +48,10 @@ export function parseHost(text: string, source: string): SshHost {
   const name = port === null ? `${login}${hostname}` : `ssh://${login}${isIPv6(hostname) ? `[${hostname}]` : hostname}:${port}`;
   return { name, hostname, user, port };
 }
+
+/** Returns what a user types after `ssh` to log in. ssh takes no URL with an IPv6 address. */
+export const loginOf = ({ hostname, user, port }: SshHost): string =>
+  `${port === null ? "" : `-p ${port} `}${user === null ? "" : `${user}@`}${hostname}`;
 
 /** Returns the host of -H, or else of WEFT_HOST; null: this computer. An empty -H is refused: it comes from a variable that isn't set. */
 export function chosenHost(given: string | undefined, env: Readonly<Record<string, string | undefined>>): SshHost | null {
