@@ -376,6 +376,18 @@ describe.each(BUILDS)("lb (%s)", (build) => {
       expect(engine.lawDifference()).toBe(0);
     });
 
+    it("passes over a member that refuses its own connection", () => {
+      const engine = network(build, [2, 3]);
+      engine.backend(backendOf(family, 2), family, addressOf(family, 2), mac(2), 65_535);
+      const syn = tcp({ source: 40000, destination: 80, flags: SYN, sequence: 7 });
+      expect(engine.run([{ port: 2, frame: toVip(family, syn, {}, 2) }]).map(({ port }) => port)).toEqual([2]);
+      const reset = tcp({ source: 80, destination: 40000, flags: RST | ACK, acknowledgment: 8 });
+      const sent = engine.run([{ port: 2, frame: toVip(family, reset, {}, 2) }]);
+      expect(frames(sent)).toEqual([[3, hex(ethernet({ source: mac(2), destination: mac(3) }, packet(family, 2, 3, syn)))]]);
+      expect(engine.drops()).toEqual({ "vip-refused": 1 });
+      expect(engine.lawDifference()).toBe(0);
+    });
+
     it("gives spares only the connections that all others refuse", () => {
       const engine = network(build);
       const weigh = (one: number, weight: number): void =>

@@ -110,7 +110,8 @@ function toVip(packet: Packet, ip: usize, vip: u32): bool {
 
   const low = lowOf(ip, SOURCE);
   const high = highOf(ip, SOURCE);
-  if (vips.at(vip).loops != 0 && answersItself(packet, ip, vip, low, high)) return true;
+  const looped = vips.at(vip).loops != 0 ? loopOf(packet, vip, low, high) : null;
+  if (looped !== null) return answerItself(packet, ip, looped);
   const host = vips.hostOf(ethernet.source(packet.offset));
   flows.seek(low, high, ports, packet.protocol);
   let flow = flows.ofClient(vip, host);
@@ -214,15 +215,19 @@ function redirect(refusal: Packet, flow: flows.Flow): bool {
   return true;
 }
 
-/** Translates a packet to the VIP if it is the answer of a member that had connected to itself. Reports whether it is. */
-function answersItself(packet: Packet, ip: usize, vip: u32, low: u64, high: u64): bool {
+/** Returns the flow if a packet to the VIP is the answer of a member that had connected to itself. */
+function loopOf(packet: Packet, vip: u32, low: u64, high: u64): flows.Flow | null {
   flows.seek(low, high, swapped(ports), packet.protocol);
   const flow = flows.ofClient(vip, 0);
-  if (flow === null) return false;
+  if (flow === null) return null;
   const member = backends.at(flow.backend);
-  if (member.addressHigh != high || member.addressLow != low) return false;
+  return member.addressHigh == high && member.addressLow == low ? flow : null;
+}
+
+function answerItself(packet: Packet, ip: usize, flow: flows.Flow): bool {
+  if (flows.isRefusal(flow, tcpFlags) && redirect(packet, flow)) return false;
   flows.touch(flow, true, tcpFlags);
-  return translate(packet, ip, fragments.LOOP, low, high, member.mac, packet.domain);
+  return translate(packet, ip, fragments.LOOP, flow.clientLow, flow.clientHigh, backends.at(flow.backend).mac, packet.domain);
 }
 
 function continueFragment(packet: Packet, ip: usize): bool {
