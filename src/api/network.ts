@@ -82,6 +82,10 @@ export function networkHandlers(controller: Controller): AllHandlers["network"] 
         warnings: [...view.warnings],
       };
     },
+    async ListNames({ network }) {
+      const names = await controller.withAllEndpoints(network, () => controller.networks.names(network));
+      return { names: names.map((one) => ({ ...one, aliases: [...one.aliases], ports: [...one.ports] })) };
+    },
     async Remove(request) {
       return { network: networkMessage(await controller.networks.remove(request.network)) };
     },

@@ -87,6 +87,7 @@ export function memberMessage(member: ServiceMemberView): ServiceMember {
     host: host ?? "",
     hostId: hostId ?? "",
     ...{ asleepSince, wokenBy, keptAwakeBy },
+    ...(member.laptop && { laptopUser: member.laptop.user, laptopSince: member.laptop.since }),
   };
 }
 

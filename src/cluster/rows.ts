@@ -244,6 +244,8 @@ const endpoint = row({
       .array(row({ port, failure: z.string().nullable() }))
       .readonly()
       .exactOptional(),
+    /** Absent: it isn't a laptop's. See records/laptops.ts. */
+    laptop: row({ user: z.string(), since: z.string() }).exactOptional(),
   }).exactOptional(),
 });
 export type EndpointRow = Readonly<z.infer<typeof endpoint>>;

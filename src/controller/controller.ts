@@ -128,6 +128,7 @@ import { explain } from "./views/explain.ts";
 import { explainFailure } from "./views/explain-failure.ts";
 import { firewallBefore } from "./views/firewalls.ts";
 import { allLabelWarnings, pluginWarnings } from "./views/label-warnings.ts";
+import { listNames } from "./views/names.ts";
 import { inspectNetwork, listNetworks, withAllEndpoints } from "./views/networks.ts";
 import { listPolicies } from "./views/policy-effects.ts";
 import { routeNotes, routeWarnings } from "./views/range-routes.ts";
@@ -182,6 +183,7 @@ const NETWORKS = {
   hide: hideNetwork,
   list: listNetworks,
   inspect: inspectNetwork,
+  names: listNames,
   /** Which sandbox, service or host has each address. */
   ends: listEnds,
   /** The addresses of one sandbox on this host. */

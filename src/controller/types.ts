@@ -6,6 +6,7 @@ import type { Domain } from "../net/domain.ts";
 import type { Exposed, PortSpec } from "../net/port-spec.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
 import type { ProgramExit } from "../netns/programs.ts";
+import type { Laptop } from "../records/laptops.ts";
 import type { PolicyRecord } from "../records/policies.ts";
 import {
   type EndpointRecord,
@@ -434,6 +435,8 @@ export interface SleepStatus {
 export interface ServiceMemberView extends SleepStatus {
   /** As another host has reported it. */
   readonly domainPorts?: DomainPorts;
+  /** Absent: it isn't a laptop's. */
+  readonly laptop?: Laptop;
   readonly sandbox: Pick<SandboxRecord, "id" | "name">;
   /** The name and the id of its host. Null: this host, which isn't in a cluster. */
   readonly host: string | null;

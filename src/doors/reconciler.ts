@@ -273,7 +273,7 @@ export class Reconciler {
     const membersOf = (service: ServiceRecord): Asked[] =>
       services
         .withoutTraffic(service)
-        .members.filter(({ isHere }) => isHere)
+        .members.filter(({ isHere, laptop }) => isHere && laptop === undefined)
         .map(({ sandbox: { id, name }, state, addresses: [first = ""] }) => ({
           ...{ id, name, namespacePath: sandboxes.inspect(id).sandbox.namespacePath, isServing: state === "serving" },
           address: state === "asleep" || state === "ended" ? "" : first,

@@ -12,6 +12,7 @@ import { type EndpointRow, sandboxOf } from "../../cluster/rows.ts";
 import { type BackendDeclaration, type Declaration, hostBackend, type VipDeclaration } from "../../datapath/declarations.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
+import { laptopOf } from "../../records/laptops.ts";
 import { WEIGHT_MAX } from "../../records/read.ts";
 import type { EndpointRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
@@ -32,6 +33,7 @@ export type BackendContext = Pick<
 interface Candidate {
   readonly weight: number;
   readonly isHere: boolean;
+  readonly isLaptop: boolean;
   /** Whether its host is down, or has reported that the member is leaving. */
   readonly isAway: boolean;
   readonly hasEnded: boolean;
@@ -77,6 +79,7 @@ function membersOf(context: BackendContext, service: ServiceRecord): Members {
     sandbox,
     weight: members.state(sandbox, service.health) === "serving" ? (sandbox.service?.weight ?? 0) : 0,
     isHere: true,
+    isLaptop: laptopOf(sandbox) !== null,
     isAway: false,
     hasEnded: members.state(sandbox, service.health) === "ended",
   }));
@@ -86,6 +89,7 @@ function membersOf(context: BackendContext, service: ServiceRecord): Members {
     row,
     weight: row.member?.state === "serving" ? row.member.weight : 0,
     isHere: false,
+    isLaptop: row.member?.laptop !== undefined,
     isAway: isAway(row.node, row.networkId) || leaves(context, row),
     hasEnded: row.member?.state === "ended",
   }));
@@ -95,13 +99,14 @@ function membersOf(context: BackendContext, service: ServiceRecord): Members {
 /**
  * Gives members on hosts that are down no new connections, unless there are no others: this host may be the one that is cut off. The same
  * holds for members on other hosts if the service prefers near ones, but these remain as spares for connections that the near ones refuse.
+ * A laptop is near everywhere.
  */
 function thinned<T extends Candidate>(candidates: readonly T[], prefersNear: boolean): (T & { readonly isSpare: boolean })[] {
   const isLeft = candidates.some(({ weight, isAway }) => weight > 0 && !isAway);
   const isNear = prefersNear && candidates.some(({ weight, isHere }) => weight > 0 && isHere);
   return candidates.map((one) => {
     const weight = isLeft && one.isAway ? 0 : one.weight;
-    const isSpare = weight > 0 && isNear && !one.isHere;
+    const isSpare = weight > 0 && isNear && !one.isHere && !one.isLaptop;
     return { ...one, weight: isSpare ? 0 : weight, isSpare };
   });
 }
@@ -195,7 +200,7 @@ function behindMesh(
       domain,
       vip,
       weight,
-      ...(spares.has(number) && { isSpare: true }),
+      ...(weight === 0 && spares.has(number) && { isSpare: true }),
       ...hostBackend(number, vip),
     }),
   );

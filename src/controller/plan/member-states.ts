@@ -1,5 +1,6 @@
 // The current state of a service's members, on this host and on others.
 import { type EndpointRow, sandboxOf } from "../../cluster/rows.ts";
+import { laptopOf } from "../../records/laptops.ts";
 import type { Id, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { Context, ViewContext } from "../state/context.ts";
 import type { MemberStatus } from "../state/member-events.ts";
@@ -16,6 +17,7 @@ export function statusHere(
   sandbox: SandboxRecord,
 ): MemberStatus {
   const self = cluster?.self?.id ?? null;
+  const laptop = laptopOf(sandbox);
   return {
     sandbox,
     host: self === null ? null : (cluster!.node(self)?.name ?? null),
@@ -25,6 +27,7 @@ export function statusHere(
     failure: members.failure(sandbox.id),
     weight: sandbox.service?.weight ?? 0,
     ...(service.sleep && members.sleep(sandbox.id)),
+    ...(laptop && { laptop }),
   };
 }
 
@@ -39,6 +42,7 @@ export function memberPart(
   const failure = members.failure(sandbox.id);
   const { keptAwakeBy: _, ...sleep } = members.sleep(sandbox.id);
   const domainPorts = context.door?.host?.domainPorts?.(sandbox.id);
+  const laptop = laptopOf(sandbox);
   return {
     ...{ service: service.id, weight: sandbox.service.weight },
     ...{ state: members.state(sandbox, service.health), since: members.since(sandbox, service.health) },
@@ -46,6 +50,7 @@ export function memberPart(
     ...(failure === null ? {} : { failure }),
     ...sleep,
     ...(domainPorts && { domainPorts }),
+    ...(laptop && { laptop }),
   };
 }
 
@@ -70,7 +75,7 @@ export function membersElsewhere(
   const isAway = awayOn(context);
   return Array.from(bySandbox.values(), (rows) => {
     const { sandboxId: id, name, node, member } = rows[0]!;
-    const { state, failure = null, weight, asleepSince, wokenBy, domainPorts } = member!;
+    const { state, failure = null, weight, asleepSince, wokenBy, domainPorts, laptop } = member!;
     const isDown = rows.every((row) => isAway(node, row.networkId));
     const isLeaving = rows.some((row) => leaves(context, row));
     const status: MemberStatus = {
@@ -84,6 +89,7 @@ export function membersElsewhere(
       ...(asleepSince && { asleepSince }),
       ...(wokenBy && { wokenBy }),
       ...(domainPorts && { domainPorts }),
+      ...(laptop && { laptop }),
     };
     return { status, rows };
   });

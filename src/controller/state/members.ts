@@ -18,6 +18,7 @@ import { isDeepStrictEqual } from "node:util";
 import { KeyedInputs } from "../../base/tracked.ts";
 import type { HealthProbe } from "../../netns/health-probe.ts";
 import type { MemberCheck } from "../../records/domains.ts";
+import { laptopOf } from "../../records/laptops.ts";
 import type { Asleep, HealthCheck, Id, MemberState, ProcessId, SandboxRecord } from "../../records/records.ts";
 import type { SleepStatus } from "../types.ts";
 
@@ -51,6 +52,8 @@ interface Member {
   watched: ProcessId | null;
   /** Whether it is on a network of the service. */
   hasAddress: boolean;
+  /** Whether it serves without a health check, even if its service has one. */
+  isLaptop?: boolean;
   /** As stored. */
   asleep?: Asleep | undefined;
   /** Set while it counts as asleep, but its program hasn't been touched. `isFinal`: a call can't stop that any more. */
@@ -115,13 +118,15 @@ export class MemberWatch {
     member.service = service;
     member.program = program;
     member.hasAddress = address !== null;
+    member.isLaptop = laptopOf(sandbox) !== null;
     member.asleep = sandbox.asleep;
     if (sandbox.asleep !== undefined) member.pendingSleep = undefined;
     if (sandbox.asleep?.wokenBy !== undefined) member.wokenBy = sandbox.asleep.wokenBy;
     if (sandbox.asleep === undefined || sandbox.asleep.wokenBy !== undefined) member.failedWake = undefined;
     this.#members.set(id, member);
     const probe = this.#options.probe;
-    const isChecked = check !== null && address !== null && probe !== undefined && program === "running" && !sandbox.asleep;
+    const isChecked =
+      check !== null && !member.isLaptop && address !== null && probe !== undefined && program === "running" && !sandbox.asleep;
     if (!isChecked || !member.check?.isFor(namespacePath, address, check)) {
       const presumed = restored ? "until-first-result" : wasHealthy ? "until-failures" : null;
       member.check?.end();
@@ -239,7 +244,7 @@ export class MemberWatch {
     if (!member.hasAddress) return "unhealthy";
     const notReady = this.#notReady.get(id);
     if (notReady !== undefined) return notReady.state;
-    if (check === null || member.check?.healthy) return this.#options.yields?.(sandbox) ? "draining" : "serving";
+    if (check === null || member.isLaptop || member.check?.healthy) return this.#options.yields?.(sandbox) ? "draining" : "serving";
     return member.check?.healthy === false ? "unhealthy" : "starting";
   }
 

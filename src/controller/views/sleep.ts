@@ -6,6 +6,7 @@ import { isOwnAddress } from "../../net/own-addresses.ts";
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
+import { laptopOf } from "../../records/laptops.ts";
 import { NO_PORT } from "../../records/published-ports.ts";
 import type { Id, MemberState, PublishedPort, SandboxRecord, ServiceRecord, SleepMode, SleepSettings } from "../../records/records.ts";
 import { viewEndpoint, viewEndpoints } from "../plan/endpoints.ts";
@@ -61,7 +62,8 @@ export function sleepWarnings(context: ViewContext, { sleep, health, ports }: Se
     .filter(({ hostMode }) => hostMode)
     .map(({ hostPort }) => `port ${hostPort} has mode=host, so it is closed while the members sleep: publish it without that mode`);
   const awake = members.flatMap((sandbox) => {
-    const reason = context.members.state(sandbox, health) === "serving" ? whyNoSleep(context, sandbox, sleep) : null;
+    const isAwake = context.members.state(sandbox, health) === "serving" && laptopOf(sandbox) === null;
+    const reason = isAwake ? whyNoSleep(context, sandbox, sleep) : null;
     return reason === null ? [] : `member ${sandbox.name} stays awake: ${reason}`;
   });
   return [...closing, ...awake];
@@ -82,7 +84,7 @@ export function sleepyMembers(context: ViewContext): SleepyMember[] {
   const { state } = context;
   return [...state.sandboxes.values()].flatMap((sandbox) => {
     const service = state.services.get(sandbox.service?.id ?? "");
-    if (service?.sleep === undefined && sandbox.asleep === undefined) return [];
+    if ((service?.sleep === undefined && sandbox.asleep === undefined) || laptopOf(sandbox) !== null) return [];
     const places = viewEndpoints(context, sandbox).flatMap(({ driver, network, endpoint }) => {
       const domain = driver.domain?.(network, endpoint);
       const addresses = [endpoint.ipv4, ipv6Of(sandbox, endpoint)].filter((text) => text !== null);
