@@ -32,8 +32,13 @@ export interface ProcessOptions {
   readonly hidden?: readonly string[];
   /** The slave of a pseudo-terminal, which the program's streams are connected to. */
   readonly terminal?: number;
+  /** A descriptor that the program gets as number 3, such as one end of `openChannel`. */
+  readonly channel?: number;
   readonly onSpawn: (pid: number) => void;
 }
+
+/** Returns the descriptors of two connected sockets: one for this process, and one for a program. */
+export const openChannel = (): readonly [near: number, far: number] => native().openChannel();
 
 /** Identifies a process to others; null if it has ended. */
 export function processOf(pid: number): ProcessId | null {
@@ -46,7 +51,7 @@ export function processOf(pid: number): ProcessId | null {
  * ENOENT or others.
  */
 export function runProcess(options: ProcessOptions): Promise<ChildExit> {
-  const { env, hostname, domainname, files, user, hidden, input = false, terminal } = options;
+  const { env, hostname, domainname, files, user, hidden, input = false, terminal, channel } = options;
   const own = {
     input,
     ...(hostname === undefined ? {} : { hostname }),
@@ -55,6 +60,7 @@ export function runProcess(options: ProcessOptions): Promise<ChildExit> {
     ...user,
     ...(hidden === undefined ? {} : { hidden: [...hidden] }),
     ...(terminal === undefined ? {} : { terminal }),
+    ...(channel === undefined ? {} : { channel }),
   };
   return native().runInNamespace(options.namespacePath, [...options.argv], { env, ...own }, options.onSpawn);
 }

@@ -267,6 +267,8 @@ export interface RunOptions {
   hidden?: string[];
   /** The slave of a pseudo-terminal, for the program's streams and as its session's controlling terminal. It is duplicated. */
   terminal?: number;
+  /** A descriptor that the program gets as number 3. It is duplicated. */
+  channel?: number;
 }
 
 export interface AdoptedTap {
@@ -519,6 +521,8 @@ export interface Native {
    * mount namespace as long as `guard` runs, and `hostname` only applies to the program.
    */
   runInNamespace(namespace: string, argv: string[], options: RunOptions, onSpawn: (pid: number) => void): Promise<ChildExit>;
+  /** Opens two connected stream sockets; both are close-on-exec. */
+  openChannel(): [near: number, far: number];
   /** Opens a pseudo-terminal; both descriptors are close-on-exec. */
   openTerminal(): { master: number; slave: number };
   /** Null if the descriptor isn't a terminal. */

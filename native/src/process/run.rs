@@ -6,8 +6,9 @@
 use std::collections::HashMap;
 use std::fs;
 use std::io::{stderr, stdin, stdout};
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::os::unix::process::ExitStatusExt;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
@@ -48,6 +49,8 @@ pub struct RunOptions {
     pub hidden: Option<Vec<String>>,
     /// The slave of a pseudo-terminal for the program's three streams. It is duplicated.
     pub terminal: Option<i32>,
+    /// A descriptor that the program gets as number 3. It is duplicated.
+    pub channel: Option<i32>,
 }
 
 /// Shows the file `source` at `target`.
@@ -93,6 +96,9 @@ pub fn run_in_namespace<'env>(
         if let Some(slave) = options.terminal {
             terminal::give(&mut command, copy_of(slave, &place.object("a terminal"))?)?;
         }
+        if let Some(channel) = options.channel {
+            give_channel(&mut command, copy_of(channel, &place.object("a channel"))?);
+        }
         if let Some(hostname) = &options.hostname {
             own_hostname(hostname, options.domainname.as_deref().unwrap_or_default())?;
         }
@@ -104,6 +110,8 @@ pub fn run_in_namespace<'env>(
         }
         Privileges { user: options.uid.zip(options.gid), confined }.give(&mut command);
         let mut child = command.spawn().map_err(|error| SystemError::io("execve", place.object(program), &error))?;
+        // It holds copies of the program's descriptors, whose other ends must see the program close them.
+        drop(command);
         if let (Some(view), Some(guard)) = (view, &options.guard) {
             view.guard(Path::new(guard));
         }
@@ -145,6 +153,21 @@ fn copy_of(raw: i32, object: &str) -> SystemResult<OwnedFd> {
     // SAFETY: only borrowed for this call; if the descriptor isn't open, copying fails.
     let borrowed = unsafe { BorrowedFd::borrow_raw(raw) };
     borrowed.try_clone_to_owned().map_err(|error| SystemError::io("dup", object, &error))
+}
+
+const CHANNEL_FD: i32 = 3;
+
+/// `channel` can't have that number itself, because Node has opened others before.
+fn give_channel(command: &mut Command, channel: OwnedFd) {
+    // SAFETY: dup2 is async-signal-safe, and the closure owns the descriptor.
+    unsafe { command.pre_exec(move || Ok(Errno::result(libc::dup2(channel.as_raw_fd(), CHANNEL_FD)).map(drop)?)) };
+}
+
+/// Returns two connected stream sockets. Both are close-on-exec.
+#[napi(catch_unwind)]
+pub fn open_channel(env: &Env) -> napi::Result<Vec<i32>> {
+    let (near, far) = UnixStream::pair().map_err(|error| SystemError::io("socketpair", "a channel", &error).into_js(env))?;
+    Ok(vec![hand_out(near.into()), hand_out(far.into())])
 }
 
 #[napi(object)]
