@@ -4,6 +4,7 @@
 //   weft-daemon.cjs    the same with the daemon
 //   worker.cjs         the datapath's thread
 //   store-worker.cjs   the store's thread
+//   forwarder.cjs      the program in a laptop's sandbox
 //   lmdb.cjs           LMDB, with its addon lmdb.node
 //   client/            the client library of the package weft-cli, its types, and the licences of that package
 //   modules/           files that bundled packages read while they run
@@ -31,6 +32,7 @@ const ENTRIES = {
   "client/index.cjs": "build/dist/src/api/library.js",
   "worker.cjs": "build/dist/src/datapath/shard/worker.js",
   "store-worker.cjs": "build/dist/src/store/lmdb-worker.js",
+  "forwarder.cjs": "build/dist/src/forward/forwarder/main.js",
   "lmdb.cjs": "node_modules/lmdb/dist/index.cjs",
 };
 /** The bundles of weft-cli. */

@@ -82,6 +82,7 @@ const STAGES = [
       "weft-daemon.cjs.cache",
       "worker.cjs",
       "store-worker.cjs",
+      "forwarder.cjs",
       "lmdb.cjs",
       "lmdb.node",
       "modules",

@@ -19,7 +19,7 @@ export const AREAS = {
   podman: /^podman|^lan-containers$/,
   policies: /polic|^(changed-lists|forbidden)$|egress/,
   relay: /relay/,
-  remote: /^(remote|windows)/,
+  remote: /^(forward|remote|windows)/,
   rootless: /rootless/,
   routed: /^routed/,
   services: /^(mesh|publish|service)-/,

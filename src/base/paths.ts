@@ -35,6 +35,8 @@ export const LMDB_PATH = join(ROOT, "build", "lmdb.cjs");
 /** The workers. Tests use these compiled ones as well, because Node 20 can't start a worker from TypeScript. */
 export const DATAPATH_WORKER_PATH = join(ROOT, "build", "worker.cjs");
 export const STORE_WORKER_PATH = join(ROOT, "build", "store-worker.cjs");
+/** The program in the sandbox of a laptop. */
+export const FORWARDER_PATH = join(ROOT, "build", "forwarder.cjs");
 
 /**
  * The network namespace of the process that opens this path. In records it means the daemon's; other processes reach that namespace through

@@ -80,6 +80,13 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
     peer: { summary: "Manage static peers, which are hosts outside the cluster: add, rm, ls", load: () => import("./peer.ts") },
     sa: { summary: "Show the security associations of encrypted networks", load: keys },
   },
+  "Laptops:": {
+    forward: {
+      summary: "Reach a network's services from this computer, and take a service's connections",
+      load: () => import("./forward.ts"),
+    },
+    grant: { summary: "Let a teammate use `weft forward`, and nothing else", load: () => import("./grant.ts") },
+  },
   "Traffic and troubleshooting:": {
     doctor: { summary: "Check this host and the paths to its peers, and suggest fixes", load: () => import("./doctor/doctor.ts") },
     map: { summary: "Show in the browser who talks to whom, and what doesn't get through", load: () => import("./map.ts") },
@@ -114,6 +121,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
 /** Commands that only Weft itself runs, over ssh. Help, man pages and completion leave them out. */
 const HIDDEN: Readonly<Record<string, Pick<CommandEntry, "load">>> = {
   "dial-stdio": { load: () => import("./dial-stdio.ts") },
+  "ssh-session": { load: () => import("./ssh-session.ts") },
 };
 
 const COMMANDS: Readonly<Record<string, Pick<CommandEntry, "load">>> = Object.assign({}, ...Object.values(GROUPS), HIDDEN);

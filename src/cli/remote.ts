@@ -48,11 +48,11 @@ export function requireWholeWeft(): void {
  * For a command that needs the host itself: runs it on the other host, or as root for a laptop's user. Returns its exit code, or null if
  * this process has to do the work.
  */
-export async function runElsewhere(session: CliSession, streams: Streams): Promise<number | null> {
+export async function runElsewhere(session: CliSession, streams: Streams, words = session.host.words): Promise<number | null> {
   const { host, remote } = session;
   if (remote !== null) {
     const { runThere } = await import("../remote/run-there.ts");
-    return await runThere(remote, host.words, streams, session.sshOptions);
+    return await runThere(remote, words, streams, session.sshOptions);
   }
   requireWholeWeft();
   if (!session.options.overSsh) return null;
@@ -61,7 +61,7 @@ export async function runElsewhere(session: CliSession, streams: Streams): Promi
     import("../remote/run-there.ts"),
     import("../remote/marker.ts"),
   ]);
-  const code = await rerunWithSudo(session.socketPath, host.words);
+  const code = await rerunWithSudo(session.socketPath, words);
   if (code !== null) return code;
   followLaptop(streams, host.outputClosed);
   host.stdout.write(MARKER);

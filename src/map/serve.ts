@@ -6,18 +6,16 @@
 // websites are refused, based on `Origin` and `Sec-Fetch-Site`.
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
-import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http";
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { addressInUse, forbidden, unavailable } from "../base/errors.ts";
+import { addressInUse, forbidden } from "../base/errors.ts";
+import { listenOnLoopback } from "../base/loopback.ts";
 import { isOfUser } from "./browser.ts";
 import type { MapLine } from "./line.ts";
 
 const OPEN_PRINTED = "open the address that `weft map` printed";
 const SECRET_BYTES = 16;
-const ADDRESSES = ["127.0.0.1", "::1"];
 const LOOPBACK_NAME = /^(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/i;
-/** Hosts without IPv6 have no ::1. */
-const NO_ADDRESS = ["EADDRNOTAVAIL", "EAFNOSUPPORT"];
 
 export interface MapServerOptions {
   /** 0: any free port. */
@@ -91,32 +89,12 @@ async function closeAll(servers: readonly Server[]): Promise<void> {
   await Promise.all(servers.map((server) => new Promise((done) => server.close(done))));
 }
 
-/** Returns a server for each loopback address of the host, at least one, all on the same port. */
-async function listenOnLoopback(port: number, handle: RequestListener): Promise<Server[]> {
-  const servers: Server[] = [];
-  let bound = port;
-  for (const address of ADDRESSES) {
-    const server = createServer(handle);
-    try {
-      server.listen(bound, address);
-      await once(server, "listening");
-    } catch (error) {
-      const { code = "", message } = error as NodeJS.ErrnoException;
-      if (NO_ADDRESS.includes(code)) continue;
-      await closeAll(servers);
-      if (code === "EADDRINUSE")
-        throw addressInUse(
-          `port ${bound} on ${address} is already in use, maybe by another \`weft map\`: choose another with --port, or any free port with --port 0`,
-        );
-      if (code === "EACCES") throw forbidden(`only root can use port ${bound}: choose one above 1023 with --port`);
-      throw unavailable(`cannot listen on port ${bound} of ${address}: ${message}`);
-    }
-    servers.push(server);
-    bound = (server.address() as AddressInfo).port;
-  }
-  if (servers.length === 0)
-    throw unavailable("this host has neither 127.0.0.1 nor ::1: bring up its loopback interface with `ip link set lo up`");
-  return servers;
+function listenError(code: string, port: number, address: string): Error | undefined {
+  if (code === "EADDRINUSE")
+    return addressInUse(
+      `port ${port} on ${address} is already in use, maybe by another \`weft map\`: choose another with --port, or any free port with --port 0`,
+    );
+  return code === "EACCES" ? forbidden(`only root can use port ${port}: choose one above 1023 with --port`) : undefined;
 }
 
 export async function serveMap({ port, page, lines }: MapServerOptions): Promise<MapServer> {
@@ -172,7 +150,7 @@ export async function serveMap({ port, page, lines }: MapServerOptions): Promise
     response.writeHead(status, { ...headers, ...type, ...more }).end(text);
   };
 
-  const servers = await listenOnLoopback(port, handle);
+  const { servers } = await listenOnLoopback(port, () => createServer(handle), listenError);
   const { family, address, port: bound } = servers[0]!.address() as AddressInfo;
   const origin = `http://${family === "IPv6" ? `[${address}]` : address}:${bound}`;
   return {

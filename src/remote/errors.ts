@@ -44,7 +44,7 @@ export const WEFTS_LINE = /^weft(?:: (?!Command not found)| (?=needs ))/m;
 const LOGIN_REFUSED = /Permission denied [(]|Host key verification failed|Too many authentication failures/;
 
 /** Returns the last message of Weft, without "weft: ". */
-function lastMessage(text: string): string | undefined {
+export function lastMessage(text: string): string | undefined {
   const line = text.split(/\r?\n/).findLast((one) => WEFTS_LINE.test(one));
   return line?.replace(/^weft: /, "");
 }

@@ -116,8 +116,16 @@ function endAtInterrupt(end: () => void): () => void {
 
 /** Logs in, and resolves when the command has printed the marker. Throws SshError. */
 export async function openWeft(host: SshHost, words: readonly string[], options: SshOptions = {}): Promise<RemoteWeft> {
+  return await whenReady(startWeft(host, words, options), options, (code, text) => startError(host, code, text));
+}
+
+/** Waits for the marker. `explain` returns the error for a child that ends before it, from its exit code and what it has printed. */
+export async function whenReady(
+  child: ChildProcessWithoutNullStreams,
+  options: SshOptions,
+  explain: (code: number | null, text: string) => SshError,
+): Promise<RemoteWeft> {
   const { signal, onStderr } = options;
-  const child = startWeft(host, words, options);
   const stderr = watchStderr(child.stderr, onStderr);
   let failure: Error | undefined;
   child.on("error", (error) => {
@@ -147,6 +155,6 @@ export async function openWeft(host: SshHost, words: readonly string[], options:
   }
   const code = await ended;
   if (failure !== undefined) throw new SshError("missing", `cannot start ssh: ${failure.message}: install OpenSSH's client`);
-  const error = startError(host, code, `${options.terminal ? skipped : ""}\n${stderr.text()}`);
+  const error = explain(code, `${options.terminal ? skipped : ""}\n${stderr.text()}`);
   throw onStderr === undefined ? new SshError(error.reason, `${stderr.others().replaceAll("\r", "")}${error.message}`) : error;
 }

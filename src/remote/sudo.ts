@@ -29,7 +29,7 @@ function checkSudo(): void {
   const noNode = /^weft needs Node [^;\n]*/m.exec(stderr ?? "")?.[0];
   if (noNode !== undefined) throw new SshError("failed", `with sudo, ${noNode}: install Node for all users, or Weft's Debian package`);
   const user = `${userInfo().username}@${hostname()}`;
-  throw new SshError("refused", `${user} may not use the daemon: allow sudo without a password`);
+  throw new SshError("refused", `${user} may not use the daemon: allow sudo without a password, or ask for a \`weft grant\``);
 }
 
 /**
@@ -37,7 +37,12 @@ function checkSudo(): void {
  * returns its exit code. Throws SshError if sudo refuses, for which the command line's exit code is 77.
  */
 export async function rerunWithSudo(socketPath: string, words: readonly string[]): Promise<number | null> {
-  if (process.getuid?.() === 0 || !isClosed(socketPath)) return null;
+  return isClosed(socketPath) ? await rerunAsRoot(socketPath, words) : null;
+}
+
+/** The same for a command that needs root even if this user may open the socket. */
+export async function rerunAsRoot(socketPath: string, words: readonly string[]): Promise<number | null> {
+  if (process.getuid?.() === 0) return null;
   checkSudo();
   // sudo drops WEFT_SOCKET.
   const socket = socketPath === DEFAULT_SOCKET ? [] : ["--socket", resolve(socketPath)];

@@ -44,7 +44,7 @@ test("a program on the host gets its arguments and input unchanged", async () =>
 });
 
 test("a user without rights is told what to ask for", async () => {
-  const stderr = "weft: me@db-1 may not use the daemon: allow sudo without a password\n";
+  const stderr = "weft: me@db-1 may not use the daemon: allow sudo without a password, or ask for a `weft grant`\n";
   expect(await laptop.weft(["-H", "me@db-1", "ps"])).toEqual({ code: 77, stdout: "", stderr });
 });
 

@@ -1,0 +1,171 @@
+// weft forward: lets programs and browsers on this computer reach a network, and takes a service's connections. src/forward/protocol.ts
+// shows the processes.
+import { userInfo } from "node:os";
+import type { Command } from "commander";
+import { forbidden, WeftError } from "../base/errors.ts";
+import { printableInLine } from "../base/text-output.ts";
+import { isPlainName, requestWords, type SessionRequest, userNameFor } from "../forward/grant.ts";
+import { Dialer } from "../forward/laptop/dialer.ts";
+import { Link, type LinkOptions } from "../forward/laptop/link.ts";
+import { forwardPort, type Listening } from "../forward/laptop/ports.ts";
+import { serve } from "../forward/laptop/serving.ts";
+import { findName, listSites, siteUrl } from "../forward/laptop/sites.ts";
+import { checkTogether, type PortPair, parseForward, parseServe } from "../forward/laptop/specs.ts";
+import { serveWeb, WEB_PORT } from "../forward/laptop/web.ts";
+import { openLocalWeft } from "../remote/local.ts";
+import { openWeft } from "../remote/ssh.ts";
+import { addCommand, collect, integer } from "./command.ts";
+import { UsageError } from "./errors.ts";
+import { requireWholeWeft } from "./remote.ts";
+import type { CliRun, CliSession } from "./session.ts";
+
+interface Flags {
+  readonly serve?: readonly string[];
+  readonly port?: number;
+  readonly hosts?: boolean;
+}
+
+interface Wanted {
+  readonly network: string;
+  readonly forwarded: readonly PortPair[];
+  readonly served: readonly PortPair[];
+  readonly webPort: number | undefined;
+}
+
+const SITES_MAX = 20;
+/** A connection that other sessions share may be the one that is lost. */
+const AGAIN_SETTINGS = ["ConnectTimeout=10", "ControlPath=none"];
+
+function accountName(env: CliRun["env"]): string {
+  try {
+    return env.SUDO_USER || userInfo().username;
+  } catch {
+    // The user has no entry, as in some containers.
+    return "";
+  }
+}
+
+function loginFor(session: CliSession, request: SessionRequest, signal: AbortSignal): LinkOptions["login"] {
+  const { remote, options, sshOptions, host } = session;
+  const words = [...(options.socket ? ["--socket", options.socket] : []), ...requestWords(request)];
+  if (remote === null) requireWholeWeft();
+  return async (isFirst, onError) => {
+    let [isReady, early] = [false, ""];
+    const onStderr = (text: string | Uint8Array): void => {
+      if (isReady) onError(String(text));
+      else if (isFirst) host.stderr.write(text);
+      else early += String(text).replaceAll("\r", "");
+    };
+    const given = { ...sshOptions, signal, onStderr, settings: isFirst ? [] : AGAIN_SETTINGS };
+    const weft = await (remote === null ? openLocalWeft(words, given) : openWeft(remote, words, given)).catch((error: Error) => {
+      error.message = `${early}${error.message}`;
+      throw error;
+    });
+    isReady = true;
+    return weft;
+  };
+}
+
+function printSummary(session: CliSession, link: Link, { forwarded, served }: Wanted, webPort: number): void {
+  const { user, sandbox, network, names } = link.hello;
+  const sites = listSites(names, network, webPort, forwarded);
+  const proxy = `localhost:${webPort}`;
+  const pair = ({ name, port, local }: PortPair) => ({ Name: name, Port: port, LocalPort: local });
+  const document = {
+    ...{ Network: network, Host: link.host, User: user, Sandbox: sandbox, Proxy: proxy },
+    Sites: sites.map(({ name, port, url }) => ({ Name: name, Port: port, URL: url })),
+    ...{ Ports: forwarded.map(pair), Served: served.map(pair) },
+  };
+  session.printObject(document, () => {
+    const rows = [
+      ...sites.slice(0, SITES_MAX).map(({ name, url }) => [name, url] as const),
+      ...(sites.length > SITES_MAX ? [[`${sites.length - SITES_MAX} more`, `http://${proxy}`] as const] : []),
+      ...(sites.length === 0 ? [["any site", siteUrl(network, "name", null, webPort).replace("//name", "//PORT.NAME")] as const] : []),
+      ...forwarded.map(({ name, local }) => [name, `localhost:${local}`] as const),
+    ];
+    const width = Math.max(...rows.map(([name]) => name.length));
+    const example = `http://${sites[0]?.name ?? "NAME"}.${network}:${sites[0]?.port ?? "PORT"}`;
+    return [
+      `Connected to ${network} on ${link.host} as ${user}.\n`,
+      ...rows.map(([name, place]) => `  ${name.padEnd(width)}  ${place}\n`),
+      `Proxy for names such as ${example}: ${proxy}, or http://${proxy}/proxy.pac\n`,
+    ].join("");
+  });
+  const isListed = (name: string): boolean =>
+    findName(names, network, name.replace(/^tasks\./, "")) !== undefined || /^[\d.]+$|:/.test(name);
+  const unknown = new Set(forwarded.map(({ name }) => name).filter((name) => !isListed(name)));
+  session.reportWarnings([...unknown].map((name) => `no sandbox or service on network ${network} is called ${name} yet`));
+}
+
+async function forward(session: CliSession, wanted: Wanted): Promise<void> {
+  const { network, forwarded, served } = wanted;
+  const signal = session.host.interrupted();
+  const say = (text: string): void => {
+    if (!session.quiet) session.host.stderr.write(`${new Date().toTimeString().slice(0, 8)} ${printableInLine(text)}\n`);
+  };
+  const request = { user: userNameFor(accountName(session.host.env)), network, service: served[0]?.name ?? null };
+  const link = new Link({ host: session.remote?.name ?? "this host", login: loginFor(session, request, signal), say, signal });
+  const dialer = new Dialer(link, say);
+  const listening: Listening[] = [];
+  try {
+    // Before the login, which may ask for a password.
+    for (const pair of forwarded) listening.push(await forwardPort(dialer, pair));
+    const web = await serveWeb(link, dialer, wanted.webPort);
+    listening.push(web);
+    await link.open();
+    if (link.hello.servedByOther !== null) throw forbidden(link.hello.servedByOther);
+    printSummary(session, link, { ...wanted, forwarded: forwarded.map((pair, at) => ({ ...pair, local: listening[at]!.port })) }, web.port);
+    if (served.length > 0) link.on("session", (one) => void serve(one, served, say));
+    await link.keep();
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  } finally {
+    for (const one of listening) one.close();
+    await link.close();
+  }
+}
+
+function printHosts(session: CliSession, { network, forwarded }: Wanted): void {
+  const names = new Set(forwarded.filter(({ name }) => !/^[\d.]+$|:/.test(name)).map(({ name }) => name.replace(`.${network}`, "")));
+  if (names.size === 0) throw new UsageError("--hosts prints a line for each forwarded name: add one, as in db:5432");
+  const lines = [...names].map((name) => `127.0.0.1 ${name}.${network} ${name}`);
+  session.printObject({ Lines: lines }, () => `${lines.join("\n")}\n`);
+}
+
+function wantedOf([network = "", ...ports]: readonly string[], { serve: serves = [], port }: Flags): Wanted {
+  if (!isPlainName(network))
+    throw new UsageError(
+      `invalid network ${JSON.stringify(network)}: its name comes before the ports, as in \`weft forward shop db:5432\``,
+    );
+  try {
+    const wanted = { network, forwarded: ports.map(parseForward), served: serves.map(parseServe), webPort: port };
+    checkTogether(wanted.forwarded, wanted.served, port);
+    return wanted;
+  } catch (error) {
+    throw error instanceof WeftError ? new UsageError(error.message) : error;
+  }
+}
+
+export function register(program: Command, host: CliRun): void {
+  addCommand<Flags>(program, host, {
+    usage: "forward <network> [[local:]name:port...]",
+    summary: "Reach a network's services from this computer, and take a service's connections",
+    examples: [
+      "weft forward -H db-1 shop                         # sites at http://web.shop.localhost:9480, until ctrl-c",
+      "weft forward -H db-1 shop db:5432                 # and the database at localhost:5432",
+      "weft forward shop 15432:db:5432 0:cache:6379      # at another port, and at any free one",
+      "weft forward -H db-1 shop --serve web:5000:3000   # connections to web:5000 come to localhost:3000",
+      "weft forward shop db:5432 --hosts                 # lines for the hosts file, for psql -h db.shop",
+    ],
+    isLocal: true,
+    remote: "own",
+    async run(session, args, flags) {
+      const wanted = wantedOf(args, flags);
+      if (flags.hosts) printHosts(session, wanted);
+      else await forward(session, wanted);
+    },
+  })
+    .option("--serve <service:port[:local]>", "pass the service's new connections to a program on this computer; repeatable", collect)
+    .option("--port <port>", `port for browsers and proxy clients (default: ${WEB_PORT}; 0: any free port)`, integer("--port", 0, 65535))
+    .option("--hosts", "only print lines for the hosts file that lead the forwarded names here");
+}

@@ -1,0 +1,131 @@
+// weft grant: prints a line for authorized_keys that allows only `weft forward`, and ends the sessions of a user. Weft stores no grants and
+// never writes that file, so sshd alone decides who may log in.
+import { existsSync, readFileSync, realpathSync } from "node:fs";
+import { homedir, hostname } from "node:os";
+import { join, resolve } from "node:path";
+import type { Command } from "commander";
+import { ROOT } from "../base/paths.ts";
+import { decodeText } from "../base/text-input.ts";
+import { DEFAULT_SOCKET } from "../config/socket.ts";
+import { type Grant, grantLine, isPlainName, isUserName, looksLikeKey, publicKey, userNameFor } from "../forward/grant.ts";
+import { isTaken, namesOn, removeSession, sessionsOf, takenError, usableNetwork, usableService } from "../forward/host/sandbox.ts";
+import { rerunWithSudo } from "../remote/sudo.ts";
+import { addCommand, collectList } from "./command.ts";
+import { UsageError } from "./errors.ts";
+import { runElsewhere } from "./remote.ts";
+import type { CliRun, CliSession } from "./session.ts";
+import { userOf } from "./user.ts";
+
+interface Flags {
+  readonly network?: readonly string[];
+  readonly serve?: readonly string[];
+  readonly key?: string;
+  readonly end?: boolean;
+}
+
+const OWN_PROGRAM = join(ROOT, "bin", "weft");
+const INSTALLED_PROGRAM = "/usr/bin/weft";
+
+async function readKey({ host }: CliSession, given: string): Promise<string> {
+  if (looksLikeKey(given)) return publicKey(given, "--key");
+  let bytes: Buffer;
+  try {
+    bytes = given === "-" ? await host.readInput() : readFileSync(given);
+  } catch (error) {
+    throw new UsageError(
+      `cannot read ${given}: ${(error as NodeJS.ErrnoException).code}: --key takes a .pub file, its text, or - for the input`,
+    );
+  }
+  return publicKey(decodeText(bytes), given === "-" ? "the input" : given);
+}
+
+/** Returns the authorized_keys of the account that has called this command, perhaps through sudo. */
+function keysFile(sudoUser: string | undefined): string | null {
+  try {
+    return join(sudoUser === undefined ? homedir() : (userOf(sudoUser).home ?? ""), ".ssh", "authorized_keys");
+  } catch {
+    return null;
+  }
+}
+
+/** sshd uses the first line with a key, so one that is appended would have no effect. */
+function warnIfKnown(session: CliSession, key: string, path: string | null): void {
+  if (path === null || !existsSync(path)) return;
+  const lines = readFileSync(path, "utf8").split("\n");
+  const at = lines.findIndex((line) => !line.trimStart().startsWith("#") && line.includes(key.split(" ")[1]!));
+  if (at >= 0) session.reportWarnings([`line ${at + 1} of ${path} already has this key, and sshd only uses the first: delete that line`]);
+}
+
+async function printGrant(session: CliSession, grant: Grant, key: string): Promise<void> {
+  const { client, socketPath, host } = session;
+  for (const network of grant.networks) {
+    await usableNetwork(client, network, true);
+    if (isTaken(grant.user, await namesOn(client, network))) throw takenError(grant.user, network);
+  }
+  for (const service of grant.services) await usableService(client, service, grant.networks);
+  const sudoUser = host.env.SUDO_USER === "root" || process.getuid?.() !== 0 ? undefined : host.env.SUDO_USER;
+  const isInstalled = existsSync(INSTALLED_PROGRAM) && realpathSync(INSTALLED_PROGRAM) === realpathSync(OWN_PROGRAM);
+  const line = grantLine(grant, key, {
+    program: isInstalled ? INSTALLED_PROGRAM : OWN_PROGRAM,
+    socket: socketPath === DEFAULT_SOCKET ? null : resolve(socketPath),
+    needsSudo: sudoUser !== undefined || process.getuid?.() !== 0,
+  });
+  warnIfKnown(session, key, keysFile(sudoUser));
+  session.printObject({ Name: grant.user, Networks: grant.networks, Services: grant.services, Line: line }, () => `${line}\n`);
+  if (!session.quiet) session.report(`add this line to ${keysFile(sudoUser) ?? "your authorized_keys"} on ${hostname()}`);
+}
+
+async function endSessions(session: CliSession, user: string): Promise<void> {
+  const sessions = await sessionsOf(session.client, user);
+  await Promise.all(sessions.map((sandbox) => removeSession(session.client, sandbox)));
+  const names = sessions.map(({ name }) => name);
+  session.printObject({ Name: user, Ended: names }, () => names.map((name) => `${name}\n`).join(""));
+  if (names.length === 0 && !session.quiet) session.report(`${user} has no session on this host`);
+}
+
+function checkedGrant(user: string, { network: networks = [], serve: services = [] }: Flags): Grant {
+  if (networks.length === 0) throw new UsageError("a grant needs a network: add --network");
+  const special = [...networks, ...services].find((name) => !isPlainName(name));
+  if (special !== undefined)
+    throw new UsageError(`invalid name ${JSON.stringify(special)}: --network and --serve take names, without ports`);
+  return { user, networks: [...new Set(networks)], services: [...new Set(services)] };
+}
+
+async function run(session: CliSession, user: string, flags: Flags): Promise<void> {
+  if (!isUserName(user))
+    throw new UsageError(`invalid name ${JSON.stringify(user)}: use up to 32 small letters, digits and dashes, as in ${userNameFor(user)}`);
+  if (flags.end) {
+    if ((flags.key ?? flags.network ?? flags.serve) !== undefined)
+      throw new UsageError("--end ends all of a user's sessions: leave out the other options");
+    return await endSessions(session, user);
+  }
+  const grant = checkedGrant(user, flags);
+  if (flags.key === undefined) throw new UsageError(`a grant needs ${user}'s public key: add --key with a file such as id_ed25519.pub`);
+  const key = await readKey(session, flags.key);
+  // The key's file is this computer's and this user's, but the line depends on the host.
+  const words = session.host.words.map((word, at, all) =>
+    word.startsWith("--key=") ? `--key=${key}` : all[at - 1] === "--key" ? key : word,
+  );
+  const isOverSsh = session.remote !== null || session.options.overSsh === true;
+  const code = await (isOverSsh ? runElsewhere(session, {}, words) : rerunWithSudo(session.socketPath, words));
+  if (code === null) await printGrant(session, grant, key);
+  else session.host.exitCode = code;
+}
+
+export function register(program: Command, host: CliRun): void {
+  addCommand<Flags>(program, host, {
+    usage: "grant <name>",
+    summary: "Let a teammate use `weft forward`, and nothing else: prints a line for authorized_keys",
+    examples: [
+      "weft grant anna --network shop --key anna.pub >> ~/.ssh/authorized_keys",
+      "weft grant ben --network shop --serve web --key ben.pub   # may also take web's connections",
+      "weft grant --end anna                                     # after deleting the line",
+    ],
+    remote: "own",
+    run: (session, [name], flags) => run(session, name!, flags),
+  })
+    .option("--network <name>", "a network that the teammate may reach; repeatable", collectList)
+    .option("--serve <service>", "a service whose connections the teammate may take; repeatable", collectList)
+    .option("--key <file>", "the teammate's public ssh key: a file, its text, or - for standard input")
+    .option("--end", "end the user's sessions on this host");
+}

@@ -1,0 +1,141 @@
+// weft ssh-session: what `weft forward` starts on the host. Creates the laptop's sandbox, runs the forwarder in it with this process's input
+// and output, and removes the sandbox afterwards. With --as, it is the command of a grant, and the client's request comes from sshd.
+import { readFileSync } from "node:fs";
+import { Socket } from "node:net";
+import { hostname } from "node:os";
+import { resolve } from "node:path";
+import type { Command } from "commander";
+import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
+import { FORWARDER_PATH } from "../base/paths.ts";
+import { IS_ROOTLESS } from "../base/rootless.ts";
+import { grantedRequest, isUserName, type SessionRequest } from "../forward/grant.ts";
+import { answerForwarder } from "../forward/host/answers.ts";
+import {
+  isTaken,
+  namesOn,
+  openSandbox,
+  removeSession,
+  servedByOther,
+  takenError,
+  usableNetwork,
+  usableService,
+} from "../forward/host/sandbox.ts";
+import { type Hello, SESSION_COMMAND } from "../forward/protocol.ts";
+import { openChannel, processOf, runProcess } from "../netns/process.ts";
+import { SshError } from "../remote/errors.ts";
+import { rerunAsRoot } from "../remote/sudo.ts";
+import { addCommand, collect } from "./command.ts";
+import { sandboxEnvironment } from "./environment.ts";
+import { UsageError } from "./errors.ts";
+import { identity } from "./process.ts";
+import { requireWholeWeft } from "./remote.ts";
+import type { CliRun, CliSession } from "./session.ts";
+
+interface Flags {
+  readonly as?: string;
+  readonly network?: readonly string[];
+  readonly serve?: readonly string[];
+}
+
+/** An id that Debian reserves and no account has. As `nobody`, the forwarder could be traced by every other program of that user. */
+const FORWARDER_ID = 65_533;
+
+/** A daemon without root may have only one user. */
+const hasId = (map: string): boolean =>
+  readFileSync(`/proc/self/${map}`, "utf8")
+    .split("\n")
+    .map((line) => line.trim().split(/\s+/).map(Number))
+    .some(([first = 0, , count = 0]) => first <= FORWARDER_ID && FORWARDER_ID < first + count);
+
+/**
+ * Resolves when the forwarder has ended. Weft and Node may be installed where only root can read, so the forwarder gets its code in a
+ * variable, and Node by the link in /proc.
+ */
+async function runForwarder(session: CliSession, sandbox: Sandbox__Output, hello: Hello): Promise<void> {
+  const { client } = session;
+  const [near, far] = openChannel();
+  const channel = new Socket({ fd: near }).on("error", () => {});
+  // The forwarder ends when its channel does.
+  for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) process.on(signal, () => channel.destroy());
+  const hasOwnUser = !IS_ROOTLESS || (hasId("uid_map") && hasId("gid_map"));
+  try {
+    await runProcess({
+      ...{ namespacePath: sandbox.namespacePath, ...identity(sandbox), hidden: [resolve(session.socketPath)], input: true, channel: far },
+      ...(hasOwnUser && { user: { uid: FORWARDER_ID, gid: FORWARDER_ID } }),
+      argv: ["/proc/self/exe", "--use-openssl-ca", "-e", "eval(process.env.WEFT_FORWARDER)"],
+      env: { ...sandboxEnvironment(sandbox), WEFT_FORWARDER: readFileSync(FORWARDER_PATH, "utf8") },
+      onSpawn(pid) {
+        // The daemon must know the process before the forwarder serves, or removing the sandbox wouldn't end it.
+        client.call("sandbox", "Started", { sandbox: sandbox.id, process: processOf(pid), supervisor: processOf(process.pid) }).then(
+          () => answerForwarder(channel, { client, hello, sandboxId: sandbox.id, host: hostname() }),
+          () => channel.destroy(),
+        );
+      },
+    });
+  } finally {
+    channel.destroy();
+  }
+}
+
+async function serve(session: CliSession, asked: SessionRequest, isGrant: boolean): Promise<void> {
+  const { client } = session;
+  const network = (await usableNetwork(client, asked.network, isGrant)).name;
+  if (asked.service !== null) await usableService(client, asked.service, [network]);
+  const names = await namesOn(client, network);
+  if (isGrant && isTaken(asked.user, names)) throw takenError(asked.user, network);
+  const user = isTaken(asked.user, names) ? `${asked.user}-laptop` : asked.user;
+  const { service } = asked;
+  const sandbox = await openSandbox(client, { user, network, service }, isGrant);
+  let isOwnEnd = true;
+  try {
+    const other = service === null ? null : servedByOther(await usableService(client, service, [network]), sandbox.id, hostname());
+    await runForwarder(session, sandbox, {
+      user,
+      sandbox: sandbox.name,
+      network,
+      names,
+      service,
+      servedByOther: other,
+      takesAddresses: !isGrant,
+    });
+  } finally {
+    // A daemon that isn't running removes the sandbox when it starts.
+    isOwnEnd = await removeSession(client, sandbox).catch(() => true);
+  }
+  if (!isOwnEnd)
+    throw new SshError("refused", `session ${sandbox.name} was ended on ${hostname()}, by an administrator or by your next --serve`);
+}
+
+function requestOf([user, network, service]: readonly string[], flags: Flags, env: CliRun["env"]): SessionRequest {
+  if (flags.as !== undefined) {
+    const grant = { user: flags.as, networks: flags.network ?? [], services: flags.serve ?? [] };
+    if (!isUserName(grant.user) || grant.networks.length === 0)
+      throw new UsageError("invalid grant: print its line again with `weft grant`");
+    const request = grantedRequest(grant, env.SSH_ORIGINAL_COMMAND, hostname());
+    if (typeof request === "string") throw new SshError("refused", request);
+    return request;
+  }
+  if (user === undefined || network === undefined || !isUserName(user) || flags.network !== undefined || flags.serve !== undefined)
+    throw new UsageError(`weft ${SESSION_COMMAND} is started by other commands: use \`weft forward\` or \`weft grant\``);
+  return { user, network, service: service ?? null };
+}
+
+export function register(program: Command, host: CliRun): void {
+  addCommand<Flags>(program, host, {
+    usage: `${SESSION_COMMAND} [user] [network] [service]`,
+    summary: "Serve a laptop over standard input and output; `weft forward` runs this on the host",
+    examples: [`weft ${SESSION_COMMAND} anna shop`],
+    remote: "ignored",
+    async run(session, args, flags) {
+      requireWholeWeft();
+      const request = requestOf(args, flags, host.env);
+      // A grant's line has its own sudo, which keeps the client's request.
+      const code = flags.as === undefined ? await rerunAsRoot(session.socketPath, [SESSION_COMMAND, ...args]) : null;
+      if (code === null) await serve(session, request, flags.as !== undefined);
+      else host.exitCode = code;
+    },
+  })
+    .option("--as <name>", "the user of a grant")
+    .option("--network <name>", "a network of the grant", collect)
+    .option("--serve <service>", "a service of the grant", collect);
+}

@@ -1,0 +1,122 @@
+// The forwarder's half of `--serve`: accepts the service's connections, and holds each until the laptop takes it.
+//
+// While the laptop doesn't serve, the sandbox is drained and its ports are closed. Connections that it has accepted but the laptop hasn't
+// taken go to another member.
+import { once } from "node:events";
+import { createServer, type Server, type Socket } from "node:net";
+import { setTimeout as pause } from "node:timers/promises";
+import { reset, splice } from "../channel.ts";
+import type { ToLaptop } from "../protocol.ts";
+import type { Ask } from "./supervisor.ts";
+
+/** How long the laptop may be silent, or leave a connection untaken. */
+export const PATIENCE_MS = 3000;
+/** How long a pause waits for the daemon. Without it, the engine still passes over a member whose port is closed. */
+const DRAIN_MS = 500;
+/** The ports stay open this long after the drain. Closing them would reset handshakes that are under way. */
+const GRACE_MS = 200;
+
+export interface CallsOptions {
+  readonly ask: Ask;
+  send(message: ToLaptop): void;
+  /** Connects to the service. */
+  dial(port: number): Promise<Socket>;
+}
+
+interface Call {
+  readonly socket: Socket;
+  readonly port: number;
+  readonly timer: NodeJS.Timeout;
+}
+
+export class Calls {
+  readonly #options: CallsOptions;
+  readonly #waiting = new Map<number, Call>();
+  #listeners: Server[] = [];
+  #lastId = 0;
+  /** Whether the laptop has asked to serve, and no pause has begun since. */
+  #isWanted = false;
+  /** Changes happen one after the other. */
+  #changed: Promise<void> = Promise.resolve();
+  #changes = 0;
+
+  constructor(options: CallsOptions) {
+    this.#options = options;
+  }
+
+  /** The laptop gets "serving" or "paused". It asks again only after "paused". */
+  serve(ports: readonly number[]): void {
+    if (this.#isWanted || this.#changes > 1) return;
+    this.#isWanted = true;
+    this.#change(async () => {
+      const refusal = (await this.#listen(ports)) ?? (await this.#options.ask("active"));
+      if (refusal !== null) this.pause(refusal);
+      else if (this.#isWanted) this.#options.send({ type: "serving" });
+    });
+  }
+
+  pause(reason: string | null): void {
+    if (!this.#isWanted) return;
+    this.#isWanted = false;
+    this.#change(async () => {
+      const isDrained = await Promise.race([this.#options.ask("drain").then((failure) => failure === null), pause(DRAIN_MS, false)]);
+      if (isDrained) {
+        this.#handOn();
+        await pause(GRACE_MS);
+      }
+      for (const listener of this.#listeners.splice(0)) listener.close();
+      this.#handOn();
+      this.#options.send({ type: "paused", reason });
+    });
+  }
+
+  /** Pauses, and resolves when all waiting connections are on their way to other members. */
+  async stop(): Promise<void> {
+    this.pause(null);
+    await this.#changed;
+  }
+
+  /** Undefined: another member has got it. */
+  take(id: number): Socket | undefined {
+    const call = this.#waiting.get(id);
+    this.#waiting.delete(id);
+    clearTimeout(call?.timer);
+    return call?.socket;
+  }
+
+  #change(work: () => Promise<void>): void {
+    this.#changes++;
+    this.#changed = this.#changed.then(work).finally(() => this.#changes--);
+  }
+
+  /** Returns why it failed, or null. */
+  async #listen(ports: readonly number[]): Promise<string | null> {
+    try {
+      for (const port of ports) {
+        const listener = createServer({ allowHalfOpen: true, noDelay: true, pauseOnConnect: true }, (socket) => this.#hold(socket, port));
+        this.#listeners.push(listener);
+        await once(listener.on("error", () => {}).listen(port), "listening");
+      }
+      return null;
+    } catch (error) {
+      return `the host cannot listen for this computer: ${(error as Error).message}`;
+    }
+  }
+
+  #hold(socket: Socket, port: number): void {
+    const id = ++this.#lastId;
+    const timer = setTimeout(() => this.pause(`a connection wasn't taken within ${PATIENCE_MS / 1000} s`), PATIENCE_MS);
+    this.#waiting.set(id, { socket: socket.on("error", () => {}), port, timer });
+    if (this.#isWanted) this.#options.send({ type: "call", id, port });
+  }
+
+  #handOn(): void {
+    for (const [id, { socket, port }] of this.#waiting) {
+      this.take(id);
+      this.#options.dial(port).then(
+        (member) => splice(socket, member),
+        () => reset(socket),
+      );
+    }
+  }
+}

@@ -1,0 +1,137 @@
+// The sandbox of a laptop's session. It starts closed, and is then opened for the network's subnets without this host's addresses, which an
+// overlay only has once the sandbox exists.
+import { randomBytes } from "node:crypto";
+import type { ApiClient } from "../../api/client.ts";
+import type { Network__Output } from "../../api/generated/weft/v1/Network.ts";
+import type { Sandbox__Output } from "../../api/generated/weft/v1/Sandbox.ts";
+import type { Service__Output } from "../../api/generated/weft/v1/Service.ts";
+import { forbidden, notFound, WeftError } from "../../base/errors.ts";
+import { compareText } from "../../base/text.ts";
+import { addressBits, parseAddress } from "../../net/address.ts";
+import { formatPrefix, parsePrefix, prefixOf, prefixWithout } from "../../net/prefix.ts";
+import { bareAddress } from "../../net/text.ts";
+import { processOf } from "../../netns/process.ts";
+import { LAPTOP_LABEL } from "../../records/laptops.ts";
+import { isSessionOf, type SessionRequest } from "../grant.ts";
+import type { Name } from "../protocol.ts";
+
+/** The greatest weight. The other members keep theirs, so the engine falls back to them at once. */
+const WEIGHT = 65_535;
+/** For each grant. */
+const SESSIONS_MAX = 8;
+/** On other networks, the subnet has the host's neighbours. */
+const GRANTED_DRIVERS = ["bridge", "overlay"];
+
+/** Throws unless a laptop can use the network. `isGrant`: the rules are stricter, and the name can't be the beginning of an id. */
+export async function usableNetwork(client: ApiClient, reference: string, isGrant: boolean): Promise<Network__Output> {
+  const network = (await client.call("network", "Inspect", { network: reference })).network!;
+  const { name, driver, role } = network;
+  if (isGrant && name !== reference) throw notFound(`network ${reference} not found: a grant needs the network's name`);
+  if (role !== "NETWORK_ROLE_USER" || network.configOnly)
+    throw forbidden(
+      `sandboxes have no names on network ${name}: use one from \`weft network create\`, or a Compose network with Weft's driver`,
+    );
+  if (isGrant && !GRANTED_DRIVERS.includes(driver))
+    throw forbidden(`network ${name} has the driver ${driver}, where a grant would reach other machines: use a bridge or an overlay`);
+  return network;
+}
+
+/** Throws unless a laptop on the network can serve the service. */
+export async function usableService(client: ApiClient, reference: string, networks: readonly string[]): Promise<Service__Output> {
+  const service = (await client.call("service", "Inspect", { service: reference })).service!;
+  const { name, endpointMode, ports } = service;
+  if (name !== reference) throw notFound(`service ${reference} not found: --serve needs the service's name`);
+  if (!service.networks.some(({ network }) => networks.includes(network!.name)))
+    throw forbidden(`service ${name} isn't on network ${networks.join(" or ")}: use one of its networks`);
+  if (endpointMode === "dnsrr")
+    throw forbidden(`service ${name} has the mode dnsrr, where clients choose a member themselves: --serve needs the mode vip`);
+  const other = ports.find(({ protocol }) => protocol !== "tcp");
+  if (other !== undefined)
+    throw forbidden(`service ${name} publishes ${other.port}/${other.protocol}, whose packets would be lost: --serve only passes on TCP`);
+  return service;
+}
+
+export async function namesOn(client: ApiClient, network: string): Promise<Name[]> {
+  return (await client.call("network", "ListNames", { network })).names;
+}
+
+/** Reports whether something other than the user's sessions has the name. A laptop would get its connections and its rights. */
+export const isTaken = (user: string, names: readonly Name[]): boolean =>
+  names.some(({ name, aliases, isService }) => {
+    const hasName = [name, ...aliases].some((one) => one.toLowerCase() === user);
+    return hasName && (isService || !isSessionOf(user, name));
+  });
+
+export const takenError = (user: string, network: string): Error =>
+  forbidden(`a sandbox or service on network ${network} is called ${user}, too: make the grant with another name`);
+
+/** The user's sessions on this host, oldest first. */
+export async function sessionsOf(client: ApiClient, user: string): Promise<Sandbox__Output[]> {
+  const { sandboxes } = await client.call("sandbox", "List", { filters: [`label=${LAPTOP_LABEL}=${user}`] });
+  return sandboxes.filter(({ engine }) => engine === "").sort((a, b) => compareText(a.createdAt + a.id, b.createdAt + b.id));
+}
+
+/** Kills the forwarder and removes the sandbox. Reports false if somebody else has done that. */
+export async function removeSession(client: ApiClient, { id }: Pick<Sandbox__Output, "id">): Promise<boolean> {
+  try {
+    await client.call("sandbox", "Remove", { sandbox: id, force: true });
+    return true;
+  } catch (error) {
+    if (error instanceof WeftError && error.code === "NOT_FOUND") return false;
+    throw error;
+  }
+}
+
+/** Says which other laptop serves the service. Null: none. `own`: the id of the asking session's sandbox. */
+export function servedByOther({ name, members }: Service__Output, own: string, host: string): string | null {
+  const other = members.find(({ laptopUser, state, sandboxId }) => laptopUser !== "" && state === "serving" && sandboxId !== own);
+  if (other === undefined) return null;
+  const [user, since] = [other.laptopUser, new Date(other.laptopSince).toTimeString().slice(0, 5)];
+  return `${user} has served ${name} since ${since}: ask them, or run \`weft grant --end ${user}\` on ${other.host || host}`;
+}
+
+/** The network's subnets without the addresses of this host and of other devices. */
+export function allowedOn({ network, gatewayIpv4, gatewayIpv6 }: Sandbox__Output["endpoints"][number]): string[] {
+  const { ipam, hostAddresses } = network!;
+  const reserved = ipam.flatMap(({ gateway, auxAddresses }) => [gateway, ...Object.values(auxAddresses)]);
+  const holes = [gatewayIpv4, gatewayIpv6, ...hostAddresses, ...reserved]
+    .filter((text) => text !== "")
+    .map((text) => parseAddress(bareAddress(text)))
+    .map((address) => prefixOf(address, addressBits(address.family)));
+  return ipam.flatMap(({ subnet }) => prefixWithout(parsePrefix(subnet), holes)).map(formatPrefix);
+}
+
+async function create(client: ApiClient, { user, network, service }: SessionRequest): Promise<Sandbox__Output> {
+  const { sandbox } = await client.call("sandbox", "Create", {
+    name: `${user}-${randomBytes(2).toString("hex")}`,
+    attachments: [{ network, aliases: [user] }],
+    labels: { [LAPTOP_LABEL]: user },
+    ...{ egress: ["none"], removeOnExit: true, supervisor: processOf(process.pid), argv: ["weft", "forward"] },
+    ...(service !== null && { service, serviceWeight: WEIGHT }),
+  });
+  return sandbox!;
+}
+
+/** Returns the session's sandbox, which is drained if it is a member. It replaces the user's earlier member of the same service. */
+export async function openSandbox(client: ApiClient, request: SessionRequest, isGrant: boolean): Promise<Sandbox__Output> {
+  const { user, network, service } = request;
+  for (const earlier of await sessionsOf(client, user)) if (earlier.service === service) await removeSession(client, earlier);
+  const checkCount = async (own?: string): Promise<void> => {
+    const sessions = isGrant ? await sessionsOf(client, user) : [];
+    if (sessions.length >= SESSIONS_MAX && !sessions.slice(0, SESSIONS_MAX).some(({ id }) => id === own))
+      throw forbidden(`${user} has ${SESSIONS_MAX} sessions, the most for a grant: end one, or wait a minute if their laptop is offline`);
+  };
+  await checkCount();
+  const created = await create(client, request);
+  try {
+    // Several logins may have passed the first check together.
+    await checkCount(created.id);
+    const { sandbox } = await client.call("sandbox", "Inspect", { sandbox: created.id });
+    const egress = allowedOn(sandbox!.endpoints.find((one) => one.network!.name === network)!);
+    const changes = { sandbox: created.id, egress, availability: service === null ? "" : "drain" };
+    return (await client.call("sandbox", "Update", changes)).sandbox!;
+  } catch (error) {
+    await removeSession(client, created);
+    throw error;
+  }
+}

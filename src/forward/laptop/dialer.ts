@@ -1,0 +1,69 @@
+// Opens connections through the link, and tells the user about those that fail.
+import type { Channel } from "../channel.ts";
+import type { Failure } from "../protocol.ts";
+import type { Link } from "./link.ts";
+import { type Target, targetText } from "./specs.ts";
+
+/** A connection that takes longer is reported, but may still succeed. */
+const SLOW_MS = 5000;
+/** Clients repeat their attempts, so the same line is printed at most this often. */
+const REPEAT_MS = 5000;
+
+export interface Connection {
+  readonly channel: Channel;
+  /** Resolves with why it has failed, or with null when it is open. The caller then destroys the channel. */
+  readonly failure: Promise<string | null>;
+}
+
+export class Dialer {
+  readonly #link: Link;
+  readonly #say: (text: string) => void;
+  readonly #said = new Set<string>();
+
+  constructor(link: Link, say: (text: string) => void) {
+    this.#link = link;
+    this.#say = say;
+  }
+
+  /** Returns a text if the host is lost. `ifRefused`: advice for that case. */
+  async dial(target: Target, ifRefused?: string): Promise<Connection | string> {
+    const dialled = (await this.#link.session())?.dial(target);
+    if (!dialled) return this.report(`${targetText(target)} can't be reached, because the connection to ${this.#link.host} is lost`);
+    const slow = setTimeout(() => this.report(this.#explain(target, "timeout")), SLOW_MS);
+    const failure = dialled.outcome.then((outcome) => {
+      clearTimeout(slow);
+      if (outcome === "closed") return `the connection to ${targetText(target)} was reset`;
+      return outcome === null ? null : this.report(this.#explain(target, outcome, ifRefused));
+    });
+    return { channel: dialled.channel, failure };
+  }
+
+  /** Prints the line unless it has just been printed, and returns it. */
+  report(text: string): string {
+    if (this.#said.has(text)) return text;
+    this.#said.add(text);
+    setTimeout(() => this.#said.delete(text), REPEAT_MS).unref();
+    this.#say(text);
+    return text;
+  }
+
+  #explain(target: Target, failure: Failure, ifRefused?: string): string {
+    const { host, hello } = this.#link;
+    const text = targetText(target);
+    const explain = `\`weft policy explain ${hello.user} ${text}\` on ${host} may say why`;
+    switch (failure) {
+      case "no-name":
+        return `network ${hello.network} has no running sandbox or service called ${target.name}`;
+      case "address":
+        return `${text} is an address, and a grant only reaches names: use that of a sandbox or service`;
+      case "refused":
+        return `${text} refused the connection: ${ifRefused ?? explain}`;
+      case "timeout":
+        return `${text} hasn't answered: ${explain}`;
+      case "no-daemon":
+        return `${text} can't be looked up, because the daemon on ${host} doesn't answer`;
+      default:
+        return `${text} can't be reached: ${explain}`;
+    }
+  }
+}

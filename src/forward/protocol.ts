@@ -1,0 +1,95 @@
+// What the three processes of `weft forward` tell each other.
+//
+//   laptop ══ HTTP/2 inside ssh ══ forwarder ── a socket pair ── weft ssh-session
+//   ports, proxy                   in the laptop's sandbox,      root: creates the sandbox, calls the daemon,
+//                                  without privileges            and never reads the laptop's bytes
+//
+// The laptop opens all HTTP/2 streams:
+//
+//   POST /control        lines of JSON in both directions, as long as the session lasts
+//   CONNECT NAME:PORT    a TCP connection. Data may follow at once. The answer is 200, or 502 with a `Failure` in the header `weft-failure`
+//   POST /accept/ID      takes the connection that a `call` has announced
+//
+// Laptops and hosts are upgraded separately, so add fields and messages, and ignore unknown ones.
+import type { Readable, Writable } from "node:stream";
+
+export const SESSION_COMMAND = "ssh-session";
+export const CONTROL_PATH = "/control";
+export const ACCEPT_PATH = "/accept/";
+export const FAILURE_HEADER = "weft-failure";
+
+/** Both ends send something at least this often. */
+export const PING_MS = 1000;
+
+export type Failure = "no-name" | "address" | "refused" | "timeout" | "unreachable" | "no-daemon";
+
+/** A service or a sandbox on the network. See NetworkName in network.proto. */
+export interface Name {
+  readonly name: string;
+  readonly aliases: readonly string[];
+  readonly isService: boolean;
+  readonly isMember: boolean;
+  readonly ports: readonly number[];
+  readonly httpPort: number;
+}
+
+/** The facts of a session. */
+export interface Hello {
+  /** The name that policies know the laptop by. */
+  readonly user: string;
+  readonly sandbox: string;
+  readonly network: string;
+  readonly names: readonly Name[];
+  /** The service that the laptop may serve. Null: none. */
+  readonly service: string | null;
+  /** Why it can't serve now. Null: it can. */
+  readonly servedByOther: string | null;
+  /** Whether it may connect to addresses, and not only to names. */
+  readonly takesAddresses: boolean;
+}
+
+export type FromLaptop =
+  | { readonly type: "ping" | "names" | "pause" }
+  | { readonly type: "serve"; readonly ports: readonly number[] }
+  /** See channel.ts. */
+  | { readonly type: "reset"; readonly stream: number };
+
+export type ToLaptop =
+  | ({ readonly type: "hello" } & Hello)
+  | { readonly type: "ping" | "serving" }
+  | { readonly type: "names"; readonly names: readonly Name[] }
+  /** `reason` null: the laptop has asked for it. */
+  | { readonly type: "paused"; readonly reason: string | null }
+  | { readonly type: "call"; readonly id: number; readonly port: number };
+
+/** All that the forwarder can ask of root's process. Each gets one answer, in order. */
+export const REQUESTS = ["hello", "names", "active", "drain"] as const;
+export type Request = (typeof REQUESTS)[number];
+
+export interface Answers {
+  readonly hello: Hello;
+  readonly names: readonly Name[];
+  /** Why it failed. Null: it is done. */
+  readonly active: string | null;
+  readonly drain: string | null;
+}
+
+/** Writes a value as a line of JSON, unless the stream has ended. */
+export function sendLine(stream: Writable, value: unknown): void {
+  if (stream.writable) stream.write(`${JSON.stringify(value)}\n`);
+}
+
+/** Passes on the value of each line. Destroys the stream if a line is longer than `maxLength`, isn't JSON, or makes `take` throw. */
+export function readLines<T>(stream: Readable, maxLength: number, take: (value: T) => void): void {
+  let rest = "";
+  stream.setEncoding("utf8").on("data", (text: string) => {
+    const lines = `${rest}${text}`.split("\n");
+    rest = lines.pop()!;
+    try {
+      if ([rest, ...lines].some(({ length }) => length > maxLength)) throw new Error(`a line has more than ${maxLength} characters`);
+      for (const line of lines) take(JSON.parse(line) as T);
+    } catch (error) {
+      stream.destroy(error as Error);
+    }
+  });
+}

@@ -1,0 +1,80 @@
+// `weft forward` with a real sshd: ports, names for browsers, a grant and --serve. test/unit/forward has the protocol, and
+// test/nightly/forward-*.test.ts have clusters, Chromium, psql and broken links.
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { Daemon, WEFT } from "../support/daemon.ts";
+import { curl, forward, runApp, sessions, startApp } from "../support/forwarding.ts";
+import { Lab } from "../support/hosts.ts";
+import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+
+const lab = new Lab();
+let daemon: Daemon;
+let server: SshServer;
+let laptop: SshLaptop;
+
+beforeAll(async () => {
+  daemon = await Daemon.start(lab, await lab.host("db"));
+  server = await SshServer.start(lab, daemon);
+  laptop = await SshLaptop.create(lab);
+  await laptop.connect(server);
+  await daemon.must("network", "create", "shop");
+  await daemon.must("service", "create", "--network", "shop", "--health", "http:5000/", "web");
+  await Promise.all([runApp(daemon, "web-1", 5000, "--service", "web"), runApp(daemon, "db", 5432, "--network", "shop")]);
+  await daemon.must("sandbox", "create", "--network", "shop", "client");
+});
+afterAll(() => lab.dispose());
+
+test("a laptop reaches ports and sites, and leaves nothing behind", async () => {
+  const command = await forward(laptop, ["shop", "db:5432", "15432:db:1"], { env: { SUDO_USER: "Anna" } });
+  expect(command.stdout).toBe(
+    [
+      "Connected to shop on db-1 as anna.",
+      "  web  http://web.shop.localhost:9480",
+      "  db   localhost:5432",
+      "  db   localhost:15432",
+      "Proxy for names such as http://web.shop:5000: localhost:9480, or http://localhost:9480/proxy.pac\n",
+    ].join("\n"),
+  );
+  expect(await curl(laptop, "http://localhost:5432")).toBe("db");
+  expect(await curl(laptop, "http://web.shop.localhost:9480")).toBe("web-1");
+  expect(await curl(laptop, "--proxy", "localhost:9480", "--noproxy", "", "http://db.shop:5432")).toBe("db");
+  expect(await curl(laptop, "http://localhost:15432")).toMatch(/reset by peer/);
+  await command.until(/db:1 refused the connection: `weft policy explain anna db:1` on db-1 may say why\n/);
+  expect(await daemon.must("policy", "explain", "anna", "db:5432")).toMatch(/^allowed on network shop/);
+  expect(await command.end("SIGINT")).toBe(0);
+  expect(await sessions(daemon)).toEqual([]);
+});
+
+test("a grant allows serving one service and nothing else, until it is ended", async () => {
+  const words = ["grant", "ben", "--network", "shop", "--serve", "web", "--key", await laptop.newKey("ben")];
+  const { stdout: line } = await laptop.weft(["-H", "admin@db-1", ...words]);
+  expect(line).toMatch(
+    /^restrict,command="sudo -n --preserve-env=SSH_ORIGINAL_COMMAND \/usr\/bin\/weft ssh-session --as ben --network shop --serve web" ssh-ed25519 \S+ weft-grant-ben\n$/,
+  );
+  server.authorize(line, "admin");
+  const ben = { key: "ben", env: { WEFT_HOST: "admin@db-1" } };
+  expect(await laptop.weft(["ps"], ben)).toEqual({ code: 77, stdout: "", stderr: "weft: ben may only run `weft forward shop` on db-1\n" });
+
+  const client = await daemon.enter("client");
+  const vip = (await daemon.api.call("service", "Inspect", { service: "web" })).service!.networks[0]!.ipv4.replace(/\/.*/, "");
+  const command = await forward(laptop, ["shop", "--serve", "web:5000:3000"], ben);
+  await command.until(/nothing listens at localhost:3000: web's other members serve\n/);
+  const app = await startApp(lab, laptop.host, "laptop", 3000);
+  await command.until(/new connections to web:5000 come to localhost:3000/);
+  expect(await curl(client, `http://${vip}:5000/debug`)).toBe("laptop");
+  expect(app.stdout).toBe("listening\nGET /debug\n");
+  await app.end();
+  expect(await curl(client, `http://${vip}:5000`)).toBe("web-1");
+
+  const [session] = await sessions(daemon);
+  expect(await daemon.must("grant", "--end", "ben")).toBe(session);
+  expect(await command.ended).toBe(1);
+  expect(command.stderr).toContain(`weft: session ${session} was ended on db-1`);
+});
+
+test("the same command works on the host itself", async () => {
+  const command = lab.background(daemon.host, [WEFT, "forward", "--socket", daemon.socket, "--port", "0", "shop", "db:5432"]);
+  await command.until(/^Connected to shop on this host as root/);
+  expect(await curl(daemon.host, "http://localhost:5432")).toBe("db");
+  expect(await command.end()).toBe(0);
+  expect(await sessions(daemon)).toEqual([]);
+});

@@ -1,0 +1,39 @@
+// Steps of the tests of `weft forward`.
+import { fileURLToPath } from "node:url";
+import { type Daemon, eventually } from "./daemon.ts";
+import type { Background, Host, Lab } from "./hosts.ts";
+import type { LaptopOptions, SshLaptop } from "./ssh-hosts.ts";
+
+export const APP = fileURLToPath(new URL("forward-app.mjs", import.meta.url));
+
+/** Runs forward-app.mjs in a new sandbox, and waits until it listens. */
+export async function runApp(daemon: Daemon, name: string, port: number, ...flags: readonly string[]): Promise<void> {
+  await daemon.must("run", "-d", "--name", name, ...flags, "--", process.execPath, APP, name, String(port));
+  await eventually(`${name} listens`, async () => (await daemon.must("logs", name)).includes("listening"));
+}
+
+/** Runs it on a host, such as the laptop, and waits until it listens. */
+export async function startApp(lab: Lab, host: Host, name: string, port: number, address = "127.0.0.1"): Promise<Background> {
+  const app = lab.background(host, [process.execPath, APP, name, String(port), address]);
+  await app.until(/listening/);
+  return app;
+}
+
+/** Starts `weft forward` for db-1, and waits for its summary. */
+export async function forward(laptop: SshLaptop, words: readonly string[], options: LaptopOptions = {}): Promise<Background> {
+  const command = laptop.background(["forward", ...words], { ...options, env: { WEFT_HOST: "db-1", ...options.env } });
+  await command.until(/^Proxy for .*\n/m);
+  return command;
+}
+
+/** Returns the answer's text, or else curl's error. */
+export async function curl(from: Pick<Host, "execute">, ...words: readonly string[]): Promise<string> {
+  const { stdout, stderr } = await from.execute(["curl", "-sS", "--max-time", "20", ...words]);
+  return stdout || stderr;
+}
+
+/** The names of the laptops' sandboxes. */
+export async function sessions(daemon: Daemon): Promise<string[]> {
+  const listed = await daemon.must("ps", "--filter", "label=weft.laptop", "--format", "{{.Names}}");
+  return listed.split("\n").filter((name) => name !== "");
+}
