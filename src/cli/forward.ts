@@ -9,7 +9,7 @@ import { Dialer } from "../forward/laptop/dialer.ts";
 import { Link, type LinkOptions } from "../forward/laptop/link.ts";
 import { forwardPort, type Listening } from "../forward/laptop/ports.ts";
 import { serve } from "../forward/laptop/serving.ts";
-import { findName, listSites, siteUrl } from "../forward/laptop/sites.ts";
+import { findName, listSites, siteUrl, withoutNetwork } from "../forward/laptop/sites.ts";
 import { checkTogether, type PortPair, parseForward, parseServe } from "../forward/laptop/specs.ts";
 import { serveWeb, WEB_PORT } from "../forward/laptop/web.ts";
 import { openLocalWeft } from "../remote/local.ts";
@@ -80,7 +80,7 @@ function printSummary(session: CliSession, link: Link, { forwarded, served }: Wa
     const rows = [
       ...sites.slice(0, SITES_MAX).map(({ name, url }) => [name, url] as const),
       ...(sites.length > SITES_MAX ? [[`${sites.length - SITES_MAX} more`, `http://${proxy}`] as const] : []),
-      ...(sites.length === 0 ? [["any site", siteUrl(network, "name", null, webPort).replace("//name", "//PORT.NAME")] as const] : []),
+      ...(sites.length === 0 ? [["any site", siteUrl("PORT.NAME", network, webPort)] as const] : []),
       ...forwarded.map(({ name, local }) => [name, `localhost:${local}`] as const),
     ];
     const width = Math.max(...rows.map(([name]) => name.length));
@@ -126,7 +126,7 @@ async function forward(session: CliSession, wanted: Wanted): Promise<void> {
 }
 
 function printHosts(session: CliSession, { network, forwarded }: Wanted): void {
-  const names = new Set(forwarded.filter(({ name }) => !/^[\d.]+$|:/.test(name)).map(({ name }) => name.replace(`.${network}`, "")));
+  const names = new Set(forwarded.filter(({ name }) => !/^[\d.]+$|:/.test(name)).map(({ name }) => withoutNetwork(name, network)));
   if (names.size === 0) throw new UsageError("--hosts prints a line for each forwarded name: add one, as in db:5432");
   const lines = [...names].map((name) => `127.0.0.1 ${name}.${network} ${name}`);
   session.printObject({ Lines: lines }, () => `${lines.join("\n")}\n`);

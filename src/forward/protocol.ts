@@ -1,27 +1,18 @@
 // What the three processes of `weft forward` tell each other.
 //
-//   laptop ══ HTTP/2 inside ssh ══ forwarder ── a socket pair ── weft ssh-session
+//   laptop ════ ssh (wire.ts) ════ forwarder ── a socket pair ── weft ssh-session
 //   ports, proxy                   in the laptop's sandbox,      root: creates the sandbox, calls the daemon,
 //                                  without privileges            and never reads the laptop's bytes
-//
-// The laptop opens all HTTP/2 streams:
-//
-//   POST /control        lines of JSON in both directions, as long as the session lasts
-//   CONNECT NAME:PORT    a TCP connection. Data may follow at once. The answer is 200, or 502 with a `Failure` in the header `weft-failure`
-//   POST /accept/ID      takes the connection that a `call` has announced
 //
 // Laptops and hosts are upgraded separately, so add fields and messages, and ignore unknown ones.
 import type { Readable, Writable } from "node:stream";
 
 export const SESSION_COMMAND = "ssh-session";
-export const CONTROL_PATH = "/control";
-export const ACCEPT_PATH = "/accept/";
-export const FAILURE_HEADER = "weft-failure";
 
 /** Both ends send something at least this often. */
 export const PING_MS = 1000;
 
-export type Failure = "no-name" | "address" | "refused" | "timeout" | "unreachable" | "no-daemon";
+export type Failure = "no-name" | "address" | "refused" | "timeout" | "unreachable" | "no-daemon" | "too-many";
 
 /** A service or a sandbox on the network. See NetworkName in network.proto. */
 export interface Name {
@@ -51,8 +42,10 @@ export interface Hello {
 export type FromLaptop =
   | { readonly type: "ping" | "names" | "pause" }
   | { readonly type: "serve"; readonly ports: readonly number[] }
-  /** See channel.ts. */
-  | { readonly type: "reset"; readonly stream: number };
+  /** Opens the channel `id` for a TCP connection. Its data may follow at once. */
+  | { readonly type: "connect"; readonly id: number; readonly name: string; readonly port: number }
+  /** Opens the channel `id` for the connection of a call. */
+  | { readonly type: "take"; readonly id: number; readonly call: number };
 
 export type ToLaptop =
   | ({ readonly type: "hello" } & Hello)
@@ -60,7 +53,10 @@ export type ToLaptop =
   | { readonly type: "names"; readonly names: readonly Name[] }
   /** `reason` null: the laptop has asked for it. */
   | { readonly type: "paused"; readonly reason: string | null }
-  | { readonly type: "call"; readonly id: number; readonly port: number };
+  /** A connection to the service waits. */
+  | { readonly type: "call"; readonly call: number; readonly port: number }
+  /** The answer to "connect". After a failure, the channel is reset. */
+  | { readonly type: "connected"; readonly id: number; readonly failure: Failure | null };
 
 /** All that the forwarder can ask of root's process. Each gets one answer, in order. */
 export const REQUESTS = ["hello", "names", "active", "drain"] as const;
@@ -74,7 +70,7 @@ export interface Answers {
   readonly drain: string | null;
 }
 
-/** Writes a value as a line of JSON, unless the stream has ended. */
+/** For the socket pair. Writes a value as a line of JSON, unless the stream has ended. */
 export function sendLine(stream: Writable, value: unknown): void {
   if (stream.writable) stream.write(`${JSON.stringify(value)}\n`);
 }

@@ -1,39 +1,141 @@
-// The input and output of ssh as one socket for HTTP/2.
+// Carries TCP connections and JSON messages over the input and output of ssh. A frame starts with its type (1 byte), a channel and a length
+// (4 bytes each, big-endian):
+//
+//   MESSAGE   that many bytes of JSON follow (protocol.ts). Messages open channels
+//   DATA      that many bytes of the channel follow
+//   CREDIT    the channel's reader has consumed that many bytes, so as many more may be sent
+//   END       the sender has no more data for the channel
+//   RESET     the connection broke
+//
+// HTTP/2 could do the same, but not Node 20's. A stream that is reset during a write may never close, a server ends the session after about
+// 1,000 resets by its client, and the process can abort if data arrives while a session closes.
+import { EventEmitter } from "node:events";
 import { Duplex, type Readable, type Writable } from "node:stream";
 
-/**
- * How much a stream may have in flight. ssh's own window has 2 MiB, and HTTP/2 returns credit only when half of a window is used. So an
- * equal window would reach half the throughput of `ssh -L`.
- */
-const WINDOW_BYTES = 8 * 2 ** 20;
-/** For all streams together. Node returns this credit at once, so a stream that isn't read holds up no other. */
-export const SESSION_WINDOW_BYTES = 4 * WINDOW_BYTES;
+const [MESSAGE, DATA, CREDIT, END, RESET] = [0, 1, 2, 3, 4];
+const HEADER_BYTES = 9;
+/** What a channel may have in flight. It is twice the window of ssh, which is then the only limit of the throughput. */
+export const WINDOW_BYTES = 4 * 2 ** 20;
+const CREDIT_BYTES_MIN = WINDOW_BYTES / 16;
+/** Channels take turns after this much. */
+const DATA_BYTES_MAX = 64 * 1024;
 
-export const HTTP2_OPTIONS = {
-  settings: { initialWindowSize: WINDOW_BYTES, maxConcurrentStreams: 4096, enablePush: false },
-  peerMaxConcurrentStreams: 4096,
-  /** In megabytes. Beyond it, Node refuses new streams. */
-  maxSessionMemory: 512,
-} as const;
+/** What a channel needs of its wire. */
+interface Sender {
+  frame(type: number, length: number, payload?: Buffer): void;
+  /** Calls `write` as soon as the output has room. */
+  whenFree(write: () => void): void;
+}
 
-/** Node's HTTP/2 doesn't read while it writes. Without room for what arrives meanwhile, two ends that both write would deadlock. */
-const READ_AHEAD_BYTES = 2 * SESSION_WINDOW_BYTES;
+/** One TCP connection. It emits an error if that breaks, and destroying it before both directions have ended resets it. */
+export class Channel extends Duplex {
+  readonly #sender: Sender;
+  #credit = WINDOW_BYTES;
+  /** Received bytes for which no credit has been returned. */
+  #owed = 0;
+  /** The write that waits for credit. */
+  #blocked: (() => void) | undefined;
+  #hasEnd = false;
+  #hasSentEnd = false;
+  #isReset = false;
 
-export class Wire extends Duplex {
-  readonly #input: Readable;
+  constructor(sender: Sender) {
+    super();
+    this.#sender = sender;
+    this.on("error", () => {});
+  }
+
+  /** For the wire. Throws if the other end breaks the rules. */
+  receive(type: number, length: number, payload?: Buffer): void {
+    if (type === RESET) {
+      this.#isReset = true;
+      this.destroy(new Error("the connection was reset"));
+    } else if (type === CREDIT) {
+      const blocked = this.#blocked;
+      [this.#credit, this.#blocked] = [this.#credit + length, undefined];
+      blocked?.();
+    } else if (this.#hasEnd || this.#owed + length > WINDOW_BYTES) {
+      throw new Error("data after the end of a channel, or beyond its window");
+    } else if (type === END) {
+      this.#hasEnd = true;
+      this.push(null);
+    } else {
+      this.#owed += length;
+      if (this.push(payload)) this._read();
+    }
+  }
+
+  override _read(): void {
+    const consumed = this.#owed - this.readableLength;
+    if (consumed < CREDIT_BYTES_MIN) return;
+    this.#owed -= consumed;
+    this.#sender.frame(CREDIT, consumed);
+  }
+
+  override _write(bytes: Buffer, encoding: string, done: () => void): void {
+    this.#sender.whenFree(() => {
+      if (this.destroyed) return;
+      const length = Math.min(bytes.length, this.#credit, DATA_BYTES_MAX);
+      this.#credit -= length;
+      if (length > 0) this.#sender.frame(DATA, length, bytes.subarray(0, length));
+      const rest = (): void => this._write(bytes.subarray(length), encoding, done);
+      if (length === bytes.length) done();
+      else if (this.#credit > 0) rest();
+      else this.#blocked = rest;
+    });
+  }
+
+  override _final(done: () => void): void {
+    this.#hasSentEnd = true;
+    this.#sender.frame(END, 0);
+    done();
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    if (!this.#isReset && !(this.#hasEnd && this.#hasSentEnd)) this.#sender.frame(RESET, 0);
+    done(error);
+  }
+}
+
+/** Closes when a stream does, when the other end breaks the rules, or when a listener of "message" throws. */
+export class Wire<Received, Sent> extends EventEmitter<{ message: [Received]; close: [] }> {
   readonly #output: Writable;
+  readonly #messageBytesMax: number;
+  readonly #channels = new Map<number, Channel>();
+  readonly #waiting: (() => void)[] = [];
+  /** The parts of the header or the message that is being read. */
+  #parts: Buffer[] = [];
+  /** Null: a header comes next. */
+  #frame: { readonly type: number; readonly id: number } | null = null;
+  #missing = HEADER_BYTES;
   #silentMs = 0;
+  #isClosed = false;
 
-  constructor(input: Readable, output: Writable) {
-    super({ readableHighWaterMark: READ_AHEAD_BYTES });
-    [this.#input, this.#output] = [input, output];
+  constructor(input: Readable, output: Writable, messageBytesMax: number) {
+    super();
+    [this.#output, this.#messageBytesMax] = [output, messageBytesMax];
+    const close = (): void => this.close();
+    // The input is never paused, so a channel that isn't read holds up no other. The windows limit what arrives.
     input.on("data", (bytes: Buffer) => {
       this.#silentMs = 0;
-      if (!this.push(bytes)) input.pause();
+      try {
+        this.#read(bytes);
+      } catch {
+        this.close();
+      }
     });
-    for (const stream of [input, output]) stream.on("error", () => this.destroy());
-    input.once("end", () => this.destroy()).once("close", () => this.destroy());
-    input.resume();
+    input.on("error", close).once("end", close).once("close", close).resume();
+    output.on("error", close).on("drain", () => {
+      while (!output.writableNeedDrain && this.#waiting.length > 0) this.#waiting.shift()!();
+    });
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  get channelCount(): number {
+    return this.#channels.size;
   }
 
   /**
@@ -45,11 +147,61 @@ export class Wire extends Duplex {
     return this.#silentMs;
   }
 
-  override _read(): void {
-    this.#input.resume();
+  send(message: Sent): void {
+    const bytes = Buffer.from(JSON.stringify(message));
+    this.#write(MESSAGE, 0, bytes.length, bytes);
   }
 
-  override _writev(chunks: readonly { readonly chunk: Buffer }[], done: () => void): void {
-    this.#output.write(chunks.length === 1 ? chunks[0]!.chunk : Buffer.concat(chunks.map(({ chunk }) => chunk)), () => done());
+  /** Both ends open a channel under the same number. Throws if that isn't free. */
+  open(id: number): Channel {
+    if (id !== id >>> 0 || this.#channels.has(id)) throw new Error(`invalid channel ${id}`);
+    const channel = new Channel({
+      frame: (type, length, payload) => this.#write(type, id, length, payload),
+      whenFree: (write) => (this.#output.writableNeedDrain ? void this.#waiting.push(write) : write()),
+    });
+    this.#channels.set(
+      id,
+      channel.once("close", () => this.#channels.delete(id)),
+    );
+    if (this.#isClosed) channel.receive(RESET, 0);
+    return channel;
+  }
+
+  /** Breaks all channels. The streams stay as they are. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    for (const channel of this.#channels.values()) channel.receive(RESET, 0);
+    this.emit("close");
+  }
+
+  #write(type: number, id: number, length: number, payload?: Buffer): void {
+    if (this.#isClosed) return;
+    const frame = Buffer.allocUnsafe(HEADER_BYTES + (payload?.length ?? 0));
+    frame.writeUInt32BE(length, frame.writeUInt32BE(id, frame.writeUInt8(type)));
+    payload?.copy(frame, HEADER_BYTES);
+    this.#output.write(frame);
+  }
+
+  #read(bytes: Buffer): void {
+    for (let at = 0; at < bytes.length && !this.#isClosed; ) {
+      const [frame, part] = [this.#frame, bytes.subarray(at, at + this.#missing)];
+      at += part.length;
+      this.#missing -= part.length;
+      // Frames may still arrive for a channel that this end has reset.
+      if (frame?.type === DATA) this.#channels.get(frame.id)?.receive(DATA, part.length, part);
+      else this.#parts.push(part);
+      if (this.#missing > 0) return;
+      const whole = Buffer.concat(this.#parts);
+      [this.#parts, this.#frame, this.#missing] = [[], null, HEADER_BYTES];
+      if (frame === null) this.#begin(whole.readUInt8(0), whole.readUInt32BE(1), whole.readUInt32BE(5));
+      else if (frame.type === MESSAGE) this.emit("message", JSON.parse(whole.toString()) as Received);
+    }
+  }
+
+  #begin(type: number, id: number, length: number): void {
+    if (type > RESET || (type === MESSAGE && length > this.#messageBytesMax)) throw new Error("invalid frame");
+    if (type !== MESSAGE && type !== DATA) this.#channels.get(id)?.receive(type, length);
+    else if (length > 0) [this.#frame, this.#missing] = [{ type, id }, length];
   }
 }

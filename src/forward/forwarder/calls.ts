@@ -5,8 +5,8 @@
 import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
-import { reset, splice } from "../channel.ts";
 import type { ToLaptop } from "../protocol.ts";
+import { reset, splice } from "../splice.ts";
 import type { Ask } from "./supervisor.ts";
 
 /** How long the laptop may be silent, or leave a connection untaken. */
@@ -107,7 +107,7 @@ export class Calls {
     const id = ++this.#lastId;
     const timer = setTimeout(() => this.pause(`a connection wasn't taken within ${PATIENCE_MS / 1000} s`), PATIENCE_MS);
     this.#waiting.set(id, { socket: socket.on("error", () => {}), port, timer });
-    if (this.#isWanted) this.#options.send({ type: "call", id, port });
+    if (this.#isWanted) this.#options.send({ type: "call", call: id, port });
   }
 
   #handOn(): void {

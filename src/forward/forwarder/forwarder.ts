@@ -1,21 +1,11 @@
 // The forwarder's end of a session: opens and accepts TCP connections for the laptop. Nothing that arrives is trusted, because the holder
-// of a grant may use any client.
-import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
+// of a grant may use any client. A message that breaks the rules ends the session.
 import { isIP } from "node:net";
+import type { Readable, Writable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { Channel, splice } from "../channel.ts";
-import {
-  ACCEPT_PATH,
-  CONTROL_PATH,
-  FAILURE_HEADER,
-  type FromLaptop,
-  type Hello,
-  PING_MS,
-  readLines,
-  sendLine,
-  type ToLaptop,
-} from "../protocol.ts";
-import { HTTP2_OPTIONS, SESSION_WINDOW_BYTES, type Wire } from "../wire.ts";
+import { type FromLaptop, type Hello, PING_MS, type ToLaptop } from "../protocol.ts";
+import { splice } from "../splice.ts";
+import { type Channel, Wire } from "../wire.ts";
 import { Calls, PATIENCE_MS } from "./calls.ts";
 import { DialError, dial, type Lookup, weftLookup } from "./dial.ts";
 import type { Ask } from "./supervisor.ts";
@@ -23,14 +13,11 @@ import type { Ask } from "./supervisor.ts";
 const TICK_MS = 250;
 /** After this much silence, the session ends, and with it the sandbox. */
 const GONE_MS = 60_000;
-/** What all connections together may hold for receivers that don't read. It protects the host's memory. */
-const UNREAD_BYTES_MAX = 256 * 2 ** 20;
-const LINE_MAX = 4096;
+const MESSAGE_BYTES_MAX = 4096;
+const CONNECTIONS_MAX = 4096;
 const SERVED_PORTS_MAX = 64;
-const AUTHORITY = /^(?:\[([\da-f:.]+)\]|([\w.-]{1,253})):(\d{1,5})$/i;
 
-const isPort = (port: unknown): boolean => Number.isInteger(port) && Number(port) >= 1 && Number(port) <= 65_535;
-const resetStream = (stream: ServerHttp2Stream | undefined): void => void stream?.destroy(new Error("reset"));
+const isPort = (port: number): boolean => Number.isInteger(port) && port >= 1 && port <= 65_535;
 
 export interface ForwarderOptions {
   readonly hello: Hello;
@@ -41,132 +28,86 @@ export interface ForwarderOptions {
 }
 
 class Forwarder {
+  readonly calls: Calls;
+  readonly #wire: Wire<FromLaptop, ToLaptop>;
   readonly #options: ForwarderOptions;
   readonly #lookup: Lookup;
-  readonly #streams = new Map<number, ServerHttp2Stream>();
-  readonly #calls: Calls;
-  #control: ServerHttp2Stream | undefined;
   #isListing = false;
 
-  constructor(options: ForwarderOptions) {
+  constructor(wire: Wire<FromLaptop, ToLaptop>, options: ForwarderOptions) {
     const { hello, ask, lookup = weftLookup() } = options;
-    this.#options = options;
-    this.#lookup = lookup;
-    this.#calls = new Calls({ ask, send: (message) => this.send(message), dial: (port) => dial(lookup, hello.service!, port) });
+    [this.#wire, this.#options, this.#lookup] = [wire, options, lookup];
+    this.calls = new Calls({ ask, send: (message) => wire.send(message), dial: (port) => dial(lookup, hello.service!, port) });
   }
 
-  get calls(): Calls {
-    return this.#calls;
-  }
-
-  send(message: ToLaptop): void {
-    if (this.#control !== undefined) sendLine(this.#control, message);
-  }
-
-  open(stream: ServerHttp2Stream, { ":method": method, ":path": path = "", ":authority": authority = "" }: IncomingHttpHeaders): void {
-    const id = stream.id!;
-    this.#streams.set(id, stream);
-    stream.on("error", () => {}).once("close", () => this.#streams.delete(id));
-    if (stream.destroyed || stream.closed) resetStream(stream);
-    else if (method === "CONNECT") void this.#connect(stream, authority);
-    else if (method === "POST" && path.startsWith(ACCEPT_PATH)) this.#accept(stream, Number(path.slice(ACCEPT_PATH.length)));
-    else if (method === "POST" && path === CONTROL_PATH && this.#control === undefined) this.#takeControl(stream);
-    else resetStream(stream);
-  }
-
-  /** Resets the streams that hold most, until the rest is within the limit. */
-  limitMemory(): void {
-    const held = ({ readableLength, writableLength }: ServerHttp2Stream): number => readableLength + writableLength;
-    let excess = [...this.#streams.values()].reduce((sum, stream) => sum + held(stream), -UNREAD_BYTES_MAX);
-    for (const stream of excess > 0 ? [...this.#streams.values()].sort((a, b) => held(b) - held(a)) : []) {
-      if (excess <= 0) break;
-      excess -= held(stream);
-      resetStream(stream);
+  follow(message: FromLaptop): void {
+    switch (message.type) {
+      case "connect":
+        void this.#connect(this.#wire.open(message.id), message);
+        break;
+      case "take": {
+        const [channel, socket] = [this.#wire.open(message.id), this.calls.take(message.call)];
+        if (socket === undefined) channel.destroy();
+        else splice(socket, channel);
+        break;
+      }
+      case "serve":
+        if (this.#options.hello.service === null || message.ports.length > SERVED_PORTS_MAX || !message.ports.every(isPort))
+          throw new Error("invalid ports");
+        this.calls.serve(message.ports);
+        break;
+      case "pause":
+        this.calls.pause(null);
+        break;
+      case "names":
+        void this.#list();
+        break;
     }
   }
 
-  resetAll(): void {
-    for (const stream of this.#streams.values()) resetStream(stream);
-  }
-
-  async #connect(stream: ServerHttp2Stream, authority: string): Promise<void> {
-    const [, address, host = address ?? "", port] = AUTHORITY.exec(authority) ?? [];
+  async #connect(channel: Channel, { id, name, port }: Extract<FromLaptop, { type: "connect" }>): Promise<void> {
     const cancelled = new AbortController();
-    stream.once("close", () => cancelled.abort());
+    channel.once("close", () => cancelled.abort());
     try {
-      if (!isPort(Number(port))) throw new DialError("no-name");
-      if (isIP(host) && !this.#options.hello.takesAddresses) throw new DialError("address");
-      const socket = await dial(this.#lookup, host, Number(port), cancelled.signal);
-      if (stream.destroyed || stream.closed) return void socket.resetAndDestroy();
-      stream.respond({ ":status": 200 });
-      splice(socket, new Channel(stream, () => resetStream(stream)));
+      if (this.#wire.channelCount > CONNECTIONS_MAX) throw new DialError("too-many");
+      if (typeof name !== "string" || !isPort(port)) throw new DialError("no-name");
+      if (isIP(name) && !this.#options.hello.takesAddresses) throw new DialError("address");
+      const socket = await dial(this.#lookup, name, port, cancelled.signal);
+      this.#wire.send({ type: "connected", id, failure: null });
+      splice(socket, channel);
     } catch (error) {
-      const failure = error instanceof DialError ? error.failure : "unreachable";
-      // The laptop then asks for a reset, which could otherwise overtake this answer.
-      if (!stream.destroyed && !stream.closed) stream.respond({ ":status": 502, [FAILURE_HEADER]: failure });
+      if (!channel.destroyed)
+        this.#wire.send({ type: "connected", id, failure: error instanceof DialError ? error.failure : "unreachable" });
+      channel.destroy();
     }
   }
 
-  #accept(stream: ServerHttp2Stream, id: number): void {
-    const socket = this.#calls.take(id);
-    if (socket === undefined) return void resetStream(stream);
-    stream.respond({ ":status": 200 });
-    splice(socket, new Channel(stream, () => resetStream(stream)));
-  }
-
-  #takeControl(stream: ServerHttp2Stream): void {
-    this.#control = stream;
-    stream.respond({ ":status": 200 });
-    stream.once("close", () => this.#calls.pause(null));
-    readLines<FromLaptop>(stream, LINE_MAX, (message) => this.#follow(message));
-    this.send({ type: "hello", ...this.#options.hello });
-  }
-
-  #follow(message: FromLaptop): void {
-    const { hello, ask } = this.#options;
-    if (message.type === "reset") resetStream(this.#streams.get(message.stream));
-    else if (message.type === "pause") this.#calls.pause(null);
-    else if (message.type === "serve" && hello.service !== null) {
-      if (message.ports.length > SERVED_PORTS_MAX || !message.ports.every(isPort)) throw new Error("invalid ports");
-      this.#calls.serve(message.ports);
-    } else if (message.type === "names" && !this.#isListing) {
-      this.#isListing = true;
-      void ask("names").then((names) => {
-        this.#isListing = false;
-        this.send({ type: "names", names });
-      });
-    }
+  async #list(): Promise<void> {
+    if (this.#isListing) return;
+    this.#isListing = true;
+    this.#wire.send({ type: "names", names: await this.#options.ask("names") });
+    this.#isListing = false;
   }
 }
 
 /** Resolves when the laptop has gone or the signal has aborted. All connections are reset by then. */
-export async function runForwarder(wire: Wire, options: ForwarderOptions): Promise<void> {
-  const forwarder = new Forwarder(options);
-  const server = createServer(HTTP2_OPTIONS).on("stream", (stream, headers) => forwarder.open(stream as ServerHttp2Stream, headers));
-  const pings = setInterval(() => forwarder.send({ type: "ping" }), PING_MS);
-  let ticks: NodeJS.Timeout | undefined;
-  await new Promise<unknown>((end) => {
-    ticks = setInterval(() => {
-      const silentMs = wire.silence(TICK_MS);
-      if (silentMs >= PATIENCE_MS) forwarder.calls.pause(`the host has heard nothing from this computer for ${PATIENCE_MS / 1000} s`);
-      if (silentMs >= GONE_MS) end(null);
-      forwarder.limitMemory();
-    }, TICK_MS);
-    server.on("session", (session) => {
-      session.on("error", () => {}).once("close", () => end(null));
-      session.setLocalWindowSize(SESSION_WINDOW_BYTES);
-    });
-    server.emit(
-      "connection",
-      wire.once("close", () => end(null)),
-    );
-    options.signal.addEventListener("abort", end, { once: true });
-    if (options.signal.aborted) end(null);
-  });
+export async function runForwarder(input: Readable, output: Writable, options: ForwarderOptions): Promise<void> {
+  const wire = new Wire<FromLaptop, ToLaptop>(input, output, MESSAGE_BYTES_MAX);
+  const closed = new Promise<void>((done) => wire.once("close", done));
+  const forwarder = new Forwarder(wire, options);
+  wire.on("message", (message) => forwarder.follow(message));
+  wire.send({ type: "hello", ...options.hello });
+  const pings = setInterval(() => wire.send({ type: "ping" }), PING_MS);
+  const ticks = setInterval(() => {
+    const silentMs = wire.silence(TICK_MS);
+    if (silentMs >= PATIENCE_MS) forwarder.calls.pause(`the host has heard nothing from this computer for ${PATIENCE_MS / 1000} s`);
+    if (silentMs >= GONE_MS) wire.close();
+  }, TICK_MS);
+  options.signal.addEventListener("abort", () => wire.close(), { once: true });
+  if (options.signal.aborted) wire.close();
+  await closed;
   for (const timer of [pings, ticks]) clearInterval(timer);
-  forwarder.resetAll();
   await forwarder.calls.stop();
-  // The resets take two turns to reach the sockets.
-  await nextTurn().then(() => nextTurn());
-  wire.destroy();
+  // The sockets are reset when their channels have closed.
+  await nextTurn();
 }

@@ -8,9 +8,8 @@ import { namesOn, servedByOther } from "./sandbox.ts";
 const REQUEST_LENGTH_MAX = 16;
 /** A forwarder has one request for names and one for its service at a time, and a few more if the daemon is slow. */
 const WAITING_MAX = 64;
-/** So that a laptop can't keep the daemon busy. */
-const NAMES_MS = 500;
-const ACTIVE_MS = 200;
+/** The least time between two calls that list or activate, so a laptop can't keep the daemon busy. */
+const CALL_MS = 100;
 
 export interface Session {
   readonly client: ApiClient;
@@ -21,22 +20,24 @@ export interface Session {
 }
 
 function handlers({ client, hello, sandboxId, host }: Session): { readonly [R in Request]: () => Promise<Answers[R]> } {
-  let [names, listedAt, activeAt] = [hello.names, performance.now(), Number.NEGATIVE_INFINITY];
+  let [names, calledAt] = [hello.names, Number.NEGATIVE_INFINITY];
+  const takeTurn = async (): Promise<void> => {
+    await pause(Math.max(0, calledAt + CALL_MS - performance.now()));
+    calledAt = performance.now();
+  };
   const reasonOf = (error: Error): string => `${host}: ${error.message}`;
   const setAvailability = (availability: string): Promise<string | null> =>
     client.call("sandbox", "Update", { sandbox: sandboxId, availability }).then(() => null, reasonOf);
   return {
     hello: () => Promise.resolve(hello),
     async names() {
-      if (performance.now() - listedAt < NAMES_MS) return names;
+      await takeTurn();
       names = await namesOn(client, hello.network).catch(() => names);
-      listedAt = performance.now();
       return names;
     },
     async active() {
       if (hello.service === null) return "this session has no service";
-      await pause(Math.max(0, activeAt + ACTIVE_MS - performance.now()));
-      activeAt = performance.now();
+      await takeTurn();
       const refusal = await client
         .call("service", "Inspect", { service: hello.service })
         .then(({ service }) => servedByOther(service!, sandboxId, host), reasonOf);

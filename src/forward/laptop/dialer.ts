@@ -1,6 +1,7 @@
 // Opens connections through the link, and tells the user about those that fail.
-import type { Channel } from "../channel.ts";
+
 import type { Failure } from "../protocol.ts";
+import type { Channel } from "../wire.ts";
 import type { Link } from "./link.ts";
 import { type Target, targetText } from "./specs.ts";
 
@@ -11,7 +12,7 @@ const REPEAT_MS = 5000;
 
 export interface Connection {
   readonly channel: Channel;
-  /** Resolves with why it has failed, or with null when it is open. The caller then destroys the channel. */
+  /** Resolves with why it has failed, or with null when it is open. */
   readonly failure: Promise<string | null>;
 }
 
@@ -62,6 +63,8 @@ export class Dialer {
         return `${text} hasn't answered: ${explain}`;
       case "no-daemon":
         return `${text} can't be looked up, because the daemon on ${host} doesn't answer`;
+      case "too-many":
+        return `${text} can't be reached, because this session has too many open connections: close some`;
       default:
         return `${text} can't be reached: ${explain}`;
     }

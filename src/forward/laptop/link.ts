@@ -5,7 +5,6 @@ import { unavailable } from "../../base/errors.ts";
 import { EXIT_REFUSED, SshError } from "../../remote/errors.ts";
 import type { RemoteWeft } from "../../remote/ssh.ts";
 import type { Hello, Name, ToLaptop } from "../protocol.ts";
-import { Wire } from "../wire.ts";
 import { LaptopSession } from "./session.ts";
 
 const AGAIN_MS = [250, 1000, 2000, 4000];
@@ -13,7 +12,6 @@ const AGAIN_MS = [250, 1000, 2000, 4000];
 const WAIT_MS = 10_000;
 /** How long the host's process may take to remove the sandbox, and to say why it has ended. */
 const END_MS = 3000;
-const NAMES_MS = 1000;
 
 export interface LinkOptions {
   /** The host's name, for messages. */
@@ -90,10 +88,10 @@ export class Link extends EventEmitter<{ session: [LaptopSession]; names: [] }> 
     return this.#names;
   }
 
-  /** Asks for the names again, unless they are fresh. Resolves when they have arrived, or after a while. */
-  async refreshNames(): Promise<void> {
+  /** Asks for the names again, unless they are younger than that. Resolves when they have arrived, or after a while. */
+  async refreshNames(maxAgeMs = 0): Promise<void> {
     const session = this.#opened?.session;
-    if (session?.isClosed !== false || performance.now() - this.#namesAt < NAMES_MS) return;
+    if (session?.isClosed !== false || performance.now() - this.#namesAt < maxAgeMs) return;
     session.send({ type: "names" });
     await this.#next("names", END_MS);
   }
@@ -134,7 +132,7 @@ export class Link extends EventEmitter<{ session: [LaptopSession]; names: [] }> 
       errors = `${errors}${text}`.slice(-4096);
     });
     const lastError = (): string | undefined => /^weft: (.*)$/m.exec(errors)?.[1];
-    const session = new LaptopSession(new Wire(child.stdout, child.stdin));
+    const session = new LaptopSession(child.stdout, child.stdin);
     const closed = new Promise<void>((done) => session.once("close", done));
     const over = closed.then(async () => {
       child.stdin.end();

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { addressInUse, forbidden } from "../../base/errors.ts";
 import { LOOPBACK_ADDRESSES, listenOnLoopback } from "../../base/loopback.ts";
-import { reset, splice } from "../channel.ts";
+import { reset, splice } from "../splice.ts";
 import type { Dialer } from "./dialer.ts";
 import { otherPort, type PortPair } from "./specs.ts";
 
@@ -53,9 +53,8 @@ export async function listenLocally(wanted: number, create: () => Server, advice
 export function forwardPort(dialer: Dialer, pair: PortPair): Promise<Listening> {
   const accept = async (socket: Socket): Promise<void> => {
     const connection = await dialer.dial(pair);
-    if (typeof connection === "string") return reset(socket);
-    splice(socket, connection.channel);
-    if ((await connection.failure) !== null) connection.channel.destroy();
+    if (typeof connection === "string") reset(socket);
+    else splice(socket, connection.channel);
   };
   const create = (): Server => createServer({ allowHalfOpen: true, noDelay: true, pauseOnConnect: true }, (socket) => void accept(socket));
   return listenLocally(pair.local, create, `choose another, as in ${otherPort(pair)}`);

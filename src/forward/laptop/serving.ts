@@ -2,8 +2,8 @@
 //
 // Until then, it tries to connect to them. So the program sees one empty connection when it has started, and nothing else of Weft's own.
 import { setTimeout as pause } from "node:timers/promises";
-import { reset, splice } from "../channel.ts";
 import type { ToLaptop } from "../protocol.ts";
+import { splice } from "../splice.ts";
 import { connectLocally } from "./ports.ts";
 import type { LaptopSession } from "./session.ts";
 import { type PortPair, targetText } from "./specs.ts";
@@ -22,12 +22,10 @@ async function firstClosed(pairs: readonly PortPair[]): Promise<PortPair | undef
   return undefined;
 }
 
-async function take(session: LaptopSession, id: number, { local }: PortPair): Promise<void> {
+async function take(session: LaptopSession, call: number, { local }: PortPair): Promise<void> {
   const socket = await connectLocally(local);
-  if (socket === null) return session.send({ type: "pause" });
-  const channel = session.accept(id);
-  if (channel === null) reset(socket);
-  else splice(socket, channel);
+  if (socket === null) session.send({ type: "pause" });
+  else splice(socket, session.take(call));
 }
 
 /** Serves until the host pauses, and returns its reason. Null: the program has gone, or the session has ended. */
@@ -43,7 +41,7 @@ function serveUntilPaused(session: LaptopSession, pairs: readonly PortPair[], st
       else if (message.type === "call") {
         // The host chooses among the served ports, and can't name another.
         const pair = pairs.find(({ port }) => port === message.port);
-        if (pair !== undefined) void take(session, message.id, pair);
+        if (pair !== undefined) void take(session, message.call, pair);
       }
     };
     session.on("message", follow).once("close", end);

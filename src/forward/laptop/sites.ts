@@ -21,17 +21,22 @@ export function findName(names: readonly Name[], network: string, given: string)
   return names.find(({ name, aliases }) => [name, ...aliases].some(has));
 }
 
+/** "web.shop" -> "web" */
+export const withoutNetwork = (name: string, network: string): string =>
+  name.toLowerCase().endsWith(`.${network.toLowerCase()}`) ? name.slice(0, -network.length - 1) : name;
+
 /** Reads a `Host` such as "5000.web.shop.localhost:9480". `port` null: it names none. Null: it is no such name. */
 export function parseLocalName(host: string): { readonly name: string; readonly port: number | null } | null {
   const [, port, name] = /^(?:(\d{1,5})\.)?(\w[\w.-]*)\.localhost\.?(?::\d+)?$/i.exec(host) ?? [];
   return name === undefined ? null : { name, port: port === undefined ? null : Number(port) };
 }
 
-/** Returns the address for a browser. Django and Tomcat refuse hosts with "_", which Compose's networks have. */
-export function siteUrl(network: string, name: string, port: number | null, webPort: number): string {
-  const labels = [...(port === null ? [] : [port]), name, ...(network.includes("_") ? [] : [network]), "localhost"];
-  return `http://${labels.join(".").toLowerCase()}:${webPort}`;
-}
+/**
+ * Returns the address for a browser. `labels`: "web", "5000.web" or a pattern. Django and Tomcat refuse hosts with "_", which Compose's
+ * networks have.
+ */
+export const siteUrl = (labels: string, network: string, webPort: number): string =>
+  `http://${labels}${network.includes("_") ? "" : `.${network}`}.localhost:${webPort}`;
 
 export interface Site extends Target {
   readonly url: string;
@@ -51,7 +56,7 @@ export function listSites(names: readonly Name[], network: string, webPort: numb
       forwarded.some((one) => findName([entry], network, one.name) !== undefined && (one.port === port || entry.ports.length === 0));
     const ports = entry.ports.length === 0 && entry.isService ? [entry.httpPort] : entry.ports;
     for (const port of ports.filter((one) => !NOT_HTTP.includes(one))) {
-      const url = siteUrl(network, name, port === entry.httpPort ? null : port, webPort);
+      const url = siteUrl(port === entry.httpPort ? name : `${port}.${name}`, network, webPort);
       if (!isForwarded(port) && !sites.has(url)) sites.set(url, { name, port, url });
     }
   }
