@@ -3,6 +3,7 @@
 import { bold, cyan, dim, green, red } from "../scripts/steps.mjs";
 import { OTHERS } from "./encrypted.mjs";
 import { BROADCASTS, QUIET, SCANS } from "./flood.mjs";
+import { FORWARD, SSH } from "./forward.mjs";
 import * as hosts from "./hosts.mjs";
 import { GVPROXY, WEFT as MACHINES } from "./machines.mjs";
 import { MESH, STRAIGHT } from "./mesh.mjs";
@@ -195,6 +196,16 @@ export const TARGETS = [
     subject: RELAYED,
     against: HALF,
     atLeast: 0.7,
+  },
+  { figure: "download by weft forward / ssh -L", question: "forward", metric: "mbps", subject: FORWARD, against: SSH, atLeast: 0.8 },
+  // ssh -L takes two round trips, so this allows one more.
+  {
+    figure: "new connection by weft forward / ssh -L",
+    question: "forward",
+    metric: "roundTrips",
+    subject: FORWARD,
+    against: SSH,
+    atMost: 1.5,
   },
   ...[BROADCASTS, SCANS].map((subject) => {
     return { figure: `TCP while ${subject} / quiet`, question: "flood", metric: "gbps", subject, against: QUIET, atLeast: 0.5 };

@@ -20,6 +20,7 @@ import * as docker from "./docker.mjs";
 import * as encrypted from "./encrypted.mjs";
 import * as fdb from "./fdb.mjs";
 import * as flood from "./flood.mjs";
+import * as forward from "./forward.mjs";
 import * as hosts from "./hosts.mjs";
 import * as idle from "./idle.mjs";
 import * as ipam from "./ipam.mjs";
@@ -84,6 +85,7 @@ const OWN_QUESTIONS = {
   hosts,
   simulatedHosts,
   sleep,
+  forward,
 };
 /** All benchmarks, by their names for --only. */
 export const QUESTIONS = { ...PATH_QUESTIONS, ...OWN_QUESTIONS };

@@ -5,14 +5,16 @@ import { homedir, hostname } from "node:os";
 import { join, resolve } from "node:path";
 import type { Command } from "commander";
 import { ROOT } from "../base/paths.ts";
+import { IS_ROOTLESS } from "../base/rootless.ts";
 import { decodeText } from "../base/text-input.ts";
 import { DEFAULT_SOCKET } from "../config/socket.ts";
 import { type Grant, grantLine, isPlainName, isUserName, looksLikeKey, publicKey, userNameFor } from "../forward/grant.ts";
-import { isTaken, namesOn, removeSession, sessionsOf, takenError, usableNetwork, usableService } from "../forward/host/sandbox.ts";
-import { rerunWithSudo } from "../remote/sudo.ts";
+import { noteEnd } from "../forward/host/endings.ts";
+import { endSession, isTaken, namesOn, sessionsOf, takenError, usableNetwork, usableService } from "../forward/host/sandbox.ts";
+import { rerunAsRoot } from "../remote/sudo.ts";
 import { addCommand, collectList } from "./command.ts";
 import { UsageError } from "./errors.ts";
-import { runElsewhere } from "./remote.ts";
+import { requireWholeWeft, runElsewhere } from "./remote.ts";
 import type { CliRun, CliSession } from "./session.ts";
 import { userOf } from "./user.ts";
 
@@ -63,12 +65,12 @@ async function printGrant(session: CliSession, grant: Grant, key: string): Promi
     if (isTaken(grant.user, await namesOn(client, network))) throw takenError(grant.user, network);
   }
   for (const service of grant.services) await usableService(client, service, grant.networks);
-  const sudoUser = host.env.SUDO_USER === "root" || process.getuid?.() !== 0 ? undefined : host.env.SUDO_USER;
+  const sudoUser = host.env.SUDO_USER === "root" || IS_ROOTLESS ? undefined : host.env.SUDO_USER;
   const isInstalled = existsSync(INSTALLED_PROGRAM) && realpathSync(INSTALLED_PROGRAM) === realpathSync(OWN_PROGRAM);
   const line = grantLine(grant, key, {
     program: isInstalled ? INSTALLED_PROGRAM : OWN_PROGRAM,
     socket: socketPath === DEFAULT_SOCKET ? null : resolve(socketPath),
-    needsSudo: sudoUser !== undefined || process.getuid?.() !== 0,
+    needsSudo: sudoUser !== undefined,
   });
   warnIfKnown(session, key, keysFile(sudoUser));
   session.printObject({ Name: grant.user, Networks: grant.networks, Services: grant.services, Line: line }, () => `${line}\n`);
@@ -76,8 +78,9 @@ async function printGrant(session: CliSession, grant: Grant, key: string): Promi
 }
 
 async function endSessions(session: CliSession, user: string): Promise<void> {
+  noteEnd((await session.client.call("node", "Info", {})).stateDir, user);
   const sessions = await sessionsOf(session.client, user);
-  await Promise.all(sessions.map((sandbox) => removeSession(session.client, sandbox)));
+  await Promise.all(sessions.map((sandbox) => endSession(session.client, sandbox)));
   const names = sessions.map(({ name }) => name);
   session.printObject({ Name: user, Ended: names }, () => names.map((name) => `${name}\n`).join(""));
   if (names.length === 0 && !session.quiet) session.report(`${user} has no session on this host`);
@@ -91,13 +94,22 @@ function checkedGrant(user: string, { network: networks = [], serve: services = 
   return { user, networks: [...new Set(networks)], services: [...new Set(services)] };
 }
 
+/** Does the work as root on the daemon's host, where this command may have to run again with these words. */
+async function onHost(session: CliSession, words: readonly string[], work: () => Promise<void>): Promise<void> {
+  if (session.remote === null) requireWholeWeft();
+  const asRoot = session.remote === null ? await rerunAsRoot(session.socketPath, words) : null;
+  const ended = asRoot ?? (await runElsewhere(session, {}, words));
+  if (ended === null) await work();
+  else session.host.exitCode = ended;
+}
+
 async function run(session: CliSession, user: string, flags: Flags): Promise<void> {
   if (!isUserName(user))
     throw new UsageError(`invalid name ${JSON.stringify(user)}: use up to 32 small letters, digits and dashes, as in ${userNameFor(user)}`);
   if (flags.end) {
     if ((flags.key ?? flags.network ?? flags.serve) !== undefined)
       throw new UsageError("--end ends all of a user's sessions: leave out the other options");
-    return await endSessions(session, user);
+    return await onHost(session, session.host.words, () => endSessions(session, user));
   }
   const grant = checkedGrant(user, flags);
   if (flags.key === undefined) throw new UsageError(`a grant needs ${user}'s public key: add --key with a file such as id_ed25519.pub`);
@@ -106,10 +118,7 @@ async function run(session: CliSession, user: string, flags: Flags): Promise<voi
   const words = session.host.words.map((word, at, all) =>
     word.startsWith("--key=") ? `--key=${key}` : all[at - 1] === "--key" ? key : word,
   );
-  const isOverSsh = session.remote !== null || session.options.overSsh === true;
-  const code = await (isOverSsh ? runElsewhere(session, {}, words) : rerunWithSudo(session.socketPath, words));
-  if (code === null) await printGrant(session, grant, key);
-  else session.host.exitCode = code;
+  await onHost(session, words, () => printGrant(session, grant, key));
 }
 
 export function register(program: Command, host: CliRun): void {

@@ -2,7 +2,7 @@
 // and output, and removes the sandbox afterwards. With --as, it is the command of a grant, and the client's request comes from sshd.
 import { readFileSync } from "node:fs";
 import { Socket } from "node:net";
-import { hostname } from "node:os";
+import { constants, hostname } from "node:os";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
@@ -10,6 +10,7 @@ import { FORWARDER_PATH } from "../base/paths.ts";
 import { IS_ROOTLESS } from "../base/rootless.ts";
 import { grantedRequest, isUserName, type SessionRequest } from "../forward/grant.ts";
 import { answerForwarder } from "../forward/host/answers.ts";
+import { isLoginEnded } from "../forward/host/endings.ts";
 import {
   isTaken,
   namesOn,
@@ -20,9 +21,9 @@ import {
   usableNetwork,
   usableService,
 } from "../forward/host/sandbox.ts";
-import { type Hello, SESSION_COMMAND } from "../forward/protocol.ts";
+import { END_SIGNAL, type Hello, SESSION_COMMAND } from "../forward/protocol.ts";
 import { openChannel, processOf, runProcess } from "../netns/process.ts";
-import { SshError } from "../remote/errors.ts";
+import { EXIT_REFUSED, SshError } from "../remote/errors.ts";
 import { rerunAsRoot } from "../remote/sudo.ts";
 import { addCommand, collect } from "./command.ts";
 import { sandboxEnvironment } from "./environment.ts";
@@ -48,10 +49,10 @@ const hasId = (map: string): boolean =>
     .some(([first = 0, , count = 0]) => first <= FORWARDER_ID && FORWARDER_ID < first + count);
 
 /**
- * Resolves when the forwarder has ended. Weft and Node may be installed where only root can read, so the forwarder gets its code in a
+ * Reports whether `endSession` has ended the forwarder. Weft and Node may be installed where only root can read, so the forwarder gets its code in a
  * variable, and Node by the link in /proc.
  */
-async function runForwarder(session: CliSession, sandbox: Sandbox__Output, hello: Hello): Promise<void> {
+async function runForwarder(session: CliSession, sandbox: Sandbox__Output, hello: Hello): Promise<boolean> {
   const { client } = session;
   const [near, far] = openChannel();
   const channel = new Socket({ fd: near }).on("error", () => {});
@@ -59,7 +60,7 @@ async function runForwarder(session: CliSession, sandbox: Sandbox__Output, hello
   for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) process.on(signal, () => channel.destroy());
   const hasOwnUser = !IS_ROOTLESS || (hasId("uid_map") && hasId("gid_map"));
   try {
-    await runProcess({
+    const { code, signal } = await runProcess({
       ...{ namespacePath: sandbox.namespacePath, ...identity(sandbox), hidden: [resolve(session.socketPath)], input: true, channel: far },
       ...(hasOwnUser && { user: { uid: FORWARDER_ID, gid: FORWARDER_ID } }),
       argv: ["/proc/self/exe", "--use-openssl-ca", "-e", "eval(process.env.WEFT_FORWARDER)"],
@@ -72,6 +73,7 @@ async function runForwarder(session: CliSession, sandbox: Sandbox__Output, hello
         );
       },
     });
+    return code === EXIT_REFUSED || signal === constants.signals[END_SIGNAL];
   } finally {
     channel.destroy();
   }
@@ -79,30 +81,34 @@ async function runForwarder(session: CliSession, sandbox: Sandbox__Output, hello
 
 async function serve(session: CliSession, asked: SessionRequest, isGrant: boolean): Promise<void> {
   const { client } = session;
+  const { service } = asked;
+  const { stateDir } = await client.call("node", "Info", {});
+  const checkLogin = (): void => {
+    if (isGrant && isLoginEnded(stateDir, asked.user))
+      throw new SshError(
+        "refused",
+        `${asked.user}'s sessions on ${hostname()} were ended: close ssh's shared connection, and log in again`,
+      );
+  };
+  checkLogin();
   const network = (await usableNetwork(client, asked.network, isGrant)).name;
-  if (asked.service !== null) await usableService(client, asked.service, [network]);
+  if (service !== null) await usableService(client, service, [network]);
   const names = await namesOn(client, network);
   if (isGrant && isTaken(asked.user, names)) throw takenError(asked.user, network);
   const user = isTaken(asked.user, names) ? `${asked.user}-laptop` : asked.user;
-  const { service } = asked;
   const sandbox = await openSandbox(client, { user, network, service }, isGrant);
-  let isOwnEnd = true;
+  let isEnded = false;
   try {
+    // `weft grant --end` may have listed the sessions just before this one existed.
+    checkLogin();
     const other = service === null ? null : servedByOther(await usableService(client, service, [network]), sandbox.id, hostname());
-    await runForwarder(session, sandbox, {
-      user,
-      sandbox: sandbox.name,
-      network,
-      names,
-      service,
-      servedByOther: other,
-      takesAddresses: !isGrant,
-    });
+    const hello = { user, sandbox: sandbox.name, network, names, service, servedByOther: other, takesAddresses: !isGrant };
+    isEnded = await runForwarder(session, sandbox, hello);
   } finally {
     // A daemon that isn't running removes the sandbox when it starts.
-    isOwnEnd = await removeSession(client, sandbox).catch(() => true);
+    if (!(await removeSession(client, sandbox).catch(() => true))) isEnded = true;
   }
-  if (!isOwnEnd)
+  if (isEnded)
     throw new SshError("refused", `session ${sandbox.name} was ended on ${hostname()}, by an administrator or by your next --serve`);
 }
 

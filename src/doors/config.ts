@@ -39,12 +39,19 @@ const below = (path: string): string =>
 
 /** Notes where the request leads, for the routes that follow and for texts. */
 function siteRoute(site: Site, isReady: boolean): Route {
-  const { name, path, dial, protocol, redirect, service, wakeTimeoutMs, isUp = false } = site;
+  const { name, path, dial, protocol, redirect, service, wakeTimeoutMs, isUp = false, isUnpooled } = site;
   const wakes = wakeTimeoutMs === undefined ? {} : { wakes: `${wakeTimeoutMs}ms`, up: isUp };
   const transport =
     redirect !== null
       ? { protocol: "redirect", redirect }
-      : { callee: service, dial: dial ?? "", protocol: dial === null ? "none" : protocol, ready: isReady, ...wakes };
+      : {
+          callee: service,
+          dial: dial ?? "",
+          protocol: dial === null ? "none" : protocol,
+          ready: isReady,
+          ...wakes,
+          ...(isUnpooled && { unpooled: true }),
+        };
   return {
     group: "site",
     match: [{ host: [name], ...(path === "" ? {} : { path_regexp: { pattern: below(path) } }) }],
@@ -94,6 +101,8 @@ const MONITORS: readonly Route[] = [
 ];
 
 const REPEATABLE = ["GET", "HEAD", "OPTIONS"];
+/** The requests that may use a kept connection. */
+const POOLED = { method: REPEATABLE, not: [{ vars: { unpooled: ["true"] } }] };
 
 const proxy = (match: Route, transport: Route, retries = 0, headers: Route = FORWARDED): Route => ({
   match: [match],
@@ -117,7 +126,7 @@ const proxy = (match: Route, transport: Route, retries = 0, headers: Route = FOR
 function proxies(wakes?: string): Route[] {
   const [vars, waiting] = wakes === undefined ? [{}, {}] : [{ wakes: [wakes] }, { dial_timeout: wakes }];
   return [
-    proxy({ vars: { protocol: ["http"], ...vars }, method: REPEATABLE }, waiting, 2),
+    proxy({ vars: { protocol: ["http"], ...vars }, ...POOLED }, waiting, 2),
     proxy({ vars: { protocol: ["http"], ...vars } }, { keep_alive: { enabled: false }, ...waiting }),
     proxy({ vars: { protocol: ["h2c"], ...vars } }, { versions: ["h2c"], ...waiting }),
   ];
@@ -136,7 +145,7 @@ function tlsProxies({ name, service, wakeTimeoutMs }: Site): Route[] {
   // From 2.11 on, Caddy would send the VIP as Host.
   const headers = { ...FORWARDED, Host: ["{http.request.hostport}"] };
   return [
-    ...(isWildcard(name) ? [] : [proxy({ ...match, method: REPEATABLE }, transport, 2, headers)]),
+    ...(isWildcard(name) ? [] : [proxy({ ...match, ...POOLED }, transport, 2, headers)]),
     proxy(match, { keep_alive: { enabled: false }, ...transport }, 0, headers),
   ];
 }

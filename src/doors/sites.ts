@@ -16,6 +16,8 @@ export interface Site extends Omit<Domain, "port"> {
   readonly wakeTimeoutMs?: number;
   /** What the door tells monitors of a service that sleeps: whether a visitor would get an answer. */
   readonly isUp?: boolean;
+  /** Whether each request gets its own connection, because kept ones would stay with the members that a laptop has replaced. */
+  readonly isUnpooled?: true;
 }
 
 /** What a visitor has to pass before a request reaches the service. */
@@ -48,7 +50,7 @@ export interface Sites {
 
 type Services = Pick<
   CnmController["doors"],
-  "servicesWithDomains" | "serviceNamed" | "addressesOfService" | "visitingWakers" | "whyUnanswered"
+  "servicesWithDomains" | "serviceNamed" | "addressesOfService" | "visitingWakers" | "whyUnanswered" | "isServedByLaptop"
 >;
 
 const waits = ({ sleep }: ServiceRecord): Pick<Site, "wakeTimeoutMs"> | undefined => sleep && { wakeTimeoutMs: sleep.wakeTimeoutMs };
@@ -74,6 +76,7 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>): Sites {
         ...domain,
         ...waits(service),
         ...(service.sleep && domain.redirect === null && { isUp: services.whyUnanswered(service, portOf(service, domain)) === null }),
+        ...(services.isServedByLaptop(service) && { isUnpooled: true }),
         service: name,
         dial: domain.redirect === null ? dial(service, portOf(service, domain)) : null,
       });

@@ -9,6 +9,9 @@ import type { Readable, Writable } from "node:stream";
 
 export const SESSION_COMMAND = "ssh-session";
 
+/** Makes the forwarder reset its connections, and exit with the code that keeps the laptop from logging in again. */
+export const END_SIGNAL = "SIGUSR2";
+
 /** Both ends send something at least this often. */
 export const PING_MS = 1000;
 

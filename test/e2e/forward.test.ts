@@ -2,7 +2,7 @@
 // test/nightly/forward-*.test.ts have clusters, Chromium, psql and broken links.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon, WEFT } from "../support/daemon.ts";
-import { curl, forward, runApp, sessions, startApp } from "../support/forwarding.ts";
+import { curl, forward, runApp, sessions, startApp, vipOf } from "../support/forwarding.ts";
 import { Lab } from "../support/hosts.ts";
 import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
 
@@ -55,7 +55,7 @@ test("a grant allows serving one service and nothing else, until it is ended", a
   expect(await laptop.weft(["ps"], ben)).toEqual({ code: 77, stdout: "", stderr: "weft: ben may only run `weft forward shop` on db-1\n" });
 
   const client = await daemon.enter("client");
-  const vip = (await daemon.api.call("service", "Inspect", { service: "web" })).service!.networks[0]!.ipv4.replace(/\/.*/, "");
+  const vip = await vipOf(daemon, "web");
   const command = await forward(laptop, ["shop", "--serve", "web:5000:3000"], ben);
   await command.until(/nothing listens at localhost:3000: web's other members serve\n/);
   const app = await startApp(lab, laptop.host, "laptop", 3000);

@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
+import { countAnswers, curl, forward, runApp, sessions, startApp, vipOf } from "../support/forwarding.ts";
 import { Lab } from "../support/hosts.ts";
 import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
 import { useWindows, type Windows, windowsPath } from "../support/windows.ts";
@@ -67,4 +68,18 @@ test("the library connects", async () => {
     stdout: "win32 shop\n",
     stderr: "",
   });
+});
+
+test("ports, sites and --serve work, and a port in use is refused", async () => {
+  await daemon.must("network", "create", "lab");
+  await daemon.must("service", "create", "--network", "lab", "--health", "http:5000/", "web");
+  await Promise.all([runApp(daemon, "web-1", 5000, "--service", "web"), runApp(daemon, "db", 5432, "--network", "lab")]);
+  await startApp(lab, laptop.host, "laptop", 3000, "0.0.0.0");
+  expect((await laptop.weft(["-H", "db-1", "forward", "lab", "3000:db:5432"])).stderr).toContain("port 3000 is in use on this computer");
+  const command = await forward(laptop, ["lab", "db:5432", "--serve", "web:5000:3000"]);
+  await command.until(/new connections to web:5000 come to localhost:3000/);
+  expect([await curl(laptop, "http://localhost:5432"), await curl(laptop, "http://5432.db.lab.localhost:9480")]).toEqual(["db", "db"]);
+  expect(await countAnswers(await daemon.enter("db"), `http://${await vipOf(daemon, "web")}:5000`, 100)).toEqual({ laptop: 100 });
+  expect(await command.end("SIGINT")).toBe(0);
+  await expect.poll(() => sessions(daemon)).toEqual([]);
 });

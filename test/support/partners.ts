@@ -48,6 +48,7 @@ export const PARTNERS = {
   door: both("caddy", "pebble"),
   databases: both("postgresql", "redis-server"),
   visitors: both("curl", "libnss3-tools"),
+  wireguard: both("wireguard-go", "wireguard-tools", "socat"),
 } as const satisfies Readonly<Record<string, Readonly<Record<Edition, Source>>>>;
 
 function chosenEdition(): Edition | undefined {

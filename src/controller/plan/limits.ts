@@ -8,6 +8,8 @@ import { exhausted } from "../../base/errors.ts";
 import { IS_ROOTLESS } from "../../base/rootless.ts";
 import { isOfHost } from "../../cluster/rows.ts";
 import type { Declaration, RuleDeclaration } from "../../datapath/declarations.ts";
+import { addressBits, parseAddress } from "../../net/address.ts";
+import { formatPrefix, parsePrefix, prefixOf, prefixWithout } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
 import { isInZone, serviceHost } from "../../policy/led-names.ts";
 import type { LookedUp } from "../../policy/open-names.ts";
@@ -16,6 +18,7 @@ import { addressRule, CALLER_LISTS, LISTS_MAX, SENDER_LISTS, staticRules } from 
 import { policiesWithout } from "../../policy/shares.ts";
 import { hasName } from "../../policy/stations.ts";
 import { type Allowed, ANY_PORT, allowedFor, mayAsk, type Ports, readEgress, readIngress } from "../../policy/words.ts";
+import { laptopOf } from "../../records/laptops.ts";
 import type { ExtraHost, Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { isEgress, policyOf } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
@@ -122,6 +125,15 @@ export function endpointDeclaration(context: HostsContext, sandbox: SandboxRecor
 const hostRules = (port: Id, list: number, allowed: readonly Allowed[], { name, address }: ExtraHost): RuleDeclaration[] =>
   allowedFor(allowed, name.toLowerCase(), false).map((ports) => addressRule(port, list, address, ports));
 
+/** A laptop never reaches this host, even at an address that the host takes on the network after the list was made. */
+function withoutHost(allowed: readonly Allowed[], { driver, network }: EndpointView): readonly Allowed[] {
+  const own = driver.hostInterfaces(network).flatMap(({ addresses = [] }) => addresses.map((text) => parseAddress(bareAddress(text))));
+  const holes = own.map((address) => prefixOf(address, addressBits(address.family)));
+  return allowed.flatMap((one): Allowed[] =>
+    one.kind === "prefix" ? prefixWithout(parsePrefix(one.prefix), holes).map((part) => ({ ...one, prefix: formatPrefix(part) })) : [one],
+  );
+}
+
 /** The endpoint's lists with the rules that follow only from records. */
 function numberedRules(
   context: HostsContext,
@@ -131,10 +143,15 @@ function numberedRules(
 ): { readonly list: number; readonly rules: readonly RuleDeclaration[] }[] {
   const port = view.endpoint.id;
   const given = direction === EGRESS ? (context.names.extraHosts?.(sandbox) ?? []) : [];
+  const narrowed = (allowed: readonly Allowed[]): readonly Allowed[] =>
+    direction === EGRESS && laptopOf(sandbox) !== null ? withoutHost(allowed, view) : allowed;
   const lists = [
     ...listsOf(context, sandbox, view, direction).map(({ list, allowed }) => ({
       list,
-      rules: withoutDuplicates([...staticRules(port, list, allowed), ...given.flatMap((one) => hostRules(port, list, allowed, one))]),
+      rules: withoutDuplicates([
+        ...staticRules(port, list, narrowed(allowed)),
+        ...given.flatMap((one) => hostRules(port, list, allowed, one)),
+      ]),
     })),
     ...policyLists(context, sandbox, view, direction).map(({ list, network, policies }) => ({
       list,

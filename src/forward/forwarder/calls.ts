@@ -70,7 +70,7 @@ export class Calls {
     });
   }
 
-  /** Pauses, and resolves when all waiting connections are on their way to other members. */
+  /** Pauses, and resolves when the ports are closed. */
   async stop(): Promise<void> {
     this.pause(null);
     await this.#changed;

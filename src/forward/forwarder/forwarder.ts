@@ -2,7 +2,7 @@
 // of a grant may use any client. A message that breaks the rules ends the session.
 import { isIP } from "node:net";
 import type { Readable, Writable } from "node:stream";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promises";
 import { type FromLaptop, type Hello, PING_MS, type ToLaptop } from "../protocol.ts";
 import { splice } from "../splice.ts";
 import { type Channel, Wire } from "../wire.ts";
@@ -13,6 +13,8 @@ import type { Ask } from "./supervisor.ts";
 const TICK_MS = 250;
 /** After this much silence, the session ends, and with it the sandbox. */
 const GONE_MS = 60_000;
+/** How long the end may wait for root's process, which may have been killed. */
+const STOP_MS = 800;
 const MESSAGE_BYTES_MAX = 4096;
 const CONNECTIONS_MAX = 4096;
 const SERVED_PORTS_MAX = 64;
@@ -107,7 +109,7 @@ export async function runForwarder(input: Readable, output: Writable, options: F
   if (options.signal.aborted) wire.close();
   await closed;
   for (const timer of [pings, ticks]) clearInterval(timer);
-  await forwarder.calls.stop();
+  await Promise.race([forwarder.calls.stop(), pause(STOP_MS, null, { ref: false })]);
   // The sockets are reset when their channels have closed.
   await nextTurn();
 }

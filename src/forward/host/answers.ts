@@ -38,10 +38,12 @@ function handlers({ client, hello, sandboxId, host }: Session): { readonly [R in
     async active() {
       if (hello.service === null) return "this session has no service";
       await takeTurn();
-      const refusal = await client
-        .call("service", "Inspect", { service: hello.service })
-        .then(({ service }) => servedByOther(service!, sandboxId, host), reasonOf);
-      return refusal ?? (await setAvailability("active"));
+      const check = (): Promise<string | null> =>
+        client
+          .call("service", "Inspect", { service: hello.service! })
+          .then(({ service }) => servedByOther(service!, sandboxId, host), reasonOf);
+      // Two laptops may pass the first check together. The forwarder drains the sandbox after a refusal.
+      return (await check()) ?? (await setAvailability("active")) ?? (await check());
     },
     drain: () => setAvailability("drain"),
   };

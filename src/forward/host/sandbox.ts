@@ -1,6 +1,7 @@
 // The sandbox of a laptop's session. It starts closed, and is then opened for the network's subnets without this host's addresses, which an
 // overlay only has once the sandbox exists.
 import { randomBytes } from "node:crypto";
+import { setTimeout as pause } from "node:timers/promises";
 import type { ApiClient } from "../../api/client.ts";
 import type { Network__Output } from "../../api/generated/weft/v1/Network.ts";
 import type { Sandbox__Output } from "../../api/generated/weft/v1/Sandbox.ts";
@@ -13,12 +14,13 @@ import { bareAddress } from "../../net/text.ts";
 import { processOf } from "../../netns/process.ts";
 import { LAPTOP_LABEL } from "../../records/laptops.ts";
 import { isSessionOf, type SessionRequest } from "../grant.ts";
-import type { Name } from "../protocol.ts";
+import { END_SIGNAL, type Name } from "../protocol.ts";
 
 /** The greatest weight. The other members keep theirs, so the engine falls back to them at once. */
 const WEIGHT = 65_535;
 /** For each grant. */
 const SESSIONS_MAX = 8;
+const [END_MS, POLL_MS] = [1000, 20];
 /** On other networks, the subnet has the host's neighbours. */
 const GRANTED_DRIVERS = ["bridge", "overlay"];
 
@@ -82,6 +84,20 @@ export async function removeSession(client: ApiClient, { id }: Pick<Sandbox__Out
   }
 }
 
+/** Ends another process's session. Its forwarder gets a moment to reset its connections, which a kill would close as if complete. */
+export async function endSession(client: ApiClient, sandbox: Sandbox__Output): Promise<void> {
+  const { pid = 0, state } = sandbox.program ?? {};
+  if (state === "running" && pid > 0) {
+    try {
+      process.kill(pid, END_SIGNAL);
+      for (let waitedMs = 0; waitedMs < END_MS && processOf(pid) !== null; waitedMs += POLL_MS) await pause(POLL_MS);
+    } catch {
+      // It has just ended.
+    }
+  }
+  await removeSession(client, sandbox);
+}
+
 /** Says which other laptop serves the service. Null: none. `own`: the id of the asking session's sandbox. */
 export function servedByOther({ name, members }: Service__Output, own: string, host: string): string | null {
   const other = members.find(({ laptopUser, state, sandboxId }) => laptopUser !== "" && state === "serving" && sandboxId !== own);
@@ -115,16 +131,23 @@ async function create(client: ApiClient, { user, network, service }: SessionRequ
 /** Returns the session's sandbox, which is drained if it is a member. It replaces the user's earlier member of the same service. */
 export async function openSandbox(client: ApiClient, request: SessionRequest, isGrant: boolean): Promise<Sandbox__Output> {
   const { user, network, service } = request;
-  for (const earlier of await sessionsOf(client, user)) if (earlier.service === service) await removeSession(client, earlier);
+  const replace = async (own?: string): Promise<void> => {
+    for (const earlier of service === null ? [] : await sessionsOf(client, user)) {
+      if (earlier.id === own) break;
+      if (earlier.service === service) await endSession(client, earlier);
+    }
+  };
   const checkCount = async (own?: string): Promise<void> => {
     const sessions = isGrant ? await sessionsOf(client, user) : [];
     if (sessions.length >= SESSIONS_MAX && !sessions.slice(0, SESSIONS_MAX).some(({ id }) => id === own))
       throw forbidden(`${user} has ${SESSIONS_MAX} sessions, the most for a grant: end one, or wait a minute if their laptop is offline`);
   };
+  await replace();
   await checkCount();
   const created = await create(client, request);
   try {
-    // Several logins may have passed the first check together.
+    // Several logins may have passed the first steps together.
+    await replace(created.id);
     await checkCount(created.id);
     const { sandbox } = await client.call("sandbox", "Inspect", { sandbox: created.id });
     const egress = allowedOn(sandbox!.endpoints.find((one) => one.network!.name === network)!);

@@ -2,7 +2,7 @@
 //
 // Each request gets its own connection, because a browser uses one connection to a proxy for several names. That costs no round trip, since
 // the request is sent before the connection is open.
-import { request as httpRequest, type IncomingMessage, type ServerResponse } from "node:http";
+import { request as httpRequest, type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Connection } from "./dialer.ts";
 import { type Target, targetText } from "./specs.ts";
 
@@ -28,7 +28,7 @@ const without = (raw: readonly string[], names: readonly string[]): string[] =>
 /** Resets the connection if it is too late for a status. */
 export function refuseRequest(response: ServerResponse, { status, text }: Refusal): void {
   if (response.headersSent) response.socket?.resetAndDestroy();
-  else response.writeHead(status, { ...TEXT_HEADERS, Connection: "close" }).end(`weft: ${text}\n`);
+  else response.writeHead(status, STATUS_CODES[status], { ...TEXT_HEADERS, Connection: "close" }).end(`weft: ${text}\n`);
 }
 
 /** Returns the head of a request for another protocol, such as a websocket. */
@@ -49,9 +49,12 @@ export function relayRequest(
     channel.destroy();
   };
   const relayAnswer = (answer: IncomingMessage): void => {
-    const hasLength = answer.headers["content-length"] !== undefined;
+    const length = answer.headers["content-length"];
+    const hasLength = length !== undefined && answer.headers["transfer-encoding"] === undefined;
+    // Node converts a Content-Disposition that follows the length, which breaks the names of files.
+    const headers = without(answer.rawHeaders, [...HOP_HEADERS, "transfer-encoding", "content-length"]);
     try {
-      response.writeHead(answer.statusCode!, answer.statusMessage, without(answer.rawHeaders, [...HOP_HEADERS, "transfer-encoding"]));
+      response.writeHead(answer.statusCode!, answer.statusMessage, [...headers, ...(hasLength ? ["Content-Length", length] : [])]);
     } catch (error) {
       fail(`${targetText(target)} sent an invalid answer: ${(error as Error).message}`);
       return;
@@ -62,8 +65,12 @@ export function relayRequest(
     answer.once("end", () => {
       // An answer that has neither a length nor chunks ends with its connection, even if that broke.
       if (channel.errored && !hasLength && answer.headers["transfer-encoding"] === undefined) return fail("");
+      try {
+        response.addTrailers(answer.trailers as Record<string, string>);
+      } catch {
+        return fail("");
+      }
       isOver = true;
-      response.addTrailers(answer.trailers as Record<string, string>);
       response.end();
       channel.resume().end();
     });
@@ -76,6 +83,7 @@ export function relayRequest(
   // Browsers accept answers that Node's strict parser refuses, and no other request shares the connection.
   const options = { method: request.method, path, headers, maxHeaderSize: HEADER_BYTES_MAX, insecureHTTPParser: true };
   const sent = httpRequest({ ...options, createConnection: () => channel } as object, relayAnswer);
+  sent.on("upgrade", () => fail(`${targetText(target)} switched to another protocol without being asked`));
   sent.on("continue", () => response.writeContinue());
   sent.on("error", ({ message }) => {
     if (!response.headersSent) void failure.then((reason) => fail(reason ?? `${targetText(target)} sent no answer in HTTP: ${message}`));

@@ -9,7 +9,7 @@ import type { LaptopSession } from "./session.ts";
 import { type PortPair, targetText } from "./specs.ts";
 
 const PROBE_MS = 250;
-/** After the host has refused, or has paused by itself. */
+/** After the host has refused, or has paused by itself. It varies, so two laptops that ask together don't do so again. */
 const AGAIN_MS = 1000;
 
 /** Returns the first of the ports at which nothing listens. */
@@ -66,6 +66,6 @@ export async function serve(session: LaptopSession, pairs: readonly PortPair[], 
       if (reason === null) continue;
       note(`${service}'s other members serve: ${reason}`);
     }
-    await pause(closed === undefined ? AGAIN_MS : PROBE_MS, undefined, { ref: false });
+    await pause(closed === undefined ? AGAIN_MS * (0.5 + Math.random()) : PROBE_MS, undefined, { ref: false });
   }
 }

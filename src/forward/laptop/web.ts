@@ -65,7 +65,9 @@ class WebFront {
       return { status: 403, text: `this port only serves names such as ${siteUrl("NAME", network, socket.localPort!)}` };
     if (find(name) === undefined) await link.refreshNames();
     else void link.refreshNames(NAMES_MS);
-    const isOwnName = local === null ? (one: string): boolean => find(one) !== undefined : null;
+    // An alias such as api.example.com may also be a public name, whose pages proxy.pac lets come from outside.
+    const isProxied = (one: string): boolean => withoutNetwork(one, network) !== one && find(one) !== undefined;
+    const isOwnName = local === null ? (one: string): boolean => one === name.toLowerCase() || isProxied(one) : null;
     if (isForeign(request, isOwnName)) return { status: 403, text: this.#dialer.report(FOREIGN) };
     if (local === null && name.includes(".") && find(name) === undefined && withoutNetwork(name, network) === name)
       return { status: 403, text: `this proxy only reaches network ${network}: add ${name} to no_proxy` };

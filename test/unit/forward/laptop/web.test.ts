@@ -2,7 +2,7 @@
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
@@ -18,7 +18,7 @@ async function site(handle: RequestListener | number = mirror) {
   const server = typeof handle === "number" ? undefined : createServer(handle).on("request", ({ url }) => seen.push(url!));
   server?.on("upgrade", ({ url }, socket) => socket.end(`HTTP/1.1 101 Switching Protocols\r\n\r\nupgraded ${seen.push(url!) && url}`));
   const sitePort = server === undefined ? (handle as number) : await listening(server);
-  rig.names.push(nameOf("web", [sitePort]));
+  rig.names.push(nameOf("web", [sitePort], { aliases: ["www.example.com"] }));
   const port = await rig.web();
   const curl = (...words: readonly string[]): Promise<string> =>
     new Promise((done) => {
@@ -76,6 +76,30 @@ describe("a request", () => {
     expect(await curl("http://web.localhost")).toBe("200 whole");
   });
 
+  it("gets the name of a download unchanged", async () => {
+    const answer = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Disposition: attachment; filename="日ü.txt"\r\n\r\nok';
+    const { curl } = await site(await tcpServer((socket) => socket.once("data", () => socket.end(answer))));
+    expect(await curl("-i", "http://web.localhost")).toMatch(/^200 .*filename="日ü\.txt".*\r\n\r\nok$/s);
+  });
+
+  it.each([
+    ["HTTP/1.1 200 O\x01K\r\n\r\n", /^502 weft: web:PORT sent an invalid answer/],
+    ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nX: a\x01b\r\n\r\n", /^exit (18|56)$/],
+    ["HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: other\r\n\r\n", /^502 weft: web:PORT switched to another protocol/],
+  ])("fails alone if its answer is %j", async (answer, result) => {
+    const { curl } = await site(await tcpServer((socket) => socket.once("data", () => socket.write(answer))));
+    expect(await curl("http://web.localhost")).toMatch(result);
+  });
+
+  it("ends its connection to the site without a reset", async () => {
+    let ended!: Promise<string>;
+    const answer = (socket: Socket): void => {
+      ended = text(socket.once("readable", () => socket.write("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")));
+    };
+    expect(await (await site(await tcpServer(answer))).curl("http://web.localhost")).toBe("200 ok");
+    expect(await ended).toMatch(/^GET \/ /);
+  });
+
   it("to a port without HTTP says so", async () => {
     const { curl } = await site(await tcpServer((socket) => socket.end("SSH-2.0-OpenSSH\r\n")));
     expect(await curl("http://web.localhost")).toMatch(/^502 weft: web:PORT sent no answer in HTTP/);
@@ -96,6 +120,7 @@ describe("another website", () => {
     ["has a name that starts like ours", [...LOCAL, ...headers("Origin: http://localhost.example.com")]],
     ["posts through the proxy", [...PROXIED, "-d", "a", ...headers("Origin: http://example.com")]],
     ["has the network's ending", [...PROXIED, "-d", "a", ...headers("Origin: http://evil.shop")]],
+    ["has an alias of the network", [...PROXIED, "-d", "a", ...headers("Origin: http://www.example.com")]],
     ["has the site's name with HTTPS", [...PROXIED, "-d", "a", ...headers("Origin: https://web.shop")]],
     ["loads a script through the proxy", [...PROXIED, ...headers("Referer: http://example.com/")]],
     ["opens a websocket", [...LOCAL, ...headers("Connection: Upgrade", "Upgrade: websocket", "Origin: https://example.com")]],
