@@ -24,6 +24,7 @@ interface=wg-$port
 inside "$name" -- sh -c "wireguard-go $interface >/dev/null 2>&1"
 echo "$own_key" | inside -i "$name" -- wg set "$interface" listen-port 51820 private-key /dev/stdin \
   peer "$(echo "$device_key" | wg pubkey)" allowed-ips 100.127.255.2/32,fd77:7767::2/128
+inside "$name" -- sh -c "echo 0 > /proc/sys/net/ipv6/conf/$interface/disable_ipv6"
 inside -i "$name" -- ip -batch - <<END
 address add 100.127.255.1/30 dev $interface
 address add fd77:7767::1/64 dev $interface nodad

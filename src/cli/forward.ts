@@ -1,5 +1,6 @@
 // weft forward: lets programs and browsers on this computer reach a network, and takes a service's connections. src/forward/protocol.ts
 // shows the processes.
+import { isIP } from "node:net";
 import { userInfo } from "node:os";
 import type { Command } from "commander";
 import { forbidden, WeftError } from "../base/errors.ts";
@@ -9,9 +10,10 @@ import { Dialer } from "../forward/laptop/dialer.ts";
 import { Link, type LinkOptions } from "../forward/laptop/link.ts";
 import { forwardPort, type Listening } from "../forward/laptop/ports.ts";
 import { serve } from "../forward/laptop/serving.ts";
-import { findName, listSites, siteUrl, withoutNetwork } from "../forward/laptop/sites.ts";
+import { findName, listSites, siteUrl } from "../forward/laptop/sites.ts";
 import { checkTogether, type PortPair, parseForward, parseServe } from "../forward/laptop/specs.ts";
 import { serveWeb, WEB_PORT } from "../forward/laptop/web.ts";
+import { withoutNetwork } from "../forward/protocol.ts";
 import { openLocalWeft } from "../remote/local.ts";
 import { openWeft } from "../remote/ssh.ts";
 import { addCommand, collect, integer } from "./command.ts";
@@ -91,8 +93,7 @@ function printSummary(session: CliSession, link: Link, { forwarded, served }: Wa
       `Proxy for names such as ${example}: ${proxy}, or http://${proxy}/proxy.pac\n`,
     ].join("");
   });
-  const isListed = (name: string): boolean =>
-    findName(names, network, name.replace(/^tasks\./, "")) !== undefined || /^[\d.]+$|:/.test(name);
+  const isListed = (name: string): boolean => findName(names, network, name.replace(/^tasks\./, "")) !== undefined || isIP(name) !== 0;
   const unknown = new Set(forwarded.map(({ name }) => name).filter((name) => !isListed(name)));
   session.reportWarnings([...unknown].map((name) => `no sandbox or service on network ${network} is called ${name} yet`));
 }
@@ -126,10 +127,16 @@ async function forward(session: CliSession, wanted: Wanted): Promise<void> {
 }
 
 function printHosts(session: CliSession, { network, forwarded }: Wanted): void {
-  const names = new Set(forwarded.filter(({ name }) => !/^[\d.]+$|:/.test(name)).map(({ name }) => withoutNetwork(name, network)));
-  if (names.size === 0) throw new UsageError("--hosts prints a line for each forwarded name: add one, as in db:5432");
+  const named = forwarded.filter(({ name }) => !isIP(name)).map((pair) => ({ ...pair, name: withoutNetwork(pair.name, network) }));
+  if (named.length === 0) throw new UsageError("--hosts prints a line for each forwarded name: add one, as in db:5432");
+  // All names get the same address, so a client of such a name would reach whatever has its usual port here.
+  const moved = named.filter(({ port, local }) => port !== local);
+  const names = new Set(named.map(({ name }) => name).filter((name) => !moved.some((pair) => pair.name === name)));
   const lines = [...names].map((name) => `127.0.0.1 ${name}.${network} ${name}`);
-  session.printObject({ Lines: lines }, () => `${lines.join("\n")}\n`);
+  session.printObject({ Lines: lines }, () => lines.map((line) => `${line}\n`).join(""));
+  session.reportWarnings(
+    moved.map(({ name, port }) => `${name} gets no line, because ${name}:${port} would lead elsewhere: use localhost and its local port`),
+  );
 }
 
 function wantedOf([network = "", ...ports]: readonly string[], { serve: serves = [], port }: Flags): Wanted {

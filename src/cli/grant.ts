@@ -11,6 +11,7 @@ import { DEFAULT_SOCKET } from "../config/socket.ts";
 import { type Grant, grantLine, isPlainName, isUserName, looksLikeKey, publicKey, userNameFor } from "../forward/grant.ts";
 import { noteEnd } from "../forward/host/endings.ts";
 import { endSession, isTaken, namesOn, sessionsOf, takenError, usableNetwork, usableService } from "../forward/host/sandbox.ts";
+import type { Name } from "../forward/protocol.ts";
 import { rerunAsRoot } from "../remote/sudo.ts";
 import { addCommand, collectList } from "./command.ts";
 import { UsageError } from "./errors.ts";
@@ -60,11 +61,13 @@ function warnIfKnown(session: CliSession, key: string, path: string | null): voi
 
 async function printGrant(session: CliSession, grant: Grant, key: string): Promise<void> {
   const { client, socketPath, host } = session;
+  const all: Name[] = [];
   for (const network of grant.networks) {
-    await usableNetwork(client, network, true);
-    if (isTaken(grant.user, await namesOn(client, network))) throw takenError(grant.user, network);
+    const names = await namesOn(client, (await usableNetwork(client, network, true)).id);
+    if (isTaken(grant.user, names)) throw takenError(grant.user, network);
+    all.push(...names);
   }
-  for (const service of grant.services) await usableService(client, service, grant.networks);
+  for (const service of grant.services) await usableService(client, service, all, grant.networks.join(" or "));
   const sudoUser = host.env.SUDO_USER === "root" || IS_ROOTLESS ? undefined : host.env.SUDO_USER;
   const isInstalled = existsSync(INSTALLED_PROGRAM) && realpathSync(INSTALLED_PROGRAM) === realpathSync(OWN_PROGRAM);
   const line = grantLine(grant, key, {

@@ -1,5 +1,5 @@
-// weft ssh-session: what `weft forward` starts on the host. Creates the laptop's sandbox, runs the forwarder in it with this process's input
-// and output, and removes the sandbox afterwards. With --as, it is the command of a grant, and the client's request comes from sshd.
+// weft ssh-session: what `weft forward` starts on the host. Creates the laptop's sandbox, runs the forwarder in it with this process's
+// input and output, and removes the sandbox afterwards. With --as, it is the command of a grant, and the client's request comes from sshd.
 import { readFileSync } from "node:fs";
 import { Socket } from "node:net";
 import { constants, hostname } from "node:os";
@@ -13,6 +13,7 @@ import { answerForwarder } from "../forward/host/answers.ts";
 import { isLoginEnded } from "../forward/host/endings.ts";
 import {
   isTaken,
+  nameFor,
   namesOn,
   openSandbox,
   removeSession,
@@ -81,7 +82,6 @@ async function runForwarder(session: CliSession, sandbox: Sandbox__Output, hello
 
 async function serve(session: CliSession, asked: SessionRequest, isGrant: boolean): Promise<void> {
   const { client } = session;
-  const { service } = asked;
   const { stateDir } = await client.call("node", "Info", {});
   const checkLogin = (): void => {
     if (isGrant && isLoginEnded(stateDir, asked.user))
@@ -91,22 +91,23 @@ async function serve(session: CliSession, asked: SessionRequest, isGrant: boolea
       );
   };
   checkLogin();
-  const network = (await usableNetwork(client, asked.network, isGrant)).name;
-  if (service !== null) await usableService(client, service, [network]);
-  const names = await namesOn(client, network);
+  const found = await usableNetwork(client, asked.network, isGrant);
+  const [network, zone] = [nameFor(found, asked.network), found.name];
+  const names = await namesOn(client, zone);
+  const service = asked.service === null ? null : (await usableService(client, asked.service, names, network)).name;
   if (isGrant && isTaken(asked.user, names)) throw takenError(asked.user, network);
   const user = isTaken(asked.user, names) ? `${asked.user}-laptop` : asked.user;
-  const sandbox = await openSandbox(client, { user, network, service }, isGrant);
+  const sandbox = await openSandbox(client, { user, network: zone, service }, isGrant);
   let isEnded = false;
   try {
     // `weft grant --end` may have listed the sessions just before this one existed.
     checkLogin();
-    const other = service === null ? null : servedByOther(await usableService(client, service, [network]), sandbox.id, hostname());
-    const hello = { user, sandbox: sandbox.name, network, names, service, servedByOther: other, takesAddresses: !isGrant };
+    const other = service === null ? null : servedByOther(await usableService(client, service, names, network), sandbox.id, hostname());
+    const hello = { user, sandbox: sandbox.name, network, zone, names, service, servedByOther: other, takesAddresses: !isGrant };
     isEnded = await runForwarder(session, sandbox, hello);
   } finally {
     // A daemon that isn't running removes the sandbox when it starts.
-    if (!(await removeSession(client, sandbox).catch(() => true))) isEnded = true;
+    await removeSession(client, sandbox).catch(() => {});
   }
   if (isEnded)
     throw new SshError("refused", `session ${sandbox.name} was ended on ${hostname()}, by an administrator or by your next --serve`);

@@ -4,6 +4,7 @@
 //   member of network `web`: sandbox api, alias db, id 3f2a..., hostname h   answers to api, db, 3f2a..., h and each with .web
 //   service shop on it, with a VIP                                           the VIP answers to shop, and its members to tasks.shop
 //   its members sleep, and all have the alias db                             the VIP answers to db too, so that a client can wake them
+//   the same with a laptop among the members                                 likewise, so that the laptop gets those clients
 //
 // The name a.b.c is first looked up as a whole on each of the client's networks, then as a.b on network c, then as a on network b.c. The
 // first match with an address of the requested family is the answer. If several members of a network have the name, the answer contains all
@@ -36,8 +37,10 @@ export interface NamedService {
   readonly endpoint: EndpointRecord;
   /** The keys of the members that currently serve. */
   readonly serving: readonly string[];
-  /** The keys of all members. Absent: they all serve. */
+  /** The keys of all members except laptops. Absent: they all serve. */
   readonly all?: readonly string[];
+  /** Whether a laptop is a member. */
+  readonly hasLaptop?: boolean;
 }
 
 export interface Host {
@@ -115,7 +118,8 @@ export function networkNames(
   }
   if (places.size > 0) for (const [name, all] of hosts) if (all.length > 1) hosts.set(name, bestFirst(all, places));
   const vips = services.map((one) => ({ ...one, vip: vipOf(network, one, bySandbox) }));
-  for (const one of vips) if (one.service.sleep !== undefined && one.service.mode === "vip") addSharedNames(one, bySandbox, hosts);
+  for (const one of vips)
+    if ((one.service.sleep !== undefined || one.hasLaptop) && one.service.mode === "vip") addSharedNames(one, bySandbox, hosts);
   for (const one of vips) addService(one, bySandbox, hosts, addresses);
   return { network: network.name.toLowerCase(), hosts, addresses };
 }

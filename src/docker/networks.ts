@@ -15,6 +15,7 @@ import { addressBits } from "../net/address.ts";
 import { formatPrefix, parsePrefix, prefixesOverlap, subPrefix } from "../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import { isOnLan, unknownRange } from "../records/docker-ranges.ts";
+import { laptopOf } from "../records/laptops.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import { DOCKER_NETWORK_LABEL } from "../records/roles.ts";
 import type { DockerHost } from "./host.ts";
@@ -243,6 +244,12 @@ export class DockerNetworks {
   async #removeOwn(id: string): Promise<void> {
     const { host, records, log } = this.#options;
     const { network } = records.network(id)!;
+    // They would keep the subnet from the project's next network, to which they then connect by themselves.
+    const laptops = host.sandboxes
+      .list()
+      .filter(({ sandbox, endpoints }) => laptopOf(sandbox) !== null && endpoints.some((one) => one.network.id === network));
+    // A session that sees its forwarder end removes its sandbox, too.
+    await Promise.allSettled(laptops.map(({ sandbox }) => host.sandboxes.remove(sandbox.id, true)));
     try {
       await host.networks.remove(network);
     } catch (error) {

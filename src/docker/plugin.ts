@@ -185,6 +185,8 @@ export class DockerPlugin {
     });
     host.engines.addPlugin({
       containerWarnings: (sandbox) => containers.warnings.ofContainer(sandbox),
+      networkCalled: (name) =>
+        [...records.networks].find(([id, { isOwn, isRemoved }]) => isOwn && !isRemoved && containers.networkName(id) === name)?.[1].network,
       networkWarning: ({ id }) => shared.warnings.get(id),
       hostWarnings: () => [
         ...containers.warnings.ofNetworks(),

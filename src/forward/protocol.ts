@@ -22,17 +22,24 @@ export interface Name {
   readonly name: string;
   readonly aliases: readonly string[];
   readonly isService: boolean;
-  readonly isMember: boolean;
+  readonly memberOf: string;
   readonly ports: readonly number[];
   readonly httpPort: number;
 }
+
+/** "web.shop" -> "web" */
+export const withoutNetwork = (name: string, network: string): string =>
+  name.toLowerCase().endsWith(`.${network.toLowerCase()}`) ? name.slice(0, -network.length - 1) : name;
 
 /** The facts of a session. */
 export interface Hello {
   /** The name that policies know the laptop by. */
   readonly user: string;
   readonly sandbox: string;
+  /** The network's name for the user, who may know it by its name in Docker. */
   readonly network: string;
+  /** Its name for Weft's resolver. */
+  readonly zone: string;
   readonly names: readonly Name[];
   /** The service that the laptop may serve. Null: none. */
   readonly service: string | null;

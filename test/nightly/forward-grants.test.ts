@@ -110,7 +110,7 @@ test("weft grant refuses what would give more, and warns of a key that is there 
   expect(await refusal("far", "--network", "shop")).toContain("a sandbox or service on network shop is called far, too");
   expect(await refusal("ben", "--network", "routed")).toContain("use a bridge or an overlay");
   expect(await refusal("ben", "--network", "host")).toContain("sandboxes have no names on network host");
-  expect(await refusal("ben", "--network", "lab", "--serve", "web")).toContain("service web isn't on network lab");
+  expect(await refusal("ben", "--network", "lab", "--serve", "web")).toContain("network lab has no service web");
   const again = await laptop.weft(["-H", "db-1", "grant", "anna", "--network", "other", "--key", key]);
   expect(again.stdout).toMatch(/^restrict,command="\/usr\/bin\/weft ssh-session --as anna --network other" /);
   expect(again.stderr).toMatch(/warning: line 2 of \S+ already has this key, and sshd only uses the first: delete that line/);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { type Browser, chromium } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from "vitest";
 import { installClient } from "../support/client-package.ts";
-import { Daemon, eventually } from "../support/daemon.ts";
+import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { curl, ends, forward, runApp, runEcho, sessions, startApp } from "../support/forwarding.ts";
 import { type Background, Lab, must } from "../support/hosts.ts";
 import { EDITION, unpackPartner, withPartner } from "../support/partners.ts";
@@ -118,9 +118,10 @@ test("a forward outlives all members, and finds names that are new", async () =>
 
 test("views show the laptop by name, and policies and faults apply to it", async () => {
   command = await forward(laptop, ["shop", "7007:echo:7"], ANNA);
+  onTestFinished(async () => void (await daemon.must("policy", "rm", "--network", "shop", "db-to-echo-7", "anna-to-echo-7")));
   await daemon.must("policy", "allow", "-y", "--network", "shop", "--from", "db", "--to", "echo:7");
   const refused = lab.background(laptop.host, ends("hold", 7007));
-  await command.until(/echo:7 (hasn't answered|refused the connection): `weft policy explain anna echo:7` on db-1 may say why/);
+  await command.until(/echo:7 can't be reached: `weft policy explain anna echo:7` on db-1 may say why/);
   expect(refused.stdout).toBe("");
   await refused.end();
 
@@ -130,10 +131,23 @@ test("views show the laptop by name, and policies and faults apply to it", async
   await expect.poll(() => daemon.must("connections")).toMatch(/^anna-\w{4} +echo +7\/tcp +1 .*allowed/m);
   await held.end();
 
-  const fault = await daemon.must("fault", "add", "--from", "anna", "--to", "web", "--delay", "400ms");
+  const fault = lab.background(daemon.host, [
+    WEFT,
+    "--socket",
+    daemon.socket,
+    "fault",
+    "add",
+    "--from",
+    "anna",
+    "--to",
+    "web",
+    "--delay",
+    "400ms",
+  ]);
+  await fault.until(/arrive 400 ms later/);
   const seconds = await curl(laptop, "-o", "/dev/null", "-w", "%{time_total}", "http://web.localhost:9480");
   expect(Number(seconds)).toBeGreaterThan(0.4);
-  await daemon.must("fault", "rm", fault);
+  await fault.end();
 });
 
 test("1 GiB arrives unchanged in both directions", async () => {

@@ -36,8 +36,11 @@ async function serve(): Promise<void> {
 }
 
 /** Makes requests from the other host while `steps` runs, and returns their counts. */
-async function underLoad(steps: (next: (answer: RegExp) => Promise<unknown>) => Promise<void>): Promise<Record<string, number>> {
-  const load = lab.background(clients[1]!, ends("load", url));
+async function underLoad(
+  rate: number,
+  steps: (next: (answer: RegExp) => Promise<unknown>) => Promise<void>,
+): Promise<Record<string, number>> {
+  const load = lab.background(clients[1]!, ends("load", url, rate));
   await steps((answer) => {
     load.stderr = "";
     return load.until(answer, 90_000);
@@ -102,35 +105,25 @@ test("a second laptop is refused, and the same user's next command replaces the 
   expect(await sessions(a)).toHaveLength(1);
 });
 
-test("when the program ends, the other members take over, and only what it had accepted is lost", async () => {
+test("after the program has ended, the other members get all connections, also those that reach the laptop's sandbox", async () => {
   await serve();
-  const ROUNDS = 10;
-  const {
-    laptop: _,
-    "web-0": near = 0,
-    "web-1": far = 0,
-    slowest,
-    ...failed
-  } = await underLoad(async (next) => {
-    for (let round = 0; round < ROUNDS; round++) {
-      await next(/laptop/);
-      await app.end("SIGKILL");
-      await next(/(web-\d\n){3}/);
-      app = await startApp(lab, laptop.host, "laptop", 3000);
-    }
-  });
-  expect(near + far).toBeGreaterThanOrEqual(3 * ROUNDS);
-  // One request at a time is with the program.
-  expect(Object.values(failed).reduce((sum, count) => sum + count, 0)).toBeLessThanOrEqual(2);
-  expect(slowest).toBeLessThan(4);
+  for (let round = 0; round < 15; round++) {
+    await expect.poll(() => countAnswers(clients[1]!, url, 1)).toEqual({ laptop: 1 });
+    await app.end("SIGKILL");
+    // The laptop only notices at the next connection, so the first of these arrive before the drain.
+    const { slowest, ...answers } = await underLoad(200, async (next) => void (await next(/(web-\d\s*){100}/)));
+    expect(Object.keys(answers).filter((answer) => !answer.startsWith("web-"))).toEqual([]);
+    expect(slowest).toBeLessThan(4);
+    app = await startApp(lab, laptop.host, "laptop", 3000);
+  }
 });
 
 test("when the link is cut, the other members take over and the sandbox goes, and all returns with the link", async () => {
   await serve();
-  const counts = await underLoad(async (next) => {
+  const counts = await underLoad(20, async (next) => {
     await next(/laptop/);
     await laptop.host.must(["tc", "qdisc", "add", "dev", link, "root", "pfifo", "limit", "0"]);
-    await next(/(web-\d\n){80}/);
+    await next(/(web-\d\s*){80}/);
     await expect.poll(() => sessions(a), { timeout: 65_000, interval: 1000 }).toEqual([]);
     await laptop.host.must(["tc", "qdisc", "del", "dev", link, "root"]);
     await next(/laptop/);
@@ -140,13 +133,13 @@ test("when the link is cut, the other members take over and the sandbox goes, an
   // A request that the laptop had taken waits until the session ends.
   expect(Object.values(failed).reduce((sum, count) => sum + count, 0)).toBeLessThanOrEqual(1);
   if (Object.keys(failed).length === 0) expect(slowest).toBeLessThan(4);
-  expect(command.stderr).toMatch(/lost db-1: connecting again\n.*connected to db-1 again\n.*new connections/s);
+  await command.until(/lost db-1: connecting again\n.*connected to db-1 again\n.*new connections/s);
 }, 240_000);
 
 test("a request survives a minute at a breakpoint", async () => {
   await serve();
   process.kill(app.pid, "SIGSTOP");
-  const answer = curl(clients[1]!, "--noproxy", "*", "--max-time", "100", `${url}/waiting`);
+  const answer = clients[1]!.must(["curl", "-sS", "--noproxy", "*", `${url}/waiting`], { timeoutMs: 100_000 });
   await pause(60_000);
   process.kill(app.pid, "SIGCONT");
   expect(await answer).toBe("laptop");

@@ -7,6 +7,7 @@ import { Daemon } from "../support/daemon.ts";
 import { curl, runApp, startApp } from "../support/forwarding.ts";
 import { Lab } from "../support/hosts.ts";
 import { EDITION, withPartner } from "../support/partners.ts";
+import { shareMounts } from "../support/ssh-hosts.ts";
 
 const lab = new Lab();
 afterAll(() => lab.dispose());
@@ -31,6 +32,7 @@ test("a device reaches the network by names over IPv4 and IPv6, and not the host
   const [host, device] = [await lab.host("db"), await lab.host("phone")];
   await lab.wire([host, "wan", "198.18.7.1/24"], [device, "wan", "198.18.7.2/24"]);
   const daemon = await Daemon.start(lab, host);
+  await shareMounts(daemon);
   await daemon.must("network", "create", "--subnet", "10.77.0.0/24", "--ipv6", "shop");
   await Promise.all([runApp(daemon, "web", 80, "--network", "shop"), startApp(lab, host, "host", 80, "::")]);
   const env = { WEFT_SOCKET: daemon.socket, PATH: `${join(ROOT, "bin")}:${process.env.PATH}` };

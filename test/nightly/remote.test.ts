@@ -6,6 +6,7 @@ import { ROOT } from "../../src/base/paths.ts";
 import { installClient } from "../support/client-package.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { earlierWeft } from "../support/earlier.ts";
+import { curl } from "../support/forwarding.ts";
 import { execute, Lab, must } from "../support/hosts.ts";
 import { type Account, PASSWORD, SshLaptop, SshServer } from "../support/ssh-hosts.ts";
 
@@ -160,6 +161,16 @@ describe("reaches a host", () => {
       code: 0,
       stdout: "a b\n",
     });
+
+    const site = ["python3", "-m", "http.server", "--directory", "/etc", "8000"];
+    await laptop.weft(["run", "-d", "--name", "web", "--network", "mine", "--", ...site], { env });
+    const words = ["forward", "mine", "web:8000"];
+    const fromLaptop = laptop.background(words, { env });
+    const onHost = lab.background(laptop.host, ["ssh", "-tt", "me@db-1", `weft ${words.join(" ")}`], laptop.env());
+    await Promise.all([fromLaptop, onHost].map((one) => one.until(/Proxy for/)));
+    for (const host of [laptop.host, daemon.host]) await expect.poll(() => curl(host, "http://localhost:8000/passwd")).toContain("root:");
+    onHost.child.stdin!.write("\x03");
+    await Promise.all([fromLaptop.end(), onHost.ended]);
   });
 });
 

@@ -4,7 +4,7 @@
   forward-ends.py mirror PORT MIB   sends that much to the echo while it reads, and prints whether the same came back
   forward-ends.py hold PORT         exchanges a byte, prints "open", and then how the connection ends
   forward-ends.py count URL N       makes N requests with a connection each, and prints the answers' counts as JSON
-  forward-ends.py load URL          the same 20 times a second until SIGTERM, with "slowest" in seconds
+  forward-ends.py load URL RATE     the same RATE times a second until SIGTERM, with "slowest" in seconds
 """
 
 import collections
@@ -85,7 +85,7 @@ def count(url, total):
     print(json.dumps(counts))
 
 
-def load(url):
+def load(url, rate):
     results, threads, stopped = [], [], threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stopped.set())
 
@@ -93,7 +93,7 @@ def load(url):
         results.append(get(url))
         print(results[-1][0], file=sys.stderr, flush=True)
 
-    while not stopped.wait(0.05):
+    while not stopped.wait(1 / int(rate)):
         threads.append(threading.Thread(target=one))
         threads[-1].start()
     for thread in threads:

@@ -15,7 +15,7 @@ import type { Hello, Name } from "../../src/forward/protocol.ts";
 import type { RemoteWeft } from "../../src/remote/ssh.ts";
 
 export const nameOf = (name: string, ports: readonly number[], more: Partial<Name> = {}): Name => ({
-  ...{ name, aliases: [], isService: false, isMember: false, ports, httpPort: ports.length === 1 ? ports[0]! : 80 },
+  ...{ name, aliases: [], isService: false, memberOf: "", ports, httpPort: ports.length === 1 ? ports[0]! : 80 },
   ...more,
 });
 
@@ -71,11 +71,11 @@ export class ForwardRig {
     const [stdin, stdout] = [new PassThrough(), new PassThrough()];
     this.#pipes = [stdin, stdout];
     const hello: Hello = {
-      ...{ user: "anna", sandbox: "anna-3f2a", network: "shop", names: this.names },
+      ...{ user: "anna", sandbox: "anna-3f2a", network: "shop", zone: "docker-3f2a", names: this.names },
       ...{ service: null, servedByOther: null, takesAddresses: false },
     };
     const lookup = (name: string): Promise<string[]> =>
-      findName(this.names, "shop", name) ? Promise.resolve(["127.0.0.1"]) : Promise.reject(new DialError("no-name"));
+      findName(this.names, "docker-3f2a", name) ? Promise.resolve(["127.0.0.1"]) : Promise.reject(new DialError("no-name"));
     const ask = (() => Promise.resolve(this.names)) as Ask;
     const ended = runForwarder(stdin, stdout, { hello, ask, lookup, signal: new AbortController().signal }).then(() => 0);
     return Promise.resolve({ child: { stdin, stdout, kill() {} }, ended, release() {} } as unknown as RemoteWeft);

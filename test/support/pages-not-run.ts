@@ -71,6 +71,16 @@ export const NOT_RUN: readonly NotRun[] = [
   },
   {
     page: "docs/desktops.md",
+    reason: "test/e2e/forward.test.ts has a laptop, and a host with sshd",
+    commands: [
+      "export WEFT_HOST=db-1",
+      "weft forward shop db:5432 15432:reports:5432",
+      "weft forward shop db:5432 --serve web:5000:3000",
+      "weft grant anna --network shop --serve web --key anna.pub | tee -a ~/.ssh/authorized_keys",
+    ],
+  },
+  {
+    page: "docs/desktops.md",
     reason: "they are for macOS and Windows, and their Linux machines",
     commands: [
       'limactl start --name weft --param packages="$PWD/build/packages" examples/lima/weft.yaml',

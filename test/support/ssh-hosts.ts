@@ -54,8 +54,8 @@ async function makeKey(path: string, comment: string): Promise<string> {
   return readFileSync(`${path}.pub`, "utf8").trim();
 }
 
-/** Makes the namespaces that the daemon mounts later appear in the server's view, too. The daemon's clean-up unmounts the folder. */
-async function shareMounts({ stateDir }: Daemon): Promise<void> {
+/** Makes the namespaces that the daemon mounts later appear in other mount namespaces, too. The daemon's clean-up unmounts the folder. */
+export async function shareMounts({ stateDir }: Daemon): Promise<void> {
   // A namespace that the new mount covered would keep its file from being removed. So each is mounted elsewhere meanwhile.
   const script = `
     held=$(mktemp -d "$0-XXXXXX")

@@ -5,6 +5,7 @@
 import { type EndpointRow, isOfHost, sandboxOf } from "../../cluster/rows.ts";
 import type { Member, NamedService, NameRecords } from "../../dns/names.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
+import { laptopOf } from "../../records/laptops.ts";
 import { DEFAULT_BRIDGE, isEgress, policyOf } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import { viewEndpoints } from "./endpoints.ts";
@@ -61,8 +62,11 @@ export function nameRecords(context: Pick<ViewContext, "state" | "pending" | "ru
         const reached = remote.filter((row) => !isAway(row.node, row.networkId));
         // If there are no others, this host may be the one that is cut off.
         const named = serving.length + reached.length > 0 ? reached : remote;
-        const all = [...state.membersOfService(service.id).map(({ id }) => id), ...new Set(cluster?.membersOf(service.id).map(sandboxOf))];
-        return [{ service, endpoint, serving: [...serving, ...new Set(named.map(sandboxOf))], all }];
+        const [here, elsewhere] = [state.membersOfService(service.id), cluster?.membersOf(service.id) ?? []];
+        const [own, rows] = [here.filter((one) => laptopOf(one) === null), elsewhere.filter(({ member }) => member?.laptop === undefined)];
+        const all = [...own.map(({ id }) => id), ...new Set(rows.map(sandboxOf))];
+        const hasLaptop = own.length + rows.length < here.length + elsewhere.length;
+        return [{ service, endpoint, serving: [...serving, ...new Set(named.map(sandboxOf))], all, ...(hasLaptop && { hasLaptop }) }];
       });
     },
   };

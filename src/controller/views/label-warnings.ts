@@ -6,7 +6,7 @@ import type { Id, SandboxRecord } from "../../records/records.ts";
 import { BANDWIDTH_LABEL, SETTING_LABELS } from "../../records/settings.ts";
 import { labelWarning, type ViewContext } from "../state/context.ts";
 import { enginesOf } from "../state/engines.ts";
-import { DOMAIN_LABEL, isPod, SERVICE_LABEL, wantsOptions } from "./domain-labels.ts";
+import { DOMAIN_LABEL, isPod, SERVICE_LABEL, wantsOptions, wantsService } from "./domain-labels.ts";
 import { LIMIT_OPTIONS } from "./engine-words.ts";
 import { OPTION_LABELS, optionFlags, optionsWithoutSleep, readOptions, unmetOptions } from "./service-labels.ts";
 
@@ -20,6 +20,7 @@ export const labelWarnings = (context: Records, sandbox: SandboxRecord): string[
         ...ofLists(sandbox),
         ...ofUnknown(context, sandbox),
         ...ofOptions(context, sandbox),
+        ...ofService(context, sandbox),
         ...enginesOf(context).plugins.flatMap((one) => one.containerWarnings?.(sandbox) ?? []),
       ];
 
@@ -86,6 +87,14 @@ function ofOptions({ state, warnings, cluster }: Records, sandbox: SandboxRecord
   return [
     ...lines,
     `service ${service.name} differs from the labels of container ${name} (${differing}): run ${command}${where}, or change the labels`,
+  ];
+}
+
+function ofService(context: Records, sandbox: SandboxRecord): string[] {
+  const service = enginesOf(context).refusedContainers.get(sandbox.id);
+  if (service === undefined || wantsService(sandbox) || context.state.serviceByName(service) !== undefined) return [];
+  return [
+    `the label ${SERVICE_LABEL} of container ${sandbox.name} has no effect, because there is no service ${service}: create it, or add a label that does, such as weft.health=tcp:PORT`,
   ];
 }
 

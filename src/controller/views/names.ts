@@ -12,7 +12,7 @@ export interface NetworkName {
   readonly name: string;
   readonly aliases: readonly string[];
   readonly isService: boolean;
-  readonly isMember: boolean;
+  readonly memberOf: string;
   readonly ports: readonly number[];
   readonly httpPort: number;
 }
@@ -23,9 +23,9 @@ const sorted = (ports: readonly number[]): number[] => [...new Set(ports)].sort(
 const ofTcp = (all: readonly Ports[]): number[] => all.flatMap(({ protocol, first }) => (protocol === "tcp" ? first : []));
 const published = (ports: readonly PublishedPort[]): Ports[] => ports.map(({ protocol, port }) => ({ protocol, first: port }));
 
-function ofSandbox({ name, aliases }: Pick<NetworkName, "name" | "aliases">, isMember: boolean, served: readonly Ports[]): NetworkName {
+function ofSandbox({ name, aliases }: Pick<NetworkName, "name" | "aliases">, memberOf: string, served: readonly Ports[]): NetworkName {
   const ports = sorted(ofTcp(served));
-  return { name, aliases, isService: false, isMember, ports, httpPort: ports.length === 1 ? ports[0]! : HTTP_PORT };
+  return { name, aliases, isService: false, memberOf, ports, httpPort: ports.length === 1 ? ports[0]! : HTTP_PORT };
 }
 
 /** `ofMembers`: the ports of its members, which tell the port of a service that has no others. */
@@ -33,7 +33,7 @@ function ofService(service: ServiceRecord, ofMembers: readonly number[]): Networ
   const own = [...domainPorts(service), ...ofTcp(published(service.ports)), ...(service.health === null ? [] : [service.health.port])];
   const ports = sorted(own.length > 0 ? own : ofMembers);
   const chosen = domainPorts(service)[0] ?? httpPort(service, ports.length === 1 ? ports[0] : HTTP_PORT);
-  return { name: service.name, aliases: service.aliases, isService: true, isMember: false, ports, httpPort: chosen };
+  return { name: service.name, aliases: service.aliases, isService: true, memberOf: "", ports, httpPort: chosen };
 }
 
 export function listNames(context: ViewContext, reference: string): NetworkName[] {
@@ -41,22 +41,22 @@ export function listNames(context: ViewContext, reference: string): NetworkName[
   const network = findNetwork(context, reference);
   if (!policyOf(network).resolvesNames) return [];
   const endpoints = state.endpointsOfNetwork(network.id);
+  const nameOf = (service = ""): string => state.services.get(service)?.name ?? "";
   const here = endpoints.flatMap((endpoint) => {
     const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
     if (sandbox === undefined) return [];
     const exposed = sandbox.exposed.map(({ protocol, ports }) => ({ protocol, first: ports.first }));
-    const service = state.services.get(sandbox.service?.id ?? "")?.id;
-    return { service, entry: ofSandbox(endpoint, service !== undefined, [...exposed, ...published(sandbox.ports)]) };
+    return ofSandbox(endpoint, nameOf(sandbox.service?.id), [...exposed, ...published(sandbox.ports)]);
   });
   const elsewhere = (cluster?.endpointsOf(network.id) ?? [])
     .filter((row) => !isOfHost(row))
-    .map((row) => ({ service: row.member?.service, entry: ofSandbox(row, row.member !== undefined, row.serves) }));
+    .map((row) => ofSandbox(row, nameOf(row.member?.service), row.serves));
   const sandboxes = [...here, ...elsewhere];
   const services = endpoints.flatMap(({ service: part }) => {
     const service = part?.entrance ? undefined : state.services.get(part?.id ?? "");
     if (service === undefined) return [];
-    const ofMembers = sandboxes.flatMap((one) => (one.service === service.id ? one.entry.ports : []));
+    const ofMembers = sandboxes.flatMap((one) => (one.memberOf === service.name ? one.ports : []));
     return ofService(service, ofMembers);
   });
-  return [...services, ...sandboxes.map(({ entry }) => entry)];
+  return [...services, ...sandboxes];
 }

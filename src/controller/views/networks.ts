@@ -18,10 +18,18 @@ import type { NetworkView } from "../types.ts";
 import { firewallWarnings } from "./firewalls.ts";
 import { plainWarnings } from "./plain-networks.ts";
 
-/** `reference`: a name, an id, or the unique start of an id. */
-export function findNetwork({ state }: Pick<ViewContext, "state">, reference: string): NetworkRecord {
+/** `reference`: a name, an id, the name that the network has in Docker, or the unique start of an id. */
+export function findNetwork(
+  context: Pick<ViewContext, "state"> & Partial<Pick<ViewContext, "features">>,
+  reference: string,
+): NetworkRecord {
+  const { state, features } = context;
+  const inEngine = (name: string): NetworkRecord | undefined =>
+    (features === undefined ? [] : enginesOf({ features }).plugins).flatMap(
+      (one) => state.networks.get(one.networkCalled?.(name) ?? "") ?? [],
+    )[0];
   const name = reference === DEFAULT_NETWORK ? DEFAULT_BRIDGE : reference;
-  return resolve("network", name, state.networks, (exactName) => state.networkByName(exactName));
+  return resolve("network", name, state.networks, (exactName) => state.networkByName(exactName) ?? inEngine(exactName));
 }
 
 /**

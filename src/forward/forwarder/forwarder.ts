@@ -3,7 +3,7 @@
 import { isIP } from "node:net";
 import type { Readable, Writable } from "node:stream";
 import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promises";
-import { type FromLaptop, type Hello, PING_MS, type ToLaptop } from "../protocol.ts";
+import { type FromLaptop, type Hello, PING_MS, type ToLaptop, withoutNetwork } from "../protocol.ts";
 import { splice } from "../splice.ts";
 import { type Channel, Wire } from "../wire.ts";
 import { Calls, PATIENCE_MS } from "./calls.ts";
@@ -74,7 +74,9 @@ class Forwarder {
       if (this.#wire.channelCount > CONNECTIONS_MAX) throw new DialError("too-many");
       if (typeof name !== "string" || !isPort(port)) throw new DialError("no-name");
       if (isIP(name) && !this.#options.hello.takesAddresses) throw new DialError("address");
-      const socket = await dial(this.#lookup, name, port, cancelled.signal);
+      const { network, zone } = this.#options.hello;
+      const bare = withoutNetwork(name, network);
+      const socket = await dial(this.#lookup, bare === name ? name : `${bare}.${zone}`, port, cancelled.signal);
       this.#wire.send({ type: "connected", id, failure: null });
       splice(socket, channel);
     } catch (error) {

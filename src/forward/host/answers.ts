@@ -32,7 +32,7 @@ function handlers({ client, hello, sandboxId, host }: Session): { readonly [R in
     hello: () => Promise.resolve(hello),
     async names() {
       await takeTurn();
-      names = await namesOn(client, hello.network).catch(() => names);
+      names = await namesOn(client, hello.zone).catch(() => names);
       return names;
     },
     async active() {

@@ -24,10 +24,14 @@ const [END_MS, POLL_MS] = [1000, 20];
 /** On other networks, the subnet has the host's neighbours. */
 const GRANTED_DRIVERS = ["bridge", "overlay"];
 
+/** Returns the reference if it is a name, which may be Docker's, and otherwise the network's own. */
+export const nameFor = ({ id, name }: Network__Output, reference: string): string => (id.startsWith(reference) ? name : reference);
+
 /** Throws unless a laptop can use the network. `isGrant`: the rules are stricter, and the name can't be the beginning of an id. */
 export async function usableNetwork(client: ApiClient, reference: string, isGrant: boolean): Promise<Network__Output> {
   const network = (await client.call("network", "Inspect", { network: reference })).network!;
-  const { name, driver, role } = network;
+  const { driver, role } = network;
+  const name = nameFor(network, reference);
   if (isGrant && name !== reference) throw notFound(`network ${reference} not found: a grant needs the network's name`);
   if (role !== "NETWORK_ROLE_USER" || network.configOnly)
     throw forbidden(
@@ -38,13 +42,20 @@ export async function usableNetwork(client: ApiClient, reference: string, isGran
   return network;
 }
 
-/** Throws unless a laptop on the network can serve the service. */
-export async function usableService(client: ApiClient, reference: string, networks: readonly string[]): Promise<Service__Output> {
-  const service = (await client.call("service", "Inspect", { service: reference })).service!;
+/** Returns the name of the service that clients reach under this name. In a Compose project, that is an alias of its members. */
+function serviceCalled(wanted: string, names: readonly Name[], network: string): string {
+  const holders = names.filter(({ name, aliases }) => [name, ...aliases].includes(wanted));
+  const service = holders.find(({ isService }) => isService)?.name ?? holders.find(({ aliases }) => aliases.includes(wanted))?.memberOf;
+  if (service) return service;
+  if (holders.length === 0)
+    throw notFound(`network ${network} has no service ${wanted}: \`weft service ls\` on the host lists all services`);
+  throw forbidden(`${wanted} is no service, which --serve needs: make it a member of one, in Compose with the label weft.health=tcp:PORT`);
+}
+
+/** Throws unless a laptop can serve the service. `names`: those on the laptop's network. */
+export async function usableService(client: ApiClient, wanted: string, names: readonly Name[], network: string): Promise<Service__Output> {
+  const service = (await client.call("service", "Inspect", { service: serviceCalled(wanted, names, network) })).service!;
   const { name, endpointMode, ports } = service;
-  if (name !== reference) throw notFound(`service ${reference} not found: --serve needs the service's name`);
-  if (!service.networks.some(({ network }) => networks.includes(network!.name)))
-    throw forbidden(`service ${name} isn't on network ${networks.join(" or ")}: use one of its networks`);
   if (endpointMode === "dnsrr")
     throw forbidden(`service ${name} has the mode dnsrr, where clients choose a member themselves: --serve needs the mode vip`);
   const other = ports.find(({ protocol }) => protocol !== "tcp");
@@ -73,14 +84,12 @@ export async function sessionsOf(client: ApiClient, user: string): Promise<Sandb
   return sandboxes.filter(({ engine }) => engine === "").sort((a, b) => compareText(a.createdAt + a.id, b.createdAt + b.id));
 }
 
-/** Kills the forwarder and removes the sandbox. Reports false if somebody else has done that. */
-export async function removeSession(client: ApiClient, { id }: Pick<Sandbox__Output, "id">): Promise<boolean> {
+/** Kills the forwarder and removes the sandbox, unless somebody else has done that. */
+export async function removeSession(client: ApiClient, { id }: Pick<Sandbox__Output, "id">): Promise<void> {
   try {
     await client.call("sandbox", "Remove", { sandbox: id, force: true });
-    return true;
   } catch (error) {
-    if (error instanceof WeftError && error.code === "NOT_FOUND") return false;
-    throw error;
+    if (!(error instanceof WeftError) || error.code !== "NOT_FOUND") throw error;
   }
 }
 

@@ -7,6 +7,8 @@ import { type Target, targetText } from "./specs.ts";
 
 /** A connection that takes longer is reported, but may still succeed. */
 const SLOW_MS = 5000;
+/** After this much silence, the host is at fault and not the target. */
+const SILENT_MS = 3000;
 /** Clients repeat their attempts, so the same line is printed at most this often. */
 const REPEAT_MS = 5000;
 
@@ -28,12 +30,16 @@ export class Dialer {
 
   /** Returns a text if the host is lost. `ifRefused`: advice for that case. */
   async dial(target: Target, ifRefused?: string): Promise<Connection | string> {
-    const dialled = (await this.#link.session())?.dial(target);
-    if (!dialled) return this.report(`${targetText(target)} can't be reached, because the connection to ${this.#link.host} is lost`);
-    const slow = setTimeout(() => this.report(this.#explain(target, "timeout")), SLOW_MS);
+    const { host } = this.#link;
+    const lost = (): string => this.report(`${targetText(target)} can't be reached, because the connection to ${host} is lost`);
+    const session = await this.#link.session();
+    if (session === null) return lost();
+    const dialled = session.dial(target);
+    const late = (): string => (session.silence(0) < SILENT_MS ? this.#explain(target, "timeout") : `${host} doesn't answer`);
+    const slow = setTimeout(() => this.report(late()), SLOW_MS);
     const failure = dialled.outcome.then((outcome) => {
       clearTimeout(slow);
-      if (outcome === "closed") return `the connection to ${targetText(target)} was reset`;
+      if (outcome === "closed") return session.isClosed ? lost() : `the connection to ${targetText(target)} was reset`;
       return outcome === null ? null : this.report(this.#explain(target, outcome, ifRefused));
     });
     return { channel: dialled.channel, failure };

@@ -25,6 +25,14 @@ export interface Refusal {
 const without = (raw: readonly string[], names: readonly string[]): string[] =>
   raw.filter((_, at) => !names.includes(raw[at - (at % 2)]!.toLowerCase()));
 
+/** nginx and others redirect to the name of the request, but with the port that they listen at. */
+function withOwnPort(location: string, host: string, sitePort: number): string {
+  const [, name = "", port = "80", rest] = /^http:\/\/([^/:?#]+\.localhost)(?::(\d+))?([/?#].*|)$/is.exec(location) ?? [];
+  return Number(port) === sitePort && host.toLowerCase().startsWith(`${name.toLowerCase()}:`) && rest !== undefined
+    ? `http://${host}${rest}`
+    : location;
+}
+
 /** Resets the connection if it is too late for a status. */
 export function refuseRequest(response: ServerResponse, { status, text }: Refusal): void {
   if (response.headersSent) response.socket?.resetAndDestroy();
@@ -52,7 +60,9 @@ export function relayRequest(
     const length = answer.headers["content-length"];
     const hasLength = length !== undefined && answer.headers["transfer-encoding"] === undefined;
     // Node converts a Content-Disposition that follows the length, which breaks the names of files.
-    const headers = without(answer.rawHeaders, [...HOP_HEADERS, "transfer-encoding", "content-length"]);
+    const headers = without(answer.rawHeaders, [...HOP_HEADERS, "transfer-encoding", "content-length"]).map((text, at, all) =>
+      at % 2 === 1 && all[at - 1]!.toLowerCase() === "location" ? withOwnPort(text, request.headers.host ?? "", target.port) : text,
+    );
     try {
       response.writeHead(answer.statusCode!, answer.statusMessage, [...headers, ...(hasLength ? ["Content-Length", length] : [])]);
     } catch (error) {

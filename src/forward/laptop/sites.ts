@@ -21,10 +21,6 @@ export function findName(names: readonly Name[], network: string, given: string)
   return names.find(({ name, aliases }) => [name, ...aliases].some(has));
 }
 
-/** "web.shop" -> "web" */
-export const withoutNetwork = (name: string, network: string): string =>
-  name.toLowerCase().endsWith(`.${network.toLowerCase()}`) ? name.slice(0, -network.length - 1) : name;
-
 /** Reads a `Host` such as "5000.web.shop.localhost:9480". `port` null: it names none. Null: it is no such name. */
 export function parseLocalName(host: string): { readonly name: string; readonly port: number | null } | null {
   const [, port, name] = /^(?:(\d{1,5})\.)?(\w[\w.-]*)\.localhost\.?(?::\d+)?$/i.exec(host) ?? [];
@@ -50,7 +46,7 @@ const shortestName = ({ name, aliases, isService }: Name): string =>
 export function listSites(names: readonly Name[], network: string, webPort: number, forwarded: readonly Target[]): Site[] {
   const sites = new Map<string, Site>();
   const order = (a: Name, b: Name): number => Number(b.isService) - Number(a.isService) || compareText(shortestName(a), shortestName(b));
-  for (const entry of names.filter(({ isMember }) => !isMember).sort(order)) {
+  for (const entry of names.filter(({ memberOf }) => memberOf === "").sort(order)) {
     const name = shortestName(entry);
     const isForwarded = (port: number): boolean =>
       forwarded.some((one) => findName([entry], network, one.name) !== undefined && (one.port === port || entry.ports.length === 0));

@@ -1,14 +1,15 @@
-// Port 9480: serves .localhost names, and is an HTTP proxy for the network's names. sites.ts has the names, and origins.ts who may use them.
+// Port 9480: serves .localhost names, and is an HTTP proxy for the network's names. sites.ts has the names, and origins.ts the checks.
 import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import { WeftError } from "../../base/errors.ts";
+import { withoutNetwork } from "../protocol.ts";
 import { reset, splice } from "../splice.ts";
 import type { Connection, Dialer } from "./dialer.ts";
 import type { Link } from "./link.ts";
 import { FOREIGN, type IsOwnName, isForeign, websocketCheck } from "./origins.ts";
 import { type Listening, listenLocally } from "./ports.ts";
 import { HEADER_BYTES_MAX, type Refusal, refuseRequest, relayRequest, TEXT_HEADERS, upgradeHead } from "./relay.ts";
-import { findName, listSites, parseLocalName, proxyScript, siteUrl, withoutNetwork } from "./sites.ts";
+import { findName, listSites, parseLocalName, proxyScript, siteUrl } from "./sites.ts";
 import type { Target } from "./specs.ts";
 
 export const WEB_PORT = 9480;
@@ -23,7 +24,7 @@ interface Route {
   readonly target: Target;
   readonly path: string;
   readonly isOwnName: IsOwnName;
-  /** Advice for a port that Weft has chosen. */
+  /** Advice for a port that Weft has guessed. */
   readonly ifRefused?: string;
 }
 
@@ -72,8 +73,14 @@ class WebFront {
     if (local === null && name.includes(".") && find(name) === undefined && withoutNetwork(name, network) === name)
       return { status: 403, text: `this proxy only reaches network ${network}: add ${name} to no_proxy` };
     if (local === null || local.port !== null) return { target: { name, port: local?.port ?? Number(digits) }, path, isOwnName };
-    const ifRefused = `for another port, open ${siteUrl(`PORT.${withoutNetwork(name, network)}`, network, socket.localPort!)}`;
-    return { target: { name, port: find(name)?.httpPort ?? 80 }, path, isOwnName, ifRefused };
+    const { httpPort = 80, ports = [] } = find(name) ?? {};
+    const other = siteUrl(`PORT.${withoutNetwork(name, network)}`, network, socket.localPort!);
+    return {
+      target: { name, port: httpPort },
+      path,
+      isOwnName,
+      ...(!ports.includes(httpPort) && { ifRefused: `for another port, open ${other}` }),
+    };
   }
 
   async #open(request: IncomingMessage): Promise<(Route & Connection) | Refusal> {

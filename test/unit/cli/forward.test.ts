@@ -27,9 +27,10 @@ it.each([
   expect(await cli(line.split(" "))).toMatchObject({ code: 2, stdout: "", stderr: expect.stringContaining(message) });
 });
 
-it("--hosts prints a line for each name", async () => {
-  const { stdout } = await cli(["forward", "shop", "db:5432", "15432:db.shop:1", "cache:6379", "10.0.0.9:80", "--hosts"]);
-  expect(stdout).toBe("127.0.0.1 db.shop db\n127.0.0.1 cache.shop cache\n");
+it("--hosts prints a line for each name that keeps its port", async () => {
+  const { stdout, stderr } = await cli(["forward", "shop", "db:5432", "db.shop:5433", "15432:reports:5432", "10.0.0.9:80", "--hosts"]);
+  expect(stdout).toBe("127.0.0.1 db.shop db\n");
+  expect(stderr).toContain("warning: reports gets no line, because reports:5432 would lead elsewhere");
 });
 
 it("a port in use is reported before the login", async () => {

@@ -10,7 +10,7 @@ it("lists services and containers by their short names, without members, databas
     nameOf("db", [5432]),
     nameOf("api", [9000]),
     nameOf("worker", []),
-    nameOf("web-1", [5000], { isMember: true }),
+    nameOf("web-1", [5000], { memberOf: "web" }),
     nameOf("web", [5000], { isService: true }),
   ];
   const urls = (network: string): string[] => listSites(names, network, 9480, [{ name: "api", port: 9000 }]).map(({ url }) => url);

@@ -76,6 +76,17 @@ describe("a request", () => {
     expect(await curl("http://web.localhost")).toBe("200 whole");
   });
 
+  it.each([
+    ["http://web.localhost:PORT/docs/", "http://web.localhost:9480/docs/"],
+    ["http://web.localhost:3000/", "http://web.localhost:3000/"],
+    ["http://db.localhost:PORT/", "http://db.localhost:PORT/"],
+  ])("that is redirected to %s gets %s", async (given, location) => {
+    const { curl } = await site(({ socket }, response) =>
+      response.writeHead(301, { Location: given.replace("PORT", `${socket.localPort}`) }).end(),
+    );
+    expect(await curl("-i", "http://web.localhost:9480/docs")).toContain(`\r\nLocation: ${location}\r\n`);
+  });
+
   it("gets the name of a download unchanged", async () => {
     const answer = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Disposition: attachment; filename="日ü.txt"\r\n\r\nok';
     const { curl } = await site(await tcpServer((socket) => socket.once("data", () => socket.end(answer))));

@@ -1,0 +1,66 @@
+// `weft forward` to a Compose project, with a real Docker. The command runs on the host itself, since ssh changes nothing here.
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { ComposeProject, serverImage } from "../support/compose-project.ts";
+import { eventually, WEFT } from "../support/daemon.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { APP } from "../support/forwarding.ts";
+
+const FILE = `
+services:
+  site: { image: site, hostname: container, labels: { weft.health: "tcp:3000" } }
+  admin: { image: site, hostname: admin, labels: { weft.service: nosuch } }
+  db: { image: db, hostname: postgres }
+networks:
+  default: { driver: weft, ipam: { config: [{ subnet: 10.66.0.0/24 }] } }
+`;
+const SOON = { timeout: 40_000, interval: 200 };
+
+let world: DockerHosts;
+let host: DockerHost;
+let project: ComposeProject;
+
+const output = (): string => readFileSync(join(host.machine.lab.folder, "forward.log"), "utf8");
+const curl = async (url: string): Promise<string> => (await host.machine.do(["curl", "-sm", "15", "--noproxy", "*", url])).stdout.trim();
+const fromDb = (url: string): Promise<string> => project.run("exec", "-T", "db", "/bin/busybox", "wget", "-qO-", url).catch(String);
+
+beforeAll(async () => {
+  world = await dockerHosts(1);
+  host = world.hosts[0]!;
+  await Promise.all([host.startWeft(), host.startDocker()]);
+  await Promise.all([serverImage(host, "site", 3000), serverImage(host, "db", 5432)]);
+  project = new ComposeProject(host, "shop", FILE);
+  await project.run("up", "-d");
+  await eventually("the site serves", async () => (await host.weft("service", "ps", "shop-site").catch(String)).includes("serving"));
+}, 180_000);
+afterAll(() => world?.end());
+
+it("says what a container lacks for --serve", async () => {
+  await expect(host.weft("forward", "shop_default", "--serve", "db:5432")).rejects.toThrow(
+    "db is no service, which --serve needs: make it a member of one, in Compose with the label weft.health=tcp:PORT",
+  );
+  await expect.poll(() => host.weft("status"), SOON).toMatch(/the label weft\.service of container \S+ has no effect/);
+});
+
+it("takes the names of the Compose file, and follows the project through `down` and `up`", async () => {
+  host.machine.serve([process.execPath, APP, "laptop", "4000", "127.0.0.1"], "app");
+  host.machine.serve([WEFT, "forward", "shop_default", "db.shop_default:5432", "--serve", "site:3000:4000"], "forward");
+  await expect.poll(output, SOON).toContain("new connections to site:3000 come to localhost:4000");
+  expect(output()).toMatch(
+    /^Connected to shop_default .*\n +shop-site +http:\/\/shop-site.localhost:9480\n +admin +http:\/\/admin.localhost:9480\n/,
+  );
+  const urls = ["localhost:5432", "admin.localhost:9480", "admin.shop_default.localhost:9480"];
+  const answers = (): Promise<string[]> => Promise.all(urls.map((place) => curl(`http://${place}/hostname`)));
+  expect(await answers()).toEqual(["postgres", "admin", "admin"]);
+  expect(await fromDb("site:3000/hostname")).toBe("laptop");
+
+  await project.run("down");
+  await expect.poll(output, SOON).toContain("still trying: network shop_default not found");
+  await project.run("up", "-d");
+  await expect.poll(answers, SOON).toEqual(["postgres", "admin", "admin"]);
+  await expect.poll(() => fromDb("site:3000/hostname"), SOON).toBe("laptop");
+
+  await host.weft("grant", "--end", "root");
+  expect(await fromDb("site:3000/hostname")).toBe("container");
+}, 180_000);
