@@ -19,14 +19,20 @@
 //   uplink ── `uplink` ┬─ known flow ──> trunk ── `inward` ─ removes headers ──> eth0 of a sandbox
 //                      └─ all else ────> other programs' filters, the host's firewall, the engine's socket
 //
-// The kernel's own VXLAN device isn't used, because it can't share its UDP port with the engine's sockets.
+// The kernel's own VXLAN device isn't used, because it can't share its UDP port with the engine's sockets. But GRO only merges segments on
+// a port that has such a device. So TCP goes to the next port if the other host accepts that, with its cookie in VXLAN's reserved bits
+// (wasm/tables/second-port.ts).
 //
 // The engine has judged each flow here. The table has what it did with a packet, and these programs repeat that for packets that differ in
 // nothing that the engine looks at. Everything else goes to the engine: the beginnings and ends of TCP connections, fragments, IP options,
-// extension headers, VLAN tags, and all protocols but TCP and UDP.
+// extension headers, VLAN tags, and all protocols but TCP, UDP and ping.
 //
 // Packets to a service get the address and MAC of the member that the engine has chosen, and the answers those of the service. A flow has
-// both, so there is no table of services here. Between hosts, the client's host translates.
+// both, so there is no table of services here. Between hosts, the client's host translates. Flows of the routing mesh also change from the
+// network of the service to that of its member.
+//
+// Flows of encrypted networks are only known between sandboxes of this host. Whatever the table says, `find` returns no flow to or from
+// another host unless the control plane has marked its networks as plain.
 //
 // A flow is judged again if its network's generation has changed, and each minute (services: every four seconds, other hosts: each second).
 // That keeps alive what the engine has learned. It ends flows one or two minutes after their daemon has died, or sooner.
@@ -96,9 +102,9 @@ struct map {
 
 struct key {
   __u32 veth;
-  __u32 ports;  // source and destination, as in the packet
+  __u32 ports;  // source and destination, as in the packet. A ping has its identifier twice
   __u32 source[4], destination[4];  // an IPv4 address is the first word, and the others are 0
-  __u32 protocol;
+  __u32 protocol;  // ICMP has its type and code in the next two bytes
   __u32 is_ipv6;  // otherwise a.b.c.d would equal aabb:ccdd::
 } __attribute__((aligned(8)));
 
@@ -113,10 +119,13 @@ struct verdict {
   __u32 remote, local;  // the other host's address, and this host's. 0: both sandboxes are here
   __u32 vni, uplink;  // for flows to and from another host
   __u32 address[4];  // for services: what replaces the destination or the source
-  __u8 mac[6];
+  __u32 new_macs[3];
   __u16 change;  // TO_MEMBER, FROM_MEMBER, or 0
+  __u16 vip_network;  // differs from `network` for the routing mesh
+  __u32 vip_generation;
   __u32 member;  // the engine's number of the member
   __u32 ttl;  // of datagrams to another host
+  __u32 cookie;  // of the receiving host, if its second port can be used; otherwise 0
 } __attribute__((aligned(8)));
 
 struct flow {
@@ -130,12 +139,17 @@ struct flow {
   __u64 busy_ns;  // until then, the engine forwards the flow's datagrams
 };
 
+struct network {
+  __u32 generation;
+  __u32 is_plain;
+};
+
 struct count {
   __u64 rx_packets, rx_bytes, tx_packets, tx_bytes;
 };
 
 SECTION("maps") struct map flows = {BPF_MAP_TYPE_LRU_HASH, sizeof(struct key), sizeof(struct flow), 65536, 0};
-SECTION("maps") struct map generations = {BPF_MAP_TYPE_ARRAY, 4, 4, 4096, BPF_F_MMAPABLE};
+SECTION("maps") struct map networks = {BPF_MAP_TYPE_ARRAY, 4, sizeof(struct network), 4096, BPF_F_MMAPABLE};
 SECTION("maps") struct map counts = {BPF_MAP_TYPE_PERCPU_ARRAY, 4, sizeof(struct count), 4096, 0};
 /** What services' members received and sent. */
 SECTION("maps") struct map members = {BPF_MAP_TYPE_ARRAY, 4, sizeof(struct count), 8192, 0};
@@ -148,6 +162,12 @@ SECTION("maps") struct map transmits = {BPF_MAP_TYPE_ARRAY, 4, 4, 1, 0};
 #define IPV6_TRANSPORT (ETH_HLEN + sizeof(struct ipv6hdr))
 #define IPV4_HEADERS (IPV4_TRANSPORT + sizeof(struct tcphdr))
 #define IPV6_HEADERS (IPV6_TRANSPORT + sizeof(struct tcphdr))
+
+/** The header of echo requests and replies, in both versions of ICMP. */
+struct icmp {
+  __u8 type, code;
+  __u16 checksum, identifier, sequence;
+};
 
 /**
  * Reads the flow of the frame that begins at byte `at` of the packet. Returns the length of its headers without Ethernet's, or 0 if the
@@ -191,6 +211,12 @@ INLINE __u32 read_flow(struct __sk_buff *skb, __u32 at, struct key *key) {
     __u32 datagram = NETWORK16(((struct udphdr *)transport)->len);
     return datagram < sizeof(struct udphdr) || datagram > left ? 0 : headers + sizeof(struct udphdr);
   }
+  if (key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6) {
+    const struct icmp *icmp = transport;
+    key->protocol |= icmp->type << 8 | icmp->code << 16;
+    key->ports = (__u32)icmp->identifier << 16 | icmp->identifier;
+    return left < sizeof(*icmp) ? 0 : headers + sizeof(*icmp);
+  }
   struct tcphdr *tcp = transport;
   if (key->protocol != IPPROTO_TCP || (void *)(tcp + 1) > end || tcp->syn || tcp->fin || tcp->rst) return 0;
   return tcp->doff < 5 || tcp->doff * 4 > left ? 0 : headers + tcp->doff * 4;
@@ -207,6 +233,16 @@ INLINE __u64 add_words(__u64 sum, const void *from, __u32 bytes) {
   return sum;
 }
 
+INLINE int is_plain(__u32 number) {
+  const struct network *network = lookup(&networks, &number);
+  return network && network->is_plain;
+}
+
+INLINE int has_generation(__u32 number, __u32 generation) {
+  const struct network *network = lookup(&networks, &number);
+  return network && network->generation == generation;
+}
+
 /**
  * Returns a flow's entry, and copies its verdict. The kernel reuses the memory of a replaced entry at once, for any other flow, even while a
  * program has it. So only the copy decides where a packet goes, and its checksum shows that all of it belongs to this key.
@@ -217,15 +253,15 @@ INLINE struct flow *find(const struct key *key, struct verdict *verdict) {
   *verdict = flow->verdict;
   // The compiler must not read the entry again in place of the copy.
   asm volatile("" : : "r"(verdict) : "memory");
-  return add_words(add_words(0, key, sizeof(*key)), verdict, sizeof(*verdict)) == flow->checksum ? flow : 0;
+  if (add_words(add_words(0, key, sizeof(*key)), verdict, sizeof(*verdict)) != flow->checksum) return 0;
+  return !verdict->remote || (is_plain(verdict->network) && is_plain(verdict->vip_network)) ? flow : 0;
 }
 
 /** Reports whether the engine would still decide as it did. Now and then, it gets a packet to confirm that, while the others pass. */
 INLINE int is_current(struct flow *flow, const struct verdict *verdict) {
-  __u32 network = verdict->network;
-  const __u32 *generation = lookup(&generations, &network);
+  if (!has_generation(verdict->network, verdict->generation) || !has_generation(verdict->vip_network, verdict->vip_generation)) return 0;
   __u64 now = now_ns();
-  if (!generation || *generation != verdict->generation || now > flow->until_ns) return 0;
+  if (now > flow->until_ns) return 0;
   if (now < flow->renew_ns || now < flow->asked_ns + ASK_AGAIN_NS) return 1;
   flow->asked_ns = now;
   return 0;
@@ -320,12 +356,11 @@ INLINE int deliver(struct __sk_buff *skb, __u32 veth) {
 }
 
 /**
- * Replaces an address and a MAC in a frame to a service, or in the answer. The frame begins at byte `at`. The kernel's functions know
+ * Replaces an address and the MACs in a frame to a service, or in the answer. The frame begins at byte `at`. The kernel's functions know
  * whether its checksum is unfinished. Returns 0 unless the kernel has no memory.
  */
 INLINE long translate(struct __sk_buff *skb, __u32 at, const struct key *key, const struct verdict *verdict) {
   int is_answer = verdict->change == FROM_MEMBER, is_ipv4 = !key->is_ipv6;
-  __u32 mac = at + (is_answer ? offsetof(struct ethhdr, h_source) : offsetof(struct ethhdr, h_dest));
   __u32 address = at + ETH_HLEN + (is_ipv4 ? offsetof(struct iphdr, saddr) : offsetof(struct ipv6hdr, saddr));
   __u32 bytes = is_ipv4 ? 4 : 16;
   __u32 checksum = at + (is_ipv4 ? IPV4_TRANSPORT : IPV6_TRANSPORT) +
@@ -334,7 +369,10 @@ INLINE long translate(struct __sk_buff *skb, __u32 at, const struct key *key, co
   if (!is_answer) address += bytes;
   // IPv4 has a checksum of its own, which makes up for the changed address in the sum over the whole packet that some cards provide.
   __u64 recompute = is_ipv4 ? 0 : BPF_F_RECOMPUTE_CSUM;
-  if (write(skb, mac, verdict->mac, sizeof(verdict->mac), 0)) return 1;
+  if (write(skb, at, verdict->new_macs, sizeof(verdict->new_macs), 0)) return 1;
+  // Between hosts, packets of the routing mesh keep their addresses.
+  const __u32 *former = is_answer ? key->source : key->destination, *next = verdict->address;
+  if (former[0] == next[0] && former[1] == next[1] && former[2] == next[2] && former[3] == next[3]) return 0;
   if (is_ipv4 && replace_l3(skb, at + ETH_HLEN + offsetof(struct iphdr, check), 0, change, 0)) return 1;
   if (write(skb, address, verdict->address, bytes, recompute)) return 1;
   // Datagrams without a checksum stay so.
@@ -354,6 +392,10 @@ struct outer {
   (BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 | BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN) | \
    BPF_F_ADJ_ROOM_ENCAP_L2_ETH)
 #define HAS_VNI NETWORK32(0x08000000)
+
+INLINE __u16 second_port(const struct verdict *verdict) {
+  return NETWORK16((__u16)(NETWORK16(verdict->udp_port) + 1));
+}
 
 /** Sends a known frame to another host. */
 INLINE int send_remote(struct __sk_buff *skb, const struct key *key, const struct verdict *verdict) {
@@ -387,9 +429,9 @@ INLINE int send_remote(struct __sk_buff *skb, const struct key *key, const struc
   sum = (sum & 0xffff) + (sum >> 16);
   outer->ip.check = ~((sum & 0xffff) + (sum >> 16));
   outer->udp.source = verdict->source_port;
-  outer->udp.dest = verdict->udp_port;
+  outer->udp.dest = verdict->cookie ? second_port(verdict) : verdict->udp_port;
   outer->udp.len = NETWORK16((__u16)(length - sizeof(struct iphdr)));
-  outer->vxlan[0] = HAS_VNI;
+  outer->vxlan[0] = HAS_VNI | NETWORK32(verdict->cookie);
   outer->vxlan[1] = NETWORK32(verdict->vni << 8);
   // The kernel refuses frames that are tunnelled already. The engine gets them as they came, so a service's are translated afterwards.
   if (make_room(skb, sizeof(struct outer), BPF_ADJ_ROOM_MAC, ENCAPSULATION)) return send_out(skb->ifindex + TAPS, 0);
@@ -439,6 +481,12 @@ SECTION("tc/host") int host(struct __sk_buff *skb) {
   return send_out(skb->ifindex - TAPS, BPF_F_INGRESS);
 }
 
+/** For frames that the VXLAN device of the second port receives. */
+SECTION("tc/closed") int closed(struct __sk_buff *skb) {
+  (void)skb;
+  return TC_ACT_SHOT;
+}
+
 /** For known datagrams to other hosts, in the host's namespace. */
 SECTION("tc/outward") int outward(struct __sk_buff *skb) {
   void *data = (void *)(long)skb->data, *end = (void *)(long)skb->data_end;
@@ -460,7 +508,7 @@ INLINE struct flow *find_remote(struct __sk_buff *skb, struct key *key, struct v
   struct outer *outer = data;
   struct iphdr *ip = (void *)(outer + 1) + ETH_HLEN;
   if ((void *)(ip + 1) > end || outer->eth.h_proto != NETWORK16(ETH_P_IP) || outer->ip.ihl != 5) return 0;
-  if (outer->ip.protocol != IPPROTO_UDP || outer->vxlan[0] != HAS_VNI || (outer->vxlan[1] & NETWORK32(0xff))) return 0;
+  if (outer->ip.protocol != IPPROTO_UDP || (outer->vxlan[1] & NETWORK32(0xff))) return 0;
   // Routers have marked congestion: the engine tells the sandbox. Fragments can't be known either.
   if ((outer->ip.tos & 3) == 3 || (outer->ip.frag_off & NETWORK16(0x3fff))) return 0;
   struct ethhdr *eth = (void *)(outer + 1);
@@ -470,8 +518,9 @@ INLINE struct flow *find_remote(struct __sk_buff *skb, struct key *key, struct v
   key->veth = FROM_VNI | NETWORK32(outer->vxlan[1]) >> 8;
   struct flow *flow = find(key, verdict);
   if (!flow || !has_macs((void *)eth, verdict)) return 0;
-  if (verdict->remote != outer->ip.saddr || verdict->local != outer->ip.daddr || verdict->udp_port != outer->udp.dest) return 0;
-  return flow;
+  if (verdict->remote != outer->ip.saddr || verdict->local != outer->ip.daddr) return 0;
+  if (outer->vxlan[0] == HAS_VNI) return outer->udp.dest == verdict->udp_port ? flow : 0;
+  return outer->vxlan[0] == (HAS_VNI | NETWORK32(verdict->cookie)) && outer->udp.dest == second_port(verdict) ? flow : 0;
 }
 
 /** Reports whether a packet may be VXLAN. Costs the host's other packets as little as possible. */
@@ -479,7 +528,7 @@ INLINE int may_be_vxlan(const struct __sk_buff *skb) {
   __u8 protocol;
   __u32 flags;
   if (skb->protocol != NETWORK16(ETH_P_IP) || copy(skb, offsetof(struct outer, ip.protocol), &protocol, 1)) return 0;
-  return protocol == IPPROTO_UDP && !copy(skb, offsetof(struct outer, vxlan), &flags, 4) && flags == HAS_VNI;
+  return protocol == IPPROTO_UDP && !copy(skb, offsetof(struct outer, vxlan), &flags, 4) && (flags & NETWORK32(0xff000000)) == HAS_VNI;
 }
 
 /** For frames that an uplink receives. */

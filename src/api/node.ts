@@ -69,6 +69,7 @@ const datapathMessage = (info: ReturnType<DatapathService["info"]>) => ({
   workers: info.workers,
   knownFlows: info.knownFlows.by,
   knownFlowsReason: info.knownFlows.reason,
+  secondPortUnanswered: [...info.secondPortUnanswered],
   knownFlowsExceptions: [...info.knownFlowsExceptions],
   domains: info.domains,
   ports: info.ports,

@@ -74,6 +74,7 @@ const infoDocument = (info: InfoResponse__Output) => ({
   Workers: info.workers,
   KnownFlows: info.knownFlows,
   KnownFlowsReason: info.knownFlowsReason,
+  SecondPortUnanswered: info.secondPortUnanswered,
   KnownFlowsExceptions: info.knownFlowsExceptions.map(({ to, reason }) => ({ To: to, Reason: reason })),
   Domains: info.domains,
   Ports: info.ports,

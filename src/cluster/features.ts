@@ -36,6 +36,8 @@ export const PARTS = "parts";
 export const PUBLIC = "public-addresses";
 /** A network in use becomes encrypted. All hosts need this at that moment, but not afterwards. */
 export const ENCRYPTS_LATER = "encrypts-later";
+/** A host keeps its containers from sending to other hosts' second ports (src/nat/second-port.ts). Only these hosts may use one. */
+export const SECOND_PORT = "second-port";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -95,6 +97,10 @@ export const FEATURES: readonly Feature[] = [
   },
   {
     ...{ name: ENCRYPTS_LATER, what: "networks that become encrypted" },
+    userIn: () => null,
+  },
+  {
+    ...{ name: SECOND_PORT, what: "TCP to a second UDP port" },
     userIn: () => null,
   },
   {

@@ -194,7 +194,13 @@ export const schema = z.strictObject({
       kernel: z
         .boolean()
         .default(true)
-        .describe("whether the kernel forwards TCP and UDP once the packet engine has let a connection pass, which is faster"),
+        .describe("whether the kernel forwards TCP, UDP and pings once the packet engine has let a connection pass, which is faster"),
+      secondPort: z
+        .boolean()
+        .default(true)
+        .describe(
+          "whether TCP between the hosts of a cluster also uses the UDP port after `vxlanPort` where that is open, which is faster",
+        ),
       trustContainers: z
         .boolean()
         .default(false)

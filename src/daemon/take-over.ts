@@ -38,7 +38,7 @@ interface Locked {
  */
 export async function lock({ config, log, teardown, replace, inherited }: Startup): Promise<Locked> {
   const { stateDir, underlayAddresses, vxlanPort } = config;
-  const { fdbSlots, spinUs, workers, wholeFrames, kernel, crypto, auditIntervalS } = config.datapath;
+  const { fdbSlots, spinUs, workers, wholeFrames, kernel, secondPort, crypto, auditIntervalS } = config.datapath;
   makeStateDir(stateDir);
   makeFolders(dirname(resolve(config.socket)), SOCKET_FOLDER_MODE);
   const flows = flowsPath(resolve(config.socket));
@@ -51,6 +51,7 @@ export async function lock({ config, log, teardown, replace, inherited }: Startu
     workers,
     wholeFrames,
     kernel,
+    secondPort,
     crypto,
     auditIntervalS,
     // The key service decides whether anything is relayed at all, because the role may change.

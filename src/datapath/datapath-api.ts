@@ -30,6 +30,8 @@ export interface DatapathOptions {
   readonly wholeFrames?: boolean;
   /** Whether the kernel forwards known flows between sandboxes of this host, if it can; the default is false. */
   readonly kernel?: boolean;
+  /** Whether known TCP between hosts can use the next UDP port (wasm/tables/second-port.ts); the default is false. */
+  readonly secondPort?: boolean;
   /** How many Mbit/s of ESP this host relays for others, shared equally among those that are busy. 0 or absent: none. */
   readonly relayMbit?: number;
   /** How many MiB of frames a fault can hold back. */
@@ -329,6 +331,8 @@ export interface DatapathInfo {
   readonly cipher: CipherInfo;
   readonly knownFlows: KnownFlowsInfo;
   readonly knownFlowsExceptions: readonly KnownFlowsException[];
+  /** Hosts that don't answer on their second port. */
+  readonly secondPortUnanswered: readonly string[];
 }
 
 export interface AuditReport {

@@ -21,6 +21,7 @@ import { SerialQueue } from "../base/serial-queue.ts";
 import { SPIN_US_DEFAULT, SPIN_US_MAX, WORKERS_MAX } from "../config/defaults.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
 import { isIpv6 } from "../net/text.ts";
+import { secondPortOf } from "../netns/second-port.ts";
 import { AdoptedTaps } from "../ports/adopted-taps.ts";
 import { haveVeths, removeUnusedVeths, uplinks } from "../ports/known-flows.ts";
 import { closeFds, requireAddon } from "../ports/port.ts";
@@ -189,7 +190,8 @@ export class WeftDatapath implements DatapathService {
   async #connectUplinks(settings: Settings): Promise<void> {
     const { veths } = settings.kernelPath;
     if (veths === null) return;
-    const failure = await uplinks.connect(veths.namespacePath, usesUplinks(settings)).catch((error: Error) => error.message);
+    const second = settings.options.secondPort === true ? secondPortOf(settings.vxlanPort) : null;
+    const failure = await uplinks.connect(veths.namespacePath, usesUplinks(settings), second).catch((error: Error) => error.message);
     if (!["", this.#uplinkError].includes(failure)) this.#state.log("warn", `the kernel forwards no flows between hosts: ${failure}`);
     this.#uplinkError = failure;
   }
@@ -353,6 +355,7 @@ export class WeftDatapath implements DatapathService {
       engineBytes: MEMORY_LENGTH,
       cipher: firstShard.client.cipher,
       knownFlows: kernelPath.flows === null ? kernelPath.info : { by: "kernel", reason: this.#uplinkError },
+      secondPortUnanswered: kernelPath.flows?.unansweredPaths() ?? [],
       knownFlowsExceptions: knownFlowsExceptions(this.#state, this.#uplinkError === ""),
     };
   }

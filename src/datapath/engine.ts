@@ -138,7 +138,7 @@ export interface EngineExports extends TableCalls {
 
   // ── flows that the kernel forwards (native/bpf/forward.c) ──
   /** Whether the engine writes records of such flows to KNOWN_LOG, which native reads with each flush. It doesn't after `reset`. */
-  knownFlowsSet(on: number): void;
+  knownFlowsSet(on: number, bySecondPort?: number): void;
   /** Sets the generation of a bridge domain. It is 0 at first, and `domainSet` doesn't change it. */
   domainGenerationSet(domain: number, generation: number): number;
 

@@ -7,6 +7,8 @@
 //
 // Packets are therefore never forwarded by tables that a call has changed. An engine with old tables must not have new numbers, so it gets
 // them last, as rows of its tables. Like all rows, they survive an engine that traps and a worker that dies.
+//
+// The kernel also knows which domains are plain. It exchanges no packet of any other domain with other hosts, whatever an engine says.
 import { PORT_MAX } from "../../wasm/shared/limits.ts";
 import type { KernelFlows } from "../ports/known-flows.ts";
 import { concernedDomains } from "./concerned-domains.ts";
@@ -17,7 +19,7 @@ import type { EngineRows } from "./sync/engine-rows.ts";
 import { imageOf } from "./sync/image.ts";
 import type { TableSync } from "./sync/table-sync.ts";
 import { BACKEND_INDEXES, backends } from "./tables/backends.ts";
-import { DOMAIN_INDEXES, domains, generationRow } from "./tables/domains.ts";
+import { DOMAIN_INDEXES, type DomainDeclaration, domains, generationRow } from "./tables/domains.ts";
 import { PORT_INDEXES, ports } from "./tables/ports.ts";
 
 /** The part of DatapathState that this file needs. */
@@ -49,6 +51,7 @@ export class KnownFlows {
     if (this.kernel === null) return await apply();
     // New ports and members may have the numbers of removed ones.
     this.kernel.forgetKernelCounts([...this.#ports(delta, "before"), ...this.#newMembers(delta)]);
+    this.kernel.setPlainDomains(this.#noLongerPlain(delta), false);
     await this.judgeAnew(concernedDomains(delta, this.#tables.desired), apply);
     this.#fromRemoved += received(this.kernel.kernelCounts(this.#ports(delta, "after")));
   }
@@ -57,6 +60,11 @@ export class KnownFlows {
   #ports(delta: Delta, side: "before" | "after"): number[] {
     const indexes = this.#tables.rows.indexes.of(PORT_INDEXES);
     return [...delta.of(ports)].filter(([, change]) => change[side] === undefined).map(([name]) => indexes.ensure(name));
+  }
+
+  #noLongerPlain(delta: Delta): number[] {
+    const indexes = this.#tables.rows.indexes.of(DOMAIN_INDEXES);
+    return [...delta.of(domains)].filter(([, { after }]) => !isPlain(after)).map(([name]) => indexes.ensure(name));
   }
 
   #newMembers(delta: Delta): number[] {
@@ -105,6 +113,8 @@ export class KnownFlows {
     const present = names.filter((name) => rows.generations.has(name));
     if (present.length === 0) return;
     const indexes = rows.indexes.of(DOMAIN_INDEXES);
+    const plain = present.filter((name) => isPlain(desired.get(domains, name))).map((name) => indexes.ensure(name));
+    this.kernel?.setPlainDomains(plain, true);
     const patch = imageOf(present.map((name) => generationRow(indexes.ensure(name), rows.generations.get(name)!)));
     // A worker that has died doesn't matter: the next one gets all rows.
     const told = await Promise.allSettled(shards.map(({ sync }) => sync.apply(patch)));
@@ -124,6 +134,8 @@ export class KnownFlows {
     );
   }
 }
+
+const isPlain = (domain: DomainDeclaration | undefined): boolean => domain !== undefined && domain.encrypted !== true;
 
 /** Each packet was received from one port. */
 function received(counts: BigUint64Array): bigint {

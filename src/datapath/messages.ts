@@ -226,6 +226,7 @@ export interface WorkerStart {
   readonly wholeFrames: boolean;
   /** Whether the engine hands over known flows to the kernel. */
   readonly knownFlows: boolean;
+  readonly secondPort: boolean;
   readonly relayMbit: number;
   readonly crypto: CryptoChoice;
   readonly trapsFolder: string;

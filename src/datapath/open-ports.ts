@@ -9,7 +9,7 @@ import { areGatewaysConnected } from "../ports/known-flows.ts";
 import { closeMachinePort, openMachinePort } from "../ports/machine.ts";
 import { openPacketPort } from "../ports/packet.ts";
 import { closeFds, settleAll } from "../ports/port.ts";
-import { configureTapPort, deleteTapPort, type OpenTap, openTapPort, openTapPorts } from "../ports/tap.ts";
+import { configureTapPort, deleteTapPort, isOfHost, type OpenTap, openTapPort, openTapPorts } from "../ports/tap.ts";
 import { connectGateway, type Veths } from "../ports/veths.ts";
 import type { DatapathLog } from "./datapath-api.ts";
 import type { OpenPortDeclaration, PortDeclaration, TapPortDeclaration } from "./declarations.ts";
@@ -269,7 +269,7 @@ export class OpenPorts {
   }
 
   get #connectedGateways(): readonly OpenPort[] {
-    return this.all.filter(({ port, veth, fd }) => port.kind === "tap" && port.isHost === true && veth !== 0 && fd !== LOST);
+    return this.all.filter(({ port, veth, fd }) => port.kind === "tap" && isOfHost(port) && veth !== 0 && fd !== LOST);
   }
 
   /** Does so only if one of the veths is missing or down. */

@@ -79,6 +79,7 @@ export class ShardSupervisor {
       delayedBytes: Math.floor((delayedMib * 2 ** 20) / settings.workers),
       wholeFrames,
       knownFlows: settings.kernelPath.flows !== null,
+      secondPort: settings.options.secondPort === true,
       relayMbit,
       crypto,
       trapsFolder: join(stateDir, "traps"),

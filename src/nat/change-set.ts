@@ -61,21 +61,22 @@ export function reduced(before: NatPlan, now: NatPlan): readonly [NatPlan, NatPl
   const same = isNone(networks) && areSourcesSame ? [...spans, ...now.networks].slice(0, 1) : null;
   const tunnels = difference(before.tunnels ?? [], now.tunnels ?? []);
   const calls = difference(before.calls ?? [], now.calls ?? []);
+  const seconds = difference(before.secondPorts ?? [], now.secondPorts ?? []);
   const own = difference(before.own ?? [], now.own ?? []);
   const near = isNone(difference(before.near ?? [], now.near ?? [])) ? [[], []] : [before.near, now.near];
-  const rest = ({ callPort = null, sources = [], judging, hostAddresses = [], stations, departures }: NatPlan) => ({
-    ...{ callPort, sources, relays: [] },
+  const rest = ({ callPort = null, sources = [], judging, hostAddresses = [], stations, departures, secondPort }: NatPlan) => ({
+    ...{ callPort, sources, relays: [], ...(secondPort && { secondPort }) },
     ...{ ...(judging && { judging, hostAddresses }), ...(stations && { stations }), ...(departures && { departures }) },
   });
   // If only one plan has any, the chains differ, and the table is replaced. The same holds for `judging`.
   const only = (plan: NatPlan, changed: NonNullable<NatPlan["own"]>) => (plan.own === undefined ? {} : { own: changed });
   return [
     {
-      ...{ networks: same ?? before.networks, publications: goneHere, tunnels: tunnels.gone, calls: calls.gone },
+      ...{ networks: same ?? before.networks, publications: goneHere, tunnels: tunnels.gone, calls: calls.gone, secondPorts: seconds.gone },
       ...{ ...rest(before), ...only(before, own.gone), near: near[0] ?? [] },
     },
     {
-      ...{ networks: same ?? now.networks, publications: comeHere, tunnels: tunnels.come, calls: calls.come },
+      ...{ networks: same ?? now.networks, publications: comeHere, tunnels: tunnels.come, calls: calls.come, secondPorts: seconds.come },
       ...{ ...rest(now), ...only(now, own.come), near: near[1] ?? [] },
     },
   ];

@@ -20,6 +20,7 @@
 import type { SocketAddress } from "../net/socket-address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { itselfRules } from "./kept-callers.ts";
+import { secondPortGuard } from "./second-port.ts";
 import { type Collection, chain, collection, prefixSet, quoted } from "./table.ts";
 import type { NatNetwork, NatPlan, OwnAddress } from "./types.ts";
 
@@ -90,7 +91,8 @@ export function guardChains({
   callPort = null,
   own,
   judging = [],
-}: Pick<NatPlan, "networks" | "callPort" | "judging" | "own">): string[] {
+  ...ports
+}: Pick<NatPlan, "secondPort" | "networks" | "callPort" | "judging" | "own">): string[] {
   return [
     ...(own === undefined
       ? []
@@ -119,7 +121,12 @@ export function guardChains({
     ...chain("tunnel", [`meta skuid { ${SENDERS} } accept`, "fib saddr type local drop"]),
     ...chain(
       "tunnels",
-      [`meta l4proto != ${UDP} accept`, "ip daddr . udp dport @tunnels4 goto tunnel", "ip6 daddr . udp dport @tunnels6 goto tunnel"],
+      [
+        `meta l4proto != ${UDP} accept`,
+        "ip daddr . udp dport @tunnels4 goto tunnel",
+        "ip6 daddr . udp dport @tunnels6 goto tunnel",
+        ...secondPortGuard(ports),
+      ],
       "type filter hook postrouting priority 150",
     ),
     ...(judging.length === 0

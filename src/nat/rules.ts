@@ -28,6 +28,7 @@ import { bareAddress, isIpv6 } from "../net/text.ts";
 import { guardChains, guardSets, sharedSets } from "./guards.ts";
 import { callerChains, callerSets, keptSources } from "./kept-callers.ts";
 import { parentRules, stationChains, stationSets } from "./parents.ts";
+import { secondPortChains, secondPortSets } from "./second-port.ts";
 import { type Collection, chain, collection, collectionLines, outermost, prefixSet, quoted, TABLE } from "./table.ts";
 import type { GatewayMode, NatFamily, NatNetwork, NatPlan, NearRange, Opened, Publication } from "./types.ts";
 
@@ -58,6 +59,7 @@ export function rulesOf(plan: NatPlan, opened: Opened, linux = LINUX): Rules | n
     collections: [
       ...sets(networks),
       ...guardSets(networks, plan),
+      ...secondPortSets(plan),
       ...sharedSets(networks, plan.own),
       ...exposedSets(networks),
       ...backSets(networks),
@@ -312,6 +314,7 @@ function chains(plan: NatPlan, closesIpv6: boolean, linux: number): string[] {
   const late = lookups(false).map(({ nfproto, key, map }) => `meta nfproto ${nfproto} ${WITH_PORTS} ${key} ${map} drop`);
   return [
     ...guardChains(plan),
+    ...secondPortChains(plan),
     ...callerChains(plan),
     ...stationChains(plan),
     ...chain(

@@ -3,6 +3,7 @@
 
 import type { Protocol } from "../net/port-spec.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
+import type { SecondPort } from "../netns/second-port.ts";
 
 /**
  * How one address family of a network is connected to the outside (com.docker.network.bridge.gateway_mode_ipv4, _ipv6):
@@ -145,6 +146,10 @@ export interface NatPlan {
   readonly own?: readonly OwnAddress[];
   /** Where other hosts receive VXLAN from this one, without duplicates. Absent: nowhere. */
   readonly tunnels?: readonly SocketAddress[];
+  /** This host's second port. Absent: it isn't in a cluster. */
+  readonly secondPort?: SecondPort;
+  /** The second ports of the cluster's hosts that have them, without duplicates. Absent: there are none. */
+  readonly secondPorts?: readonly SocketAddress[];
   /** Where other hosts of the cluster are reached over TCP, without duplicates. Sandboxes can't connect there. Absent: there are none. */
   readonly calls?: readonly SocketAddress[];
   /** Addresses whose sandboxes identify clients by address. Absent: there are none. */

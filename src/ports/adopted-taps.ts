@@ -4,7 +4,7 @@ import { statSync } from "node:fs";
 import { OWN_NAMESPACE } from "../base/paths.ts";
 import { type AdoptedTap, native } from "./native.ts";
 import { closeFds, settleAll } from "./port.ts";
-import { configureTapPort, type OpenTap, type TapSettings, vethRequestOf, withVethBeside } from "./tap.ts";
+import { configureTapPort, isOfHost, type OpenTap, type TapSettings, vethRequestOf, withVethBeside } from "./tap.ts";
 import { findVeth, type Veths } from "./veths.ts";
 
 const IN_PARALLEL = 24;
@@ -32,7 +32,7 @@ export class AdoptedTaps {
   /** Returns the port's TAP, which then belongs to the caller. Null if it has to be opened. */
   async take(port: TapSettings, veths: Veths | null): Promise<OpenTap | null> {
     if (this.#fds.size === 0) return null;
-    const veth = veths === null || port.isHost === true ? null : await findVeth(veths, vethRequestOf(port));
+    const veth = veths === null || isOfHost(port) ? null : await findVeth(veths, vethRequestOf(port));
     const namespace = statSync(veth === null ? (port.namespacePath ?? OWN_NAMESPACE) : veths!.namespacePath, { throwIfNoEntry: false });
     const key = `${namespace?.ino} ${veth?.tap ?? port.interfaceName}`;
     const fd = this.#fds.get(key);

@@ -1,10 +1,14 @@
 // Known flows in the kernel (native/src/kernel), for the data path.
 
+import type { SecondPort } from "../netns/second-port.ts";
 import { type Native, native } from "./native.ts";
 import { prepareVeths } from "./veths.ts";
 
 /** Ports and bridge domains have the engine's numbers. */
-export type KernelFlows = Pick<Native, "raiseGenerations" | "kernelCounts" | "forgetKernelCounts" | "knownFlowFigures" | "refusedPaths">;
+export type KernelFlows = Pick<
+  Native,
+  "raiseGenerations" | "setPlainDomains" | "kernelCounts" | "forgetKernelCounts" | "knownFlowFigures" | "refusedPaths" | "unansweredPaths"
+>;
 
 /** Loads the kernel's programs, and creates the namespace of all veths unless it exists. Rejects with the kernel's reason. */
 export async function loadKernelFlows(veths: string): Promise<KernelFlows> {
@@ -18,7 +22,7 @@ export interface Uplinks {
    * `isWanted`: whether the kernel forwards flows to and from other hosts. Otherwise only removes what a daemon that crashed has left.
    * Resolves with the reason why it doesn't although that is wanted, or with "".
    */
-  connect(veths: string, isWanted: boolean): Promise<string>;
+  connect(veths: string, isWanted: boolean, secondPort: SecondPort | null): Promise<string>;
   /** Reports whether the veth for these flows exists and is up. */
   areConnected(): Promise<boolean>;
   release(): Promise<void>;
@@ -28,8 +32,8 @@ export interface Uplinks {
 const TRUNK = "wftrunk";
 
 export const uplinks: Uplinks = {
-  async connect(veths, isWanted) {
-    if (isWanted) return await native().connectUplinks(veths);
+  async connect(veths, isWanted, secondPort) {
+    if (isWanted) return await native().connectUplinks(veths, secondPort?.port ?? 0, secondPort?.cookie ?? 0);
     await native().releaseUplinks();
     return "";
   },

@@ -302,9 +302,11 @@ export interface Native {
   connectGateway(name: string, veths: string, create: boolean): Promise<number | null>;
   /**
    * Lets the kernel forward known flows to and from other hosts, and removes what an earlier daemon has left on the host's interfaces for
-   * that. Resolves with the reason why it doesn't, or with "".
+   * that. Resolves with the reason why it doesn't, or with "". `secondPort`: 0 for none.
    */
-  connectUplinks(veths: string): Promise<string>;
+  connectUplinks(veths: string, secondPort: number, cookie: number): Promise<string>;
+  /** The addresses of hosts that have had TCP from the kernel lately, and don't answer on their second port. */
+  unansweredPaths(): string[];
   /** Hosts whose flows stay with the engine, because the kernel's programs wouldn't send to them as the engine does. */
   refusedPaths(): { address: string; reason: string }[];
   /** Lets the poller ask how datagrams of this IPv4 socket leave the host. The socket receives nothing from then on. */
@@ -322,6 +324,8 @@ export interface Native {
    * hand over flows again; nothing if no programs are loaded. `domains`: the engine's numbers.
    */
   raiseGenerations(domains: number[]): number[];
+  /** The kernel only forwards between hosts for bridge domains that are marked as plain. At first, none is. */
+  setPlainDomains(domains: number[], arePlain: boolean): void;
   /** What the kernel forwarded for each of these ports: packets and bytes received, then sent. `ports`: the engine's numbers. */
   kernelCounts(ports: number[]): BigUint64Array;
   /** Sets the counts of these ports to 0. */

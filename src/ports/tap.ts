@@ -29,6 +29,8 @@ export interface TapSettings {
   readonly veth?: true;
   /** Whether it is the gateway of a network. */
   readonly isHost?: true;
+  /** Whether the host routes to other hosts through it. */
+  readonly isTransit?: true;
   /** Set if a container engine has moved it into its sandbox, and configured it. */
   readonly movedFrom?: string;
   /** Whether it is created after the sandbox's other interfaces. */
@@ -74,12 +76,12 @@ export function vethRequestOf(tap: TapSettings): VethRequest {
   };
 }
 
-/** Reports whether the TAP is a gateway that should have a veth beside it. */
-const wantsVethBeside = (tap: TapSettings): boolean => tap.isHost === true && tap.veth === true;
+/** Reports whether the interface is the host's own. It stays a TAP, and its veth lies beside it. */
+export const isOfHost = (tap: TapSettings): boolean => tap.isHost === true || tap.isTransit === true;
 
 /** Completes an open TAP that has no veth to a sandbox. A gateway's veth is only for speed, so the gateway works without. */
 export async function withVethBeside(fd: number, tap: TapSettings, veths: Veths | null): Promise<OpenTap> {
-  if (veths === null || !wantsVethBeside(tap)) return { fd, veth: 0 };
+  if (veths === null || !isOfHost(tap) || tap.veth !== true) return { fd, veth: 0 };
   return await connectGateway(veths, tap.interfaceName).then(
     (veth) => ({ fd, veth }),
     (error: Error) => ({ fd, veth: 0, whyNoVeth: error.message }),
@@ -111,7 +113,7 @@ export async function openTapPorts(taps: readonly TapSettings[], veths: Veths | 
 }
 
 async function openTogether(taps: readonly TapSettings[], veths: Veths | null): Promise<(OpenTap | null)[]> {
-  const sandboxes = veths === null ? [] : taps.filter(({ isHost }) => isHost !== true);
+  const sandboxes = veths === null ? [] : taps.filter((tap) => !isOfHost(tap));
   const plugged = veths === null ? [] : await openVeths(veths, sandboxes.map(vethRequestOf));
   const opened = new Map(sandboxes.map((tap, i) => [tap, plugged[i] ?? null]));
   const others = taps.filter((tap) => (opened.get(tap) ?? null) === null);
@@ -130,7 +132,7 @@ async function openTogether(taps: readonly TapSettings[], veths: Veths | null): 
 /** Creates the TAP or attaches to an existing one, and sets MAC, MTU and queue length. */
 export async function openTapPort(tap: TapSettings, veths: Veths | null): Promise<OpenTap> {
   try {
-    const veth = veths === null || tap.isHost === true ? null : await openVeth(veths, vethRequestOf(tap));
+    const veth = veths === null || isOfHost(tap) ? null : await openVeth(veths, vethRequestOf(tap));
     if (veth !== null) return { fd: veth.fd!, veth: veth.index };
     const { options, settings } = requestOf(tap);
     return await withVethBeside(await native().openTap(options, settings), tap, veths);

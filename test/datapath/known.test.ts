@@ -14,6 +14,7 @@ import {
   extension,
   fragmentExtension,
   icmp,
+  icmpv6,
   ipv4,
   ipv6,
   type L4,
@@ -67,13 +68,18 @@ const LEAVES: readonly (readonly [what: string, payload: Layer3])[] = [
   ["a segment with data", v4(segment(ACK | PSH))],
   ["a datagram over IPv4", v4(datagram)],
   ["a datagram over IPv6", v6(datagram)],
+  ["an echo request", v4(icmp(8, 0, pattern(20)))],
+  ["an echo reply over IPv6", v6(icmpv6(129, 0, pattern(20)))],
   ["a datagram that must not be fragmented", v4(datagram, { dontFragment: true })],
 ];
 
 const STAYS: readonly (readonly [what: string, input: TapInput, change?: (engine: Engine) => void])[] = [
   ["the end of a connection", from1(v4(segment(FIN | ACK)))],
   ["a reset", from1(v4(segment(RST)))],
-  ["a ping", from1(v4(icmp(8, 0, pattern(20))))],
+  ["an ICMP error", from1(v4(icmp(3, 3, concat(u32(0), v4(datagram).bytes))))],
+  ["another ICMP request", from1(v4(icmp(13, 0, pattern(16))))],
+  ["a ping of IPv6 inside IPv4", from1(v4(rawL4(58, concat(Uint8Array.of(128, 0), pattern(20)))))],
+  ["a ping of a service", call(icmp(8, 0, pattern(20))), (engine) => serve(engine, 2)],
   ["another protocol", from1(v4(rawL4(132, pattern(20))))],
   ["IP options", from1(v4(datagram, { options: new Uint8Array(4).fill(1) }))],
   ["an extension header", from1(v6(datagram, { extensions: [extension(60)] }))],
@@ -208,6 +214,18 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     ]);
   });
 
+  it("tells pings apart by their identifier, and requests from replies", () => {
+    const engine = network(build);
+    const known = [icmp(8, 0, u32(0x12340001)), icmp(0, 0, u32(0x56780002))].flatMap((message) => {
+      engine.run([from1(v4(message))]);
+      return takeKnown(engine);
+    });
+    expect(known).toMatchObject([
+      { protocol: 0x801, ports: "12341234" },
+      { protocol: 1, ports: "56785678" },
+    ]);
+  });
+
   it("writes the MTU of networks between hosts", () => {
     const engine = network(build);
     engine.domain(0, { vni: 5, mtuBytes: 1400 });
@@ -330,7 +348,9 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     const taken = takeKnown(engine);
     expect(taken).toMatchObject([{ change: abi.KNOWN_TAKEN_BACK, port, ports, source, destination, protocol }]);
     engine.run([answer]);
-    expect(takeKnown(engine)).toMatchObject([{ change: abi.KNOWN_FROM_MEMBER, port, ports, source, destination, newMac: "0a5745465400" }]);
+    expect(takeKnown(engine)).toMatchObject([
+      { change: abi.KNOWN_FROM_MEMBER, port, ports, source, destination, newMacs: "0200000000020a5745465400" },
+    ]);
   });
 
   it("says how packets to a service and its answers are translated", () => {
@@ -343,7 +363,7 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     expect(takeKnown(engine).filter(isHandedOver)).toEqual([
       expect.objectContaining({
         ...{ ...common, port: 1, toPort: 2, change: abi.KNOWN_TO_MEMBER, macs: "0a5745465400020000000001", source: address("01") },
-        ...{ destination: address("64"), newAddress: address("02"), newMac: "020000000002" },
+        ...{ destination: address("64"), newAddress: address("02"), newMacs: "020000000002020000000001" },
       }),
     ]);
     const answer = v4(tcp({ source: 80, destination: 40000, flags: SYN | ACK }, pattern(0)), {
@@ -354,7 +374,7 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     expect(takeKnown(engine)).toEqual([
       expect.objectContaining({
         ...{ ...common, port: 2, toPort: 1, change: abi.KNOWN_FROM_MEMBER, macs: "020000000001020000000002", source: address("02") },
-        ...{ destination: address("01"), newAddress: address("64"), newMac: "0a5745465400" },
+        ...{ destination: address("01"), newAddress: address("64"), newMacs: "0200000000010a5745465400" },
       }),
     ]);
   });

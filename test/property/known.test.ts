@@ -8,7 +8,7 @@ import { prepareVeths } from "../../src/ports/veths.ts";
 import { PORT_MAX } from "../../wasm/shared/limits.ts";
 import { KernelPrograms } from "../support/kernel-programs.ts";
 import { type Forwarded, Hosts, type Kernel } from "../support/known-hosts.ts";
-import { type Flow, type Frame, inputOf, PORTS, prepare, serviceStories, stories } from "../support/known-stories.ts";
+import { type Flow, type Frame, inputOf, meshStories, PORTS, prepare, serviceStories, stories } from "../support/known-stories.ts";
 import { testNamespaces } from "../support/namespaces.ts";
 import { ethernet, ipv6, pattern, udp } from "../support/packet-builder.ts";
 import { BUILDS, Engine, type TapInput } from "../support/wasm.ts";
@@ -29,8 +29,8 @@ function expectNoDifference(hosts: Hosts, about = stories): void {
   expect(hosts.known).toBeGreaterThan(RUNS / 4);
 }
 
-function expectNoDifferenceOfServices(hosts: Hosts): void {
-  expectNoDifference(hosts, serviceStories);
+function expectNoDifferenceOfServices(hosts: Hosts, about = serviceStories): void {
+  expectNoDifference(hosts, about);
   expect(hosts.translated).toBeGreaterThan(RUNS / 4);
 }
 
@@ -47,6 +47,14 @@ describe.each(BUILDS)("known flows (%s)", (build) => {
     "to and from services leave as if the engine had seen each frame",
     () => {
       expectNoDifferenceOfServices(new Hosts(build, new KernelPrograms()));
+    },
+    TIMEOUT_MS,
+  );
+
+  it(
+    "of the routing mesh leave as if the engine had seen each frame",
+    () => {
+      expectNoDifferenceOfServices(new Hosts(build, new KernelPrograms()), meshStories);
     },
     TIMEOUT_MS,
   );
@@ -101,10 +109,23 @@ it("a frame to a service that the kernel can't encapsulate reaches the engine as
   teach(kernel, toService);
   expect(kernel.forward(toService)?.frame).not.toEqual(toService.frame);
   kernel.isRemote = true;
+  kernel.setPlain(0, true);
   teach(kernel, toService);
   expect(kernel.forward(toService)).toBeNull();
   expect(kernel.memberCounts([42])[0]).toBe(2n);
   expect(kernel.forEngine).toEqual(toService.frame);
+});
+
+it("the program takes no flow to another host unless its network is marked as plain, whatever the table says", () => {
+  const [kernel, toService] = [new KernelPrograms(), datagram([1, 9])];
+  kernel.isRemote = true;
+  teach(kernel, toService);
+  const taken = [false, true, false].map((isPlain) => {
+    kernel.setPlain(0, isPlain);
+    kernel.forward(toService);
+    return kernel.memberCounts([42])[0];
+  });
+  expect(taken).toEqual([0n, 1n, 1n]);
 });
 
 /**

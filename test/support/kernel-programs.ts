@@ -15,16 +15,16 @@ const HEADERS = ["/usr/include", "/usr/include/x86_64-linux-gnu", "/usr/include/
 const PAGES = 8; // of 64 KiB
 const STACK_END = 0x10000;
 const FRAME = 0x10000;
-const GENERATIONS = 0x28000;
+const NETWORKS = 0x28000;
 const COUNT = 0x2c000; // one for all ports
 const MEMBERS = 0x2d000;
 const COUNT_LENGTH = 32;
 const FLOWS = 0x30000;
 const KEY_LENGTH = 48;
-const VERDICT_LENGTH = 80;
-const RENEW_NS = 88;
-const UNTIL_NS = 96;
-const FLOW_LENGTH = 160;
+const VERDICT_LENGTH = 96;
+const RENEW_NS = 104;
+const UNTIL_NS = 112;
+const FLOW_LENGTH = 176;
 const FLOWS_MAX = 1800;
 
 const MAP_LRU_HASH = 9;
@@ -55,9 +55,11 @@ function verdictOf(flow: KnownFlow): Buffer {
   verdict.writeUInt32LE(flow.generation, 4);
   verdict.write(flow.macs, 8, "hex");
   for (const [i, value] of [flow.domain, flow.mtuBytes, flow.port, flow.toPort].entries()) verdict.writeUInt16LE(value, 20 + 2 * i);
-  verdict.write(flow.newAddress + flow.newMac, 48, "hex");
-  verdict.writeUInt16LE(flow.change, 70);
-  verdict.writeUInt32LE(flow.member, 72);
+  verdict.write(flow.newAddress + flow.newMacs, 48, "hex");
+  verdict.writeUInt16LE(flow.change, 76);
+  verdict.writeUInt16LE(flow.vipDomain, 78);
+  verdict.writeUInt32LE(flow.vipGeneration, 80);
+  verdict.writeUInt32LE(flow.member, 84);
   return verdict;
 }
 
@@ -113,9 +115,13 @@ export class KernelPrograms implements Kernel {
   }
 
   raise(domain: number): number {
-    const at = GENERATIONS + 4 * domain;
+    const at = NETWORKS + 8 * domain;
     this.#view.setUint32(at, this.#view.getUint32(at, true) + 1, true);
     return this.#view.getUint32(at, true);
+  }
+
+  setPlain(domain: number, isPlain: boolean): void {
+    this.#view.setUint32(NETWORKS + 8 * domain + 4, isPlain ? 1 : 0, true);
   }
 
   /** Each port has a veth of the same number. */
@@ -191,6 +197,6 @@ export class KernelPrograms implements Kernel {
     // The map with one entry: frames are handed to a veth's other end, which is how `forward` tells known ones.
     if (this.#view.getUint32(map + 12, true) === 1) return 0;
     const index = this.#view.getUint32(key, true);
-    return this.#view.getUint32(map + 8, true) === COUNT_LENGTH ? MEMBERS + COUNT_LENGTH * index : GENERATIONS + 4 * index;
+    return this.#view.getUint32(map + 8, true) === COUNT_LENGTH ? MEMBERS + COUNT_LENGTH * index : NETWORKS + 8 * index;
   }
 }

@@ -41,9 +41,12 @@ interface Seen {
 /** Both directions of a flow have the same, if nothing is in front of the IP header. */
 function keyOf({ frame }: TapInput): string {
   const [source, ports, length] = frame[12] === 0x86 ? [22, 54, 16] : [26, 34, 4];
+  const protocol = frame[frame[12] === 0x86 ? 20 : 23];
+  // Pings have an identifier instead of ports.
+  const portAt = (side: number): number => (protocol === 1 || protocol === 58 ? ports + 4 : ports + side * 2);
   const end = (side: number): string =>
-    hex(frame.subarray(source + side * length, source + (side + 1) * length)) + hex(frame.subarray(ports + side * 2, ports + side * 2 + 2));
-  return [end(0), end(1)].sort().join() + frame[frame[12] === 0x86 ? 20 : 23];
+    hex(frame.subarray(source + side * length, source + (side + 1) * length)) + hex(frame.subarray(portAt(side), portAt(side) + 2));
+  return [end(0), end(1)].sort().join() + protocol;
 }
 
 export class Hosts {
@@ -64,11 +67,11 @@ export class Hosts {
     this.engine = new Engine(build);
   }
 
-  run({ members, flows, steps }: Story): void {
+  run({ members, meshMembers, flows, steps }: Story): void {
     this.#nowMs = 0;
     this.#seen.clear();
     this.kernel.forgetMembers(MEMBERS);
-    for (const engine of [this.model, this.engine]) prepare(engine, members);
+    for (const engine of [this.model, this.engine]) prepare(engine, members, meshMembers);
     this.#raiseAll();
     this.engine.exports.knownFlowsSet(1);
     for (const step of steps) {

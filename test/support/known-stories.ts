@@ -2,7 +2,7 @@
 // a few kinds of changes and oddities, so that they meet each other.
 import fc from "fast-check";
 import { expect } from "vitest";
-import { VIP_MAC } from "../../src/datapath/declarations.ts";
+import { gatewayMac, VIP_MAC } from "../../src/datapath/declarations.ts";
 import * as abi from "../../wasm/shared/abi.ts";
 import { PORTS as PORT_TABLE } from "../../wasm/shared/layout.ts";
 import {
@@ -10,6 +10,8 @@ import {
   ethernet,
   extension,
   fragmentExtension,
+  icmp,
+  icmpv6,
   ipv4,
   ipv6,
   type L4,
@@ -23,7 +25,7 @@ import {
 import { type Engine, macWords, type TapInput } from "./wasm.ts";
 
 const [FIN, RST, PSH] = [1, 4, 8];
-const [TCP, UDP] = [6, 17];
+const [PING, TCP, UDP] = [1, 6, 17];
 /** Sandboxes 1 and 2 are in a network of this host, whose gateway is 3. Sandboxes 4 and 5 are in a network between hosts. */
 export const PORTS = [1, 2, 3, 4, 5];
 export const DOMAINS = [0, 1];
@@ -37,9 +39,17 @@ const OUTSIDE = 8;
 /** Nobody has this MAC. */
 const NOBODY = 6;
 
-const portOf = (sandbox: number): number => (sandbox === OUTSIDE ? GATEWAY : sandbox);
-const macOf = (sandbox: number): string => (sandbox === SERVICE ? VIP_MAC : `02:00:00:00:00:0${portOf(sandbox)}`);
-const addressOf = (family: 4 | 6, sandbox: number): string => (family === 4 ? `10.0.0.${sandbox}` : `fd00::${sandbox}`);
+/** In stories of the routing mesh, ports 4 and 5 are gateways of two hosts. The client outside comes through either, and calls MESH. */
+const [BY_4, BY_5, MESH] = [14, 15, 19];
+const isEntry = (sandbox: number): boolean => sandbox === BY_4 || sandbox === BY_5;
+
+const portOf = (sandbox: number): number => (sandbox === OUTSIDE ? GATEWAY : sandbox % 10);
+function macOf(sandbox: number): string {
+  if (isEntry(sandbox)) return gatewayMac(portOf(sandbox));
+  return sandbox === SERVICE || sandbox === MESH ? VIP_MAC : `02:00:00:00:00:0${portOf(sandbox)}`;
+}
+const addressOf = (family: 4 | 6, sandbox: number): string =>
+  `${family === 4 ? "10.0.0." : "fd00::"}${isEntry(sandbox) ? OUTSIDE : sandbox}`;
 
 // ── frames ──
 
@@ -52,7 +62,7 @@ export interface Flow {
 
 /** Flows of one sandbox, most of them with its neighbours or their service. */
 const flows = fc
-  .record({ from: fc.constantFrom(1, 2, 4), family: fc.constantFrom<4 | 6>(4, 4, 6), protocol: fc.constantFrom(TCP, UDP) })
+  .record({ from: fc.constantFrom(1, 2, 4), family: fc.constantFrom<4 | 6>(4, 4, 6), protocol: fc.constantFrom(TCP, TCP, UDP, UDP, PING) })
   .chain(({ from, ...common }) => {
     const neighbours = PORTS.filter((to) => to !== from && domainOf(to) === domainOf(from));
     const to = fc.constantFrom(...neighbours, ...neighbours, ...neighbours, SERVICE, SERVICE, SERVICE, OUTSIDE, OUTSIDE, from, NOBODY, 5);
@@ -92,11 +102,16 @@ const frames = (oddities: readonly Oddity[]): fc.Arbitrary<Frame> =>
     isFinished: fc.boolean(),
   });
 
-function transport({ protocol, isAnswer }: Flow, { flags, odd, size, number, isFinished }: Frame): L4 {
+function transport({ family, protocol, isAnswer }: Flow, { flags, odd, size, number, isFinished }: Frame): L4 {
   const ports = isAnswer ? { source: 80, destination: 40000 } : { source: 40000, destination: 80 };
   const isSuper = odd === "super-frame";
   const checksum = isFinished && !isSuper ? ("full" as const) : ("partial" as const);
   const payload = pattern(isSuper ? 3000 + size : odd === "long" ? 1480 : size, number);
+  if (protocol === PING) {
+    // Requests and replies of two pings, and with "flags" any type.
+    const type = odd === "flags" ? number : (family === 4 ? [8, 0] : [128, 129])[Number(isAnswer !== (flags === RST))]!;
+    return (family === 4 ? icmp : icmpv6)(type, 0, Uint8Array.of(0, Number(flags === SYN), 0, number, ...payload.subarray(0, 1480)));
+  }
   if (protocol === UDP) return udp({ ...ports, checksum, ...(odd === "transport length" ? { length: number } : {}) }, payload);
   const options = (flags & SYN) !== 0 ? mssOption(1460) : new Uint8Array(0);
   const dataOffset = odd === "transport length" ? { dataOffset: number & 15 } : {};
@@ -146,7 +161,7 @@ function built(flow: Flow, frame: Frame): TapInput {
   const start = bytes.length - packet.bytes.length + (family === 4 ? 20 : 40);
   // Only plain frames have an unfinished checksum. What the kernel's own check of offloads refuses never gets here.
   const isPlain = odd === null || odd === "super-frame" || odd === "long";
-  if (!isPlain || (isFinished && odd !== "super-frame")) return { port: portOf(from), frame: cut };
+  if (!isPlain || protocol === PING || (isFinished && odd !== "super-frame")) return { port: portOf(from), frame: cut };
   const checksum = { flags: abi.VNET_FLAG_NEEDS_CHECKSUM, checksumStart: start, checksumOffset: protocol === TCP ? 16 : 6 };
   if (odd !== "super-frame") return { port: portOf(from), frame: cut, vnet: checksum };
   const gsoType = protocol === UDP ? abi.VNET_GSO_UDP_L4 : family === 4 ? abi.VNET_GSO_TCPV4 : abi.VNET_GSO_TCPV6;
@@ -225,6 +240,30 @@ function serve(engine: Engine, member: number): void {
     engine.backend(10 * family + member, family, addressOf(family, member), macOf(member), 1, domainOf(member));
   }
 }
+
+/** Makes the sandbox of domain 0 a member of the service in the routing mesh, which is domain 1. */
+function serveMesh(engine: Engine, member: number): void {
+  for (const family of FAMILIES) {
+    engine.vip(10 + family, 1, addressOf(family, MESH));
+    engine.backend(10 * family + 5 + member, 10 + family, addressOf(family, member), macOf(member), 1, 0);
+  }
+}
+
+const meshMember = fc.constantFrom(1, 2);
+const MESH_CHANGES: readonly fc.Arbitrary<Change>[] = [
+  meshMember.map((port) => everywhere(`member ${port} in the mesh`, (engine) => serveMesh(engine, port))),
+  meshMember.map((port) =>
+    everywhere(`no member ${port} in the mesh`, ({ exports }) => {
+      for (const family of FAMILIES) exports.backendDelete(10 * family + 5 + port);
+    }),
+  ),
+  // Each of these raises the generation of only one domain.
+  fc.constantFrom(700, MTU).map((mtuBytes) => about(4, `MTU ${mtuBytes}`, (engine) => setDomain(engine, 1, mtuBytes))),
+  fc.constantFrom(4, 5).map((port) => about(port, "no gateway", ({ exports }) => exports.fdbDelete(1, ...macWords(gatewayMac(port))))),
+  fc.tuple(meshMember, fc.constantFrom([8], [0, 8])).map(([port, lists]) => about(port, "closing", (engine) => engine.limit(port, lists))),
+  meshMember.map((port) => about(port, "limits", (engine) => limit(engine, port, [0, 8]))),
+  meshMember.map((port) => added(`no limits of ${port}`, ({ exports }) => exports.limitDelete(port))),
+];
 
 /** Some of what 1 sends to 2 and 3 is lost or late. */
 function disturb(engine: Engine, loss: number, delayMs: number): void {
@@ -354,6 +393,8 @@ export type Step =
 export interface Story {
   /** The service's members from the beginning. */
   readonly members: readonly number[];
+  /** Those of the service in the routing mesh. Absent: there is no mesh. */
+  readonly meshMembers?: readonly number[];
   readonly flows: readonly Flow[];
   readonly steps: readonly Step[];
 }
@@ -384,27 +425,53 @@ export const stories: fc.Arbitrary<Story> = fc
 export const serviceStories: fc.Arbitrary<Story> = fc
   .record({ family: fc.constantFrom<4 | 6>(4, 6), protocol: fc.constantFrom(TCP, UDP) })
   .chain((common) => {
-    const ends = fc.constantFrom<Flow["ends"]>([1, SERVICE], [1, SERVICE], [2, SERVICE], [1, 2], [1, 3], [2, 3]);
+    const ends = fc.constantFrom<Flow["ends"]>(
+      [1, SERVICE],
+      [1, SERVICE],
+      [2, SERVICE],
+      [OUTSIDE, SERVICE],
+      [OUTSIDE, 2],
+      [1, 2],
+      [1, 3],
+      [2, 3],
+    );
     const one = fc.tuple(ends, fc.constantFrom(false, false, false, true)).map(([ends, isAnswer]): Flow => ({ ...common, ends, isAnswer }));
     return storiesOf(fc.array(one, { minLength: 2, maxLength: 4 }), MEMBER_CHANGES, ["flags", "super-frame", "address"]);
   });
 
+/** A client outside, which uses the same ports through two hosts of the mesh, for the other service, and for the members themselves. */
+export const meshStories: fc.Arbitrary<Story> = fc
+  .record({ family: fc.constantFrom<4 | 6>(4, 6), protocol: fc.constantFrom(TCP, TCP, TCP, UDP) })
+  .chain((common) => {
+    const ends = fc.constantFrom<Flow["ends"]>([BY_4, MESH], [BY_5, MESH], [OUTSIDE, SERVICE], [OUTSIDE, 1], [OUTSIDE, 2]);
+    const others = fc.array(ends, { maxLength: 2 });
+    const flows = others.map((more) => [[BY_4, MESH] as const, ...more].map((ends): Flow => ({ ...common, ends, isAnswer: false })));
+    const story = storiesOf(flows, MESH_CHANGES, ["flags", "super-frame", "long", "destination", "source"]);
+    return fc.tuple(story, fc.constantFrom([1], [2], [1, 2])).map(([one, meshMembers]) => ({ ...one, meshMembers }));
+  });
+
 /** The host of each story: all sandboxes are there, and nothing is special about them. */
-export function prepare(engine: Engine, members: readonly number[]): void {
+export function prepare(engine: Engine, members: readonly number[], meshMembers: readonly number[] = []): void {
   engine.reset();
   for (const domain of DOMAINS) setDomain(engine, domain);
   for (const port of PORTS) add(engine, port);
   for (const member of members) serve(engine, member);
+  for (const port of meshMembers.length === 0 ? [] : [4, 5]) {
+    engine.tap(port, 1, abi.PORT_FLAG_HOST);
+    engine.pin(1, gatewayMac(port), { port });
+  }
+  for (const member of meshMembers) serveMesh(engine, member);
 }
 
-/** The engine's numbers of all members that the service may have. */
-export const MEMBERS = FAMILIES.flatMap((family) => PORTS.map((port) => 10 * family + port));
+/** The engine's numbers of all members that the services may have. */
+export const MEMBERS = FAMILIES.flatMap((family) => [...PORTS, 6, 7].map((number) => 10 * family + number));
 
 /** A frame of the story. Those that go backwards are of the flow's other direction. */
 export function inputOf(flows: readonly Flow[], frame: Frame): TapInput {
   const one = flows[frame.flow % flows.length]!;
   const from = one.ends[0];
-  // A member answers for the service.
+  // A member answers for the service. In the mesh, it sends that to its own gateway.
+  if (one.ends[1] === MESH && frame.backwards) return built({ ...one, ends: [1 + (frame.number % 2), OUTSIDE], isAnswer: true }, frame);
   const to = one.ends[1] === SERVICE && frame.backwards ? 2 + (frame.number % 2) : one.ends[1];
   const isBack = frame.backwards && portOf(to) <= PORTS.length;
   return built(isBack ? { ...one, ends: [to, from], isAnswer: !one.isAnswer } : one, frame);

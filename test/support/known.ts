@@ -20,7 +20,12 @@ export interface KnownFlow {
   readonly change: number;
   readonly member: number;
   readonly newAddress: string;
-  readonly newMac: string;
+  readonly newMacs: string;
+  /** Differ from `domain` and `generation` for the routing mesh. */
+  readonly vipDomain: number;
+  readonly vipGeneration: number;
+  readonly vni: number;
+  readonly cookie: number;
 }
 
 /** Returns the records and empties the log, as a flush does. */
@@ -48,7 +53,11 @@ export function takeKnown({ view, bytes }: Engine): KnownFlow[] {
       change: u32(abi.KNOWN_CHANGE),
       member: u32(abi.KNOWN_BACKEND),
       newAddress: hex(abi.KNOWN_NEW_ADDRESS, 16),
-      newMac: hex(abi.KNOWN_NEW_MAC, 6),
+      newMacs: hex(abi.KNOWN_NEW_MACS, 12),
+      vipDomain: u16(abi.KNOWN_VIP_DOMAIN),
+      vipGeneration: u32(abi.KNOWN_VIP_GENERATION),
+      vni: u32(abi.KNOWN_VNI),
+      cookie: u32(abi.KNOWN_COOKIE),
     };
   });
 }

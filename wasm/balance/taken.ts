@@ -30,12 +30,27 @@ export function takeBackDirect(backend: u32, clientLow: u64, clientHigh: u64, po
 /** Takes back a flow to a service, because it gets another member, or gives way to a direct one. */
 export function takeBackFlow(flow: flows.Flow): bool {
   const member = backends.at(flow.backend);
-  if (flow.host != 0 || backends.isHost(member)) return true;
   const vip = vips.at(flow.vip);
   const low = flow.clientLow;
   const high = flow.clientHigh;
-  return (
-    known.takeBack(vip.domain, low, high, vip.addressLow, vip.addressHigh, flow.ports, flow.protocol) &&
-    known.takeBack(backends.domainOf(member), member.addressLow, member.addressHigh, low, high, swapped(flow.ports), flow.protocol)
-  );
+  const ports = flow.ports;
+  const protocol: u32 = flow.protocol;
+  const gateway = flow.host == 0 ? vip.entrance : vips.gatewayOf(flow.host);
+  if (!known.takeBackAt(gateway, vip.domain, low, high, vip.addressLow, vip.addressHigh, ports, protocol)) return false;
+  if (flow.host == 0 && !known.takeBack(vip.domain, low, high, vip.addressLow, vip.addressHigh, ports, protocol)) return false;
+  return backends.isHost(member)
+    ? known.takeBackAt(member.mac, vip.domain, vip.addressLow, vip.addressHigh, low, high, swapped(ports), protocol)
+    : known.takeBack(backends.domainOf(member), member.addressLow, member.addressHigh, low, high, swapped(ports), protocol);
+}
+
+/**
+ * A member can't tell apart two flows from the same client port that arrive through different hosts. Reports false if it has such a TCP
+ * flow that is open and was used in the last minute. Otherwise `host` receives the member's answers from now on. flows.seek was called.
+ */
+export function claim(backend: u32, host: u32): bool {
+  for (let rival = flows.rival(backend, host); rival !== null; rival = flows.rival(backend, host)) {
+    if (flows.isInUse(rival) || !takeBackFlow(rival)) return false;
+    flows.free(rival);
+  }
+  return true;
 }

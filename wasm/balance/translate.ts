@@ -24,6 +24,7 @@ import * as backends from "../tables/backend";
 import * as domains from "../tables/bridge-domain";
 import * as flows from "../state/flow";
 import * as fragments from "../state/fragment";
+import * as original from "../state/original";
 import * as portTable from "../tables/port";
 import * as vips from "../tables/vip";
 
@@ -33,6 +34,7 @@ import * as vips from "../tables/vip";
  */
 export function translate(packet: Packet, ip: usize, kind: u32, low: u64, high: u64, mac: u64, domain: u32): bool {
   if (packet.flags & FRAGMENT) fragments.remember(packet.domain, ip, packet.protocol, kind, low, high, mac, domain);
+  if (domain != <u32>packet.domain) original.keepReceiver(packet);
   if (kind == fragments.FROM_MEMBER) {
     if (domain != <u32>packet.domain && !cross(packet, domain, mac)) return false;
     set(packet, ip, SOURCE, low, high);

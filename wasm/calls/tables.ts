@@ -25,6 +25,7 @@ import * as ports from "../tables/port";
 import * as sad from "../tables/sad";
 import * as spd from "../tables/spd";
 import * as uplinks from "../tables/uplink";
+import * as secondPort from "../tables/second-port";
 import * as vteps from "../tables/vtep";
 import { forgetVips } from "./balance";
 import { forgetRules } from "./firewall";
@@ -226,8 +227,9 @@ export function neighborDelete(domain: u32): void {
 }
 
 /** Sets whether flows are handed over to the kernel. */
-export function knownFlowsSet(on: u32): void {
+export function knownFlowsSet(on: u32, bySecondPort: u32): void {
   known.enable(on != 0);
+  secondPort.enable(on != 0 && bySecondPort != 0);
 }
 
 /** Frees some of the FDB slots that earlier deletions left. Returns 1 if there are more. */

@@ -80,7 +80,7 @@ export function closePort(port: u32): void {
 
 @inline function take(slot: u32, key: u32, port: u32, destination: usize, udpPort: u32, tos: u32): Run {
   const run = at(slot & (RUN_SLOTS - 1));
-  if (run.key != key || run.datagrams == 0 || run.tos != tos) {
+  if (run.key != key || run.datagrams == 0 || run.tos != tos || <u32>run.udpPort != udpPort) {
     if (run.datagrams != 0) close(run);
     run.key = key;
     run.port = <u16>port;

@@ -9,7 +9,7 @@
 // Captures copy received frames here, where those of all inputs look the same.
 //
 // @ts-nocheck: AssemblyScript's decorators
-import { DIRECTION_RX, VNET_GSO_TCPV4, VNET_GSO_UDP_L4 } from "../shared/abi";
+import { DIRECTION_RX, VNET_GSO_TCPV4, VNET_GSO_TCPV6, VNET_GSO_UDP_L4 } from "../shared/abi";
 import {
   COUNTER_MULTICAST, DROP_BAD_GSO, DROP_ECN_NOT_CAPABLE, DROP_MALFORMED_IP, DROP_RESERVED_MULTICAST, DROP_RUNT, DROP_SOURCE_MULTICAST,
   DROP_SOURCE_ZERO,
@@ -17,6 +17,7 @@ import {
 import { NODE_ETHERNET_INPUT, NODE_MACHINE_SERVICE, NODE_POLICY } from "../shared/nodes";
 import { ETHERTYPE_IPV4, ETHERTYPE_IPV6, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
+import { SEGMENT_MIN } from "../wire/piece";
 import * as tcp from "../wire/tcp";
 import * as udp from "../wire/udp";
 import * as capture from "../core/capture";
@@ -29,6 +30,7 @@ import * as trace from "../core/trace";
 import * as train from "../core/train";
 import { clear, forward, packetAt, waiting } from "../core/vector";
 import { fieldOf } from "../esp/marks";
+import * as domains from "../tables/bridge-domain";
 import * as ports from "../tables/port";
 
 export function ethernetInput(): void {
@@ -106,7 +108,19 @@ export function ethernetInput(): void {
   packet.flags |= NEEDS_CHECKSUM;
   packet.checksumStart = packet.l4;
   packet.checksumOffset = <u16>offset;
+  if (packet.protocol == IP_PROTOCOL_TCP) findSuperFrame(packet);
   return unfinished;
+}
+
+/**
+ * TCP that is longer than the network's MTU came whole over a virtual link, or GRO has merged it (tables/second-port). The size of its
+ * segments is lost, so it gets the largest. Otherwise a veth or a router would drop it.
+ */
+@inline function findSuperFrame(packet: Packet): void {
+  const most = domains.at(packet.domain).mtuBytes + packet.l3;
+  if (packet.length <= most || packet.gso != 0 || most < <u32>packet.payload + SEGMENT_MIN) return;
+  packet.gso = <u8>(<u32>packet.ethertype == <u32>ETHERTYPE_IPV4 ? VNET_GSO_TCPV4 : VNET_GSO_TCPV6);
+  packet.segment = <u16>(most - packet.payload);
 }
 
 /** Reports whether the headers match the offload. Segmentation relies on them. */

@@ -60,7 +60,7 @@ import * as portTable from "../tables/port";
 import * as syns from "../state/syn";
 import * as vips from "../tables/vip";
 import { echo, errorToClient, errorToMember, isEchoRequest, isIcmp, noteRefusal } from "../balance/icmp";
-import { takeBackDirect, takeBackFlow } from "../balance/taken";
+import { claim, takeBackDirect, takeBackFlow } from "../balance/taken";
 import { translate } from "../balance/translate";
 
 export function lb(): void {
@@ -181,7 +181,7 @@ function choose(packet: Packet, vip: u32, host: u32, silent: u32): u32 {
   for (let tries: u32 = 0; tries < flows.WAYS; tries++) {
     const backend = backends.choose(vip, hash, among, passed);
     if (backend == 0) break;
-    if (host == 0 || flows.claim(backend, host)) return backend;
+    if (host == 0 || claim(backend, host)) return backend;
     passed = backend;
   }
   if (silent != 0 && backends.at(silent).weight != 0) return silent;
@@ -202,7 +202,7 @@ function redirect(refusal: Packet, flow: flows.Flow): bool {
   const hash = flows.choiceHash((<u32>vips.at(vip).flags & VIP_FLAG_AFFINITY) != 0);
   const among = (kept.flags & FROM_UNDERLAY) != 0 ? backends.HERE : backends.ANYWHERE;
   const backend = backends.chooseNext(vip, hash, among, flow.backend, flows.refusals(flow));
-  if (backend == 0 || (host != 0 && !flows.claim(backend, host))) return false;
+  if (backend == 0 || (host != 0 && !claim(backend, host))) return false;
   if (!takeBackFlow(flow) || !takeBackDirect(backend, flow.clientLow, flow.clientHigh, flow.ports, flow.protocol)) return false;
   const packet = syns.repeated(kept, refusal);
   if (packet === null) return false;

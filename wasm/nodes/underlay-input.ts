@@ -3,7 +3,7 @@
 // in   receive descriptors of underlay ports, each with one or more datagrams of one sender
 // out  vxlan-decap: a packet for each datagram, with `offset` at its first byte. `vtep` is the sender, 0 if it is unknown; it is searched
 //      once for all datagrams of a descriptor. The pieces of a whole frame (offload/rejoin) are one packet, a super-frame
-//      answers to hosts that ask whether they may send whole frames (tables/agreement)
+//      answers to hosts that ask whether they may send whole frames (tables/agreement) or use the second port (tables/second-port)
 //      captures of the port copy all datagrams here, even those that will be dropped
 //      a descriptor for the first worker, with datagrams that only that can handle (state/handover)
 // not  here: whether the VTEP may send to the network that the datagram names (vxlan-decap)
@@ -25,7 +25,11 @@ import * as rejoin from "../offload/rejoin";
 import * as agreement from "../tables/agreement";
 import * as handover from "../state/handover";
 import * as ports from "../tables/port";
+import * as secondPort from "../tables/second-port";
 import * as vteps from "../tables/vtep";
+
+/** Longer than the datagrams of a network with an ordinary MTU. */
+const LONG_BYTES: u32 = 1500;
 
 export function underlayInput(): void {
   const tracing = trace.armed();
@@ -56,8 +60,12 @@ export function underlayInput(): void {
         left -= taken;
         continue;
       }
+      // A long datagram may be a super-frame, which some ports get in segments.
+      const more = min(segment, left) > LONG_BYTES ? min(segment, left) / piece.SEGMENT_MIN : 0;
+      if (!cursor.fits(1 + more)) return;
       if (rejoin.isCollecting()) rejoin.releaseOf(vtep, load<u16>(<usize>buffer + RX_SENDER_PORT), NODE_VXLAN_DECAP);
       const packet = datagrams.takeNext(port, buffer, segment, left);
+      cursor.reserve(more);
       left -= packet.length;
       packet.vtep = <u16>vtep;
       if (captured) capture.received(port, buffer, packet.offset, packet.length);
@@ -77,7 +85,8 @@ export function underlayInput(): void {
 function takeMarked(port: u32, buffer: u32, segment: u32, left: u32, vtep: u32): u32 {
   const at = <usize>buffer + cursor.taken();
   const sender: u32 = load<u16>(<usize>buffer + RX_SENDER_PORT);
-  const pieces = rejoin.count(at, segment, left);
+  const isAskedSecond = piece.isAskedSecond(at, min(segment, left));
+  const pieces = isAskedSecond ? 0 : rejoin.count(at, segment, left);
   const length = min(max<u32>(pieces, 1) * segment, left);
   const slots = 1 + length / piece.SEGMENT_MIN;
   if (pieces != 0 && !cursor.fits(slots)) return 0;
@@ -95,8 +104,8 @@ function takeMarked(port: u32, buffer: u32, segment: u32, left: u32, vtep: u32):
   if (pieces != 0) {
     cursor.reserve(slots - 1);
     rejoin.begin(packet, at, pieces, segment, length, sender, NODE_VXLAN_DECAP);
-  } else if (piece.is(at, length, piece.ASKS)) {
-    if (!captured) answer(vtep, piece.questionOf(at));
+  } else if (isAskedSecond || piece.is(at, length, piece.ASKS)) {
+    if (!captured) answer(vtep, at, isAskedSecond);
     drop(packet, DROP_AGREEMENT);
   } else if (piece.is(at, length, piece.ANSWERS)) {
     agreement.hear(vtep, piece.questionOf(at));
@@ -107,10 +116,10 @@ function takeMarked(port: u32, buffer: u32, segment: u32, left: u32, vtep: u32):
   return length;
 }
 
-function answer(vtep: u32, question: u64): void {
+function answer(vtep: u32, question: usize, isAskedSecond: bool): void {
   const entry = vteps.at(vtep);
   const port: u32 = entry.port;
   if (!ports.isSet(port) || ports.at(port).kind != PORT_UNDERLAY) return;
   const run = runs.select(vtep, 0, port, changetype<usize>(entry), entry.udpPort, 0);
-  if (agreement.answer(run, question)) txUnderlay(port);
+  if (isAskedSecond ? secondPort.answer(run, question) : agreement.answer(run, piece.questionOf(question))) txUnderlay(port);
 }

@@ -16,7 +16,8 @@ import { DIRECTION_TX, DOMAIN_FLAG_ENCRYPTED, EVENT_TO_VTEP, PORT_UNDERLAY, VNI_
 import { DROP_MTU_EXCEEDED, DROP_NO_UNDERLAY, DROP_VNI_UNKNOWN, DROP_VTEP_UNKNOWN, DROP_VXLAN_NESTED } from "../shared/counters";
 import { MTU_MIN_IPV6 } from "../shared/limits";
 import { NODE_ESP_ENCRYPT, NODE_PORT_OUTPUT, NODE_UNDERLAY_OUTPUT, NODE_VXLAN_ENCAP } from "../shared/nodes";
-import { ETHERTYPE_IPV4, IP_PROTOCOL_UDP } from "../shared/protocol";
+import { ETHERTYPE_IPV4, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
+import * as ethernet from "../wire/ethernet";
 import * as ipv6 from "../wire/ipv6";
 import * as udp from "../wire/udp";
 import * as vxlan from "../wire/vxlan";
@@ -35,7 +36,9 @@ import { isTunnelEnd4, isTunnelEnd6 } from "../tables/nested";
 import { frameMax } from "../tables/path";
 import * as ports from "../tables/port";
 import * as sad from "../tables/sad";
+import * as secondPort from "../tables/second-port";
 import * as spd from "../tables/spd";
+import * as vips from "../tables/vip";
 import * as vteps from "../tables/vtep";
 import { restore } from "../balance/translate";
 
@@ -75,6 +78,16 @@ function mayStayUnfinished(packet: Packet): bool {
   return sad.isSet(index) && sad.at(index).understands != 0 && isPlain(packet);
 }
 
+/**
+ * The second port is only for TCP, which GRO merges. Answers of the routing mesh don't use it: the other host forwards them to a NIC, and
+ * merged packets stay marked as tunnelled there.
+ */
+function handOver(packet: Packet, vtep: vteps.Vtep): void {
+  const isMerged = packet.protocol == IP_PROTOCOL_TCP && ethernet.source(packet.offset) != vips.MAC;
+  const cookie = isMerged ? secondPort.cookieOf(packet.toVtep, vtep.port, changetype<usize>(vtep), vtep.udpPort) : 0;
+  if (cookie != secondPort.EXPECTED) known.note(packet, packet.toVtep, vtep.port, vtep.udpPort, cookie);
+}
+
 export function vxlanEncap(): void {
   const n = waiting(NODE_VXLAN_ENCAP);
   const capturing = capture.armed();
@@ -103,7 +116,7 @@ export function vxlanEncap(): void {
     }
     const encrypted = (domain.flags & DOMAIN_FLAG_ENCRYPTED) != 0;
     if (vteps.pathBytes(packet.toVtep, encrypted) != 0 && exceedsPath(packet, encrypted)) continue;
-    if (knows && !encrypted && known.isNew(packet) && known.mayGoOut(packet)) known.note(packet, packet.toVtep, port, vtep.udpPort);
+    if (knows && !encrypted && known.isNew(packet) && known.mayGoOut(packet)) handOver(packet, vtep);
     if (capturing && ports.captured(port, packet.domain)) capture.copy(packet, port, DIRECTION_TX);
     trace.mark(packet, EVENT_TO_VTEP, packet.toVtep, vni, 0);
     packet.ecn = <u8>outerEcn(packet);

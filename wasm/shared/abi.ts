@@ -46,6 +46,9 @@ export const RX_HANDED_SEGMENT = -10;
 export const HANDOVER_HEADER_LENGTH = 64;
 /** The first byte of datagrams that carry pieces of a whole frame. VXLAN has its flags there (wasm/wire/piece.ts). */
 export const PIECE_FLAG = 0x40;
+/** The fourth byte of a question to the second port, and what this host's rule makes of it (src/nat/second-port.ts). */
+export const PIECE_ASKS_SECOND = 3;
+export const PIECE_ASKED_SECOND = 4;
 /** The frame was longer than a slot and is incomplete. The engine drops it. */
 export const RX_FLAG_TRUNCATED = 1;
 /** The host injected the frame for a trace. It counts as received by `port`, and is TRACED. */
@@ -525,22 +528,24 @@ export const DROP_RECORD_IS_ANSWER = 48;
 //   ┌──────┬─────────┬────────┬─────┬────────────┬──────────┬───────┬──────┬────────┬─────────────┬────────┬─────┬──────────┐
 //   │ port │ to port │ domain │ MTU │ generation │ protocol │ ports │ MACs │ source │ destination │ remote │ VNI │ UDP port │
 //   └──────┴─────────┴────────┴─────┴────────────┴──────────┴───────┴──────┴────────┴─────────────┴────────┴─────┴──────────┘
-//   88       92       96            112       118   128
-//   ┌────────┬────────┬─────────────┬─────────┬─────┐   Headers are those of the packet as it came. change: what the engine has replaced
-//   │ change │ member │ new address │ new MAC │     │   in it
-//   └────────┴────────┴─────────────┴─────────┴─────┘
+//   88       92       96            112        124            128                132      144
+//   ┌────────┬────────┬─────────────┬──────────┬──────────────┬──────────────────┬────────┐
+//   │ change │ member │ new address │ new MACs │ VIP's domain │ VIP's generation │ cookie │
+//   └────────┴────────┴─────────────┴──────────┴──────────────┴──────────────────┴────────┘
+// Headers are those of the packet as it came. change: what the engine has replaced in it. A flow of the routing mesh is in two domains:
+// its member's and the VIP's. For other flows, both are the same.
 // An IPv4 address has its 4 bytes as in the packet, and 12 zeros.
 // The region begins with the number of records (u32), padded to KNOWN_HEADER_LENGTH. The engine appends, and native sets the number to 0
 // after it has read them.
 export const KNOWN_HEADER_LENGTH = 16;
-export const KNOWN_LENGTH = 128;
+export const KNOWN_LENGTH = 144;
 export const KNOWN_PORT = 0; // u16 each: the port that received the packet
 export const KNOWN_TO_PORT = 2;
 export const KNOWN_DOMAIN = 4;
 export const KNOWN_MTU = 6; // the longest IP packet that may pass, 0: any
 export const KNOWN_GENERATION = 8; // u32 each: the domain's
-export const KNOWN_PROTOCOL = 12;
-export const KNOWN_TRANSPORT_PORTS = 16; // as in the packet
+export const KNOWN_PROTOCOL = 12; // for pings, the next two bytes are ICMP's type and code
+export const KNOWN_TRANSPORT_PORTS = 16; // as in the packet; for pings, the identifier twice
 export const KNOWN_MACS = 20; // the frame's first 12 bytes
 export const KNOWN_SOURCE = 32; // 16 B each
 export const KNOWN_DESTINATION = 48;
@@ -551,12 +556,18 @@ export const KNOWN_IS_IPV6 = 86; // u16: 1 or 0
 export const KNOWN_CHANGE = 88; // u32 each
 export const KNOWN_BACKEND = 92; // of the VIP's members, 0: none
 export const KNOWN_NEW_ADDRESS = 96; // 16 B
-export const KNOWN_NEW_MAC = 112; // 6 B
+export const KNOWN_NEW_MACS = 112; // 12 B
+export const KNOWN_VIP_DOMAIN = 124; // u16
+export const KNOWN_VIP_GENERATION = 128; // u32 each
+export const KNOWN_COOKIE = 132; // 1 to KNOWN_COOKIE_MAX: the flow goes to the other host's second port (tables/second-port)
+export const KNOWN_COOKIE_MAX = 0xffffff;
+/** Replaces the cookie if the other host doesn't answer on that port. */
+export const KNOWN_UNANSWERED = 0x1000000;
 /** Values of KNOWN_CHANGE. The packet leaves as it came. */
 export const KNOWN_AS_IT_IS = 0;
-/** It gets another destination: address and MAC. */
+/** It gets another destination address, and the new MACs. */
 export const KNOWN_TO_MEMBER = 1;
-/** It gets another source. */
+/** It gets another source address, and the new MACs. */
 export const KNOWN_FROM_MEMBER = 2;
 /** The kernel has to forget the flow before the batch is sent. The record only has the port, the VNI and the headers. */
 export const KNOWN_TAKEN_BACK = 3;

@@ -33,7 +33,7 @@ export const TX_RING_MAX = 4096;
 export const IOVEC_MAX = 65536;
 /** Flows that the engine hands over to the kernel between two flushes. Others follow with their next packets. */
 export const KNOWN_MAX = 255;
-/** The same with those that it takes back: up to five for each packet of a batch. */
+/** The same with those that it takes back: up to seven for each packet of a batch. */
 export const KNOWN_LOG_MAX = 2048;
 
 export const ENTROPY_SOCKETS = 16; // transmit sockets of an underlay port, each with a source port of its own

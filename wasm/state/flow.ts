@@ -175,20 +175,19 @@ export function mayMove(flow: Flow, tcpFlags: u32): bool {
   return !backends.takesConnections(flow.backend) || clock.quarters() - flow.seen >= <u32>FLOW_SILENT_MS / 250;
 }
 
-/**
- * A member can't tell apart two flows from the same client port that arrive through different hosts. Reports false if it has such a TCP
- * flow that is open and was used in the last minute. Otherwise `host` receives the member's answers from now on.
- */
-export function claim(backend: u32, host: u32): bool {
+/** The client's flow to the backend through another host's gateway, or null. */
+export function rival(backend: u32, host: u32): Flow | null {
   const first = bucket();
   for (let way: u32 = 0; way < WAYS; way++) {
     const flow = changetype<Flow>(first + <usize>(way * SIZE));
-    if (!holds(flow) || <u32>flow.backend != backend || <u32>flow.host == host) continue;
-    const isUsed = !hasEnded(flow) && clock.quarters() - flow.seen <= 4 * <u32>FLOW_UNANSWERED_S;
-    if (protocol == <u32>IP_PROTOCOL_TCP && isUsed) return false;
-    free(flow);
+    if (holds(flow) && <u32>flow.backend == backend && <u32>flow.host != host) return flow;
   }
-  return true;
+  return null;
+}
+
+/** Reports whether the flow is an open TCP connection that had packets in the last minute. */
+export function isInUse(flow: Flow): bool {
+  return <u32>flow.protocol == <u32>IP_PROTOCOL_TCP && !hasEnded(flow) && clock.quarters() - flow.seen <= 4 * <u32>FLOW_UNANSWERED_S;
 }
 
 /** The hash that chooses a member for the client's flow. `affinity`: all flows of the client have the same hash. */
@@ -265,14 +264,15 @@ function place(): Flow {
   let most: u32 = 0;
   for (let way: u32 = 0; way < WAYS; way++) {
     const flow = changetype<Flow>(first + <usize>(way * SIZE));
-    if (flow.vip == 0 || hasEnded(flow) || isExpired(flow)) return flow;
-    const others = siblings(first, flow);
+    if (flow.vip == 0 || isExpired(flow)) return flow;
+    // The kernel may still know a flow that has ended, so free slots come first.
+    const others = hasEnded(flow) ? WAYS + 1 : siblings(first, flow);
     if (others > most || (others == most && flow.seen < victim.seen)) {
       most = others;
       victim = flow;
     }
   }
-  add(COUNTER_FLOW_EVICTED, 1);
+  if (!hasEnded(victim)) add(COUNTER_FLOW_EVICTED, 1);
   return victim;
 }
 
@@ -287,7 +287,7 @@ function siblings(first: usize, flow: Flow): u32 {
 }
 
 /** Empties the flow's slot. */
-function free(flow: Flow): void {
+export function free(flow: Flow): void {
   const member = backends.at(flow.backend);
   member.entries--;
   if (!hasEnded(flow)) member.open--;

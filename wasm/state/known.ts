@@ -17,8 +17,8 @@
 //   bridge domains    without an uplink
 //   services          flows to their members and the answers, which the kernel translates like the engine (state/original). They are
 //                     taken back when the client's packets go to another member, or when the client calls a member directly over the
-//                     same ports (balance/taken)
-//   other hosts       reached over IPv4, by a path on which no packet was too long. The network isn't encrypted
+//                     same ports (balance/taken). A flow of the routing mesh is in two domains, and depends on both
+//   other hosts       reached over IPv4, by a path on which no packet was too long. None of the flow's domains is encrypted
 //   MACs              of this host's sandboxes, pinned to their ports. Learned ones move and age without a change of tables
 //   addresses         the sender's own, where the host relies on them. What is only added to the tables takes back no flows
 //   observers         none: each capture and trace must see all packets that it asked for. Watches add the kernel's figures, and get
@@ -28,6 +28,8 @@
 // (state/connection). It is remembered for longer than the kernel knows its flows. The control plane raises the generation before rules
 // change, so the first packet after that is judged by the new ones.
 //
+// The echo requests of one ping are a flow, and so are the replies.
+//
 // A TCP flow leaves with its SYN, when no other segments are under way that later ones could overtake. The engine may have lowered the
 // SYN's MSS. That isn't repeated, because the engine gets all segments with SYN, FIN or RST.
 //
@@ -36,22 +38,24 @@
 //
 // @ts-nocheck: AssemblyScript's decorators
 import {
-  DOMAIN_FLAG_HAS_VNI, DOMAIN_FLAG_OWN_SOURCES, FDB_FLAG_STATIC, KNOWN_AS_IT_IS, KNOWN_BACKEND, KNOWN_CHANGE, KNOWN_DESTINATION,
-  KNOWN_DOMAIN, KNOWN_FROM_MEMBER, KNOWN_GENERATION, KNOWN_HEADER_LENGTH, KNOWN_IS_IPV6, KNOWN_LENGTH, KNOWN_MACS, KNOWN_MTU,
-  KNOWN_NEW_ADDRESS, KNOWN_NEW_MAC, KNOWN_PORT, KNOWN_PROTOCOL, KNOWN_REMOTE, KNOWN_SOURCE, KNOWN_TAKEN_BACK, KNOWN_TO_PORT,
-  KNOWN_TRANSPORT_PORTS, KNOWN_UDP_PORT, KNOWN_VNI, PORT_FLAG_CAPTURE, PORT_FLAG_HOST, PORT_FLAG_ISOLATED, PORT_FLAG_NO_FLOOD,
-  PORT_FLAG_NO_UDP_GSO, PORT_TAP, PORT_UNDERLAY,
+  DOMAIN_FLAG_ENCRYPTED, DOMAIN_FLAG_HAS_VNI, DOMAIN_FLAG_OWN_SOURCES, FDB_FLAG_STATIC, KNOWN_AS_IT_IS, KNOWN_BACKEND, KNOWN_CHANGE,
+  KNOWN_COOKIE, KNOWN_DESTINATION, KNOWN_DOMAIN, KNOWN_FROM_MEMBER, KNOWN_GENERATION, KNOWN_HEADER_LENGTH, KNOWN_IS_IPV6, KNOWN_LENGTH,
+  KNOWN_MACS, KNOWN_MTU, KNOWN_NEW_ADDRESS, KNOWN_NEW_MACS, KNOWN_PORT, KNOWN_PROTOCOL, KNOWN_REMOTE, KNOWN_SOURCE, KNOWN_TAKEN_BACK,
+  KNOWN_TO_PORT, KNOWN_TRANSPORT_PORTS, KNOWN_UDP_PORT, KNOWN_VIP_DOMAIN, KNOWN_VIP_GENERATION, KNOWN_VNI, PORT_FLAG_CAPTURE,
+  PORT_FLAG_HOST, PORT_FLAG_ISOLATED, PORT_FLAG_NO_FLOOD, PORT_FLAG_NO_UDP_GSO, PORT_TAP, PORT_UNDERLAY,
 } from "../shared/abi";
 import { KNOWN_FLOWS, KNOWN_FLOWS_LENGTH, KNOWN_LOG, KNOWN_LOG_LENGTH } from "../shared/layout";
 import { KNOWN_LOG_MAX, KNOWN_MAX } from "../shared/limits";
-import { ETHERTYPE_IPV4, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
+import { ETHERTYPE_IPV4, IP_PROTOCOL_ICMP, IP_PROTOCOL_ICMPV6, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
+import * as icmp from "../wire/icmp";
+import * as icmpv6 from "../wire/icmpv6";
 import * as ipv4 from "../wire/ipv4";
 import * as ipv6 from "../wire/ipv6";
 import * as mapped from "../wire/mapped";
 import * as tcp from "../wire/tcp";
 import * as capture from "../core/capture";
-import { BALANCED, CHECKSUM_GOOD, FROM_UNDERLAY, NEEDS_CHECKSUM, Packet } from "../core/packet";
+import { BALANCED, CHECKSUM_GOOD, CROSSED, FROM_UNDERLAY, NEEDS_CHECKSUM, Packet } from "../core/packet";
 import { highOf, lowOf, SOURCE } from "../core/rewrite";
 import * as trace from "../core/trace";
 import * as domains from "../tables/bridge-domain";
@@ -63,8 +67,8 @@ import * as original from "./original";
 
 if (KNOWN_HEADER_LENGTH + KNOWN_LOG_MAX * KNOWN_LENGTH > KNOWN_LOG_LENGTH) ERROR("KNOWN_LOG outgrows its region");
 
-/** Checksums may be unfinished: the frame keeps its description in the kernel. */
-const PACKET_FLAGS: u32 = NEEDS_CHECKSUM | CHECKSUM_GOOD;
+/** Checksums may be unfinished: the frame keeps its description in the kernel. state/original decides about lb's flags. */
+const PACKET_FLAGS: u32 = NEEDS_CHECKSUM | CHECKSUM_GOOD | BALANCED | CROSSED;
 /** Isolated ports may exchange what links allow, and these go by protocol and ports. */
 const PORT_FLAGS: u32 = PORT_FLAG_HOST | PORT_FLAG_ISOLATED | PORT_FLAG_CAPTURE | PORT_FLAG_NO_FLOOD | PORT_FLAG_NO_UDP_GSO;
 const SLOTS: u32 = KNOWN_FLOWS_LENGTH / 4;
@@ -101,52 +105,61 @@ export function startBatch(): void {
 
 /** Reports whether the kernel may forward the packet's flow to `packet.toPort`, where gro is about to send it. */
 export function mayLeave(packet: Packet): bool {
-  return isPlain(packet, PACKET_FLAGS | BALANCED) && isBetweenSandboxes(packet) && !isCaptured(packet);
+  if (!isPlain(packet, PACKET_FLAGS) || !isSimple(packet)) return false;
+  return isFromSandbox(packet) && isForSandbox(packet) && (!isHostGuarded(packet) || isOwnSource(packet)) && !isCaptured(packet);
 }
 
 /** The same for a packet from another host. */
 export function mayEnter(packet: Packet): bool {
-  if (packet.vtep == 0 || !isPlain(packet, PACKET_FLAGS | FROM_UNDERLAY) || !isSimple(packet)) return false;
+  if (packet.vtep == 0 || !isPlain(packet, PACKET_FLAGS | FROM_UNDERLAY) || !isSimple(packet) || isEncrypted()) return false;
   return (
     ports.at(packet.port).kind == PORT_UNDERLAY && vteps.isIpv4(packet.vtep) &&
-    isBehind(packet.domain, original.sender, packet.vtep) &&
-    isSandbox(packet.toPort) && isPinned(packet.domain, ethernet.destination(packet.offset), packet.toPort) && !isCaptured(packet)
+    isBehind(original.firstDomain, original.station, packet.vtep) && isForSandbox(packet) && !isCaptured(packet)
   );
 }
 
-/** Reports whether the kernel may forward the packet's flow to `packet.toVtep`. The network isn't encrypted. */
+/** Reports whether the kernel may forward the packet's flow to `packet.toVtep`. */
 export function mayGoOut(packet: Packet): bool {
-  if (!isPlain(packet, PACKET_FLAGS | BALANCED) || !isSimple(packet)) return false;
+  if (!isPlain(packet, PACKET_FLAGS) || !isSimple(packet) || isEncrypted()) return false;
   const vtep = vteps.at(packet.toVtep);
   if (!vteps.isIpv4(packet.toVtep) || vtep.suspectedMtu != 0 || vteps.pathBytes(packet.toVtep, false) != 0) return false;
   return (
-    isSandbox(packet.port) && isPinned(packet.domain, original.sender, packet.port) &&
-    isBehind(packet.domain, ethernet.destination(packet.offset), packet.toVtep) &&
-    !(capture.armed() && (ports.captured(packet.port, packet.domain) || capture.wantsDatagrams(vtep.port)))
+    isFromSandbox(packet) && isBehind(packet.domain, ethernet.destination(packet.offset), packet.toVtep) &&
+    !(capture.armed() && (isCapturedAt(packet.port) || capture.wantsDatagrams(vtep.port)))
   );
 }
 
-/** Reports whether the packet is TCP or UDP with nothing in front of it but Ethernet and a plain IP header, and no end of a connection. */
+/**
+ * Reports whether the packet is TCP, UDP or a ping, with nothing in front of it but Ethernet and a plain IP header, and no end of a
+ * connection.
+ */
 @inline function isPlain(packet: Packet, flags: u32): bool {
   if ((packet.flags & ~flags) != 0 || <u32>packet.l3 != ethernet.LENGTH) return false;
-  const ip = <u32>packet.ethertype == <u32>ETHERTYPE_IPV4 ? ipv4.LENGTH : ipv6.LENGTH;
-  if (<u32>packet.l4 != ethernet.LENGTH + ip) return false;
+  const isIpv4 = <u32>packet.ethertype == <u32>ETHERTYPE_IPV4;
+  if (<u32>packet.l4 != ethernet.LENGTH + (isIpv4 ? ipv4.LENGTH : ipv6.LENGTH)) return false;
+  const header = <usize>packet.offset + packet.l4;
+  if (packet.protocol == IP_PROTOCOL_TCP) return (tcp.flags(header) & (tcp.FIN | tcp.RST)) == 0;
   if (packet.protocol == IP_PROTOCOL_UDP) return true;
-  return packet.protocol == IP_PROTOCOL_TCP && (tcp.flags(<usize>packet.offset + packet.l4) & (tcp.FIN | tcp.RST)) == 0;
+  const type = icmp.type(header);
+  if (isIpv4) return packet.protocol == IP_PROTOCOL_ICMP && (type == icmp.ECHO_REQUEST || type == icmp.ECHO_REPLY);
+  return packet.protocol == IP_PROTOCOL_ICMPV6 && (type == icmpv6.ECHO_REQUEST || type == icmpv6.ECHO_REPLY);
 }
 
-/** Reports whether the domain has no uplink, and the flows of services don't change with the packet. */
+/** Reports whether the flows of services don't change with the packet, and its domains have no uplink. The functions below need this. */
 @inline function isSimple(packet: Packet): bool {
-  return domains.at(packet.domain).uplink == 0 && original.read(packet);
+  return original.read(packet) && (domains.at(original.memberDomain).uplink | domains.at(original.vipDomain).uplink) == 0;
 }
 
-function isBetweenSandboxes(packet: Packet): bool {
-  if (!isSimple(packet)) return false;
-  return (
-    isSandbox(packet.port) && isPinned(packet.domain, original.sender, packet.port) &&
-    isSandbox(packet.toPort) && isPinned(packet.domain, ethernet.destination(packet.offset), packet.toPort) &&
-    (!isHostGuarded(packet) || isOwnSource(packet))
-  );
+@inline function isEncrypted(): bool {
+  return ((domains.at(original.memberDomain).flags | domains.at(original.vipDomain).flags) & DOMAIN_FLAG_ENCRYPTED) != 0;
+}
+
+function isFromSandbox(packet: Packet): bool {
+  return isSandbox(packet.port) && isPinned(original.firstDomain, original.station, packet.port);
+}
+
+function isForSandbox(packet: Packet): bool {
+  return isSandbox(packet.toPort) && isPinned(packet.domain, ethernet.destination(packet.offset), packet.toPort);
 }
 
 /** Reports whether the packet goes to the host, which accepts only the senders' own addresses. */
@@ -177,29 +190,42 @@ function isBehind(domain: u32, mac: u64, vtep: u32): bool {
 }
 
 @inline function isCaptured(packet: Packet): bool {
-  return capture.armed() && (ports.captured(packet.port, packet.domain) || ports.captured(packet.toPort, packet.domain));
+  return capture.armed() && (isCapturedAt(packet.port) || isCapturedAt(packet.toPort));
+}
+
+function isCapturedAt(port: u32): bool {
+  return ports.captured(port, original.memberDomain) || ports.captured(port, original.vipDomain);
+}
+
+/** The longest IP packet that may be in the domain. */
+@inline function mtuOf(domain: domains.BridgeDomain): u32 {
+  return (domain.flags & DOMAIN_FLAG_HAS_VNI) != 0 && domain.mtuBytes != 0 ? <u32>domain.mtuBytes : 0x10000;
 }
 
 /**
  * Writes a record of the packet's flow, which one of the functions above has just allowed. If there is no room, the flow's next packet may
  * get one. `vtep`: the other host that it comes from or goes to, or 0. `toPort`: by which port it leaves. `udpPort`: where the receiving
- * host listens.
+ * host listens. `cookie`: for its second port, or 0.
  */
-export function note(packet: Packet, vtep: u32, toPort: u32, udpPort: u32): void {
+export function note(packet: Packet, vtep: u32, toPort: u32, udpPort: u32, cookie: u32 = 0): void {
   const count = load<u32>(KNOWN_LOG);
   if (count >= <u32>KNOWN_MAX) return;
-  const domain = domains.at(packet.domain);
+  const domain = domains.at(original.memberDomain);
+  const vipDomain = domains.at(original.vipDomain);
   const frame: usize = packet.offset;
   const record = <usize>KNOWN_LOG + KNOWN_HEADER_LENGTH + <usize>(count * KNOWN_LENGTH);
   store<u16>(record, packet.port, KNOWN_PORT);
   store<u16>(record, <u16>toPort, KNOWN_TO_PORT);
-  store<u16>(record, packet.domain, KNOWN_DOMAIN);
-  store<u16>(record, (domain.flags & DOMAIN_FLAG_HAS_VNI) != 0 ? <u16>domain.mtuBytes : 0, KNOWN_MTU);
+  store<u16>(record, <u16>original.memberDomain, KNOWN_DOMAIN);
   store<u32>(record, domain.generation, KNOWN_GENERATION);
-  store<u32>(record, packet.protocol, KNOWN_PROTOCOL);
-  store<u32>(record, load<u32>(frame + packet.l4), KNOWN_TRANSPORT_PORTS);
-  store<u64>(record, load<u64>(frame), KNOWN_MACS);
-  store<u32>(record, load<u32>(frame, 8), KNOWN_MACS + 8);
+  store<u16>(record, <u16>original.vipDomain, KNOWN_VIP_DOMAIN);
+  store<u32>(record, vipDomain.generation, KNOWN_VIP_GENERATION);
+  store<u16>(record, <u16>min(mtuOf(domain), mtuOf(vipDomain)), KNOWN_MTU);
+  writeTransport(record, packet.protocol, frame + packet.l4);
+  ethernet.setDestination(record + KNOWN_MACS, original.receiver);
+  ethernet.setSource(record + KNOWN_MACS, original.sender);
+  store<u64>(record, load<u64>(frame), KNOWN_NEW_MACS);
+  store<u32>(record, load<u32>(frame, 8), KNOWN_NEW_MACS + 8);
   const ip = frame + packet.l3;
   const isIpv4 = <u32>packet.ethertype == <u32>ETHERTYPE_IPV4;
   store<u16>(record, isIpv4 ? 0 : 1, KNOWN_IS_IPV6);
@@ -215,25 +241,28 @@ export function note(packet: Packet, vtep: u32, toPort: u32, udpPort: u32): void
   store<u32>(record, original.change, KNOWN_CHANGE);
   store<u32>(record, original.backend, KNOWN_BACKEND);
   if (original.change != KNOWN_AS_IT_IS) writeChange(record);
+  else v128.store(record, i64x2.splat(0), KNOWN_NEW_ADDRESS);
   // Entry 0 of the VTEPs is empty.
   v128.store(record, v128.load(changetype<usize>(vteps.at(vtep))), KNOWN_REMOTE);
-  store<u32>(record, domain.vni, KNOWN_VNI);
+  // Between hosts, the routing mesh is in the VIP's domain.
+  store<u32>(record, vipDomain.vni, KNOWN_VNI);
+  store<u32>(record, cookie, KNOWN_COOKIE);
   store<u16>(record, <u16>udpPort, KNOWN_UDP_PORT);
   store<u32>(KNOWN_LOG, count + 1);
   store<u32>(slotOf(packet), keyOf(packet));
 }
 
-/** Turns a record with the headers of the packet as it leaves into one with those as it came, and what was changed. */
+@inline function writeTransport(record: usize, protocol: u32, header: usize): void {
+  const isPing = protocol != <u32>IP_PROTOCOL_TCP && protocol != <u32>IP_PROTOCOL_UDP;
+  store<u32>(record, isPing ? protocol | <u32>load<u16>(header) << 8 : protocol, KNOWN_PROTOCOL);
+  store<u32>(record, isPing ? <u32>load<u16>(header, icmp.IDENTIFIER) * 0x10001 : load<u32>(header), KNOWN_TRANSPORT_PORTS);
+}
+
+/** Turns a record with the addresses of the packet as it leaves into one with those as it came, and what was changed. */
 function writeChange(record: usize): void {
-  const isSource = original.change == KNOWN_FROM_MEMBER;
-  const address = record + (isSource ? KNOWN_SOURCE : KNOWN_DESTINATION);
-  const macs = record + KNOWN_MACS;
+  const address = record + (original.change == KNOWN_FROM_MEMBER ? KNOWN_SOURCE : KNOWN_DESTINATION);
   v128.store(record, v128.load(address), KNOWN_NEW_ADDRESS);
   writeAddress(address, original.addressLow, original.addressHigh);
-  store<u32>(record, load<u32>(macs + (isSource ? 6 : 0)), KNOWN_NEW_MAC);
-  store<u16>(record, load<u16>(macs + (isSource ? 6 : 0), 4), KNOWN_NEW_MAC + 4);
-  if (isSource) ethernet.setSource(macs, original.mac);
-  else ethernet.setDestination(macs, original.mac);
 }
 
 /**
@@ -241,8 +270,13 @@ function writeChange(record: usize): void {
  * `bothPorts`: as in its packets. Reports false if there is no room, which the next flush makes.
  */
 export function takeBack(domain: u32, low: u64, high: u64, toLow: u64, toHigh: u64, bothPorts: u32, protocol: u32): bool {
+  return !enabled || takeBackAt(neighbors.find(domain, low, high), domain, low, high, toLow, toHigh, bothPorts, protocol);
+}
+
+/** The same for what comes through the gateway with this MAC. */
+export function takeBackAt(mac: u64, domain: u32, low: u64, high: u64, toLow: u64, toHigh: u64, bothPorts: u32, protocol: u32): bool {
   if (!enabled || (protocol != <u32>IP_PROTOCOL_TCP && protocol != <u32>IP_PROTOCOL_UDP)) return true;
-  const place = fdb.find(fdb.keyOf(domain, neighbors.find(domain, low, high)));
+  const place = fdb.find(fdb.keyOf(domain, mac));
   if (place === null) return true;
   const count = load<u32>(KNOWN_LOG);
   if (count >= <u32>KNOWN_LOG_MAX) return false;

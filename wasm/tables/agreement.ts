@@ -10,23 +10,23 @@
 //
 //   AGREEMENTS   16 B a VTEP   │ until │ askAt │ question u64 │
 //
-// An answer may arrive at another worker than the one that has asked, so each passes on what it can't use.
+// An answer may arrive at another worker than the one that has asked, so each passes on what it can't use. Answers about the
+// second port (tables/second-port) look the same, and take the same path.
 //
 // A host that captures its underlay gives no answers. So it soon receives VXLAN, which can be read.
 //
 // @ts-nocheck: AssemblyScript's decorators
 import { FDB_PORT, FDB_VTEP } from "../shared/abi";
-import { COUNTER_ORIGINATED } from "../shared/counters";
 import { AGREEMENTS, AGREEMENTS_LENGTH } from "../shared/layout";
 import { VTEP_MAX } from "../shared/limits";
 import * as piece from "../wire/piece";
-import * as arena from "../core/arena";
 import * as clock from "../core/clock";
-import { add } from "../core/counters";
 import * as news from "../core/news";
+import { post } from "../core/question";
 import * as runs from "../core/runs";
 import * as unguessable from "../core/unguessable";
 import * as workers from "../core/workers";
+import * as secondPort from "./second-port";
 
 @unmanaged class Agreement {
   until: u32; // second in which it expires
@@ -78,15 +78,6 @@ export function answer(run: runs.Run, question: u64): bool {
   return enabled && post(run, piece.ANSWERS, question);
 }
 
-function post(run: runs.Run, mark: u64, question: u64): bool {
-  const datagram = arena.scratch(piece.QUESTION_LENGTH);
-  if (datagram == 0) return false;
-  piece.writeQuestion(datagram, mark, question);
-  runs.add(run, 1, <u32>datagram, piece.QUESTION_LENGTH, 0, 0);
-  add(COUNTER_ORIGINATED, 1);
-  return true;
-}
-
 /** Accepts an answer, or passes it on to the other workers. */
 export function hear(vtep: u32, question: u64): void {
   if (accept(vtep, question) || !workers.areSeveral()) return;
@@ -105,7 +96,7 @@ export function hearNews(entry: usize): void {
 
 function accept(vtep: u32, question: u64): bool {
   const entry = at(vtep);
-  if (question == 0 || question != entry.question) return false;
+  if (question == 0 || question != entry.question) return secondPort.accept(vtep, question);
   entry.question = 0;
   entry.until = clock.seconds() + VALID_S;
   entry.askAt = clock.seconds() + REPEAT_S;
@@ -115,9 +106,11 @@ function accept(vtep: u32, question: u64): bool {
 /** The VTEP belongs to another host, or is gone. */
 export function forget(vtep: u32): void {
   memory.fill(changetype<usize>(at(vtep)), 0, 16);
+  secondPort.forget(vtep);
 }
 
 export function reset(): void {
   enabled = false;
   memory.fill(AGREEMENTS, 0, AGREEMENTS_LENGTH);
+  secondPort.reset();
 }

@@ -1,10 +1,10 @@
 // VIPs: addresses in a bridge domain behind which several members serve. The control plane writes them, and node lb translates packets to
 // them.
 //
-//   0                16       18      20           22         24     28      32
-//   ┌────────────────┬────────┬───────┬────────────┬──────────┬──────┬───────┬──────┐
-//   │ address        │ domain │ flags │ firstMember│ weighted │ used │ loops │ held │ 64
-//   └────────────────┴────────┴───────┴────────────┴──────────┴──────┴───────┴──────┘
+//   0                16       18      20           22         24     28      32     40         48
+//   ┌────────────────┬────────┬───────┬────────────┬──────────┬──────┬───────┬──────┬──────────┐
+//   │ address        │ domain │ flags │ firstMember│ weighted │ used │ loops │ held │ entrance │ 64
+//   └────────────────┴────────┴───────┴────────────┴──────────┴──────┴───────┴──────┴──────────┘
 //
 // An IPv4 address is stored as ::ffff:a.b.c.d. The members form a list (tables/backend). VIP_INDEX leads from an address to its VIP. Its
 // hash leaves out the domain, so a search may find the VIP of any domain.
@@ -37,9 +37,10 @@ export const ANY_DOMAIN: u32 = 0xffffffff;
   used: u32;
   loops: u32; // whether a member has connected to it and got itself
   held: u32; // packets that wait for a member (state/held)
+  entrance: u64; // MAC of the host's port by which the kernel knows flows of clients from outside (state/original), 0: none
 }
 
-if (offsetof<Vip>() != 36) ERROR("Vip's fields must end at 36 bytes");
+if (offsetof<Vip>() != 48) ERROR("Vip's fields must end at 48 bytes");
 if (offsetof<Vip>("addressLow") != VIP_ADDRESS) ERROR("addressLow is not at VIP_ADDRESS");
 if (offsetof<Vip>("domain") != VIP_DOMAIN) ERROR("domain is not at VIP_DOMAIN");
 if (offsetof<Vip>("flags") != VIP_FLAGS) ERROR("flags is not at VIP_FLAGS");

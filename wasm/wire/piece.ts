@@ -11,12 +11,13 @@
 //   │ segment │ l3 │ l4 │ payload │ 0 │ 8 bytes for each later mark, which it displaces │ frame
 //   └─────────┴────┴────┴─────────┴───┴──────────────────────────────────────────────┴───────
 //
-// A mark with no pieces is a question or an answer (tables/agreement), as its index says. The question's number follows.
+// A mark with no pieces is a question or an answer (tables/agreement), as its index says. The question's number follows. A question to
+// the second port (tables/second-port) gets the receiver's cookie in bytes 4 to 8, in network order.
 //
 // The VNI is in network order, as in VXLAN, and all other numbers are little-endian.
 //
 // @ts-nocheck: AssemblyScript's decorators
-import { PIECE_FLAG } from "../shared/abi";
+import { PIECE_ASKED_SECOND, PIECE_ASKS_SECOND, PIECE_FLAG } from "../shared/abi";
 import { VXLAN_HEADER_LENGTH } from "../shared/protocol";
 
 export const LENGTH: u32 = VXLAN_HEADER_LENGTH;
@@ -34,6 +35,8 @@ const FLAG: u32 = PIECE_FLAG;
 export const STEP: u64 = 1 << 24;
 export const ASKS: u64 = 0x01000000 | PIECE_FLAG;
 export const ANSWERS: u64 = 0x02000000 | PIECE_FLAG;
+export const ASKS_SECOND: u64 = (PIECE_ASKS_SECOND << 24) | PIECE_FLAG;
+const ASKED_SECOND: u32 = (PIECE_ASKED_SECOND << 24) | PIECE_FLAG;
 
 /** The headers of a TCP super-frame: IPv4 without options or IPv6 without extension headers, and TCP. */
 @unmanaged export class Headers {
@@ -69,6 +72,15 @@ export const ANSWERS: u64 = 0x02000000 | PIECE_FLAG;
 /** Reports whether the datagram is a question or an answer, depending on `mark`: ASKS or ANSWERS. */
 export function is(p: usize, length: u32, mark: u64): bool {
   return length == QUESTION_LENGTH && load<u64>(p) == mark;
+}
+
+/** Reports whether the datagram is a question that has come by the second port. */
+export function isAskedSecond(p: usize, length: u32): bool {
+  return length == QUESTION_LENGTH && load<u32>(p) == ASKED_SECOND;
+}
+
+@inline export function cookieOf(p: usize): u32 {
+  return bswap<u32>(load<u32>(p, 4));
 }
 
 /** The number of the question or answer at `p`. */

@@ -1,14 +1,15 @@
 // Known flows: the kernel forwards what the engine has judged (native/bpf/forward.c).
 //
-//   object     the compiled programs, and how they find their maps
-//   bpf        bpf(2)
-//   self_test  whether the programs work on this kernel
-//   tables     flows, generations and counts
-//   figures    what each flow has forwarded
-//   veths      connects sandboxes
-//   uplinks    connects other hosts
-//   paths      to which of them the programs send as the engine does
-//   this file  the functions as JavaScript sees them
+//   object       the compiled programs, and how they find their maps
+//   bpf          bpf(2)
+//   self_test    whether the programs work on this kernel
+//   tables       flows, generations and counts
+//   figures      what each flow has forwarded
+//   veths        connects sandboxes
+//   uplinks      connects other hosts
+//   second_port  lets the kernel merge their segments
+//   paths        to which of them the programs send as the engine does
+//   this file    the functions as JavaScript sees them
 //
 // A daemon loads programs and maps of its own, and replaces those of an earlier daemon on each interface that it opens. So versions never
 // have to agree on what maps contain, and until then the earlier programs forward what they know.
@@ -17,6 +18,7 @@ mod bpf;
 mod figures;
 mod object;
 pub mod paths;
+mod second_port;
 mod self_test;
 mod tables;
 mod uplinks;
@@ -52,6 +54,7 @@ pub struct Kernel {
     outward: OwnedFd,
     uplink: OwnedFd,
     inward: OwnedFd,
+    closed: OwnedFd,
     tables: Tables,
     figures: Figures,
     /// Whether the programs can add the headers for other hosts.
@@ -76,6 +79,7 @@ fn load() -> SystemResult<Kernel> {
         outward: take("outward")?,
         uplink: take("uplink")?,
         inward: take("inward")?,
+        closed: take("closed")?,
         figures: Figures::of(&tables.flows)?,
         tables,
         can_encapsulate: false,
@@ -116,8 +120,8 @@ pub fn connect_gateway(env: &Env, name: String, veths: String, create: bool) -> 
 
 /// Lets the kernel forward known flows to and from other hosts. `veths`: as above. Returns why it doesn't, or "".
 #[napi(catch_unwind)]
-pub fn connect_uplinks(env: &Env, veths: String) -> napi::Result<Object<'_>> {
-    in_namespace(env, None, move |_| uplinks::connect(&veths).map(str::to_owned))
+pub fn connect_uplinks(env: &Env, veths: String, second_port: u16, cookie: u32) -> napi::Result<Object<'_>> {
+    in_namespace(env, None, move |_| uplinks::connect(&veths, second_port, cookie).map(str::to_owned))
 }
 
 /// Removes what `connect_uplinks` has left on the host's interfaces.
@@ -188,6 +192,14 @@ pub fn raise_generations(domains: Vec<u32>) -> Vec<u32> {
     KERNEL.get().map_or_else(Vec::new, |kernel| domains.into_iter().map(|one| kernel.tables.raise(one)).collect())
 }
 
+/// Says whether these bridge domains are plain. The kernel only forwards between hosts for those that are.
+#[napi(catch_unwind)]
+pub fn set_plain_domains(domains: Vec<u32>, are_plain: bool) {
+    if let Some(kernel) = KERNEL.get() {
+        domains.into_iter().for_each(|domain| kernel.tables.set_plain(domain, are_plain));
+    }
+}
+
 /// What the kernel has forwarded for each port: packets and bytes that it received, then those that it sent. Numbers above those of ports
 /// are for members of services: what went to them, and what came from them.
 #[napi(catch_unwind)]
@@ -245,6 +257,8 @@ pub fn due_check(memory: &Region, log: u32, attachment_of: impl Fn(u16) -> Optio
 /// Adds the flows that the engine has recorded there.
 pub fn remember(memory: &Region, log: u32, taken: &Taken, attachment_of: impl Fn(u16) -> Option<Attachment>) {
     if let Some(kernel) = KERNEL.get() {
+        tables::second_ports(memory, log, &attachment_of)
+            .for_each(|(path, answers)| paths::note_answer(&path, answers));
         kernel
             .tables
             .remember(memory, log, taken, attachment_of, paths::uplink_of, |key, flow| kernel.figures.keep(key, flow));

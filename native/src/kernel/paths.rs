@@ -45,6 +45,8 @@ pub struct Path {
 pub struct Uplink {
     pub index: u32,
     pub ttl: u8,
+    /// Of this host's second port, or 0.
+    pub cookie: u32,
 }
 
 struct Checked {
@@ -52,6 +54,7 @@ struct Checked {
     outcome: Option<Result<Uplink, String>>,
     at: Instant,
     next: Instant,
+    is_unanswered: bool,
 }
 
 static PATHS: Mutex<BTreeMap<Path, Checked>> = Mutex::new(BTreeMap::new());
@@ -65,7 +68,21 @@ fn paths() -> MutexGuard<'static, BTreeMap<Path, Checked>> {
 /// None: flows on this path stay with the engine.
 pub fn uplink_of(path: &Path) -> Option<Uplink> {
     let uplink = *paths().get(path).filter(|one| one.at.elapsed() < VALID)?.outcome.as_ref()?.as_ref().ok()?;
-    uplinks::are_connected().then_some(uplink)
+    Some(Uplink { cookie: uplinks::cookie()?, ..uplink })
+}
+
+/// Notes whether the other host answers on its second port.
+pub fn note_answer(path: &Path, answers: bool) {
+    if let Some(one) = paths().get_mut(path) {
+        one.is_unanswered = !answers;
+    }
+}
+
+/// The hosts that don't, among those that have had traffic lately.
+#[napi(catch_unwind)]
+pub fn unanswered_paths() -> Vec<String> {
+    let is_shown = |one: &Checked| one.is_unanswered && matches!(one.outcome, Some(Ok(_))) && one.at.elapsed() < SHOWN;
+    paths().iter().filter(|(_, one)| is_shown(one)).map(|(path, _)| path.remote.to_string()).collect()
 }
 
 #[napi(object)]
@@ -107,7 +124,8 @@ impl Check {
         if !all.contains_key(&path) {
             all.retain(|_, one| one.at.elapsed() < SHOWN);
         }
-        all.entry(path).or_insert(Checked { outcome: None, at: now, next: now }).next = now + AGAIN_UNANSWERED;
+        all.entry(path).or_insert(Checked { outcome: None, at: now, next: now, is_unanswered: false }).next =
+            now + AGAIN_UNANSWERED;
         Some(Self { path, port })
     }
 
@@ -125,7 +143,7 @@ impl Check {
         departures::forget(sent.fd);
         let outcome = self.judge(sent, &departure).unwrap_or_else(|error| Err(error.to_string()));
         let at = Instant::now();
-        paths().insert(self.path, Checked { outcome: Some(outcome), at, next: at + AGAIN });
+        paths().entry(self.path).and_modify(|one| (one.outcome, one.at, one.next) = (Some(outcome), at, at + AGAIN));
     }
 
     fn judge(&self, sent: &Sent, departure: &Departure) -> SystemResult<Result<Uplink, String>> {
@@ -151,7 +169,7 @@ impl Check {
             return Ok(Err(format!("{name} has a qdisc with classes, which firewall rules may choose")));
         }
         uplinks::hook(netlink, index)?;
-        Ok(Ok(Uplink { index, ttl: headers[22] }))
+        Ok(Ok(Uplink { index, ttl: headers[22], cookie: 0 }))
     }
 }
 

@@ -101,7 +101,7 @@ fn is_answered(mut tap: &File) -> bool {
 }
 
 /// Reports whether the program for veths puts VXLAN headers in front of a frame that is known to go to another host. Kernels before Linux
-/// 5.13 refuse that.
+/// 5.13 refuse that. Fails if it also does so for an encrypted network.
 pub fn can_encapsulate(kernel: &Kernel) -> SystemResult<bool> {
     // UDP with addresses and ports that are all 0.
     let mut frame = [0; 64];
@@ -109,6 +109,14 @@ pub fn can_encapsulate(kernel: &Kernel) -> SystemResult<bool> {
     let key = Key { veth: 1, protocol: libc::IPPROTO_UDP as u32, ..Key::default() };
     // No port has these numbers, so nothing is counted.
     let verdict = Verdict { remote: [192, 0, 2, 1], from: u16::MAX, to: u16::MAX, ..Verdict::default() };
-    let (_, sent) = kernel.tables.with_flow(key, verdict, || bpf::run(&kernel.cable, &frame))?;
-    Ok(sent.len() > frame.len() && sent.ends_with(&frame))
+    let is_sent = |is_plain| {
+        kernel.tables.set_plain(0, is_plain);
+        let (_, sent) = kernel.tables.with_flow(key, verdict, || bpf::run(&kernel.cable, &frame))?;
+        SystemResult::Ok(sent.len() > frame.len() && sent.ends_with(&frame))
+    };
+    let can_encapsulate = is_sent(true)?;
+    if is_sent(false)? {
+        return Err(SystemError::new("send", "a test frame of an encrypted network", Errno::EPROTO));
+    }
+    Ok(can_encapsulate)
 }

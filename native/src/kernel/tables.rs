@@ -18,17 +18,16 @@ use super::bpf::{delete, lookup, update};
 use super::paths::{Path, Uplink};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::layout::{
-    KNOWN_BACKEND, KNOWN_CHANGE, KNOWN_DESTINATION, KNOWN_DOMAIN, KNOWN_GENERATION, KNOWN_HEADER_LENGTH, KNOWN_IS_IPV6,
-    KNOWN_LENGTH, KNOWN_MACS, KNOWN_MTU, KNOWN_NEW_ADDRESS, KNOWN_NEW_MAC, KNOWN_PORT, KNOWN_PROTOCOL, KNOWN_REMOTE,
-    KNOWN_SOURCE, KNOWN_TAKEN_BACK, KNOWN_TO_PORT, KNOWN_TRANSPORT_PORTS, KNOWN_UDP_PORT, KNOWN_VNI,
+    KNOWN_BACKEND, KNOWN_CHANGE, KNOWN_COOKIE, KNOWN_COOKIE_MAX, KNOWN_DESTINATION, KNOWN_DOMAIN, KNOWN_GENERATION,
+    KNOWN_HEADER_LENGTH, KNOWN_IS_IPV6, KNOWN_LENGTH, KNOWN_MACS, KNOWN_MTU, KNOWN_NEW_ADDRESS, KNOWN_NEW_MACS,
+    KNOWN_PORT, KNOWN_PROTOCOL, KNOWN_REMOTE, KNOWN_SOURCE, KNOWN_TAKEN_BACK, KNOWN_TO_PORT, KNOWN_TRANSPORT_PORTS,
+    KNOWN_UDP_PORT, KNOWN_UNANSWERED, KNOWN_VIP_DOMAIN, KNOWN_VIP_GENERATION, KNOWN_VNI,
 };
 use crate::node::memory::{Integer, Region};
 
-/// `generations` has one for each of the engine's bridge domains, `counts` one for each of its ports, and `members` one for each member of
+/// `networks` has one for each of the engine's bridge domains, `counts` one for each of its ports, and `members` one for each member of
 /// a service.
 const NETWORKS: usize = 4096;
-/// The kernel starts each value of an array at a multiple of 8 bytes.
-const NUMBERS_PER_VALUE: usize = 2;
 const PORTS: u32 = 4096;
 /// The engine judges each flow again after this time, and has as long to do so. It remembers silent connections for longer.
 const LEASE: Duration = Duration::from_secs(60);
@@ -74,10 +73,19 @@ pub struct Verdict {
     pub vni: u32,
     pub uplink: u32,
     pub address: [u8; 16],
-    pub mac: [u8; 6],
+    pub new_macs: [u32; 3],
     pub change: u16,
+    pub vip_network: u16,
+    pub vip_generation: u32,
     pub member: u32,
     pub ttl: u32,
+    pub cookie: u32,
+}
+
+#[repr(C)]
+struct Network {
+    generation: AtomicU32,
+    is_plain: AtomicU32,
 }
 
 #[repr(C)]
@@ -100,7 +108,7 @@ impl Flow {
     /// An entry that is good for `lease` from `now` on.
     fn new(key: Key, verdict: Verdict, now: Duration, lease: Duration) -> Self {
         // SAFETY: both are integers without padding, and the compiler compares the sizes.
-        let (key_words, words) = unsafe { (transmute::<Key, [u64; 6]>(key), transmute::<Verdict, [u64; 10]>(verdict)) };
+        let (key_words, words) = unsafe { (transmute::<Key, [u64; 6]>(key), transmute::<Verdict, [u64; 12]>(verdict)) };
         let checksum = key_words.into_iter().chain(words).fold(0_u64, |sum, word| {
             let mixed = (sum ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
             mixed ^ mixed >> 32
@@ -130,10 +138,10 @@ pub struct Tables {
     counts: OwnedFd,
     members: OwnedFd,
     transmits: OwnedFd,
-    generations: NonNull<AtomicU32>,
+    networks: NonNull<Network>,
     processors: usize,
 }
-// SAFETY: `generations` is a mapping that lasts as long as the process, and its entries are atomic.
+// SAFETY: `networks` is a mapping that lasts as long as the process, and its entries are atomic.
 unsafe impl Send for Tables {}
 // SAFETY: as above.
 unsafe impl Sync for Tables {}
@@ -143,9 +151,9 @@ impl Tables {
         let mut take = |name: &str| {
             maps.remove(name).ok_or_else(|| SystemError::new("load", format!("map {name}"), Errno::ENOENT))
         };
-        let generations = map_memory(&take("generations")?)?;
+        let networks = map_memory(&take("networks")?)?;
         let [flows, counts, members] = [take("flows")?, take("counts")?, take("members")?];
-        Ok(Self { flows, counts, members, transmits: take("transmits")?, generations, processors: processors() })
+        Ok(Self { flows, counts, members, transmits: take("transmits")?, networks, processors: processors() })
     }
 
     /// Makes the programs transmit frames on veths from now on, instead of handing them to the other end.
@@ -163,12 +171,19 @@ impl Tables {
         outcome
     }
 
+    fn network(&self, number: u32) -> &Network {
+        // SAFETY: the mapping has NETWORKS values.
+        unsafe { self.networks.add(number as usize % NETWORKS).as_ref() }
+    }
+
     /// The next generation of a network: from now on, none of its flows is known.
     pub fn raise(&self, network: u32) -> u32 {
-        let index = network as usize % NETWORKS;
-        // SAFETY: the mapping has NETWORKS values.
-        let generation = unsafe { self.generations.add(index * NUMBERS_PER_VALUE).as_ref() };
-        generation.fetch_add(1, Ordering::SeqCst) + 1
+        self.network(network).generation.fetch_add(1, Ordering::SeqCst) + 1
+    }
+
+    /// Only flows of plain networks go to other hosts, or come from there.
+    pub fn set_plain(&self, network: u32, is_plain: bool) {
+        self.network(network).is_plain.store(is_plain.into(), Ordering::SeqCst);
     }
 
     /// Removes the flows that the engine takes back in its log. Has to happen before the frames of the same batch are sent: their answers
@@ -271,6 +286,19 @@ pub fn outgoing_paths(
     })
 }
 
+/// The paths of which the records at `log` say whether the other host answers on its second port.
+pub fn second_ports(
+    memory: &Region,
+    log: u32,
+    attachment_of: impl Fn(u16) -> Option<Attachment>,
+) -> impl Iterator<Item = (Path, bool)> {
+    records(memory, log).filter_map(move |(_, record)| {
+        let cookie = record.field::<u32>(KNOWN_COOKIE).filter(|cookie| *cookie != 0)?;
+        let Attachment::Underlay(local) = attachment_of(record.field(KNOWN_TO_PORT)?)? else { return None };
+        Some((record.path(local)?, cookie != KNOWN_UNANSWERED as u32))
+    })
+}
+
 /// The records in the engine's log.
 fn records(memory: &Region, log: u32) -> impl Iterator<Item = (u32, Record<'_>)> {
     let count = memory.read::<u32>(log).unwrap_or(0);
@@ -340,12 +368,17 @@ impl Record<'_> {
             (0, _) => SERVICE_LEASE,
             _ => REMOTE_LEASE,
         };
-        let mac = |word: i32| self.field(KNOWN_MACS + word * 4);
-        let new_mac: [u8; 16] = self.field(KNOWN_NEW_MAC)?;
+        // Only TCP comes to this host's second port.
+        let cookie = match receiver {
+            0 => self.field::<u32>(KNOWN_COOKIE)? & KNOWN_COOKIE_MAX as u32,
+            _ if key.protocol == libc::IPPROTO_TCP as u32 => uplink.cookie,
+            _ => 0,
+        };
+        let macs = |at: i32| Some([self.field(at)?, self.field(at + 4)?, self.field(at + 8)?]);
         let verdict = Verdict {
             veth: receiver,
             generation: self.field(KNOWN_GENERATION)?,
-            macs: [mac(0)?, mac(1)?, mac(2)?],
+            macs: macs(KNOWN_MACS)?,
             network: self.field(KNOWN_DOMAIN)?,
             mtu: self.field(KNOWN_MTU)?,
             from,
@@ -357,10 +390,13 @@ impl Record<'_> {
             vni: self.field(KNOWN_VNI)?,
             uplink: uplink.index,
             address: self.field(KNOWN_NEW_ADDRESS)?,
-            mac: new_mac[..6].try_into().ok()?,
+            new_macs: macs(KNOWN_NEW_MACS)?,
             change,
+            vip_network: self.field(KNOWN_VIP_DOMAIN)?,
+            vip_generation: self.field(KNOWN_VIP_GENERATION)?,
             member: self.field(KNOWN_BACKEND)?,
             ttl: uplink.ttl.into(),
+            cookie,
         };
         Some((key, Flow::new(key, verdict, now, lease)))
     }
@@ -378,15 +414,15 @@ fn monotonic() -> Duration {
     clock_gettime(ClockId::CLOCK_MONOTONIC).map_or(Duration::ZERO, Duration::from)
 }
 
-fn map_memory(map: &OwnedFd) -> SystemResult<NonNull<AtomicU32>> {
+fn map_memory(map: &OwnedFd) -> SystemResult<NonNull<Network>> {
     let raw: RawFd = map.as_raw_fd();
-    let (bytes, access) = (NETWORKS * NUMBERS_PER_VALUE * size_of::<u32>(), libc::PROT_READ | libc::PROT_WRITE);
+    let (bytes, access) = (NETWORKS * size_of::<Network>(), libc::PROT_READ | libc::PROT_WRITE);
     // SAFETY: the kernel chooses the address; the map has this many bytes. The mapping keeps the map alive.
     let address = unsafe { libc::mmap(null_mut(), bytes, access, libc::MAP_SHARED, raw, 0) };
     if address == libc::MAP_FAILED {
-        return Err(SystemError::last("mmap", "generations"));
+        return Err(SystemError::last("mmap", "networks"));
     }
-    NonNull::new(address.cast()).ok_or_else(|| SystemError::new("mmap", "generations", Errno::EFAULT))
+    NonNull::new(address.cast()).ok_or_else(|| SystemError::new("mmap", "networks", Errno::EFAULT))
 }
 
 /// How many processors the kernel could have: maps with a value for each have this many.

@@ -15,6 +15,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use nix::errno::Errno;
 
+use super::second_port::Device;
 use super::{Kernel, bpf, loaded};
 use crate::netlink::filters::{Frames, attach, detach, has_others, is_attached};
 use crate::netlink::socket::Netlink;
@@ -34,6 +35,9 @@ struct Uplinks {
     hooks: HashMap<u32, Hook>,
     /// An abstract socket with the trunk's name, which tells other daemons of the host that the trunk is in use.
     _claim: Option<UnixDatagram>,
+    second_port: Option<Device>,
+    /// Of datagrams to the second port; 0: none.
+    cookie: u32,
 }
 
 enum Hook {
@@ -54,9 +58,14 @@ pub fn are_connected() -> bool {
     uplinks().is_some()
 }
 
+/// The cookie of this host's second port, or 0. None: there is no trunk.
+pub fn cookie() -> Option<u32> {
+    uplinks().as_ref().map(|all| all.cookie)
+}
+
 /// Creates the trunk, and removes the programs of earlier daemons from all uplinks. Returns why the kernel can't forward between hosts, or
 /// "". Has to run in the host's namespace, and leaves the thread in that of all veths.
-pub fn connect(namespace: &str) -> SystemResult<&'static str> {
+pub fn connect(namespace: &str, second_port: u16, cookie: u32) -> SystemResult<&'static str> {
     let kernel = loaded()?;
     *uplinks() = None;
     let claim = SocketAddr::from_abstract_name(NAME).and_then(|name| UnixDatagram::bind_addr(&name)).ok();
@@ -80,10 +89,12 @@ pub fn connect(namespace: &str) -> SystemResult<&'static str> {
     attach(netlink, TRUNK_ON_HOST, Frames::Received, &kernel.outward, "weft-outward", OBJECT)?;
     veths::set_up(netlink, TRUNK_ON_HOST, OBJECT)?;
     enter(namespace)?;
-    let netlink = &mut Netlink::open()?;
-    attach(netlink, TRUNK, Frames::Received, &kernel.inward, "weft-inward", OBJECT)?;
-    veths::set_up(netlink, TRUNK, OBJECT)?;
-    *uplinks() = Some(Uplinks { hooks: HashMap::new(), _claim: claim });
+    let mut inner = Netlink::open()?;
+    attach(&mut inner, TRUNK, Frames::Received, &kernel.inward, "weft-inward", OBJECT)?;
+    veths::set_up(&mut inner, TRUNK, OBJECT)?;
+    // The kernel may have no module for VXLAN.
+    let second_port = Device::prepare(kernel, netlink, inner, &veths, second_port).ok().flatten();
+    *uplinks() = Some(Uplinks { hooks: HashMap::new(), _claim: claim, second_port, cookie });
     Ok("")
 }
 
@@ -102,9 +113,11 @@ pub fn release() -> SystemResult<()> {
 /// namespace.
 pub fn hook(netlink: &mut Netlink, index: u32) -> SystemResult<()> {
     let mut all = uplinks();
-    let Uplinks { hooks, .. } = all.as_mut().ok_or_else(|| SystemError::new("open", OBJECT, Errno::ENODEV))?;
+    let Uplinks { hooks, second_port, .. } =
+        all.as_mut().ok_or_else(|| SystemError::new("open", OBJECT, Errno::ENODEV))?;
     let hook = connect_uplink(loaded()?, netlink, index, hooks.remove(&index))?;
     hooks.insert(index, hook);
+    second_port.iter_mut().for_each(Device::listen);
     Ok(())
 }
 

@@ -125,6 +125,41 @@ pub fn set_up(netlink: &mut Netlink, index: u32, object: &str) -> SystemResult<(
     netlink.change(Request::new(libc::RTM_NEWLINK, libc::NLM_F_ACK, &links::body(index, up, up)), "RTM_NEWLINK", object)
 }
 
+/// Switches an interface off by its index.
+pub fn set_down(netlink: &mut Netlink, index: u32, object: &str) -> SystemResult<()> {
+    let body = links::body(index, 0, libc::IFF_UP as u32);
+    netlink.change(Request::new(libc::RTM_NEWLINK, libc::NLM_F_ACK, &body), "RTM_NEWLINK", object)
+}
+
+/// Creates a VXLAN device in the namespace `veths`, which is down. Its socket is in the namespace of `netlink`.
+pub fn create_vxlan(
+    netlink: &mut Netlink,
+    name: &str,
+    index: u32,
+    port: u16,
+    veths: &File,
+    object: &str,
+) -> SystemResult<()> {
+    // linux/if_link.h
+    const IFLA_VXLAN_ID: u16 = 1;
+    const IFLA_VXLAN_LEARNING: u16 = 7;
+    const IFLA_VXLAN_PORT: u16 = 15;
+    // Other devices may share the port. They are least likely to want this VNI.
+    const VNI: u32 = 0;
+    let data = [
+        attribute(IFLA_VXLAN_ID, &VNI.to_ne_bytes()),
+        attribute(IFLA_VXLAN_LEARNING, &[0]),
+        attribute(IFLA_VXLAN_PORT, &port.to_be_bytes()),
+    ];
+    let info = [attribute(IFLA_INFO_KIND, b"vxlan\0"), nested(IFLA_INFO_DATA, &data)];
+    let flags = libc::NLM_F_ACK | libc::NLM_F_CREATE | libc::NLM_F_EXCL;
+    let request = Request::new(libc::RTM_NEWLINK, flags, &links::body(index, 0, 0))
+        .text(libc::IFLA_IFNAME, name)
+        .number(libc::IFLA_NET_NS_FD, veths.as_raw_fd() as u32)
+        .nested(libc::IFLA_LINKINFO, &info.concat());
+    netlink.change(request, "RTM_NEWLINK", object)
+}
+
 /// Hides an interface from programs that configure whatever has a carrier, such as dhcpcd: it is up for the kernel, but not ready for use.
 pub fn hide(netlink: &mut Netlink, index: u32, object: &str) -> SystemResult<()> {
     const DORMANT: u8 = 1;

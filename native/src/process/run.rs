@@ -166,7 +166,8 @@ fn give_channel(command: &mut Command, channel: OwnedFd) {
 /// Returns two connected stream sockets. Both are close-on-exec.
 #[napi(catch_unwind)]
 pub fn open_channel(env: &Env) -> napi::Result<Vec<i32>> {
-    let (near, far) = UnixStream::pair().map_err(|error| SystemError::io("socketpair", "a channel", &error).into_js(env))?;
+    let (near, far) =
+        UnixStream::pair().map_err(|error| SystemError::io("socketpair", "a channel", &error).into_js(env))?;
     Ok(vec![hand_out(near.into()), hand_out(far.into())])
 }
 

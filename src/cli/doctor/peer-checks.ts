@@ -36,6 +36,7 @@ const FIRST_HEARD_MS = 60_000;
 export const PEER_CHECKS: readonly Check[] = [
   { name: "port of this host", run: ofPeers(ownPort) },
   { name: "ports of peers", run: ofPeers(ports) },
+  { name: "second ports", run: ofPeers(secondPorts) },
   { name: "cluster's port", run: ofPeers(clusterPorts) },
   { name: "paths to peers", run: ofPeers(paths) },
   { name: "keys of peers", run: ofPeers(keys) },
@@ -122,6 +123,19 @@ function shut({ address, port }: Door, reason: string | null): Finding[] {
       `open the port there, or on the path: \`${rule}\``,
     ),
   ];
+}
+
+/** The daemon has asked the hosts to which it sends TCP (wasm/tables/second-port.ts). Static peers never use the port. */
+async function secondPorts({ info, peers, hosts }: Answers): Promise<Finding[] | null> {
+  const silent = hosts.filter(({ address }) => info.secondPortUnanswered.includes(address));
+  if (silent.length === 0) return null;
+  return silent.map(({ name, address }) => {
+    const port = (peers.find((peer) => peer.address === address)?.port ?? info.vxlanPort) + 1;
+    return note(
+      `host ${name} (${address}) doesn't answer on UDP port ${port}, so bulk TCP to it may have only half of the possible throughput`,
+      `allow UDP ${port} from the cluster's hosts in its firewall and security group; it also needs this version of Weft, with \`datapath.secondPort\``,
+    );
+  });
 }
 
 /** The hosts of a cluster that this host can't talk to. A host that is down doesn't answer at all, which `weft node ls` shows. */

@@ -95,9 +95,11 @@ async function apply(context: ApplyContext, nat: HostNat): Promise<void> {
 /** Rules of unchanged sandboxes are the same objects. The other parts are short. */
 const isSamePlan = (a: NatPlan, b: NatPlan | null): boolean => {
   if (b === null) return false;
-  const short = (plan: NatPlan): string => JSON.stringify({ ...plan, networks: [], publications: [], relays: [], tunnels: [], calls: [] });
+  const short = (plan: NatPlan): string =>
+    JSON.stringify({ ...plan, networks: [], publications: [], relays: [], tunnels: [], calls: [], secondPorts: [] });
   return (
     isSamePlaces(a.tunnels, b.tunnels) &&
+    isSamePlaces(a.secondPorts, b.secondPorts) &&
     isSamePlaces(a.calls, b.calls) &&
     isSameList(a.networks, b.networks) &&
     isSameList(a.publications, b.publications) &&

@@ -3,10 +3,12 @@
 // The plan is always complete, and nat/ finds out what has changed. For unchanged sandboxes, it contains the same objects as last time,
 // which makes that comparison cheap.
 
+import { SECOND_PORT } from "../../cluster/features.ts";
 import { callAddresses, isAtOwnAddresses } from "../../cluster/sites.ts";
 import type { Departure, NatPlan, OwnAddress, Publication, RelayedPorts, Station } from "../../nat/types.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { secondPortOf } from "../../netns/second-port.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import type { ReachedHost } from "../state/tracked-rows.ts";
@@ -132,19 +134,26 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
 }
 
 /** Where other hosts are reached, which only this daemon may use. */
-function otherHosts({ cluster, state }: Pick<PlanContext, "cluster" | "state">): Pick<NatPlan, "tunnels" | "calls" | "callPort"> {
+function otherHosts({
+  cluster,
+  state,
+}: Pick<PlanContext, "cluster" | "state">): Pick<NatPlan, "tunnels" | "calls" | "callPort" | "secondPort" | "secondPorts"> {
+  const seconds = new Map<string, SocketAddress>();
   const [tunnels, calls] = [new Map<string, SocketAddress>(), new Map<string, SocketAddress>()];
   const self = cluster?.node(cluster.self?.id ?? "");
   for (const node of cluster?.otherNodes() ?? []) {
     const places = keyedPlaces(node, self);
     for (const { key, place } of places.tunnels) tunnels.set(key, place);
     for (const { key, place } of places.calls) calls.set(key, place);
+    for (const { key, place } of places.seconds) seconds.set(key, place);
   }
   for (const { address, port } of state.peers.values()) {
     const { key, place } = keyed(address, port);
     if (!tunnels.has(key)) tunnels.set(key, place);
   }
+  const secondPort = self?.features?.includes(SECOND_PORT) ? secondPortOf(self.vxlanPort) : null;
   return {
+    ...(secondPort === null ? {} : { secondPort, secondPorts: [...seconds.values()] }),
     tunnels: [...tunnels.values()],
     calls: [...calls.values()],
     callPort: self?.clusterPort || null,
@@ -158,7 +167,7 @@ interface KeyedAddress {
 
 const keyed = (address: string, port: number): KeyedAddress => ({ key: `${address} ${port}`, place: { address, port } });
 
-type HostSocketAddresses = Readonly<Record<"tunnels" | "calls", readonly KeyedAddress[]>>;
+type HostSocketAddresses = Readonly<Record<"tunnels" | "seconds" | "calls", readonly KeyedAddress[]>>;
 const knownPlaces = new WeakMap<ReachedHost, HostSocketAddresses & { readonly self: ReachedHost | undefined }>();
 
 /** Returns the same objects as long as the rows of both hosts are the same. */
@@ -168,7 +177,9 @@ function keyedPlaces(node: ReachedHost, self: ReachedHost | undefined): HostSock
     const tunnels = isAtOwnAddresses(node, self) ? node.addresses.map((address) => keyed(address, node.vxlanPort)) : [];
     // Kubernetes nodes have no port for calls.
     const calls = node.clusterPort === 0 ? [] : callAddresses(node, self).map(({ address, clusterPort }) => keyed(address, clusterPort));
-    places = { self, tunnels, calls };
+    const hasSecond = node.features?.includes(SECOND_PORT) === true && node.vxlanPort < 65535 && self?.vxlanPort !== 65535;
+    const seconds = tunnels.flatMap(({ place }) => (hasSecond && !isIpv6(place.address) ? [keyed(place.address, place.port + 1)] : []));
+    places = { self, tunnels, seconds, calls };
     knownPlaces.set(node, places);
   }
   return places;

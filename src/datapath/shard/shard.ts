@@ -63,6 +63,7 @@ export interface ShardOptions {
   readonly cipher: (views: Views, engine: () => EngineExports) => Cipher;
   readonly fdbSlots: number;
   readonly wholeFrames?: boolean;
+  readonly secondPort?: boolean;
   readonly knownFlows?: boolean;
   readonly relayMbit?: number;
   readonly trapsFolder: string;
@@ -142,8 +143,8 @@ export class Shard {
     const { module, memory, fdbSlots, wholeFrames, knownFlows, relayMbit = 0, workers, instantiate = instantiateEngine } = this.#options;
     const engine = instantiate(module, memory);
     engine.reset(fdbSlots);
-    if (wholeFrames) engine.wholeFramesSet(1, ...crypto.getRandomValues(new Uint32Array(4)));
-    if (knownFlows) engine.knownFlowsSet(1);
+    engine.wholeFramesSet(wholeFrames ? 1 : 0, ...crypto.getRandomValues(new Uint32Array(4)));
+    if (knownFlows) engine.knownFlowsSet(1, this.#options.secondPort ? 1 : 0);
     engine.relayLimitSet(relayMbit * BYTES_PER_MS);
     if (workers !== undefined) engine.workerSet(workers.number, workers.count);
     return engine;

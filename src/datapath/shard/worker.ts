@@ -49,6 +49,7 @@ const shard = new Shard({
   fdbSlots: start.fdbSlots,
   wholeFrames: start.wholeFrames,
   knownFlows: start.knownFlows,
+  secondPort: start.secondPort,
   relayMbit: start.relayMbit,
   trapsFolder: start.trapsFolder,
   flowsPath: start.flowsPath,

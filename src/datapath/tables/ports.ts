@@ -54,6 +54,8 @@ export interface TapPortDeclaration {
    * addresses of stations here.
    */
   readonly isHost?: true;
+  /** Whether the host routes to other hosts through it. */
+  readonly isTransit?: true;
   /** Whether it serves a virtual machine, whose port names it. No other port reaches it. */
   readonly isService?: true;
 }

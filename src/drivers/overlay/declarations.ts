@@ -98,7 +98,7 @@ export function overlayEndpoint(network: NetworkRecord, endpoint: EndpointRecord
     namespacePath,
     mtuBytes: interfaceMtu(network),
     isolated: false,
-    veth: !isEncryptedOverlay(network),
+    veth: true,
   });
 }
 

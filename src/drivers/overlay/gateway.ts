@@ -9,7 +9,7 @@ import type { HostEndpoint, IpamConfig, NetworkRecord } from "../../records/reco
 import { isMesh } from "../../records/roles.ts";
 import { neighbors } from "../declarations.ts";
 import type { HostInterface, Join, Translation } from "../driver.ts";
-import { interfaceMtu, isEncryptedOverlay, overlayDomain } from "./declarations.ts";
+import { interfaceMtu, overlayDomain } from "./declarations.ts";
 
 const interfaceOf = ({ id }: Pick<NetworkRecord, "id">): string => `ov-${shortId(id)}`;
 
@@ -36,11 +36,7 @@ export function gatewayTranslation(network: NetworkRecord): Translation {
 export function gatewayPort(network: NetworkRecord, { mac, ipv4, ipv6 }: HostEndpoint): Declaration {
   const domain = overlayDomain(network, 0);
   const port = `${network.id}/gateway`;
-  const place = {
-    namespacePath: null,
-    interfaceName: interfaceOf(network),
-    ...(isEncryptedOverlay(network) ? {} : { veth: true as const }),
-  };
+  const place = { namespacePath: null, interfaceName: interfaceOf(network), veth: true } as const;
   return {
     ports: [{ kind: "tap", id: port, domain, ...place, mac, mtuBytes: interfaceMtu(network), isolated: false, isHost: true }],
     fdb: [{ domain, mac, to: { port } }],

@@ -36,9 +36,9 @@ export function ingressGateway(network: NetworkRecord, self: number): Declaratio
   const domain = overlayDomain(network, 0);
   const port = `${network.id}/gateway`;
   const mac = gatewayMac(self);
-  const mtuBytes = interfaceMtu(network);
+  const place = { namespacePath: null, interfaceName: INTERFACE, veth: true } as const;
   return {
-    ports: [{ kind: "tap", id: port, domain, namespacePath: null, interfaceName: INTERFACE, mac, mtuBytes, isolated: false, isHost: true }],
+    ports: [{ kind: "tap", id: port, domain, ...place, mac, mtuBytes: interfaceMtu(network), isolated: false, isHost: true }],
     fdb: [{ domain, mac, to: { port } }],
     neighbors: neighbors(domain, mac, gateways(network)),
   };

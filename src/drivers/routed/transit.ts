@@ -34,6 +34,8 @@ export function transitDomain(network: NetworkRecord, transit: Transit, self: nu
   const port = `${network.id}/${interfaceName}`;
   const mac = hostMac(self);
   const reached = others.filter(({ ranges = [] }) => ranges.length > 0);
+  // All of its packets go to other hosts, so the kernel could forward none that are encrypted.
+  const place = { namespacePath: null, interfaceName, isTransit: true, ...(encrypted ? {} : ({ veth: true } as const)) } as const;
   return {
     domains: [
       {
@@ -41,7 +43,7 @@ export function transitDomain(network: NetworkRecord, transit: Transit, self: nu
         ...(encrypted ? { encrypted: true } : {}),
       },
     ],
-    ports: [{ kind: "tap", id: port, domain, namespacePath: null, interfaceName, mac, mtuBytes, isolated: false }],
+    ports: [{ kind: "tap", id: port, domain, ...place, mac, mtuBytes, isolated: false }],
     vteps: reached.map(({ vtep }) => ({ domain, ...vtep })),
     fdb: [
       { domain, mac, to: { port } },

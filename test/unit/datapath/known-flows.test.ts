@@ -27,7 +27,7 @@ class Worker {
   tables: Image = new Map();
   generation = 1;
   /** Called with the next change of other rows. */
-  next: (() => "trap" | "refuse") | null = null;
+  next: (() => "trap" | "refuse" | undefined) | null = null;
 
   constructor(number: number, log: string[]) {
     this.#number = number;
@@ -82,6 +82,7 @@ function rig(workers = 2, isOn = true) {
     return domains.map((domain) => (generations[domain] = (generations[domain] ?? 0) + 1));
   };
   const counts = new Map<number, bigint>();
+  const plain = new Set<number>();
   if (isOn) {
     state.knownFlows.kernel = {
       raiseGenerations,
@@ -89,14 +90,18 @@ function rig(workers = 2, isOn = true) {
       forgetKernelCounts: (ports) => {
         for (const port of ports) counts.delete(port);
       },
+      setPlainDomains: (domains, arePlain) => {
+        for (const domain of domains) plain[arePlain ? "add" : "delete"](domain);
+      },
       refusedPaths: () => [],
+      unansweredPaths: () => [],
       knownFlowFigures: async () => new Uint8Array(),
     };
   }
   const captures = new Captures(state);
   const changes = new Changes(state, captures, new Esp(state, captures));
   const since = (): string[] => log.splice(0);
-  return { state, captures, changes, workers: all, counts, since };
+  return { state, captures, changes, workers: all, counts, plain, since };
 }
 
 const domain = (id: string): Declaration => ({
@@ -114,6 +119,24 @@ it("raises a number before tables change, and tells it to engines when all of th
   since();
   await changes.one("n", null);
   expect(since()).toEqual(["raise 1", "tables at 1", "tables at 0", "1=2 at 0", "1=2 at 1"]);
+});
+
+it("marks a domain as plain after its tables are, and as encrypted before they are", async () => {
+  const { changes, workers, plain } = rig(1);
+  const overlay = (isEncrypted: boolean): Declaration => ({
+    domains: [{ ...domain("a").domains![0]!, vni: 5, ...(isEncrypted ? { encrypted: true } : {}) }],
+  });
+  const states: boolean[][] = [];
+  for (const declaration of [overlay(true), overlay(false), overlay(true), overlay(false), null]) {
+    let during = false;
+    workers[0]!.next = () => {
+      during = plain.has(1);
+      return undefined;
+    };
+    await changes.one("a", declaration);
+    states.push([during, plain.has(1)]);
+  }
+  expect(states).toEqual([false, true, false, true, false].map((after) => [false, after]));
 });
 
 it("raises nothing for what is only added", async () => {

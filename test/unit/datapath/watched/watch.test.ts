@@ -125,7 +125,9 @@ it("engines judge all flows when a domain is watched for the first time, and not
     raiseGenerations: () => [],
     kernelCounts: () => new BigUint64Array(),
     forgetKernelCounts: () => {},
+    setPlainDomains: () => {},
     refusedPaths: () => [],
+    unansweredPaths: () => [],
     knownFlowFigures: async () => {
       log.push("kernel");
       return NONE;

@@ -1,0 +1,55 @@
+// The second UDP port, on which the kernel merges the TCP segments of known flows (wasm/tables/second-port.ts). The engine doesn't listen
+// there, so these rules bring it what it needs. Nothing gets in that the host's firewall doesn't allow on both ports:
+//
+//   asked     input, after all firewalls. A question that they have let in gets the cookie, and goes to the engine, which answers
+//   second    prerouting, before connection tracking. A datagram with the cookie becomes ordinary VXLAN to the first port, where the
+//             firewalls judge it. These are packets of flows that the kernel doesn't know at the moment
+//   tunnels   (guards.ts) keeps other programs and containers from sending such datagrams to other hosts
+//
+// Both only serve hosts that have the last rule. From others, a container could try one cookie after another. Everything else on the port
+// stays as it is, so another program may have it.
+import { PIECE_ASKED_SECOND, PIECE_ASKS_SECOND, PIECE_FLAG } from "../../wasm/shared/abi.ts";
+import { type Collection, chain, collection } from "./table.ts";
+import type { NatPlan } from "./types.ts";
+
+/** The first word of VXLAN: its flags, and 24 reserved bits for the cookie. */
+const FLAGS = "@th,64,32";
+const HAS_VNI = 0x08000000;
+const markOf = (index: number): number => PIECE_FLAG * 2 ** 24 + index;
+
+export function secondPortSets({ secondPort, secondPorts = [] }: NatPlan): Collection[] {
+  if (secondPort === undefined) return [];
+  return [
+    collection(
+      "set",
+      "second4",
+      "ipv4_addr . inet_service",
+      secondPorts.map(({ address, port }) => `${address} . ${port}`),
+    ),
+    collection("set", "askers4", "ipv4_addr", [...new Set(secondPorts.map(({ address }) => address))]),
+  ];
+}
+
+/** For the chain `tunnels`. */
+export const secondPortGuard = ({ secondPort }: Pick<NatPlan, "secondPort">): string[] =>
+  secondPort === undefined ? [] : [`ip daddr . udp dport @second4 ${FLAGS} != ${HAS_VNI} @th,64,8 ${HAS_VNI >> 24} goto tunnel`];
+
+export function secondPortChains({ secondPort }: Pick<NatPlan, "secondPort">): string[] {
+  if (secondPort === undefined) return [];
+  const { port, cookie } = secondPort;
+  const match = (word: number): string => `udp dport ${port} ${FLAGS} ${word} ip saddr @askers4`;
+  // Versions of nft differ in what they do to UDP's checksum, so it is removed last.
+  const toEngine = `@th,16,16 set ${port - 1} @th,48,16 set 0`;
+  return [
+    ...chain(
+      "second",
+      [`${match(HAS_VNI + cookie)} fib daddr type local ${FLAGS} set ${HAS_VNI} ${toEngine}`],
+      "type filter hook prerouting priority -450",
+    ),
+    ...chain(
+      "asked",
+      [`${match(markOf(PIECE_ASKS_SECOND))} ${FLAGS} set ${markOf(PIECE_ASKED_SECOND)} @th,96,32 set ${cookie} ${toEngine}`],
+      "type filter hook input priority 300",
+    ),
+  ];
+}
