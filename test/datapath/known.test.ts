@@ -311,6 +311,19 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     ]);
   });
 
+  it("lets no ping go on whose reply is the first packet after the receiver's first rules", () => {
+    const engine = network(build);
+    const request = from1(v4(icmp(8, 0, u32(0x12340001))));
+    const reply = ipv4({ source: "10.0.0.2", destination: "10.0.0.1" }, icmp(0, 0, u32(0x12340001)));
+    expect(engine.run([request])).toMatchObject([{ port: 2 }]);
+    for (const sandbox of [1, 2]) addNeighbor(engine, sandbox);
+    engine.limit(2, [8]);
+    takeKnown(engine);
+    engine.run([{ port: 2, frame: ethernet({ source: MACS[2]!, destination: MACS[1]! }, reply) }]);
+    expect(engine.run([request]).filter(({ port }) => port === 2)).toEqual([]);
+    expect(takeKnown(engine)).toEqual([]);
+  });
+
   it("hands over flows beside a service, and to and from its members", () => {
     const engine = network(build);
     const leaving = (): number[] => {

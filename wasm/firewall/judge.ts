@@ -179,7 +179,8 @@ function mayLeave(packet: Packet, lists: u32, errors: u32, onward: u32): bool {
     return false;
   }
   const answers = known === null && isAnswer(port, protocol);
-  if (answers && !allow(port, lists & ~OF_SENDER, low, high, protocol, transport.source())) {
+  const isCalled = answers || (known === null && isEchoReply(packet));
+  if (isCalled && !allow(port, lists & ~OF_SENDER, low, high, protocol, answers ? transport.source() : 0)) {
     connections.forbid(connections.begin(connections.BY_CALLER));
     drop(packet, DROP_INGRESS_DENIED);
     return false;
@@ -190,7 +191,7 @@ function mayLeave(packet: Packet, lists: u32, errors: u32, onward: u32): bool {
   }
   const asked = ethernet.destination(packet.offset);
   if (known === null) {
-    connections.begin(answers ? connections.BY_CALLER : connections.BY_SANDBOX, asked);
+    connections.begin(isCalled ? connections.BY_CALLER : connections.BY_SANDBOX, asked);
   } else {
     connections.touch(known, true, flags);
     if (isCall) known.begun = connections.BY_SANDBOX;
@@ -204,6 +205,12 @@ function mayLeave(packet: Packet, lists: u32, errors: u32, onward: u32): bool {
 function isAnswer(port: u32, protocol: u32): bool {
   return protocol == <u32>IP_PROTOCOL_UDP && ports.mayAnswerOld(port) && transport.source() < CHOSEN_PORT &&
     transport.destination() >= CHOSEN_PORT;
+}
+
+/** A reply never opens a connection of the sandbox, on which a forbidden ping could go on. */
+function isEchoReply(packet: Packet): bool {
+  if (packet.l4 == 0 || !isIcmp(packet.protocol)) return false;
+  return icmp.type(<usize>packet.offset + packet.l4) == (packet.protocol == IP_PROTOCOL_ICMP ? icmp.ECHO_REPLY : icmpv6.ECHO_REPLY);
 }
 
 /** Reports whether the sandbox has the address. Behind an uplink, routers give it IPv6 addresses that the control plane doesn't know. */
