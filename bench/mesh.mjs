@@ -65,14 +65,14 @@ async function prepare() {
   await soon(() => weft("mb", ["sandbox", "create", "--netns", lab.namespacePath(MEMBER), "--service", "web", MEMBER]));
   serveHttp(lab, MEMBER);
   const path = { client: lab.namespacePath(CLIENT), server: lab.namespacePath(MEMBER), daemons };
-  const paths = {
+  const both = {
     [MESH]: { ...path, key: MESH, title: MESH, address: "10.222.1.1", httpPort: HTTP_PORT },
     [STRAIGHT]: { ...path, key: STRAIGHT, title: STRAIGHT, address: "10.222.2.1", httpPort: DIRECT_PORT },
   };
-  for (const { client, address, httpPort } of Object.values(paths)) {
+  for (const { client, address, httpPort } of Object.values(both)) {
     await soon(() => run(inNamespace(client, ["curl", "-sf", "-m", "1", `http://${address}:${httpPort}/`])));
   }
-  return paths;
+  return both;
 }
 
 /**
@@ -140,10 +140,15 @@ export async function soon(work) {
 const pin = (daemons, cores) =>
   Promise.all(daemons.map((pid, n) => run(["taskset", "--all-tasks", "--pid", "--cpu-list", cores[n] ?? "", String(pid)])));
 
+/** Creates them once. */
+export function paths() {
+  prepared ??= Promise.all([prepare(), prepareKernel()]).then(([weft, kernel]) => ({ ...weft, ...kernel }));
+  return prepared;
+}
+
 /** @param {string} subject @param {{ seconds: number }} options */
 export async function measure(subject, { seconds }) {
-  prepared ??= Promise.all([prepare(), prepareKernel()]).then(([weft, kernel]) => ({ ...weft, ...kernel }));
-  const path = /** @type {import("./topology.mjs").Subject} */ ((await prepared)[subject]);
+  const path = /** @type {import("./topology.mjs").Subject} */ ((await paths())[subject]);
   const full = await throughput(path, 1, seconds);
   const paced = await throughput(path, 1, seconds, PACE);
   await pin(path.daemons, ["0", "1"]);

@@ -101,10 +101,15 @@ async function prepareKernel() {
   };
 }
 
+/** Creates them once. */
+export function paths() {
+  prepared ??= Promise.all([prepare(), prepareKernel()]).then(([weft, kernel]) => ({ ...weft, ...kernel }));
+  return prepared;
+}
+
 /** @param {string} subject @param {{ seconds: number }} options */
 export async function measure(subject, { seconds }) {
-  prepared ??= Promise.all([prepare(), prepareKernel()]).then(([weft, kernel]) => ({ ...weft, ...kernel }));
-  const route = /** @type {import("./topology.mjs").Subject} */ ((await prepared)[subject]);
+  const route = /** @type {import("./topology.mjs").Subject} */ ((await paths())[subject]);
   const { gbps, machineSecondsPerGb, daemonSecondsPerGb } = await throughput(route, 1, seconds);
   return { gbps1: gbps, machineSecondsPerGb, ...(route.daemons.length > 0 ? { daemonSecondsPerGb } : {}) };
 }

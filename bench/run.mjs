@@ -1,5 +1,5 @@
-// Runs the benchmarks. Each answers a question. In every round, all subjects of a question are measured in turn (A B A B ...), so that
-// other load on the machine affects all of them. Prints tables and verdicts, and writes everything with the samples to build/bench/.
+// Runs the benchmarks. Each answers a question. In every round, all subjects of a question are measured in random order, so that other
+// load on the machine affects all of them alike. Prints tables and verdicts, and writes everything with the samples to build/bench/.
 //
 //   npm run bench -- --only tcp,rtt --rounds 3 --seconds 3 --kernel
 import { execFileSync } from "node:child_process";
@@ -18,6 +18,7 @@ import * as create from "./create.mjs";
 import * as dns from "./dns.mjs";
 import * as docker from "./docker.mjs";
 import * as encrypted from "./encrypted.mjs";
+import * as fastPath from "./fast-path.mjs";
 import * as fdb from "./fdb.mjs";
 import * as flood from "./flood.mjs";
 import * as forward from "./forward.mjs";
@@ -79,6 +80,7 @@ const OWN_QUESTIONS = {
   mesh,
   relayed,
   routes,
+  fastPath,
   docker,
   rootless,
   machines,
@@ -92,7 +94,7 @@ export const QUESTIONS = { ...PATH_QUESTIONS, ...OWN_QUESTIONS };
 
 const USAGE = `usage: npm run bench -- [--only ${Object.keys(QUESTIONS).join(",")}] [--rounds 3] [--seconds 3] [--kernel]
   --only     which benchmarks to run, separated by commas; default: all
-  --rounds   how often to measure each subject, in turn with the others; default: 3, and 1 for large clusters
+  --rounds   how often to measure each subject, in turn with the others; default: 3, 15 for fast-path, and 1 for large clusters
   --seconds  how long a measurement of throughput or round trips takes
   --kernel   measure only the kernel, without Weft`;
 
@@ -134,6 +136,13 @@ function roundsOf(key, { rounds, areRoundsGiven }) {
   const question = QUESTIONS[/** @type {keyof typeof QUESTIONS} */ (key)];
   return "rounds" in question && !areRoundsGiven ? question.rounds : rounds;
 }
+
+/** @template T @param {readonly T[]} items @returns {T[]} */
+const shuffled = (items) =>
+  items
+    .map((item) => ({ item, rank: Math.random() }))
+    .sort((a, b) => a.rank - b.rank)
+    .map(({ item }) => item);
 
 /** Describes the machine, to put the numbers into context. */
 function machine() {
@@ -192,7 +201,7 @@ async function measureAll(chosen, titles, versions) {
     if (Object.keys(versions).length > 0) console.log(dim(namesAndValues(versions)));
     for (const [key, question] of overPaths) {
       for (let round = 0; round < chosen.rounds; round += 1) {
-        for (const subject of subjects.filter((one) => question.subjects.includes(one.key))) {
+        for (const subject of shuffled(subjects.filter((one) => question.subjects.includes(one.key)))) {
           await take(key, subject.key, round, () => question.measure(subject, chosen));
         }
       }
@@ -203,7 +212,9 @@ async function measureAll(chosen, titles, versions) {
     for (const [key, question] of Object.entries(OWN_QUESTIONS).filter(([name]) => chosen.only.includes(name))) {
       if ("unable" in question && question.unable !== null) say(`${key.padEnd(6)} ${question.unable}`);
       for (let round = 0; round < roundsOf(key, chosen); round += 1) {
-        for (const subject of question.subjects) await take(key, subject, round, () => question.measure(subject, chosen));
+        // Some benchmarks build on their earlier subjects, and use the order in which they name them.
+        const order = "isShuffled" in question ? shuffled(question.subjects) : question.subjects;
+        for (const subject of order) await take(key, subject, round, () => question.measure(subject, chosen));
       }
     }
   }

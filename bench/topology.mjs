@@ -107,7 +107,7 @@ async function kernelContainer(host, name, address, mtu) {
 }
 
 /** @param {string} prefix @param {string} net @param {boolean} offloads @returns {Promise<Subject>} */
-async function kernelOverlay(prefix, net, offloads) {
+export async function kernelOverlay(prefix, net, offloads) {
   await twoHosts(prefix, net);
   for (const [side, own, other] of [
     ["a", 1, 2],
@@ -146,7 +146,7 @@ async function offloadsOff(short, interfaces) {
 }
 
 /** @returns {Promise<Subject>} */
-async function kernelBridge() {
+export async function kernelBridge() {
   await namespace("kl");
   await ip("kl", ["link add bridge0 type bridge", "link set bridge0 up"]);
   await kernelContainer("kl", "kl1", "10.212.0.1", 1500);
