@@ -3,6 +3,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
+import { expectFastPath, forwarded } from "../support/forwarded.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { sequence, servers, transfer } from "../support/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
@@ -35,24 +36,12 @@ afterEach(async () => {
 });
 afterAll(() => lab.dispose());
 
-/** How many packets the kernels and the engines of both hosts have forwarded during this. */
-async function forwarded(during: () => Promise<unknown>): Promise<{ readonly kernel: number[]; readonly engine: number[] }> {
-  const figures = async () => (await Promise.all(cluster.daemons.map((daemon) => daemon.figures()))).map(({ counters }) => counters);
-  const before = await figures();
-  await during();
-  const after = await figures();
-  const count = (name: string): number[] => after.map((counters, i) => Number(counters[name]! - before[i]![name]!));
-  return { kernel: count("kernel-forwarded"), engine: count("tx") };
-}
-
 const sendAll = async (): Promise<void> => {
   for (const address of ADDRESSES.b) await transfer(client!, address, 50);
 };
 
 test.runIf(BY_KERNEL)("the kernels of both hosts forward nearly all packets", async () => {
-  const { kernel, engine } = await forwarded(sendAll);
-  for (const packets of kernel) expect(packets).toBeGreaterThan(1000);
-  for (const packets of engine) expect(packets).toBeLessThan(300);
+  await expectFastPath(cluster.daemons, sendAll);
 });
 
 test.each([
@@ -86,7 +75,7 @@ test("hosts with and without it exchange data in both directions", async () => {
     "the sandboxes reach each other",
     async () => (await client!.execute(["ping", "-c1", "-W1", ADDRESSES.b[0]])).code === 0,
   );
-  const { kernel } = await forwarded(sendAll);
+  const { kernel } = await forwarded(cluster.daemons, sendAll);
   expect(kernel[1]).toBe(0);
   await servers(lab, client!);
   for (const address of ADDRESSES.a) await transfer(server!, address, 20);

@@ -23,6 +23,8 @@ test("sandboxes reach the host, each other and another host, and their interface
   await newer.must("sandbox", "create", "--network", "lab,ip=10.84.0.13", "far");
   const far = await newer.enter("far");
   await servers(lab, far);
+  await newer.must("network", "create", "-d", "overlay", "--opt", "encrypted", "--subnet", "10.85.0.0/24", "secret");
+  await newer.must("service", "create", "--network", "secret", "-p", `${TCP_PORT + 10}:${TCP_PORT}`, "web");
   await started;
   await weft(`cluster join --token ${await newer.must("cluster", "token", "worker", "-q")} 10.97.0.1`);
   const one = await sandbox("one", "--network lab,ip=10.84.0.11");
@@ -36,6 +38,21 @@ test("sandboxes reach the host, each other and another host, and their interface
   await transfer(host, "10.97.0.2", 3);
 
   expect(Number(/eth0: *(\d+)/.exec(await run(`${two} cat /proc/net/dev`))![1])).toBeGreaterThan(3 * BYTES);
-  expect(Number(/kernel-forwarded +(\d+)/.exec(await weft("stats"))?.[1])).toBeGreaterThan(100);
+  const byKernel = async (): Promise<number> => Number(/kernel-forwarded +(\d+)/.exec(await weft("stats"))?.[1]);
+  expect(await byKernel()).toBeGreaterThan(100);
   expect(await weft("info")).toMatch(/^known flows +in the kernel, but not between hosts: that needs Linux 5.13 or newer$/m);
+
+  const member = await sandbox("member", "--network secret,ip=10.85.0.11 --service web");
+  const beside = await sandbox("beside", "--network secret");
+  await run(`${member} ${STREAM} serve 4 ${TCP_PORT} >/run/member 2>&1 &`);
+  await run("until grep -q listening /run/member; do sleep 0.2; done");
+  for (const [path, send] of [
+    ["pings", () => run(`${one} ping -q -c 30 -i 0.01 10.84.0.12`)],
+    ["encrypted", () => run(`${beside} ${STREAM} send 10.85.0.11 ${TCP_PORT} ${BYTES}`)],
+    ["mesh", () => host.must([...STREAM.split(" "), "send", "10.97.0.2", String(TCP_PORT + 10), String(BYTES)])],
+  ] as const) {
+    const before = await byKernel();
+    await send();
+    expect((await byKernel()) - before, path).toBeGreaterThan(30);
+  }
 });

@@ -97,4 +97,9 @@ test("the kernel forwards known flows, between its sandboxes and to another host
   }
   // Before Linux 6.7, an interface doesn't count what bpf_redirect_peer hands to it.
   expect(Number(/eth0: *(\d+)/.exec(await weft("exec two cat /proc/net/dev"))![1])).toBeGreaterThan(40_000_000);
+
+  // Both hosts use the other's second port.
+  expect(await guest.run("ss -Hlun sport = :4790")).toContain("4790");
+  expect((await newer.api.call("node", "Info", {})).secondPortUnanswered).toEqual([]);
+  expect(await weft("info --format '{{len .SecondPortUnanswered}}'")).toMatch(/^0\r?$/m);
 });
