@@ -9,11 +9,14 @@ export interface SecondPort {
   readonly cookie: number;
 }
 
+/** Docker, Calico and flannel may want these later. The last one is no port. */
+const OF_OTHERS = [4789, 8472, 65536];
+
 let cookie = 0;
 
 /** The cookie is the same until the host reboots, so that other hosts' datagrams still arrive when the daemon restarts. */
 export function secondPortOf(vxlanPort: number): SecondPort | null {
-  if (vxlanPort === 65535) return null;
+  if (OF_OTHERS.includes(vxlanPort + 1)) return null;
   if (cookie === 0) {
     const lifetime = `${readFileSync("/proc/sys/kernel/random/boot_id", "utf8")} ${readlinkSync("/proc/self/ns/net")}`;
     cookie = 1 + (createHash("sha256").update(lifetime).digest().readUInt32BE(0) % KNOWN_COOKIE_MAX);
