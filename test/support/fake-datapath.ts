@@ -94,6 +94,7 @@ export class FakeDatapath extends MemoryDatapath implements DatapathService {
       cipher: { by: "native", reason: "self-test passed" },
       knownFlows: { by: "engine", reason: "switched off by datapath.kernel" },
       knownFlowsExceptions: [],
+      secondPortUnanswered: [],
     };
   }
 
