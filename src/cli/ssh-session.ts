@@ -50,8 +50,8 @@ const hasId = (map: string): boolean =>
     .some(([first = 0, , count = 0]) => first <= FORWARDER_ID && FORWARDER_ID < first + count);
 
 /**
- * Reports whether `endSession` has ended the forwarder. Weft and Node may be installed where only root can read, so the forwarder gets its code in a
- * variable, and Node by the link in /proc.
+ * Reports whether `endSession` has ended the forwarder. Weft and Node may be installed where only root can read, so the forwarder gets its
+ * code in a variable, and Node by the link in /proc.
  */
 async function runForwarder(session: CliSession, sandbox: Sandbox__Output, hello: Hello): Promise<boolean> {
   const { client } = session;

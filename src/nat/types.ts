@@ -2,8 +2,8 @@
 // turns it into rules. It contains no names of sandboxes or networks.
 
 import type { Protocol } from "../net/port-spec.ts";
+import type { SecondPort } from "../net/second-port.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
-import type { SecondPort } from "../netns/second-port.ts";
 
 /**
  * How one address family of a network is connected to the outside (com.docker.network.bridge.gateway_mode_ipv4, _ipv6):

@@ -1,6 +1,6 @@
 // Known flows in the kernel (native/src/kernel), for the data path.
 
-import type { SecondPort } from "../netns/second-port.ts";
+import type { SecondPort } from "../net/second-port.ts";
 import { type Native, native } from "./native.ts";
 import { prepareVeths } from "./veths.ts";
 

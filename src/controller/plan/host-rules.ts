@@ -6,9 +6,9 @@
 import { SECOND_PORT } from "../../cluster/features.ts";
 import { callAddresses, isAtOwnAddresses } from "../../cluster/sites.ts";
 import type { Departure, NatPlan, OwnAddress, Publication, RelayedPorts, Station } from "../../nat/types.ts";
+import { secondPortOf } from "../../net/second-port.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
-import { secondPortOf } from "../../netns/second-port.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import type { ReachedHost } from "../state/tracked-rows.ts";
