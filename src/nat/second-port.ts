@@ -6,8 +6,8 @@
 //             firewalls judge it. These are packets of flows that the kernel doesn't know at the moment
 //   tunnels   (guards.ts) keeps other programs and containers from sending such datagrams to other hosts
 //
-// Both only serve hosts that have the last rule. From others, a container could try one cookie after another. Everything else on the port
-// stays as it is, so another program may have it.
+// The first two chains only accept hosts that have the `tunnels` rule. On other hosts, a container could guess the cookie by brute force.
+// No rule changes other traffic on the port.
 import { PIECE_ASKED_SECOND, PIECE_ASKS_SECOND, PIECE_FLAG } from "../../wasm/shared/abi.ts";
 import { type Collection, chain, collection } from "./table.ts";
 import type { NatPlan } from "./types.ts";
