@@ -20,7 +20,7 @@
 //                      └─ all else ────> other programs' filters, the host's firewall, the engine's socket
 //
 // The kernel's own VXLAN device isn't used, because it can't share its UDP port with the engine's sockets. But GRO only merges segments on
-// a port that has such a device. So TCP goes to the next port if the other host accepts that, with its cookie in VXLAN's reserved bits
+// a port that has such a device. So TCP goes to a second port if the other host accepts that, with its cookie in VXLAN's reserved bits
 // (wasm/tables/second-port.ts).
 //
 // The engine has judged each flow here. The table has what it did with a packet, and these programs repeat that for packets that differ in
@@ -392,9 +392,11 @@ struct outer {
   (BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 | BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN) | \
    BPF_F_ADJ_ROOM_ENCAP_L2_ETH)
 #define HAS_VNI NETWORK32(0x08000000)
+/** As in wasm/shared/abi.ts. */
+#define SECOND_PORT_DISTANCE 10000
 
 INLINE __u16 second_port(const struct verdict *verdict) {
-  return NETWORK16((__u16)(NETWORK16(verdict->udp_port) + 1));
+  return NETWORK16((__u16)(NETWORK16(verdict->udp_port) + SECOND_PORT_DISTANCE));
 }
 
 /** Sends a known frame to another host. */

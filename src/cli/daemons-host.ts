@@ -2,7 +2,7 @@
 // doesn't see them, and must not conclude that they are gone.
 import { readdirSync, statSync } from "node:fs";
 import { unavailable } from "../base/errors.ts";
-import { bootId } from "../netns/host.ts";
+import { bootId } from "../base/lifetime.ts";
 import type { CliSession } from "./session.ts";
 
 /** Without permission, it is unknown. */

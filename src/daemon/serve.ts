@@ -3,6 +3,7 @@ import { resolve } from "node:path";
 import { allHandlers } from "../api/handlers.ts";
 import type { NodeFacts } from "../api/node.ts";
 import { type ApiServer, startApi } from "../api/server.ts";
+import { bootId } from "../base/lifetime.ts";
 import type { Logger } from "../base/log.ts";
 import { type ClusterFigures, type ServiceFigures, serveMetrics } from "../base/metrics.ts";
 import { documentPath } from "../base/paths.ts";
@@ -15,7 +16,7 @@ import type { DoorAdmin } from "../doors/doors.ts";
 import type { Faults } from "../faults/faults.ts";
 import type { Keys } from "../keys/service.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
-import { bootId, isHiddenFromHost, sharesMountsWithHost } from "../netns/host.ts";
+import { isHiddenFromHost, sharesMountsWithHost } from "../netns/host.ts";
 import type { Teardown } from "./teardown.ts";
 import type { HostUnderlay } from "./underlay.ts";
 

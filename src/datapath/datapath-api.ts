@@ -30,7 +30,7 @@ export interface DatapathOptions {
   readonly wholeFrames?: boolean;
   /** Whether the kernel forwards known flows between sandboxes of this host, if it can; the default is false. */
   readonly kernel?: boolean;
-  /** Whether known TCP between hosts can use the next UDP port (wasm/tables/second-port.ts); the default is false. */
+  /** Whether known TCP between hosts can use a second UDP port (wasm/tables/second-port.ts); the default is false. */
   readonly secondPort?: boolean;
   /** How many Mbit/s of ESP this host relays for others, shared equally among those that are busy. 0 or absent: none. */
   readonly relayMbit?: number;

@@ -13,10 +13,10 @@
 // For IPv4 the kernel takes any number except 0 as "on". Weft writes 2, so an interface that another program switches on later, by writing
 // 1, can be recognised. A file in the state directory records what is about to be opened, so nothing is forgotten in a crash. The record is
 // valid for one boot and one network namespace, because the switches then start with other values.
-import { readFileSync, readlinkSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { cannotWrite } from "../base/errors.ts";
-import { OWN_NAMESPACE } from "../base/paths.ts";
+import { namespaceLifetime } from "../base/lifetime.ts";
 import type { LinkInfo } from "../ports/native.ts";
 import { IPV6_ALL, readSwitch, recorded, switchingOn, switchOff, type Values, writeSwitch } from "./switches.ts";
 import type { Families, Opened } from "./types.ts";
@@ -33,9 +33,6 @@ type Family = (typeof FAMILIES)[number];
 
 const switchOf = (family: Family, name: string): string =>
   family === "ipv4" ? `ipv4/conf/${name}/forwarding` : `ipv6/conf/${name}/force_forwarding`;
-
-/** Identifies the boot and the network namespace that a record is valid for. */
-const lifetime = (): string => `${readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim()} ${readlinkSync(OWN_NAMESPACE)}`;
 
 interface Kept {
   readonly life: string;
@@ -241,7 +238,7 @@ export class Forwarding {
     } catch {
       return; // there is no record, or it is damaged
     }
-    if (kept.life !== lifetime()) return;
+    if (kept.life !== namespaceLifetime()) return;
     this.#written = text; // a daemon that restarts doesn't have to write, which may be impossible
     if (kept.opened === undefined) {
       this.#outdated = kept.before;
@@ -270,7 +267,7 @@ export class Forwarding {
   /** Stores the record. Call this before anything is opened. */
   #keep(before: Values, opened: Readonly<Record<Family, Values>>): void {
     const isEmpty = [before, opened.ipv4, opened.ipv6].every((values) => Object.keys(values).length === 0);
-    const kept: Kept = { life: lifetime(), before, opened };
+    const kept: Kept = { life: namespaceLifetime(), before, opened };
     this.#before = before;
     this.#opened = opened;
     const text = isEmpty ? null : JSON.stringify(kept);

@@ -36,10 +36,10 @@ export const secondPortGuard = ({ secondPort }: Pick<NatPlan, "secondPort">): st
 
 export function secondPortChains({ secondPort }: Pick<NatPlan, "secondPort">): string[] {
   if (secondPort === undefined) return [];
-  const { port, cookie } = secondPort;
+  const { port, first, cookie } = secondPort;
   const match = (word: number): string => `udp dport ${port} ${FLAGS} ${word} ip saddr @askers4`;
   // Versions of nft differ in what they do to UDP's checksum, so it is removed last.
-  const toEngine = `@th,16,16 set ${port - 1} @th,48,16 set 0`;
+  const toEngine = `@th,16,16 set ${first} @th,48,16 set 0`;
   return [
     ...chain(
       "second",

@@ -1,25 +1,26 @@
-// This host's second UDP port for known flows (wasm/tables/second-port.ts).
+// The second UDP port for the fast path (wasm/tables/second-port.ts).
 import { createHash } from "node:crypto";
-import { readFileSync, readlinkSync } from "node:fs";
-import { KNOWN_COOKIE_MAX } from "../../wasm/shared/abi.ts";
+import { KNOWN_COOKIE_MAX, SECOND_PORT_DISTANCE } from "../../wasm/shared/abi.ts";
+import { namespaceLifetime } from "../base/lifetime.ts";
 
 export interface SecondPort {
   readonly port: number;
+  /** The VXLAN port that it belongs to. */
+  readonly first: number;
   /** What other hosts put into their datagrams to that port. */
   readonly cookie: number;
 }
 
-/** Docker, Calico and flannel may want these later. The last one is no port. */
-const OF_OTHERS = [4789, 8472, 65536];
+/** Returns the second port of a host with this VXLAN port. Null: the VXLAN port is too high to have one. */
+export const secondPortNumber = (vxlanPort: number): number | null =>
+  vxlanPort + SECOND_PORT_DISTANCE > 65535 ? null : vxlanPort + SECOND_PORT_DISTANCE;
 
 let cookie = 0;
 
-/** The cookie is the same until the host reboots, so that other hosts' datagrams still arrive when the daemon restarts. */
+/** This host's. The cookie is the same until the host reboots, so that other hosts' datagrams still arrive when the daemon restarts. */
 export function secondPortOf(vxlanPort: number): SecondPort | null {
-  if (OF_OTHERS.includes(vxlanPort + 1)) return null;
-  if (cookie === 0) {
-    const lifetime = `${readFileSync("/proc/sys/kernel/random/boot_id", "utf8")} ${readlinkSync("/proc/self/ns/net")}`;
-    cookie = 1 + (createHash("sha256").update(lifetime).digest().readUInt32BE(0) % KNOWN_COOKIE_MAX);
-  }
-  return { port: vxlanPort + 1, cookie };
+  const port = secondPortNumber(vxlanPort);
+  if (port === null) return null;
+  cookie ||= 1 + (createHash("sha256").update(namespaceLifetime()).digest().readUInt32BE(0) % KNOWN_COOKIE_MAX);
+  return { port, first: vxlanPort, cookie };
 }

@@ -24,14 +24,6 @@ export function checkPrivileges(): void {
   }
 }
 
-let boot = "";
-
-/** Changes with each boot of the host. */
-export function bootId(): string {
-  boot ||= readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
-  return boot;
-}
-
 /** Throws if TAPs can't be created. */
 export function checkTun(): void {
   try {

@@ -36,7 +36,7 @@ function send(engine: Engine, ms: number, payload = SEGMENT): { question: Uint8A
   const sent = engine.run([{ port: TAP, frame: frameOf(payload) }]);
   expect(sent.filter(({ destinationPort }) => destinationPort === 4789)).toHaveLength(1);
   expect(engine.lawDifference()).toBe(0);
-  const question = sent.find(({ destinationPort }) => destinationPort === 4790)?.datagrams[0]?.slice();
+  const question = sent.find(({ destinationPort }) => destinationPort === 14789)?.datagrams[0]?.slice();
   return { question, cookies: takeKnown(engine).map(({ cookie }) => cookie) };
 }
 

@@ -83,7 +83,7 @@ async function expectAllEncrypted(during: () => Promise<unknown>): Promise<void>
   await cluster.hosts[0]!.must(["python3", "-c", SEND, "0", addressOf(1), "9", "00"]);
   await capture.until(/\.9: UDP/);
   await capture.end();
-  expect(capture.stdout).not.toMatch(/Flags \[|echo re|\.4790/);
+  expect(capture.stdout).not.toMatch(/Flags \[|echo re|\.14789/);
 }
 
 describe.runIf(BY_KERNEL)("a routed network inside VXLAN", () => {

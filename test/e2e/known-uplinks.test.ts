@@ -94,7 +94,7 @@ describe.skipIf(world().underlay === "ipv6")("on an uplink", () => {
   });
 
   test("another daemon of the host leaves them alone, and says so", async () => {
-    const other = await Daemon.start(lab, uplink, { underlayAddress: addressOf(1), vxlanPort: 4792, args: KERNEL });
+    const other = await Daemon.start(lab, uplink, { underlayAddress: addressOf(1), vxlanPort: 4790, args: KERNEL });
     expect(await other.must("info")).toMatch(/^known flows +in the kernel, but not between hosts: another daemon of this host does that$/m);
     await known();
     await other.sigterm();

@@ -102,7 +102,7 @@ describe.runIf(BY_KERNEL)("the second port", () => {
       const packet = ipv4({ source: "10.84.0.99", destination: SERVER }, udp({ source: 7101, destination: 7100 }, Buffer.from(text)));
       const datagram = Buffer.from(vxlan(vni, ethernet({ source: "02:00:00:00:00:99", destination: MAC }, packet)));
       datagram.writeUIntBE(bits, 1, 3);
-      return cluster.hosts[0]!.execute([...by, "python3", "-c", SEND, addressOf(1), "4790", datagram.toString("hex")]);
+      return cluster.hosts[0]!.execute([...by, "python3", "-c", SEND, addressOf(1), "14789", datagram.toString("hex")]);
     };
     await send("none", 0);
     await send("device", 0, 0);
@@ -117,8 +117,8 @@ describe.runIf(BY_KERNEL)("the second port", () => {
   });
 
   test.each([
-    ["the receiver's firewall", () => drop(cluster.hosts[1]!, "input priority 0; udp dport 4790")],
-    ["a security group", () => drop(cluster.link, "forward priority 0; udp dport 4790", "bridge")],
+    ["the receiver's firewall", () => drop(cluster.hosts[1]!, "input priority 0; udp dport 14789")],
+    ["a security group", () => drop(cluster.link, "forward priority 0; udp dport 14789", "bridge")],
   ])("is given up when %s closes it under a connection, and `weft doctor` says so", async (_, close) => {
     const stream = transfer(client!, SERVER, 600);
     await kernelForwards(b!);
@@ -126,7 +126,7 @@ describe.runIf(BY_KERNEL)("the second port", () => {
     await stream;
     await eventually("the first port is used", async () => !(await isMerged()) && (await unanswered()).length > 0);
     expect((await cluster.hosts[0]!.execute([WEFT, "--socket", a!.socket, "doctor"])).stdout.replaceAll(/\s+/g, " ")).toContain(
-      `host b (${addressOf(1)}) doesn't answer on UDP port 4790`,
+      `host b (${addressOf(1)}) doesn't answer on UDP port 14789`,
     );
     await reopen();
     await askAgain();
@@ -134,12 +134,12 @@ describe.runIf(BY_KERNEL)("the second port", () => {
 
   test("is free when the daemon has ended, and another program that has it gets none of the traffic", async () => {
     await b!.sigterm();
-    const other = lab.background(cluster.hosts[1]!, ["python3", "-c", LISTEN, "4790"]);
+    const other = lab.background(cluster.hosts[1]!, ["python3", "-c", LISTEN, "14789"]);
     await other.until(/listening/);
     await b!.start();
     await eventually("the sandboxes reach each other", async () => (await client!.execute(["ping", "-c1", "-W1", SERVER])).code === 0);
     await transfer(client!, SERVER, 200);
-    await cluster.hosts[0]!.must(["python3", "-c", SEND, addressOf(1), "4790", Buffer.from("its own").toString("hex")]);
+    await cluster.hosts[0]!.must(["python3", "-c", SEND, addressOf(1), "14789", Buffer.from("its own").toString("hex")]);
     await other.until(/its own/);
     expect(other.stdout).not.toContain("\\x08");
     await other.end();
@@ -149,6 +149,6 @@ describe.runIf(BY_KERNEL)("the second port", () => {
     await b!.sigterm();
     await b!.start(["--set", "datapath.kernel=true", "--set", "datapath.secondPort=false"]);
     await eventually("the host is silent", async () => !(await isMerged()) && (await unanswered()).length > 0);
-    expect(await cluster.hosts[1]!.must(["ss", "-Hlun", "sport = :4790"])).toBe("");
+    expect(await cluster.hosts[1]!.must(["ss", "-Hlun", "sport = :14789"])).toBe("");
   });
 });

@@ -99,7 +99,7 @@ test("the kernel forwards known flows, between its sandboxes and to another host
   expect(Number(/eth0: *(\d+)/.exec(await weft("exec two cat /proc/net/dev"))![1])).toBeGreaterThan(40_000_000);
 
   // Both hosts use the other's second port.
-  expect(await guest.run("ss -Hlun sport = :4790")).toContain("4790");
+  expect(await guest.run("ss -Hlun sport = :14789")).toContain("14789");
   expect((await newer.api.call("node", "Info", {})).secondPortUnanswered).toEqual([]);
   expect(await weft("info --format '{{len .SecondPortUnanswered}}'")).toMatch(/^0\r?$/m);
 });

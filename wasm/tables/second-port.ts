@@ -1,4 +1,4 @@
-// Which VTEPs accept known flows on their second port, which is the next one after their VXLAN port.
+// Which VTEPs accept known flows on their second port, which is their VXLAN port + SECOND_PORT_DISTANCE.
 //
 // A kernel only merges the TCP segments inside VXLAN (GRO) on a port where one of its own VXLAN devices listens, and the engine has the
 // first port. So the second has a device that receives nothing. Only the kernel's programs send there, and only while the VTEP answers:
@@ -12,7 +12,7 @@
 // The kernel returns each flow to the engine once a second. That is when questions are sent, so idle hosts send none.
 //
 // @ts-nocheck: AssemblyScript's decorators
-import { KNOWN_COOKIE_MAX, KNOWN_UNANSWERED } from "../shared/abi";
+import { KNOWN_COOKIE_MAX, KNOWN_UNANSWERED, SECOND_PORT_DISTANCE } from "../shared/abi";
 import { SECOND_PORTS, SECOND_PORTS_LENGTH } from "../shared/layout";
 import { VTEP_MAX } from "../shared/limits";
 import * as piece from "../wire/piece";
@@ -62,12 +62,13 @@ export function enable(on: bool): void {
  * it is reached.
  */
 export function cookieOf(vtep: u32, port: u32, address: usize, udpPort: u32): u32 {
-  if (!enabled || udpPort == 0xffff) return 0;
+  const second = udpPort + <u32>SECOND_PORT_DISTANCE;
+  if (!enabled || second > 0xffff) return 0;
   const entry = at(vtep);
   const now = clock.quarters();
   if (now >= entry.askAt) {
     const question = unguessable.next();
-    if (post(runs.select(vtep, 0, port, address, udpPort + 1, 0), piece.ASKS_SECOND, question)) {
+    if (post(runs.select(vtep, 0, port, address, second, 0), piece.ASKS_SECOND, question)) {
       txUnderlay(port);
       entry.question = question;
       entry.askedAt = now;

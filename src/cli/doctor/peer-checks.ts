@@ -8,6 +8,7 @@ import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
 import { WeftError } from "../../base/errors.ts";
 import { INTERNET_MTU } from "../../net/internet-mtu.ts";
 import { isRoamingAddress } from "../../net/roaming-address.ts";
+import { secondPortNumber } from "../../net/second-port.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
 import { innerLength, outerLength } from "../../net/tunnel-length.ts";
 import type { EchoOutcome } from "../../ports/native.ts";
@@ -130,7 +131,7 @@ async function secondPorts({ info, peers, hosts }: Answers): Promise<Finding[] |
   const silent = hosts.filter(({ address }) => info.secondPortUnanswered.includes(address));
   if (silent.length === 0) return null;
   return silent.map(({ name, address }) => {
-    const port = (peers.find((peer) => peer.address === address)?.port ?? info.vxlanPort) + 1;
+    const port = secondPortNumber(peers.find((peer) => peer.address === address)?.port ?? info.vxlanPort);
     return note(
       `host ${name} (${address}) doesn't answer on UDP port ${port}, so bulk TCP to it may have only half of the possible throughput`,
       `allow UDP ${port} from the cluster's hosts in its firewall and security group; it also needs this version of Weft, with \`datapath.secondPort\``,

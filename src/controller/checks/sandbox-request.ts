@@ -3,9 +3,9 @@
 import { hostname as hostName } from "node:os";
 import { isAbsolute, join } from "node:path";
 import { addressInUse, forbidden, invalidArgument, notFound } from "../../base/errors.ts";
+import { bootId } from "../../base/lifetime.ts";
 import { OWN_NAMESPACE } from "../../base/paths.ts";
 import { shortId } from "../../base/text.ts";
-import { bootId } from "../../netns/host.ts";
 import { requestedWords } from "../../policy/words.ts";
 import type { Id, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { checkSettings } from "../../records/settings.ts";

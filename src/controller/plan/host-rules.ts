@@ -6,7 +6,7 @@
 import { SECOND_PORT } from "../../cluster/features.ts";
 import { callAddresses, isAtOwnAddresses } from "../../cluster/sites.ts";
 import type { Departure, NatPlan, OwnAddress, Publication, RelayedPorts, Station } from "../../nat/types.ts";
-import { secondPortOf } from "../../net/second-port.ts";
+import { secondPortNumber, secondPortOf } from "../../net/second-port.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
@@ -177,8 +177,8 @@ function keyedPlaces(node: ReachedHost, self: ReachedHost | undefined): HostSock
     const tunnels = isAtOwnAddresses(node, self) ? node.addresses.map((address) => keyed(address, node.vxlanPort)) : [];
     // Kubernetes nodes have no port for calls.
     const calls = node.clusterPort === 0 ? [] : callAddresses(node, self).map(({ address, clusterPort }) => keyed(address, clusterPort));
-    const hasSecond = node.features?.includes(SECOND_PORT) === true && node.vxlanPort < 65535 && self?.vxlanPort !== 65535;
-    const seconds = tunnels.flatMap(({ place }) => (hasSecond && !isIpv6(place.address) ? [keyed(place.address, place.port + 1)] : []));
+    const second = node.features?.includes(SECOND_PORT) ? secondPortNumber(node.vxlanPort) : null;
+    const seconds = tunnels.flatMap(({ place }) => (second !== null && !isIpv6(place.address) ? [keyed(place.address, second)] : []));
     places = { self, tunnels, seconds, calls };
     knownPlaces.set(node, places);
   }

@@ -1,11 +1,11 @@
 // Finds, lists and shows sandboxes.
 import { join } from "node:path";
 import { alreadyExists, notFound } from "../../base/errors.ts";
+import { bootId } from "../../base/lifetime.ts";
 import { OWN_NAMESPACE } from "../../base/paths.ts";
 import { shortId } from "../../base/text.ts";
 import { isOfHost } from "../../cluster/rows.ts";
 import { bareAddress } from "../../net/text.ts";
-import { bootId } from "../../netns/host.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { sharedWith } from "../../records/stack.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";

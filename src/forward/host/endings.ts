@@ -5,7 +5,7 @@
 // since boot, which setting the clock doesn't change.
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { bootId } from "../../netns/host.ts";
+import { bootId } from "../../base/lifetime.ts";
 import { processOf } from "../../netns/process.ts";
 
 const FOLDER = "ended-grants";
