@@ -91,13 +91,16 @@ interface Factory {
 // Each of the following functions creates a group of metrics, and returns the function that sets them. They are reset before that.
 
 function engineMetrics({ counter, gauge }: Factory): (stats: MetricsFigures) => void {
-  const engine = counter("engine_total", "Counters of the engine, in packets unless the name says otherwise", ["counter"]);
+  const engine = counter("engine_total", "Packet engine counters, in packets unless the name says otherwise", ["counter"]);
   const drops = counter("drops_total", "Packets dropped, by reason", ["reason"]);
   const ports = Object.entries(PORT_FIGURES).map(
     ([name, key]) =>
-      [key, counter(`port_${name}_total`, `${name.replace("_", " ")} of a port, from the engine's view`, ["port", "interface"])] as const,
+      [
+        key,
+        counter(`port_${name}_total`, `${name.replace("_", " ")} of a port, as seen by the packet engine`, ["port", "interface"]),
+      ] as const,
   );
-  const rebuilds = counter("engine_rebuilds_total", "How often the engine was rebuilt after a trap");
+  const rebuilds = counter("engine_rebuilds_total", "Packet engine restarts after a WebAssembly trap");
   const mended = counter("audit_mended_total", "Table entries that audits repaired");
   const law = gauge("law_difference", "Packets received minus those accounted for: anything but 0 is a bug");
   return (stats) => {
@@ -119,8 +122,8 @@ function serviceMetrics({ counter, gauge }: Factory): (services: readonly Servic
   );
   const openFlows = gauge("service_open", "Open connections of a service's member", ["service", "member", "host"]);
   const serving = gauge("service_serving", "Whether a service's member receives new connections", ["service", "member", "host"]);
-  const servingMembers = gauge("service_members_serving", "How many members of a service receive new connections", ["service"]);
-  const sleepingMembers = gauge("service_members_asleep", "How many members of a service sleep until a client calls", ["service"]);
+  const servingMembers = gauge("service_members_serving", "Number of service members that receive new connections", ["service"]);
+  const sleepingMembers = gauge("service_members_asleep", "Number of service members that are asleep until a client connects", ["service"]);
   return (services) => {
     for (const { service, members: figures } of services) {
       servingMembers.set({ service }, figures.filter(({ serves }) => serves).length);
@@ -136,11 +139,11 @@ function serviceMetrics({ counter, gauge }: Factory): (services: readonly Servic
 }
 
 function hostMetrics({ counter, gauge }: Factory): (source: MetricsSource) => void {
-  const refused = counter("refused_total", "Connections and names refused, by the list or policy that refused them", ["by"]);
+  const refused = counter("refused_total", "Connections and DNS lookups refused, by allowlist or policy", ["by"]);
   const networks = gauge("networks", "Number of networks");
   const sandboxes = gauge("sandboxes", "Number of sandboxes");
-  const reclaimed = counter("ipam_reclaimed_total", "Leaked addresses and pools that reconciliations released");
-  const waiting = gauge("ipam_waiting", "Addresses and pools waiting to be released, because their IPAM plugins don't answer");
+  const reclaimed = counter("ipam_reclaimed_total", "Leaked addresses and pools released by reconciliation");
+  const waiting = gauge("ipam_waiting", "Addresses and pools waiting to be released, because their IPAM plugins don't respond");
   return (source) => {
     for (const [by, count] of source.refused?.() ?? []) refused.inc({ by }, count);
     const sizes = source.sizes();
@@ -153,8 +156,8 @@ function hostMetrics({ counter, gauge }: Factory): (source: MetricsSource) => vo
 
 function clusterMetrics({ gauge }: Factory): (cluster: ClusterFigures | null) => void {
   const nodes = gauge("cluster_nodes", "Hosts of the cluster, by their state as seen from this host", ["state"]);
-  const revision = gauge("cluster_revision", "Revision of the cluster's store that this host has");
-  const behind = gauge("cluster_behind_seconds", "Seconds since a manager confirmed that revision");
+  const revision = gauge("cluster_revision", "Revision of this host's copy of the cluster state");
+  const behind = gauge("cluster_behind_seconds", "Seconds since a manager confirmed this host's copy of the cluster state");
   return (cluster) => {
     for (const [state, count] of Object.entries(cluster?.nodes ?? {})) nodes.set({ state }, count);
     revision.set(cluster?.revision ?? 0);

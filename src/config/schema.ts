@@ -47,8 +47,8 @@ const location = z
   .refine((text) => !text.startsWith("~"), { error: 'must not start with "~", which only shells expand: write the whole path' });
 
 export const schema = z.strictObject({
-  stateDir: location.default(DEFAULT_STATE_DIR).describe("folder for everything that must survive a restart"),
-  socket: location.default(DEFAULT_SOCKET).describe("Unix socket of the API; must be the same path as in systemd's weft.socket"),
+  stateDir: location.default(DEFAULT_STATE_DIR).describe("directory for persistent state"),
+  socket: location.default(DEFAULT_SOCKET).describe("API socket; must match systemd's weft.socket"),
   nodeName: z
     .string()
     .regex(NODE_NAME, { error: "must only contain letters, digits, _ . and -, and have at most 63 characters" })
@@ -58,18 +58,16 @@ export const schema = z.strictObject({
     .array(address)
     .max(2)
     .default([])
-    .describe(
-      "this host's addresses for VXLAN, at most one IPv4 and one IPv6 address; if not set, the host chooses one when it joins a cluster",
-    ),
-  vxlanPort: port.default(VXLAN_PORT).describe("UDP port of VXLAN"),
+    .describe("local VXLAN addresses, at most one IPv4 and one IPv6; empty: chosen when the host joins a cluster"),
+  vxlanPort: port.default(VXLAN_PORT).describe("UDP port for VXLAN"),
   cluster: z
     .strictObject({
-      port: port.default(CLUSTER_PORT).describe("TCP and UDP port that the hosts of a cluster use to talk to each other"),
-      managers: z.array(manager).default([]).describe("more managers to try if none of the known ones answers: names or addresses"),
+      port: port.default(CLUSTER_PORT).describe("TCP and UDP port for cluster control traffic"),
+      managers: z.array(manager).default([]).describe("names or addresses of fallback managers, tried if no known manager responds"),
       etcdPeerPort: port
         .default(ETCD_PEER_PORT)
-        .describe("TCP port for the members of the etcd that `weft cluster init --store managed-etcd` creates; applies to all managers"),
-      etcdClientPort: port.default(ETCD_CLIENT_PORT).describe("TCP port at which managers reach that etcd"),
+        .describe("peer port of the managed etcd (`--store managed-etcd`); applies to all managers"),
+      etcdClientPort: port.default(ETCD_CLIENT_PORT).describe("client port of the managed etcd"),
     })
     .prefault({}),
   docker: z
@@ -78,26 +76,19 @@ export const schema = z.strictObject({
         .nullable()
         .default(null)
         .describe(
-          `socket on which Docker finds Weft as a driver, such as ${DOCKER_PLUGIN}; its name is the driver's; null: only that of weft-docker.socket`,
+          `Docker plugin socket, such as ${DOCKER_PLUGIN}; its file name is the driver name; null: only systemd's weft-docker.socket`,
         ),
-      api: location.default(DOCKER_API).describe("socket of Docker's API, used to find out the names of containers, and to let them sleep"),
-      firewall: z
-        .boolean()
-        .default(true)
-        .describe("whether Weft keeps a chain in iptables that exempts its networks from Docker's DROP policy"),
+      api: location.default(DOCKER_API).describe("Docker's API socket, used to look up container names and for sleep"),
+      firewall: z.boolean().default(true).describe("maintain an iptables chain that exempts Weft's networks from Docker's DROP policy"),
     })
     .prefault({}),
-  podman: z
-    .strictObject({ api: location.default(PODMAN_API).describe("socket of podman's API, used to let containers sleep") })
-    .prefault({}),
+  podman: z.strictObject({ api: location.default(PODMAN_API).describe("podman's API socket, used for sleep") }).prefault({}),
   kubernetes: z
     .strictObject({
       config: location
         .nullable()
         .default(null)
-        .describe(
-          "makes this host a Kubernetes node with Weft's network: path of a kubeconfig file, or pod, which means the account of the daemon's pod; null: no node",
-        ),
+        .describe("enables Kubernetes networking: the path of a kubeconfig file, or `pod` to use the daemon pod's service account"),
       podCidrs: z
         .array(z.union([z.cidrv4(), z.cidrv6()], { error: 'must be a subnet: "10.244.0.0/16"' }))
         .min(1)
@@ -105,58 +96,56 @@ export const schema = z.strictObject({
           error: "must have at most one subnet of each family",
         })
         .default(["10.244.0.0/16"])
-        .describe("the subnets of all pods, at most one of each family: the same as --cluster-cidr of kube-controller-manager"),
+        .describe("pod subnets, at most one per IP family; must match kube-controller-manager's --cluster-cidr"),
       encapsulate: z
         .enum(["auto", "always", "never"])
         .default("auto")
-        .describe("whether packets between nodes travel inside VXLAN: auto (only where packets don't arrive without it), always, or never"),
-      vni: z.int().min(1).max(VNI_MAX).default(1).describe("VXLAN network identifier for these packets, the same on all nodes"),
-      cniLists: folder.default("/etc/cni/net.d").describe("folder where container runtimes look for CNI's configuration"),
-      cniPlugins: folder.default("/opt/cni/bin").describe("folder where container runtimes look for CNI's plugins"),
+        .describe("use VXLAN between nodes: always, never, or auto (only where direct routing fails)"),
+      vni: z.int().min(1).max(VNI_MAX).default(1).describe("VNI for pod traffic; must match on all nodes"),
+      cniLists: folder.default("/etc/cni/net.d").describe("CNI configuration directory"),
+      cniPlugins: folder.default("/opt/cni/bin").describe("CNI plugin directory"),
     })
     .prefault({}),
-  resolvConf: location.default("/etc/resolv.conf").describe("file with the DNS servers for names that Weft doesn't know"),
+  resolvConf: location.default("/etc/resolv.conf").describe("file that lists the upstream DNS servers"),
   bridge: z
     .strictObject({
-      enabled: z.boolean().default(true).describe("whether the network `bridge` exists, for sandboxes without --network"),
+      enabled: z.boolean().default(true).describe("create the default network `bridge`, for sandboxes without --network"),
       interfaceName: z
         .string()
         .regex(INTERFACE_NAME, { error: "must be the name of an interface: at most 15 letters, digits, _ . and -" })
         .nullable()
         .default(null)
-        .describe("name of the gateway's interface on the host; null: the first free name of weft0, weft1, ..."),
+        .describe("its gateway interface on the host; null: the first unused of weft0, weft1, ..."),
       ipv4: z
         .cidrv4({ error: 'must be an address and a length: "10.9.0.1/16"' })
         .nullable()
         .default(null)
-        .describe("the gateway's address with the length of the subnet; null: a subnet from a default pool"),
+        .describe("its IPv4 gateway in CIDR notation; null: a subnet from a default pool"),
       ipv6: z
         .cidrv6({ error: 'must be an address and a length: "fd00:9::1/64"' })
         .nullable()
         .default(null)
-        .describe("the same for IPv6; null: a unique local subnet, if enableIpv6 is true"),
-      enableIpv6: z.boolean().default(false).describe("whether the network has IPv6"),
-      icc: z.boolean().default(true).describe("whether its sandboxes can reach each other"),
-      masquerade: z.boolean().default(true).describe("whether its sandboxes use the host's address for outbound connections"),
+        .describe("its IPv6 gateway in CIDR notation; null: a unique local subnet"),
+      enableIpv6: z.boolean().default(false).describe("enable IPv6 on it"),
+      icc: z.boolean().default(true).describe("allow traffic between its sandboxes"),
+      masquerade: z.boolean().default(true).describe("masquerade its outbound traffic"),
       mtuBytes: z
         .int()
         .min(MTU_MIN)
         .max(MTU_MAX)
         .default(BRIDGE_MTU_BYTES)
-        .meta({ description: "size of its largest IP packet", defaultText: "1500, without root 65520" }),
+        .meta({ description: "its MTU", defaultText: "1500, without root 65520" }),
     })
     .prefault({}),
   egress: z
     .boolean()
     .default(true)
-    .describe(
-      "whether sandboxes that are only on overlays can reach outside addresses, through this host's address on the overlay or through the network weft_gwbridge",
-    ),
-  metrics: hostPort.nullable().default(null).describe("host:port on which Prometheus metrics are served; null: none"),
+    .describe("give overlay-only sandboxes outbound access, through this host's overlay address or the network weft_gwbridge"),
+  metrics: hostPort.nullable().default(null).describe("host:port for Prometheus metrics; null: disabled"),
   log: z
     .strictObject({
-      level: z.enum(["trace", "debug", "info", "warn", "error", "fatal", "silent"]).default("info").describe("lowest level that is logged"),
-      format: z.enum(["json", "text"]).nullable().default(null).describe("null: text on a terminal, otherwise json"),
+      level: z.enum(["trace", "debug", "info", "warn", "error", "fatal", "silent"]).default("info").describe("minimum log level"),
+      format: z.enum(["json", "text"]).nullable().default(null).describe("text or json; null: text on a terminal, otherwise json"),
     })
     .prefault({}),
   datapath: z
@@ -167,67 +156,49 @@ export const schema = z.strictObject({
         .max(FDB_SLOTS_MAX)
         .refine(powerOfTwo, { error: "must be a power of two" })
         .default(FDB_SLOTS_DEFAULT)
-        .describe("size of the forwarding database, a power of two; an entry takes 16 bytes"),
+        .describe("size of the forwarding database (FDB), a power of two; 16 bytes per entry"),
       spinUs: z
         .int()
         .min(0)
         .max(SPIN_US_MAX)
         .default(SPIN_US_DEFAULT)
-        .describe(
-          "the longest time in microseconds for which a worker polls before it sleeps. It only polls if frames often arrive that soon; 0: never",
-        ),
+        .describe("microseconds for which a worker thread may busy-poll under load before it blocks; 0: never"),
       workers: z
         .int()
         .min(1)
         .max(WORKERS_MAX)
         .default(WORKERS_DEFAULT)
-        .describe(
-          "threads that forward packets. Encrypted networks, services and virtual machines all use the first thread; other traffic is shared among them",
-        )
-        .meta({ defaultText: "one for every two processors, at most 8" }),
+        .describe("number of packet engine threads")
+        .meta({ defaultText: "half the CPUs, at most 8" }),
       wholeFrames: z
         .boolean()
         .default(true)
-        .describe(
-          "whether TCP between hosts that run Weft can use Weft's own framing, which needs less processor time than VXLAN; false: VXLAN only",
-        ),
-      kernel: z
-        .boolean()
-        .default(true)
-        .describe("whether the kernel forwards TCP, UDP and pings once the packet engine has let a connection pass, which is faster"),
+        .describe("let the packet engine send TCP to other Weft hosts as whole frames, which saves CPU; false: VXLAN only"),
+      kernel: z.boolean().default(true).describe("enable the BPF fast path"),
       secondPort: z
         .boolean()
         .default(true)
-        .describe(
-          "whether TCP between the hosts of a cluster also uses the UDP port after `vxlanPort` where that is open, which is faster",
-        ),
+        .describe("also use UDP port `vxlanPort` + 10000 between cluster hosts, for higher TCP throughput"),
       trustContainers: z
         .boolean()
         .default(false)
         .describe(
-          "whether all containers and `--netns` sandboxes get the fast path, even if they may have NET_ADMIN. With it, they can reach all networks of the host",
+          "give all containers and `--netns` sandboxes the fast path. Those with NET_ADMIN can then reach every network on the host",
         ),
       crypto: z
         .enum(["auto", "native", "wasm"])
         .default("auto")
-        .describe(
-          "what encrypts the traffic of encrypted networks: native code (native), the engine (wasm), or native code if possible (auto)",
-        ),
+        .describe("cipher implementation: native, wasm, or auto (native if available)"),
       auditIntervalS: z.int().min(0).default(60).describe("seconds between audits of the engine's tables; 0: only on `weft audit`"),
       trapOnSignal: z.boolean().default(false).describe("for tests: SIGUSR2 makes the engine trap, so that it has to recover"),
     })
     .prefault({}),
   keys: z
     .strictObject({
-      rekeyS: z.int().min(1).default(43_200).describe("seconds after which encrypted overlays get new keys"),
-      packetLimit: z.int().min(1024).max(PACKETS_MAX).default(PACKETS_MAX).describe("packets after which they get new keys"),
-      byteLimit: z.int().min(65_536).max(BYTES_MAX).default(BYTES_MAX).describe("bytes after which they get new keys"),
-      keepaliveS: z
-        .int()
-        .min(0)
-        .max(3600)
-        .default(20)
-        .describe("seconds between two datagrams that keep a NAT's mapping open; 0: none are sent"),
+      rekeyS: z.int().min(1).default(43_200).describe("rekey encrypted overlays after this many seconds"),
+      packetLimit: z.int().min(1024).max(PACKETS_MAX).default(PACKETS_MAX).describe("rekey after this many packets"),
+      byteLimit: z.int().min(65_536).max(BYTES_MAX).default(BYTES_MAX).describe("rekey after this many bytes"),
+      keepaliveS: z.int().min(0).max(3600).default(20).describe("seconds between NAT keepalives; 0: disabled"),
     })
     .prefault({}),
   relay: z
@@ -239,10 +210,10 @@ export const schema = z.strictObject({
         .nullable()
         .default(null)
         .meta({
-          description: "how many Mbit/s this host relays between hosts of the cluster that can't reach each other; 0: it doesn't relay",
+          description: "Mbit/s that this host may relay for hosts that can't reach each other; 0: don't relay",
           defaultText: `${RELAY_MBIT_MANAGER} on managers, 0 on workers`,
         }),
-      avoid: z.boolean().default(false).describe("whether this host never sends traffic through relays, and so reaches fewer hosts"),
+      avoid: z.boolean().default(false).describe("never send through a relay, even if that leaves hosts unreachable"),
     })
     .prefault({}),
   door: z
@@ -250,7 +221,7 @@ export const schema = z.strictObject({
       trust: z
         .array(z.union([z.cidrv4(), z.cidrv6(), address], { error: 'must be an address or a subnet: "192.0.2.0/24"' }))
         .default([])
-        .describe("addresses and subnets of proxies in front of this host's door, whose X-Forwarded-For it believes"),
+        .describe("addresses and subnets of proxies whose X-Forwarded-For this host's front door trusts"),
       private: z
         .array(
           z.union([z.literal("local"), z.cidrv4(), z.cidrv6(), address], {
@@ -259,26 +230,23 @@ export const schema = z.strictObject({
         )
         .default(["local"])
         .describe(
-          "addresses and subnets that may visit private names at this host's door; local: private addresses, the hosts and their LANs",
+          "client addresses and subnets that may access private domains on this host; local: private addresses, the hosts and their LANs",
         ),
       caddy: z
         .string()
         .startsWith("/", { error: 'must be a whole path, such as "/opt/caddy/caddy"' })
         .nullable()
         .default(null)
-        .describe("path of the Caddy for domains; null: `caddy` in PATH if it is new enough, or else that of the package weft-caddy"),
+        .describe("path to Caddy; null: `caddy` in PATH if it is recent enough, otherwise the one from the package weft-caddy"),
       uid: z
         .int()
         .min(1)
         .max(2 ** 31 - 1)
         .default(DOOR_UID)
-        .describe("number of the user and the group that Caddy runs as; nothing else on this host may use it"),
-      httpPort: port.default(80).describe("the hosts' port for the door's HTTP; the same on all managers"),
-      httpsPort: port.default(443).describe("the hosts' port for the door's HTTPS; the same on all managers"),
-      addresses: z
-        .array(address)
-        .default([])
-        .describe("the hosts' addresses that have the door's ports; empty: all; the same on all managers"),
+        .describe("UID and GID that Caddy runs as; nothing else on this host may use them"),
+      httpPort: port.default(80).describe("the front door's HTTP port; must match on all managers"),
+      httpsPort: port.default(443).describe("its HTTPS port; must match on all managers"),
+      addresses: z.array(address).default([]).describe("host addresses that it listens on; empty: all; must match on all managers"),
     })
     .refine(({ httpPort, httpsPort }) => httpPort !== httpsPort, { path: ["httpsPort"], error: "must differ from door.httpPort" })
     .prefault({}),
@@ -288,42 +256,37 @@ export const schema = z.strictObject({
         .url({ protocol: /^https$/, error: 'must be a URL that starts with "https://"' })
         .default("https://acme-v02.api.letsencrypt.org/directory")
         .meta({
-          description: "ACME directory of the authority that certifies domains; the same on all managers",
+          description: "ACME directory URL; must match on all managers",
           defaultText: "Let's Encrypt's",
         }),
       root: location
         .nullable()
         .default(null)
-        .describe("PEM file with the root that the directory's own certificate is from; null: the roots that this host trusts"),
+        .describe("PEM file with the root CA of the ACME server's TLS certificate; null: the system trust store"),
       endings: z
         .array(z.enum(LATER_PRIVATE_ENDINGS, { error: `must be one of ${LATER_PRIVATE_ENDINGS.join(", ")}` }))
         .default([])
-        .describe("private endings, such as corp, that this authority certifies instead of Weft's own; the same on all managers"),
-      check: z.boolean().default(true).describe("whether Weft checks DNS and port 80 of a domain before it asks for a certificate"),
+        .describe("private domain suffixes, such as corp, that use ACME instead of Weft's CA; must match on all managers"),
+      check: z.boolean().default(true).describe("check a domain's DNS and port 80 before requesting a certificate"),
     })
     .prefault({}),
   faults: z
     .strictObject({
       allowed: z.boolean().nullable().default(null).meta({
-        description: "whether `weft fault` can disturb the network between this host's sandboxes",
-        defaultText: "false on hosts of a cluster, true on others",
+        description: "allow `weft fault` to affect this host's sandboxes",
+        defaultText: "false in a cluster, otherwise true",
       }),
-      mib: z
-        .int()
-        .min(1)
-        .max(1024)
-        .default(FAULTS_MIB)
-        .describe("MiB of memory for packets that `weft fault add --delay` holds back. Packets that don't fit are dropped as `fault-full`"),
+      mib: z.int().min(1).max(1024).default(FAULTS_MIB).describe("MiB of buffer for packets delayed by `weft fault`"),
     })
     .prefault({}),
   plugins: z
     .strictObject({
-      sockets: z.array(folder).default(["/run/docker/plugins"]).describe("folders with plugins' sockets: NAME.sock"),
+      sockets: z.array(folder).default(["/run/docker/plugins"]).describe("directories with plugin sockets: NAME.sock"),
       specs: z
         .array(folder)
         .default(["/etc/docker/plugins", "/usr/lib/docker/plugins"])
-        .describe("folders with files that contain plugins' addresses: NAME.spec, NAME.json"),
-      retryS: z.number().min(0).max(60).default(15).describe("seconds for which Weft keeps trying to reach a plugin"),
+        .describe("directories with plugin spec files: NAME.spec, NAME.json"),
+      retryS: z.number().min(0).max(60).default(15).describe("seconds to keep retrying an unreachable plugin"),
     })
     .prefault({}),
 });

@@ -67,7 +67,7 @@ describe("configuration", () => {
   it("takes names with dots, as --set and the list of settings have them", () => {
     const config = loadConfig(file({ "bridge.enabled": false, bridge: { icc: false } }), {});
     expect(config.bridge).toMatchObject({ enabled: false, icc: false, masquerade: true });
-    expect(describeSettings(config)).toMatch(/^bridge\.enabled +false +whether .* \(default: true\)$/m);
+    expect(describeSettings(config)).toMatch(/^bridge\.enabled +false +create .* \(default: true\)$/m);
   });
 
   it("makes paths absolute", () => {
@@ -121,7 +121,7 @@ describe("configuration", () => {
 
   it("documents every setting", () => {
     expect(SETTINGS.filter(({ doc }) => doc === "")).toEqual([]);
-    expect(describeSettings()).toMatch(/^datapath\.spinUs +200 +the longest time/m);
+    expect(describeSettings()).toMatch(/^datapath\.spinUs +200 +microseconds /m);
   });
 });
 
