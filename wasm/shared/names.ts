@@ -1,6 +1,6 @@
 // What the numbers of nodes, counters and drop reasons mean. Only the host reads this file; in each table a row stands at the place of
-// its number (nodes.ts, counters.ts). test/unit/wasm/graph.test.ts compares all of it with the engine's sources, and docs/datapath.md
-// is made of it.
+// its number (nodes.ts, counters.ts). test/unit/wasm/graph.test.ts compares all of it with the engine's sources, and the tables of
+// docs/datapath.md and wasm/README.md are generated from it.
 
 /**
  * The graph. Each node has a name, which is also its file's name, and the nodes that it sends packets to. Nodes at both ends also name what
@@ -37,27 +37,27 @@ export const COUNTER_ROWS: readonly { name: string; text: string }[] = [
   { name: "rx", text: "packets received: frames from TAPs, datagrams from the underlay, and whole frames. A super-frame is one packet" },
   { name: "tx", text: "packets handed to the kernel" },
   { name: "cloned", text: "copies made for floods, and the parts of super-frames that `weft fault` has split" },
-  { name: "originated", text: "packets that the engine created: ARP and neighbour answers, ICMP errors, SYNs for another member" },
+  { name: "originated", text: "packets that the engine created: ARP and NDP replies, ICMP errors, SYNs for another member" },
   { name: "batches", text: "calls of `run`" },
   { name: "fdb-learned", text: "MAC addresses learned" },
   { name: "fdb-moved", text: "learned addresses that moved to another port or VTEP" },
-  { name: "fdb-aged", text: "learned addresses forgotten after the ageing time" },
+  { name: "fdb-aged", text: "learned addresses that aged out" },
   { name: "fdb-refused", text: "addresses not learned, because the network's share or the table is full" },
   { name: "flooded", text: "frames sent to all members of their network" },
   { name: "proxied", text: "ARP requests and neighbour solicitations answered here" },
   { name: "mss-clamped", text: "TCP SYNs whose MSS was lowered" },
   { name: "icmp-too-big", text: "ICMP \"packet too big\" messages sent" },
-  { name: "gso-segmented", text: "super-frames cut into segments for the wire" },
-  { name: "gso-segments", text: "segments made of them" },
+  { name: "gso-segmented", text: "super-frames segmented for the wire" },
+  { name: "gso-segments", text: "segments produced from them" },
   { name: "gro-coalesced", text: "segments merged into super-frames" },
   { name: "captured", text: "frames copied for a capture" },
   { name: "capture-lost", text: "copies (never packets) lost because the capture ring was full" },
   { name: "trace-lost", text: "trace lines overwritten before they were read" },
   { name: "multicast", text: "multicast frames received" },
   { name: "flow-begun", text: "flows to a VIP that were assigned to a member" },
-  { name: "flow-evicted", text: "open flows to VIPs that were forgotten because their part of the table was full" },
+  { name: "flow-evicted", text: "open flows to VIPs that were evicted because their part of the table was full" },
   { name: "handed-over", text: "datagrams that a worker passed to the first worker, the only one that can handle their network" },
-  { name: "whole-frames", text: "super-frames sent to another host with Weft without cutting them into segments" },
+  { name: "whole-frames", text: "super-frames sent unsegmented to another Weft host" },
   { name: "relayed", text: "ESP datagrams relayed between two hosts that can't reach each other" },
 ];
 export const COUNTER_NAMES = COUNTER_ROWS.map((row) => row.name);
@@ -72,13 +72,13 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   {
     name: "truncated",
     nodes: ["tap-input", "packet-input", "underlay-input", "esp-decrypt", "path-mtu"],
-    text: "too long for its receive slot, so the kernel truncated it",
+    text: "too long for the receive buffer",
   },
   { name: "vnet-header", nodes: ["tap-input", "packet-input"], text: "the virtio-net header doesn't match the frame" },
   {
     name: "bad-gso",
     nodes: ["tap-input", "packet-input", "ethernet-input", "underlay-output", "esp-encrypt"],
-    text: "the type or size of its segmentation offload is wrong for this frame",
+    text: "invalid GSO type or segment size",
   },
   { name: "source-multicast", nodes: ["ethernet-input"], text: "the source MAC is a multicast address" },
   { name: "source-zero", nodes: ["ethernet-input"], text: "the source MAC is all zeros" },
@@ -91,7 +91,7 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   {
     name: "static-moved",
     nodes: ["l2-learn"],
-    text: "the source MAC is pinned to another port: it is spoofed, or has moved without the control plane",
+    text: "the source MAC is pinned to another port: spoofed, or moved without Weft's knowledge",
   },
   { name: "hairpin", nodes: ["l2-forward"], text: "the destination is on the port that the frame came from" },
   {
@@ -104,9 +104,9 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   {
     name: "reserved-multicast",
     nodes: ["ethernet-input"],
-    text: "to a link-local protocol address that bridges must not forward (802.1D 01:80:c2:00:00:0x)",
+    text: "to a MAC that bridges must not forward (802.1D 01:80:c2:00:00:0x)",
   },
-  { name: "vxlan-short", nodes: ["vxlan-decap"], text: "a UDP datagram too short for VXLAN and an Ethernet header" },
+  { name: "vxlan-short", nodes: ["vxlan-decap"], text: "too short for the VXLAN and Ethernet headers" },
   {
     name: "vxlan-flags",
     nodes: ["vxlan-decap"],
@@ -122,18 +122,18 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   {
     name: "mtu-exceeded",
     nodes: ["policy", "vxlan-encap", "lb", "gro", "port-output"],
-    text: "longer than the MTU of the network, the path to the peer or the virtual machine; the sender gets an ICMP error if possible",
+    text: "exceeds the MTU of the network, path or virtual machine; the sender gets an ICMP error if possible",
   },
-  { name: "bad-checksum", nodes: [], text: "never counted: a bridge forwards wrong checksums, and the receiver checks them" },
+  { name: "bad-checksum", nodes: [], text: "never counted: the receiver verifies checksums" },
   {
     name: "tx-ring-full",
     nodes: ["gro", "port-output", "packet-output", "underlay-output", "esp-encrypt", "esp-relay"],
-    text: "no room left in the transmit ring for this batch",
+    text: "the transmit ring was full",
   },
   {
     name: "proxy-consumed",
     nodes: ["neighbor-proxy"],
-    text: "an ARP request or neighbour solicitation that was answered here instead of being flooded",
+    text: "an ARP request or neighbour solicitation that Weft answered itself: expected",
   },
   {
     name: "send-refused",
@@ -147,17 +147,17 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   {
     name: "engine-full",
     nodes: ["underlay-input", "esp-decrypt", "gro", "port-output", "packet-output", "underlay-output", "esp-encrypt"],
-    text: "the engine ran out of packet descriptors or header slots in this batch",
+    text: "the engine ran out of packet descriptors or header slots",
   },
   {
     name: "esp-no-sa",
     nodes: ["esp-encrypt", "esp-relay"],
-    text: "to a VTEP of an encrypted network, but there is no key for sending to it",
+    text: "to a VTEP of an encrypted network, but there is no outbound key",
   },
   {
     name: "esp-exhausted",
     nodes: ["esp-encrypt"],
-    text: "the key has reached its limit of packets or bytes, and the next one isn't ready yet",
+    text: "the key has reached its packet or byte limit, and the next isn't ready",
   },
   { name: "esp-plaintext", nodes: ["vxlan-decap"], text: "plaintext VXLAN with the VNI of an encrypted network" },
   { name: "esp-unexpected", nodes: ["vxlan-decap"], text: "VXLAN inside ESP with the VNI of an unencrypted network" },
@@ -165,65 +165,65 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   {
     name: "esp-unknown-spi",
     nodes: ["esp-decrypt"],
-    text: "ESP with an SPI that belongs neither to a key here nor to hosts that this one relays for",
+    text: "ESP with an SPI that matches no local key or relayed pair",
   },
   {
     name: "esp-replayed",
     nodes: ["esp-decrypt"],
-    text: "ESP with a sequence number that was already received: a replay, or a duplicate made by the underlay",
+    text: "ESP with a repeated sequence number: replayed, or duplicated by the underlay",
   },
-  { name: "esp-late", nodes: ["esp-decrypt"], text: "ESP with a sequence number older than the replay window" },
-  { name: "esp-forged", nodes: ["esp-decrypt"], text: "ESP with a wrong ICV: damaged, forged, or encrypted with another key" },
+  { name: "esp-late", nodes: ["esp-decrypt"], text: "ESP older than the replay window" },
+  { name: "esp-forged", nodes: ["esp-decrypt"], text: "ESP with a wrong ICV: corrupted, forged, or encrypted with another key" },
   { name: "esp-malformed", nodes: ["esp-decrypt"], text: "authentic ESP whose padding, length or next header violates RFC 4303" },
   { name: "esp-selector", nodes: ["esp-decrypt"], text: "authentic ESP that carries something other than VXLAN for this tunnel" },
-  { name: "esp-keepalive", nodes: ["esp-decrypt"], text: "a NAT keepalive (RFC 3948 section 2.3): expected, and never forwarded" },
+  { name: "esp-keepalive", nodes: ["esp-decrypt"], text: "a NAT keepalive (RFC 3948 section 2.3): expected" },
   { name: "esp-not-esp", nodes: ["esp-decrypt"], text: "IKE or another protocol on ESP's UDP port" },
-  { name: "esp-dummy", nodes: ["esp-decrypt"], text: "an ESP dummy packet (RFC 4303 section 2.6): authentic, and meant to be dropped" },
+  { name: "esp-dummy", nodes: ["esp-decrypt"], text: "an ESP dummy packet (RFC 4303 section 2.6): expected" },
   {
     name: "vlan-unknown",
     nodes: ["packet-input"],
-    text: "received on a macvlan parent, where no network has this VLAN tag or, for an untagged frame, no network is untagged",
+    text: "received on a macvlan parent, but no network matches its VLAN",
   },
   {
     name: "not-ours",
     nodes: ["packet-input"],
-    text: "received on a macvlan parent for a MAC that no sandbox on its VLAN has: the host's own, or a frame that a switch flooded",
+    text: "received on a macvlan parent, but not addressed to a sandbox: usually the host's own traffic",
   },
   {
     name: "macvlan-mode",
     nodes: ["l2-forward"],
-    text: "between two sandboxes that their macvlan network's mode (private, vepa) keeps apart",
+    text: "between sandboxes that the macvlan mode (private, vepa) isolates",
   },
   {
     name: "vlan-forbidden",
     nodes: ["packet-output"],
-    text: "a VLAN tag from a sandbox on an untagged macvlan network: the frame would end up in another network",
+    text: "a VLAN-tagged frame from a sandbox on an untagged macvlan network",
   },
   {
     name: "path-mtu-learned",
     nodes: ["path-mtu"],
-    text: "ICMP \"too big\" that quotes a datagram sent by this host: the path's MTU was learned from it",
+    text: "ICMP \"too big\" that updated the path MTU: expected",
   },
-  { name: "path-mtu-short", nodes: ["path-mtu"], text: 'ICMP "too big" that is malformed, or quotes too little to identify the datagram' },
+  { name: "path-mtu-short", nodes: ["path-mtu"], text: 'ICMP "too big" that is malformed, or quotes too little' },
   {
     name: "path-mtu-foreign",
     nodes: ["path-mtu"],
-    text: 'ICMP "too big" about something other than ESP or VXLAN to a peer: it is for another program',
+    text: "ICMP \"too big\" about another program's traffic",
   },
   {
     name: "path-mtu-spi",
     nodes: ["path-mtu"],
-    text: "ICMP \"too big\" about ESP with an SPI or destination that isn't in use: forged, or about a former key",
+    text: "ICMP \"too big\" about an unknown SPI or destination: forged, or about an old key",
   },
   {
     name: "path-mtu-sequence",
     nodes: ["path-mtu"],
-    text: "ICMP \"too big\" about ESP with a sequence number that wasn't sent recently: forged",
+    text: "ICMP \"too big\" about an ESP sequence number that wasn't sent recently: forged",
   },
   {
     name: "path-mtu-value",
     nodes: ["path-mtu"],
-    text: "ICMP \"too big\" with an MTU that isn't below the known one, or is below the minimum for any link",
+    text: "ICMP \"too big\" with an MTU that is implausibly small, or not below the current one",
   },
   {
     name: "path-mtu-unproven",
@@ -233,14 +233,14 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   {
     name: "flood-limit",
     nodes: ["flood-queue"],
-    text: "broadcast, multicast or unknown unicast from a sender that already has too many such frames in the queue",
+    text: "broadcast, multicast or unknown unicast beyond the sender's queue limit",
   },
   {
     name: "ecn-not-capable",
     nodes: ["ethernet-input"],
-    text: "marked for congestion in the tunnel, but the inner packet's sender doesn't support ECN (RFC 6040)",
+    text: "marked for congestion in the tunnel, but the inner packet isn't ECN-capable (RFC 6040)",
   },
-  { name: "vip-unknown", nodes: ["lb"], text: "to the MAC address of VIPs, but not to a VIP's IP address: the service was removed" },
+  { name: "vip-unknown", nodes: ["lb"], text: "to a VIP that no longer exists: the service was removed" },
   {
     name: "vip-without-members",
     nodes: ["lb"],
@@ -250,48 +250,46 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   {
     name: "vip-port-in-use",
     nodes: ["lb"],
-    text: "a new TCP connection to a member from a client port that is already connected to it, through the VIP or another host",
+    text: "a new TCP connection from a client port that is already connected to this member",
   },
   {
     name: "vip-late",
     nodes: ["lb"],
-    text: "a late answer to a TCP SYN from a member on another host: the client has another member by now",
+    text: "a remote member's late reply to a SYN: the connection already went to another member",
   },
   {
     name: "vip-refused",
     nodes: ["lb"],
-    text: "a TCP connection refused by a member, or by a host without members: another member gets it",
+    text: "a member or its host refused a TCP connection, so Weft tries another member",
   },
-  { name: "machine-away", nodes: [], text: "to a virtual machine that isn't running or hasn't connected its network card" },
-  { name: "machine-full", nodes: [], text: "to a virtual machine that reads its frames too slowly: its socket was full" },
+  { name: "machine-away", nodes: [], text: "to a virtual machine that isn't running or hasn't connected its NIC" },
+  { name: "machine-full", nodes: [], text: "to a virtual machine whose socket buffer is full" },
   {
     name: "beginning-lost",
     nodes: ["underlay-input"],
-    text: "part of a whole frame from another host with Weft: its first datagram was lost",
+    text: "part of a whole frame whose first datagram was lost",
   },
   {
     name: "agreement",
     nodes: ["underlay-input"],
-    text: "another host with Weft asks whether this one accepts whole frames, or answers that it does: expected, and never forwarded",
+    text: "a probe or reply with which Weft hosts negotiate whole frames: expected",
   },
   {
     name: "source-forged",
     nodes: ["l2-forward", "firewall", "lb"],
     text:
-      "with another sandbox's address, where that misleads: to the host, as a broadcast, " +
-      "in ARP or neighbour discovery, or as a service's answer",
+      "spoofs another sandbox's address in a packet to the host, a broadcast, ARP, neighbour discovery or a service's reply",
   },
   {
     name: "egress-denied",
     nodes: ["firewall", "lb"],
     text:
-      "between a sandbox and an address that its `--egress` or a policy doesn't allow, or with another sandbox's source address; " +
-      "the program gets an error if possible",
+      "the sender's `--egress` or a policy doesn't allow this destination, or the source address is spoofed",
   },
   {
     name: "egress-fragment",
     nodes: ["firewall"],
-    text: "a later fragment from a sandbox with limited egress: the first one wasn't seen, or wasn't allowed",
+    text: "a later fragment from a sandbox with restricted egress, whose first fragment was missing or denied",
   },
   {
     name: "ingress-denied",
@@ -306,23 +304,23 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   {
     name: "relay-limit",
     nodes: ["esp-relay"],
-    text: "ESP to relay, beyond these two hosts' share of what this host may relay",
+    text: "ESP to relay, beyond this pair's share of `relay.mbit`",
   },
-  { name: "fault-cut", nodes: ["gro", "port-output"], text: "between sandboxes that `weft fault` keeps apart" },
-  { name: "fault-loss", nodes: ["gro", "port-output"], text: "dropped on purpose by `weft fault`. Each segment of a super-frame counts" },
+  { name: "fault-cut", nodes: ["gro", "port-output"], text: "between sandboxes that `weft fault` has partitioned" },
+  { name: "fault-loss", nodes: ["gro", "port-output"], text: "packet loss injected by `weft fault`, counted per segment" },
   {
     name: "fault-full",
     nodes: ["gro", "port-output"],
-    text: "delayed by `weft fault`, but too many packets were already waiting (`faults.mib`)",
+    text: "the buffer for packets delayed by `weft fault` was full (`faults.mib`)",
   },
   {
     name: "member-unreachable",
     nodes: ["firewall", "lb"],
-    text: "of a front door's TCP connection to a member whose host is down or can't be reached; the door gets a reset",
+    text: "from a front door to a member whose host is unreachable; the front door gets a TCP reset",
   },
-  { name: "wake-limit", nodes: ["lb"], text: "to a sleeping service: it is too long to wait, or too many packets are waiting" },
-  { name: "wake-repeated", nodes: ["lb"], text: "a TCP SYN to a sleeping service, while the same connection's first SYN is waiting" },
-  { name: "wake-timeout", nodes: ["lb"], text: "to a sleeping service that didn't serve in time; the sender is refused" },
+  { name: "wake-limit", nodes: ["lb"], text: "to a sleeping service: the packet is too large to queue, or the queue is full" },
+  { name: "wake-repeated", nodes: ["lb"], text: "a retransmitted SYN to a sleeping service; the first is still queued" },
+  { name: "wake-timeout", nodes: ["lb"], text: "to a sleeping service that didn't wake in time; the sender is refused" },
   { name: "wake-denied", nodes: ["lb"], text: "to a sleeping service, from a client that may not wake it; the sender is refused" },
 ];
 export const DROP_NAMES = DROP_ROWS.map((row) => row.name);

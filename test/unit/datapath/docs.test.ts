@@ -1,5 +1,5 @@
-// docs/datapath.md has a picture and tables that are made here from wasm/shared/names.ts. After a change there, update them with
-// `npm test -- test/unit/datapath/docs.test.ts -u`.
+// The drop reasons in docs/datapath.md, and the graph and counters in wasm/README.md, are generated here from wasm/shared/names.ts. After
+// a change there, update them with `npm test -- test/unit/datapath/docs.test.ts -u`.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
@@ -8,7 +8,9 @@ import { KERNEL_COUNTER } from "../../../src/datapath/stats.ts";
 import { COUNTER_ROWS, DROP_ROWS, NODE_NAMES, NODE_ROWS } from "../../../wasm/shared/names.ts";
 import { code, expectSections, table } from "../../support/made-sections.ts";
 
-const DOCUMENT = "docs/datapath.md";
+const SOURCE = "wasm/shared/names.ts";
+const TEST = "test/unit/datapath/docs.test.ts";
+const INTERNALS = "wasm/README.md";
 
 type Node = (typeof NODE_ROWS)[number];
 
@@ -38,22 +40,17 @@ function picture(): string {
   return ["```mermaid", "flowchart LR", ...lines, "```"].join("\n");
 }
 
-const SECTIONS = {
-  graph: picture(),
-  counters: table(
-    ["counter", "counts"],
-    [...COUNTER_ROWS, KERNEL_COUNTER].map(({ name, text }) => [code(name), text]),
-  ),
-  drops: table(
-    ["reason", "what happened", "node"],
-    DROP_ROWS.map(({ name, text, nodes }) => [code(name), text, nodes.map(code).join(", ")]),
-  ),
-};
+it("lists the drop reasons for users", () => {
+  const rows = DROP_ROWS.map(({ name, text }) => [code(name), text]);
+  return expectSections("docs/datapath.md", SOURCE, TEST, { drops: table(["reason", "dropped packet"], rows) });
+});
 
-it("has the graph, counters and drop reasons of the engine", () =>
-  expectSections(DOCUMENT, "wasm/shared/names.ts", "test/unit/datapath/docs.test.ts", SECTIONS));
+it("has the graph and counters of the engine", () => {
+  const rows = [...COUNTER_ROWS, KERNEL_COUNTER].map(({ name, text }) => [code(name), text]);
+  return expectSections(INTERNALS, SOURCE, TEST, { graph: picture(), counters: table(["counter", "counts"], rows) });
+});
 
 it("says what each node does", () => {
-  const listed = [...readFileSync(join(ROOT, DOCUMENT), "utf8").matchAll(/^\| `([^`]+)` \|/gm)].map((match) => match[1]);
+  const listed = [...readFileSync(join(ROOT, INTERNALS), "utf8").matchAll(/^\| `([^`]+)` \|/gm)].map((match) => match[1]);
   expect(NODE_NAMES.filter((name) => !listed.includes(name))).toEqual([]);
 });
