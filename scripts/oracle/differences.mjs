@@ -1,4 +1,4 @@
-// The differences from Docker, each with its reason. docs/differences-from-docker.md is written from this list. A run fails if a difference
+// The differences from Docker, each with its reason. differences.md is written from this list. A run fails if a difference
 // has no entry here, or an entry has no difference. All patterns of an entry must match.
 //
 // `engine` limits an entry to one engine: "debian" is Docker 20.10, "moby" the newest one.

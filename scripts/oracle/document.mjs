@@ -1,11 +1,11 @@
-// Writes the differences from the newest Docker into docs/differences-from-docker.md, between its two marks. The rest of the page is
+// Writes the differences from the newest Docker into differences.md, between its two marks. The rest of the page is
 // written by hand.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../steps.mjs";
 import { DIFFERENCES } from "./differences.mjs";
 
-export const DOCUMENT = join(ROOT, "docs/differences-from-docker.md");
+export const DOCUMENT = join(ROOT, "scripts/oracle/differences.md");
 const [BEGIN, END] = ["<!-- written by npm run oracle -- --write -->", "<!-- end -->"];
 
 /** Wraps a paragraph at 100 columns, like other prose in documents. @param {string} text */

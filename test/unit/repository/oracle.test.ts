@@ -40,7 +40,7 @@ describe("the comparison with Docker", () => {
   });
 });
 
-describe("docs/differences-from-docker.md", () => {
+describe("scripts/oracle/differences.md", () => {
   it("is what the list says", () => {
     const text = readFileSync(DOCUMENT, "utf8");
     expect(withList(text)).toBe(text);
