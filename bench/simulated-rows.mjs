@@ -41,7 +41,7 @@ export const networkIdOf = (number) => idOf(`network ${networkOf(number)}`);
 
 /** Returns what a host tells the manager when it follows. @param {number} number */
 export const factsOf = (number) => ({
-  ...{ name: `host-${number}`, addresses: [dotted(0xac100000 + number)], vxlanPort: 4789, clusterPort: 7946, version: "0.2.0" },
+  ...{ name: `host-${number}`, addresses: [dotted(0xac100000 + number)], vxlanPort: 4789, clusterPort: 7946, version: "0.3.0" },
   ...{ attached: ["172.16.0.0/12"], mtuBytes: 1500, authority: idOf("authority"), features: namesOf(FEATURES) },
 });
 

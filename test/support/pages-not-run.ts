@@ -144,7 +144,7 @@ export const NOT_RUN: readonly NotRun[] = [
       "docker load -i build/packages/weft-image-*.tar.gz",
       "mkdir -p /var/lib/weft",
       "mount --bind /var/lib/weft /var/lib/weft && mount --make-shared /var/lib/weft",
-      "docker run -d --name weft --network host --pid host --device /dev/net/tun \\\n  --cap-add NET_ADMIN --cap-add SYS_ADMIN --cap-add SYS_PTRACE \\\n  --security-opt systempaths=unconfined --security-opt apparmor=unconfined \\\n  -v /run/weft:/run/weft -v /var/lib/weft:/var/lib/weft:rshared weft:0.2.0",
+      "docker run -d --name weft --network host --pid host --device /dev/net/tun \\\n  --cap-add NET_ADMIN --cap-add SYS_ADMIN --cap-add SYS_PTRACE \\\n  --security-opt systempaths=unconfined --security-opt apparmor=unconfined \\\n  -v /run/weft:/run/weft -v /var/lib/weft:/var/lib/weft:rshared weft:0.3.0",
       "docker exec weft weft network ls",
     ],
   },
@@ -152,7 +152,7 @@ export const NOT_RUN: readonly NotRun[] = [
     page: "docs/kubernetes.md",
     reason: "test/nightly/kubernetes-cluster.test.ts has a real cluster",
     commands: [
-      "weft kubernetes manifest --image registry.example.com/weft:0.2.0 | kubectl apply -f -",
+      "weft kubernetes manifest --image registry.example.com/weft:0.3.0 | kubectl apply -f -",
       "weft ps",
       "weft policy ls",
       "weft policy explain shop/web shop/db:5432",
@@ -205,6 +205,6 @@ export const NOT_RUN: readonly NotRun[] = [
   {
     page: "docs/upgrade.md",
     reason: "test/nightly/installed.test.ts installs the package over another",
-    commands: ["apt install ./weft*_0.2.0_amd64.deb"],
+    commands: ["apt install ./weft*_0.3.0_amd64.deb"],
   },
 ];
