@@ -18,9 +18,9 @@ Priority: optional
 Installed-Size: ${kilobytes}
 Depends: weft
 Recommends: ca-certificates
-Description: Caddy ${CADDY.version} for the domains of Weft
- Weft runs this unmodified Caddy in a sandbox, as the front door of services
- that have a domain. It has no service of its own, and isn't in PATH.
+Description: Caddy ${CADDY.version} as Weft's reverse proxy
+ Weft runs this unmodified Caddy in a sandbox, as the reverse proxy for services
+ that have a domain. It installs no systemd service and isn't in PATH.
 `;
 
 /**

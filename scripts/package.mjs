@@ -99,9 +99,12 @@ Depends: ${needs}
 Recommends: weft-caddy
 Suggests: bash-completion, passt
 Description: ${description.split(":")[0]}
- Weft gives containers, virtual machines and plain programs networks as Docker
- does: bridge networks, published ports, names, services, and encrypted or plain
- overlays across hosts. The kernel needs TUN/TAP and no other module.
+ Weft provides Docker-style networks for containers, virtual machines and plain
+ programs: bridge networks, published ports, DNS, load balancing, and overlays
+ across hosts with optional encryption.
+ .
+ The kernel needs TUN/TAP and nftables. The fast path also needs Linux 5.10 or
+ newer with veth and tc BPF.
 `;
 
 /** The licence of Weft, and those of the code that is linked into it and of Node. @param {string} node */
