@@ -68,13 +68,25 @@ function page(name, summary, { version, date }, lines) {
   return `${[...head, ...lines].join("\n")}\n`;
 }
 
-/** @param {Command} command @param {readonly string[]} [without] long names */
-const options = (command, without = []) =>
+/** @param {string} name */
+const subsection = (name) => [`.SS ${literal(name.replace(/:$/, ""))}`];
+
+/** A heading inside a subsection, for which man has no macro. @param {string} name */
+const subheading = (name) => [".PP", prose(name)];
+
+/**
+ * The options in the groups of --help, if it has any.
+ * @param {Command} command @param {readonly string[]} [without] long names @param {(name: string) => string[]} [heading]
+ */
+const options = (command, without = [], heading = subsection) =>
   command
     .createHelp()
     .visibleOptions(command)
     .filter(({ long }) => !without.includes(long ?? ""))
-    .flatMap(({ flags, description }) => item(syntax(flags), description));
+    .flatMap(({ flags, description, helpGroupHeading: group }, n, all) => [
+      ...(group === undefined || group === all[n - 1]?.helpGroupHeading ? [] : heading(group)),
+      ...item(syntax(flags), description),
+    ]);
 
 /** Options of every command. weft(1) describes them. */
 const COMMON = ["--host", "--socket", "--format", "--quiet", "--help"];
@@ -121,7 +133,7 @@ function subcommand(command, source) {
   return [
     `.SS ${literal(name)}`,
     prose(`${command.description()}.`),
-    ...options(command, COMMON),
+    ...options(command, COMMON, subheading),
     ".PP",
     "Examples:",
     ...verbatim(source.examplesOf(command)),
@@ -137,7 +149,7 @@ function mainPage(program, source) {
     ...section(
       "COMMANDS",
       groups.flatMap((group) => [
-        `.SS ${literal(group.replace(/:$/, ""))}`,
+        ...subsection(group),
         ...program.commands
           .filter((one) => one.helpGroup() === group)
           .flatMap((one) => item(`\\fBweft\\-${literal(one.name())}\\fP(1)`, one.description())),

@@ -14,6 +14,7 @@ import { requireDaemonsHost } from "./daemons-host.ts";
 import { startDetached } from "./detached.ts";
 import { withDhcpNotice } from "./dhcp-wait.ts";
 import { UsageError } from "./errors.ts";
+import { groupOptions, SANDBOX_GROUPS } from "./option-groups.ts";
 import { isLimited, type Privileges, privilegesOf, runInSandbox } from "./process.ts";
 import { proxyExceptions } from "./proxy.ts";
 import { createRequest, type SandboxFlags, sandboxOptions } from "./sandbox-flags.ts";
@@ -165,7 +166,7 @@ function logSize(options: readonly string[] | undefined): number {
 }
 
 export function register(program: Command, host: CliRun): void {
-  sandboxOptions(
+  const command = sandboxOptions(
     addCommand<RunFlags>(program, host, {
       usage: "run <command...>",
       summary: "Create a sandbox and run a program in it; the exit code is the program's",
@@ -196,4 +197,5 @@ export function register(program: Command, host: CliRun): void {
       .option("-i, --interactive", "pass standard input to the program; with -t, from your terminal; with -d, keep its input open")
       .option("--log-opt <key=value>", "with -d: max-size=SIZE limits the stored output (default: 16m)", collect),
   );
+  groupOptions(command, SANDBOX_GROUPS);
 }

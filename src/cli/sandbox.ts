@@ -7,6 +7,7 @@ import { withDhcpNotice } from "./dhcp-wait.ts";
 import { sandboxDocument, sandboxRow } from "./documents.ts";
 import { type EnvironmentFlags, environment, environmentOptions } from "./environment.ts";
 import { UsageError } from "./errors.ts";
+import { groupOptions, SANDBOX_GROUPS } from "./option-groups.ts";
 import {
   changedLists,
   createRequest,
@@ -51,6 +52,7 @@ function registerCreate(parent: Command, host: CliRun): void {
     },
   });
   sandboxOptions(command).addOption(new Option("--name <name>", "same as the argument").hideHelp());
+  groupOptions(command, SANDBOX_GROUPS);
 }
 
 const COUNT_MAX = 1e9;

@@ -7,6 +7,7 @@ import { parseHealth } from "../records/service-texts.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
 import { announceDomains, DOMAIN_FORM, domainFields, domains, passwords } from "./domain-flags.ts";
 import { UsageError } from "./errors.ts";
+import { groupOptions, SERVICE_GROUPS } from "./option-groups.ts";
 import { briefPorts, portsText } from "./ports.ts";
 import { portSpecs, refuseBoth } from "./sandbox-flags.ts";
 import type { CliRun, CliSession } from "./session.ts";
@@ -265,6 +266,7 @@ function registerCreate(parent: Command, host: CliRun): void {
     .option("--auth <url>", "ask a service whether a request to the domains may pass: http://SERVICE[:PORT][/PATH]")
     .option("-l, --label <key=value>", "set a label; repeatable", collect);
   healthOptions(sleepOptions(settingOptions(command)));
+  groupOptions(command, SERVICE_GROUPS);
 }
 
 function registerList(parent: Command, host: CliRun): void {
@@ -465,6 +467,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
   healthOptions(command).option("--no-health", "remove the health check");
   refuseBoth(command, "health");
   refuseBoth(command, "auth");
+  groupOptions(command, SERVICE_GROUPS);
 }
 
 function registerRemove(parent: Command, host: CliRun): void {

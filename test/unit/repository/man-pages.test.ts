@@ -50,6 +50,13 @@ it("has what --help has", async () => {
   expect(SETTINGS.filter(({ path, doc }) => !daemon.includes(`${path} (`) || !daemon.includes(doc.replaceAll("`", "")))).toEqual([]);
 });
 
+it("groups options as --help does", () => {
+  expect(pages["weft-run.1"]).toContain(".SH OPTIONS\n.SS Common options\n");
+  expect(readable("weft-run.1")).toContain("Names and DNS --network-alias <name>");
+  expect(readable("weft-service.1")).toContain("Common options: --publish-add <spec>");
+  expect(readable("weft-service.1")).not.toContain("Global options");
+});
+
 it("is proper roff", () => {
   for (const [name, text] of Object.entries(pages)) {
     const lines = text.split("\n");
