@@ -167,7 +167,7 @@ function mainPage(program, source) {
     ...section("ENVIRONMENT", item(bold("WEFT_SOCKET"), "The daemon's socket, unless --socket is given.")),
     ...section("FILES", [
       ...item(bold("/etc/weft/weft.json"), "The daemon's settings, see `weft-daemon`(1)."),
-      ...item(bold("/var/lib/weft"), "Everything that survives a restart. `docs/operations.md` lists the files."),
+      ...item(bold("/var/lib/weft"), "Persistent state. `docs/operations.md` lists the files."),
       ...item(bold("/run/weft/weft.sock"), "The daemon's socket."),
       ...item(bold("/usr/share/doc/weft/docs"), "The documentation that messages refer to, such as `docs/operations.md`."),
     ]),

@@ -103,7 +103,7 @@ export function register(program: Command, host: CliRun): void {
     run: (session, [name], flags) => capture(session, name!, flags),
   })
     .option("-w, --write <file>", "write to this file; - for stdout")
-    .option("--snaplen <bytes>", "how many bytes of each frame to keep (default: all)", integer("--snaplen", 1, SNAPLEN_MAX))
+    .option("--snaplen <bytes>", "bytes to capture per frame (default: all)", integer("--snaplen", 1, SNAPLEN_MAX))
     .option("--duration <duration>", "stop after this time")
     .option("--decrypt", "with underlay: capture decrypted frames instead of ESP")
     .option("--sandbox", "the target is a sandbox, even if a network has the same name")

@@ -22,10 +22,10 @@ export const withAddress = (command: Command): Command =>
   command
     .option(
       "--advertise-address <address>",
-      "address or DNS name at which other hosts reach this one, which may be a public one in front of it; add :PORT if a router forwards another port (default: the setting underlayAddresses, else the address that this host uses towards the manager or the internet)",
+      "address or DNS name at which other hosts reach this one, such as its public address behind NAT; add :PORT if a router forwards a different port (default: the setting underlayAddresses, else the address that this host uses towards the manager or the internet)",
     )
     .option("--advertise-esp-port <port>", `public port that a router forwards to UDP port ${ESP_UDP_PORT} of this host`, portIn)
-    .addOption(new Option("--advertise-addr <address>", "Docker's name of --advertise-address").hideHelp());
+    .addOption(new Option("--advertise-addr <address>", "Docker's name for --advertise-address").hideHelp());
 
 export const advertisingOf = ({ advertiseAddress, advertiseAddr, advertiseEspPort = 0 }: AddressFlags) => ({
   advertiseAddress: advertiseAddress ?? advertiseAddr ?? "",

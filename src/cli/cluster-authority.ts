@@ -18,7 +18,7 @@ function show(session: CliSession, { certificate, fingerprint, former, waiting }
   session.printObject(document, () =>
     facts([
       ["fingerprint", fingerprint],
-      ["state", former.length === 0 ? "all hosts have certificates from this CA" : `replaces a former CA, from which ${hosts}`],
+      ["state", former.length === 0 ? "all hosts have certificates from this CA" : `replaces an earlier CA, from which ${hosts}`],
       ...waiting.map(({ name, state, remedy }): [string, string] => ["host", `${name} (${state}): ${remedy}`]),
     ]),
   );

@@ -227,10 +227,13 @@ function registerUpdate(parent: Command, host: CliRun): void {
   })
     .option(
       "--availability <availability>",
-      "active; pause: no new endpoints on the cluster's networks; drain: services stop using the host, too",
+      "active; pause: no new endpoints on the cluster's networks; drain: like pause, and services stop using the host",
     )
     .option("-d, --detach", "don't wait for a draining host to finish its connections")
-    .option("--door <on|off>", "whether the host runs a front door for domains, and gets their keys (default: on for managers)")
+    .option(
+      "--door <on|off>",
+      "whether the host runs the front door (reverse proxy) for domains, and receives their private keys (default: on for managers)",
+    )
     .option("--label-add <key=value>", "add or change a label; repeatable", collect)
     .option("--label-rm <key>", "remove a label; repeatable", collect)
     .option("--role <role>", "worker or manager");

@@ -14,7 +14,7 @@ import type { CliRun } from "./session.ts";
 import { facts, figure } from "./text.ts";
 
 export function registerStore(cluster: Command, host: CliRun): void {
-  const store = addGroup(cluster, "store", "Manage the store of the cluster state: networks, addresses, names and hosts");
+  const store = addGroup(cluster, "store", "Manage the store that holds the cluster state: networks, addresses, names and hosts");
   for (const add of [registerStatus, registerMove, registerBackup, registerRestore]) add(store, host);
 }
 
@@ -26,8 +26,8 @@ export interface EtcdFlags {
 
 export const withEtcdFiles = (command: Command): Command =>
   command
-    .option("--store-ca <file>", "CA certificates for checking etcd's certificate; every manager needs the three files at the same paths")
-    .option("--store-cert <file>", "client certificate that managers show to etcd")
+    .option("--store-ca <file>", "CA certificates that verify etcd's certificate; every manager needs the three files at the same paths")
+    .option("--store-cert <file>", "client certificate that managers present to etcd")
     .option("--store-key <file>", "private key of that certificate");
 
 /** Instead of addresses: the managers run the etcd themselves. */
@@ -107,7 +107,7 @@ const FILE = ["file", "lmdb"];
 function registerMove(parent: Command, host: CliRun): void {
   const command = addCommand<EtcdFlags>(parent, host, {
     usage: "move <managed-etcd|file|urls>",
-    summary: "Move the cluster state to etcd, or to a file on this manager; changes are held up for less than a second",
+    summary: "Move the cluster state to etcd, or to a file on this manager; changes are blocked for less than a second",
     examples: [
       "weft cluster store move managed-etcd     # an etcd that the managers run themselves",
       "weft cluster store move https://192.0.2.1:2379,https://192.0.2.2:2379 --store-ca ca.pem --store-cert weft.pem --store-key weft.key",

@@ -105,7 +105,7 @@ function registerList(parent: Command, host: CliRun): void {
 function registerRemove(parent: Command, host: CliRun): void {
   addCommand(parent, host, {
     usage: "rm <token...>",
-    summary: "Revoke tokens; hosts that joined with them stay",
+    summary: "Revoke tokens; hosts that joined with them stay in the cluster",
     examples: ["weft cluster token rm 5f0c1d2e3a4b", "weft cluster token rm $(weft cluster token ls -q)"],
     run: (session, references) =>
       session.forEach(references, async (token) => {

@@ -42,7 +42,7 @@ function registerInit(parent: Command, host: CliRun): void {
     summary: "Create a cluster with this host as its first manager, and print the command for other hosts to join",
     examples: [
       "weft cluster init",
-      "weft cluster init --advertise-address 198.51.100.7      # an own address, or the public one of a cloud VM",
+      "weft cluster init --advertise-address 198.51.100.7      # a local address, or a cloud VM's public one",
       "weft cluster init --advertise-address home.example:17946 --advertise-esp-port 14500",
       "weft cluster init --store managed-etcd     # automatic failover, with three managers",
       "weft cluster init --store https://192.0.2.1:2379,https://192.0.2.2:2379 --store-ca ca.pem --store-cert weft.pem --store-key weft.key",
@@ -67,7 +67,7 @@ function registerInit(parent: Command, host: CliRun): void {
     },
   }).option(
     "--store <urls>",
-    "store the cluster state in etcd, so that all managers serve at the same time: `managed-etcd` for one that the managers run themselves, or the URLs of your own, separated by commas",
+    "store the cluster state in etcd, so that all managers serve at the same time: `managed-etcd` to let the managers run etcd, or the comma-separated URLs of your own etcd",
   );
   withEtcdFiles(command);
   withAddress(command);
@@ -117,7 +117,10 @@ function registerJoin(parent: Command, host: CliRun): void {
   })
     .option("--token <text>", "join token, printed by `weft cluster token` on a manager")
     .option("--token-file <file>", "file with the token; - for stdin")
-    .option("--roaming", "for a laptop or another host that others can't always reach; a NAT is detected without this");
+    .option(
+      "--roaming",
+      "for a laptop or another host that others can't always reach; not needed for NAT, which is detected automatically",
+    );
   withAddress(command);
 }
 
@@ -171,7 +174,7 @@ function statusLines(status: ClusterStatusResponse__Output, nowMs: number): [str
 function registerStatus(parent: Command, host: CliRun): void {
   addCommand(parent, host, {
     usage: "status",
-    summary: "Show the cluster as this host sees it, how current that is, and what is wrong",
+    summary: "Show this host's view of the cluster, when it last synced, and any problems",
     examples: ["weft cluster status", "weft cluster status --format '{{.State}}'"],
     async run(session) {
       const status = await session.client.call("cluster", "Status", {});

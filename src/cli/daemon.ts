@@ -43,7 +43,7 @@ export function register(program: Command, host: CliRun): void {
       "weft daemon --rootless                   # as an ordinary user, without root",
       "weft daemon --purge                      # removes all networks, sandboxes and state",
       "weft daemon --settings                   # lists all settings with their defaults",
-      "weft daemon --settings --config F        # checks the file F, and lists the resulting values",
+      "weft daemon --settings --config F        # checks the file F, and lists the effective values",
     ],
     isLocal: true,
     remote: "refused",
@@ -77,7 +77,7 @@ export function register(program: Command, host: CliRun): void {
       "--config <file>",
       `JSON file with settings; options override it (default: ${DEFAULT_CONFIG}, if it exists and --state-dir isn't given)`,
     )
-    .option("--state-dir <folder>", "folder for everything that survives a restart (default: /var/lib/weft)")
+    .option("--state-dir <folder>", "directory for persistent state (default: /var/lib/weft)")
     .option("--node-name <name>", "name of this node (default: the host name)")
     .option(
       "--underlay-address <address>",
@@ -93,5 +93,5 @@ export function register(program: Command, host: CliRun): void {
     .option("--replace", "replace the running daemon, for an upgrade: stop it as soon as this one is ready to forward packets")
     .option("--purge", "remove all networks, sandboxes and state from this host, then exit; stop the daemon first")
     .option("-y, --yes", "with --purge: don't ask for confirmation")
-    .option("--settings", "list all settings with the values that result from the other options, then exit");
+    .option("--settings", "list all settings with their effective values, then exit");
 }

@@ -21,6 +21,6 @@ export async function requireDaemonsHost(session: CliSession, command: string, p
   const isOtherMachine = info.bootId !== "" && info.bootId !== bootId();
   if (!isOtherMachine && !isMissing(() => readdirSync(info.stateDir).length > 0)) return;
   throw unavailable(
-    `weft ${command} only works on the daemon's host, because it needs the files in ${info.stateDir}: run it there, or name that host with -H`,
+    `weft ${command} only works on the daemon's host, because it needs the files in ${info.stateDir}: run it there, or specify that host with -H`,
   );
 }

@@ -16,7 +16,7 @@ export async function withDhcpNotice<T>(session: CliSession, attachments: readon
   const tell = async ({ network: reference = "", ipv4 }: Attachment): Promise<void> => {
     const { network } = await session.client.call("network", "Inspect", { network: reference });
     const isByDhcp = ipv4 ? ipv4.toLowerCase() === "dhcp" : /^(1|t|true)$/i.test(network!.options["weft.dhcp"] ?? "");
-    if (isByDhcp && !isOver) session.report(`waiting for a DHCP server on network ${network!.name}, for about a minute at most`);
+    if (isByDhcp && !isOver) session.report(`waiting for a DHCP server on network ${network!.name}, for up to about a minute`);
   };
   const cancel = systemTimers.after(QUIET_MS, () => {
     // The call itself reports what is wrong with a network.

@@ -16,11 +16,11 @@ export function register(program: Command, host: CliRun): void {
 function registerDrops(program: Command, host: CliRun): void {
   addCommand<{ all?: boolean }>(program, host, {
     usage: "drops [sandbox]",
-    summary: "Show why packets were dropped or, for a sandbox, which traffic its limits refused",
+    summary: "Show why packets were dropped or, for a sandbox, which of its traffic was blocked",
     examples: ["weft drops", "weft drops --all                       # includes reasons that haven't occurred", "weft drops agent"],
     async run(session, [sandbox], flags) {
       if (sandbox === undefined) return showReasons(session, flags.all ?? false);
-      if (flags.all) throw new UsageError("conflicting options: name a sandbox, or use --all for the reasons of the whole host");
+      if (flags.all) throw new UsageError("conflicting options: name a sandbox, or use --all for the whole host");
       await showRefused(session, sandbox);
     },
   }).option("-a, --all", "include reasons that haven't occurred");
@@ -79,7 +79,7 @@ const fdbRow = (entry: FdbEntry__Output) => ({
 function registerFdb(program: Command, host: CliRun): void {
   addCommand(program, host, {
     usage: "fdb <network>",
-    summary: "Show the port or host behind each MAC address of a network, and who wants its multicast groups",
+    summary: "Show the port or host behind each MAC address of a network, and the members of its multicast groups",
     examples: ["weft fdb prod"],
     async run(session, [network]) {
       const rows = [];
@@ -160,7 +160,7 @@ async function trace(session: CliSession, sandbox: string, destination: string, 
     if (lost > 0) session.report(`${lost} lines were overwritten before they could be read`);
   }
   if (count === 0 && !interrupted.aborted)
-    throw unavailable(`${sandbox} sent no frame in time: use a longer --timeout, or name a destination`);
+    throw unavailable(`${sandbox} sent no frame before the timeout: use a longer --timeout, or name a destination`);
 }
 
 function registerTrace(program: Command, host: CliRun): void {

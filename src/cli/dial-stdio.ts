@@ -26,7 +26,7 @@ async function join(socketPath: string): Promise<void> {
 export function register(program: Command, host: CliRun): void {
   addCommand(program, host, {
     usage: DIAL_COMMAND,
-    summary: "Join standard input and output to the daemon's socket; -H runs this on the host",
+    summary: "Connect standard input and output to the daemon's socket; -H runs this on the host",
     examples: [`weft ${DIAL_COMMAND}`],
     isLocal: true,
     remote: "ignored",

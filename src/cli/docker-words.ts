@@ -7,7 +7,8 @@ const NO_PROGRAMS = `services don't start programs: leave it out, and ${ADD_MEMB
 const NO_IMAGES = "Weft has no images: `weft run -- PROGRAM` runs a program of this host";
 const HOSTS_FILES = "programs see the files of this host, so leave it out";
 const OWN_RIGHTS = "Weft only isolates the network, and the program otherwise has your privileges: leave it out";
-const NO_LIMITS = "Weft only limits the network: start it with `systemd-run --scope -p MemoryMax=1G weft run ...`, or a similar property";
+const NO_LIMITS =
+  "Weft only limits network traffic: start the program with `systemd-run --scope -p MemoryMax=1G weft run ...`, or a similar property";
 const NO_FILES = "programs in sandboxes see the files of this host, so there is nothing to distribute";
 
 interface Remedy {
@@ -37,7 +38,8 @@ const REMEDIES: readonly Remedy[] = [
   {
     at: /^(run|create|update|sandbox (create|update))$/,
     word: /^--(domain|sleep|wake-by|wake-timeout|password|auth)(=|$)/,
-    remedy: "only services have it: give it to `weft service create NAME`, and add members with `weft run -d --service NAME -- PROGRAM`",
+    remedy:
+      "only services have this option: pass it to `weft service create NAME`, and add members with `weft run -d --service NAME -- PROGRAM`",
   },
   { at: /^(service)?$/, word: /^sleep$/, remedy: "`weft service update --sleep 10m NAME` lets the members of a service sleep when idle" },
   { at: /^(service)?$/, word: /^wake$/, remedy: "any client wakes a service, and `weft service update --no-sleep NAME` keeps it awake" },
@@ -74,7 +76,7 @@ const REMEDIES: readonly Remedy[] = [
     remedy: "start another member with `weft run -d --service NAME -- PROGRAM`, or stop one with `weft stop MEMBER`",
   },
   { at: /^service$/, word: /^logs$/, remedy: "`weft service ps NAME` lists the members, and `weft logs MEMBER` shows the output of one" },
-  { at: /^service$/, word: /^rollback$/, remedy: "former settings aren't kept: set them again with `weft service update`" },
+  { at: /^service$/, word: /^rollback$/, remedy: "previous settings aren't kept: set them again with `weft service update`" },
   {
     at: /^service (create|update)$/,
     word: /^--stop-grace-period$/,
@@ -102,7 +104,7 @@ const REMEDIES: readonly Remedy[] = [
   {
     at: /^fault( add)?$/,
     word: /^--(jitter|limit|reorder|duplicate|corrupt|distribution|gap|slot)$/,
-    remedy: "a fault can only cut traffic, drop a share of it, or delay it by a fixed time: --loss 2% --delay 200ms",
+    remedy: "a fault can only cut traffic, drop a percentage of it, or delay it by a fixed time: --loss 2% --delay 200ms",
   },
   { at: /^node$/, word: /^ps$/, remedy: "`weft service ps NAME` lists the members of a service with their hosts" },
   { at: /^cluster$/, word: /^unlock(-key)?$/, remedy: "managers aren't locked, and start without a key" },

@@ -31,14 +31,14 @@ export async function passwords(session: CliSession, flag: string, texts: readon
     const [, user, path] = /^([^=]+)=@(.+)$/s.exec(text) ?? [];
     // The text isn't repeated, because it may contain a password.
     if (user === undefined || path === undefined)
-      throw new UsageError(`invalid ${flag}: write USER=@FILE, or USER=@- for standard input, because others can see a command line`);
+      throw new UsageError(`invalid ${flag}: write USER=@FILE, or USER=@- for standard input, because other users can see command lines`);
     const [password = "", ...more] = textLines(decodeText(await readSecretFile(session, flag, path, "password"))).filter(Boolean);
     if (password.trim() === "" || more.length > 0)
       throw new UsageError(`${flag}: ${path} must have one line, with the password of ${user}`);
     if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX)
       throw new UsageError(`${flag}: the password of ${user} is too long: use at most ${PASSWORD_BYTES_MAX} bytes`);
     if (password !== password.trim())
-      session.reportWarnings([`the password of ${user} starts or ends with a space, which visitors have to type too: check ${path}`]);
+      session.reportWarnings([`the password of ${user} starts or ends with a space, which users have to type too: check ${path}`]);
     const { hashSync } = await import("bcryptjs");
     hashes.set(user, hashSync(password, BCRYPT_COST));
   }
@@ -48,15 +48,17 @@ export async function passwords(session: CliSession, flag: string, texts: readon
 export function announceDomains(session: CliSession, added: readonly Domain[]): void {
   if (added.length === 0 || session.quiet) return;
   const places = added.map(({ name = "", path = "" }) => `https://${domainText({ name, path })}`);
-  const opens = places.length === 1 ? "opens when its certificate is" : "open when their certificates are";
-  session.report(`${someOf(places)} ${opens} there: see \`weft domain ls\``);
+  const certificates = places.length === 1 ? "its certificate is" : "their certificates are";
+  session.report(`${someOf(places)} will be available once ${certificates} issued: see \`weft domain ls\``);
   const hidden = added.flatMap(({ name = "" }) => (isPrivateName(name) ? domainText({ name, path: "" }) : []));
   if (hidden.length === 0) return;
   session.report(
-    `only visitors that the setting door.private allows reach ${someOf([...new Set(hidden)])}: by default, those with local addresses`,
+    `only clients allowed by the setting door.private can reach ${someOf([...new Set(hidden)])}: by default, those with local addresses`,
   );
   if (hidden.every((name) => hasEnding(name, FIRST_PRIVATE_ENDINGS))) return;
-  session.report("browsers need the root that `weft domain ca` prints now: replace one that is only valid for .internal and .localhost");
+  session.report(
+    "browsers must trust the current root certificate from `weft domain ca`: replace any copy that only covers .internal and .localhost",
+  );
 }
 
 /** For `service inspect`. */

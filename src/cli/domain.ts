@@ -39,7 +39,7 @@ const CELL_MAX = 48;
 function registerList(parent: Command, host: CliRun): void {
   addCommand(parent, host, {
     usage: "ls",
-    summary: "List domains with their certificates, and say why one isn't open",
+    summary: "List domains with their certificates, and show why any aren't available",
     examples: ["weft domain ls", "weft domain ls --format '{{.Domain}} {{.NotAfter}}'"],
     async run(session) {
       const rows = (await session.client.call("domain", "List", {})).domains.map(domainRow);
@@ -97,7 +97,7 @@ async function readPair(session: CliSession, cert: string, key: string | undefin
 function registerCertificate(parent: Command, host: CliRun): void {
   addCommand<{ cert?: string; key?: string; rm?: string }>(parent, host, {
     usage: "cert",
-    summary: "Store a certificate of your own for all names that it has, or list all certificates",
+    summary: "Use your own certificate for all names that it covers, or list all certificates",
     examples: ["weft domain cert --cert fullchain.pem --key privkey.pem", "weft domain cert", "weft domain cert --rm '*.example.com'"],
     async run(session, _, { cert, key, rm }) {
       const { client } = session;
@@ -113,21 +113,21 @@ function registerCertificate(parent: Command, host: CliRun): void {
       printCertificates(session, [certificate!]);
     },
   })
-    .option("--cert <file>", "PEM file with the certificate and those of its issuers")
-    .option("--key <file>", "PEM file with its key; - for standard input (default: the file of --cert)")
-    .option("--rm <name>", "remove your own certificates that have this name");
+    .option("--cert <file>", "PEM file with the certificate chain")
+    .option("--key <file>", "PEM file with its key; - for standard input (default: the --cert file)")
+    .option("--rm <name>", "remove your own certificates that cover this name");
 }
 
 function registerRenew(parent: Command, host: CliRun): void {
   addCommand<{ all?: boolean }>(parent, host, {
     usage: "renew [name...]",
-    summary: "Get new certificates with new keys now; Weft renews them in time without this",
+    summary: "Renew certificates now, with new keys; Weft also renews them automatically before they expire",
     examples: ["weft domain renew shop.example.com", "weft domain renew --all"],
     async run(session, given, { all = false }) {
       const { names } = await session.client.call("domain", "Renew", { names: [...given], all });
       for (const name of names) session.print(`${nameText(name)}\n`);
     },
-  }).option("--all", "renew all certificates that Weft has got");
+  }).option("--all", "renew all certificates that Weft obtained");
 }
 
 function registerAuthority(parent: Command, host: CliRun): void {

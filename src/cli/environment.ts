@@ -29,7 +29,7 @@ type Caller = Readonly<Record<string, string | undefined>>;
 
 export const environmentOptions = (command: Command): Command =>
   command
-    .option("-e, --env <name[=value]>", "set an environment variable; a name without a value passes on yours; repeatable", collect)
+    .option("-e, --env <name[=value]>", "set an environment variable; without a value, copy it from your environment; repeatable", collect)
     .option("--env-file <file>", "read environment variables from a file, one per line; repeatable", collect);
 
 /** Returns the variables in the API's form. Throws UsageError, with Docker's messages. */

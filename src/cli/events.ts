@@ -45,7 +45,7 @@ export function register(program: Command, host: CliRun): void {
       "weft events",
       "weft events --since 10m --until 0s       # the last ten minutes",
       "weft events --filter type=network --filter event=connect",
-      "weft events --filter type=policy         # who may talk to whom",
+      "weft events --filter type=policy         # policy changes",
       "weft events --filter service=web         # includes its members",
       "weft events --format '{{.Action}} {{.Actor.Attributes.name}}'",
     ],

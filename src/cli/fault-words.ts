@@ -48,7 +48,7 @@ export function portsOf(text: string | undefined): { ports?: PolicyPorts } {
 function lossOf(text: string): number {
   const percent = /^(\d{1,3}(?:\.\d+)?)%$/.exec(text)?.[1];
   if (percent === undefined || !(Number(percent) > 0 && Number(percent) <= 100))
-    throw new UsageError(`invalid --loss "${text}": write the share of packets to drop, such as 2% or 0.5%`);
+    throw new UsageError(`invalid --loss "${text}": write the percentage of packets to drop, such as 2% or 0.5%`);
   return Number(percent) / 100;
 }
 

@@ -52,7 +52,7 @@ async function hold(session: CliSession, flags: CommonFlags, request: AddFaultRe
   }
   if (full > 0)
     throw unavailable(
-      `${full} packets were dropped instead of delayed, because too many were waiting: don't rely on the result, and raise the daemon's setting faults.mib`,
+      `${full} packets were dropped instead of delayed, because the queue was full: don't rely on the result, and raise the daemon's setting faults.mib`,
     );
   if (lasts === null && !over.aborted) throw unavailable("the daemon stopped, which ended the fault");
 }
@@ -65,7 +65,7 @@ async function fullOf(client: CliSession["client"], id: string): Promise<number>
 
 const withCommonOptions = (command: Command): Command =>
   command
-    .option("--port <port>", "only affect traffic to this port of the receivers: 5432, 8000-8010 or 53/udp", onePort)
+    .option("--port <port>", "only affect traffic to this destination port: 5432, 8000-8010 or 53/udp", onePort)
     .option("--for <duration>", "return immediately, and end the fault after this time: 30s (default: it ends with this command)");
 
 const document = (fault: Fault__Output) => ({
@@ -102,13 +102,13 @@ export function register(program: Command, host: CliRun): void {
     .option("--both", "affect both directions")
     .option("--cut", "drop all packets")
     .option("--reject", "with --cut: answer senders with an ICMP error or a reset")
-    .option("--loss <percent>", "drop this share of the packets: 2%")
+    .option("--loss <percent>", "drop this percentage of the packets: 2%")
     .option("--delay <duration>", "delay packets by this time: 200ms")
     .option("--seed <number>", "with --loss: drop the same packets as an earlier run with this seed");
   withCommonOptions(add);
   const partition = addCommand<CommonFlags>(fault, host, {
     usage: "partition <sandboxes> <others>",
-    summary: "Cut off sandboxes from others, in both directions, until this command ends",
+    summary: "Partition sandboxes from others, in both directions, until this command ends",
     examples: ["weft fault partition db-1 db-2,db-3", "weft fault partition db-1 db-2,db-3 --for 30s"],
     async run(session, [some = "", others = ""], flags) {
       const side = (text: string): PolicySelector[] => text.split(",").map((word) => selectorOf("partition", word));

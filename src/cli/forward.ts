@@ -135,7 +135,9 @@ function printHosts(session: CliSession, { network, forwarded }: Wanted): void {
   const lines = [...names].map((name) => `127.0.0.1 ${name}.${network} ${name}`);
   session.printObject({ Lines: lines }, () => lines.map((line) => `${line}\n`).join(""));
   session.reportWarnings(
-    moved.map(({ name, port }) => `${name} gets no line, because ${name}:${port} would lead elsewhere: use localhost and its local port`),
+    moved.map(
+      ({ name, port }) => `${name} gets no hosts entry, because it isn't forwarded to local port ${port}: use localhost and its local port`,
+    ),
   );
 }
 
@@ -156,12 +158,12 @@ function wantedOf([network = "", ...ports]: readonly string[], { serve: serves =
 export function register(program: Command, host: CliRun): void {
   addCommand<Flags>(program, host, {
     usage: "forward <network> [[local:]name:port...]",
-    summary: "Reach a network's services from this computer, and take a service's connections",
+    summary: "Reach a network's services from this computer, or redirect a service to it",
     examples: [
       "weft forward -H db-1 shop                         # sites at http://web.shop.localhost:9480, until ctrl-c",
       "weft forward -H db-1 shop db:5432                 # and the database at localhost:5432",
-      "weft forward shop 15432:db:5432 0:cache:6379      # at another port, and at any free one",
-      "weft forward -H db-1 shop --serve web:5000:3000   # connections to web:5000 come to localhost:3000",
+      "weft forward shop 15432:db:5432 0:cache:6379      # on a different local port, and on any free one",
+      "weft forward -H db-1 shop --serve web:5000:3000   # redirects web:5000 to localhost:3000",
       "weft forward shop db:5432 --hosts                 # lines for the hosts file, for psql -h db.shop",
     ],
     isLocal: true,
@@ -172,7 +174,7 @@ export function register(program: Command, host: CliRun): void {
       else await forward(session, wanted);
     },
   })
-    .option("--serve <service:port[:local]>", "pass the service's new connections to a program on this computer; repeatable", collect)
+    .option("--serve <service:port[:local]>", "redirect the service's new connections to a program on this computer; repeatable", collect)
     .option("--port <port>", `port for browsers and proxy clients (default: ${WEB_PORT}; 0: any free port)`, integer("--port", 0, 65535))
-    .option("--hosts", "only print lines for the hosts file that lead the forwarded names here");
+    .option("--hosts", "only print hosts file entries that point the forwarded names to this computer");
 }

@@ -36,10 +36,10 @@ async function readKey({ host }: CliSession, given: string): Promise<string> {
     bytes = given === "-" ? await host.readInput() : readFileSync(given);
   } catch (error) {
     throw new UsageError(
-      `cannot read ${given}: ${(error as NodeJS.ErrnoException).code}: --key takes a .pub file, its text, or - for the input`,
+      `cannot read ${given}: ${(error as NodeJS.ErrnoException).code}: --key takes a .pub file, its text, or - for standard input`,
     );
   }
-  return publicKey(decodeText(bytes), given === "-" ? "the input" : given);
+  return publicKey(decodeText(bytes), given === "-" ? "standard input" : given);
 }
 
 /** Returns the authorized_keys of the account that has called this command, perhaps through sudo. */
@@ -108,7 +108,9 @@ async function onHost(session: CliSession, words: readonly string[], work: () =>
 
 async function run(session: CliSession, user: string, flags: Flags): Promise<void> {
   if (!isUserName(user))
-    throw new UsageError(`invalid name ${JSON.stringify(user)}: use up to 32 small letters, digits and dashes, as in ${userNameFor(user)}`);
+    throw new UsageError(
+      `invalid name ${JSON.stringify(user)}: use up to 32 lowercase letters, digits and dashes, as in ${userNameFor(user)}`,
+    );
   if (flags.end) {
     if ((flags.key ?? flags.network ?? flags.serve) !== undefined)
       throw new UsageError("--end ends all of a user's sessions: leave out the other options");
@@ -130,14 +132,14 @@ export function register(program: Command, host: CliRun): void {
     summary: "Let a teammate use `weft forward`, and nothing else: prints a line for authorized_keys",
     examples: [
       "weft grant anna --network shop --key anna.pub >> ~/.ssh/authorized_keys",
-      "weft grant ben --network shop --serve web --key ben.pub   # may also take web's connections",
+      "weft grant ben --network shop --serve web --key ben.pub   # may also redirect web to their computer",
       "weft grant --end anna                                     # after deleting the line",
     ],
     remote: "own",
     run: (session, [name], flags) => run(session, name!, flags),
   })
     .option("--network <name>", "a network that the teammate may reach; repeatable", collectList)
-    .option("--serve <service>", "a service whose connections the teammate may take; repeatable", collectList)
+    .option("--serve <service>", "a service that the teammate may redirect to their computer; repeatable", collectList)
     .option("--key <file>", "the teammate's public ssh key: a file, its text, or - for standard input")
     .option("--end", "end the user's sessions on this host");
 }

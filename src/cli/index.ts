@@ -62,7 +62,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
       load: () => import("./route.ts"),
     },
     policy: {
-      summary: "Control who may talk to whom on a network: allow, apply, ls, inspect, rm, explain",
+      summary: "Manage network policies: allow, apply, ls, inspect, rm, explain",
       load: () => import("./policy.ts"),
     },
     dns: { summary: "Manage the DNS cache: flush", load: node },
@@ -82,20 +82,20 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
   },
   "Laptops:": {
     forward: {
-      summary: "Reach a network's services from this computer, and take a service's connections",
+      summary: "Reach a network's services from this computer, or redirect a service to it",
       load: () => import("./forward.ts"),
     },
     grant: { summary: "Let a teammate use `weft forward`, and nothing else", load: () => import("./grant.ts") },
   },
   "Traffic and troubleshooting:": {
     doctor: { summary: "Check this host and the paths to its peers, and suggest fixes", load: () => import("./doctor/doctor.ts") },
-    map: { summary: "Show in the browser who talks to whom, and what doesn't get through", load: () => import("./map.ts") },
+    map: { summary: "Show a live map of connections and dropped traffic in the browser", load: () => import("./map.ts") },
     connections: {
-      summary: "Show who talks to whom, and what doesn't get through",
+      summary: "Show connections and dropped traffic",
       load: () => import("./connections/command.ts"),
     },
     events: { summary: "Show events as they happen", load: () => import("./events.ts") },
-    stats: { summary: "Show the traffic of each port, and the engine's counters", load: () => import("./stats.ts") },
+    stats: { summary: "Show traffic per port, and the engine's counters", load: () => import("./stats.ts") },
     drops: { summary: "Show why packets were dropped", load: diagnostics },
     trace: { summary: "Show the path of packets through the engine", load: diagnostics },
     fault: {
@@ -132,7 +132,7 @@ const commandName = (argv: readonly string[]): string | undefined => argv[comman
 /** Returns the command that argv names with its options and subcommands; without a name, all commands with their names and summaries. */
 export async function programFor(argv: readonly string[], host: CliRun): Promise<Command> {
   const program = prepared(new Command("weft"))
-    .description("Container and VM networking in a single userspace daemon")
+    .description("Container and VM networking in a single daemon")
     .version(VERSION, "-V, --version")
     .addOption(new Option(OVER_SSH).hideHelp())
     .configureOutput({

@@ -158,7 +158,7 @@ function registerAssociations(program: Command, host: CliRun): void {
   addCommand(program, host, {
     usage: "sa [network]",
     summary: "Show the security associations of encrypted networks, without their keys",
-    examples: ["weft sa", "weft sa prod                            # those with peers of network prod", "weft sa --format json"],
+    examples: ["weft sa", "weft sa prod                            # only with the peers of network prod", "weft sa --format json"],
     async run(session, [network]) {
       const { associations } = await session.client.call("key", "Associations", { network: network ?? "" });
       session.printList(associations.map(associationRow), {

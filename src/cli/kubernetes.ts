@@ -37,7 +37,7 @@ export function register(program: Command, host: CliRun): void {
         ...set,
       ];
       if (packages && settings.length > 0)
-        throw new UsageError("nodes with Weft's package have their settings in /etc/weft/weft.json: leave them out here");
+        throw new UsageError("nodes with Weft's package read their settings from /etc/weft/weft.json: leave them out here");
       // Otherwise, wrong settings would only show on each node.
       loadConfig(undefined, { set: settings }, {});
       const { kubernetesManifest } = await import("./kubernetes-manifest.ts");

@@ -58,7 +58,7 @@ async function checkManager({ client }: CliSession): Promise<void> {
 export function register(program: Command, host: CliRun): void {
   addCommand<Flags>(program, host, {
     usage: "map",
-    summary: "Show in the browser who talks to whom, and what doesn't get through",
+    summary: "Show a live map of connections and dropped traffic in the browser",
     examples: [
       "weft map                                               # until ctrl-c",
       "weft map --port 8080 --no-open",

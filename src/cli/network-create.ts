@@ -171,16 +171,19 @@ export function registerCreate(parent: Command, host: CliRun): void {
     .option("--ipv6", "assign IPv6 addresses; without an IPv6 --subnet, Weft chooses one")
     .option("--no-ipv6", "assign no IPv6 addresses (default)")
     .option("--docker", "also create it in Docker, on every host that has the network")
-    .option("--internal", "give the network no access to the outside")
+    .option("--internal", "block traffic to and from the outside")
     .addOption(new Option("--no-internal").hideHelp())
     .option("--attachable", "accepted for compatibility with Docker: sandboxes can join any network")
     .addOption(new Option("--no-attachable").hideHelp())
     .option("--scope <scope>", "local or global (default: the driver's)")
-    .option("--ingress", "use this overlay to forward published ports of the cluster's services between hosts; a cluster can have one")
+    .option(
+      "--ingress",
+      "use this overlay for the routing mesh, which forwards services' published ports between hosts; at most one per cluster",
+    )
     .option("--config-only", "only store the settings, for networks created with --config-from")
     .option("--config-from <network>", "use the settings that --config-only stored under this name")
-    .option("-o, --opt <key=value>", "set an option of the driver; repeatable", collect)
+    .option("-o, --opt <key=value>", "set a driver option; repeatable", collect)
     .option("--label <key=value>", "set a label; repeatable", collect)
     .option("--ipam-driver <driver>", "driver that assigns addresses: default, null for no addresses, or a plugin (default: default)")
-    .option("--ipam-opt <key=value>", "set an option of the IPAM driver; repeatable", collect);
+    .option("--ipam-opt <key=value>", "set an IPAM driver option; repeatable", collect);
 }

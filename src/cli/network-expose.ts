@@ -30,11 +30,11 @@ export function registerExpose(parent: Command, host: CliRun): void {
       session.print(`${who} can reach all ports of the sandboxes${where}${rest}.\n`);
       if (lines.length === 0)
         return session.report(
-          "warning: this host has no address that clients can reach, so they can't have a route to it: repeat this command when it has one",
+          "warning: this host has no address that clients can reach, so they can't route through it: repeat this command when it has one",
         );
       session.print(`Clients, or their router, need ${lines.length === 1 ? "this route" : "these routes"}:\n\n${lines.join("")}`);
     },
-  }).option("--from <cidr>", "only let in clients from this range, such as 192.0.2.0/24; repeatable (default: all clients)", collectList);
+  }).option("--from <cidr>", "only allow clients from this range, such as 192.0.2.0/24; repeatable (default: all clients)", collectList);
 }
 
 export function registerHide(parent: Command, host: CliRun): void {

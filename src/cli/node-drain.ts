@@ -72,7 +72,7 @@ async function reportEnd(session: CliSession, { name, drain }: ClusterNode__Outp
   const { state, open, services } = drain;
   if (open > 0) {
     session.report(
-      `warning: ${counted(open, "connection")} to members on ${name} ${open === 1 ? "is" : "are"} still open, but the time for draining is over`,
+      `warning: ${counted(open, "connection")} to members on ${name} ${open === 1 ? "is" : "are"} still open, but the drain has timed out`,
     );
   }
   for (const service of services) {

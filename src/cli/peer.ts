@@ -85,7 +85,7 @@ function registerAdd(peer: Command, host: CliRun): void {
     .option("--sa-file <file>", "file with security associations as JSON, see docs/peers.md; - for stdin")
     .option("--esp-transport <transport>", "with --key-file: udp (port 4500, the default) or raw (IP protocol 50)")
     .option("--local-id <name>", "with --key-file, if a NAT changes addresses: a name for this host")
-    .option("--peer-id <name>", "likewise, a name for the peer; on the other host, swap the two names");
+    .option("--peer-id <name>", "with --local-id: a name for the peer; on the other host, swap the two names");
 }
 
 function registerRemove(peer: Command, host: CliRun): void {

@@ -27,7 +27,7 @@ export function policiesIn(files: readonly (readonly [name: string, bytes: Uint8
       }
       const { namespace, policy, unused } = readManifest(object, where);
       for (const rules of unused)
-        notes.push(`${where}: ${policy.name} has rules for ${rules} without effect, because policyTypes doesn't include them`);
+        notes.push(`${where}: ${policy.name} has rules for ${rules} that have no effect, because policyTypes doesn't include them`);
       const reference = network ?? namespace;
       if (reference === null)
         throw new UsageError(`${name}: ${policy.name} has no namespace: name the network with --network, or add a namespace to the file`);

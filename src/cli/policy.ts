@@ -59,7 +59,7 @@ function registerAllow(parent: Command, host: CliRun): void {
     .option(OF_NETWORK, "network that both sides are on")
     .option("--from <word>", "who may connect: a sandbox, a service, a label or an address; repeatable", collectList)
     .option("--to <word>", "what they may reach, with an optional port: db:5432 or db:8000-8010/udp", collectList)
-    .option("--name <name>", "name of the policy (default: made from --from and --to)")
+    .option("--name <name>", "name of the policy (default: derived from --from and --to)")
     .option("-y, --yes", "don't ask for confirmation when others lose access");
 }
 
@@ -100,7 +100,7 @@ const document = ({ network, name, createdAt, closes, subject, ingress, egress }
 });
 
 export function register(program: Command, host: CliRun): void {
-  const policy = addGroup(program, "policy", "Control who may talk to whom on a network");
+  const policy = addGroup(program, "policy", "Manage network policies, which control traffic between sandboxes");
   registerAllow(policy, host);
   registerApply(policy, host);
   addCommand<{ network?: string }>(policy, host, {
@@ -134,7 +134,7 @@ export function register(program: Command, host: CliRun): void {
   }).option(OF_NETWORK, "network of the policies, if several networks have one with this name");
   addCommand<{ network?: string }>(policy, host, {
     usage: "rm <policy...>",
-    summary: "Remove policies; a sandbox without any is open to all again",
+    summary: "Remove policies; a sandbox with no policy left is unrestricted again",
     examples: ["weft policy rm web-to-db-5432"],
     async run(session, names, { network = "" }) {
       const { policies } = await session.client.call("policy", "List", { network });
@@ -186,7 +186,7 @@ function find(policies: readonly Policy__Output[], name: string): Policy__Output
 /** "db:53/udp". An IPv6 address with a port has brackets. */
 function destination(text: string): { readonly target: string; readonly port: number; readonly protocol: string } {
   const [read, ...others] = readEgress([text]);
-  if (others.length > 0) throw new UsageError(`"${text}" is a list: ask for one sandbox or address at a time, such as db:5432`);
+  if (others.length > 0) throw new UsageError(`"${text}" is a list: check one sandbox or address at a time, such as db:5432`);
   const target = text.startsWith("[") ? text.slice(1, text.indexOf("]")) : read?.first ? text.slice(0, text.lastIndexOf(":")) : text;
   return { target, port: read?.first ?? 0, protocol: read === undefined || read.protocol === "any" ? "" : read.protocol };
 }

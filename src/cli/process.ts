@@ -193,7 +193,7 @@ function reason(program: string, errno: string): string {
     case "ENOEXEC":
       return "exec format error: it is a program for another architecture, or a script without #!INTERPRETER in its first line";
     case "E2BIG":
-      return "argument list too long: its arguments and variables exceed the limit of the kernel";
+      return "argument list too long: its arguments and variables exceed the kernel's limit";
     default:
       return errno;
   }

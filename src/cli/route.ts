@@ -47,7 +47,7 @@ export function register(program: Command, host: CliRun): void {
   }).alias("remove");
   addCommand(route, host, {
     usage: "config <speaker>",
-    summary: "Print the configuration with which bird or FRR announces these subnets over BGP",
+    summary: "Print a bird or FRR configuration that announces these subnets over BGP",
     examples: ["weft route config bird > /etc/bird/weft.conf && birdc configure", "weft route config frr > /etc/frr/weft.conf"],
     async run(session, [speaker]) {
       const write = Object.hasOwn(SPEAKERS, speaker!) ? SPEAKERS[speaker!] : undefined;

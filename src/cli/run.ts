@@ -41,7 +41,7 @@ function privileges(session: CliSession, user: User | undefined, sandbox: Sandbo
   const isRoot = (user?.uid ?? process.getuid?.()) === 0;
   if (isLimited(sandbox) && isRoot)
     session.report(
-      "the program runs as root, which can bypass --egress through the files of this host: use --user to run it as another user",
+      "the program runs as root, which can bypass --egress through the host's file system: use --user to run it as another user",
     );
   return privilegesOf(sandbox, session.socketPath, user);
 }
@@ -177,7 +177,7 @@ export function register(program: Command, host: CliRun): void {
         "weft run -d --name api --network web,ip=10.1.0.9 -- python3 -m http.server",
         "weft run --rm --network web --network back -- sh",
         "weft run --rm -e MODE=test -e LANG --env-file app.env -- env",
-        "weft run --rm --egress 'github.com,*.example.com:443' --user agent -- ./agent   # reaches only these, and lists what else it tried",
+        "weft run --rm --egress 'github.com,*.example.com:443' --user agent -- ./agent   # allows only these, and reports what was blocked",
       ],
       remote: "there",
       async run(session, argv, flags) {
@@ -191,7 +191,7 @@ export function register(program: Command, host: CliRun): void {
       .option("-d, --detach", "run the program in the background and print the sandbox's id; `weft logs` shows the output")
       .option(
         "-u, --user <name|uid[:group|gid]>",
-        "run the program as this user of the host, with few of your variables; -e passes more (default: yourself)",
+        "run the program as this host user, with a minimal environment; -e adds variables (default: the current user)",
       )
       .option("-t, --tty", "allocate a pseudo-terminal for the program")
       .option("-i, --interactive", "pass standard input to the program; with -t, from your terminal; with -d, keep its input open")

@@ -45,10 +45,10 @@ const WEIGHT_MAX = 65535;
 export const weight = integer("--service-weight", 0, WEIGHT_MAX);
 
 export const EGRESS_HELP =
-  "only allow traffic to this list: names, addresses, `internet` or `none`, such as github.com,*.example.com:443,10.1.0.0/16; repeatable";
+  "allowlist for outbound traffic: names, addresses, `internet` or `none`, such as github.com,*.example.com:443,10.1.0.0/16; repeatable";
 
 export const INGRESS_HELP =
-  "only accept traffic from this list: sandboxes, services, addresses, `internet` or `none`, each with an optional port of this sandbox, such as web:5432,10.1.0.0/16; repeatable";
+  "allowlist for inbound traffic: sandboxes, services, addresses, `internet` or `none`, each with an optional port of this sandbox, such as web:5432,10.1.0.0/16; repeatable";
 
 /** Changes to the lists. False: the list is removed. */
 export interface ListFlags {
@@ -59,10 +59,10 @@ export interface ListFlags {
 /** Adds the options that change a sandbox's lists. */
 export function listOptions(command: Command): Command {
   command
-    .option("--egress <list>", `${EGRESS_HELP}. Connections to others end`, collectList)
-    .option("--no-egress", "remove the --egress list; limits of its networks still apply")
-    .option("--ingress <list>", `${INGRESS_HELP}. Connections from others end`, collectList)
-    .option("--no-ingress", "remove the --ingress list; limits of its networks still apply");
+    .option("--egress <list>", `${EGRESS_HELP}. Open connections that it doesn't allow are cut`, collectList)
+    .option("--no-egress", "remove the --egress allowlist; network-wide allowlists still apply")
+    .option("--ingress <list>", `${INGRESS_HELP}. Open connections that it doesn't allow are cut`, collectList)
+    .option("--no-ingress", "remove the --ingress allowlist; network-wide allowlists still apply");
   for (const name of ["egress", "ingress"]) refuseBoth(command, name);
   return command;
 }
@@ -87,7 +87,7 @@ export function sandboxOptions(command: Command): Command {
     settingOptions(environmentOptions(command))
       .option(
         "--network <network>",
-        "connect to a network: NET[,KEY=VALUE]... with the keys ip, ip6, mac, link-local-ip, alias, gw-priority, driver-opt; repeatable. Or host, none, or sandbox:NAME to share that sandbox's stack",
+        "connect to a network: NET[,KEY=VALUE]... with the keys ip, ip6, mac, link-local-ip, alias, gw-priority, driver-opt; repeatable. Or host, none, or sandbox:NAME to share that sandbox's network stack",
         collect,
       )
       .addOption(new Option("--net <network>").argParser(collect).hideHelp())
@@ -95,10 +95,10 @@ export function sandboxOptions(command: Command): Command {
       .option("--network-alias <name>", "additional name for the sandbox on the first network; repeatable", collect)
       .option("--link <sandbox[:alias]>", "link to another sandbox, under a name that only this sandbox resolves; repeatable", collect)
       .option("-p, --publish <spec>", "publish a port or range: [IP:][HOST_PORT:]PORT[/tcp|udp|sctp]; repeatable", collect)
-      .option("-P, --publish-all", "publish all exposed ports on free ports of the host")
+      .option("-P, --publish-all", "publish all exposed ports on free host ports")
       .option("--expose <port>", "expose a port or range, such as 80 or 80-90/udp; repeatable", collect)
-      .option("--service <service>", "make it a member of this service; without --network, it also joins the service's networks")
-      .option("--service-weight <number>", "its share of the service's new connections, relative to other members (default: 1)", weight)
+      .option("--service <service>", "add the sandbox to this service; without --network, it also joins the service's networks")
+      .option("--service-weight <number>", "load balancing weight, relative to the service's other members (default: 1)", weight)
       .option("--egress <list>", EGRESS_HELP, collectList)
       .option("--ingress <list>", INGRESS_HELP, collectList)
       .option("--netns <path>", "use this network namespace instead of creating one")
@@ -107,7 +107,7 @@ export function sandboxOptions(command: Command): Command {
       .option("-h, --hostname <name>", "host name inside the sandbox (default: the sandbox's short id)")
       .option("--domainname <name>", "domain name inside the sandbox")
       .option("--add-host <host:ip>", "add a line to its /etc/hosts; the address host-gateway means this host; repeatable", collect)
-      .option("--sysctl <net.key=value>", "set a sysctl of its network namespace; repeatable", collect)
+      .option("--sysctl <net.key=value>", "set a sysctl in its network namespace; repeatable", collect)
       .option("--ip <address>", "IPv4 address on the first network, or dhcp to ask the DHCP server of a macvlan or ipvlan network")
       .option("--ip6 <address>", "IPv6 address on the first network")
       .option("--mac-address <mac>", "MAC address on the first network")

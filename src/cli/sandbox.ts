@@ -84,7 +84,7 @@ function registerList(parent: Command, host: CliRun): void {
       collect,
     )
     .option("--no-trunc", "don't truncate ids")
-    .option("-n, --last <count>", "list only this many sandboxes, the newest ones", integer("--last", 1, COUNT_MAX))
+    .option("-n, --last <count>", "list only this many of the newest sandboxes", integer("--last", 1, COUNT_MAX))
     .option("-l, --latest", "list only the newest sandbox")
     .addOption(new Option("-a, --all", "Docker's option; all sandboxes are listed anyway").hideHelp());
 }
@@ -113,7 +113,7 @@ interface UpdateFlags extends ListFlags, SettingFlags {
 function registerUpdate(parent: Command, host: CliRun): void {
   const command = addCommand<UpdateFlags>(parent, host, {
     usage: "update <sandbox>",
-    summary: "Change published ports, service membership, and the --egress and --ingress lists; other connections stay open",
+    summary: "Change published ports, service membership, and the --egress and --ingress allowlists; other connections stay open",
     examples: [
       "weft sandbox update --publish-add 8081:81 a",
       "weft sandbox update --publish-rm 80 --publish-add 8090:80 a         # publishes port 80 on another port of the host",
@@ -138,13 +138,9 @@ function registerUpdate(parent: Command, host: CliRun): void {
     },
   })
     .option("--publish-add <spec>", "publish a port or range: [IP:][HOST_PORT:]PORT[/tcp|udp|sctp]; repeatable", collect)
-    .option(
-      "--publish-rm <spec>",
-      "unpublish ports: PORT[/tcp|udp|sctp], a range, or the same text that published them; repeatable",
-      collect,
-    )
-    .option("--service <service>", 'make it a member of this service; "" for none')
-    .option("--service-weight <number>", "its share of the service's new connections, relative to other members", weight)
+    .option("--publish-rm <spec>", "unpublish ports: PORT[/tcp|udp|sctp], a range, or the spec that published them; repeatable", collect)
+    .option("--service <service>", 'add the sandbox to this service; "" for none')
+    .option("--service-weight <number>", "load balancing weight, relative to the service's other members", weight)
     .option("--availability <state>", "active: gets new connections from the service; drain: gets none");
   listOptions(settingChanges(command));
 }
@@ -174,7 +170,7 @@ function registerRemove(parent: Command, host: CliRun): void {
 function registerStop(parent: Command, host: CliRun): void {
   addCommand<{ timeout?: string; time?: string; signal?: string }>(parent, host, {
     usage: "stop <sandbox...>",
-    summary: "Stop the programs in sandboxes; the sandboxes stay",
+    summary: "Stop the programs in sandboxes, without removing the sandboxes",
     examples: ["weft sandbox stop api", "weft sandbox stop -t 30 -s SIGINT api"],
     async run(session, references, { time, timeout = time, signal = "" }) {
       const timeoutSeconds = timeout === undefined ? {} : { timeoutSeconds: seconds("--timeout", timeout) };
@@ -195,7 +191,7 @@ function registerStop(parent: Command, host: CliRun): void {
 function registerRename(parent: Command, host: CliRun): void {
   addCommand(parent, host, {
     usage: "rename <sandbox> <name>",
-    summary: "Rename a sandbox; others then find it under the new name",
+    summary: "Rename a sandbox; its DNS name changes too",
     examples: ["weft sandbox rename web-1 web-old"],
     async run(session, [reference, name]) {
       await session.client.call("sandbox", "Rename", { sandbox: reference!, name: name! });
@@ -261,7 +257,10 @@ function registerExec(parent: Command, host: CliRun): void {
     .option("-i, --interactive", "pass standard input to the program; with -t, from your terminal; with -d, keep its input open")
     .option(
       "-u, --user <name|uid[:group|gid]>",
-      "run the program as this user of the host, with few of your variables; -e passes more (default: yourself)",
+      "run the program as this host user, with a minimal environment; -e adds variables (default: the current user)",
     )
-    .option("--privileged", "in a sandbox with --egress: let the program keep the user's privileges, which allow it to bypass the list");
+    .option(
+      "--privileged",
+      "in a sandbox with --egress: let the program keep the user's privileges, with which it can bypass the allowlist",
+    );
 }

@@ -13,7 +13,7 @@ export async function readSecretFile(session: CliSession, flag: string, path: st
   const source = path === "-" ? "standard input" : path;
   if (bytes.length === 0) throw new UsageError(`${flag}: ${source} is empty`);
   if (bytes.length > BYTES_MAX)
-    throw new UsageError(`${flag}: ${source} has more than ${BYTES_MAX} bytes, so it isn't a file with ${what}`);
+    throw new UsageError(`${flag}: ${source} has more than ${BYTES_MAX} bytes, which is too large for the ${what}`);
   return bytes;
 }
 

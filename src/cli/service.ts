@@ -27,7 +27,7 @@ import { figure } from "./text.ts";
 import { attachment, durationMs, labels, parsed } from "./values.ts";
 
 export function register(program: Command, host: CliRun): void {
-  const service = addGroup(program, "service", "Manage services: names that balance connections among several sandboxes");
+  const service = addGroup(program, "service", "Manage services: names that load-balance connections across sandboxes");
   for (const add of [registerCreate, registerList, registerInspect, registerMembers, registerUpdate, registerRemove]) add(service, host);
 }
 
@@ -70,7 +70,7 @@ function healthOptions(command: Command): Command {
   return command
     .option("--health <check>", "check members with tcp:PORT or http:PORT[/PATH] (default: a member serves while its program runs)")
     .option("--health-interval <duration>", "time between checks (default: 5s)")
-    .option("--health-timeout <duration>", "maximum duration of a check (default: 3s)")
+    .option("--health-timeout <duration>", "timeout for each check (default: 3s)")
     .option(
       "--health-retries <count>",
       "consecutive failures after which a member gets no new connections (default: 3)",
@@ -251,7 +251,7 @@ function registerCreate(parent: Command, host: CliRun): void {
   })
     .addOption(new Option("--name <name>", "same as the argument"))
     .addOption(detach())
-    .option("--network <network>", "NET[,ip=ADDRESS][,ip6=ADDRESS]; repeatable (default: bridge)", collect)
+    .option("--network <network>", "connect to a network: NET[,ip=ADDRESS][,ip6=ADDRESS]; repeatable (default: bridge)", collect)
     .option(
       "--endpoint-mode <mode>",
       "vip: the name resolves to one virtual address; dnsrr: to the addresses of all members (default: vip)",
@@ -261,9 +261,9 @@ function registerCreate(parent: Command, host: CliRun): void {
     .option("--alias <name>", "additional name for the service; repeatable", collectList)
     .option("--drain <duration>", "how long a stopped member may take to finish its connections (default: 10s)")
     .option("-p, --publish <spec>", "publish a port or range of the members: [IP:][HOST_PORT:]PORT[/tcp|udp|sctp]; repeatable", collect)
-    .option("--domain <domain>", `a name that leads here by HTTPS: ${DOMAIN_FORM}; repeatable`, collect)
-    .option("--password <user=@file>", "visitors of the domains need this user's password, which is in the file; repeatable", collect)
-    .option("--auth <url>", "ask a service whether a request to the domains may pass: http://SERVICE[:PORT][/PATH]")
+    .option("--domain <domain>", `serve this domain over HTTPS: ${DOMAIN_FORM}; repeatable`, collect)
+    .option("--password <user=@file>", "require basic auth for the domains; the file contains the user's password; repeatable", collect)
+    .option("--auth <url>", "forward auth service that authorises each request to the domains: http://SERVICE[:PORT][/PATH]")
     .option("-l, --label <key=value>", "set a label; repeatable", collect);
   healthOptions(sleepOptions(settingOptions(command)));
   groupOptions(command, SERVICE_GROUPS);
@@ -398,7 +398,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
       "weft service update --publish-add 8443:5443 web",
       "weft service update --health http:5000/health --health-interval 1s web",
       "weft service update --domain-add www.example.com,redirect=example.com web",
-      "weft service update --sleep 10m web                  # idle members stop until a client calls",
+      "weft service update --sleep 10m web                  # idle members stop until a client connects",
       "weft service update --network-add back --network-rm shop web",
       "weft sandbox update --availability drain web-1       # one member gets no new connections",
     ],
@@ -441,25 +441,21 @@ function registerUpdate(parent: Command, host: CliRun): void {
     },
   })
     .addOption(detach())
-    .option("--network-add <network>", "NET[,ip=ADDRESS][,ip6=ADDRESS]; repeatable", collect)
-    .option("--network-rm <network>", "network to leave; repeatable", collect)
+    .option("--network-add <network>", "connect to a network: NET[,ip=ADDRESS][,ip6=ADDRESS]; repeatable", collect)
+    .option("--network-rm <network>", "disconnect from a network; repeatable", collect)
     .option("--publish-add <spec>", "publish a port or range: [IP:][HOST_PORT:]PORT[/tcp|udp|sctp]; repeatable", collect)
-    .option(
-      "--publish-rm <spec>",
-      "unpublish ports: PORT[/tcp|udp|sctp], a range, or the same text that published them; repeatable",
-      collect,
-    )
-    .option("--affinity <affinity>", "client or none")
-    .option("--prefer <members>", "near or none")
+    .option("--publish-rm <spec>", "unpublish ports: PORT[/tcp|udp|sctp], a range, or the spec that published them; repeatable", collect)
+    .option("--affinity <affinity>", "client: send all connections of a client to the same member; none: no affinity")
+    .option("--prefer <members>", "near: prefer members on the client's own host; none: no preference")
     .option("--alias-add <name>", "additional name for the service; repeatable", collectList)
     .option("--alias-rm <name>", "name to remove; repeatable", collectList)
     .option("--drain <duration>", "how long a stopped member may take to finish its connections")
-    .option("--domain-add <domain>", `a name that leads here by HTTPS, or new options for one: ${DOMAIN_FORM}; repeatable`, collect)
+    .option("--domain-add <domain>", `serve this domain over HTTPS, or change its options: ${DOMAIN_FORM}; repeatable`, collect)
     .option("--domain-rm <domain>", "domain to remove: NAME[/PATH]; repeatable", collect)
-    .option("--password-add <user=@file>", "add or change a user's password for the domains; repeatable", collect)
-    .option("--password-rm <user>", "remove a user's password; repeatable", collectList)
-    .option("--auth <url>", "ask a service whether a request to the domains may pass: http://SERVICE[:PORT][/PATH]")
-    .option("--no-auth", "stop asking that service")
+    .option("--password-add <user=@file>", "add a basic auth user for the domains, or change a password; repeatable", collect)
+    .option("--password-rm <user>", "remove a basic auth user; repeatable", collectList)
+    .option("--auth <url>", "forward auth service that authorises each request to the domains: http://SERVICE[:PORT][/PATH]")
+    .option("--no-auth", "turn off forward auth")
     .option("--label-add <key=value>", "label to add or change; repeatable", collect)
     .option("--label-rm <key>", "label to remove; repeatable", collect);
   sleepOptions(settingChanges(command)).option("--no-sleep", "wake the members, and keep them awake");
@@ -473,7 +469,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
 function registerRemove(parent: Command, host: CliRun): void {
   addCommand(parent, host, {
     usage: "rm <service...>",
-    summary: "Remove services; their members stay as ordinary sandboxes",
+    summary: "Remove services; their members remain as ordinary sandboxes",
     examples: ["weft service rm web"],
     run: (session, references) =>
       session.forEach(references, async (reference) => {

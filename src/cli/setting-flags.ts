@@ -12,16 +12,20 @@ export interface SettingFlags {
 
 export const settingOptions = (command: Command): Command =>
   command
-    .option("--bandwidth <rate>", "limit what each sandbox receives, and what it sends, to this rate, such as 50mbit")
-    .option("--egress-address <address>", "the host's address with which packets leave; once for IPv4, and once for IPv6", collectList)
-    .option("--advertise", "let the LAN find the published ports that programs announce by mDNS or SSDP; needs -o weft.discover");
+    .option("--bandwidth <rate>", "rate limit per sandbox, in each direction, such as 50mbit")
+    .option(
+      "--egress-address <address>",
+      "host address to use as the source of outbound traffic; at most one IPv4 and one IPv6 address",
+      collectList,
+    )
+    .option("--advertise", "relay mDNS and SSDP announcements of published ports to the LAN; needs a network with -o weft.discover");
 
 /** For commands that change them. */
 export const settingChanges = (command: Command): Command =>
   settingOptions(command)
-    .option("--no-bandwidth", "remove the limit")
-    .option("--no-egress-address", "leave with the address of the network again")
-    .option("--no-advertise", "stop passing announcements on");
+    .option("--no-bandwidth", "remove the rate limit")
+    .option("--no-egress-address", "use the network's default source address")
+    .option("--no-advertise", "stop relaying announcements");
 
 /** The labels for the flags that were given. Those to remove are empty. */
 export function settingLabels({ bandwidth, egressAddress, advertise }: SettingFlags): Record<string, string> {

@@ -18,14 +18,18 @@ export interface SleepFlags {
 
 export const sleepOptions = (command: Command): Command =>
   command
-    .option("--sleep <duration[,pause]>", "stop or pause members that are idle for this long, until a client calls")
-    .option("--wake-timeout <duration>", "how long clients wait for a member that wakes (default: 30s)")
-    .option("--wake-by <clients>", "outside clients that may wake it: addresses, subnets, all or none (default: none)", collectList);
+    .option("--sleep <duration[,pause]>", "stop or pause members that are idle for this long; they wake when a client connects")
+    .option("--wake-timeout <duration>", "how long clients wait for a member to wake up (default: 30s)")
+    .option(
+      "--wake-by <clients>",
+      "outside clients that may wake the service: addresses, subnets, all or none (default: none)",
+      collectList,
+    );
 
 /** Null: none of the options is given. */
 export function sleepRequest({ sleep, wakeTimeout, wakeBy }: SleepFlags): Sleep | null {
   if (!sleep && sleep !== "" && wakeTimeout === undefined && wakeBy === undefined) return null;
-  if (sleep === false) throw new UsageError("with --no-sleep, nothing has to wake the service: leave out --wake-timeout and --wake-by");
+  if (sleep === false) throw new UsageError("with --no-sleep, the service never sleeps: leave out --wake-timeout and --wake-by");
   if (/^(off|no|none|never|false|0)$/i.test(sleep ?? ""))
     throw new UsageError(
       `invalid --sleep "${sleep}": use at least 1s, or keep a service awake with \`weft service update --no-sleep NAME\``,
@@ -74,8 +78,8 @@ function closedPorts({ name, sleep, ports }: Service__Output, flags: SleepFlags,
   const port = ports.find(({ hostMode, hostAddress }) => !hostMode && !/^(127\.|::1$)/.test(hostAddress));
   if (port === undefined) return [];
   return [
-    `while service ${name} sleeps, port ${port.hostPort} refuses other machines: ` +
-      `name those that may wake it, as in \`weft service update --wake-by 192.168.0.0/16 ${name}\``,
+    `while service ${name} sleeps, port ${port.hostPort} refuses connections from other machines: ` +
+      `allow them to wake it, for example with \`weft service update --wake-by 192.168.0.0/16 ${name}\``,
   ];
 }
 

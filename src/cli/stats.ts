@@ -138,7 +138,7 @@ async function watch(session: CliSession): Promise<void> {
 export function register(program: Command, host: CliRun): void {
   addCommand<{ watch?: boolean }>(program, host, {
     usage: "stats",
-    summary: "Show the traffic of each port, and the engine's counters",
+    summary: "Show traffic per port, and the engine's counters",
     examples: ["weft stats", "weft stats --watch                    # rates, every second until ctrl-c", "weft stats --format json"],
     async run(session, _, flags) {
       if (flags.watch) return watch(session);

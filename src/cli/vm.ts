@@ -39,10 +39,10 @@ interface CreateFlags extends SandboxFlags {
 function registerCreate(parent: Command, host: CliRun): void {
   addCommand<CreateFlags>(parent, host, {
     usage: "create [name]",
-    summary: "Create network cards for a virtual machine, and print how to start it with them",
+    summary: "Create NICs for a virtual machine, and print how to start it with them",
     examples: [
       "weft vm create --network shop db",
-      "weft vm create --network shop,ip=10.2.0.9 --network back -p 5432:5432 db      # two network cards, and a published port",
+      "weft vm create --network shop,ip=10.2.0.9 --network back -p 5432:5432 db      # two NICs, and a published port",
       "weft vm create --network shop --owner alice db                                # Alice's programs may use its sockets",
       "weft vm create --network shop --tap db                                        # for Firecracker, Cloud Hypervisor and libvirt",
     ],
@@ -59,11 +59,11 @@ function registerCreate(parent: Command, host: CliRun): void {
   })
     .option(
       "--network <network>",
-      "add a network card on a network: NET[,KEY=VALUE]... with the keys ip, ip6, mac, alias, gw-priority; repeatable",
+      "add a NIC on a network: NET[,KEY=VALUE]... with the keys ip, ip6, mac, alias, gw-priority; repeatable",
       collect,
     )
     .option("--owner <user>", "user who runs the machine (default: you, even with sudo)")
-    .option("--mtu <bytes>", `MTU of its network cards (default: ${USUAL_MTU_BYTES})`, integer("--mtu", 68, MTU_MAX_BYTES))
+    .option("--mtu <bytes>", `MTU of its NICs (default: ${USUAL_MTU_BYTES})`, integer("--mtu", 68, MTU_MAX_BYTES))
     .option("--tap", "create TAP interfaces on the host, for programs that don't support sockets")
     .option("-p, --publish <spec>", "publish a port or range: [IP:][HOST_PORT:]PORT[/tcp|udp|sctp]; repeatable", collect)
     .option("--hostname <name>", "host name that DHCP assigns (default: its name, or its short id if that isn't a valid host name)")
@@ -72,8 +72,8 @@ function registerCreate(parent: Command, host: CliRun): void {
     .option("--dns-search <domain>", "DNS search domain; repeatable", collect)
     .option("--egress <list>", EGRESS_HELP, collectList)
     .option("--ingress <list>", INGRESS_HELP, collectList)
-    .option("--service <service>", "make it a member of this service; without --network, it also joins the service's networks")
-    .option("--service-weight <number>", "its share of the service's new connections, relative to other members (default: 1)", weight)
+    .option("--service <service>", "add the machine to this service; without --network, it also joins the service's networks")
+    .option("--service-weight <number>", "load balancing weight, relative to the service's other members (default: 1)", weight)
     .option("-l, --label <key=value>", "set a label; repeatable", collect);
 }
 
@@ -116,7 +116,7 @@ function words(sandbox: Sandbox__Output): string {
   const usages = sandbox.machine?.taps ? tapUsages(cards) : socketUsages(cards);
   if (sandbox.service && Monitor !== "") usages.push(["QEMU also needs this if the service has --sleep", `  ${monitorWords(Monitor)}`]);
   const lines = usages.map(([program, text]) => `${program}:\n${text}`);
-  return [`${sandbox.name} has ${places.join(", ")}. It gets this over DHCP if you start it with:`, "", ...lines, ""].join("\n");
+  return [`${sandbox.name} has ${places.join(", ")}. It is configured by DHCP when you start it with:`, "", ...lines, ""].join("\n");
 }
 
 /** A line for each network card, joined with the shell's line continuations. */
@@ -179,7 +179,7 @@ function registerList(parent: Command, host: CliRun): void {
 function registerShow(parent: Command, host: CliRun): void {
   addCommand(parent, host, {
     usage: "show <vm>",
-    summary: "Show how to start a virtual machine with its network cards",
+    summary: "Show how to start a virtual machine with its NICs",
     examples: ["weft vm show db", "weft vm show --format '{{(index .Cards 0).Datagram}}' db"],
     remote: "there",
     async run(session, [reference]) {
@@ -193,7 +193,7 @@ function registerShow(parent: Command, host: CliRun): void {
 function registerUpdate(parent: Command, host: CliRun): void {
   const command = addCommand<ListFlags>(parent, host, {
     usage: "update <name>",
-    summary: "Change a virtual machine's --egress and --ingress lists; other connections stay open",
+    summary: "Change a virtual machine's --egress and --ingress allowlists; other connections stay open",
     examples: ["weft vm update --ingress web:5432 db", "weft vm update --no-egress db"],
     remote: "there",
     async run(session, [reference], flags) {

@@ -41,7 +41,9 @@ it("refuses a domain until a manager has Caddy, and changes nothing", async () =
   expect((await a.cli(create)).stderr).toMatch(/domains need Caddy 2\.8 or newer on this host: install it as in .*domains\.md/);
   expect(await a.state()).toBe(before);
   doors.installCaddy(0);
-  expect((await a.cli(create)).stderr).toContain("https://shop.example.com opens when its certificate is there: see `weft domain ls`");
+  expect((await a.cli(create)).stderr).toContain(
+    "https://shop.example.com will be available once its certificate is issued: see `weft domain ls`",
+  );
   await startMember(b, "web-1", "web");
 });
 

@@ -216,7 +216,7 @@ ping -c 1 -W 2 ${GITHUB} > /dev/null && echo pings`;
   expect(asRoot.stdout.trim().split("\n")).toEqual(["crw", "crw", "OSError: [Errno 97] Address family not supported by protocol"]);
   expect(asRoot.code).not.toBe(0);
   expect(asRoot.stderr).toMatch(
-    /the program runs as root, which can bypass --egress through the files of this host: use --user to run it as another user/,
+    /the program runs as root, which can bypass --egress through the host's file system: use --user to run it as another user/,
   );
   await daemon.must(
     "run",

@@ -141,7 +141,7 @@ it("is woken at its published port by the host, and by outside clients only with
   const { daemon, host, outside } = world;
   await wiki();
   const { stderr } = await daemon.cli(["service", "update", "--sleep", "1h", "wiki"]);
-  expect(stderr).toMatch(/port 8080 refuses other machines: .*`weft service update --wake-by \S+ wiki`/);
+  expect(stderr).toMatch(/port 8080 refuses connections from other machines: .*`weft service update --wake-by \S+ wiki`/);
   await asleep("pause");
   expect(await call(outside, HOST4, "tcp", 1, 8080)).toEqual(["ConnectionRefusedError"]);
   await expect.poll(async () => (await membersOf(daemon, "wiki"))[0]!.Sleep).toContain(`refused ${OUTSIDE4}: see --wake-by`);

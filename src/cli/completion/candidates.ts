@@ -168,7 +168,7 @@ function commandsOf(command: Command): Candidate[] {
   const shortcuts = command.parent === null ? Object.entries(SHORTCUTS) : [];
   return [
     ...commands.map((one) => ({ text: one.name(), about: one.description() })),
-    ...shortcuts.map(([name, full]) => ({ text: name, about: `the same as weft ${full.join(" ")}` })),
+    ...shortcuts.map(([name, full]) => ({ text: name, about: `same as weft ${full.join(" ")}` })),
   ];
 }
 

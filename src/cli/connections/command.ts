@@ -93,11 +93,11 @@ function draw(session: CliSession, text: string): void {
 export function register(program: Command, host: CliRun): void {
   addCommand<{ follow?: boolean; cluster?: boolean }>(program, host, {
     usage: "connections [object...]",
-    summary: "Show who talks to whom, and what doesn't get through",
+    summary: "Show connections and dropped traffic",
     examples: [
-      "weft connections                        # open connections, and those of the next two seconds",
-      "weft connections -f web db              # of two sandboxes, until ctrl-c",
-      "weft connections shop                   # on a network, or of a service's members",
+      "weft connections                        # open connections, and any that start within two seconds",
+      "weft connections -f web db              # for two sandboxes, until ctrl-c",
+      "weft connections shop                   # on a network, or for a service's members",
       "weft connections --cluster              # on all hosts; works only on a manager",
       "weft connections --format json | jq '.[] | select(.Verdict != \"allowed\")'",
       "weft connections -f --format '{{.At}} {{.Client}} -> {{.Server}}:{{.Port}} {{.Verdict}}'",

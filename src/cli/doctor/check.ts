@@ -197,7 +197,7 @@ export async function carryOut(checks: readonly Check[], examined: Examined, lim
 async function limited({ name, run }: Check, examined: Examined, limitMs: number): Promise<Outcome | null> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<Finding[]>((done) => {
-    const finding = problem(`this check didn't finish within ${limitMs / 1000} s`, "look for a disk or server that hangs: `dmesg | tail`");
+    const finding = problem(`this check didn't finish within ${limitMs / 1000} s`, "look for a hung disk or server: `dmesg | tail`");
     timer = setTimeout(() => done([finding]), limitMs);
   });
   try {

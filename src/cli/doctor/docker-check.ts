@@ -34,7 +34,7 @@ export async function docker({ daemon, settings, host }: Examined): Promise<Find
   );
   const toFind = `run \`systemctl enable --now weft-docker.socket\` and restart Weft, or start it with --set docker.plugin=${DOCKER_PLUGIN}`;
   if (answers instanceof Error) {
-    const text = `Docker's API doesn't answer at ${api} (${answers.message}), so Weft learns no names and labels of containers`;
+    const text = `Docker's API doesn't answer at ${api} (${answers.message}), so Weft can't read container names and labels`;
     return isFound ? [problem(text, "check `docker ps`, and the setting docker.api")] : null;
   }
   const [{ Version }, networks, containers] = answers;
@@ -45,7 +45,7 @@ export async function docker({ daemon, settings, host }: Examined): Promise<Find
     .filter(({ NetworkSettings }) => Object.values(NetworkSettings?.Networks ?? {}).some(({ NetworkID }) => own.includes(NetworkID)))
     .map(({ Names }) => (Names.find((name) => name.lastIndexOf("/") === 0) ?? "").slice(1))
     .filter((name) => !daemon.containers.includes(name));
-  const unnamed = `Weft doesn't know these containers by their names, so others only find them by their aliases: ${unknown.join(", ")}`;
+  const unnamed = `Weft can't resolve the names of these containers, so only their aliases work: ${unknown.join(", ")}`;
   return [
     ...(unknown.length === 0 ? [] : [note(unnamed, "rename the sandboxes that have these names, or restart the containers")]),
     whatItGets(daemon, Version, kernelVersion(host.read("/proc/sys/kernel/osrelease") ?? "") >= NAMES_KERNEL),

@@ -43,7 +43,10 @@ export function register(program: Command, host: CliRun): void {
       print(session, outcomes);
       if (outcomes.some(({ findings }) => findings.some(({ level }) => level === "problem"))) session.host.exitCode = 1;
     },
-  }).option("--config <file>", `the daemon's settings file (default: that of the running daemon, or ${DEFAULT_CONFIG}, if it exists)`);
+  }).option(
+    "--config <file>",
+    `the daemon's settings file (default: the one that the running daemon uses, or ${DEFAULT_CONFIG}, if it exists)`,
+  );
 }
 
 async function examine(session: CliSession, flags: Flags): Promise<Examined> {

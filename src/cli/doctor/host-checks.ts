@@ -72,14 +72,14 @@ async function daemon({ daemon: answers, settings: { stateDir }, host }: Examine
 async function ping({ host: { pingGroups } }: Examined): Promise<Finding[] | null> {
   const [first, last] = (pingGroups ?? "").split(/\s+/).map(Number);
   if (first === undefined || last === undefined) return null;
-  const text = `users may not ping on this host (net.ipv4.ping_group_range is ${first} ${last}), so \`ping\` in sandboxes gets no answers from outside`;
+  const text = `unprivileged ping isn't allowed on this host (net.ipv4.ping_group_range is ${first} ${last}), so \`ping\` in sandboxes gets no replies from outside`;
   return first <= last ? [] : [note(text, 'run `sudo sysctl net.ipv4.ping_group_range="0 2147483647"`')];
 }
 
 async function kernel({ host }: Examined): Promise<Finding[]> {
   const release = host.read("/proc/sys/kernel/osrelease")?.trim() ?? "";
   if (!breaksEqualTrains(release)) return [];
-  const text = `Linux ${release} corrupts UDP datagrams that some network cards segment, so Weft sends more of them one by one, which takes CPU time`;
+  const text = `Linux ${release} corrupts UDP datagrams with segmentation offload on some NICs, so Weft sends more of them individually, which costs CPU time`;
   return [note(text, "use Linux 7.1.5 or newer, which fixes this")];
 }
 
@@ -171,8 +171,7 @@ async function stateDirectory({ settings: { stateDir }, host }: Examined): Promi
   if (refusal === "EROFS") return [problem(`the file system of ${stateDir} is read-only, ${consequence}`, "mount it writable")];
   if (refusal !== null && !host.isRoot) return null;
   if (refusal !== null) return [problem(`${stateDir} isn't writable (${refusal}), ${consequence}`, `look at \`ls -ld ${stateDir}\``)];
-  if (freeFiles === 0)
-    return [problem(`the file system of ${stateDir} has no room for more files, ${consequence}`, "delete some: `df -i`")];
+  if (freeFiles === 0) return [problem(`the file system of ${stateDir} is out of inodes, ${consequence}`, "delete some files: `df -i`")];
   if (freeBytes >= FREE_BYTES_MIN) return [];
   const remedy = `free some space: \`df -h ${stateDir}\``;
   if (freeBytes < MIB) return [problem(`the file system of ${stateDir} is full, ${consequence}`, remedy)];
@@ -192,7 +191,7 @@ async function underlay({ settings: { underlayAddresses, vxlanPort }, daemon: an
   const bound = ["/proc/net/udp", "/proc/net/udp6"].flatMap((path) => boundTo(host.read(path) ?? "", vxlanPort));
   const owner = bound.find((address) => [...ANYWHERE, ...underlayAddresses].includes(address));
   if (owner === undefined) return [];
-  const remedy = `\`ss -lunp sport = :${vxlanPort}\` shows the program, and \`ip -d link show type vxlan\` shows interfaces of the kernel; or use another --vxlan-port on all hosts`;
+  const remedy = `\`ss -lunp sport = :${vxlanPort}\` shows the program, and \`ip -d link show type vxlan\` shows the kernel's VXLAN interfaces; or use another --vxlan-port on all hosts`;
   return [
     problem(`UDP port ${vxlanPort} of ${bracketed(owner)} is already in use, so the daemon can't start with overlay networks`, remedy),
   ];
@@ -248,6 +247,6 @@ async function relay({ daemon: answers }: Examined): Promise<Finding[] | null> {
   if (relaying === null || relaying.pairs === 0) return null;
   const { mbit, beyondLimit, packets } = relaying;
   if (beyondLimit === "0") return [];
-  const text = `hosts that can't reach each other send more than the ${mbit} Mbit/s that this host relays: since its start, it has dropped ${beyondLimit} datagrams and relayed ${packets}`;
+  const text = `relayed traffic exceeds this host's limit of ${mbit} Mbit/s: since the daemon started, it has dropped ${beyondLimit} datagrams and relayed ${packets}`;
   return [note(text, "raise relay.mbit here, or set it to more than 0 on another host that both can reach")];
 }

@@ -133,7 +133,7 @@ async function secondPorts({ info, peers, hosts }: Answers): Promise<Finding[] |
   return silent.map(({ name, address }) => {
     const port = secondPortNumber(peers.find((peer) => peer.address === address)?.port ?? info.vxlanPort);
     return note(
-      `host ${name} (${address}) doesn't answer on UDP port ${port}, so bulk TCP to it may have only half of the possible throughput`,
+      `host ${name} (${address}) doesn't answer on UDP port ${port}, so TCP throughput to it may be halved`,
       `allow UDP ${port} from the cluster's hosts in its firewall and security group; it also needs this version of Weft, with \`datapath.secondPort\``,
     );
   });
@@ -255,11 +255,11 @@ function unreachable(address: string, { error, reporter }: EchoOutcome): Finding
 function narrow({ address, bytes, overlay, isMember }: Load, mtuBytes: number, by: string | null, isLearned: boolean): Finding[] {
   const inner = innerLength(mtuBytes, { ipv6: isIpv6(address), encrypted: overlay.encrypted });
   const remedy = `recreate network ${overlay.name}${isMember ? "" : " on all its hosts"} with \`--opt com.docker.network.driver.mtu=${inner}\``;
-  const path = `the path to peer ${address} carries packets of up to ${mtuBytes} bytes, but network ${overlay.name} sends up to ${bytes}`;
+  const path = `the path MTU to peer ${address} is ${mtuBytes} bytes, but network ${overlay.name} sends packets of up to ${bytes}`;
   if (overlay.enableIpv6 && inner < MTU_MIN_IPV6)
     return [
       problem(
-        `${path}: long IPv6 packets don't arrive, because IPv6 needs an MTU of ${MTU_MIN_IPV6}`,
+        `${path}: large IPv6 packets are lost, because IPv6 needs an MTU of ${MTU_MIN_IPV6}`,
         "raise the MTU on the path, or use IPv4",
       ),
     ];
@@ -268,8 +268,8 @@ function narrow({ address, bytes, overlay, isMember }: Load, mtuBytes: number, b
     return [note(`${path}: sandboxes get an ICMP error if the bottleneck is the peer's own link`, `if large transfers hang, ${remedy}`)];
   if (by === null) return [problem(`${path}, and no router reports it, so large transfers hang`, remedy)];
   // The engine only receives reports from routers.
-  if (!isLearned) return [problem(`${path}: ${by} refuses longer packets, so large transfers hang`, remedy)];
-  return [note(`${path}: ${by} reports it, so Weft sends shorter packets after the first losses`, `to avoid the losses, ${remedy}`)];
+  if (!isLearned) return [problem(`${path}: ${by} refuses larger packets, so large transfers hang`, remedy)];
+  return [note(`${path}: ${by} reports it, so Weft sends smaller packets after the first losses`, `to avoid the losses, ${remedy}`)];
 }
 
 // ── keys ──

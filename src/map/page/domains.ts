@@ -23,7 +23,7 @@ function rowsOf({ graph }: Shown, domains: readonly MapDomain[], most: number): 
           "button",
           { type: "button", "data-go": keys.get(service) },
           pair(text, redirect || `${service}:${port}`),
-          redirect !== "" && make("span", { class: "soft" }, "Visitors are redirected."),
+          redirect !== "" && make("span", { class: "soft" }, "Requests are redirected."),
           problem !== "" && make("span", { class: open ? "soft" : "why bad" }, sentence(`${open ? "open, but" : "closed:"} ${problem}`)),
         ),
       ),

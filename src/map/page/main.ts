@@ -146,8 +146,7 @@ function onLine(line: MapLine): void {
 function onState(state: FeedState, reason: string): void {
   document.body.classList.add("waiting");
   notice.hidden = false;
-  if (state === "no secret")
-    say("The address is incomplete", "Open the whole address that `weft map` printed, including the part after the #.");
+  if (state === "no secret") say("The URL is incomplete", "Open the full URL that `weft map` printed, including the part after the #.");
   else say("The map has stopped updating", reason);
 }
 

@@ -65,7 +65,7 @@ function groupView(shown: Shown, group: Group): HTMLElement {
     service: `service with ${plural(members.length, "member")}`,
     outside: `${countText(members.length)} outside addresses`,
     replicas: `${countText(members.length)} with similar names`,
-    rest: `${countText(members.length)} less busy ones`,
+    rest: `${countText(members.length)} others with less traffic`,
   }[group.kind];
   return make(
     "div",

@@ -30,7 +30,7 @@ it.each([
   ["sandbox update --publish=8080:80 api", "use --publish-add or --publish-rm"],
   ["domain add shop.internal web", "weft service update --domain-add NAME SERVICE"],
   ["domain rm shop.internal", "weft service update --domain-rm NAME SERVICE"],
-  ["run --domain shop.internal -- true", "only services have it"],
+  ["run --domain shop.internal -- true", "only services have this option"],
   ["sandbox create --network shop --ip DHCP pc", "network shop has no DHCP server"],
   ["sandbox create --network lan --ip6 dhcp pc", "Weft has no DHCPv6 client"],
   ["service update --sleep off web", "--no-sleep"],
@@ -54,8 +54,8 @@ it.each([
 
 it.each([
   ["service update --sleep 10 web", "--sleep 10 means 10 seconds: for minutes write 10m"],
-  ["service create --network shop --sleep 1d -p 8080:80 wiki", "port 8080 refuses other machines"],
-  ["service update --publish-add 8081:80 wiki", "refuses other machines"],
+  ["service create --network shop --sleep 1d -p 8080:80 wiki", "port 8080 refuses connections from other machines"],
+  ["service update --publish-add 8081:80 wiki", "refuses connections from other machines"],
   ["sandbox create --network lan -p 8082:80", "ports aren't published on ipvlan network lan"],
   ["sandbox update --publish-add 8083:80 nas", "ports aren't published on ipvlan network lan"],
   ["sandbox create -l weft.service=web --network shop", "the label weft.service has no effect on a sandbox: use --service"],

@@ -105,7 +105,7 @@ describe("weft cluster", () => {
     api.cluster.warned = ["tokens are void"];
     const { stdout, stderr } = await weft("cluster ca --rotate");
     expect(stdout).toMatch(
-      /^fingerprint +9b1e\nstate +replaces a former CA, from which 1 host still has a certificate\nhost +db-1 \(down\): start it\n$/,
+      /^fingerprint +9b1e\nstate +replaces an earlier CA, from which 1 host still has a certificate\nhost +db-1 \(down\): start it\n$/,
     );
     expect(stderr).toBe("weft: warning: tokens are void\n");
     expect(api.cluster.requests.at(-1)).toBe("replaceAuthority");
@@ -388,8 +388,7 @@ describe("weft node", () => {
     drains({ state: "drained", members: 0, open: 3, services: [] });
     expect(await weft(update)).toMatchObject({
       ...{ code: 0, stdout: "old-1\n" },
-      stderr:
-        "weft: warning: 3 connections to members on old-1 are still open, but the time for draining is over\nweft: old-1 has drained\n",
+      stderr: "weft: warning: 3 connections to members on old-1 are still open, but the drain has timed out\nweft: old-1 has drained\n",
     });
     drains({ state: "needed", members: 0, open: 0, services: ["web"] });
     expect((await weft(update)).stderr).toMatch(

@@ -36,7 +36,7 @@ it("refuses several ports, and what only other programs have", async () => {
     const { code, stderr } = await add("--delay", "50ms", option, "9");
     expect([code, stderr]).toEqual([
       2,
-      expect.stringContaining(`'${option}': a fault can only cut traffic, drop a share of it, or delay it by a fixed time`),
+      expect.stringContaining(`'${option}': a fault can only cut traffic, drop a percentage of it, or delay it by a fixed time`),
     ]);
   }
 });

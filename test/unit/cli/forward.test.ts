@@ -17,7 +17,7 @@ it.each([
   ["forward shop --serve web:80 --serve api:81", "one command serves one service, not web and api"],
   ["forward shop --serve web:80:1 --serve web:80:2", "--serve names web:80 twice"],
   ["forward shop --hosts", "--hosts prints a line for each forwarded name"],
-  ["grant Anna --network shop", 'invalid name "Anna": use up to 32 small letters, digits and dashes, as in anna'],
+  ["grant Anna --network shop", 'invalid name "Anna": use up to 32 lowercase letters, digits and dashes, as in anna'],
   ["grant anna --key a.pub", "a grant needs a network"],
   ["grant anna --network shop", "a grant needs anna's public key"],
   ["grant anna --network shop --serve web:80 --key a.pub", "--network and --serve take names, without ports"],
@@ -30,7 +30,7 @@ it.each([
 it("--hosts prints a line for each name that keeps its port", async () => {
   const { stdout, stderr } = await cli(["forward", "shop", "db:5432", "db.shop:5433", "15432:reports:5432", "10.0.0.9:80", "--hosts"]);
   expect(stdout).toBe("127.0.0.1 db.shop db\n");
-  expect(stderr).toContain("warning: reports gets no line, because reports:5432 would lead elsewhere");
+  expect(stderr).toContain("warning: reports gets no hosts entry, because it isn't forwarded to local port 5432");
 });
 
 it("a port in use is reported before the login", async () => {

@@ -177,7 +177,7 @@ it("leaves out what is no policy, and says so", async () => {
 it("says which rules a file's policyTypes leaves out", async () => {
   const path = join(folder, "types.yaml");
   writeFileSync(path, FILE.replace("[Ingress, Egress]", "[Egress]").replace("name: db", "name: types"));
-  const stderr = `weft: ${path}: types has rules for ingress without effect, because policyTypes doesn't include them\n`;
+  const stderr = `weft: ${path}: types has rules for ingress that have no effect, because policyTypes doesn't include them\n`;
   expect(await weft("apply", "-f", path)).toMatchObject({ code: 0, stdout: "policy types created\n", stderr });
 });
 

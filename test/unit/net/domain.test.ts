@@ -143,7 +143,7 @@ describe("services with domains", () => {
 
   it("say who reaches a private name", async () => {
     const { stderr } = await weft("service", "update", "--domain-add", "shop.internal", "web");
-    expect(stderr).toContain("only visitors that the setting door.private allows reach shop.internal");
+    expect(stderr).toContain("only clients allowed by the setting door.private can reach shop.internal");
   });
 
   it.each([

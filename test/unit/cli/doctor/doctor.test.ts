@@ -131,7 +131,7 @@ async function found(name: string, on: Examined): Promise<string[] | null> {
 }
 
 it.each([
-  ["1\t0\n", ["note: users may not ping on this host (net.ipv4.ping_group_range is 1 0)"]],
+  ["1\t0\n", ["note: unprivileged ping isn't allowed on this host (net.ipv4.ping_group_range is 1 0)"]],
   ["0\t2147483647\n", []],
   [undefined, undefined],
 ])("tells a user without root whether sandboxes can ping: %j", async (pingGroups, expected) => {
@@ -168,7 +168,7 @@ describe("the check of Docker", () => {
     [{ "/Plugin.Activate": null, "/networks": [] }, {}, /^note Docker can't find Weft/],
     [{ "/version": null }, {}, /^problem Docker's API doesn't answer at \/run\/docker.sock/],
     [{ "/version": { Version: "29.0.1" } }, {}, /^problem Docker 29.0.1 crashes/],
-    [{ "/containers/json": [on("web"), on("db")] }, {}, /^note Weft doesn't know these containers .*: db$/],
+    [{ "/containers/json": [on("web"), on("db")] }, {}, /^note Weft can't resolve the names of these containers.*: db$/],
     [{}, { "/run/docker.pid": "" }, /^undefined/],
   ])("with the answers %j and the files %j finds %s", async (changed, files, expected) => {
     const answers: Record<string, unknown> = { ...ANSWERS, ...changed };
@@ -316,7 +316,7 @@ describe("checks of the host", () => {
       check: "state directory",
       what: "a disk without inodes",
       on: examined(space({ freeFiles: 0 })),
-      expected: /^problem: .*no room for more files/,
+      expected: /^problem: .*is out of inodes/,
     },
     {
       check: "underlay",
@@ -362,7 +362,7 @@ describe("checks of the host", () => {
       check: "relay",
       what: "that hosts send more by this one than it passes on",
       on: examined({}, { daemon: served({ relaying: { mbit: 50, pairs: 2, packets: "9000", bytes: "8000000", beyondLimit: "31" } }) }),
-      expected: /^note: .* more than the 50 Mbit\/s that this host relays: since its start, it has dropped 31 .*: raise relay\.mbit/,
+      expected: /^note: .* exceeds this host's limit of 50 Mbit\/s: since the daemon started, it has dropped 31 .*: raise relay\.mbit/,
     },
     { check: "relay", what: "nothing where nobody needs a relay", on: examined({}, { daemon: served() }), expected: null },
   ];
@@ -473,7 +473,9 @@ describe("checks of peers", () => {
     expect(Number(mtu)).toBeLessThanOrEqual(1350);
     expect(Number(mtu)).toBeGreaterThan(1340);
     expect(await found("paths to peers", on(carrying(1400, { pathMtuBytes: 1400, reporter: "192.0.2.9" })))).toEqual([
-      expect.stringMatching(/^note: .*packets of up to 1400 bytes, but network lab sends up to 1500: router 192.0.2.9 .*mtu=1350`$/),
+      expect.stringMatching(
+        /^note: .*path MTU .* is 1400 bytes, but network lab sends packets of up to 1500: router 192.0.2.9 .*mtu=1350`$/,
+      ),
     ]);
     const hosts = [{ name: "db", address: PEER, clusterPort: 7946 }];
     expect(hole![0]).toMatch(/recreate network lab on all its hosts with `/);

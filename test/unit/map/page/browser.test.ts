@@ -144,6 +144,6 @@ it("has no defect that axe finds", async () => {
 it("says what to do without the secret", async () => {
   const page = await browser.newPage();
   await page.goto(`http://127.0.0.1:${server.port}/`);
-  await page.getByRole("heading", { name: "The address is incomplete" }).waitFor();
+  await page.getByRole("heading", { name: "The URL is incomplete" }).waitFor();
   await page.close();
 });
