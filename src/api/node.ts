@@ -92,7 +92,7 @@ export function nodeHandlers(
       ...controller.warnings(),
       ...cluster.status().warnings,
       ...(facts.warnings?.() ?? []),
-      ...datapath.info().missing.map((what) => `${what} is missing: its traffic waits for it`),
+      ...datapath.info().missing.map((what) => `${what} is missing: its traffic resumes when it is back`),
     ];
     const warnings = allWarnings(ofHost, inspectAll(controller, cluster.status().state === "alone" ? null : cluster));
     const own = new Set(ofHost);

@@ -26,7 +26,7 @@ export function unreachable(socketPath: string, details: string): WeftError {
       `cannot reach the weft daemon at ${at}: it is stopping, or another program listens there; try again, or set the right socket with --socket`,
     );
   }
-  return unavailable(`the weft daemon at ${at} ended during the call: its log shows why`);
+  return unavailable(`the weft daemon at ${at} exited during the call: its log shows why`);
 }
 
 /** Reports whether the path exists and isn't a socket. */

@@ -61,7 +61,7 @@ export function allWarnings(ofHost: readonly string[], objects: readonly Inspect
   }
   const ofObjects = [...alike.values()].flatMap(({ kind, lines, others }) => {
     if (others.length === 0) return lines;
-    const more = `${others.length} more like this, of ${someOf([...new Set(others)])}`;
+    const more = `${others.length} more like this, for ${someOf([...new Set(others)])}`;
     return [...lines, `${more}: run \`${INSPECT[kind]} ${others[0]}\``];
   });
   return [...new Set(ofHost), ...ofObjects];

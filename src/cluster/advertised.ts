@@ -44,14 +44,14 @@ export async function readAdvertised(options: AdvertisedOptions, { advertiseAddr
     throw invalidArgument(`invalid --advertise-esp-port ${espPort}: use a port from 1 to ${PORT_MAX}`);
   if (advertiseAddress === "") {
     if (espPort === ESP_UDP_PORT) return { own: "", outside: [] };
-    throw invalidArgument(`--advertise-esp-port ${espPort} is a port of the public address: specify that with --advertise-address`);
+    throw invalidArgument(`--advertise-esp-port ${espPort} needs a public address: specify one with --advertise-address`);
   }
   if (whereIs === undefined) return { own: canonicalAddress(advertiseAddress, "advertised address"), outside: [] };
   const place = tryHostAndPort(advertiseAddress, clusterPort);
   const isName = place !== null && tryParseAddress(place.host) === null;
   if (place === null || (isName && /^[\d.]+$/.test(place.host))) {
     throw invalidArgument(
-      `invalid advertised address ${JSON.stringify(advertiseAddress)}: use an IPv4 or IPv6 address or a DNS name, with a port if a router forwards another one than ${clusterPort}`,
+      `invalid advertised address ${JSON.stringify(advertiseAddress)}: use an IPv4 or IPv6 address or a DNS name, with a port if the router's public port isn't ${clusterPort}`,
     );
   }
   const found = isName ? ((await wire.locating?.resolve(place.host)) ?? []) : [canonicalAddress(place.host)];
@@ -70,12 +70,12 @@ export async function readAdvertised(options: AdvertisedOptions, { advertiseAddr
 }
 
 function whyNotHere(host: string, [address]: readonly string[], isInSubnet: boolean): string {
-  const remedy = "use one of this host's addresses, or the public address or DNS name that leads to it";
+  const remedy = "use one of this host's addresses, or the public address or DNS name that is forwarded to it";
   if (address === undefined) return `the advertised name ${host} has no address in DNS: ${remedy}`;
-  const what = address === host ? `advertised address ${host}` : `the advertised name ${host} leads to ${address}, which`;
+  const what = address === host ? `advertised address ${host}` : `the advertised name ${host} resolves to ${address}, which`;
   const reason = isInSubnet
     ? "is in a subnet of this host, but isn't an address of this host"
-    : "isn't an address that other hosts can call";
+    : "isn't an address that other hosts can connect to";
   return `${what} ${reason}: ${remedy}`;
 }
 
@@ -85,7 +85,7 @@ export function publicAddressOf({ outside, stored }: Advertised, addresses: read
   const [address] = addresses.flatMap((own) => outside.filter((one) => isIpv6(one) === isIpv6(own)));
   if (address === undefined) {
     throw invalidArgument(
-      `advertised address ${outside[0]} can't lead to this host, which has no address of that family: it has ${addresses.join(" and ")}`,
+      `advertised address ${outside[0]} can't be forwarded to this host, which has no address of that family: it has ${addresses.join(" and ")}`,
     );
   }
   const name = nameIn(stored);

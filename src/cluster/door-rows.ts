@@ -88,7 +88,9 @@ export class ClusterDoorRows implements DoorRows {
     const agent = this.#options.agent();
     const serving = agent === null ? undefined : servingNode(agent);
     if (serving === undefined || serving.features?.includes(DOORS)) return;
-    throw unavailable(`host ${serving.name} serves the cluster, and its version of Weft has no domains: install this host's version there`);
+    throw unavailable(
+      `host ${serving.name} serves the cluster, and its version of Weft doesn't support domains: install this host's version there`,
+    );
   }
 
   /** The listener is called after each change of such rows. Returns a function that stops this. */

@@ -243,7 +243,9 @@ export class Joining {
       places.map((place) => place.host),
     );
     if (isRoaming && advertised !== undefined)
-      throw invalidArgument("--roaming is for a host that others can't reach: leave it out, or leave out the public --advertise-address");
+      throw invalidArgument(
+        "--roaming is for hosts that accept no inbound connections: leave it out, or leave out the public --advertise-address",
+      );
     if (this.#attempt?.token !== token) this.#attempt = { token, nodeKey: createNodeKey(), exchange: createExchangeKey() };
     const { nodeKey, exchange } = this.#attempt;
     const asking = {

@@ -61,7 +61,7 @@ export async function signOff(agent: Agent, isLastManager: boolean, force: boole
   const farewell: Handover = [
     () => agent.call((link) => link.leave()),
     (reason) =>
-      `no manager was told that this host has left (${reason}): run \`weft node rm --force ${node?.name ?? membership.self.name}\` on a manager`,
+      `cannot notify a manager that this host has left (${reason}): run \`weft node rm --force ${node?.name ?? membership.self.name}\` on a manager`,
   ];
   return await handOverAll([farewell], force);
 }

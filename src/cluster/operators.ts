@@ -29,7 +29,7 @@ export interface OperatorsOptions {
 export function whyNoManager(agent: Agent): string | null {
   if (agent.isManager) return null;
   const names = managersOf(agent.replica).map(({ name }) => name);
-  return `this host is a worker of its cluster, so use ${names.sort().join(" or ")}`;
+  return `this host is a worker, so run the command on a manager: ${names.sort().join(" or ")}`;
 }
 
 export class Operators {

@@ -35,7 +35,7 @@ export class OtherHosts {
   #asDoor(row: EndpointRow): EndpointRow {
     const host = this.node(row.node);
     if (row.member?.state !== "serving" || (host !== undefined && mayBeDoor(host))) return row;
-    return { ...row, member: { ...row.member, state: "draining", failure: "its host may not run a door" } };
+    return { ...row, member: { ...row.member, state: "draining", failure: "its host isn't allowed to run a front door" } };
   }
 
   otherNodes(): readonly NodeRow[] {

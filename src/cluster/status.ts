@@ -87,11 +87,11 @@ function needsOf(replica: Pick<Replica, "needs" | "rows">, features: readonly Fe
 export function nameWarnings({ nodes }: Pick<Replica, "nodes">, self: NodeId, wanted: string): string[] {
   const own = nodes.get(self);
   if (own !== undefined && wanted !== "" && !isHostName(wanted))
-    return [`this host is ${own.name} in the cluster: ${refuseHostName(wanted).message}`];
+    return [`this host is named ${own.name} in the cluster: ${refuseHostName(wanted).message}`];
   const other = [...nodes.values()].find(({ id, name }) => id !== self && name === wanted);
   if (own === undefined || other === undefined) return [];
   return [
-    `this host is ${own.name} in the cluster, because another host is named ${wanted}: set another name with nodeName. If the other host is gone for good, run \`weft node rm --force ${wanted}\``,
+    `this host is named ${own.name} in the cluster, because another host is named ${wanted}: set another name with nodeName. If the other host is gone for good, run \`weft node rm --force ${wanted}\``,
   ];
 }
 

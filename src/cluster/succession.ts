@@ -134,7 +134,7 @@ export class Succession {
   async awaitLast(from: NodeRow | undefined, { store, revision }: LastRevision): Promise<void> {
     const agent = this.#options.agent();
     if (from?.role !== "manager" || !agent.isManager || agent.manager !== null) {
-      throw forbidden("this host can't take over: only a manager that stands by can do that");
+      throw forbidden("this host can't take over: only a standby manager can do that");
     }
     const { replica } = agent;
     const isCurrent = (): boolean => replica.store === store && replica.revision >= revision;
@@ -162,7 +162,7 @@ export class Succession {
   async retire(): Promise<void> {
     const { manager, replica } = this.#options.agent();
     if (manager === null) return;
-    this.#options.log.warn("another manager has taken over from this host, which now stands by");
+    this.#options.log.warn("another manager has taken over from this host, which is now a standby");
     await this.#options.reopen((rows) => becomeCopy(rows, replica.revision));
   }
 

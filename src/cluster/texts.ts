@@ -40,7 +40,7 @@ const RULE = "it can only contain letters, digits, _ . and -, and at most 64 cha
 /** The error for a host that can't enter a cluster with this name. */
 export const refuseHostName = (name: string): WeftError =>
   invalidArgument(
-    `this host can't be ${shortened(name)} in a cluster: ${RULE}. Rename it with \`hostnamectl\` or the setting nodeName, and restart its daemon`,
+    `this host can't be named ${shortened(name)} in a cluster: ${RULE}. Rename it with \`hostnamectl\` or the setting nodeName, and restart its daemon`,
   );
 
 /** The parts of a host's description that are stored. Everything else stays as in `before`. */

@@ -91,7 +91,10 @@ export class PodmanSleeper extends EngineSleeper {
     // The interfaces of a pod belong to its infra container, which runs none of its programs.
     if (answer.Pod) this.#notReady.set(id, { text: "it is a pod, and Weft only puts single containers to sleep" });
     else if (answer.Config?.Labels?.PODMAN_SYSTEMD_UNIT !== undefined)
-      this.#notReady.set(id, { text: "only systemd may stop and start it: let the service pause", way: "stop" });
+      this.#notReady.set(id, {
+        text: "only systemd may stop and start it: add pause to the service's sleep setting, as in 10m,pause",
+        way: "stop",
+      });
     if (answer.Config?.Healthcheck && this.placeholderOf(container) !== undefined && !this.#isChecking.has(id))
       void this.#check(container, id, answer.Config);
     this.#host.containers.setNotReady(id, this.note(container, id, answer) || this.#isChecking.get(id) ? WAKING : null);

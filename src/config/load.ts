@@ -120,7 +120,9 @@ function readFile(path: string): { readonly content: Plain; readonly warnings: r
     throw refused(`cannot read the configuration ${path}: ${(error as Error).message}`);
   }
   if (typeof value !== "object" || value === null || Array.isArray(value)) throw refused(`the configuration ${path} must be a JSON object`);
-  const warnings = repeatedNames(text).map((what) => `in the configuration ${path}, ${what}, and only one of them counts: write it once`);
+  const warnings = repeatedNames(text).map(
+    (what) => `in the configuration ${path}, ${what}, and only one of them takes effect: remove the other`,
+  );
   return { content: nested(value as Plain), warnings };
 }
 

@@ -13,7 +13,7 @@ export function socketPath(given: string | undefined, env: Environment): string 
 }
 
 /** For macOS and Windows. */
-export const noHostError = (): WeftError => unavailable("the daemon only runs on Linux: name a host that has it, with -H or WEFT_HOST");
+export const noHostError = (): WeftError => unavailable("the daemon only runs on Linux: specify a host that runs it with -H or WEFT_HOST");
 
 /**
  * The same as `socketPath` for clients. Throws on systems without a daemon, unless the user has named a socket, such as a forwarded one.

@@ -142,7 +142,7 @@ function followLabels({ log, teardown, stopping }: Startup, controller: CnmContr
   const labels = repeat(
     () => controller.containers.followDomainLabels(),
     LABELS_INTERVAL_MS,
-    (error) => stopping() || log.error({ err: error }, "cannot follow the labels of containers"),
+    (error) => stopping() || log.error({ err: error }, "cannot apply the labels of containers"),
   );
   teardown.push("labels of containers", () => labels.end());
 }

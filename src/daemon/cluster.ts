@@ -29,7 +29,7 @@ import { probeWire } from "./probe-wire.ts";
 import type { HostUnderlay } from "./underlay.ts";
 
 const OF_KUBERNETES =
-  "this host is a node of Kubernetes, so it can't be in a Weft cluster too: remove the setting kubernetes.config first, which disconnects its pods";
+  "this host is a Kubernetes node, so it can't be in a Weft cluster too: remove the setting kubernetes.config first, which disconnects its pods";
 
 /** Where the settings say managers are: "192.0.2.1:7946". */
 export const managerPlaces = ({ cluster: { managers, port } }: Pick<Config, "cluster">): string[] =>

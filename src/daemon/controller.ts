@@ -89,7 +89,7 @@ export async function startController({ config, log, teardown }: Startup, subsys
   datapath.onInterfaceRecreated((port) => void controller.interfaceRecreated(port));
   teardown.push("health checks", () => controller.endChecks());
   await controller.restore();
-  const warn = (error: Error): void => log.warn({ err: error }, "cannot follow the names in lists of --egress and --ingress");
+  const warn = (error: Error): void => log.warn({ err: error }, "cannot update the names in --egress and --ingress allowlists");
   // Separate from the others, because DNS servers may not answer.
   const checks = repeat(() => controller.limits.checkNames(), CLOSING_INTERVAL_MS, warn);
   teardown.push("questions for open names", () => checks.end());

@@ -12,7 +12,7 @@ import { DOORS_PREFIX } from "../store/keys.ts";
 import { partOf } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 
-const OF_KUBERNETES = "this host is a node of Kubernetes, where Weft has no domains: use an ingress controller";
+const OF_KUBERNETES = "this host is a Kubernetes node, where Weft doesn't support domains: use an ingress controller";
 
 /** Its reconciler isn't started yet. */
 export async function createDoors(config: Config, log: Logger, store: Store, controller: CnmController, cluster: Cluster): Promise<Doors> {

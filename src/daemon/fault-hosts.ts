@@ -26,7 +26,7 @@ export function otherHosts(cluster: Cluster, nodeName: () => string): OtherHosts
       if (cluster.self.isManager) return null;
       const managers = cluster.otherNodes().filter(({ role }) => role === "manager");
       const names = managers.map(({ name }) => name).join(", ");
-      return `only managers can disturb sandboxes on several hosts: run the command on a manager${names && ` (${names})`}`;
+      return `only managers can inject faults across hosts: run the command on a manager${names && ` (${names})`}`;
     },
     async connect(id) {
       const node = cluster.node(id);

@@ -16,7 +16,7 @@ const PAUSE_MS = 100;
 
 /** Returns the function that ends it. */
 export function startFurther(log: Logger, store: Store, { lan }: CnmController): () => Promise<void> {
-  const failed = (error: Error): void => log.error({ err: error }, "cannot follow the MACs and addresses of sandboxes on the LAN");
+  const failed = (error: Error): void => log.error({ err: error }, "cannot track the MACs and addresses of sandboxes on the LAN");
   const reader = new StationReader(native(), () => following.cause());
   const holder = new MacHolder(
     native(),

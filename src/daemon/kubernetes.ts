@@ -50,5 +50,5 @@ export async function openKubernetes(
 
 export const inBoth = (): WeftError =>
   forbidden(
-    "this host is in a Weft cluster, so it can't be a node of Kubernetes too: remove the setting kubernetes.config, start the daemon, run `weft cluster leave`, and then set it again",
+    "this host is in a Weft cluster, so it can't be a Kubernetes node too: remove the setting kubernetes.config, start the daemon, run `weft cluster leave`, and then set it again",
   );

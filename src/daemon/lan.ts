@@ -19,7 +19,7 @@ const PAUSE_MS = 100;
 
 /** Returns the function that ends it. */
 export function startLan(log: Logger, store: Store, host: ChangingHost, { lan }: CnmController): () => void {
-  const failed = (error: Error): void => log.error({ err: error }, "cannot follow what sandboxes have from the LAN");
+  const failed = (error: Error): void => log.error({ err: error }, "cannot track the LAN configuration of sandboxes");
   const leases = repeat(() => lan.renewLeases(), LEASES_MS, failed);
 
   const watch = lan.probeWith(new LanProber(native()));

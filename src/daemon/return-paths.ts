@@ -11,7 +11,7 @@ const AGAIN_MS = 10_000;
 
 /** Returns the function that ends it. */
 export function startReturnPaths(log: Logger, store: Store, { services }: CnmController): () => Promise<void> {
-  const failed = (error: Error): void => log.error({ err: error }, "cannot follow the return routes of sandboxes");
+  const failed = (error: Error): void => log.error({ err: error }, "cannot update the return routes of sandboxes");
   let rounds = 0;
   const follow = async (): Promise<void> => {
     if (!(await services.followReturnPaths(rounds++ === 0))) paths.cause();

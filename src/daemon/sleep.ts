@@ -18,7 +18,7 @@ const LENT_PORTS_MS = 5000;
 
 /** Returns the function that ends it. Members that sleep stay asleep. */
 export function startSleep(stateDir: string, log: Logger, store: Store, { sleep }: CnmController, datapath: WeftDatapath): () => void {
-  const failed = (error: Error): void => log.error({ err: error }, "cannot follow the services that sleep");
+  const failed = (error: Error): void => log.error({ err: error }, "cannot monitor sleeping services");
   const common = { controller: sleep, clock: systemClock, failed };
   sleep.attach("program", new ProgramSleeper(new Programs(native(), stateDir), stateDir));
   sleep.attach("machine", new MachineSleeper());

@@ -85,7 +85,7 @@ export async function takeStateDir(stateDir: string, log: Logger, prepare: (pid:
   const pid = ownerOf(stateDir);
   if (hasInheritedSocket(pid)) {
     throw forbidden(
-      `the running daemon (pid ${pid}) is a service of systemd, which keeps its socket: replace it with \`systemctl restart weft\``,
+      `the running daemon (pid ${pid}) is a systemd service, and systemd holds its socket: replace it with \`systemctl restart weft\``,
     );
   }
   await prepare(pid);

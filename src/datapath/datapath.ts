@@ -192,7 +192,7 @@ export class WeftDatapath implements DatapathService {
     if (veths === null) return;
     const second = settings.options.secondPort === true ? secondPortOf(settings.vxlanPort) : null;
     const failure = await uplinks.connect(veths.namespacePath, usesUplinks(settings), second).catch((error: Error) => error.message);
-    if (!["", this.#uplinkError].includes(failure)) this.#state.log("warn", `the kernel forwards no flows between hosts: ${failure}`);
+    if (!["", this.#uplinkError].includes(failure)) this.#state.log("warn", `the fast path is off between hosts: ${failure}`);
     this.#uplinkError = failure;
   }
 

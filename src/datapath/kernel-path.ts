@@ -33,7 +33,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
   ENOSYS: "this kernel was built without BPF",
 };
 const REMEDY = "this needs Linux 5.10 or newer, with the modules veth, sch_ingress and cls_bpf";
-const IN_USER_NAMESPACE = "only the host's root can load programs into the kernel, and the daemon runs in an unprivileged container";
+const IN_USER_NAMESPACE = "only the host's root can load BPF programs, and the daemon runs in an unprivileged container";
 
 function isInUserNamespace(): boolean {
   const path = "/proc/self/uid_map";
@@ -64,7 +64,7 @@ export async function openKernelPath(
     if (hadVeths) log("error", `sandboxes that were created with datapath.kernel have no network: ${reason}`);
     return isWanted ? byEngine(reason) : off;
   };
-  if (access.isRootless) return refused("only root can load programs into the kernel");
+  if (access.isRootless) return refused("only root can load BPF programs");
   const discard = async (): Promise<void> => {
     if (!hadVeths) await access.removeVeths(namespacePath);
   };
@@ -76,7 +76,7 @@ export async function openKernelPath(
     await discard().catch(() => {}); // the reason may be that there are no namespaces
     const { code = "", message } = error as NodeJS.ErrnoException;
     const isHopeless = code === "EPERM" && access.isInUserNamespace();
-    const reason = isHopeless ? IN_USER_NAMESPACE : `the kernel refused its programs: ${message}; ${REMEDIES[code] ?? REMEDY}`;
+    const reason = isHopeless ? IN_USER_NAMESPACE : `the kernel rejected Weft's BPF programs: ${message}; ${REMEDIES[code] ?? REMEDY}`;
     if (isWanted) log("info", `the packet engine forwards all packets: ${reason}`);
     return refused(reason);
   }

@@ -72,7 +72,7 @@ export class ParentLinks {
       this.#cancelRetry();
       await this.#round().catch((error: NodeJS.ErrnoException) => {
         // repair.ts reports a parent that has gone.
-        if (error.code !== "ENODEV") this.#state.log("warn", `cannot follow a parent interface: ${error.message}`);
+        if (error.code !== "ENODEV") this.#state.log("warn", `cannot monitor a parent interface: ${error.message}`);
       });
     }
     this.#isRunning = false;

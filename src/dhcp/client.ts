@@ -97,12 +97,12 @@ export class LanDhcp implements DhcpClient {
       } while (declined.length < DECLINES_MAX);
       if (declined.length > 0) {
         throw unavailable(
-          `the DHCP server on ${where} has only given ${station.name} addresses that are in use (${[...new Set(declined)].join(", ")}): keep the server's range apart from fixed addresses and from --ip-range, or choose one with --ip`,
+          `the DHCP server on ${where} has only given ${station.name} addresses that are in use (${[...new Set(declined)].join(", ")}): keep static addresses and --ip-range outside the server's pool, or choose one with --ip`,
         );
       }
       if (answer === null) {
         throw new Unanswered(
-          `no DHCP server on ${where} has given ${station.name} an address: check that one on another machine has free addresses, or choose one with --ip`,
+          `no DHCP server on ${where} has given ${station.name} an address: check that a DHCP server runs on another machine and has free addresses, or choose one with --ip`,
         );
       }
       const reason = answer.type === TYPE.NAK ? answer.reason || "it gave no reason" : "its answer has no valid address and subnet mask";

@@ -80,7 +80,9 @@ export class Reflector {
     for (const mac of this.#instances.keys()) if (!advertised.has(mac)) this.#instances.delete(mac);
     const warnings = networks.flatMap((network) => {
       const remedy = "connect the host to one, or name another interface in weft.discover";
-      return this.#lansOf(network).length > 0 ? [] : `network ${network.name} finds nothing, because the host is on no LAN: ${remedy}`;
+      return this.#lansOf(network).length > 0
+        ? []
+        : `network ${network.name} can't discover devices, because the host isn't on a LAN: ${remedy}`;
     });
     const wanted = new Map<string, Omit<Ear, keyof OpenSocket>>();
     for (const network of networks) {

@@ -50,7 +50,7 @@ export interface EmbeddedDnsOptions {
 }
 
 const LEAK =
-  "the kernel refuses the rules that close Docker's resolver, which can look up any name: start the container with --dns 127.0.0.12";
+  "the kernel refuses the rules that block Docker's resolver, which can look up any name: start the container with --dns 127.0.0.12";
 const NO_FRONT =
   "the container can't resolve services and other hosts' containers, because redirecting its DNS needs Linux 5.12 and nf_tables: start it with --dns 127.0.0.12";
 
@@ -236,7 +236,7 @@ export class EmbeddedDns implements NameService {
     } catch (error) {
       const { message: reason } = error as Error;
       if (isExclusive && !isNetfilterError(error))
-        throw new WeftError("UNAVAILABLE", `cannot close Docker's resolver in container ${name}: ${reason}`, { cause: error });
+        throw new WeftError("UNAVAILABLE", `cannot block Docker's resolver in container ${name}: ${reason}`, { cause: error });
       if (this.#options.native.namespaceInode(namespacePath) === null) return;
       const warning = isExclusive ? LEAK : NO_FRONT;
       if (this.#frontWarnings.get(id) !== warning) this.#options.warn?.(warning, { sandbox: name, reason });

@@ -218,7 +218,7 @@ export class DockerContainers {
         if ((await this.#options.host.containers.settle()) > 0) this.#isUnsettled = true;
       }
     } catch (error) {
-      this.#options.log.warn({ reason: (error as Error).message }, "a container has no traffic yet: retrying within a minute");
+      this.#options.log.warn({ reason: (error as Error).message }, "a container has no connectivity yet: retrying within a minute");
     }
     this.#isSettling = false;
   }

@@ -163,9 +163,9 @@ export class DockerDriver {
   async #remedy(holder: string, network: NetworkRecord, address: string): Promise<string> {
     const { id, name } = network;
     if (sharesDockersRange(network) && !holder.startsWith("container "))
-      return "give the container another address, or create Docker's network again with a larger ip_range (--ip-range)";
+      return "give the container another address, or recreate the Docker network with a larger ip_range (--ip-range)";
     const [, sandbox] = /^sandbox (\S+)$/.exec(holder) ?? [];
-    if (sandbox === undefined) return "remove Docker's network with `docker network rm`, and create it again";
+    if (sandbox === undefined) return "remove the Docker network with `docker network rm`, and create it again";
     const { engines } = this.#options.host;
     const [family, flag] = isIpv6(address) ? (["ipv6", "--ip6"] as const) : (["ipv4", "--ip"] as const);
     // A sandbox that comes back without requesting an address gets its old one.

@@ -147,7 +147,7 @@ export abstract class EngineSleeper implements Sleeper {
     return [...this.#removed].flatMap(([name, { untilMs }]) =>
       untilMs === 0
         ? []
-        : `container ${name} was removed while it slept: create it again. \`${engine} system prune\` removes stopped containers, so let its service pause if you prune`,
+        : `container ${name} was removed while it slept: create it again. \`${engine} system prune\` removes stopped containers, so if you prune, add pause to the service's sleep setting, as in 10m,pause`,
     );
   }
 
@@ -174,7 +174,7 @@ export abstract class EngineSleeper implements Sleeper {
 
   protected idOf(sandbox: SandboxRecord): string {
     const container = this.find(sandbox);
-    if (container === undefined) throw unavailable(`${this.#options.api.name} hasn't said yet which container it is`);
+    if (container === undefined) throw unavailable(`${this.#options.api.name} hasn't identified the container yet`);
     return container;
   }
 
@@ -182,9 +182,10 @@ export abstract class EngineSleeper implements Sleeper {
   protected whyNoStop(container: string, mode: SleepMode): string | null {
     const [known, { name }] = [this.known.get(container), this.#options.api];
     if (mode === "pause" || known === undefined) return null;
-    if (known.isRemovedAtEnd) return `${name} would remove it when it stops: run it without --rm, or let the service pause`;
+    if (known.isRemovedAtEnd)
+      return `${name} would remove it when it stops: run it without --rm, or add pause to the service's sleep setting, as in 10m,pause`;
     if (!known.hasLoosePorts || known.published.length === 0) return null;
-    return `${name} would publish other ports when it starts again: choose the host's port, as in 8080:80, or let the service pause`;
+    return `${name} would assign different host ports when it restarts: specify the host port, as in 8080:80, or add pause to the service's sleep setting, as in 10m,pause`;
   }
 
   async ports(sandbox: SandboxRecord, protocol: "tcp" | "udp"): Promise<readonly string[]> {

@@ -58,23 +58,23 @@ export class DockerIpam {
     const name = readPoolOptions(request.Options) ?? this.#nameOf(request.Pool);
     if (!name) {
       throw invalidArgument(
-        `the IPAM driver weft assigns addresses of a Weft network, but none is specified: run \`${HOW_TO_JOIN("shop")}\`, or leave --ipam-driver out. Compose doesn't pass the name on: run the command first, and write "external: true" for the network in the file`,
+        `the IPAM driver weft assigns addresses of a Weft network, but none is specified: run \`${HOW_TO_JOIN("shop")}\`, or leave --ipam-driver out. Compose doesn't pass the name on: run the command first, and mark the network "external: true" in the Compose file`,
       );
     }
     const network = findNetwork(this.#host, name);
     if (divisionsOf(network).length > 0) {
-      throw forbidden(`network ${name} of Weft is routed, which Docker's containers can't join: use an overlay or a bridge network`);
+      throw forbidden(`Weft network ${name} is routed, which Docker containers can't join: use an overlay or a bridge network`);
     }
     const family = request.V6 ? "IPv6" : "IPv4";
     const subnets = network.ipam.filter(({ subnet }) => isIpv6(subnet) === (request.V6 === true));
     const config = request.Pool ? subnets.find(({ subnet }) => subnet === request.Pool) : subnets[0];
     if (config === undefined) {
       const has = subnets.length === 0 ? `no ${family} subnet` : `the subnets ${subnets.map(({ subnet }) => subnet).join(", ")}`;
-      throw notFound(`network ${name} of Weft has ${has}: ${request.Pool ? "leave --subnet out" : `create it without ${family}`}`);
+      throw notFound(`Weft network ${name} has ${has}: ${request.Pool ? "leave --subnet out" : `create it without ${family}`}`);
     }
     if (request.SubPool && formatPrefix(parsePrefix(request.SubPool, "ip-range")) !== (config.ipRange ?? config.subnet)) {
       throw invalidArgument(
-        `network ${name} of Weft assigns addresses in ${config.ipRange ?? config.subnet}, not in ${request.SubPool}: leave --ip-range out, or create Weft's network with \`weft network create --subnet ${config.subnet} --ip-range ${request.SubPool}\``,
+        `Weft network ${name} assigns addresses in ${config.ipRange ?? config.subnet}, not in ${request.SubPool}: leave --ip-range out, or create Weft's network with \`weft network create --subnet ${config.subnet} --ip-range ${request.SubPool}\``,
       );
     }
     // By name, so a replacement network is found.
@@ -110,7 +110,7 @@ export class DockerIpam {
       const gateway = gatewayOf(config);
       if (!Address || canonicalAddress(Address) === canonicalAddress(bareAddress(gateway))) return { Address: gateway, Data: {} };
       const has = config.gateway === null ? "no gateway" : `the gateway ${config.gateway}`;
-      throw invalidArgument(`network ${network.name} of Weft has ${has}, not ${Address}: leave --gateway out`);
+      throw invalidArgument(`Weft network ${network.name} has ${has}, not ${Address}: leave --gateway out`);
     }
     const family = isIpv6(config.subnet) ? "ipv6" : "ipv4";
     if (!Address) return { Address: (await this.#released(pool, family)) ?? (await this.#free(network.id, family)), Data: {} };
@@ -187,7 +187,7 @@ export class DockerIpam {
     const [network = "", subnet = ""] = id.split(" ");
     const name = /^[0-9a-f]{64}$/.test(network) ? shortId(network) : network;
     throw notFound(
-      `Weft no longer has a network ${name} with the subnet ${subnet}, which Docker's network uses: remove Docker's network with \`docker network rm\`, and create it again`,
+      `Weft no longer has a network ${name} with the subnet ${subnet}, which the Docker network uses: remove the Docker network with \`docker network rm\`, and create it again`,
     );
   }
 

@@ -64,8 +64,8 @@ export class LanRanges {
           const isIn = (prefix: string, address: string): boolean => containsAddress(parsePrefix(prefix), parseAddress(address));
           const stray = taken.filter((one) => isIn(subnet, one) && (ipRange === null || !isIn(ipRange, one)));
           if (stray.length === 0) return [];
-          const start = `Weft uses ${stray.join(", ")} for services and the door on Docker's network ${networkName(network.labels[DOCKER_NETWORK_LABEL]!)}`;
-          const again = "create that network again, as `docker compose down` and `up` do";
+          const start = `Weft uses ${stray.join(", ")} for services and the front door on Docker's network ${networkName(network.labels[DOCKER_NETWORK_LABEL]!)}`;
+          const again = "recreate that network, for example with `docker compose down` and `up`";
           return ipRange === null
             ? `${start}, which a DHCP server may give to other machines: set ip_range (--ip-range) to a part of ${subnet} that no other machine uses, and ${again}`
             : `${start}, outside its ip_range ${ipRange}: ${again}`;

@@ -82,5 +82,5 @@ function whyElsewhere({ HostConfig, Labels }: Listed, owner: Listed | undefined)
     return `it uses the host's network: ${replace}, or move ${DOMAIN_LABEL}, without port=, to a second container on such a network, with the image caddy, \`extra_hosts: ["host.docker.internal:host-gateway"]\` and the command \`${PROXY}\``;
   if (mode === "host") return `it uses the host's network: ${replace}`;
   const isByMode = ["bridge", "none"].includes(mode) && COMPOSE_LABELS.every((key) => Labels?.[key]);
-  return `it is on no network of Weft: ${isByMode ? replace : "set `driver: weft` for one of its networks"}`;
+  return `it isn't on a Weft network: ${isByMode ? replace : "set `driver: weft` for one of its networks"}`;
 }

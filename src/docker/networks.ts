@@ -133,18 +133,18 @@ export class DockerNetworks {
     const other = pools.find(({ subnet }) => !network.ipam.some((one) => one.subnet === subnet));
     if (other !== undefined) {
       const has = network.ipam.map(({ subnet }) => subnet).join(", ");
-      throw forbidden(`network ${name} of Weft has ${has}, but Docker chose ${other.subnet}: ${remedy}`);
+      throw forbidden(`Weft network ${name} has ${has}, but Docker chose ${other.subnet}: ${remedy}`);
     }
     if (pools.some(({ space }) => space && !Object.values<string>(ADDRESS_SPACES).includes(space))) {
-      throw forbidden(`Docker can't choose addresses on network ${name} of Weft, because it doesn't know which are free: ${remedy}`);
+      throw forbidden(`Docker can't choose addresses on Weft network ${name}, because it doesn't know which are free: ${remedy}`);
     }
     if (driver !== undefined && driver !== network.driver) {
-      throw invalidArgument(`network ${name} of Weft has the driver ${network.driver}, not ${driver}: leave the option weft.driver out`);
+      throw invalidArgument(`Weft network ${name} has the driver ${network.driver}, not ${driver}: leave the option weft.driver out`);
     }
     host.engines.refuseOtherOptions(network, rest);
     if (usesDhcp(network.options) && host.engines.hasMadeUpSubnet(network)) {
       throw forbidden(
-        `network ${name} of Weft gets its addresses by DHCP, which Docker can't use: create a network with the LAN's --subnet, and an --ip-range that the server doesn't use`,
+        `Weft network ${name} gets its addresses by DHCP, which Docker can't use: create a network with the LAN's --subnet, and an --ip-range that the server doesn't use`,
       );
     }
     await records.setNetwork(id, {
@@ -227,7 +227,7 @@ export class DockerNetworks {
       const other = host.networks.list().find(({ ipam }) => ipam.some((one) => prefixesOverlap(parsePrefix(one.subnet), prefix)));
       if (other === undefined) continue;
       const { id, name } = other;
-      const has = `Docker's network can't have ${subnet}, because network ${name} of Weft uses it`;
+      const has = `the Docker network can't use ${subnet}, because Weft network ${name} uses it`;
       const isLeft = [...records.networks.values()].some(({ network, isRemoved }) => isRemoved && network === id);
       if (!isLeft)
         return `${has}: to connect containers to that network, use \`-o ${NETWORK_OPTION}=${name} --ipam-driver weft --ipam-opt ${NETWORK_OPTION}=${name}\``;
@@ -277,5 +277,5 @@ function rangeOfSandboxes(subnet: string): string {
 
 const unknownNetwork = (id: string): WeftError =>
   forbidden(
-    `Weft has no network for Docker's network ${shortId(id)}, perhaps because it or Weft's state directory was removed: remove Docker's network with \`docker network rm\`, and create it again`,
+    `Weft has no network for Docker's network ${shortId(id)}, perhaps because it or Weft's state directory was removed: remove the Docker network with \`docker network rm\`, and create it again`,
   );

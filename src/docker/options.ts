@@ -64,7 +64,7 @@ export function readNetworkOptions(options: DockerOptions): NetworkOptions {
   refuseMisspelt(Object.keys(rest), [NETWORK_OPTION, DRIVER_OPTION, GATEWAY_OPTION, ...LIMIT_OPTIONS]);
   if (usesDhcp(rest))
     throw invalidArgument(
-      "weft.dhcp can't work, because Docker assigns the addresses: leave it out, and use an --ip-range that the server doesn't",
+      "weft.dhcp can't work, because Docker assigns the addresses: leave it out, and use an --ip-range outside the DHCP server's pool",
     );
   const hasGateway = gateway === "true" || limit !== undefined;
   for (const [key, text] of Object.entries(rest)) {

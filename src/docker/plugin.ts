@@ -230,7 +230,7 @@ export class DockerPlugin {
   async #work(reader: Reader, message: unknown, from: string): Promise<object> {
     if (isDeepStrictEqual(message, {})) {
       // Docker reads the body from a buffer, which is empty when it repeats a request whose connection broke.
-      throw unavailable("Weft's daemon stopped while it was answering Docker, which repeated its request without the contents: try again");
+      throw unavailable("Weft's daemon stopped while it was answering Docker, and Docker retried the request without its body: try again");
     }
     const work = reader(message, from);
     return await work(this.#drivers ?? (await this.#started()));

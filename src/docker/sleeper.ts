@@ -88,11 +88,11 @@ export class DockerSleeper extends EngineSleeper {
 
   whyNoSleep(sandbox: SandboxRecord, mode: SleepMode): string | null {
     const container = this.find(sandbox) ?? "";
-    if (!this.known.has(container)) return "Docker hasn't said yet which container it is";
+    if (!this.known.has(container)) return "Docker hasn't identified the container yet";
     const [sharer] = this.#listing.sharersOf(container);
     if (sharer !== undefined) return `container ${sharer} uses its network, and would lose it`;
     if (mode === "stop" && "com.docker.swarm.task.id" in sandbox.labels)
-      return "its swarm would replace it when it stops: let the service pause";
+      return "its swarm would replace it when it stops: add pause to the service's sleep setting, as in 10m,pause";
     return this.whyNoStop(container, mode);
   }
 

@@ -87,7 +87,7 @@ export class Successors {
     return [...this.#vacancies].flatMap(([name, { refusal: reason }]) =>
       reason === null
         ? []
-        : `container ${name} has replaced one that slept, but no client wakes it, because ${reason}: run \`docker start ${name}\``,
+        : `container ${name} has replaced a sleeping one, but clients can't wake it, because ${reason}: run \`docker start ${name}\``,
     );
   }
 
@@ -118,8 +118,8 @@ export class Successors {
     const isMember = wantsOptions(asking) && (wantsService(asking) || Boolean(asking.labels[SERVICE_LABEL]));
     if (!isMember || serviceNameOf(asking) !== service.name) return refuse(`its labels don't name service ${service.name}`);
     const maySleep = service.sleep !== undefined && (!isMadeByLabels(service) || "weft.sleep" in readOptions(asking.labels).texts);
-    if (!maySleep) return refuse("its labels don't ask for sleep");
-    if (!(await this.#sharesNetwork(found, place))) return refuse(`it is on no network of service ${service.name}`);
+    if (!maySleep) return refuse("its labels don't enable sleep");
+    if (!(await this.#sharesNetwork(found, place))) return refuse(`it isn't on any network of service ${service.name}`);
     try {
       await place.take(
         found.Id,

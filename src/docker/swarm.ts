@@ -33,7 +33,7 @@ const GOSSIP_PORT = 7946;
 export function checkShared({ name, cluster }: NetworkRecord, clusterPort: number): void {
   if (!cluster) {
     throw forbidden(
-      `network ${name} of Weft exists only on this host, but tasks of a swarm need one that spans all nodes: join the nodes with \`weft cluster init\` and \`weft cluster join\`, and create the network with \`weft network create -d overlay\``,
+      `Weft network ${name} exists only on this host, but swarm tasks need one that spans all nodes: join the nodes with \`weft cluster init\` and \`weft cluster join\`, and create the network with \`weft network create -d overlay\``,
     );
   }
   if (clusterPort === GOSSIP_PORT) {
@@ -45,7 +45,7 @@ export function checkShared({ name, cluster }: NetworkRecord, clusterPort: numbe
 
 export const withoutNetwork = (): Error =>
   invalidArgument(
-    `a network of the swarm needs a Weft network: run \`${howToConfigure("shop")}\` on each node, and then \`docker network create -d ${PLUGIN} --scope swarm --config-from shop-config shop\` on a manager`,
+    `a swarm network needs a Weft network: run \`${howToConfigure("shop")}\` on each node, and then \`docker network create -d ${PLUGIN} --scope swarm --config-from shop-config shop\` on a manager`,
   );
 
 /**

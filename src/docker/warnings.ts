@@ -50,12 +50,12 @@ export class DockerWarnings {
       ),
       ...(this.#bypassing.has(id)
         ? [
-            `${EGRESS_ADDRESS_LABEL} has no effect on container ${name}, because it leaves through Docker's bridge and not Weft's network${address === undefined ? "" : `, so not as ${address}`}: ${remedy}`,
+            `${EGRESS_ADDRESS_LABEL} has no effect on container ${name}, because its egress goes through Docker's bridge instead of the Weft network${address === undefined ? "" : `, so its source address isn't ${address}`}: ${remedy}`,
           ]
         : []),
       ...(isLate
         ? [
-            `the first connections of container ${name} after each start may not leave as ${address}: give ${EGRESS_ADDRESS_LABEL} as a driver option of the container's network (driver_opts, or driver-opt in --network), not as a label`,
+            `the first connections of container ${name} after each start might not use the source address ${address}: set ${EGRESS_ADDRESS_LABEL} as a driver option of the container's network (driver_opts, or driver-opt in --network), not as a label`,
           ]
         : []),
     ];
@@ -69,7 +69,7 @@ export class DockerWarnings {
       .filter(([, { network }]) => macvlans.some(({ id }) => id === network))
       .map(
         ([id]) =>
-          `containers on Docker's network ${networkName(id)} leave through this host, past their VLAN and its router: create that network again, as \`docker compose down\` and \`up\` do; to keep their published ports, add -o ${GATEWAY_OPTION}=false`,
+          `containers on Docker's network ${networkName(id)} send their egress through this host, bypassing their VLAN and its router: recreate that network, for example with \`docker compose down\` and \`up\`; to keep their published ports, add -o ${GATEWAY_OPTION}=false`,
       );
   }
 }

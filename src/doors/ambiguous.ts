@@ -13,7 +13,7 @@ const PLAIN_NAME = matches("http.request.hostport", String.raw`^[\w.-]+(?::\d+)?
 /** An empty segment or an encoded slash among the first `depth` segments, as in //hooks and /hooks%2fx. Below them, both are common. */
 const oddStart = (depth: number): string => matches("http.request.uri", `^(?:/[^/?]+){0,${depth - 1}}/(?:/|[^/?]*%2[fF])`);
 
-const ODD_PATH = answer(400, "This path is ambiguous: write it without the segments . and .., and begin it without // and %2F.");
+const ODD_PATH = answer(400, "This path is ambiguous: it must not contain . or .. segments, or start with // or %2F.");
 
 /** How many segments the site's path has. */
 export const depthOf = ({ path }: Pick<Site, "path">): number => path.split("/").length - 1;

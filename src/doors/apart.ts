@@ -23,8 +23,8 @@ export const servicesApart = (rows: DoorRows, hostId: string): string[] =>
 
 /** `host`: null for this one. `networks`: those that the first service has to leave. */
 export function apartText(host: string | null, services: readonly string[], networks: readonly string[] = []): string {
-  const reason = `${services.length === 1 ? "service" : "services"} ${someOf(services)} ${services.length === 1 ? "isn't" : "aren't"} the cluster's`;
+  const reason = `${services.length === 1 ? "service" : "services"} ${someOf(services)} ${services.length === 1 ? "isn't" : "aren't"} cluster-wide`;
   if (host !== null) return `only host ${host} answers for domains, because its ${reason}: \`weft status\` there says how to change that`;
   const left = networks.map((name) => ` --network-rm ${name}`).join("");
-  return `this host keeps a front door of its own, which other hosts don't lead to, because its ${reason}: move ${services.length === 1 ? "it" : "them"} to an overlay, as with \`weft service update --network-add OVERLAY${left} ${services[0]}\`, and connect the members to that`;
+  return `this host runs a separate front door, which other hosts don't forward to, because its ${reason}: move ${services.length === 1 ? "it" : "them"} to an overlay, as with \`weft service update --network-add OVERLAY${left} ${services[0]}\`, and connect the members to that`;
 }

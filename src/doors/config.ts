@@ -29,7 +29,7 @@ export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosur
   readonly insiders: readonly string[];
 }
 
-export const NOTHING_HERE = "Nothing is here by this name.";
+export const NOTHING_HERE = "No site is configured for this name.";
 
 const redirectTo = (place: string): Json => ({ handler: "static_response", status_code: 308, headers: { Location: [place] } });
 
@@ -97,7 +97,7 @@ const MONITORED = { path_regexp: { pattern: "/\\.well-known/weft-health$" } };
 
 const MONITORS: readonly Route[] = [
   { match: [{ ...MONITORED, vars: { up: ["true"] } }], handle: [answer(200, "The service is serving or asleep.")] },
-  { match: [{ ...MONITORED, vars: { up: ["false"] } }], handle: [answer(503, "The service has no member that answers.")] },
+  { match: [{ ...MONITORED, vars: { up: ["false"] } }], handle: [answer(503, "The service has no reachable member.")] },
 ];
 
 const REPEATABLE = ["GET", "HEAD", "OPTIONS"];
@@ -192,7 +192,7 @@ export function doorConfig(settings: DoorSettings): Json {
       routes: [
         {
           match: [{ vars: { "{http.error.status_code}": ["502", "504"] } }],
-          handle: [answer(502, "{http.vars.callee} has no member that answers: on its host, run `weft domain ls`")],
+          handle: [answer(502, "{http.vars.callee} has no reachable member: on its host, run `weft domain ls`")],
         },
       ],
     },

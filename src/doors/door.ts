@@ -257,5 +257,5 @@ function whyNotStarted({ path }: Caddy, failure: { readonly errno: string } | { 
   if ("reason" in failure) return `Caddy can't be started: ${failure.reason}`;
   // The door doesn't see /run.
   if (failure.errno !== "EACCES" && !path.startsWith("/run/")) return `${path} can't be started: ${failure.errno}`;
-  return `${path} can't be run by the door's user: move it to a folder that all users can read, such as /usr/local/bin`;
+  return `${path} can't be run by the front door's user: move it to a folder that all users can read, such as /usr/local/bin`;
 }

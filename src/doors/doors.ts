@@ -31,10 +31,10 @@ const LEAVE_MS = 3000;
 /** It exists while the service of Caddy's package is running. */
 const PACKAGE_SERVICE = "/sys/fs/cgroup/system.slice/caddy.service";
 const STOP_PACKAGE =
-  "Caddy's package runs a server of its own, which Weft doesn't use: unless it has sites of yours, run `systemctl disable --now caddy`";
+  "Caddy's package runs its own server, which Weft doesn't use: unless you serve other sites with it, run `systemctl disable --now caddy`";
 
 const RELAYED =
-  "the loopback address in the setting door.trust has no effect, because relayed visitors reach the door from the same address: set door.addresses to 127.0.0.1, or let the proxy connect to another address of this host and list that";
+  "the loopback address in the setting door.trust has no effect, because relayed clients reach the front door from the same address: set door.addresses to 127.0.0.1, or let the proxy connect to another address of this host and list that";
 
 export interface DoorsOptions extends ReconcilerOptions {
   /** Why this host can't have domains. Null: it can. */
@@ -117,7 +117,7 @@ export class Doors implements DoorHost {
       },
       whyNoDoor: isServed
         ? (controller.doors.firewall() ?? reconciler.reports.firewallElsewhere())
-        : (lack ?? reconciler.errors[0] ?? this.#whyApart() ?? `no door serves yet: \`weft service ps ${DOOR}\` shows them`),
+        : (lack ?? reconciler.errors[0] ?? this.#whyApart() ?? `no front door is serving yet: see \`weft service ps ${DOOR}\``),
       whyNoIssuer: hasIssuer ? null : (lack ?? "no manager with Caddy can change the cluster: see `weft cluster status`"),
     });
   }
@@ -228,13 +228,14 @@ export class Doors implements DoorHost {
     const hasKeys = (node: NodeRow | null): boolean => node !== null && (node.role === "manager" || mayBeDoor(node));
     if (hasKeys(before) && !hasKeys(after) && this.certificates().length > 0) {
       return [
-        `host ${before.name} has had the keys of the domains' certificates: if you don't trust it, run \`weft domain renew --all\` and replace your own certificates`,
+        `host ${before.name} had the private keys of the domains' certificates: if you don't trust it, run \`weft domain renew --all\` and replace your own certificates`,
       ];
     }
     if (after?.labels[DOOR_LABEL] !== "on" || before.labels[DOOR_LABEL] === "on") return [];
     const hosts = clusterHosts(this.#options.cluster.nodes(), this.reconciler.caddy?.version);
     const host = hosts.find(({ name }) => name === after.name);
-    if (host?.isAble === false) return [`host ${after.name} can't run a door with its version of Weft: install this host's version there`];
+    if (host?.isAble === false)
+      return [`host ${after.name} can't run a front door with its version of Weft: install this host's version there`];
     return isUsable(host?.caddy) ? [] : [installCaddy(hosts, (one) => one === host)];
   }
 }

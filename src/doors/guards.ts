@@ -72,7 +72,7 @@ function passwordHandlers(realm: string, passwords: Guard["passwords"]): Json[] 
 
 /** A status of 2xx lets the request pass. Any other answer goes to the visitor, such as a redirect to a login page. */
 function authHandlers({ service, dial, path, wakeTimeoutMs }: NonNullable<Guard["auth"]>): Json[] {
-  if (dial === null) return [answer(503, `${service} doesn't exist, so nobody is let in`)];
+  if (dial === null) return [answer(503, `${service} doesn't exist, so all requests are rejected`)];
   const copy = (name: string): Route => {
     const value = `{http.reverse_proxy.header.${name}}`;
     return { match: [{ not: [{ vars: { [value]: [""] } }] }], handle: [{ handler: "headers", request: { set: { [name]: [value] } } }] };

@@ -59,7 +59,7 @@ export const serviceManagerOf = (hosts: readonly DoorHostView[]): DoorHostView |
 export function lackOfCaddy(hosts: readonly DoorHostView[]): string | null {
   if (!hosts.some((host) => host.isManager && hasCaddy(host))) return installCaddy(hosts, (host) => host.isManager);
   if (hosts.some((host) => host.mayBeDoor && hasCaddy(host))) return null;
-  return `no host with Caddy may run a door: run \`weft node update --door on ${hosts.find(hasCaddy)!.name}\``;
+  return `no host with Caddy is allowed to run a front door: run \`weft node update --door on ${hosts.find(hasCaddy)!.name}\``;
 }
 
 /** Says that one of the hosts that `isMeant` selects needs Caddy, and what they have. */
@@ -69,6 +69,6 @@ export function installCaddy(hosts: readonly DoorHostView[], isMeant: (host: Doo
   if (failure !== undefined) return failure;
   const where = meant.length === 1 ? (meant[0]!.isSelf ? "this host" : `host ${meant[0]!.name}`) : "a manager";
   const old = meant.flatMap(({ name, caddy }) => (caddy === undefined ? [] : `${meant.length === 1 ? "it" : name} has version ${caddy}`));
-  const found = old.length === 0 ? "" : `, but ${someOf(old)}, which would end all websockets for each new domain`;
+  const found = old.length === 0 ? "" : `, but ${someOf(old)}, which would drop all WebSocket connections whenever a domain is added`;
   return `domains need ${NEEDED} on ${where}${found}: install it as in ${documentPath("domains.md")} (package weft-caddy)`;
 }

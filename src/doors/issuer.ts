@@ -198,6 +198,6 @@ function afterRefusal({ failures }: Order, directory: string, error: string, now
   const atMs = Math.max(nowMs + Math.min(MINUTE_MS * RETRY_FACTOR ** failures, RETRY_LAST_MS), Date.parse(`${date}T${time}Z`) || 0);
   const reason = error.replace(/^.*urn:ietf:params:acme:error:\w+ - /, "").replace(/\s+/g, " ");
   const when = `${iso(atMs).slice(0, "2026-01-01T00:00".length).replace("T", " ")} UTC`;
-  const problem = `${new URL(directory).host} gave no certificate: ${reason.slice(0, 500)}. Weft asks again at ${when}`;
+  const problem = `${new URL(directory).host} didn't issue a certificate: ${reason.slice(0, 500)}. Weft retries at ${when}`;
   return { problem, notBefore: iso(atMs), failures: failures + 1 };
 }

@@ -32,12 +32,12 @@ function readKey(text: string): KeyObject {
   const [block] = KEY.exec(text) ?? [];
   if (block === undefined)
     throw invalidArgument("there is no key: name the file that contains a PRIVATE KEY with --key, such as privkey.pem");
-  if (block.includes("ENCRYPTED")) throw invalidArgument("the key has a passphrase, which doors can't enter: export it without one");
+  if (block.includes("ENCRYPTED")) throw invalidArgument("the key has a passphrase, which Weft doesn't support: export it without one");
   let key: KeyObject;
   try {
     key = createPrivateKey(tidy(block));
   } catch {
-    throw invalidArgument("the key is damaged: use the file that was made with the certificate's request");
+    throw invalidArgument("the key is damaged: use the key file that was generated with the certificate signing request");
   }
   const { modulusLength = 0, namedCurve } = key.asymmetricKeyDetails ?? {};
   if (key.asymmetricKeyType === "rsa" ? modulusLength >= RSA_BITS_MIN : CURVES.includes(namedCurve ?? "")) return key;
@@ -50,9 +50,10 @@ export function checkOwnCertificate(given: Pair, nowMs: number): { readonly pair
   const chain = readChain(given.certificate);
   const key = readKey(given.key || given.certificate);
   const leaf = chain.find((one) => one.checkPrivateKey(key));
-  if (leaf === undefined) throw invalidArgument("the key doesn't belong to the certificate: use the key that was made with its request");
+  if (leaf === undefined)
+    throw invalidArgument("the key doesn't belong to the certificate: use the key that was generated with its signing request");
   if (namesIn(leaf).length === 0)
-    throw invalidArgument("the certificate has no DNS name in subjectAltName, where browsers look for it: get one that has");
+    throw invalidArgument("the certificate has no DNS name in subjectAltName, where browsers look for it: get one with a DNS name there");
   const [from, until] = [new Date(leaf.validFrom), new Date(leaf.validTo)];
   if (until.getTime() <= nowMs) throw invalidArgument(`the certificate expired on ${day(until.toISOString())}: get a new one`);
   if (from.getTime() > nowMs) throw invalidArgument(`the certificate is only valid from ${from.toISOString()}: store it then`);
@@ -60,8 +61,6 @@ export function checkOwnCertificate(given: Pair, nowMs: number): { readonly pair
   const isComplete = leaf.issuer === leaf.subject || others.some((one) => leaf.checkIssued(one));
   return {
     pair: { certificate: [leaf, ...others].join(""), key: String(key.export({ type: "pkcs8", format: "pem" })) },
-    warnings: isComplete
-      ? []
-      : ["the file lacks the certificate of its issuer, which some clients need: use fullchain.pem if you have one"],
+    warnings: isComplete ? [] : ["the file lacks the intermediate certificate, which some clients need: use fullchain.pem if you have one"],
   };
 }

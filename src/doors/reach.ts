@@ -37,8 +37,9 @@ function whereToPoint(name: string, hosts: readonly KnownHost[]): string {
   const isOutside = (host: KnownHost, address: string): boolean => address === host.public?.address || !isPrivateAddress(address);
   const ours = someOf([...new Set(up.flatMap((host) => addressesOfHost(host).filter((one) => !hasPublic || isOutside(host, one))))]);
   const alias = up.map((host) => host.public?.name).find((one) => one !== undefined && one !== name);
-  const byAlias = alias === undefined ? "" : `. A CNAME record for ${alias} also follows when the address changes`;
-  return `point it to ${ourHostsOf(hosts)}${ours === "" ? "" : ` (${ours})`}, or to a public address that leads there${byAlias}`;
+  const byAlias =
+    alias === undefined ? "" : `. Or use a CNAME record that points to ${alias}, which keeps working when the address changes`;
+  return `point it to ${ourHostsOf(hosts)}${ours === "" ? "" : ` (${ours})`}, or to a public address that is forwarded there${byAlias}`;
 }
 
 const ourHostsOf = (hosts: readonly KnownHost[]): string => (hosts.length > 1 ? "a host of this cluster" : "this host");
@@ -60,18 +61,18 @@ export function whyUnreachableIn(asked: string, replies: ReadonlyMap<string, Rep
     const { firewall = null } = host ?? (hosts.length === 1 && reply.kind !== "other" ? hosts[0]! : {});
     if (firewall !== null && (host !== undefined || reply.kind === "door" || mayBeRouter(address, hosts))) return firewall;
     if (reply.kind === "door") continue;
-    if (reply.kind === "early") return `the door at ${address} doesn't know ${name} yet, or belongs to another cluster`;
+    if (reply.kind === "early") return `the front door at ${address} doesn't know ${name} yet, or belongs to another cluster`;
     if (reply.kind === "redirect")
-      return `${bracketed(address)}:80 redirects the challenge for ${name} to HTTPS, where it reaches no door. If that is your proxy, let it pass on /.well-known/acme-challenge/ by HTTP, or list it in the setting door.trust and let it accept any certificate. Otherwise ${pointIt}`;
+      return `${bracketed(address)}:80 redirects the challenge for ${name} to HTTPS, where it doesn't reach a front door. If that is your reverse proxy, let it forward /.well-known/acme-challenge/ over HTTP, or list it in the setting door.trust and let it accept any certificate. Otherwise ${pointIt}`;
     if (host === undefined) {
       if (reply.kind === "silent" && mayBeRouter(address, hosts)) continue;
-      return `${name} leads to ${address}, which isn't ${ourHostsOf(hosts)} and has no door at port 80: ${pointIt}`;
+      return `${name} resolves to ${address}, which isn't ${ourHostsOf(hosts)} and has no front door on port 80: ${pointIt}`;
     }
     const place = `${bracketed(address)}:80 (host ${host.name})`;
     if (reply.kind === "other")
-      return `${place} answers for ${name} with ${reply.server || "another program"} instead of a door: stop that, let it pass the name on to the door, or remove the address from DNS`;
+      return `${place} answers for ${name} with ${reply.server || "another program"} instead of the front door: stop that program, let it proxy the name to the front door, or remove the address from DNS`;
     if (host.isDown)
-      return `host ${host.name} is down, and ${address} is still in the DNS of ${name}: start it, or remove the address there`;
+      return `host ${host.name} is down, and ${name} still resolves to ${address}: start the host, or remove that DNS record`;
     const isTranslated = !host.addresses.includes(address);
     // Many routers pass on their public address only from outside.
     if (reply.kind === "silent" && isTranslated && host.public!.isNear) continue;

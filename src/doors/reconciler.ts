@@ -117,7 +117,7 @@ export class Reconciler {
 
   start(): void {
     const { cluster, own, log } = this.#options;
-    const failed = (error: Error): void => log.error({ err: error }, "cannot follow the domains of services");
+    const failed = (error: Error): void => log.error({ err: error }, "cannot update the domains of services");
     this.#ticks = repeat(() => this.follow(), ROUND_MS, failed);
     cluster.doorRows.follow(() => void this.follow());
     own.onChange = () => void this.follow();

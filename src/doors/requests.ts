@@ -34,12 +34,12 @@ export function renew(
 ): { names: string[]; changes: DoorRowChange[] } {
   const isOurs = (name: string): boolean =>
     needsChallenge(name, rows.forName(name)) || (isPrivateName(name) && rows.forName(name)?.source !== "own");
-  if (given?.length === 0) throw invalidArgument("no domain is named: name some, or use --all");
+  if (given?.length === 0) throw invalidArgument("no domain specified: name at least one, or use --all");
   const names = given === null ? [...used].filter(isOurs) : [...new Set(given.map(checkDomainName))];
   for (const name of names) {
     if (!used.has(name)) throw notFound(`no service has the domain ${name}: \`weft domain ls\` lists all`);
     if (!isOurs(name))
-      throw forbidden(`Weft gets no certificate for ${name}: store a new one with \`weft domain cert --cert FILE --key FILE\``);
+      throw forbidden(`Weft doesn't request certificates for ${name}: store a new one with \`weft domain cert --cert FILE --key FILE\``);
   }
   // Certificates that no domain uses have keys too, and would be used again.
   const unused = given === null ? rows.held.filter(({ id, source }) => source !== "own" && !names.includes(id)) : [];

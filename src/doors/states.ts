@@ -47,7 +47,7 @@ export function viewDomains(situation: Situation): DomainView[] {
       const isCertified = certificate !== null && Date.parse(certificate.notAfter) > nowMs;
       const lack = certificateProblem(domain.name, certificate, situation);
       const idle = domain.redirect === null ? whyUnanswered(service, portOf(service, domain)) : null;
-      const closed = whyNoDoor ?? (isCertified ? idle : (lack ?? "its certificate is on the way"));
+      const closed = whyNoDoor ?? (isCertified ? idle : (lack ?? "its certificate hasn't been issued yet"));
       const doubt = closed === null && domain.redirect === null ? whyUnchecked(service, portOf(service, domain)) : null;
       return {
         ...{ domain: { ...domain, port: domain.redirect === null ? portOf(service, domain) : null }, service: service.name, certificate },

@@ -49,7 +49,7 @@ export const trustsLoopback = (words: readonly string[]): boolean =>
   words.flatMap(read).some((prefix) => addressRange(prefix) === "loopback" || containsPrefix(prefix, LOOPBACK[prefix.family]));
 
 const NOT_PRIVATE =
-  "This is a private name, and your address {http.vars.client_ip} isn't allowed to visit it. " +
+  "This is a private name, and your address {http.vars.client_ip} isn't allowed to access it. " +
   "The operator can add the address to Weft's setting door.private.";
 
 /** For sites that have noted that they are `private`. Behind a trusted proxy, the address of its client counts. */

@@ -35,7 +35,7 @@ export interface Addresses {
 export const NO_ADDRESSES: Addresses = { holders: [], networks: [], isOwn: () => false };
 
 const RANGES: Readonly<Record<string, string>> = {
-  loopback: "leads a sandbox to itself, so its packets never leave it",
+  loopback: "is a loopback address, so its packets never leave the sandbox",
   unspecified: "isn't the address of a machine",
   multicast: "has many receivers",
   broadcast: "has many receivers",
@@ -54,7 +54,7 @@ export function refusalOf(text: string, { holders, networks, isOwn }: Addresses,
   const range = addressRange(address);
   const remedy = "use a sandbox, the address of a machine outside, or `host`";
   // 169.254.169.254 is a server in many clouds.
-  if (range === "linkLocal" && address.family === 6) return `${text} is only valid on its link: ${remedy}`;
+  if (range === "linkLocal" && address.family === 6) return `${text} is a link-local address, which is only valid on one link: ${remedy}`;
   if (range in RANGES) return `${text} ${RANGES[range]}: ${remedy}`;
   if (isOwn(text) || holders.some((one) => one.address === text)) return null;
   const network = networks.find(

@@ -19,7 +19,7 @@ function nobodyText(selector: Selector, { holders }: Addresses): string {
   const { name = "" } = selector;
   if (name.startsWith(OF_HOST))
     return `no host ${name.slice(OF_HOST.length)} has sandboxes on this host's networks: list the hosts with \`weft node ls\``;
-  if (name === HOST.names[0] || tryParseAddress(name) !== null) return `no network of this host leads to ${name}`;
+  if (name === HOST.names[0] || tryParseAddress(name) !== null) return `no network on this host reaches ${name}`;
   if (holders.some((one) => one.kind === "service" && one.name === name))
     return `service ${name} has no members: start one with \`weft run --service ${name}\``;
   const outside = name.includes(".") ? ". For machines outside, use their addresses, such as 192.0.2.7" : "";
@@ -71,7 +71,7 @@ export function checkEnds({ from, to }: Ends, inside: readonly PlacedStation[], 
   if (senders.some(talksTo(receivers))) return;
   const [one, other] = [namesOf(senders).join(", "), namesOf(receivers).join(", ")];
   if (one === other) throw invalidArgument(`${one} is on both sides of the fault: use two sandboxes`);
-  throw invalidArgument(`${one} and ${other} share no network, so there is no traffic between them to disturb`);
+  throw invalidArgument(`${one} and ${other} share no network, so there is no traffic between them to disrupt`);
 }
 
 /** Says which words of an effective fault change nothing. */

@@ -278,7 +278,7 @@ export class Faults {
     }
     await this.#sandboxes
       .follow()
-      .catch((error: Error) => this.#log("warn", "cannot remove faults: they end when their time is over", { error: error.message }));
+      .catch((error: Error) => this.#log("warn", "cannot remove faults: they end when they expire", { error: error.message }));
     await Promise.all(ending.map(({ elsewhere }) => elsewhere?.end()));
     const isSlow = ending.some(({ fault }) => fault.delayMs > 0);
     const full = isSlow ? await this.#fullSoFar().catch(() => 0n) : 0n;

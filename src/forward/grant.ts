@@ -81,7 +81,7 @@ export function publicKey(text: string, source: string): string {
   // RFC 4253, section 6.6: the key starts with its type again.
   const bytes = Buffer.from(encoded, "base64");
   if (bytes.length < KEY_BYTES_MIN || bytes.toString("latin1", 4, 4 + bytes.readUInt32BE(0)) !== type || !hasWholeFields(bytes))
-    throw refused(`this isn't a whole ${type} key: copy the .pub file again`);
+    throw refused(`this isn't a complete ${type} key: copy the .pub file again`);
   return `${type} ${encoded}`;
 }
 

@@ -86,7 +86,7 @@ export class HostWatch implements ChangingHost {
 
   follow(parts: readonly HostPart[], what: string, work: () => Promise<unknown>, pauseMs = PAUSE_MS): Caused {
     const failed = (error: Error): void => {
-      this.#options.warn(`cannot follow ${what}`, { error: error.message });
+      this.#options.warn(`cannot monitor ${what}`, { error: error.message });
       this.#timers.after(RETRY_MS, () => calls.cause());
     };
     const calls = paced(work, pauseMs, failed, this.#timers);

@@ -81,12 +81,12 @@ export class AddressPool {
     if (!containsAddress(this.subnet, address)) throw outOfRange(address, [this.subnet]);
     if (reservedAddresses(this.subnet).some((reserved) => reserved.value === address.value)) {
       throw invalidArgument(
-        `requested address is out of range: ${formatAddress(address)} is ${reservedAs(this.subnet)}; choose another or leave it out to have one chosen`,
+        `requested address is out of range: ${formatAddress(address)} is ${reservedAs(this.subnet)}; choose another, or omit it to get a free one`,
       );
     }
     if (!this.#taken.add(this.#offset(address))) {
       throw addressInUse(
-        `Address already in use: ${formatAddress(address)} in ${formatPrefix(this.subnet)}; choose another or leave it out to have one chosen`,
+        `Address already in use: ${formatAddress(address)} in ${formatPrefix(this.subnet)}; choose another, or omit it to get a free one`,
       );
     }
   }

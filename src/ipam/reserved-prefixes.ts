@@ -85,7 +85,7 @@ export function reservedPrefixes(host: HostNeeds, who = "this host"): ReservedPr
     if (kind === "throw") continue;
     if (gateway !== null) add(gateway, "attached", `, through which ${who} reaches ${destination}`);
     if (early[isIpv6(destination) ? 6 : 4].has(table)) {
-      add(destination, "diverted", `, which routing table ${table} of ${who} sends elsewhere`);
+      add(destination, "diverted", `, which routing table ${table} of ${who} routes elsewhere`);
     } else if (kind === "unicast") {
       add(destination, "routed", `, which ${who} reaches through ${gateway ?? "a tunnel"}`);
     }

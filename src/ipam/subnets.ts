@@ -129,7 +129,7 @@ export function checkSubnets(
 
 function overlap(subnet: Prefix, other: string): Error {
   return addressInUse(
-    `Pool overlaps with other one on this address space: ${formatPrefix(subnet)} overlaps ${other}; choose another --subnet or leave it out to have one chosen`,
+    `Pool overlaps with other one on this address space: ${formatPrefix(subnet)} overlaps ${other}; choose another --subnet, or omit it to get a free one`,
   );
 }
 

@@ -89,7 +89,7 @@ export class PathSearch {
     if (this.#host.directory.relays().length === 0) return { reason: "this host can't reach any relay" };
     if (refusals.length === 0) return { reason: "no relay has answered yet" };
     return {
-      reason: refusals.includes("unknown-host") ? "no relay reaches both hosts" : "the relays have no room for more pairs of hosts",
+      reason: refusals.includes("unknown-host") ? "no relay reaches both hosts" : "the relays have no capacity for more pairs of hosts",
     };
   }
 

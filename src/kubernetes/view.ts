@@ -33,7 +33,7 @@ export interface KubernetesViewOptions {
   readonly pools: NetworkPools;
 }
 
-const NOT_HERE = "this host is a node of Kubernetes, which manages pods and their hosts: use kubectl";
+const NOT_HERE = "this host is a Kubernetes node, which manages pods and their hosts: use kubectl";
 const refusal = (): WeftError => forbidden(NOT_HERE);
 
 type Change<T> = { readonly before: T | null; readonly after: T | null };
@@ -157,7 +157,7 @@ export class KubernetesView implements ClusterView {
   }
 
   async askUses(): Promise<never> {
-    throw unavailable("nodes of Kubernetes don't query each other");
+    throw unavailable("Kubernetes nodes don't query each other");
   }
 
   endpointsOf(networkId: Id): readonly EndpointRow[] {
@@ -206,7 +206,7 @@ export class KubernetesView implements ClusterView {
 
   async createNetwork({ name }: NetworkRecord): Promise<never> {
     throw forbidden(
-      `network ${name} would span several hosts, but this host is a node of Kubernetes and can't be in a Weft cluster: leave out -d for a network on this host only`,
+      `network ${name} would span several hosts, but this host is a Kubernetes node and can't be in a Weft cluster: leave out -d for a network on this host only`,
     );
   }
 

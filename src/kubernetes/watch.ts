@@ -227,7 +227,7 @@ export class KubernetesWatch {
     try {
       return readObject(kind, given);
     } catch (err) {
-      this.#options.log.warn({ err, kind }, "ignoring an object of Kubernetes that can't be read");
+      this.#options.log.warn({ err, kind }, "ignoring a Kubernetes object that can't be read");
       return null;
     }
   }

@@ -160,15 +160,15 @@ class Service {
     }
     if (this.warning !== null) return;
     const [used, expected] = [sender, this.lease.mac].map((mac) => mac.toString("hex").replace(/..(?!$)/g, "$&:"));
-    this.warning = `the machine requests addresses with the MAC ${used}, and gets none: set ${expected} on its network card`;
-    const remedy = "set the expected MAC on its network card";
+    this.warning = `the machine requests addresses with the MAC ${used}, and gets none: set ${expected} on its NIC`;
+    const remedy = "set the expected MAC on its NIC";
     this.#options.log("warn", `a virtual machine requests addresses with an unexpected MAC: ${remedy}`, { id: this.#id, used, expected });
   }
 
   #noteShortened(fields: Readonly<Record<string, string>>): void {
     if (this.#isShortened) return;
     this.#isShortened = true;
-    const message = "a virtual machine only gets the first of its search domains, because its DHCP client accepts no longer answer";
+    const message = "a virtual machine only gets the first of its search domains, because its DHCP client doesn't accept a longer reply";
     this.#options.log("warn", `${message}: use fewer with --dns-search, or a client that accepts 1500 bytes`, fields);
   }
 

@@ -145,7 +145,7 @@ function cut(runs: readonly Publication[], others: readonly Publication[]): Publ
   return rest;
 }
 
-const UNTRACKED = "cannot end tracked connections";
+const UNTRACKED = "cannot delete conntrack entries";
 
 type Log = (level: "warn", message: string, fields?: Readonly<Record<string, unknown>>) => void;
 

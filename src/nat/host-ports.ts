@@ -103,7 +103,7 @@ export class HostPorts {
       if (code === "EADDRNOTAVAIL") {
         const allow = `sysctl net.ipv${isIpv6(wish.hostAddress) ? 6 : 4}.ip_nonlocal_bind=1`;
         throw addressInUse(
-          `${what}: cannot assign requested address: use an address of this host. Behind a NAT, as in a cloud, use its private address or none: visitors of the public one arrive there. If the host gets this address later, as a standby, run \`${allow}\``,
+          `${what}: cannot assign requested address: use an address of this host. Behind a NAT, as in a cloud, use its private address or none: traffic to the public address arrives there. If the host gets this address later, as a standby, run \`${allow}\``,
         );
       }
       throw unavailable(`${what}: ${message}`);
@@ -203,8 +203,8 @@ export class HostPorts {
     if (protocol === "sctp") return;
     if (this.#held.size >= this.#mostHeld) {
       throw exhausted(
-        `failed to bind host port ${shown(wish)}: the daemon already reserves ${this.#held.size} ports, half of the files that it can open: ` +
-          "publish a range at a range of the host (10000-19999:10000-19999), which needs no reservations, or raise the daemon's limit (LimitNOFILE)",
+        `failed to bind host port ${shown(wish)}: the daemon already reserves ${this.#held.size} ports, half of its open file limit: ` +
+          "publish a port range on a range of host ports (10000-19999:10000-19999), which needs no reservations, or raise the daemon's limit (LimitNOFILE)",
       );
     }
     const handle = this.#native.holdPort(protocol, hostAddress, hostPort);

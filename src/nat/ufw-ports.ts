@@ -46,5 +46,5 @@ export async function closedByUfw(
 function warningOf({ interfaceName, protocol, hostPort, targetPort, count }: Publication): string {
   const range = (first: number): string => formatRange({ first, last: first + count - 1 });
   const command = `ufw route allow out on ${interfaceName} to any port ${range(targetPort).replace("-", ":")} proto ${protocol}`;
-  return `ufw closes the published port ${range(hostPort || targetPort)}/${protocol} to other machines: open it to all with \`${command}\``;
+  return `ufw blocks the published port ${range(hostPort || targetPort)}/${protocol} for other machines: open it to all with \`${command}\``;
 }

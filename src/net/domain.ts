@@ -64,7 +64,8 @@ export function checkDomainName(given: string): string {
     throw invalidArgument(`invalid domain ${JSON.stringify(given)}: ${why}`);
   };
   const [, bare, port] = /^([^:]*):(\d+)$/.exec(given) ?? [];
-  if (port !== undefined) refuse(`the setting door.httpsPort has the visitors' port; for the members' port, write ${bare},port=${port}`);
+  if (port !== undefined)
+    refuse(`clients connect to the port in the setting door.httpsPort; to set the members' port, write ${bare},port=${port}`);
   if (/^[\d.]+$|:.*:/.test(given)) refuse("use a name instead of an address, or publish a port with -p");
   const plain = given.replace(/^\*\./, "").replace(/\.$/, "");
   // The conversion would silently drop what can't be part of a URL's host.
@@ -73,7 +74,7 @@ export function checkDomainName(given: string): string {
   if (!labels.every((label) => LABEL.test(label))) refuse("use letters, digits and hyphens between dots, as in shop.example.com");
   const whole = isWildcard(given) ? `*.${name}` : name;
   if (!isEncodable(whole)) refuse("a name has at most 253 characters, and 63 between two dots");
-  if (labels.length === 1 && whole !== "localhost") refuse(`add an ending, as in ${given}.example.com or ${given}.internal`);
+  if (labels.length === 1 && whole !== "localhost") refuse(`use a fully qualified name, such as ${given}.example.com or ${given}.internal`);
   return whole;
 }
 
@@ -114,7 +115,7 @@ export function parseDomains(text: string): Domain[] {
     const last = domains.pop();
     if (last === undefined) throw wrong(FORM);
     if (word === "h2c" || word === "https") {
-      if (![word, "http"].includes(last.protocol)) throw wrong("h2c is without TLS and https is with it: use one of them");
+      if (![word, "http"].includes(last.protocol)) throw wrong("h2c is cleartext and https uses TLS: use one of them");
       domains.push({ ...last, protocol: word });
     } else if (/^\d+$/.test(word)) throw wrong(`${word} isn't an option: write port=${word}`);
     else if (key === "port" && /^\d{1,5}$/.test(value)) domains.push({ ...last, port: Number(value) });

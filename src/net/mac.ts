@@ -14,9 +14,9 @@ export function parseMac(text: string): string {
   if (!MAC.test(text)) throw invalidArgument(`invalid MAC address ${JSON.stringify(text)}: use six bytes, as in 02:42:0a:00:00:02`);
   const mac = text.toLowerCase().replaceAll("-", ":");
   if (Number.parseInt(mac.slice(0, 2), 16) & 1) {
-    throw invalidArgument(`invalid MAC address ${mac}: it is a group address, but an interface's first byte must be even (02:...)`);
+    throw invalidArgument(`invalid MAC address ${mac}: it is a multicast address, but an interface's first byte must be even (02:...)`);
   }
-  if (mac === "00:00:00:00:00:00") throw invalidArgument(`invalid MAC address ${mac}: all bytes are zero: leave it out to have one chosen`);
+  if (mac === "00:00:00:00:00:00") throw invalidArgument(`invalid MAC address ${mac}: all bytes are zero: omit it to get a generated one`);
   return mac;
 }
 

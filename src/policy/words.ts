@@ -89,7 +89,7 @@ function refuseMistaken(list: ListName, word: string): void {
     throw invalidArgument(`${list} "${word}": ${why}`);
   };
   if (meansEverything(target))
-    refuse("leave the list out to allow everything, or use internet, which allows everything except private addresses and this host's own");
+    refuse("omit the allowlist to allow everything, or use internet, which allows everything except private addresses and this host's own");
   const address = tryParseAddress(target.replace(/\/.*$/, ""));
   if (HOST.includes(target.toLowerCase()) || (address !== null && LOOPBACK.some((prefix) => containsAddress(prefix, address))))
     refuse("a sandbox can always reach itself. For programs on this host, use the host's address on the sandbox's network: its gateway");

@@ -94,6 +94,6 @@ async function membershipIn(store: Store): Promise<string | null> {
   const managers = others.filter(({ role }) => role === "manager").map(({ name }) => String(name));
   const name = String(own?.name ?? self.name);
   return managers.length > 0
-    ? `the cluster still has this host: run \`weft node rm --force ${name}\` on ${managers.sort().join(" or ")}`
+    ? `this host is still listed in the cluster: run \`weft node rm --force ${name}\` on ${managers.sort().join(" or ")}`
     : `this host was the cluster's only manager: the other hosts keep their networks, but can't change them until \`weft cluster store restore\` restores the cluster from a backup`;
 }

@@ -46,7 +46,7 @@ export function takenDomain(before: ServiceRecord | null, after: ServiceRecord, 
     if (taken === undefined) continue;
     const text = domainText(taken);
     return alreadyExists(
-      `${text} already leads to service ${name}: add a path, or run \`weft service update --domain-rm ${text} ${name}\` first`,
+      `${text} already routes to service ${name}: add a path, or run \`weft service update --domain-rm ${text} ${name}\` first`,
     );
   }
   return undefined;
@@ -82,7 +82,7 @@ export function gapsAmong(services: readonly ServiceRecord[]): Gap[] {
     if (!hasPassword && service.auth !== undefined) return [];
     const [what, sent, flag] = hasPassword ? ["password", "that password", "--password-add"] : ["login", "its cookies", "--auth"];
     const warning =
-      `${domainText(domain)} leads to service ${service.name} without the ${what} of ${domainText(around.domain)}, and browsers send it ${sent}: ` +
+      `${domainText(domain)} routes to service ${service.name} without the ${what} of ${domainText(around.domain)}, and browsers send it ${sent}: ` +
       `unless you want that, protect service ${service.name} with ${flag}, or use another name`;
     return [{ domain, service, guarded: around.service, warning }];
   });

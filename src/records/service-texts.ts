@@ -41,7 +41,8 @@ export function checkWakeTimeout(ms: number): number {
 /** Returns subnets. */
 export function checkWakeBy(words: readonly string[]): string[] {
   if (words.length === 1 && words[0] === "none") return [];
-  if (words.length > WAKE_BY_MAX) throw invalidArgument(`--wake-by has ${words.length} entries, but at most ${WAKE_BY_MAX}: use subnets`);
+  if (words.length > WAKE_BY_MAX)
+    throw invalidArgument(`--wake-by has ${words.length} entries, but the limit is ${WAKE_BY_MAX}: use subnets`);
   const subnets = words.flatMap((word) => {
     if (word === "all") return ["0.0.0.0/0", "::/0"];
     const address = tryParseAddress(word);

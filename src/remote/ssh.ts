@@ -40,7 +40,7 @@ function sshProgram(env: NonNullable<SshOptions["env"]>): string {
     .map((folder) => join(folder, IS_WINDOWS ? "ssh.exe" : "ssh"))
     .find(existsSync);
   if (found === undefined)
-    throw new SshError("missing", "there is no ssh in PATH, and other hosts are reached with it: install OpenSSH's client");
+    throw new SshError("missing", "ssh isn't in PATH, and Weft needs it to reach other hosts: install OpenSSH's client");
   return found;
 }
 

@@ -82,7 +82,7 @@ async function talk<T>(machine: Machine, work: (ask: Ask) => Promise<T>): Promis
   const late = setTimeout(() => socket.destroy(unavailable("QEMU doesn't answer: does another program use its QMP socket?")), ANSWER_MS);
   socket.on("data", () => {
     if (socket.bytesRead <= 1024 * RECEIVED_KIB_MAX) return;
-    socket.destroy(unavailable(`the QMP socket has sent more than ${RECEIVED_KIB_MAX} KiB: does another program than QEMU listen there?`));
+    socket.destroy(unavailable(`the QMP socket has sent more than ${RECEIVED_KIB_MAX} KiB: is a program other than QEMU listening there?`));
   });
   const lines = createInterface({ input: socket })[Symbol.asyncIterator]();
   const ask: Ask = async (command) => {

@@ -45,7 +45,7 @@ export class ProgramSleeper implements Sleeper {
   whyNoSleep({ program }: SandboxRecord, mode: SleepMode): string | null {
     if (!program?.process) return "Weft hasn't started its program: start members with `weft run -d`";
     if (mode === "pause" || this.#knows(program.supervisor, STAY)) return null;
-    return "only programs that `weft run -d` of this version has started can be started again: replace it, or let the service pause";
+    return "Weft can only restart programs that were started with this version's `weft run -d`: replace it, or add pause to the service's sleep setting, as in 10m,pause";
   }
 
   /** The signal would end any other supervisor. */
@@ -63,7 +63,7 @@ export class ProgramSleeper implements Sleeper {
     if (mode === "pause") return await this.#pause(sandbox);
     const { process, supervisor } = sandbox.program!;
     if (!this.#programs.alive(process!)) return;
-    if (!this.#knows(supervisor, STAY)) throw notFound("its weft-shim has ended, so nothing could start it again");
+    if (!this.#knows(supervisor, STAY)) throw notFound("its weft-shim has exited, so nothing could start it again");
     rmSync(this.#reportOf(sandbox), { force: true });
     this.#signal(supervisor, STAY);
     this.#signal(process, SIGTERM);
@@ -93,9 +93,9 @@ export class ProgramSleeper implements Sleeper {
     const [, pid, failure] = /^(?:pid (\d+)|failed (.*))/.exec(report() ?? "") ?? [];
     const started = pid === undefined || !isThere() ? null : processOf(Number(pid));
     if (started !== null) return started;
-    const reason = pid !== undefined ? "its program has ended" : failure !== undefined ? `its program can't start (${failure})` : null;
+    const reason = pid !== undefined ? "its program has exited" : failure !== undefined ? `its program can't start (${failure})` : null;
     if (reason !== null && isThere()) throw notFound(`${reason}: \`weft logs ${sandbox.name}\` shows its output`);
-    throw notFound(`${reason ?? "its weft-shim has ended, as after a reboot"}: replace it with a new member`);
+    throw notFound(`${reason ?? "its weft-shim has exited, as after a reboot"}: replace it with a new member`);
   }
 
   confirm({ program }: SandboxRecord): void {

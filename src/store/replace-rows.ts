@@ -26,7 +26,7 @@ export async function verifyRows(store: Store, wanted: ReadonlyMap<string, Json>
   if (wrong.length === 0) return;
   throw new WeftError(
     "DATA_LOSS",
-    `${store.description} contains other rows than were written to it (${wrong.length}, for example ${wrong[0]})`,
+    `${store.description} contains rows that differ from those written to it (${wrong.length}, for example ${wrong[0]})`,
   );
 }
 

@@ -67,7 +67,7 @@ function ended({ reason }: AbortSignal, manager: string, isConnected: boolean): 
   if (reason?.name !== "TimeoutError") return reason;
   if (!isConnected) return unavailable(`${manager} ${UNREACHABLE.ETIMEDOUT}`);
   return unavailable(
-    `${manager} accepts connections, but doesn't answer: check that this is the port of weft's cluster, and that weft isn't stopped there. If it is running, long packets may get lost: neither host's interfaces can have a larger MTU than the switches between them, as with jumbo frames`,
+    `${manager} accepts connections, but doesn't answer: check that this is the port of weft's cluster, and that weft isn't stopped there. If it is running, large packets may be getting dropped: check that neither host has a larger MTU than the switches between them, for example because of jumbo frames`,
   );
 }
 
@@ -89,12 +89,12 @@ function authorityOf(server: X509Certificate, expected: Uint8Array, manager: str
   if (found !== undefined && !server.verify(found.publicKey)) {
     // This may be a manager that was off when the authority was replaced, or an impostor. Other managers can be asked.
     throw unavailable(
-      `${manager} belongs to another cluster than the token, or doesn't have a certificate from the cluster's new authority yet: check the address, or use another manager`,
+      `${manager} belongs to a different cluster than the token, or doesn't have a certificate from the cluster's new authority yet: check the address, or use another manager`,
     );
   }
   if (found === undefined) {
     throw invalidArgument(
-      `${manager} belongs to another cluster than the token: check the address, or create a token with \`weft cluster token worker\` there`,
+      `${manager} belongs to a different cluster than the token: check the address, or create a token with \`weft cluster token worker\` there`,
     );
   }
   if (server.checkHost(PEER_NAMES.manager) !== undefined) return found;

@@ -174,7 +174,7 @@ describe("the daemon", () => {
     expect(await run.ended).toBe(137);
     // The message depends on whether the client has noticed the end of the connection.
     expect(run.stderr).toMatch(
-      /weft: sandbox orphan was not removed: (cannot reach the weft daemon|the weft daemon .* ended during the call)/,
+      /weft: sandbox orphan was not removed: (cannot reach the weft daemon|the weft daemon .* exited during the call)/,
     );
     await daemon.start();
     expect(await names()).toEqual(["box"]);

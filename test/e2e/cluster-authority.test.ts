@@ -36,7 +36,7 @@ it("replaces the authority while sandboxes talk, and then nobody takes a certifi
   const former = await a!.json("cluster", "ca");
   const pings = b!.cli(["sandbox", "exec", "shop1", "--", "ping", "-n", "-c", "30", "-i", "0.1", "-w", "15", "shop0"]);
 
-  expect((await b!.cli(["cluster", "ca", "--rotate"])).stderr).toMatch(/on the leader, .*use a$/m);
+  expect((await b!.cli(["cluster", "ca", "--rotate"])).stderr).toMatch(/on the leader, .*on a manager: a$/m);
   expect(await a!.cli(["cluster", "ca", "--rotate"])).toMatchObject({
     code: 0,
     stderr: expect.stringMatching(/join tokens are now invalid.*\n.*backups/),

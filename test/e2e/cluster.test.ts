@@ -87,7 +87,7 @@ describe("a cluster of three hosts", () => {
 
   it("lets only managers change networks, and none that another host uses", async () => {
     const onWorker = await b!.cli(["network", "create", "-d", "overlay", "mine"]);
-    expect(onWorker.stderr).toMatch(/can't be created here: this host is a worker of its cluster.*use a/);
+    expect(onWorker.stderr).toMatch(/can't be created here: this host is a worker, so run the command on a manager: a/);
     await a!.must("network", "create", "-d", "overlay", "used");
     await eventually("the network is on host c", async () => (await namesOf(c!)).includes("used"));
     await c!.must("sandbox", "create", "--network", "used", "user");
@@ -150,7 +150,7 @@ describe("hosts that come and go", () => {
       await daemon.kill9();
       return await daemon.host.must([WEFT, "daemon", "--state-dir", daemon.stateDir, "--socket", daemon.socket, "--purge", "-y"]);
     };
-    expect(await purged(c!)).toMatch(/the cluster still has this host: run `weft node rm --force c` on a$/m);
+    expect(await purged(c!)).toMatch(/this host is still listed in the cluster: run `weft node rm --force c` on a$/m);
     await a!.must("node", "rm", "--force", "c");
     expect(await purged(a!)).toMatch(/this host was the cluster's only manager.*`weft cluster store restore`/);
   });

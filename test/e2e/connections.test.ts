@@ -95,7 +95,7 @@ test.concurrent("a closed port has the same diagnosis in the list and in `policy
   await daemon.must("run", "-qd", "--name", "idle", "--network", "shop,ip=10.86.0.77", "--", "sleep", "600");
   expect(await (await daemon.enter("page")).must(["python3", "-c", CLIENT, "10.86.0.77:81"])).toContain("refused");
   const failed = await watcher.until(() => [...watcher.connections.values()].find((one) => one.serverPort === 81 && one.ended));
-  const diagnosis = { cause: "port closed", text: "no program in sandbox idle listens at port 81" };
+  const diagnosis = { cause: "port closed", text: "no program in sandbox idle listens on port 81" };
   expect(failed).toMatchObject({ verdict: "failed", diagnosis });
   expect(await daemon.must("policy", "explain", "page", "idle:81")).toBe(`fails on network shop: port closed\n  ${diagnosis.text}`);
   await watcher.end();

@@ -59,7 +59,7 @@ it("asks for no certificate while DNS or a port is wrong, and says what is", asy
 it("leaves a port to its program when the host starts again, and Weft is faster", async () => {
   await Promise.all([other.end(), c.sigterm()]);
   await c.start();
-  expect(await c.must("status")).toContain("port 80/tcp of service door can't be opened on this host: another program has had it");
+  expect(await c.must("status")).toContain("port 80/tcp of service door can't be opened on this host: another program was using it");
   other = await otherServer();
   expect(await doors.status(C, "http://shop.example.com/")).toContain("File not found");
 });
@@ -96,7 +96,7 @@ it("leads paths, other names and HTTP/2 where they belong, with certificates of 
   expect((await doors.opened(B, "https://wiki.internal/", "--cacert", join(doors.folder, "weft.crt"))).member).toBe("api-1");
   expect(doors.orders).toBe(1);
   expect((await a.cli(["service", "update", "--domain-add", "WIKI.internal", "web"])).stderr).toContain(
-    "wiki.internal already leads to service api: add a path, or run `weft service update --domain-rm wiki.internal api` first",
+    "wiki.internal already routes to service api: add a path, or run `weft service update --domain-rm wiki.internal api` first",
   );
   await a.must("service", "update", "--domain-rm", "wiki.internal", "api");
 });
@@ -118,11 +118,9 @@ it("lets only those pass who have a password, or whom another service knows", as
 
 it("says where a member listens if the domain leads elsewhere", async () => {
   const { stderr } = await a.cli(["service", "update", "--domain-add", "old.example.org", "api"]);
-  expect(stderr).toContain(
-    "api-1 listens at port 5000, and not at 80: run `weft service update --domain-add old.example.org,port=5000 api`",
-  );
+  expect(stderr).toContain("api-1 listens on port 5000, not on 80: run `weft service update --domain-add old.example.org,port=5000 api`");
   expect(await doors.status(A, "https://old.example.org/", "-k")).toBe(
-    "502 api has no member that answers: on its host, run `weft domain ls`",
+    "502 api has no reachable member: on its host, run `weft domain ls`",
   );
   await a.must("service", "update", "--domain-add", "old.example.org,port=5000", "api");
   expect((await doors.visit(A, "https://old.example.org/", "-k")).member).toBe("api-1");
@@ -141,7 +139,7 @@ const hasKeys = ({ stateDir }: Daemon): boolean => readFileSync(join(stateDir, "
 it("sends no visitor to a worker that makes itself a door", async () => {
   const server = [process.execPath, "-e", "for (const port of [80, 443]) require('http').createServer((_, to) => to.end()).listen(port)"];
   await b.must("run", "-qd", "--name", "false-door", "--label", "weft.door=x", "--service", "door", "--", ...server);
-  await expect.poll(() => a.must("service", "inspect", "door")).toContain("its host may not run a door");
+  await expect.poll(() => a.must("service", "inspect", "door")).toContain("its host isn't allowed to run a front door");
   await serving(a, "door", "door-a");
   await b.must("rm", "-f", "false-door");
 });

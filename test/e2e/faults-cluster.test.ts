@@ -149,7 +149,7 @@ test("each host that doesn't allow it is named, and the fault begins nowhere", a
   expect(await refused(0, "partition", "api", "far")).toMatch(off);
   expect(await refused(0, "partition", "db", "api,far")).toMatch(off);
   expect(await refused(1, "partition", "db", "api")).toContain(
-    "only managers can disturb sandboxes on several hosts: run the command on a manager (a)",
+    "only managers can inject faults across hosts: run the command on a manager (a)",
   );
   expect(await refused(2, "partition", "far", "db")).toContain("run the command on a manager (a)");
   expect(await refused(0, "partition", "host:x", "api")).toContain("no host x has sandboxes");

@@ -169,7 +169,7 @@ test("an address that would hit nobody is refused, and what the error advises hi
   const reached = (): Promise<boolean[]> => Promise.all(places.map((place) => fetch(inside.a, place)));
   await eventually("a reaches the service", async () => (await reached()).every(Boolean));
   for (const vip of vips) expect(await said("--from", "a", "--to", vip)).toBe(`weft: ${vip} is the address of store: use that name\n`);
-  for (const own of ["127.0.0.1", "::1"]) expect(await said("--from", "a", "--to", own)).toContain("leads a sandbox to itself");
+  for (const own of ["127.0.0.1", "::1"]) expect(await said("--from", "a", "--to", own)).toContain("is a loopback address");
   expect(await said("--from", "a", "--to", "10.86.0.77")).toContain("no sandbox has the address 10.86.0.77 on network lab");
   expect(await listed()).toEqual([]);
   expect(await said("--from", "a", "--to", "store")).toBe("weft: no traffic from a reaches shelf\n");

@@ -57,7 +57,7 @@ test("a grant allows serving one service and nothing else, until it is ended", a
   const client = await daemon.enter("client");
   const vip = await vipOf(daemon, "web");
   const command = await forward(laptop, ["shop", "--serve", "web:5000:3000"], ben);
-  await command.until(/nothing listens at localhost:3000: web's other members serve\n/);
+  await command.until(/nothing is listening on localhost:3000: connections go to web's other members\n/);
   const app = await startApp(lab, laptop.host, "laptop", 3000);
   await command.until(/new connections to web:5000 come to localhost:3000/);
   expect(await curl(client, `http://${vip}:5000/debug`)).toBe("laptop");

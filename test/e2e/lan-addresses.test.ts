@@ -96,7 +96,7 @@ test("a range in which all addresses are in use says so, and weft.probe=false on
 
 test("a network that leads nowhere gets a warning", async () => {
   expect((await create("bare", "-d", "macvlan")).stderr).toMatch(
-    /network bare reaches nothing outside .*: create it with --subnet 10\.70\.0\.0\/24/,
+    /network bare can't reach anything outside .*: create it with --subnet 10\.70\.0\.0\/24/,
   );
   await host.ip("address add 10.71.0.1/24 dev eth0");
   expect((await create("own", "-d", "macvlan", "--subnet", "10.71.0.0/24")).stderr).toContain(
@@ -104,7 +104,7 @@ test("a network that leads nowhere gets a warning", async () => {
   );
   await daemon.must("sandbox", "create", "--network", "own", "lonely");
   expect(await (await daemon.enter("lonely")).must(["ip", "route"])).not.toContain("default");
-  expect(await daemon.must("status")).toContain("network bare reaches nothing");
+  expect(await daemon.must("status")).toContain("network bare can't reach anything");
   await daemon.must("network", "rm", "bare");
   await expect.poll(() => daemon.must("status"), SOON).not.toContain("network bare");
 });

@@ -182,7 +182,7 @@ print(n, sizes)`;
 
   it("is open at one address, which another host may have", async () => {
     const nobodys = await a!.cli(["service", "update", "--publish-add", `10.79.0.77:8300:${CLIENT}`, "web"]);
-    expect(nobodys.stderr).toMatch(/10\.79\.0\.77:8300\/tcp: none of the hosts that answer has this address/);
+    expect(nobodys.stderr).toMatch(/10\.79\.0\.77:8300\/tcp: no reachable host has this address/);
     await a!.must("service", "update", "--publish-add", `${addressOf(2)}:8300:${CLIENT}`, "web");
     await eventually("host c opens the port", async () => (await ask(outside, addressOf(2), 8300)) === OUTSIDE4);
     expect(await isRefused(addressOf(0), 8300)).toBe(true);

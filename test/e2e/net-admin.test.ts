@@ -89,7 +89,7 @@ test("with datapath.trustContainers it gets a veth, through which NET_ADMIN does
   expect(await exposure(old)).toEqual(ONE_VETH);
   expect((await reached(old)).length).toBeGreaterThan(3);
   expect((await daemon.sandbox("old")).fastPathObstacle).toBe("");
-  expect((await daemon.sandbox("agent")).fastPathObstacle).toMatch(/when it was connected: start it again$/);
+  expect((await daemon.sandbox("agent")).fastPathObstacle).toMatch(/when it was connected: restart it$/);
   await resident(old, ...limitedTo("net_admin"));
   expect(await warnings()).toEqual([]);
   await lab.endPrograms();

@@ -156,7 +156,7 @@ print("listening", flush=True); time.sleep(60)`;
     expect(await daemon.must("port", "b", "10999")).toBe("0.0.0.0:10999");
     expect(daemon.openFds()).toBeLessThan(before + 20);
     const long = await daemon.cli(["sandbox", "create", "--network", "web", "-p", "[::1]:10000-10999:10000-10999", "c"]);
-    expect(long).toMatchObject({ code: 1, stderr: expect.stringContaining("at most 256 ports of one -p") });
+    expect(long).toMatchObject({ code: 1, stderr: expect.stringContaining("at most 256 ports per -p") });
     await eventually("nothing of it is left", async () => !(await daemon.must("sandbox", "ls")).includes(" c "));
   });
 });

@@ -211,7 +211,7 @@ it("refuses clients at once if the program ends when it wakes, says why, and sta
   await asleep();
   writeFileSync(broken, "");
   expect(await call(reader, VIP4)).toEqual(["ConnectionRefusedError"]);
-  expect(await daemon.must("status")).toMatch(new RegExp(`member ${member} of service wiki .*its program has ended`));
+  expect(await daemon.must("status")).toMatch(new RegExp(`member ${member} of service wiki .*its program has exited`));
   expect(await daemon.must("logs", member)).toContain("broken");
   rmSync(broken);
   await eventually("it may be woken again", async () => (await states())[0] === "asleep");
@@ -231,7 +231,7 @@ it("warns of a slow start until the member listens", async () => {
   await daemon.must("service", "update", "--wake-timeout", "1s", "wiki");
   writeFileSync(held, "");
   expect(await call(reader, VIP4)).toEqual(["ConnectionRefusedError"]);
-  await eventually("it warns", async () => /didn't listen at 5000\/tcp within 1 s.*raise --wake-timeout/.test(await daemon.must("status")));
+  await eventually("it warns", async () => /didn't listen on 5000\/tcp within 1 s.*raise --wake-timeout/.test(await daemon.must("status")));
   rmSync(held);
   await eventually("the warning is gone", async () => !(await daemon.must("status")).includes(member));
 });

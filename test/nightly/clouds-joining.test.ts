@@ -114,7 +114,7 @@ describe("--advertise-address", () => {
     const refusal = async ({ daemon }: Machine, ...args: string[]): Promise<string> => (await daemon.cli(["cluster", ...args])).stderr;
     expect(await refusal(aws, "init", "--advertise-address", "nowhere.example")).toContain("nowhere.example has no address in DNS");
     expect(await refusal(aws, "init", "--advertise-address", "172.31.0.6")).toContain("172.31.0.6 is in a subnet of this host");
-    expect(await refusal(aws, "init", "--advertise-esp-port", "14500")).toContain("specify that with --advertise-address");
+    expect(await refusal(aws, "init", "--advertise-esp-port", "14500")).toContain("specify one with --advertise-address");
     const token = await init(aws, "--advertise-address", AWS);
     const wrong = await refusal(gcp, "join", "--token", token, "--advertise-address", "198.51.100.138", AWS);
     expect(wrong).toContain(`sees this host at ${GCP}, not at 198.51.100.138`);

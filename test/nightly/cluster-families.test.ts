@@ -76,7 +76,7 @@ it("say what is missing if they have no family in common", async () => {
   );
   const named = await start(7, BOTH(7), ["--underlay-address", "fd79::7"]);
   expect(await refusal(named, "10.79.0.5")).toMatch(
-    /the cluster has the manager at 10\.79\.0\.5 and this host at fd79::7, .* set an IPv4 address of this host/,
+    /the manager is at 10\.79\.0\.5 and this host is at fd79::7, .* set an IPv4 address of this host/,
   );
 });
 

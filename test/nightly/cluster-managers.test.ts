@@ -79,7 +79,7 @@ describe("a second manager", () => {
     expect(demoted, demoted.stderr).toMatchObject({ code: 0, stderr: expect.stringMatching(/host a had the key/) });
     await isReady(c!, "a, b Leader, c");
     await eventually("host a is a worker", async () => (await statusOf(a!)).Role === "worker", 10_000);
-    expect((await a!.cli(["network", "create", "-d", "overlay", "mine"])).stderr).toMatch(/this host is a worker.*use b/);
+    expect((await a!.cli(["network", "create", "-d", "overlay", "mine"])).stderr).toMatch(/this host is a worker.*on a manager: b/);
   });
 
   it("gets all hosts, also those that reach the one that it has replaced", async () => {

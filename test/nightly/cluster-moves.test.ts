@@ -80,7 +80,7 @@ describe("a host with another name", () => {
     await c!.start(["--node-name", "db"]);
     const status = () => c!.must("cluster", "status");
     await eventually("host c has heard the manager", async () => (await status()).includes("following"));
-    expect(await status()).toMatch(/this host is c in the cluster, because another host is named db: set another name/);
+    expect(await status()).toMatch(/this host is named c in the cluster, because another host is named db: set another name/);
     expect(await namesOn(c!)).toEqual(["a", "c", "db"]);
     // The name is free from here on.
     await b!.kill9();

@@ -129,6 +129,9 @@ print(*sorted({end["name"] + " on " + end["host"] for end in line["reading"]["en
 it("is for managers only", async () => {
   for (const command of ["connections", "map"]) {
     const { code, stderr } = await b!.cli([command, "--cluster"]);
-    expect([code, stderr]).toEqual([1, expect.stringMatching(/only on managers, and this host is a worker of its cluster, so use a$/m)]);
+    expect([code, stderr]).toEqual([
+      1,
+      expect.stringMatching(/only on managers, and this host is a worker, so run the command on a manager: a$/m),
+    ]);
   }
 });

@@ -57,7 +57,9 @@ it("stay closed if their image has the same labels, or is gone", async () => {
   const isClosed = async (): Promise<void> => {
     await eventually("web's label is known", async () => (await ping("web", "10.89.0.20")) === 0);
     expect(await ping("guest", "10.89.0.20")).toBe(1);
-    expect((await host.weft("status")).match(/labels of container \w+ grant nothing/g)).toEqual(["labels of container db grant nothing"]);
+    expect((await host.weft("status")).match(/labels of container \w+ can restrict it/g)).toEqual([
+      "labels of container db can restrict it",
+    ]);
   };
   await isClosed();
   await host.command("stop", "-t", "0", "db", "web");

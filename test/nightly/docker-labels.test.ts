@@ -116,7 +116,7 @@ it("follows changed labels, keeps what was set by hand, and reports mistakes", a
   await expect.poll(() => inspected(".Sleep.AfterMs"), SOON).toBe("7200000");
   expect([await inspected(".Sleep.WakeTimeoutMs"), await inspected("json .Health")]).toEqual(["60000", "null"]);
   expect(await status()).toMatch(/label weft\.wake-by of container app has no effect: invalid weft\.wake-by "nobody"/);
-  expect(await status()).toMatch(/app listens at port 3000, and not at 81: write wiki\.internal,port=3000 in its label/);
+  expect(await status()).toMatch(/app listens on port 3000, not on 81: write wiki\.internal,port=3000 in its label/);
   await host.weft("service", "update", "--no-sleep", "home-app");
   const [, advice = ""] = /differs from the labels of container app \(weft\.sleep\): run `weft (.*?)`/.exec(await status())!;
   await host.weft(...advice.split(" "));
@@ -153,7 +153,7 @@ it("says that labels have no effect on other networks, and keeps a container awa
   guest: { image: plain, container_name: guest, network_mode: "service:app", command: /bin/busybox sleep 999, labels: { weft.domain: a.internal } }`;
   project = new ComposeProject(host, "home", file(`labels: { ${SLEEPY} }`).replace("networks:", `${others}\nnetworks:`));
   await project.run("up", "-d");
-  await expect.poll(status, SOON).toMatch(/container stray \(weft\.sleep\) have no effect, because it is on no network of Weft/);
+  await expect.poll(status, SOON).toMatch(/container stray \(weft\.sleep\) have no effect, because it isn't on a Weft network/);
   await expect.poll(status, SOON).toMatch(/container guest \(weft\.domain\) have no effect, because it uses the network of container app/);
   await expect.poll(() => inspected(".Warnings"), SOON).toContain("member app stays awake: container guest uses its network");
   await project.run("stop", "stray", "guest");
@@ -171,7 +171,7 @@ it("wakes a paused container by its own port", async () => {
 
 it("keeps a container awake whose port Docker would change", async () => {
   await up(`ports: ["3000"], labels: { ${SLEEPY} }`);
-  await expect.poll(() => inspected(".Warnings"), SOON).toContain("member app stays awake: Docker would publish other ports");
+  await expect.poll(() => inspected(".Warnings"), SOON).toContain("member app stays awake: Docker would assign different host ports");
 }, 120_000);
 
 it("leaves a sleeper's port to a program that binds it, and takes it back", async () => {
@@ -195,7 +195,7 @@ it("leads to a container that speaks HTTPS, with the label that `weft status` ad
   await labelled("wiki.internal,port=8443");
   const advice = async () => /app speaks HTTPS at port 8443: write (\S+) in its label weft\.domain/.exec(await status())?.[1];
   await expect.poll(advice, SOON).toBe("wiki.internal,port=8443,https");
-  await expect.poll(byDomain, SOON).toContain("has no member that answers");
+  await expect.poll(byDomain, SOON).toContain("has no reachable member");
   expect(await host.weft("domain", "ls", "--format", "{{.Open}}")).toBe("false");
   await labelled((await advice())!);
   await expect.poll(byDomain, SOON).toBe("wiki");

@@ -101,7 +101,7 @@ it("starts containers while Weft is killed", async () => {
     const { code, stderr } = await starting;
     // A request that Weft was answering can't be repeated.
     if (code !== 0) {
-      expect(stderr, `killed after ${delayMs} ms`).toMatch(/repeated its request without the contents: try again/);
+      expect(stderr, `killed after ${delayMs} ms`).toMatch(/retried the request without its body: try again/);
       await host.docker("restart", "late");
     }
     await eventually("it reaches others", () => pings("late", "10.81.0.30"));

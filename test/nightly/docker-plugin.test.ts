@@ -29,7 +29,7 @@ const reaches = async (host: DockerHost, from: string, to: string): Promise<void
 it("joins a network of Weft on both hosts, with addresses of their own", async () => {
   const wrong = await a!.try("network", "create", "-d", "weft", "-o", "weft.network=shop", "shop");
   expect(wrong.stderr).toMatch(
-    /network shop of Weft has 10\.81\.0\.0\/24, but Docker chose .*: run `docker network create -d weft --ipam-driver/,
+    /Weft network shop has 10\.81\.0\.0\/24, but Docker chose .*: run `docker network create -d weft --ipam-driver/,
   );
   for (const host of world.hosts) await host.docker("network", "create", "-d", "weft", ...OPTIONS, "shop");
   await a!.docker("start", "one", "--network", "shop");
@@ -49,10 +49,7 @@ it("keeps a container's address over a restart, and when another way to its netw
   expect(await address()).toBe(before);
   await a!.docker("network", "create", "-d", "weft", ...OPTIONS, "again");
   const { code, stderr } = await a!.try("network", "connect", "again", "one");
-  expect([code === 0, stderr]).toEqual([
-    false,
-    expect.stringMatching(/is already on network shop of Weft, through another network of docker/),
-  ]);
+  expect([code === 0, stderr]).toEqual([false, expect.stringMatching(/is already on Weft network shop, through another docker network/)]);
   expect(await a!.weft("network", "inspect", "--format", "{{range .Containers}}{{.IPv4Address}}{{end}}", "shop")).toBe(`${before}/24`);
   await a!.docker("network", "rm", "again");
 });

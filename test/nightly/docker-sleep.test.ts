@@ -93,7 +93,7 @@ it("says where to look if it doesn't listen in time", async () => {
   writeFileSync(held, "");
   await host.weft("service", "update", "--wake-timeout", "1s", "wiki");
   expect(await visit()).not.toMatch(HOST_NAME);
-  const advice = async (): Promise<string> => /didn't listen at 80\/tcp.*`docker (.*)` shows/.exec(await host.weft("status"))?.[1] ?? "";
+  const advice = async (): Promise<string> => /didn't listen on 80\/tcp.*`docker (.*)` shows/.exec(await host.weft("status"))?.[1] ?? "";
   await expect.poll(advice, SOON).toBe("logs app");
   expect(await host.docker(...(await advice()).split(" "))).toContain("starting");
   await host.weft("service", "update", "--wake-timeout", "30s", "wiki");
@@ -104,7 +104,7 @@ it("says where to look if it doesn't listen in time", async () => {
 
 it.each([
   ["a mount is missing", "disk", "away", `couldn't be woken: Docker says: invalid mount config for type "bind"`],
-  ["its program ends at once", "spare", "broken", "its program has ended"],
+  ["its program ends at once", "spare", "broken", "its program has exited"],
 ])("lets it sleep on while %s, and starts it for a later client", async (_, usual, moved, reason) => {
   const [from, to] = [usual, moved].map((name) => join(host.disk, "wiki", name)) as [string, string];
   mkdirSync(from, { recursive: true });
@@ -139,7 +139,7 @@ it("wakes a container that has replaced the sleeping one and was never started",
 it("leaves a replacement alone that asks for another service, and says so until it is started", async () => {
   await asleep();
   await replace(FILE.replace("weft.service: wiki", "other: label"));
-  const warning = "no client wakes it, because its labels don't name service wiki: run `docker start app`";
+  const warning = "clients can't wake it, because its labels don't name service wiki: run `docker start app`";
   await expect.poll(() => host.weft("status"), SOON).toContain(warning);
   expect(await members()).toBe("");
   await compose("start");

@@ -202,7 +202,7 @@ it("says why a task can't have a network that other nodes don't share", async ()
   await a!.command("network", "create", "-d", SWARM_PLUGIN, "--scope", "swarm", "--config-from", "lone-config", "lone");
   const node = await a!.command("info", "--format", "{{.Swarm.NodeID}}");
   await create("lone", "--constraint", `node.id==${node}`, "--network", "lone");
-  await eventually("the error is there", async () => /network lone of Weft exists only on this host/.test(await tasks("lone")), 30_000);
+  await eventually("the error is there", async () => /Weft network lone exists only on this host/.test(await tasks("lone")), 30_000);
   await a!.command("service", "rm", "lone");
   await a!.command("network", "rm", "lone");
 });

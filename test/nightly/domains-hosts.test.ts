@@ -118,8 +118,8 @@ describe("a host alone", () => {
     await expect
       .poll(warnings)
       .toEqual([
-        "sandbox web-1 refuses the front door (--ingress): allow the client door at port 5000",
-        expect.stringContaining("sandbox web-2 listens at port 5000 only on its loopback interface"),
+        "sandbox web-1 blocks the front door (--ingress): allow the client door on port 5000",
+        expect.stringContaining("sandbox web-2 listens on port 5000, but only on its loopback interface"),
       ]);
     await a.must("rm", "-f", "web-2");
     await a.must("sandbox", "update", "--ingress", "door:5000", "web-1");
@@ -130,11 +130,11 @@ describe("a host alone", () => {
     await doors.point("far.example.com", addressOf(77));
     await a.must("service", "update", "--domain-add", "far.example.com", "web");
     const problem = async (): Promise<string | undefined> => (await domainRow(a, "far.example.com"))?.Problem;
-    await expect.poll(problem, { timeout: 30_000 }).toContain(`far.example.com leads to ${addressOf(77)}, which isn't this host`);
+    await expect.poll(problem, { timeout: 30_000 }).toContain(`far.example.com resolves to ${addressOf(77)}, which isn't this host`);
     expect(doors.orders).toBe(1);
     await a.sigterm();
     await a.start(["--set", "acme.check=false"]);
-    await expect.poll(problem, { timeout: 60_000 }).toMatch(/gave no certificate: .*far\.example\.com.*\. Weft asks again at \d{4}/);
+    await expect.poll(problem, { timeout: 60_000 }).toMatch(/didn't issue a certificate: .*far\.example\.com.*\. Weft retries at \d{4}/);
     await doors.point("far.example.com", A);
     await crash(a);
     await a.start();
@@ -179,16 +179,16 @@ describe("in a cluster", () => {
     await eventually("b has the service", async () => (await b.must("service", "ls")).includes("far"));
     await startMember(b, "far-1", "far");
     const advice = "service update --domain-add far.internal,port=5000 far";
-    await agree(false, `sandbox far-1 listens at port 5000, and not at 80: run \`weft ${advice}\``);
+    await agree(false, `sandbox far-1 listens on port 5000, not on 80: run \`weft ${advice}\``);
     expect(await doors.status(A, "https://far.internal/", "-k")).toMatch(/^502/);
     await a.must("service", "update", "--sleep", "1s", "far");
-    await agree(false, expect.stringContaining("far-1 didn't listen at port 80 when it fell asleep"));
+    await agree(false, expect.stringContaining("far-1 wasn't listening on port 80 when it went to sleep"));
     await a.must("service", "update", "--no-sleep", "far");
     await a.must(...advice.split(" "));
     await doors.opened(A, "https://far.internal/", "-k");
     await agree(true, "");
     await b.must("sandbox", "update", "--ingress", "none", "far-1");
-    await agree(false, expect.stringContaining("far-1 refuses the front door"));
+    await agree(false, expect.stringContaining("far-1 blocks the front door"));
     await b.must("rm", "-f", "far-1");
     await a.must("service", "rm", "far");
   });
@@ -207,7 +207,7 @@ describe("in a cluster", () => {
     expect(await call()).not.toBe(0);
     expect(await domainRow(a, "far.internal")).toMatchObject({
       Open: false,
-      Problem: "service far has no member that serves: far-1 is unreachable",
+      Problem: "service far has no serving member: far-1 is unreachable",
     });
     await doors.cluster.link.ip("link set port1 up");
     await expect.poll(explained, { timeout: 60_000 }).toMatchObject({ Cause: "" });
@@ -275,7 +275,7 @@ describe("in a cluster", () => {
   it("a host that leaves has no door and no keys, and the administrator is told what it knew", async () => {
     await b.must("rm", "-f", "web-3");
     expect((await a.cli(["node", "update", "--door", "off", "b"])).stderr).toContain(
-      "host b has had the keys of the domains' certificates",
+      "host b had the private keys of the domains' certificates",
     );
     await a.must("node", "update", "--door", "on", "b");
     await eventually("b has a door again", async () => /door-b.* serving/.test(await b.must("service", "ps", "door")));

@@ -73,7 +73,7 @@ describe("members", () => {
     await expect.poll(() => domainRow(a, "nas.internal")).toMatchObject({ Open: false, Problem: warning });
     expect([(await a.json("service", "inspect", "nas"))[0].Warnings, await doors.status(A, "https://nas.internal/", "-k")]).toEqual([
       [warning],
-      "502 nas has no member that answers: on its host, run `weft domain ls`",
+      "502 nas has no reachable member: on its host, run `weft domain ls`",
     ]);
     await a.must("service", "update", "--domain-add", "nas.internal,port=8443,https", "nas");
     await doors.opened(A, "https://nas.internal/", "-k");
@@ -200,14 +200,14 @@ describe("a second server", () => {
     await joinCluster(doors.cluster);
     await a.must("network", "create", "-d", "overlay", "wide");
     await a.must("service", "create", "--network", "wide", "--domain", "blog.internal", "blog");
-    const reason = "only host a answers for domains, because its service web isn't the cluster's";
+    const reason = "only host a answers for domains, because its service web isn't cluster-wide";
     await expect.poll(async () => (await domainRow(b, "blog.internal"))?.Problem).toContain(reason);
     expect(await b.must("status")).toContain(reason);
     expect((await a.must("status")).replace(/\s+/g, " ")).toContain("`weft service update --network-add OVERLAY --network-rm shop web`");
     await a.must("service", "update", "--network-add", "wide", "--network-rm", "shop", "web");
     await a.must("network", "connect", "wide", "web-1");
     await doors.opened(B, "https://first.internal/", "-k");
-    for (const daemon of [a, b]) await eventually("it is silent", async () => !(await daemon.must("status")).includes("the cluster's"));
+    for (const daemon of [a, b]) await eventually("it is silent", async () => !(await daemon.must("status")).includes("cluster-wide"));
   });
 
   it("changes nothing for a tunnel on the first", async () => {

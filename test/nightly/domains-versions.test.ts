@@ -37,17 +37,19 @@ it.each(RELEASED)("a host of %s passes visitors and challenges on, and has membe
   await eventually("it has the service", async () => (await old.must("service", "ls")).includes("web"));
   await startMember(old, "web-1", "web");
   expect(await doors.opened(addressOf(1), SHOP)).toMatchObject({ member: "web-1", headers: { "x-forwarded-for": visitorAddress() } });
-  expect(await a.must("domain", "ls")).toMatch(/unchecked, see below.*host old hasn't reported whether its members answer at port 5000/s);
+  expect(await a.must("domain", "ls")).toMatch(/unchecked, see below.*host old hasn't reported whether its members answer on port 5000/s);
   // It either keeps the domain, or is refused.
   await old.cli(["service", "update", "--alias-add", "store", "web"]);
   expect((await a.json("service", "inspect", "web"))[0].Domains).toHaveLength(1);
-  expect((await a.cli(["node", "update", "--door", "on", "old"])).stderr).toContain("host old can't run a door with its version of Weft");
+  expect((await a.cli(["node", "update", "--door", "on", "old"])).stderr).toContain(
+    "host old can't run a front door with its version of Weft",
+  );
   expect(await old.must("status")).not.toContain("warning");
 });
 
 it.each(RELEASED)("a leader of %s can't store domains, and users are told so", async (_, weft) => {
   const { a, old } = await beside(weft);
   await join(old, 1, a);
-  expect((await a.cli(CREATE)).stderr).toContain("host old serves the cluster, and its version of Weft has no domains");
+  expect((await a.cli(CREATE)).stderr).toContain("host old serves the cluster, and its version of Weft doesn't support domains");
   expect(await a.must("service", "ls", "-q")).toBe("");
 });

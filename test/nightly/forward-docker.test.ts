@@ -38,7 +38,7 @@ afterAll(() => world?.end());
 
 it("says what a container lacks for --serve", async () => {
   await expect(host.weft("forward", "shop_default", "--serve", "db:5432")).rejects.toThrow(
-    "db is no service, which --serve needs: make it a member of one, in Compose with the label weft.health=tcp:PORT",
+    "db isn't a service, and --serve needs one: add it to a service, in Compose with the label weft.health=tcp:PORT",
   );
   await expect.poll(() => host.weft("status"), SOON).toMatch(/the label weft\.service of container \S+ has no effect/);
 });

@@ -84,13 +84,15 @@ describe("Docker", () => {
     await expect.poll(() => host.weft("exec", "mail", "nft", "list", "ruleset").catch(String), SOON).toContain("rate over 1000000 bytes");
     await outsideOf(host).must(["nft", "table ip only { chain in { type filter hook input priority 0; ip saddr != 192.0.2.7 drop; }; }"]);
     expect((await host.try("exec", "mail", ...PING)).code).toBe(0);
-    expect(await host.weft("status")).toContain("the first connections of container mail after each start may not leave as 192.0.2.7");
+    expect(await host.weft("status")).toContain(
+      "the first connections of container mail after each start might not use the source address 192.0.2.7",
+    );
     await host.docker("start", "job", "--network", "name=shop,driver-opt=weft.egress-address=192.0.2.7");
     await expect.poll(() => host.weft("ps"), SOON).toContain("job");
     expect(await host.weft("status")).not.toContain("container job");
     await host.docker("network", "create", "-d", "weft", "-o", "weft.driver=bridge", "plain");
     await host.docker("start", "other", "--network", "plain", "--label", "weft.egress-address=192.0.2.7");
-    await expect.poll(() => host.weft("status"), SOON).toContain("not Weft's network, so not as 192.0.2.7");
+    await expect.poll(() => host.weft("status"), SOON).toContain("instead of the Weft network, so its source address isn't 192.0.2.7");
   });
 
   it("refuses options that its containers would ignore", async () => {

@@ -134,7 +134,7 @@ test.concurrent("a sandbox keeps its address while the server is down, with a wa
     await daemon.must("network", "create", "-d", "macvlan", "-o", "parent=eth0", ...LAN, "lan");
     await daemon.must("sandbox", "create", "--network", "lan", "--ip", "dhcp", "nas");
     await server.stop();
-    const warning = "nas still uses 10.70.0.100 on network lan, although its lease has ended";
+    const warning = "nas still uses 10.70.0.100 on network lan, although its lease has expired";
     const warnings = async (): Promise<string> => (await daemon.api.call("node", "Status", {})).warnings.join("\n");
     await expect.poll(warnings, { timeout: 180_000, interval: 200 }).toContain(warning);
     expect(await daemon.must("status")).toContain(warning);

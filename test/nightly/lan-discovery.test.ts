@@ -99,7 +99,7 @@ test("another such network sees what the LAN sees, and reaches it there", async 
 });
 
 test("--ingress leaves only SSDP's searches, if it allows the LAN, and the user is warned", async () => {
-  const warning = "mDNS and SSDP don't work for closed on network home, because --ingress keeps all multicast from it";
+  const warning = "mDNS and SSDP don't work for closed on network home, because --ingress blocks its incoming multicast";
   const created = await daemon.cli(["sandbox", "create", "--network", "home,ip=10.80.0.7", "--ingress", "10.70.0.0/24", "closed"]);
   expect(created.stderr).toContain(warning);
   const closed = await daemon.enter("closed");
@@ -116,10 +116,10 @@ test("--ingress leaves only SSDP's searches, if it allows the LAN, and the user 
   expect((await daemon.cli(["sandbox", "update", "--no-ingress", "closed"])).stderr).not.toContain("mDNS");
   await expect.poll(() => namesFoundBy("closed"), SOON).toContain("printer-631");
   expect(await daemon.must("status")).not.toContain(warning);
-  expect((await daemon.cli(["sandbox", "update", "--egress", "10.70.0.0/24", "closed"])).stderr).toContain("from sending multicast");
+  expect((await daemon.cli(["sandbox", "update", "--egress", "10.70.0.0/24", "closed"])).stderr).toContain("its outgoing multicast");
   expect(await search(closed, "10.80.0.7")).toBe("");
   await daemon.must("network", "disconnect", "home", "closed");
-  expect((await daemon.cli(["network", "connect", "home", "closed"])).stderr).toContain("from sending multicast");
+  expect((await daemon.cli(["network", "connect", "home", "closed"])).stderr).toContain("its outgoing multicast");
   await avahis.get("closed")!.end("SIGKILL");
   await daemon.must("rm", "-f", "closed");
 });

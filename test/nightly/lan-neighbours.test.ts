@@ -103,7 +103,7 @@ describe("macvlan", () => {
     await daemon.must("sandbox", "create", "--network", "q,ip=10.71.0.5", "quiet");
     expect(await reaches(await daemon.enter("quiet"), "10.71.0.20")).toBe(false);
     await host.ip("link add shim link eth0 type macvlan mode bridge");
-    await status().toContain("shim doesn't reach the sandboxes of network lan, because network q has mode private");
+    await status().toContain("shim can't reach the sandboxes of network lan, because network q has mode private");
     await expect.poll(() => reaches(sibling, "10.70.0.5"), SOON).toBe(false);
     await daemon.must("rm", "-f", "quiet");
     await daemon.must("network", "rm", "q");
@@ -131,10 +131,10 @@ s.send(bytes.fromhex("01005e000012" "00005e000133" "88b5") + bytes(46))`;
     expect(await fieldsOf(await capture.stop(), "eth.type==0x88b5", ["frame.number"])).toHaveLength(2);
 
     await one.ip("address add 10.70.0.50/32 dev vrrp");
-    await status().toContain("the LAN doesn't reach 00:00:5e:00:01:33 of one on network lan, because two has it");
+    await status().toContain("the LAN can't reach 00:00:5e:00:01:33 of one on network lan, because two has it");
     await two.ip("address del 10.70.0.50/32 dev vrrp");
     await expect.poll(holder, SOON).toBe("one");
-    await status().not.toContain("doesn't reach");
+    await status().not.toContain("the LAN can't reach");
     await one.ip("link del vrrp");
     await expect.poll(holder, SOON).toBeUndefined();
   });
@@ -225,7 +225,7 @@ describe("ipvlan on a bridge with br_netfilter", () => {
       false,
       false,
     ]);
-    await status().toContain("it could get around the rules of db");
+    await status().toContain("it could bypass the rules of db");
     await daemon.must("rm", "-f", "db");
     await soon(router, "10.70.0.51");
   });

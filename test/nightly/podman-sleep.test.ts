@@ -87,7 +87,7 @@ it("says where to look if it doesn't listen in time", async () => {
   await host.write(`${ROOTFS}/held`, "");
   await host.weft("service", "update", "--wake-timeout", "1s", "wiki");
   expect(await visit()).not.toBe("app");
-  const advice = async (): Promise<string> => /didn't listen at 80\/tcp.*`podman (.*)` shows/.exec(await host.weft("status"))?.[1] ?? "";
+  const advice = async (): Promise<string> => /didn't listen on 80\/tcp.*`podman (.*)` shows/.exec(await host.weft("status"))?.[1] ?? "";
   await expect.poll(advice, SOON).toBe("logs app");
   expect(await host.podman(...(await advice()).split(" "))).toContain("starting");
   await host.weft("service", "update", "--wake-timeout", "30s", "wiki");
@@ -144,6 +144,6 @@ it("takes no service from the labels of an image", async () => {
   const options = ["--name", "stranger", "--network", "shop", "--cgroup-parent", `/${host.machine.lab.name}`];
   await host.podman("run", "-d", ...options, "--label", "weft.sleep=1h", "labelled", "/bin/sleep", "1000");
   await expect.poll(() => host.weft("service", "ls", "--format", "{{.Name}}"), SOON).toContain("stranger");
-  expect(await host.weft("status")).toMatch(/labels of container stranger grant nothing.*: weft\.publish;/);
+  expect(await host.weft("status")).toMatch(/labels of container stranger can restrict it but grant it nothing.*: weft\.publish;/);
   expect(await host.weft("service", "ls")).not.toContain("2222");
 });

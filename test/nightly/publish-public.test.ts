@@ -102,9 +102,11 @@ it("tells the public address for a domain that leads elsewhere", async () => {
   await daemon.must("service", "create", "--network", "shop", "--domain", "shop.example.com", "web");
   const problem = await eventually("the issuer has looked", async () => {
     const text = (await domainRow(daemon, "shop.example.com"))?.Problem;
-    return text?.includes(`leads to ${VISITOR}`) ? text : null;
+    return text?.includes(`resolves to ${VISITOR}`) ? text : null;
   });
-  expect(problem).toContain(`point it to this host (${AWS}), or to a public address that leads there. A CNAME record for aws.example.net`);
+  expect(problem).toContain(
+    `point it to this host (${AWS}), or to a public address that is forwarded there. Or use a CNAME record that points to aws.example.net`,
+  );
 });
 
 it("warns of a plain network between routable addresses, and encrypts ingress there", async () => {

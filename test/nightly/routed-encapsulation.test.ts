@@ -41,13 +41,13 @@ it("is direct once plain packets are answered, and stays in VXLAN where a host d
   expect(shown.sort()).toEqual([
     "4 direct",
     "4 here",
-    expect.stringMatching(/^4 overlay b doesn't answer packets without VXLAN: .* up0 .*, or does b have rp_filter=1\?$/),
+    expect.stringMatching(/^4 overlay b doesn't answer unencapsulated packets: .* up0 .*, or does b have rp_filter=1\?$/),
     ...["6 direct", "6 direct", "6 here"],
   ]);
   const { Warnings, Notes } = await cluster.daemons[0]!.json("status");
   expect([Warnings, Notes]).toEqual([
     [],
-    [expect.stringMatching(/^network pods uses VXLAN to b, because packets without it aren't answered: /)],
+    [expect.stringMatching(/^network pods uses VXLAN to b, because unencapsulated packets get no reply: /)],
   ]);
 });
 

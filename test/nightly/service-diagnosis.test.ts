@@ -84,9 +84,9 @@ const cut = { experienced: "silent", cause: "fault", text: /^fault \d+ cuts this
 const elsewhere = { address: "$s", experienced: "refused", cause: "member listens elsewhere", ps: "(member listens elsewhere)" } as const;
 
 const SETUPS: Readonly<Record<string, Setup>> = {
-  "a wrong port": { steps: [plain(":: 5000")], ...closed, text: /listens at port 5000, and not at 80/ },
-  "a wrong port of UDP": { steps: [plain(":: 5000")], port: "53/udp", ...closed, text: /listens at port 5000, and not at 53\/udp/ },
-  "a wrong port over IPv6": { steps: [plain(":: 5000")], isIpv6: true, ...closed, text: /listens at port 5000, and not at 80/ },
+  "a wrong port": { steps: [plain(":: 5000")], ...closed, text: /listens on port 5000, not on 80/ },
+  "a wrong port of UDP": { steps: [plain(":: 5000")], port: "53/udp", ...closed, text: /listens on port 5000, not on 53\/udp/ },
+  "a wrong port over IPv6": { steps: [plain(":: 5000")], isIpv6: true, ...closed, text: /listens on port 5000, not on 80/ },
   "a server on loopback": { steps: [plain("127.0.0.1 80")], ...closed, text: /only on its loopback interface/ },
   "a server without IPv6": { steps: [plain("0.0.0.0 80")], isIpv6: true, ...closed, text: /only over IPv4/ },
   "a server at its address on another network": {
@@ -94,7 +94,7 @@ const SETUPS: Readonly<Record<string, Setup>> = {
     ...{ ...closed, text: /only at 10\.71\.0\.200/ },
   },
   "a program that serves nothing": { steps: ["run -qd --name $ --network lab -- sleep 900"], ...closed, text: /no program in sandbox/ },
-  "a program that has ended": { steps: [plain(":: 80"), "stop $"], ...closed, text: /has ended/, ps: "Exited" },
+  "a program that has ended": { steps: [plain(":: 80"), "stop $"], ...closed, text: /has exited/, ps: "Exited" },
   "a server on another network": { steps: [plain(":: 80", "--network back")], ...apart, text: /isn't on it/, remedy: "advice" },
   "a server with a policy on another network": {
     steps: [plain(":: 80", "--network back"), "policy allow --network back --from nobody --to $:80 -y"],
@@ -134,7 +134,7 @@ const SETUPS: Readonly<Record<string, Setup>> = {
   },
   "a published port that leads to the wrong one": {
     steps: [plain(":: 5000", "--network lab -p 8001:80")],
-    ...{ ...closed, published: 8001, text: /listens at port 5000, and not at 80/, ps: "(port closed)" },
+    ...{ ...closed, published: 8001, text: /listens on port 5000, not on 80/, ps: "(port closed)" },
   },
   "a published port of a server on loopback": {
     steps: [plain("127.0.0.1 80", "--network lab -p 8002:80")],
@@ -142,16 +142,16 @@ const SETUPS: Readonly<Record<string, Setup>> = {
   },
   "a service without members": {
     steps: [service("--domain $.internal")],
-    ...{ address: "$s", experienced: "refused", cause: "no member", text: /has no member that serves/, hasDomain: true },
+    ...{ address: "$s", experienced: "refused", cause: "no member", text: /has no serving member/, hasDomain: true },
     remedy: member(":: 80"),
   },
   "a service whose member has ended": {
     steps: [service(), member(":: 80"), "stop $"],
-    ...{ address: "$s", experienced: "refused", cause: "no member", text: /has no member that serves: \S+ has ended/, ps: "Exited" },
+    ...{ address: "$s", experienced: "refused", cause: "no member", text: /has no serving member: \S+ has ended/, ps: "Exited" },
   },
   "a domain that leads to the wrong port": {
     steps: [service("--domain $.internal"), member(":: 5000")],
-    ...{ ...elsewhere, text: /listens at port 5000, and not at 80: run/, hasDomain: true, remedy: "advice" },
+    ...{ ...elsewhere, text: /listens on port 5000, not on 80: run/, hasDomain: true, remedy: "advice" },
   },
   "a domain whose member listens on loopback": {
     steps: [service("--domain $.internal"), member("127.0.0.1 80")],
@@ -159,19 +159,19 @@ const SETUPS: Readonly<Record<string, Setup>> = {
   },
   "a service's published port that leads to the wrong one": {
     steps: [service("-p 8003:80"), member(":: 5000")],
-    ...{ ...elsewhere, published: 8003, text: /listens at port 5000, and not at 80/ },
+    ...{ ...elsewhere, published: 8003, text: /listens on port 5000, not on 80/ },
   },
   "a health check at the wrong port": {
     steps: [service("--health tcp:81"), member(":: 80")],
-    ...{ ...elsewhere, text: /listens at port 80, and not at 81/, remedy: "service update --health tcp:80 $s" },
+    ...{ ...elsewhere, text: /listens on port 80, not on 81/, remedy: "service update --health tcp:80 $s" },
   },
   "a sleeping member that is called by its address": {
     steps: [service("--sleep 2s"), member(":: 80")],
-    ...{ experienced: "refused", cause: "asleep", text: /only calls to its service wake it/, ps: "Asleep" },
+    ...{ experienced: "refused", cause: "asleep", text: /only connections to its service wake it/, ps: "Asleep" },
   },
   "a sleeping service that the client may not wake": {
     steps: [service("--sleep 2s -p 8004:80"), member(":: 80")],
-    ...{ address: "$s", published: 8004, experienced: "refused", cause: "asleep", text: /may not wake it/, ps: "Asleep" },
+    ...{ address: "$s", published: 8004, experienced: "refused", cause: "asleep", text: /isn't allowed to wake it/, ps: "Asleep" },
   },
 };
 
@@ -320,9 +320,9 @@ test("a domain whose member refuses the door isn't open", async () => {
   await weft("service create --network lab --domain shy.internal shy");
   await weft("run -qd --name shy-1 --service shy --ingress 10.99.0.0/24 -- SERVE :: 80");
   await eventually("visitors get a 502", async () => (await doors.status(addressOf(0), "https://shy.internal/", "-k")).startsWith("502"));
-  await eventually("domain ls says why", async () => (await weft("domain ls")).includes("sandbox shy-1 refuses the front door"));
+  await eventually("domain ls says why", async () => (await weft("domain ls")).includes("sandbox shy-1 blocks the front door"));
   expect(await weft("domain ls")).toMatch(/^shy\.internal .* closed, see below$/m);
-  expect(await weft("status")).toContain("sandbox shy-1 refuses the front door");
+  expect(await weft("status")).toContain("sandbox shy-1 blocks the front door");
 });
 
 test("all views are content with what works, also with a published port that the program doesn't use", async () => {
@@ -334,7 +334,7 @@ test("all views are content with what works, also with a published port that the
   await eventually("weft connections has it", () => /"Client":"guest".*"ReceivedBytes":[1-9].*"Verdict":"allowed"/.test(printed));
   expect(await weft("policy explain guest fine:80")).toBe("allowed on network lab: nothing limits either of them\n");
   expect(await weft("policy explain guest fine:81")).toBe(
-    "fails on network lab: port closed\n  sandbox fine listens at port 80, and not at 81: change the port on one side\n",
+    "fails on network lab: port closed\n  sandbox fine listens on port 80, not on 81: make the two ports match\n",
   );
   expect(await weft("ps -f name=fine --format {{.Status}}")).not.toContain("(");
   expect(await weft("status")).not.toContain("fine");

@@ -23,7 +23,7 @@ beforeAll(async () => {
 afterAll(() => lab.dispose());
 
 test.each([[["ps"]], [["doctor"]], [["daemon"]]])("%j without a host says that one is needed", async (argv) => {
-  const stderr = "weft: the daemon only runs on Linux: name a host that has it, with -H or WEFT_HOST\n";
+  const stderr = "weft: the daemon only runs on Linux: specify a host that runs it with -H or WEFT_HOST\n";
   expect(await laptop.weft(argv)).toEqual({ code: 1, stdout: "", stderr });
 });
 

@@ -213,7 +213,7 @@ export function sites(): MapScene {
   }
   scene.talk(web1, api, 80, 2_000, 8_000);
   scene.talk(api, scene.end("machine", "postgres", "app"), 5432, 11_000, 90_000);
-  scene.domain("blog.example.com", "blog", { open: false, problem: "service blog has no member that serves" });
+  scene.domain("blog.example.com", "blog", { open: false, problem: "service blog has no serving member" });
   scene.domain("shop.example.com", "web");
   scene.domain("shop.example.com/api", "api");
   scene.domain("www.example.com", "web", { port: 0, redirect: "shop.example.com" });

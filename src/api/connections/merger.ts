@@ -143,7 +143,7 @@ export class Merger {
   /** Adds a WatchConnections message from a host. `nowMs`: when it arrived. */
   take(host: WatchedHost, news: WatchConnectionsResponse__Output, nowMs: number): void {
     const readMs = Date.parse(news.at);
-    if (Number.isNaN(readMs)) throw invalidArgument(`it sent "${news.at}" instead of the time of its reading`);
+    if (Number.isNaN(readMs)) throw invalidArgument(`it sent "${news.at}" instead of a timestamp`);
     const feed = this.#feeds.get(host.id) ?? this.#begin(host);
     if (readMs !== feed.readMs) {
       feed.intervalMs = feed.listedMs === 0 ? 0 : readMs - feed.listedMs;

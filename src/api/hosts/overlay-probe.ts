@@ -120,5 +120,5 @@ export function whyNoCommonFamily(own: readonly string[], manager: readonly stri
   const families = new Set(own.map(isIpv6));
   if (manager.some((address) => families.has(isIpv6(address)))) return null;
   const wanted = isIpv6(manager[0]!) ? "IPv6" : "IPv4";
-  return `the cluster has the manager at ${manager.join(" and ")} and this host at ${own.join(" and ")}, but hosts of a cluster need addresses of the same family: set an ${wanted} address of this host with --advertise-address`;
+  return `the manager is at ${manager.join(" and ")} and this host is at ${own.join(" and ")}, but hosts of a cluster need addresses of the same family: set an ${wanted} address of this host with --advertise-address`;
 }

@@ -67,7 +67,9 @@ export async function findReach(request: ReachRequest, probing: OverlayProbing):
   const knocked = await knock(request);
   const { host, isTranslated } = knocked;
   if (host === null && advertised !== undefined)
-    return refused([`manager ${manager} has a version of Weft without public addresses: upgrade it, or leave out --advertise-address`]);
+    return refused([
+      `manager ${manager} runs a version of Weft that doesn't support public addresses: upgrade it, or leave out --advertise-address`,
+    ]);
   const reached = host && (await reachedAt(request, host));
   if (host === null || reached === null || !isHostAddress(reached.address)) return await directReach(request, knocked, probing);
   const own = overlayAddress(addresses, host.addresses);
@@ -103,7 +105,7 @@ function whyRefused({ manager, advertised, isRoaming }: ReachRequest, { seen, sh
   if (advertised !== undefined && advertised.address !== seen && (isTranslated || !isNear)) {
     const named = advertised.name === undefined ? advertised.address : `${advertised.address}, where ${advertised.name} leads`;
     return [
-      `manager ${manager} sees this host at ${seen}, not at ${named}: advertise that address, or leave out --advertise-address. If this host has two lines, route its traffic to the cluster through the one that forwards its ports`,
+      `manager ${manager} sees this host at ${seen}, not at ${named}: advertise that address, or leave out --advertise-address. If this host has two uplinks, route its traffic to the cluster through the one that forwards its ports`,
     ];
   }
   if (shut.length === 0 || isRoaming) return [];

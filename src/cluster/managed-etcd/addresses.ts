@@ -42,5 +42,5 @@ export function whyNoMember(
     (other) => other.public?.address === self.public!.address && (members.has(other.id) || other.number < self.number),
   );
   if (first === undefined) return null;
-  return `it shares the public address ${self.public.address} with manager ${first.name}, and a router forwards etcd's ports to only one host: promote a host with a public address of its own instead`;
+  return `it shares the public address ${self.public.address} with manager ${first.name}, and a router forwards etcd's ports to only one host: promote a host with a different public address instead`;
 }

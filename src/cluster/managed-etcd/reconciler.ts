@@ -393,7 +393,7 @@ export class EtcdReconciler {
     const { members, leader, keys, isFull } = this.#known!;
     if (isFull && leader === server.member?.id) {
       await this.#client.makeRoom(server.loopback!, leader);
-      log.warn("the cluster's etcd was full: deleted its history to make room for changes");
+      log.warn("the cluster's etcd was full: compacted its history to free space");
     }
     const { self, store, nodes } = seen;
     const isCandidate = seen.authorityKey !== null && !this.#isRetiring && this.#inability(seen) === null;
@@ -512,7 +512,7 @@ export class EtcdReconciler {
 
 /** As far as this host sees, no other member has the data. */
 const incurable = (damage: string): string =>
-  `etcd on this host can't use its data (${damage}), and the other managers with a vote, if any, have no majority: start them. If they are lost, run \`weft cluster recover\``;
+  `etcd on this host can't use its data (${damage}), and the other voting managers, if any, have no quorum: start them. If they are lost, run \`weft cluster recover\``;
 
 const howToOpen = (members: readonly EtcdMember[]): string =>
   `allow TCP to ${members.map(({ peerUrls }) => peerUrls.map((url) => new URL(url).host).join(" or ")).join(" and to ")}`;

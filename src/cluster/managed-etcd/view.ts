@@ -91,7 +91,7 @@ export function findVoteless(seen: ReconcilerView, voters: readonly Pick<EtcdMem
     !voters.some(({ name }) => name === node.id);
   const names = managers.filter(lacks).map(({ name }) => name);
   if (names.length === 0) return null;
-  return `only ${voters.length} of the ${managers.length} managers can vote in the cluster's etcd, so it can't lose any of them: if this lasts, \`weft cluster status\` on ${names.join(" and ")} says why`;
+  return `only ${voters.length} of the ${managers.length} managers can vote in the cluster's etcd, so losing any of them stops all changes: if this persists, \`weft cluster status\` on ${names.join(" and ")} says why`;
 }
 
 /**
@@ -106,5 +106,5 @@ export function findLoss(seen: ReconcilerView, voters: readonly EtcdMember[]): s
   });
   const needed = Math.floor(voters.length / 2) + 1;
   if (voters.length - away.length >= needed) return null;
-  return `the cluster can't be changed: etcd needs ${needed} of the ${voters.length} managers with a vote, and these are down: ${away.sort().join(", ")}. Start them. If they are lost, run \`weft cluster recover\``;
+  return `the cluster can't be changed: etcd needs ${needed} of the ${voters.length} voting managers for a quorum, and these are down: ${away.sort().join(", ")}. Start them. If they are lost, run \`weft cluster recover\``;
 }

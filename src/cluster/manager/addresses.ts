@@ -82,7 +82,7 @@ export class Addresses {
     const holder = replica.addressesOf(id).get(address);
     if (holder === undefined) return address;
     throw addressInUse(
-      `Address already in use: ${holderName(replica, holder)} has ${address} on network ${name}; choose another or leave it out to have one chosen`,
+      `Address already in use: ${holderName(replica, holder)} has ${address} on network ${name}; choose another, or omit it to get a free one`,
     );
   }
 

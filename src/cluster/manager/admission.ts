@@ -197,7 +197,7 @@ function checkFits(replica: Replica, request: JoinRequest, before: NodeRow | und
   const counts = ({ id }: NodeRow): boolean => id !== before?.id && !away.has(id);
   if (replica.nodesWith("name", request.name).some(counts)) {
     throw alreadyExists(
-      `the cluster already has a host named ${request.name}. If that is this host before a reinstallation, or if it is gone for good, run \`weft node rm --force ${request.name}\` on a manager. Otherwise rename this host with \`hostnamectl\` or the setting nodeName, and restart its daemon`,
+      `the cluster already has a host named ${request.name}. If you reinstalled this host, or the other one is gone for good, run \`weft node rm --force ${request.name}\` on a manager. Otherwise rename this host with \`hostnamectl\` or the setting nodeName, and restart its daemon`,
     );
   }
   // A roaming host's address is private, and other hosts may have the same address in their own networks.

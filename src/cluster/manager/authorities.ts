@@ -46,7 +46,7 @@ export function replacementInProgress(replica: Pick<Replica, "cluster" | "nodes"
   const names = hostsOfFormer(replica).map(({ name }) => name);
   const rest = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} other hosts` : "";
   const whom = names.length === 0 ? "a manager that serves the cluster" : names.slice(0, NAMES_SHOWN).join(", ") + rest;
-  return `the cluster's authority is being replaced, which waits for ${whom}: \`weft cluster ca\` shows what to do`;
+  return `the cluster's authority is being replaced, and the rotation is waiting for ${whom}: \`weft cluster ca\` shows what to do`;
 }
 
 export class Authorities {

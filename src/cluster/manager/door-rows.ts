@@ -39,7 +39,9 @@ export async function changeRows(ledger: Ledger, member: () => NodeRow, changes:
 
 export function doorKeys({ replica }: Ledger, caller: NodeRow, authorityKey: string, keys: readonly string[]): Json[] {
   if (!mayBeDoor(caller))
-    throw forbidden(`host ${caller.name} runs no door, so it gets no keys: run \`weft node update --door on ${caller.name}\` on a manager`);
+    throw forbidden(
+      `host ${caller.name} runs no front door, so it gets no private keys: run \`weft node update --door on ${caller.name}\` on a manager`,
+    );
   const secrets = new DoorSecrets([authorityKey], []);
   return keys.map((key) => (key.startsWith(DOOR_KEY_PREFIX) ? secrets.open(key, replica.doorRows.get(key) ?? null) : null));
 }

@@ -146,7 +146,7 @@ export class Manager {
     this.#checks = repeat(
       () => Promise.all([ring.check(), this.#authorities.check()]),
       CHECK_MS,
-      (error) => options.log.warn({ err: error }, "cannot renew the keys of gossip"),
+      (error) => options.log.warn({ err: error }, "cannot rotate the gossip keys"),
       options.timers,
     );
   }

@@ -77,9 +77,7 @@ function refuseTaken({ replica }: Ledger, key: string, caller: NodeId, service: 
   const [network = "", address = ""] = key.slice(ADDRESS_PREFIX.length).split("/");
   const holder = replica.addressesOf(network).get(address);
   if (holder === undefined || holder === caller || holder === service) return;
-  throw addressInUse(
-    `Address already in use: ${holderName(replica, holder)} has ${address}; choose another or leave it out to have one chosen`,
-  );
+  throw addressInUse(`Address already in use: ${holderName(replica, holder)} has ${address}; choose another, or omit it to get a free one`);
 }
 
 /** The host or service that has an address, in words. */

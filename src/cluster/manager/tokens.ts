@@ -67,7 +67,7 @@ export class Tokens {
     const row = this.#find(this.#hashSecret(secret));
     if (row === undefined) throw refuse(`the cluster doesn't know this token: it was removed or has expired; ${NEW_TOKEN}`);
     if (isExpired(row, this.#clock.nowIso())) throw refuse(`the token expired at ${row.expiresAt}; ${NEW_TOKEN}`);
-    if (row.usesLeft === 0 && !isRepeated(row)) throw refuse(`this token has already been used as often as it allows; ${NEW_TOKEN}`);
+    if (row.usesLeft === 0 && !isRepeated(row)) throw refuse(`this token has reached its maximum number of uses; ${NEW_TOKEN}`);
     return row;
   }
 

@@ -442,7 +442,7 @@ export class Agent {
       onLife: (life) => {
         void this.#keys
           .change(({ self, secrets }) => ({ self: { ...self, life }, secrets }))
-          .catch((error: Error) => this.#options.log.warn({ err: error }, "cannot store how often this host has started"));
+          .catch((error: Error) => this.#options.log.warn({ err: error }, "cannot store this host's start counter"));
       },
       paths: () => this.#host?.paths() ?? new Map(),
       isUntried: (node) => this.#host?.isUntried(node) === true,

@@ -107,7 +107,10 @@ export async function nextLife({ store, log, randomBytes }: Starting, membership
     await writeMembership(store, next);
     return next;
   } catch (error) {
-    log.warn({ err: error }, "cannot count this start: other hosts may confuse its news with those of the last start");
+    log.warn(
+      { err: error },
+      "cannot update the start counter: other hosts may confuse this host's gossip with that from before the restart",
+    );
     return membership;
   }
 }

@@ -263,7 +263,7 @@ export class Liveness {
     const warnings =
       node !== undefined && isLost(node)
         ? [
-            `another host has the address that host ${name} had: start ${name}, which then announces its new address. If it is gone for good, run \`weft node rm --force ${name}\``,
+            `another host now uses the address of host ${name}: start ${name}, which then announces its new address. If it is gone for good, run \`weft node rm --force ${name}\``,
           ]
         : viaOthersOnly && !leads(encrypted)
           ? [`host ${name} answers other hosts, but not this one: ${remedy}`]

@@ -96,7 +96,7 @@ export class ClusterPools implements NetworkPools {
       const used = addresses.find((one) => !free.includes(one) && wanted.includes(one.address));
       if (used !== undefined) {
         throw addressInUse(
-          `Address already in use: a sandbox on this host has ${used.address}; choose another or leave it out to have one chosen`,
+          `Address already in use: a sandbox on this host has ${used.address}; choose another, or omit it to get a free one`,
         );
       }
     }

@@ -14,7 +14,7 @@ import { settleRest } from "./settle.ts";
 const lastConnectionsOf = featureState(
   ({ log }: Pick<ApplyContext, "log">) =>
     new LastConnections((host, { message }) =>
-      log("warn", "stopping members of services without asking a host for its connections to them", { host, error: message }),
+      log("warn", "stopping service members without checking a host for open connections to them", { host, error: message }),
     ),
 );
 

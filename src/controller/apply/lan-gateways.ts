@@ -45,5 +45,5 @@ async function madeUpSubnet(context: Context, network: NetworkRecord, parent: Pa
   const addresses = [`${config.gateway}/${subnet.length}`];
   if ((await probeOf(context, network)?.holders({ ...parent, addresses, ownMacs: new Set(), isPatient: false }))?.size !== 0) return null;
   const lan = attached[0] === undefined ? "the LAN's --subnet" : `--subnet ${formatPrefix(attached[0])}`;
-  return `network ${name} reaches nothing outside ${config.subnet}, because no router has ${config.gateway} on ${where}: create it with ${lan}, --gateway, and an --ip-range that no other machine uses`;
+  return `network ${name} can't reach anything outside ${config.subnet}, because no router answers at ${config.gateway} on ${where}: create it with ${lan}, --gateway, and an --ip-range that no other machine uses`;
 }

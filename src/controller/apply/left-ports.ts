@@ -15,7 +15,7 @@ import { featureState } from "../state/features.ts";
 const freeSinceOf = featureState(() => new Map<string, number>());
 
 const MINUTES = 5;
-export const LEFT_REASON = `another program has had it, and Weft only takes it when it has been free for ${MINUTES} minutes`;
+export const LEFT_REASON = `another program was using it, and Weft waits until it has been free for ${MINUTES} minutes`;
 
 const stored = z.object({ service: z.string(), ports: z.array(z.string()) });
 
@@ -40,7 +40,9 @@ export async function leftPorts(
   if (!isDeepStrictEqual(before, after)) {
     await store
       .commit({ puts: [{ key: LEFT_PORTS_KEY, value: { service: id, ports: after } }] })
-      .catch((error: Error) => log("warn", "cannot store which ports of the front door other programs have", { error: error.message }));
+      .catch((error: Error) =>
+        log("warn", "cannot store which of the front door's ports are in use by other programs", { error: error.message }),
+      );
   }
   return left;
 }

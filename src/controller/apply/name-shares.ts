@@ -43,7 +43,9 @@ export function excess(context: SharesContext, { id, name }: SandboxRecord, want
   if (share === 0) return 0; // the engine refuses what doesn't fit
   const kept = Math.floor(share * KEPT);
   if (wanted <= kept) return used + wanted - kept;
-  throw new OverShare(`sandbox ${name} can open at most ${share} addresses by name, but one name has ${wanted}: allow its subnet instead`);
+  throw new OverShare(
+    `sandbox ${name} can be allowed at most ${share} addresses through DNS names, but one name resolves to ${wanted}: allow its subnet instead`,
+  );
 }
 
 /**
@@ -78,4 +80,4 @@ export async function oldest(context: SharesContext, sandbox: Id, rules: number)
 }
 
 export const allInUse = ({ name }: SandboxRecord): WeftError =>
-  new OverShare(`sandbox ${name} has connections to all the addresses that it can open by name: allow subnets instead`);
+  new OverShare(`sandbox ${name} has reached its limit of addresses allowed through DNS names, and all are in use: allow subnets instead`);

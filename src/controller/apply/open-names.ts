@@ -81,7 +81,7 @@ export async function openListed(
   for (const owner of held) inputs.held.add(owner);
   const looked = names
     .lookUp(id, listed)
-    .catch((error: Error) => log("warn", `cannot look up the names in the new list of sandbox ${sandbox}: ${error.message}`));
+    .catch((error: Error) => log("warn", `cannot look up the names in the new allowlist of sandbox ${sandbox}: ${error.message}`));
   await Promise.race([looked, wait(LOOKUP_MS, undefined, { ref: false })]);
   for (const owner of held) inputs.held.delete(owner);
 }

@@ -155,7 +155,7 @@ function* candidates(
     if (hostAddress?.includes(":") && modes[6] === null && relays(modes[4]) && !mayRelay({ protocol, count })) {
       throw invalidArgument(
         `${formatRange(ports)}/${protocol} can't be published at [${hostAddress}]: the sandbox has no IPv6, so Weft relays the connections, which works only for TCP and UDP, and for ` +
-          `at most ${RELAYED_PORTS_MAX} ports of one -p: publish them at an IPv4 address or in parts, or add IPv6 to the sandbox's network`,
+          `at most ${RELAYED_PORTS_MAX} ports per -p: publish them on an IPv4 address or in smaller ranges, or add IPv6 to the sandbox's network`,
       );
     }
     if (hostAddresses(common.hostAddress, modes, { protocol, count }).length === 0) {

@@ -40,9 +40,9 @@ function changedDomains(service: ServiceRecord, { domainAdd = [], domainRemove =
   const twice = added.find((one, at) => added.findIndex((other) => isSamePlace(other, one)) < at);
   if (twice !== undefined) throw invalidArgument(`domain ${domainText(twice)} is specified twice: specify it once`);
   if (added.length > 0 && mode === "dnsrr")
-    throw invalidArgument(`a domain leads to the address of a service, and ${name} has none in endpoint mode dnsrr: use mode vip`);
+    throw invalidArgument(`a domain routes to a service's VIP, and ${name} has none in endpoint mode dnsrr: use mode vip`);
   if (added.length > 0 && name === DOOR)
-    throw forbidden(`domains need the name ${DOOR} for the front door itself: use a service with another name`);
+    throw forbidden(`the name ${DOOR} is reserved for the front door: use a service with another name`);
   return [...domains.filter((domain) => ![...added, ...removed].some((one) => isSamePlace(one, domain))), ...added];
 }
 

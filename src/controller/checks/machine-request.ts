@@ -35,7 +35,7 @@ export function requestedMachine(
   if (useless !== undefined) throw invalidArgument(`${useless} only works for sandboxes with programs, not for a virtual machine`);
   const { ownerUid = 0, mtuBytes = MACHINE_MTU_BYTES, taps = false } = machine;
   if (mtuBytes < MTU_MIN || mtuBytes > MTU_MAX_BYTES) {
-    throw invalidArgument(`invalid MTU ${mtuBytes}: use ${MTU_MIN} to ${MTU_MAX_BYTES} bytes for a virtual machine's network card`);
+    throw invalidArgument(`invalid MTU ${mtuBytes}: use ${MTU_MIN} to ${MTU_MAX_BYTES} bytes for a virtual machine's NIC`);
   }
   const folder = freeFolder(context.machines.folder, context, { id, name });
   return { folder, ownerUid: context.machines.userOf(ownerUid), mtuBytes, ...(taps ? { hasTaps: true } : {}) };

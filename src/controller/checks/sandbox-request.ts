@@ -117,7 +117,7 @@ export function limitsOf(
 
 function requestedService(context: ViewContext, request: CreateSandboxRequest, owner: SandboxRecord | null): ServiceRecord | null {
   if (!request.service) {
-    if (request.serviceWeight !== undefined) throw invalidArgument("the weight is for members of a service: add the service");
+    if (request.serviceWeight !== undefined) throw invalidArgument("only members of a service have a weight: specify the service");
     return null;
   }
   if (owner !== null) throw invalidArgument("conflicting options: service and the container type network mode");

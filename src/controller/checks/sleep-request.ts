@@ -16,14 +16,14 @@ export function withSleep(service: ServiceRecord, request: SleepRequest | null |
   const { afterMs = before?.afterMs, wakeTimeoutMs = before?.wakeTimeoutMs ?? WAKE_TIMEOUT_MS } = request;
   if (afterMs === undefined) throw invalidArgument(`service ${service.name} never sleeps, so nothing wakes it: add --sleep, such as 10m`);
   if (service.mode === "dnsrr")
-    throw invalidArgument("a service with endpoint mode dnsrr can't sleep, because it has no address at which clients could wait");
+    throw invalidArgument("a service with endpoint mode dnsrr can't sleep, because it has no VIP to hold connections while it wakes");
   const { managedAs } = traitsOf(service);
   if (managedAs !== null)
     throw invalidArgument(`service ${service.name} is ${managedAs}, which can't sleep: let the services behind it sleep`);
   if (afterMs < SECOND_MS) throw invalidArgument(`invalid idle time ${afterMs} ms: use at least 1s`);
   checkWakeTimeout(wakeTimeoutMs);
   const mode = SLEEP_MODES.find((one) => one === (request.way ?? before?.way ?? "stop"));
-  if (mode === undefined) throw invalidArgument(`invalid way to sleep ${JSON.stringify(request.way)}: use stop or pause`);
+  if (mode === undefined) throw invalidArgument(`invalid sleep mode ${JSON.stringify(request.way)}: use stop or pause`);
   const wakeBy = request.wakeBy === undefined ? (before?.wakeBy ?? []) : checkWakeBy(request.wakeBy);
   return { ...rest, sleep: { afterMs, way: mode, wakeTimeoutMs, wakeBy } };
 }

@@ -84,7 +84,7 @@ function unrelayedEntrance(context: Records, service: ServiceRecord): string[] {
 export function entranceWarnings(context: Records, service: ServiceRecord, members: readonly SandboxRecord[]): string[] {
   if (service.ports.length > 0 && entranceTargets(context, service).length === 0) {
     return [
-      `the published ports of service ${service.name} lead nowhere, because the host has no route to its networks: add a bridge network that isn't internal`,
+      `the published ports of service ${service.name} are unreachable, because the host has no route to its networks: add a bridge network that isn't internal`,
     ];
   }
   return [...unrelayedEntrance(context, service), ...members.flatMap((sandbox) => missedEntrance(context, service, sandbox) ?? [])];
@@ -111,7 +111,7 @@ export function missedEntrance(context: Records, service: ServiceRecord, sandbox
   // The family is only mentioned if the other one works.
   const [by, route] =
     missed.length === targets.length ? ["", "default route"] : [` over IPv${first.family}`, `IPv${first.family} default route`];
-  const ports = `the published ports of service ${service.name} don't lead to sandbox ${sandbox.name}${by}, because`;
+  const ports = `the published ports of service ${service.name} don't reach sandbox ${sandbox.name}${by}, because`;
   if (isServedByEngine(sandbox))
     return `${ports} this host isn't on a network that they share${by}: use a bridge network, or an overlay that isn't internal`;
   return isOnAllHosts

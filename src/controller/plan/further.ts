@@ -34,7 +34,7 @@ export function furtherOf(context: FurtherContext, endpoint: EndpointRecord): Fu
   for (const { sandboxId } of neighbours.values()) {
     const sandbox = state.sandboxes.get(sandboxId ?? "");
     if (sandbox === undefined || !(isLimited(context, sandbox) || isGuarded(context, sandbox))) continue;
-    const reason = `it could get around the rules of ${sandbox.name}: put one of the two on another parent or VLAN`;
+    const reason = `it could bypass the rules of ${sandbox.name}: put one of the two on another parent or VLAN`;
     return { granted: [], refused: { claim: own[0]!, reason } };
   }
 

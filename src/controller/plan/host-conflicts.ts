@@ -166,7 +166,7 @@ function describeDiversion(network: NetworkRecord, subnet: Prefix, { rule, route
     return `${lost}the route ${describeRoute(route)} takes precedence. ${affected} while it exists: ${remedyFor(network)}`;
   }
   const exception = `ip ${subnet.family === 6 ? "-6 " : ""}rule add to ${formatPrefix(subnet)} lookup main priority ${Math.max(rule.priority - 1, 1)}`;
-  return `${lost}routing table ${rule.table}, which comes before the main table, sends ${route.destination} elsewhere; run \`${exception}\``;
+  return `${lost}routing table ${rule.table}, which comes before the main table, routes ${route.destination} elsewhere; run \`${exception}\``;
 }
 
 /** Networks of a cluster with a subnet that a host is attached to. Each host warns about its own, and managers about all. */

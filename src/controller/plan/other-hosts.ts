@@ -83,7 +83,7 @@ export function missingHosts(context: UnderlayContext & Pick<PlanContext, "drive
   if (!needsOtherHosts(context, network) || isAlone(context)) return null;
   const names = someOf(unreachedHosts(context));
   if (names === "") return null;
-  return `network ${network.name} can't reach ${names}: it isn't encrypted, and only encrypted networks get there. If they need it, create it again with --opt encrypted`;
+  return `network ${network.name} can't reach ${names}: it isn't encrypted, and only encrypted networks cross a NAT or the internet. If you need it there, recreate it with --opt encrypted`;
 }
 
 /** The same for the networks of a sandbox. */

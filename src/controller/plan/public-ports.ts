@@ -35,7 +35,7 @@ export function atOwnAddresses(context: Rows, specs: readonly PortSpec[] = [], i
       const twins = hosts.filter((host) => host.addresses.includes(address) && host.public?.address !== spec.hostAddress);
       if (twins.length === 0) continue;
       throw invalidArgument(
-        `a port can't be published at ${spec.hostAddress} alone: that leads to ${address}, which is also an address of ${someOf(twins.map(({ name }) => name).sort())}. Use ${address} to open it on each of these hosts, or publish a sandbox's port there`,
+        `a port can't be published at ${spec.hostAddress} alone: it is forwarded to ${address}, which is also an address of ${someOf(twins.map(({ name }) => name).sort())}. Use ${address} to open it on each of these hosts, or publish a sandbox's port there`,
       );
     }
     return own.length === 0 ? spec : own.map((hostAddress) => ({ ...spec, hostAddress }));

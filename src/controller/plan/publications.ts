@@ -207,7 +207,7 @@ export function publishWarnings(context: Records, sandbox: SandboxRecord): strin
       .map(
         (port) =>
           `[${port.hostAddress ?? "::"}]:${hostRange(port)} is not published: the sandbox has no IPv6, so Weft relays the connections, which works only for TCP and UDP, and for ` +
-          `at most ${RELAYED_PORTS_MAX} ports of one -p: publish them in parts, or add IPv6 to its network`,
+          `at most ${RELAYED_PORTS_MAX} ports per -p: publish them in smaller ranges, or add IPv6 to its network`,
       ),
     ...withoutIpv4.map(
       (port) =>

@@ -26,7 +26,7 @@ export function refuseLocalNetwork({ name, cluster }: ServiceRecord, joined: rea
   const local = joined.find(({ network }) => !network.cluster)?.network;
   if (!cluster || local === undefined) return;
   throw forbidden(
-    `service ${name} belongs to the cluster, but network ${local.name} only to this host: use a network of the cluster, as created by \`weft network create -d overlay\``,
+    `service ${name} belongs to the cluster, but network ${local.name} exists only on this host: use a network of the cluster, as created by \`weft network create -d overlay\``,
   );
 }
 
@@ -35,7 +35,7 @@ export function localWarnings(service: ServiceRecord, networks: readonly Network
   const local = networks.find(({ cluster }) => !cluster);
   if (service.cluster || local === undefined || networks.every(({ cluster }) => !cluster)) return [];
   return [
-    `service ${service.name} exists only on this host, because network ${local.name} does: for a service of the whole cluster, leave out ${local.name}`,
+    `service ${service.name} exists only on this host, because network ${local.name} is local: for a cluster-wide service, leave out ${local.name}`,
   ];
 }
 

@@ -280,7 +280,7 @@ export class MemberWatch {
     member.program = "ended";
     member.check?.end();
     member.check = null;
-    if (member.asleep === undefined) this.#options.changed(id, "ended", `process ${process.pid} has ended`);
+    if (member.asleep === undefined) this.#options.changed(id, "ended", `process ${process.pid} has exited`);
   }
 
   #changed(id: Id, reason: string | null): void {

@@ -56,7 +56,7 @@ async function renew(context: Context, endpoint: EndpointRecord): Promise<void> 
     context.warnings.delete(WARNING_KEY + id);
   } catch (error) {
     if (!isOver) return;
-    const text = `${name} still uses ${address} on network ${network.name}, although its lease has ended: ${(error as Error).message}`;
+    const text = `${name} still uses ${address} on network ${network.name}, although its lease has expired: ${(error as Error).message}`;
     if (context.warnings.get(WARNING_KEY + id) !== text) context.log("warn", text);
     context.warnings.set(WARNING_KEY + id, text);
   }

@@ -50,7 +50,7 @@ export async function followFurther(
     for (const claim of all) {
       const reason =
         own.length === CLAIMS_MAX
-          ? `an interface can have ${CLAIMS_MAX} more: remove some`
+          ? `an interface can have at most ${CLAIMS_MAX} additional addresses: remove some`
           : elsewhere.has(claim)
             ? "an ipvlan interface of another program on this host has it: choose another"
             : objection(claim, endpoint, parent, links!, addresses!);
@@ -71,7 +71,7 @@ export async function followFurther(
     const refused = refusals.get(id) ?? furtherOf(context, endpoint).refused;
     const { network } = viewEndpoint(context, endpoint);
     const text =
-      refused && `the LAN doesn't reach ${refused.claim} of ${endpoint.name} on network ${network.name}, because ${refused.reason}`;
+      refused && `the LAN can't reach ${refused.claim} of ${endpoint.name} on network ${network.name}, because ${refused.reason}`;
     if (text !== undefined) texts.set(lanWarningKey(network.id, id + SUBJECT), text);
   }
 

@@ -119,7 +119,7 @@ export class ConflictWatch {
       const remedy =
         sandbox.engine !== undefined || sandbox.container !== undefined
           ? "start the container again with another address"
-          : `give it another with \`weft network disconnect ${network.name} ${sandbox.name}\` and \`weft network connect ${network.name} ${sandbox.name}\``;
+          : `give it another address with \`weft network disconnect ${network.name} ${sandbox.name}\` and \`weft network connect ${network.name} ${sandbox.name}\``;
       const text = `${sandbox.name} uses ${bareAddress(address)} on network ${network.name}, which ${holderOf(address)}, so the LAN reaches only one of them: ${remedy}`;
       if (warnings.get(key) !== text) log("warn", text);
       warnings.set(key, text);

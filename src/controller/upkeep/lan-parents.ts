@@ -35,5 +35,5 @@ function problemOf(context: Context, network: NetworkRecord, { interfaceName: na
     );
   });
   if (other === undefined) return null;
-  return `${shim.name} doesn't reach the sandboxes of network ${network.name}, because network ${other.name} has mode ${modeOf(other)} on ${name}: put that on a VLAN, or use mode bridge`;
+  return `${shim.name} can't reach the sandboxes of network ${network.name}, because network ${other.name} has mode ${modeOf(other)} on ${name}: put that on a VLAN, or use mode bridge`;
 }

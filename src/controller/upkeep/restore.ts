@@ -237,7 +237,7 @@ function logReport({ log, state }: Pick<Context, "log" | "state">, report: Resto
     const message =
       sandbox?.stack.kind === "shared"
         ? "the sandbox whose network stack this one shares is gone: remove this sandbox too"
-        : "the namespace of a sandbox is gone, or its path now leads to another one: remove the sandbox, or create the namespace and restart the daemon";
+        : "the namespace of a sandbox is gone, or its path now points to another one: remove the sandbox, or create the namespace and restart the daemon";
     log("warn", message, { sandbox: name, path: sandbox?.namespacePath });
   }
   for (const { what, error } of report.failures) log("error", `${what} could not be restored`, { error: error.message });

@@ -82,13 +82,13 @@ export function closedPort(context: ViewContext, sandbox: SandboxRecord, arrival
   const sockets = socketsOf(context, sandbox, arrival);
   if (sockets === null) {
     const isEmpty = arrival.pid === null && programState(context, sandbox).state === "exited";
-    return isEmpty ? { cause: "port closed", text: `the program of ${name} has ended` } : null;
+    return isEmpty ? { cause: "port closed", text: `the program in ${name} has exited` } : null;
   }
   const there = sockets.filter((one) => one.port === port);
   if (there.some((one) => accepts(one, address))) return null;
   const open = [...new Set(sockets.filter((one) => !isLoopback(one)).map((one) => one.port))].sort((a, b) => a - b);
   const wanted = protocol === "tcp" ? `${port}` : `${port}/${protocol}`;
-  if (there.length + open.length === 0) return { cause: "port closed", text: `no program in ${name} listens at port ${wanted}` };
+  if (there.length + open.length === 0) return { cause: "port closed", text: `no program in ${name} listens on port ${wanted}` };
   const service = serviceOf(context, sandbox);
   const isOfService =
     service !== undefined &&
@@ -98,19 +98,19 @@ export function closedPort(context: ViewContext, sandbox: SandboxRecord, arrival
       domainsOf(service).some((one) => portOf(service, one) === port));
   const cause = isOfService ? "member listens elsewhere" : "port closed";
   if (there.length === 0) {
-    return { cause, text: `${name} listens at port ${open[0]}, and not at ${wanted}: ${remedyOf(sandbox, service, port, open[0]!)}` };
+    return { cause, text: `${name} listens on port ${open[0]}, not on ${wanted}: ${remedyOf(sandbox, service, port, open[0]!)}` };
   }
   const where = there.every(isLoopback)
     ? "on its loopback interface"
     : there.some((one) => one.address === "0.0.0.0")
       ? "over IPv4"
       : `at ${someOf(there.map((one) => one.address))}`;
-  return { cause, text: `${name} listens at port ${wanted} only ${where}: make it listen on all addresses` };
+  return { cause, text: `${name} listens on port ${wanted}, but only ${where}: make it listen on all addresses` };
 }
 
 function remedyOf({ labels }: SandboxRecord, service: ServiceRecord | undefined, port: number, open: number): string {
   const domain = domainsOf(service).find((one) => portOf(service!, one) === port);
-  if (service === undefined || domain === undefined) return "change the port on one side";
+  if (service === undefined || domain === undefined) return "make the two ports match";
   const option = domainSpec({ ...domain, port: open });
   return labels[DOMAIN_LABEL] && labelledDomains(service).includes(domain)
     ? `write ${option} in its label ${DOMAIN_LABEL}`

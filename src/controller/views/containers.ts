@@ -31,7 +31,7 @@ export function refuseContainer(context: ViewContext, reference: string, task: E
   const { id, name, engine } = findSandbox(context, reference);
   const remedies = engine && REMEDIES[engine];
   if (remedies === undefined || (task === "remove" && hasContainerEnded(context, id))) return;
-  throw forbidden(`sandbox ${name} is a container of ${engine}: ${remedies[task](name)}`);
+  throw forbidden(`sandbox ${name} is a ${engine} container: ${remedies[task](name)}`);
 }
 
 /** How long an engine can take from its request for an interface until the container's namespace exists. */

@@ -138,7 +138,7 @@ function isolated(context: ViewContext, { client, server }: Call, network: Netwo
   if (endpoints.some(({ links }) => links.some(({ target }) => [from.id, to.id].includes(target)))) return null;
   return {
     cause: "isolated",
-    text: `network ${network.name} keeps its sandboxes apart, as with enable_icc=false: use another network`,
+    text: `network ${network.name} isolates its sandboxes from each other, as with enable_icc=false: use another network`,
   };
 }
 
@@ -171,7 +171,7 @@ function asleep(context: ViewContext, server: Party): Diagnosis | null {
   // A paused member wakes for any data.
   if (sandbox?.asleep?.way !== "stop" || asleepSince(context, sandbox) === null) return null;
   const service = context.state.services.get(sandbox.service?.id ?? "")?.name;
-  const remedy = service === undefined ? "" : `, and only calls to its service wake it: use the name ${service}`;
+  const remedy = service === undefined ? "" : `, and only connections to its service wake it: use the name ${service}`;
   return { cause: "asleep", text: `sandbox ${sandbox.name} is asleep${remedy}` };
 }
 
@@ -204,7 +204,10 @@ export function diagnoseService(
   }
   if (sleep !== undefined && members.some(({ state, wokenBy }) => state === "asleep" || (state === "starting" && wokenBy))) {
     if (!client || mayWake(context, sleep, client)) return null;
-    return { cause: "asleep", text: `service ${name} is asleep, and ${client} may not wake it: add that address to its --wake-by` };
+    return {
+      cause: "asleep",
+      text: `service ${name} is asleep, and ${client} isn't allowed to wake it: add that address to its --wake-by`,
+    };
   }
   const failing = here.filter(({ state }) => state === "starting" || state === "unhealthy");
   const [missed] = failing.flatMap(({ record }) => missedPorts(context, record));
@@ -214,6 +217,6 @@ export function diagnoseService(
   const states = [...new Set([...unhealthy, ...members])].map(memberText);
   return {
     cause: unhealthy.length > 0 ? "unhealthy" : "no member",
-    text: `service ${name} has no member that serves${states.length === 0 ? "" : `: ${someOf(states)}`}`,
+    text: `service ${name} has no serving member${states.length === 0 ? "" : `: ${someOf(states)}`}`,
   };
 }

@@ -39,8 +39,8 @@ export function discoveryWarnings(context: Pick<ViewContext, "drivers" | "state"
       if (by === null) return [];
       const start = `mDNS and SSDP don't work for ${name} on network ${view.network.name}, because ${by}`;
       return direction === "egress"
-        ? `${start} keeps it from sending multicast: remove that, or use a network without weft.discover`
-        : `${start} keeps all multicast from it: remove that, or use a network without weft.discover. Its own SSDP searches work if it allows the LAN's subnet`;
+        ? `${start} blocks its outgoing multicast: remove that, or use a network without weft.discover`
+        : `${start} blocks its incoming multicast: remove that, or use a network without weft.discover. Its own SSDP searches work if it allows the LAN's subnet`;
     }),
   );
 }

@@ -122,7 +122,7 @@ function failureAt(context: WithDoor, service: ServiceRecord, member: SandboxRec
 function closedBeforeSleep({ name, asleep }: SandboxRecord, port: number): string | null {
   const { ports, container } = asleep!;
   if (ports.length === 0 || ports.length >= ASLEEP_PORTS_MAX || ports.includes(`${port}/tcp`)) return null;
-  return `sandbox ${container?.name ?? name} didn't listen at port ${port} when it fell asleep: change the port on one side`;
+  return `sandbox ${container?.name ?? name} wasn't listening on port ${port} when it went to sleep: make the two ports match`;
 }
 
 /** `members`: those on this host. */
@@ -144,14 +144,14 @@ export function domainWarnings(context: WithDoor, service: ServiceRecord, member
 
 function plainNetwork(context: ViewContext, { name }: ServiceRecord, network: NetworkRecord): string | null {
   if (!network.cluster || isEncrypted(context, network) || !context.cluster?.otherNodes().length) return null;
-  return `HTTPS ends at the door, so requests to service ${name} cross network ${network.name} between hosts unencrypted: use a network with --opt encrypted`;
+  return `TLS terminates at the front door, so requests to service ${name} cross network ${network.name} between hosts unencrypted: use a network with --opt encrypted`;
 }
 
 function closedNetwork({ name, options }: NetworkRecord, port: number): string | null {
   const list = options["weft.ingress"];
   // Only the members know whether an address or subnet in the list includes the doors.
   if (list === undefined || listWords(list).some((word) => word.split(":")[0] === DOOR || /^[\d[]|\//.test(word))) return null;
-  return `network ${name} doesn't let the front door in: create it with ${DOOR}:${port} in its option weft.ingress`;
+  return `network ${name} blocks the front door: create it with ${DOOR}:${port} in its option weft.ingress`;
 }
 
 function closedMember(context: ViewContext, member: SandboxRecord, port: number): string | null {
@@ -162,7 +162,7 @@ function closedMember(context: ViewContext, member: SandboxRecord, port: number)
     const caller = doors.find(({ networkId }) => networkId === endpoint.networkId);
     const address = caller?.ipv4 ?? caller?.ipv6 ?? null;
     const by = address === null ? "" : refusedBy(context, endpoint, "ingress", bareAddress(address), { protocol: "tcp", number: port });
-    if (by !== "") return `sandbox ${member.name} refuses the front door (${by}): allow the client ${DOOR} at port ${port}`;
+    if (by !== "") return `sandbox ${member.name} blocks the front door (${by}): allow the client ${DOOR} on port ${port}`;
   }
   return null;
 }
@@ -172,7 +172,7 @@ const openToAll = ({ name, domains = [], passwords, auth }: ServiceRecord): stri
   process.env.WEFT_ROOTLESS === undefined || passwords || auth || !domains.some((domain) => isPrivateName(domain.name))
     ? []
     : [
-        `without root, the door doesn't see visitors' addresses, so anyone who reaches this host can open the private names of service ${name}: add a password`,
+        `without root, the front door doesn't see client addresses, so anyone who reaches this host can open the private names of service ${name}: add a password`,
       ];
 
 const gapsOf = ({ state }: Records, { id }: ServiceRecord): string[] =>
@@ -183,4 +183,4 @@ const gapsOf = ({ state }: Records, { id }: ServiceRecord): string[] =>
 const missingJudge = (context: Records, { name, auth }: ServiceRecord): string[] =>
   auth === undefined || serviceNamed(context, auth.service) !== null
     ? []
-    : [`the domains of service ${name} let nobody in, because service ${auth.service} of its --auth doesn't exist: create it again`];
+    : [`the domains of service ${name} reject all requests, because its --auth service ${auth.service} doesn't exist: create it again`];

@@ -39,7 +39,7 @@ function ofDoubtful({ state }: Records, { id, name, labels, doubtful }: SandboxR
   if (keys.length === 0) return [];
   const shown = keys.sort().slice(0, KEYS_MAX).join(", ");
   return [
-    `labels of container ${name} grant nothing, and only close and limit it, because its image has the same ones or is gone: ${shown}; create the container again from an image without them, or with other values`,
+    `labels of container ${name} can restrict it but grant it nothing, because they may come from its image, which has the same labels or was removed: ${shown}; recreate the container from an image without them, or with other values`,
   ];
 }
 
@@ -94,11 +94,11 @@ function ofService(context: Records, sandbox: SandboxRecord): string[] {
   const service = enginesOf(context).refusedContainers.get(sandbox.id);
   if (service === undefined || wantsService(sandbox) || context.state.serviceByName(service) !== undefined) return [];
   return [
-    `the label ${SERVICE_LABEL} of container ${sandbox.name} has no effect, because there is no service ${service}: create it, or add a label that does, such as weft.health=tcp:PORT`,
+    `the label ${SERVICE_LABEL} of container ${sandbox.name} has no effect, because there is no service ${service}: create it, or add a label that creates it, such as weft.health=tcp:PORT`,
   ];
 }
 
 const ofLists = ({ name, labels, doubtful }: SandboxRecord): string[] =>
   LIMIT_OPTIONS.filter((key) => Object.hasOwn({ ...doubtful?.labels, ...labels }, key)).map(
-    (key) => `the label ${key} doesn't limit container ${name}: ${key} is an option of networks, so create its network with -o ${key}=LIST`,
+    (key) => `the label ${key} doesn't limit container ${name}: ${key} is a network option, so create its network with -o ${key}=LIST`,
   );

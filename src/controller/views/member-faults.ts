@@ -18,7 +18,7 @@ export function memberText({ sandbox: { name }, state, failure }: MemberStatus):
 /** Null: it isn't unhealthy. Doors, and members that have failed to wake, have warnings of their own. */
 export function unhealthyMember(service: ServiceRecord, member: MemberStatus): Diagnosis | null {
   if (member.state !== "unhealthy" || member.asleepSince !== undefined || isDoor(service)) return null;
-  return { cause: "unhealthy", text: `member ${memberText(member)}, so service ${service.name} gives it no connections` };
+  return { cause: "unhealthy", text: `member ${memberText(member)}, so service ${service.name} sends it no connections` };
 }
 
 /** For any sandbox on this host. A closed port comes first, because it often is why a check fails. */

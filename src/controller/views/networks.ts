@@ -86,7 +86,7 @@ export function unaskedWarning(
   const silent = cluster.otherNodes().filter((node) => isRecent || isUnheard(node));
   const hosts = unasked.hosts.filter((name) => silent.some((node) => node.name === name));
   if (hosts.length === 0 || wanted.length === 0) return null;
-  return `${hosts.length === 1 ? "host" : "hosts"} ${someOf(hosts)} didn't answer in time whether ${wanted.join(" or ")} is free there: \`weft status\` on that host warns if it isn't`;
+  return `${hosts.length === 1 ? "host" : "hosts"} ${someOf(hosts)} didn't confirm in time that ${wanted.join(" or ")} is free there: \`weft status\` on that host warns if it isn't`;
 }
 
 export function inspectNetwork(context: ViewContext, reference: string): NetworkView {

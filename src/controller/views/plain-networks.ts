@@ -32,8 +32,8 @@ function remedy(context: Records, network: NetworkRecord): string {
     return `To encrypt it, withdraw the published ports, and create it again with \`weft network create -d overlay --ingress --opt encrypted ${network.name}\``;
   const outdated = outdatedHosts(context);
   return outdated.length === 0
-    ? "A manager encrypts it by itself: if this warning stays, check that one answers, and read its log"
-    : `Upgrade Weft on ${someOf(outdated)}, and it becomes encrypted by itself`;
+    ? "A manager encrypts it automatically: if this warning persists, check that a manager is reachable, and read its log"
+    : `Upgrade Weft on ${someOf(outdated)}, and it becomes encrypted automatically`;
 }
 
 function internetWarning(context: Records, network: NetworkRecord): string | null {
@@ -48,7 +48,7 @@ function internetWarning(context: Records, network: NetworkRecord): string | nul
 function unreachedWarning(context: Records, ingress: NetworkRecord): string | null {
   const unreached = unreachedHosts(context);
   if (unreached.length === 0) return null;
-  return `published ports can't reach members on ${someOf(unreached)} from this host, nor the other way round: network ${ingress.name} isn't encrypted, and only encrypted networks get there. ${remedy(context, ingress)}`;
+  return `published ports can't reach members on ${someOf(unreached)} from this host, or vice versa: network ${ingress.name} isn't encrypted, and only encrypted networks cross a NAT or the internet. ${remedy(context, ingress)}`;
 }
 
 /** For `network inspect`. */

@@ -30,7 +30,7 @@ export function describeRoute(
   const strict = subnet.includes(":") ? "" : `, or does ${host} have rp_filter=1`;
   return {
     way,
-    detail: `${host} doesn't answer packets without VXLAN: does something on the link of ${interfaceName} drop addresses that it doesn't know${strict}?`,
+    detail: `${host} doesn't answer unencapsulated packets: does something on the link of ${interfaceName} drop packets with unknown addresses${strict}?`,
   };
 }
 
@@ -56,7 +56,7 @@ function refusedOn({ cluster, ranges, state }: RefusedContext, way: RouteKind): 
 export const routeNotes = (context: RefusedContext): string[] =>
   refusedOn(context, "overlay").map(
     ({ network, hosts }) =>
-      `network ${network} uses VXLAN to ${hosts}, because packets without it aren't answered: \`weft route ls\` shows what may drop them`,
+      `network ${network} uses VXLAN to ${hosts}, because unencapsulated packets get no reply: \`weft route ls\` shows what may drop them`,
   );
 
 /** Warnings for the administrator. */
@@ -64,7 +64,7 @@ export function routeWarnings(context: RefusedContext): string[] {
   const { ranges } = context;
   const warnings = refusedOn(context, "direct").map(
     ({ network, hosts }) =>
-      `network ${network} can't reach ${hosts}, because packets without VXLAN aren't answered: see \`weft route ls\`, or create the network again without --encapsulate never`,
+      `network ${network} can't reach ${hosts}, because unencapsulated packets get no reply: see \`weft route ls\`, or create the network again without --encapsulate never`,
   );
   if (ranges.rivals.length === 0) return warnings;
   const routes = someOf(ranges.rivals.map(routeText));

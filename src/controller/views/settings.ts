@@ -19,8 +19,9 @@ export function settingWarnings(context: Pick<ViewContext, "drivers" | "state">,
     warnings.push(`the bandwidth of ${name} isn't limited, because it is a virtual machine or has no network stack of its own`);
   for (const address of settingOfSandbox(context, sandbox, EGRESS_ADDRESS_LABEL) ?? []) {
     if (!departuresOf(context, sandbox, viewEndpoints(context, sandbox)).some(({ as }) => as === address))
-      warnings.push(`${name} doesn't leave as ${address}, because Weft translates none of its addresses of that family`);
-    else if (!isOwnAddress(address)) warnings.push(`${name} leaves as ${address}, which this host doesn't have, so it gets no answers`);
+      warnings.push(`${name} doesn't use the egress address ${address}, because Weft doesn't NAT its traffic of that address family`);
+    else if (!isOwnAddress(address))
+      warnings.push(`${name} has the egress address ${address}, which this host doesn't have, so it gets no replies`);
   }
   if (settingOfSandbox(context, sandbox, ADVERTISE_LABEL)) {
     if (!viewEndpoints(context, sandbox).some(({ network }) => discoversOn(context, network) !== null))

@@ -42,7 +42,7 @@ function whyNoLending(context: ViewContext, sandbox: SandboxRecord): string | nu
   const { state, cluster, drivers, egress } = context;
   const service = sandbox.service?.id;
   if (service === undefined || portsToLend(context, sandbox).length === 0) return null;
-  const remedy = "publish them with the label weft.publish instead, or let the service pause";
+  const remedy = "publish them with the label weft.publish instead, or add pause to the service's sleep setting, as in 10m,pause";
   if (cluster?.membersOf(service).length) return `clients of its own published ports could wake a member on another host: ${remedy}`;
   const served = state.endpointsOfService(service).map(({ networkId }) => networkId);
   const isReached = returnNetworks(context, sandbox).some(({ network }) => {
@@ -52,7 +52,7 @@ function whyNoLending(context: ViewContext, sandbox: SandboxRecord): string | nu
   });
   return isReached
     ? null
-    : `clients of its published ports couldn't wake it, because this host isn't on its networks: let the service pause`;
+    : `clients of its published ports couldn't wake it, because this host isn't on its networks: add pause to the service's sleep setting, as in 10m,pause`;
 }
 
 /** `members`: those on this host. */

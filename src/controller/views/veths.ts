@@ -25,7 +25,7 @@ export async function whyNoFastPath(context: ViewContext, sandbox: SandboxRecord
   );
   if ((await countVeths(context, sandbox)).own >= wanted.length) return null;
   const risk = vethRisk(context, sandbox);
-  if (risk === null) return "it couldn't have the fast path when it was connected: start it again";
+  if (risk === null) return "the fast path wasn't available when it was connected: restart it";
   return `${risk}. With NET_ADMIN and the fast path, it could reach all networks of this host. If you trust all containers here, set datapath.trustContainers`;
 }
 

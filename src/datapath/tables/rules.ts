@@ -15,8 +15,7 @@ import type { EngineTable, Table } from "./table.ts";
 export const RULE_SET = 28;
 export const RULE_DELETE = 29;
 
-const REMEDY =
-  "use shorter lists of allowed addresses, allow subnets instead of names with many addresses, or remove links between sandboxes";
+const REMEDY = "use shorter allowlists, allow subnets instead of names with many addresses, or remove links between sandboxes";
 const PROTOCOLS = { any: 0, tcp: IP_PROTOCOL_TCP, udp: IP_PROTOCOL_UDP, sctp: IP_PROTOCOL_SCTP } as const;
 const IPV4_MAPPED_BITS = 96;
 const PORT_MAX = 65535;

@@ -30,7 +30,7 @@ const engineTable: EngineTable<MemberCalls> = {
   setCode: MEMBER_SET,
   deleteCode: MEMBER_DELETE,
   keyWords: 2,
-  remedy: `this host has room for ${MEMBER_MAX} pairs of an overlay and a peer: if not all overlays need a peer, add it to one network only (weft peer add --network NETWORK), or remove some`,
+  remedy: `this host supports at most ${MEMBER_MAX} pairs of an overlay and a peer: if not all overlays need a peer, add it to one network only (weft peer add --network NETWORK), or remove some`,
   set: (engine, a, b) => engine.memberSet(a, b),
   delete: (engine, a, b) => engine.memberDelete(a, b),
   readBack: {

@@ -169,7 +169,7 @@ export class ConnectionWatch {
     } catch (error) {
       const level = this.#hasFailed ? "debug" : "warn";
       this.#hasFailed = true;
-      this.#state.log(level, `watched connections lack what the kernel has forwarded: ${(error as Error).message}`);
+      this.#state.log(level, `the counters of watched connections omit fast path traffic: ${(error as Error).message}`);
     }
   }
 

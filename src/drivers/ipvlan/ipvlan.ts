@@ -167,7 +167,7 @@ function checkRouted(draft: NetworkDraft, { parent }: ChosenParent): void {
   }
   if (subnetPairs(draft.ipam).length > 1)
     throw invalidArgument(
-      `mode ${mode} has one IPv4 and one IPv6 --subnet: create a network for each, which reach each other on one parent`,
+      `mode ${mode} allows only one IPv4 and one IPv6 --subnet: create a network for each subnet; networks on the same parent can reach each other`,
     );
   if (flag === "vepa" || dhcp)
     throw invalidArgument(`${dhcp ? DHCP_KEY : "ipvlan_flag=vepa"} needs mode l2: leave it out, or use that mode`);

@@ -261,6 +261,6 @@ function checkDivision(name: string, family: Family, subnet: string, whole: numb
   const wanted = family === 4 ? "--host-prefix" : "-o weft.range.ipv6";
   const larger = family === 4 ? `--subnet 0.0.0.0/${length - 4}` : `--subnet ::/${length - 8}`;
   throw invalidArgument(
-    `network ${name} can't give each host a /${length} of ${subnet}: use a larger subnet, have one chosen with \`${larger}\`, or use smaller ranges with ${wanted}`,
+    `network ${name} can't give each host a /${length} of ${subnet}: use a larger subnet, let Weft choose one with \`${larger}\`, or use smaller ranges with ${wanted}`,
   );
 }

@@ -105,7 +105,7 @@ export class Calls {
 
   #hold(socket: Socket, port: number): void {
     const id = ++this.#lastId;
-    const timer = setTimeout(() => this.pause(`a connection wasn't taken within ${PATIENCE_MS / 1000} s`), PATIENCE_MS);
+    const timer = setTimeout(() => this.pause(`a connection wasn't accepted within ${PATIENCE_MS / 1000} s`), PATIENCE_MS);
     this.#waiting.set(id, { socket: socket.on("error", () => {}), port, timer });
     if (this.#isWanted) this.#options.send({ type: "call", call: id, port });
   }

@@ -49,7 +49,7 @@ function serviceCalled(wanted: string, names: readonly Name[], network: string):
   if (service) return service;
   if (holders.length === 0)
     throw notFound(`network ${network} has no service ${wanted}: \`weft service ls\` on the host lists all services`);
-  throw forbidden(`${wanted} is no service, which --serve needs: make it a member of one, in Compose with the label weft.health=tcp:PORT`);
+  throw forbidden(`${wanted} isn't a service, and --serve needs one: add it to a service, in Compose with the label weft.health=tcp:PORT`);
 }
 
 /** Throws unless a laptop can serve the service. `names`: those on the laptop's network. */
@@ -60,7 +60,7 @@ export async function usableService(client: ApiClient, wanted: string, names: re
     throw forbidden(`service ${name} has the mode dnsrr, where clients choose a member themselves: --serve needs the mode vip`);
   const other = ports.find(({ protocol }) => protocol !== "tcp");
   if (other !== undefined)
-    throw forbidden(`service ${name} publishes ${other.port}/${other.protocol}, whose packets would be lost: --serve only passes on TCP`);
+    throw forbidden(`service ${name} publishes ${other.port}/${other.protocol}, whose packets would be lost: --serve only forwards TCP`);
   return service;
 }
 
@@ -149,7 +149,9 @@ export async function openSandbox(client: ApiClient, request: SessionRequest, is
   const checkCount = async (own?: string): Promise<void> => {
     const sessions = isGrant ? await sessionsOf(client, user) : [];
     if (sessions.length >= SESSIONS_MAX && !sessions.slice(0, SESSIONS_MAX).some(({ id }) => id === own))
-      throw forbidden(`${user} has ${SESSIONS_MAX} sessions, the most for a grant: end one, or wait a minute if their laptop is offline`);
+      throw forbidden(
+        `${user} has ${SESSIONS_MAX} sessions, the maximum for a grant: end one, or wait a minute if their laptop is offline`,
+      );
   };
   await replace();
   await checkCount();

@@ -62,7 +62,7 @@ export class Dialer {
       case "no-name":
         return `network ${hello.network} has no running sandbox or service called ${target.name}`;
       case "address":
-        return `${text} is an address, and a grant only reaches names: use that of a sandbox or service`;
+        return `${text} is an address, and a grant only reaches names: use the name of a sandbox or service`;
       case "refused":
         return `${text} refused the connection: ${ifRefused ?? explain}`;
       case "timeout":

@@ -96,7 +96,7 @@ export function relayRequest(
   sent.on("upgrade", () => fail(`${targetText(target)} switched to another protocol without being asked`));
   sent.on("continue", () => response.writeContinue());
   sent.on("error", ({ message }) => {
-    if (!response.headersSent) void failure.then((reason) => fail(reason ?? `${targetText(target)} sent no answer in HTTP: ${message}`));
+    if (!response.headersSent) void failure.then((reason) => fail(reason ?? `${targetText(target)} sent no HTTP response: ${message}`));
   });
   request.pipe(sent);
 }

@@ -60,7 +60,7 @@ export async function serve(session: LaptopSession, pairs: readonly PortPair[], 
   const places = pairs.map((pair) => `${targetText(pair)} come to localhost:${pair.local}`).join(", and those to ");
   while (!session.isClosed) {
     const closed = await firstClosed(pairs);
-    if (closed !== undefined) note(`nothing listens at localhost:${closed.local}: ${service}'s other members serve`);
+    if (closed !== undefined) note(`nothing is listening on localhost:${closed.local}: connections go to ${service}'s other members`);
     else if (!session.isClosed) {
       const reason = await serveUntilPaused(session, pairs, () => note(`new connections to ${places}; open ones stay where they are`));
       if (reason === null) continue;

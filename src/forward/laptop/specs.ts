@@ -48,7 +48,7 @@ export function checkTogether(forwarded: readonly PortPair[], served: readonly P
   if (twice !== undefined) throw invalidArgument(`port ${twice.local} is named twice: choose another, as in ${otherPort(twice)}`);
   const looped = served.find(({ local }) => own.includes(local));
   if (looped !== undefined)
-    throw invalidArgument(`port ${looped.local} can't be both Weft's and that of the program for --serve: choose another for one of them`);
+    throw invalidArgument(`port ${looped.local} can't be used both by Weft and by the program for --serve: choose another for one of them`);
   const [first, second] = new Set(served.map(({ name }) => name));
   if (second !== undefined) throw invalidArgument(`one command serves one service, not ${first} and ${second}: run another for ${second}`);
   const repeated = served.find(({ port }, at) => served.findIndex((one) => one.port === port) !== at);

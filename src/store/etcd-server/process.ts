@@ -33,7 +33,7 @@ export function findEtcd(): string {
   const path = findProgram(PROGRAM);
   if (path !== null) return path;
   throw unavailable(
-    `this host has no etcd: install it as in ${documentPath("high-availability.md")}. Weft starts its own, and doesn't touch a service that a package brings`,
+    `this host has no etcd: install it as in ${documentPath("high-availability.md")}. Weft starts its own, and doesn't touch the service that the package installs`,
   );
 }
 

@@ -51,7 +51,7 @@ it("shortens a warning that many sandboxes have, and names the command that show
   await weft("service create --network shop web");
   for (let n = 1; n <= 7; n++) await weft(`sandbox create --service web web-${n}`);
   const warnings = await status();
-  expect(warnings.slice(5)).toEqual(["2 more like this, of web-6, web-7: run `weft inspect web-6`"]);
+  expect(warnings.slice(5)).toEqual(["2 more like this, for web-6, web-7: run `weft inspect web-6`"]);
   expect(await warningsOf("inspect web-6")).toEqual([warnings[0]!.replace("web-1", "web-6")]);
 });
 

@@ -13,7 +13,7 @@ it.each([
   ["forward shop dns:53/udp", "only TCP can be forwarded"],
   ["forward shop db:5432 reports:5432", "port 5432 is named twice: choose another, as in 15432:reports:5432"],
   ["forward shop --serve web", 'invalid --serve "web": write SERVICE:PORT or SERVICE:PORT:LOCAL'],
-  ["forward shop web:5000 --serve web:5000", "port 5000 can't be both Weft's and that of the program"],
+  ["forward shop web:5000 --serve web:5000", "port 5000 can't be used both by Weft and by the program"],
   ["forward shop --serve web:80 --serve api:81", "one command serves one service, not web and api"],
   ["forward shop --serve web:80:1 --serve web:80:2", "--serve names web:80 twice"],
   ["forward shop --hosts", "--hosts prints a line for each forwarded name"],

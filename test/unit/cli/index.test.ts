@@ -730,7 +730,7 @@ describe("trace", () => {
     {
       argv: ["a", "10.1.0.3", "--mac", "01:00:00:00:00:01"],
       code: 1,
-      message: "invalid MAC address 01:00:00:00:00:01: it is a group address",
+      message: "invalid MAC address 01:00:00:00:00:01: it is a multicast address",
     },
   ])("refuses $argv", async ({ argv, code, message }) => {
     const result = await weft(["trace", ...argv]);

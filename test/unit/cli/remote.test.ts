@@ -60,7 +60,7 @@ describe("a host", () => {
   });
 
   it.each([[["ps"]], [["version"]], [["doctor"]], [["vm", "ls"]]])("needs ssh for %j", async (argv) => {
-    const stderr = "weft: there is no ssh in PATH, and other hosts are reached with it: install OpenSSH's client\n";
+    const stderr = "weft: ssh isn't in PATH, and Weft needs it to reach other hosts: install OpenSSH's client\n";
     expect(await cli(argv, { env: { WEFT_HOST: "db-1", PATH: "." } })).toMatchObject({ code: 1, stdout: "", stderr });
   });
 });

@@ -41,11 +41,11 @@ it.each([
   ["198.51.100", 0, /invalid advertised address "198.51.100"/],
   ["198.51.100.7:70000", 0, /invalid advertised address/],
   ["eth0", 0, /name eth0 has no address in DNS/],
-  ["vm", 0, /name vm leads to 127.0.1.1/],
-  ["224.0.0.1", 0, /isn't an address that other hosts can call/],
-  ["240.0.0.1", 0, /isn't an address that other hosts can call/],
+  ["vm", 0, /name vm resolves to 127.0.1.1/],
+  ["224.0.0.1", 0, /isn't an address that other hosts can connect to/],
+  ["240.0.0.1", 0, /isn't an address that other hosts can connect to/],
   ["2001:db8::7", 0, /no address of that family/],
-  ["", 14_500, /specify that with --advertise-address/],
+  ["", 14_500, /specify one with --advertise-address/],
   ["198.51.100.7", 65_536, /use a port from 1 to 65535/],
 ])("refuses %j with ESP port %i", async (text, espPort, message) => {
   await expect(read(text, espPort)).rejects.toMatchObject({ code: "INVALID_ARGUMENT", message: expect.stringMatching(message) });

@@ -79,8 +79,8 @@ describe("the cluster's authority", () => {
       { node: { name: "host3" }, remedy: "start it, or if it is gone for good, remove it with `weft node rm --force host3`" },
     ];
     for (const host of [a!, b!]) expect(authority(host)).toMatchObject({ former: [former], waiting });
-    expect(a!.cluster!.status().warnings).toEqual([expect.stringContaining("which waits for host3")]);
-    await expect(rotate()).rejects.toMatchObject({ code: "FORBIDDEN", message: expect.stringContaining("which waits for host3") });
+    expect(a!.cluster!.status().warnings).toEqual([expect.stringContaining("is waiting for host3")]);
+    await expect(rotate()).rejects.toMatchObject({ code: "FORBIDDEN", message: expect.stringContaining("is waiting for host3") });
     const etcd = { endpoints: ["https://192.0.2.99:2379"], authorityFile: "", certificateFile: "", keyFile: "" };
     await expect(world.finish("move", a!.cluster!.moveStore(etcd))).rejects.toThrow("is being replaced");
     // Another host may join meanwhile.
@@ -166,7 +166,7 @@ describe("the cluster's authority", () => {
 
   it("can be replaced only by the leader, while that has the list in a file", async () => {
     await expect(rotate(b!)).rejects.toMatchObject({ code: "FORBIDDEN", message: expect.stringMatching(/run the command on host1$/) });
-    await expect(rotate(c!)).rejects.toMatchObject({ code: "FORBIDDEN", message: expect.stringMatching(/use host1 or host2$/) });
+    await expect(rotate(c!)).rejects.toMatchObject({ code: "FORBIDDEN", message: expect.stringMatching(/on a manager: host1 or host2$/) });
     const etcd = { endpoints: ["https://192.0.2.99:2379"], authorityFile: "", certificateFile: "", keyFile: "" };
     await world.finish("move", a!.cluster!.moveStore(etcd));
     await expect(rotate()).rejects.toMatchObject({ code: "FORBIDDEN", message: expect.stringContaining("`weft cluster store move file`") });

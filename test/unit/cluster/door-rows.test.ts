@@ -67,7 +67,7 @@ describe("rows of doors", () => {
     await change(a!, SECRET, null, PAIR);
     await change(a!, "secret/account", null, "the account's key");
     const fetch = (): Promise<unknown> => world.finish("fetch", c!.cluster!.doorRows.fetch([SECRET, "secret/account"]));
-    await expect(fetch()).rejects.toThrow("runs no door, so it gets no keys");
+    await expect(fetch()).rejects.toThrow("runs no front door, so it gets no private keys");
     await world.finish("door", a!.cluster!.updateNode(c!.cluster!.self!.id, { labelsAdd: { "weft.door": "on" } }));
     expect(await fetch()).toEqual([PAIR, null]);
   });

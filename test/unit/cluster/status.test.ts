@@ -14,6 +14,6 @@ it("warns of a name only if another host has it", () => {
   const warnings = (name: string) => nameWarnings(replica, cluster.first.id, name);
   expect(warnings("a")).toEqual([]);
   expect(warnings("c")).toEqual([]);
-  expect(warnings("b")).toEqual([expect.stringMatching(/^this host is a in the cluster, because another host is named b: set /)]);
+  expect(warnings("b")).toEqual([expect.stringMatching(/^this host is named a in the cluster, because another host is named b: set /)]);
   expect(nameWarnings(replica, "unknown", "b")).toEqual([]);
 });

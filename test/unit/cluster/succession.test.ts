@@ -78,7 +78,10 @@ describe("managers", () => {
     while (!c!.controller!.state.networks.has(web.id)) await world.time.pass(COPIED_MS);
     await world.finish("remove", c!.controller!.removeNetwork(web.id));
     expect([names(a!), names(c!)]).toEqual([[], []]);
-    await expect(d!.cluster!.tokens()).rejects.toMatchObject({ code: "FORBIDDEN", message: expect.stringMatching(/use host1 or host2/) });
+    await expect(d!.cluster!.tokens()).rejects.toMatchObject({
+      code: "FORBIDDEN",
+      message: expect.stringMatching(/on a manager: host1 or host2/),
+    });
   });
 
   it("take over only if the one that serves doesn't answer, or by force", async () => {

@@ -67,7 +67,7 @@ it.each([LONG, LINES])("no host joins as %.20j, and it hears what helps", async 
 
 it("a host whose name can't be used says so", () => {
   expect(nameWarnings(cluster.manager.replica, node.id, "a b")).toEqual([
-    expect.stringContaining('this host is b in the cluster: this host can\'t be "a b"'),
+    expect.stringContaining('this host is named b in the cluster: this host can\'t be named "a b"'),
   ]);
   expect(nameWarnings(cluster.manager.replica, node.id, "b")).toEqual([]);
 });

@@ -297,7 +297,7 @@ describe("refusals change nothing", () => {
       "a group MAC",
       (c) => c.sandboxes.create({ networks: [{ network: "web", mac: "01:00:5e:00:00:01" }] }),
       "INVALID_ARGUMENT",
-      "group address",
+      "multicast address",
     ],
     [
       "a MAC in use",

@@ -71,7 +71,7 @@ it("waits for hosts that answer late, and names those that don't answer", async 
     create("free", "10.77.2.0/24"),
   ]);
   expect(controller.networks.inspect("free").warnings).toEqual([
-    "host c didn't answer in time whether 10.77.2.0/24 is free there: `weft status` on that host warns if it isn't",
+    "host c didn't confirm in time that 10.77.2.0/24 is free there: `weft status` on that host warns if it isn't",
   ]);
   // By then, a host that is up has tried the subnet.
   clock.now = new Date(Date.parse(clock.now) + 61_000).toISOString();

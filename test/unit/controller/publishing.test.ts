@@ -90,9 +90,9 @@ describe("ports of a sandbox", () => {
     expect(nat.relayed).toEqual(["tcp :::8080+1 -> 10.5.0.2:80", "udp ::1:81+1 -> 10.5.0.2:81", "tcp :::9000+256 -> 10.5.0.2:9000"]);
     expect(nat.reserved.filter((one) => one.includes("::"))).toEqual(["tcp :: 8080", "udp ::1 81", "tcp :: 9000"]);
     const warnings = () => bench.controller.sandboxes.warnings(bench.controller.sandboxes.inspect("a").sandbox);
-    expect(warnings()).toEqual([expect.stringMatching(/^\[::\]:300-600\/tcp is not published: .* at most 256 ports of one -p/)]);
+    expect(warnings()).toEqual([expect.stringMatching(/^\[::\]:300-600\/tcp is not published: .* at most 256 ports per -p/)]);
     for (const [spec, message] of [
-      ["[::]:1000-1256:1000-1256", "at most 256 ports of one -p"],
+      ["[::]:1000-1256:1000-1256", "at most 256 ports per -p"],
       ["[::]:1000:1000/sctp", "works only for TCP and UDP"],
     ] as const) {
       await expect(create("b", specs(spec), "old")).rejects.toThrow(message);

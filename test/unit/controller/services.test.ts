@@ -131,7 +131,7 @@ describe("a request", () => {
     const wrong = controller.sandboxes.create({ name: "a", service: "web", networks: [{ network: "back" }] });
     await expect(wrong).rejects.toThrow("sandbox a can't serve in service web: it isn't on a network of the service; connect it to shop");
     await expect(controller.sandboxes.create({ name: "a", service: "wep" })).rejects.toThrow("service wep not found; did you mean web?");
-    await expect(controller.sandboxes.create({ name: "a", serviceWeight: 3 })).rejects.toThrow("add the service");
+    await expect(controller.sandboxes.create({ name: "a", serviceWeight: 3 })).rejects.toThrow("specify the service");
     await controller.sandboxes.create({ name: "a", service: "web" });
     expect(controller.sandboxes.inspect("a").endpoints.map(({ network }) => network.name)).toEqual(["shop"]);
     await expect(controller.sandboxes.update("a", { availability: "off" })).rejects.toThrow(
@@ -213,7 +213,7 @@ describe("members", () => {
     const publish = [parsePortSpec("8000:80")];
     await controller.services.create({ name: "web", networks: [{ network: "closed" }], publish });
     const warnings = async (): Promise<readonly string[]> => (await controller.services.inspect("web")).warnings;
-    expect(await warnings()).toEqual([expect.stringMatching(/published ports of service web lead nowhere/)]);
+    expect(await warnings()).toEqual([expect.stringMatching(/published ports of service web are unreachable/)]);
     await controller.services.update("web", { networkAdd: [{ network: "shop" }], networkRemove: ["closed"] });
     expect(await warnings()).toEqual([]);
     // The default routes of these are by `back`, whose name sorts first. Weft only adds a return route in a namespace of its own.
@@ -222,7 +222,7 @@ describe("members", () => {
     const { sandbox } = await controller.sandboxes.create({ ...member, name: "a", namespacePath: "/run/netns/given" });
     expect(controller.sandboxes.warnings(sandbox)).toEqual(expect.arrayContaining([...(await warnings())]));
     expect(await warnings()).toEqual([
-      expect.stringMatching(/don't lead to sandbox a, .* network shop: connect it there with the highest --gw-priority/),
+      expect.stringMatching(/don't reach sandbox a, .* network shop: connect it there with the highest --gw-priority/),
     ]);
     expect(datapath.all("vips")).toHaveLength(2);
     expect(datapath.all("backends")).toHaveLength(1);
@@ -241,7 +241,7 @@ describe("members", () => {
     await controller.services.create({ name: "web", networks: [{ network: "wide" }], publish: [parsePortSpec("8000:80")] });
     const { sandbox } = await controller.sandboxes.create({ name: "a", service: "web", networks, namespacePath: "/run/netns/given" });
     const byIpv4 =
-      /don't lead to sandbox a over IPv4, because its IPv4 default route isn't through network wide: connect it there with the highest --gw-priority/;
+      /don't reach sandbox a over IPv4, because its IPv4 default route isn't through network wide: connect it there with the highest --gw-priority/;
     expect(await warnings()).toEqual([expect.stringMatching(byIpv4)]);
     expect(controller.sandboxes.warnings(sandbox)).toContainEqual(expect.stringMatching(byIpv4));
 

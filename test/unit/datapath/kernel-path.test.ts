@@ -60,7 +60,7 @@ it("is the engine in an unprivileged container, where no capability would help",
 
 it("is the engine without root", async () => {
   const { info, logged } = await opened(true, { load: refusal("EPERM", "asked"), isRootless: true });
-  expect(info).toEqual({ by: "engine", reason: "only root can load programs into the kernel" });
+  expect(info).toEqual({ by: "engine", reason: "only root can load BPF programs" });
   expect(logged).toEqual([]);
 });
 

@@ -80,7 +80,7 @@ it("warns of addresses that no range covers", async () => {
   // Earlier versions stored a range of their own.
   await report("198.51.100.64/28", SIX);
   expect(ranges().warnings()).toEqual([
-    expect.stringMatching(/^Weft uses 198\.51\.100\.254 .* network pi_lan, outside its ip_range 198\.51\.100\.64\/28: create/),
+    expect.stringMatching(/^Weft uses 198\.51\.100\.254 .* network pi_lan, outside its ip_range 198\.51\.100\.64\/28: recreate/),
   ]);
   expect(await vips("two")).toMatch(/^198\.51\.100\.79\//);
 });

@@ -87,7 +87,7 @@ describe("options of a network", () => {
   it.each([
     [{ encrypted: "true" }, /unknown option "encrypted" for driver bridge; it belongs to driver overlay/],
     [{ [MTU]: "1300" }, /network shop already exists with com\.docker\.network\.driver\.mtu=1500, not 1300: leave the option out/],
-    [{ "weft.driver": "overlay" }, /network shop of Weft has the driver bridge, not overlay: leave the option weft\.driver out/],
+    [{ "weft.driver": "overlay" }, /Weft network shop has the driver bridge, not overlay: leave the option weft\.driver out/],
     [{ "com.docker.network.bridge.host_binding_ipv4": "127.0.0.1" }, /has no effect.*`docker run -p 127\.0\.0\.1:8080:80`/],
     [{ [MTU]: "1500", "weft.driver": "bridge" }, null],
   ])("that exists: %j", async (options, refused) => {
@@ -175,7 +175,7 @@ describe("options of endpoints and pools", () => {
     const Options = { RequestAddressType: "com.docker.network.gateway" };
     expect(await ipam.requestAddress({ PoolID, Address: "10.1.0.1", Options })).toMatchObject({ Address: "10.1.0.1/24" });
     await expect(ipam.requestAddress({ PoolID, Address: "10.1.0.9", Options })).rejects.toThrow(
-      "network shop of Weft has the gateway 10.1.0.1, not 10.1.0.9: leave --gateway out",
+      "Weft network shop has the gateway 10.1.0.1, not 10.1.0.9: leave --gateway out",
     );
   });
 });
@@ -185,7 +185,7 @@ it("lets a container join by one of two networks that lead to the same one", asy
   await join("13", "/c", { Address: "10.1.0.9/24" });
   const second = { NetworkID: idOf("2"), EndpointID: idOf("4") };
   await expect(join("24", "/c", { Address: "10.1.0.10/24" })).rejects.toThrow(
-    /container docker-333333333333 is already on network shop of Weft, through another network of docker: connect it to only one of the two/,
+    /container docker-333333333333 is already on Weft network shop, through another docker network: connect it to only one of the two/,
   );
   // Docker takes back what has failed.
   await driver.leave(second);
@@ -283,7 +283,7 @@ describe("addresses", () => {
 
   it("are Weft's on a network of Weft's", async () => {
     await expect(lead("a", {}, { AddressSpace: "LocalDefault" })).rejects.toThrow(
-      /Docker can't choose addresses on network shop of Weft.*: run `docker network create -d weft --ipam-driver weft/,
+      /Docker can't choose addresses on Weft network shop.*: run `docker network create -d weft --ipam-driver weft/,
     );
   });
 });
@@ -336,7 +336,7 @@ describe("a network of Docker alone", () => {
     await bench.controller.sandboxes.create({ name: "ledger", networks: [{ network: "docker-aaaaaaaaaaaa" }] });
     expect(await driver.deleteNetwork({ NetworkID: idOf("a") })).toEqual({});
     await expect(up("b")).rejects.toThrow(
-      /network docker-aaaaaaaaaaaa of Weft uses it\. Docker removed that network, but ledger still .*`weft network rm docker-aaaaaaaaaaaa`/,
+      /Weft network docker-aaaaaaaaaaaa uses it\. Docker removed that network, but ledger still .*`weft network rm docker-aaaaaaaaaaaa`/,
     );
     await bench.controller.sandboxes.remove("ledger", true);
     await up("c");
@@ -345,7 +345,7 @@ describe("a network of Docker alone", () => {
 
   it("says which subnet is free, and which other drivers there are", async () => {
     expect(await createAsAdvised({}, [{ Pool: "10.1.0.0/16" }])).toMatch(
-      /can't have 10\.1\.0\.0\/16, because network shop of Weft uses it: .*-o weft\.network=shop .*, or choose another subnet, as in `--subnet 10\./,
+      /can't use 10\.1\.0\.0\/16, because Weft network shop uses it: .*-o weft\.network=shop .*, or choose another subnet, as in `--subnet 10\./,
     );
     expect(await createAsAdvised({ "weft.driver": "bridge" }, [{ Pool: "10.1.0.0/16" }])).toMatch(/as in `--subnet 172\./);
     expect(await createAsAdvised({}, [{ Pool: "fd01::/64" }], IPV6)).toMatch(/as in `--subnet fd/);

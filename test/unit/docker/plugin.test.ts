@@ -39,7 +39,7 @@ it("says what it is, and what it doesn't have", async () => {
   expect((await send("/NetworkDriver.AllocateNetwork", "{}")).status).toBe(404);
   expect((await send("/toString", "{}")).status).toBe(404);
   expect((await send("/NetworkDriver.Join", "{")).answer.Err).toMatch(/the request isn't JSON/);
-  expect((await send("/NetworkDriver.Join", "")).answer.Err).toMatch(/repeated its request without the contents: try again/);
+  expect((await send("/NetworkDriver.Join", "")).answer.Err).toMatch(/retried the request without its body: try again/);
 });
 
 it.each([
@@ -109,7 +109,7 @@ it("answers what needs no state before Weft has started, and then the rest", asy
 
 it("gives addresses of Weft's networks, each once", async () => {
   expect((await ask("IpamDriver.RequestPool", { Options: {} })).Error).toMatch(
-    /none is specified: run `docker network create -d weft --ipam-driver weft.* write "external: true"/,
+    /none is specified: run `docker network create -d weft --ipam-driver weft.* mark the network "external: true"/,
   );
   expect((await ask("IpamDriver.RequestPool", { ...POOL, Pool: "10.9.0.0/24" })).Error).toMatch(
     /has the subnets 10\.1\.0\.0\/29: leave --subnet out/,
@@ -328,7 +328,7 @@ it("leaves to Docker what Docker does", async () => {
   await expect.poll(() => sandboxes()[0]?.sandbox.name).toBe("web");
   const { controller } = bench;
   await expect(controller.sandboxes.remove("web", true)).rejects.toThrow(
-    "sandbox web is a container of docker: remove it with `docker rm -f web`",
+    "sandbox web is a docker container: remove it with `docker rm -f web`",
   );
   await expect(controller.sandboxes.stop("web", {})).rejects.toThrow("`docker stop web`");
   await expect(controller.sandboxes.rename("web", "other")).rejects.toThrow("`docker rename web NAME`");
@@ -339,7 +339,7 @@ it("leaves to Docker what Docker does", async () => {
 it("follows a container from its creation to its end", async () => {
   const wrong = { ...SHOP, IPv4Data: [{ Pool: "172.18.0.0/16" }] };
   expect((await ask("NetworkDriver.CreateNetwork", wrong)).Err).toMatch(
-    /network shop of Weft has 10\.1\.0\.0\/29.*, but Docker chose 172\.18/,
+    /Weft network shop has 10\.1\.0\.0\/29.*, but Docker chose 172\.18/,
   );
   await twice("NetworkDriver.CreateNetwork", SHOP);
   const { PoolID } = await ask("IpamDriver.RequestPool", POOL);
@@ -381,7 +381,7 @@ it("takes tasks of Docker's swarm on networks of the cluster alone, and gives th
   const create = async (options: object) =>
     (await ask("NetworkDriver.CreateNetwork", { ...SHOP, NetworkID, Options: { "com.docker.network.generic": options } })).Err;
   expect(await create({})).toMatch(/run `docker network create --config-only --ipam-driver weft:swarm .* shop-config` on each node/);
-  expect(await create({ "weft.network": "shop" })).toMatch(/network shop of Weft exists only on this host.*`weft cluster join`/);
+  expect(await create({ "weft.network": "shop" })).toMatch(/Weft network shop exists only on this host.*`weft cluster join`/);
   const { network } = bench.controller.networks.inspect("shop");
   expect(() => checkShared({ ...network, cluster: true }, 7946)).toThrow(/Weft uses port 7946 .* with cluster\.port/);
   expect(() => checkShared({ ...network, cluster: true }, 7956)).not.toThrow();

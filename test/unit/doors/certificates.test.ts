@@ -71,7 +71,9 @@ describe("a user's own certificate", () => {
     expect(issuers("a.example.com", "*.example.com", "example.com", "b.a.example.com")).toEqual(["wide", "wide", undefined, undefined]);
     await store("two", "DNS:a.example.com,DNS:b.example.com", 3);
     expect([rows().held.length, ...issuers("a.example.com", "c.example.com")]).toEqual([2, "two", "wide"]);
-    expect(() => renew(rows(), ["a.example.com"], new Set(["a.example.com"]))).toThrow("Weft gets no certificate for a.example.com");
+    expect(() => renew(rows(), ["a.example.com"], new Set(["a.example.com"]))).toThrow(
+      "Weft doesn't request certificates for a.example.com",
+    );
     await own.change(removeOwn(rows(), "*.example.com"));
     expect([own.list("secret/").size, ...issuers("c.example.com")]).toEqual([1, undefined]);
   });

@@ -84,7 +84,7 @@ describe("the issuer", () => {
     await pass(60 * MINUTE_MS, MINUTE_MS);
     expect(asked).toEqual([0, 1, 5, 21, 85]);
     expect(certificates().orderOf(NAME).problem).toBe(
-      "acme.example gave no certificate: wrong answer. Weft asks again at 2027-01-01 05:41 UTC",
+      "acme.example didn't issue a certificate: wrong answer. Weft retries at 2027-01-01 05:41 UTC",
     );
   });
 
@@ -211,13 +211,13 @@ describe("what would make a challenge fail", () => {
     ["10.0.0.1", PUBLIC, { kind: "door" }, null],
     ["10.0.0.1", PUBLIC, { kind: "silent" }, null],
     [PUBLIC, OTHER_PUBLIC, { kind: "silent" }, `point it to a host of this cluster (${PUBLIC})`],
-    ["10.0.0.1", "10.9.9.9", { kind: "silent" }, "leads to 10.9.9.9, which isn't a host of this cluster"],
+    ["10.0.0.1", "10.9.9.9", { kind: "silent" }, "resolves to 10.9.9.9, which isn't a host of this cluster"],
     ["10.0.0.1", PUBLIC, { kind: "other", server: "" }, "which isn't a host of this cluster"],
     ["10.0.0.1", "10.0.0.1", { kind: "other", server: "nginx" }, "10.0.0.1:80 (host a) answers for shop.example.com with nginx"],
     ["10.0.0.1", PUBLIC, { kind: "redirect" }, `${PUBLIC}:80 redirects the challenge for shop.example.com to HTTPS`],
     ["10.0.0.1", "10.0.0.1", { kind: "silent" }, "doesn't answer: open port 80 in its firewall"],
     ["10.0.0.1", "10.0.0.1", { kind: "refused" }, "refuses connections: open port 80"],
-    ["10.0.0.1", "10.0.0.2", { kind: "silent" }, "host b is down, and 10.0.0.2 is still in the DNS of shop.example.com"],
+    ["10.0.0.1", "10.0.0.2", { kind: "silent" }, "host b is down, and shop.example.com still resolves to 10.0.0.2"],
   ])("host at %s, DNS has %s, which is %j", (own, address, reply, text) => {
     expect(whyUnreachableIn(NAME, new Map([[address, reply]]), hosts(own))).toEqual(text && expect.stringContaining(text));
   });
@@ -237,7 +237,7 @@ describe("what would make a challenge fail", () => {
     [PUBLIC, { kind: "other", server: "nginx" }, `${PUBLIC}:80 (host home) answers for shop.example.com with nginx`],
     [OTHER_PUBLIC, { kind: "silent" }, "(host vm) doesn't answer: open port 80 in its firewall, and in the router or security group"],
     ["100.0.0.3", { kind: "silent" }, `point it to a host of this cluster (${PUBLIC}, ${OTHER_PUBLIC}), or`],
-    ["100.0.0.3", { kind: "refused" }, "A CNAME record for home.example.net"],
+    ["100.0.0.3", { kind: "refused" }, "a CNAME record that points to home.example.net"],
   ])("hosts behind NATs, DNS has %s, which is %j", (address, reply, text) => {
     const known = clusterHosts(behindNats, undefined);
     expect(whyUnreachableIn(NAME, new Map([[address, reply]]), known)).toEqual(text && expect.stringContaining(text));

@@ -52,13 +52,13 @@ it.each([
   ["10.2.0.2", "10.2.0.2 is the address of far, and api and far share no network"],
   ["10.1.0.253", "10.1.0.253 is host db-2 itself: use `host:db-2` for all of its sandboxes"],
   ["10.1.0.77", "no sandbox has the address 10.1.0.77 on network shop"],
-  ["127.0.0.53", "127.0.0.53 leads a sandbox to itself"],
-  ["::1", "::1 leads a sandbox to itself"],
+  ["127.0.0.53", "127.0.0.53 is a loopback address"],
+  ["::1", "::1 is a loopback address"],
   ["0.0.0.0", "0.0.0.0 isn't the address of a machine"],
   ["::", ":: isn't the address of a machine"],
   ["255.255.255.255", "255.255.255.255 has many receivers"],
   ["ff02::1", "ff02::1 has many receivers"],
-  ["fe80::1", "fe80::1 is only valid on its link"],
+  ["fe80::1", "fe80::1 is a link-local address, which is only valid on one link"],
   ["example.com", "For machines outside, use their addresses, such as 192.0.2.7"],
 ])("refuses %s, which selects nobody", (to, text) => {
   expect(() => checkEnds(fault("api", to), ALL, ADDRESSES)).toThrow(text);

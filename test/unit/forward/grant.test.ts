@@ -66,8 +66,8 @@ describe("a key", () => {
     [`${KEY}\n${KEY}`, "it has 2 lines"],
     [`${KEY} x\r${KEY}`, "it has 2 lines"],
     ["", "it has 0 lines"],
-    [KEY.slice(0, -4), "isn't a whole ssh-ed25519 key"],
-    [KEY.replace("ssh-ed25519", "ssh-rsa"), "isn't a whole ssh-rsa key"],
+    [KEY.slice(0, -4), "isn't a complete ssh-ed25519 key"],
+    [KEY.replace("ssh-ed25519", "ssh-rsa"), "isn't a complete ssh-rsa key"],
   ])("%j is refused", (text, message) => {
     expect(() => publicKey(text, "anna.pub")).toThrow(message);
   });

@@ -120,7 +120,7 @@ describe("a connection", () => {
   it.each([
     ["db", "db:1 refused the connection: `weft policy explain anna db:1` on db-1 may say why"],
     ["nosuch", "network shop has no running sandbox or service called nosuch"],
-    ["127.0.0.1", "127.0.0.1:1 is an address, and a grant only reaches names: use that of a sandbox or service"],
+    ["127.0.0.1", "127.0.0.1:1 is an address, and a grant only reaches names: use the name of a sandbox or service"],
   ])("to %s that fails is reset, and reported once", async (name, line) => {
     const rig = await ForwardRig.start();
     const port = await rig.forward(1, name);

@@ -92,7 +92,7 @@ it("reports a failure, and calls again", async () => {
   host.follow(["links"], "the host's interfaces", work);
   await pass(5100);
   expect(calls).toBe(2);
-  expect(said).toEqual(["cannot follow the host's interfaces: the interface is gone"]);
+  expect(said).toEqual(["cannot monitor the host's interfaces: the interface is gone"]);
 });
 
 it("sees another name, and resolv.conf that is written, replaced, removed, and led elsewhere", async () => {

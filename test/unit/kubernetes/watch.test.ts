@@ -215,5 +215,5 @@ it("leaves out what has no name", async () => {
   api.put("nodes", { metadata: { name: "" } });
   api.put("nodes", { metadata: { name: "a" } });
   await until(() => watch.objects.nodes.has("a"));
-  expect([[...watch.objects.nodes.keys()], warnings]).toEqual([["a"], ["ignoring an object of Kubernetes that can't be read"]]);
+  expect([[...watch.objects.nodes.keys()], warnings]).toEqual([["a"], ["ignoring a Kubernetes object that can't be read"]]);
 });

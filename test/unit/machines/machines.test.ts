@@ -115,7 +115,7 @@ describe("the address service", () => {
     await open({ mac: "02:00:00:00:00:77" });
     sockets.arrive(DISCOVER, DISCOVER);
     expect(sockets.sent).not.toContain("offer");
-    expect(log).toEqual(["warn: a virtual machine requests addresses with an unexpected MAC: set the expected MAC on its network card"]);
+    expect(log).toEqual(["warn: a virtual machine requests addresses with an unexpected MAC: set the expected MAC on its NIC"]);
   });
 
   it("warns once if another station has the machine's address", async () => {

@@ -29,7 +29,7 @@ it("holds no more than half of the files that may be open, and says what to do",
   const ports = holding(6);
   for (const last of [1, 2, 3]) ports.reserve(at(last));
   expect(() => ports.reserve(at(4))).toThrow(
-    /failed to bind host port 127\.9\.9\.4:9\/tcp: the daemon already reserves 3 ports, half of the files that it can open: publish a range/,
+    /failed to bind host port 127\.9\.9\.4:9\/tcp: the daemon already reserves 3 ports, half of its open file limit: publish a port range/,
   );
   ports.reserve(at(4, 2)); // ranges are not held
   ports.reserve(at(3)); // it has that one

@@ -170,8 +170,8 @@ describe("MACs", () => {
     ["02:00", "use six bytes"],
     ["02:42:0a:00:00:5", "use six bytes"],
     ["02:42-0a:00:00:05", "use six bytes"],
-    ["01:00:5e:00:00:01", "group address"],
-    ["ff:ff:ff:ff:ff:ff", "group address"],
+    ["01:00:5e:00:00:01", "multicast address"],
+    ["ff:ff:ff:ff:ff:ff", "multicast address"],
     ["00:00:00:00:00:00", "all bytes are zero"],
     ["", "use six bytes"],
   ])("refuses %s: %s", (text, reason) => expect(() => parseMac(text)).toThrow(reason));

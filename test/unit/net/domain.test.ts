@@ -31,7 +31,7 @@ describe("the value of --domain", () => {
   it.each([
     ["", "write NAME[/PATH]"],
     ["port=80", "write NAME[/PATH]"],
-    ["wiki", "add an ending, as in wiki.example.com or wiki.internal"],
+    ["wiki", "use a fully qualified name, such as wiki.example.com or wiki.internal"],
     ["shop.example.com:8080", "write shop.example.com,port=8080"],
     ["192.0.2.1", "use a name instead of an address"],
     ["2001:db8::1", "use a name instead of an address"],
@@ -111,7 +111,7 @@ describe("services with domains", () => {
   });
 
   it.each([
-    [["create", "--network", "shop", "--domain", "SHOP.example.com/", "api"], "shop.example.com already leads to service web"],
+    [["create", "--network", "shop", "--domain", "SHOP.example.com/", "api"], "shop.example.com already routes to service web"],
     [["create", "--network", "shop", "--domain", "a.example.com,a.example.com", "api"], "domain a.example.com is specified twice"],
     [["create", "--network", "shop", "--endpoint-mode", "dnsrr", "--domain", "a.example.com", "api"], "use mode vip"],
     [["create", "--network", "shop", "--auth", "web", "api"], "service api has no domain, and --password and --auth only protect domains"],
@@ -137,7 +137,7 @@ describe("services with domains", () => {
     await weft("service", "rm", "login");
     expect(await inspected("web")).toMatchObject({
       Auth: "http://login:4180/verify",
-      Warnings: [expect.stringContaining("let nobody in")],
+      Warnings: [expect.stringContaining("reject all requests")],
     });
   });
 
@@ -147,7 +147,7 @@ describe("services with domains", () => {
   });
 
   it.each([
-    ["password", "shop.example.com/login", [], "shop.example.com/login leads to service api without the password of shop.example.com"],
+    ["password", "shop.example.com/login", [], "shop.example.com/login routes to service api without the password of shop.example.com"],
     ["password", "a.example.org/login", [], "without the password of *.example.org"],
     ["password", "shop.example.com/login", ["--auth", "web"], "browsers send it that password"],
     ["login", "shop.example.com/login", [], "without the login of shop.example.com"],
@@ -170,7 +170,7 @@ describe("services with domains", () => {
   it("keep other sandboxes out of the front door, and the front door out of their names", async () => {
     await weft("network", "create", "doors");
     await expect(api.controller.doors.openService(false)).rejects.toThrow(
-      "domains need a network named doors, and one of yours has this name",
+      "domains need a network named doors, but you already have one with this name",
     );
     await weft("network", "rm", "doors");
     await api.controller.doors.openService(false);

@@ -84,7 +84,9 @@ describe("with Docker", () => {
     await runInDoubt({ app: "db", maintainer: "someone" });
     expect([allows("web", "box"), allows("stranger", "box")]).toEqual([true, false]);
     expect(bench.controller.policies.list("shop")[0]!.closes).toEqual(["box"]);
-    expect(bench.controller.warnings()).toEqual([expect.stringMatching(/^labels of container box grant nothing.*: app; create/)]);
+    expect(bench.controller.warnings()).toEqual([
+      expect.stringMatching(/^labels of container box can restrict it but grant it nothing.*: app; recreate/),
+    ]);
   });
 
   it("limit where it connects", async () => {

@@ -325,7 +325,9 @@ it("leaves each sandbox its share: one with ever new addresses loses those of lo
   const late = async (): Promise<void> => {
     for (let n = 500; n < 600; n++) await look(n);
   };
-  await expect(late()).rejects.toThrow("sandbox box has connections to all the addresses that it can open by name: allow subnets instead");
+  await expect(late()).rejects.toThrow(
+    "sandbox box has reached its limit of addresses allowed through DNS names, and all are in use: allow subnets instead",
+  );
   expect(controller.limits.refused("box").wanted).toEqual([expect.objectContaining({ by: "its share of open addresses", count: 1 })]);
   await controller.limits.lookup(sandbox.id)!.open("github.com", ["192.0.2.9"], false);
   expect(controller.warnings()).toEqual([]);

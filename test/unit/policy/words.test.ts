@@ -39,7 +39,7 @@ describe.each(LISTS)("%s", (list) => {
 
   it.each([
     ["any", /use internet/],
-    ["all:443", /leave the list out/],
+    ["all:443", /omit the allowlist/],
     ["*", /use internet/],
     ["0.0.0.0", /use internet/],
     ["[::]:80", /use internet/],
@@ -90,7 +90,7 @@ it("networks and sandboxes store their lists in words that hosts of earlier vers
   expect(stored).toEqual({ "weft.egress": "github.com,pypi.org", "weft.ingress": "internet:443" });
   const { sandbox } = await controller.sandboxes.create({ name: "a", networks: [{ network: "lab" }], egress: ["github.com\npypi.org"] });
   expect(sandbox.egress).toEqual(["github.com", "pypi.org"]);
-  await expect(controller.networks.create({ name: "open", options: { "weft.egress": "any" } })).rejects.toThrow(/leave the list out/);
+  await expect(controller.networks.create({ name: "open", options: { "weft.egress": "any" } })).rejects.toThrow(/omit the allowlist/);
   await expect(controller.sandboxes.update("a", { ingress: ["localhost"] })).rejects.toThrow(/its gateway/);
 });
 

@@ -67,17 +67,17 @@ describe("fetchAuthority", () => {
 
   it("refuses another cluster", async () => {
     const port = await serve(identity(other));
-    await expect(greet(port)).rejects.toThrow(`127.0.0.1:${port} belongs to another cluster than the token: check the address`);
+    await expect(greet(port)).rejects.toThrow(`127.0.0.1:${port} belongs to a different cluster than the token: check the address`);
   });
 
   it("refuses a server that shows the authority without being certified by it", async () => {
     const port = await serve({ ...identity(other), authority: cluster.certificate });
-    await expect(greet(port)).rejects.toThrow("belongs to another cluster");
+    await expect(greet(port)).rejects.toThrow("belongs to a different cluster");
   });
 
   it("refuses a certificate that names the authority as its issuer, but has another key's signature", async () => {
     const port = await serve(identity({ certificate: cluster.certificate, key: other.key }));
-    await expect(greet(port)).rejects.toThrow("belongs to another cluster");
+    await expect(greet(port)).rejects.toThrow("belongs to a different cluster");
   });
 
   it("names a worker", async () => {

@@ -75,7 +75,7 @@ function report(context: Context, sandbox: SandboxRecord, reason: string): void 
   if (context.warnings.get(labelWarning(id)) === warning) return;
   context.warnings.set(labelWarning(id), warning);
   const service = serviceNameOf(sandbox);
-  context.log("warn", "a container can't have the service in its labels", { sandbox: name, service, reason });
+  context.log("warn", "cannot set up the service that a container's labels define", { sandbox: name, service, reason });
   context.memberEvents.report("refuse", id, { name, service, serviceId: serviceNamed(context, service)?.id ?? "", reason });
 }
 
@@ -214,7 +214,7 @@ async function withFreeDomains<T>(
     const kept = held.find((one) => !isAmong(free, one));
     if (kept === undefined) continue;
     throw alreadyExists(
-      `${domainText(kept)} already leads to service ${service.name}: add a path, or join that service with the label ${SERVICE_LABEL}=${service.name}`,
+      `${domainText(kept)} already routes to service ${service.name}: add a path, or join that service with the label ${SERVICE_LABEL}=${service.name}`,
     );
   }
   const move = async (): Promise<T> => {

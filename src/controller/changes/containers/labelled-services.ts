@@ -56,7 +56,7 @@ async function expire(context: Context, service: ServiceRecord): Promise<void> {
   } catch (error) {
     if (!(error instanceof WeftError)) throw error;
     // Another manager may have been faster.
-    context.log("info", "cannot remove what labels no longer ask for: retrying", { service: service.name, reason: error.message });
+    context.log("info", "cannot clean up after removed labels: retrying", { service: service.name, reason: error.message });
   }
 }
 

@@ -68,7 +68,7 @@ async function attachHeld(context: Context, request: ContainerRequest): Promise<
     const present = context.state.endpointsOfSandbox(sandbox.id).find(({ networkId }) => networkId === planned.network.id);
     if (present?.guest !== undefined && !hasAddresses(present, attach)) {
       throw forbidden(
-        `container ${sandbox.name} is already on network ${planned.network.name} of Weft, through another network of ${engine}: connect it to only one of the two`,
+        `container ${sandbox.name} is already on Weft network ${planned.network.name}, through another ${engine} network: connect it to only one of the two`,
       );
     }
     if (present?.guest !== undefined) {

@@ -47,7 +47,7 @@ export async function requestFromPools(
       const holder = wanted === null ? null : holderOf(context, id, wanted);
       if (holder === null) continue;
       throw addressInUse(
-        `Address already in use: ${wanted} on network ${name} is taken by ${holder}; choose another or leave it out to have one chosen`,
+        `Address already in use: ${wanted} on network ${name} is taken by ${holder}; choose another, or omit it to get a free one`,
       );
     }
     throw error;
@@ -69,7 +69,7 @@ function refuseElsewhere(
       `${wanted} is in ${first}/${length}, the range of host ${cluster?.node(node)?.name ?? node} on network ${network.name}: choose an address in ${own}, or create the sandbox on that host`,
     );
   }
-  throw invalidArgument(`${wanted} is in none of this host's ranges on network ${network.name}: choose an address in ${own}`);
+  throw invalidArgument(`${wanted} is outside this host's ranges on network ${network.name}: choose an address in ${own}`);
 }
 
 /**

@@ -99,7 +99,7 @@ export async function reserveLeased(
     await dhcp!.release(station, leased, isInUse);
     if (!isInUse) throw error;
     throw addressInUse(
-      `DHCP server ${leased.server} has chosen ${address}, which network ${network.name} uses already: try again, and keep --ip-range apart from the server's range`,
+      `DHCP server ${leased.server} assigned ${address}, which network ${network.name} already uses: try again, and keep --ip-range outside the server's pool`,
     );
   }
 }

@@ -15,7 +15,7 @@ export async function moveDisplacedHost(context: Context, id: Id): Promise<void>
     const network = state.networks.get(id);
     if (network?.host === undefined || !isDisplaced(context, network)) return null;
     const { host } = network;
-    log("warn", "another host uses this one's address on a network: choosing a new address", {
+    log("warn", "another host uses this host's address on a network: choosing a new address", {
       network: network.name,
       lost: host.ipv4 ?? host.ipv6,
     });

@@ -58,12 +58,12 @@ export async function besideDocker(
     const { name, ipam } = network;
     if (ipam.some(({ subnet, ipRange }) => ipRange === unknownRange(subnet))) {
       throw unavailable(
-        `Weft doesn't know which addresses of the LAN it may use on network ${name}, because Docker hasn't reported the ip_range yet: try again when Docker runs, and check the setting docker.api`,
+        `Weft doesn't know which addresses of the LAN it may use on network ${name}, because Docker hasn't reported the ip_range yet: try again when Docker is running, and check the setting docker.api`,
       );
     }
     const ranges = ipam.map(({ subnet, ipRange }) => ipRange ?? subnet).join(" and ");
     throw exhausted(
-      `network ${name} has no free address in ${ranges}, and Weft takes no others on a LAN: create Docker's network again with a larger ip_range (--ip-range). Each service needs an address, and so does the door`,
+      `network ${name} has no free address in ${ranges}, and on a LAN Weft stays within that range: recreate the Docker network with a larger ip_range (--ip-range). Each service needs an address, and so does the front door`,
     );
   }
 }

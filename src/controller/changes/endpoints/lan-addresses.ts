@@ -110,7 +110,7 @@ export async function refuseUsed(context: LanContext, network: NetworkRecord, re
     throw inUse(
       network,
       used,
-      "give the container another with --ip or --ip6, or create the network with an --ip-range that no other machine uses",
+      "give the container another address with --ip or --ip6, or create the network with an --ip-range that no other machine uses",
     );
 }
 

@@ -89,7 +89,7 @@ export async function removeSandbox(context: Context, reference: string, force: 
 function refuseSleeper({ name, asleep, machine }: SandboxRecord): void {
   if (asleep === undefined || machine !== undefined) return;
   throw forbidden(
-    `cannot remove sandbox "${name}": it is asleep until a client calls its service: run \`weft stop ${name}\` first, or force remove (-f)`,
+    `cannot remove sandbox "${name}": it is asleep until a client connects to its service: run \`weft stop ${name}\` first, or force remove (-f)`,
   );
 }
 

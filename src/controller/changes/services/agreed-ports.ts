@@ -165,7 +165,7 @@ function refuseNobodys(wishes: readonly Wish[], answers: readonly Answer[]): voi
   )?.port;
   if (nobodys === undefined) return;
   throw addressInUse(
-    `failed to bind host port ${textOf(nobodys)}: none of the hosts that answer has this address: use the address of a host, or none for all hosts. Behind a NAT, as in a cloud, that is the private address`,
+    `failed to bind host port ${textOf(nobodys)}: no reachable host has this address: use a host's address, or omit it to publish on all hosts. Behind a NAT, as in a cloud, use the private address`,
   );
 }
 

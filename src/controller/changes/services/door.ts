@@ -63,7 +63,7 @@ export async function checkDoorService(context: Context, isShared: boolean, plac
   if (state.serviceByName(DOOR) !== undefined || refusals.some(({ refused }) => refused.length === 0)) return;
   const reasons = refusals.map(({ host, refused }) => `${isShared ? `host ${host}: ` : ""}port ${refused[0]}`);
   throw addressInUse(
-    `domains need ports ${place.httpPort} and ${place.httpsPort}${isShared ? " on at least one host" : ""}: ${reasons.join("; ")}. The settings door.httpPort, door.httpsPort and door.addresses move the door`,
+    `domains need ports ${place.httpPort} and ${place.httpsPort}${isShared ? " on at least one host" : ""}: ${reasons.join("; ")}. To move the front door, set door.httpPort, door.httpsPort or door.addresses`,
   );
 }
 
@@ -80,7 +80,7 @@ function refuseTakenNames({ state }: Context): void {
   ] as const) {
     if (other === undefined || isDoor(other)) continue;
     throw alreadyExists(
-      `domains need a ${kind} named ${other.name}, and one of yours has this name: create that one again with another name`,
+      `domains need a ${kind} named ${other.name}, but you already have one with this name: recreate yours with another name`,
     );
   }
 }

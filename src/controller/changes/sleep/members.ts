@@ -115,7 +115,7 @@ async function wakeSandbox(context: Context, id: Id, by: string, called: Readonl
   const failure = await awaitListening(context, started, called, () => context.programs!.alive(started.program!.process!));
   await withSandbox(context, id, async (sandbox) => {
     if (sandbox.asleep === undefined) return;
-    if (failure === "ended") return await failed(context, sandbox, `was woken, but its program has ended: ${outputAdvice(sandbox)}`);
+    if (failure === "ended") return await failed(context, sandbox, `was woken, but its program exited: ${outputAdvice(sandbox)}`);
     if (failure !== null) warnWhileLate(context, sandbox, id, failure);
     sleeperOf(context, sandbox).confirm?.(sandbox);
     await store(context, sandbox, null);
@@ -183,7 +183,10 @@ export async function unansweredClient({ namespaces, log }: Context, sandbox: Sa
   try {
     return (await namespaces.unansweredClients(sandbox.namespacePath)).find(({ ageMs }) => ageMs < ANSWER_MS)?.client ?? null;
   } catch (error) {
-    log("warn", "cannot tell whether clients wait for a member's answer", { sandbox: sandbox.name, error: (error as Error).message });
+    log("warn", "cannot tell whether clients are waiting for a member's response", {
+      sandbox: sandbox.name,
+      error: (error as Error).message,
+    });
     return null;
   }
 }

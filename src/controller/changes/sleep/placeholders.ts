@@ -78,7 +78,7 @@ function placeOf(context: Context, placeholder: Id): SleeperPlace | null {
       await removePlaceholder(context, id);
       throw error;
     }
-    context.log("info", "a new container sleeps in the place of a removed one", { sandbox: container.name });
+    context.log("info", "a new container has replaced a sleeping one that was removed", { sandbox: container.name });
   };
   return { name: former.name, networks, lent: asleep.lent ?? [], service: () => serviceOf(context, { service }), take };
 }

@@ -112,7 +112,7 @@ export function warnWhileLate(context: Context, sandbox: SandboxRecord, awake: I
   if (service?.sleep === undefined) return;
   const timeoutMs = service.sleep.wakeTimeoutMs;
   const option = sandbox.asleep!.container === undefined ? "--wake-timeout" : "--wake-timeout or the label weft.wake-timeout";
-  const late = `didn't listen at ${missing.join(", ")} within ${timeoutMs / 1000} s`;
+  const late = `didn't listen on ${missing.join(", ")} within ${timeoutMs / 1000} s`;
   warn(context, sandbox, `was woken, but ${late}: ${outputAdvice(sandbox)}. If it needs longer, raise ${option}`, awake);
   const [text, sinceMs] = [warnings.get(sleepWarning(awake)), systemClock.monotonicMs() - timeoutMs];
   const stands = (): boolean => warnings.get(sleepWarning(awake)) === text;
@@ -121,9 +121,9 @@ export function warnWhileLate(context: Context, sandbox: SandboxRecord, awake: I
     if (!stands()) return;
     warnings.delete(sleepWarning(awake));
     const seconds = Math.ceil((systemClock.monotonicMs() - sinceMs) / 1000);
-    log("warn", "a member of a service has needed longer to start than its --wake-timeout", { service: service.name, seconds });
+    log("warn", "a member of a service took longer to start than its --wake-timeout", { service: service.name, seconds });
   };
-  follow().catch((error: Error) => log("error", "cannot follow a member that starts", { error: error.message }));
+  follow().catch((error: Error) => log("error", "cannot monitor a starting member", { error: error.message }));
 }
 
 /**
@@ -134,7 +134,7 @@ export async function sleepOn(context: Context, sandbox: SandboxRecord, what: st
   const { wokenBy: _, ...asleep } = sandbox.asleep!;
   if (asleep.way !== "stop" || serviceOf(context, sandbox)?.sleep === undefined) return false;
   if ((await sleeperOf(context, sandbox).reset?.(sandbox)) === false) return false;
-  warn(context, sandbox, `${what}. Later clients start it again`);
+  warn(context, sandbox, `${what}. The next client starts it again`);
   const end = context.members.failedToWake(sandbox.id, what);
   systemTimers.after(RETRY_MS, () => void (end() && settleRest(context)));
   await store(context, sandbox, asleep);

@@ -129,7 +129,7 @@ export class HostDrain {
     const { cluster, log } = this.#context;
     await cluster!
       .reportDrain(drain)
-      .catch((error: Error) => log("debug", "cannot report to a manager how far this host is drained", { error: error.message }));
+      .catch((error: Error) => log("debug", "cannot report this host's drain progress to a manager", { error: error.message }));
     this.#isReporting = false;
   }
 }

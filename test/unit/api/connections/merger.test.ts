@@ -112,8 +112,8 @@ describe("a connection between two hosts", () => {
     const client = new Client();
     const failed = (text: string) => ({ verdict: "failed", ended: true, diagnosis: { cause: "port closed", text } });
     client.hear(a, 0, { ends: onA, connections: [connection(1, 1, 2, failed("it refuses"))] });
-    client.hear(b, 0, { ends: onB, connections: [connection(5, 7, 8, failed("it listens at port 80"))] });
-    expect(await client.list(0)).toMatchObject([failed("it listens at port 80")]);
+    client.hear(b, 0, { ends: onB, connections: [connection(5, 7, 8, failed("it listens on port 80"))] });
+    expect(await client.list(0)).toMatchObject([failed("it listens on port 80")]);
   });
 
   it.each([
@@ -245,7 +245,7 @@ it("has the times of this host's clock", async () => {
 
 it("isn't upset by what can't be read", async () => {
   const client = new Client();
-  expect(() => client.merger.take(b, { ...reading(0, {}), at: "noon" }, BEGIN_MS)).toThrow(/"noon" instead of the time/);
+  expect(() => client.merger.take(b, { ...reading(0, {}), at: "noon" }, BEGIN_MS)).toThrow(/"noon" instead of a timestamp/);
   client.hear(
     b,
     0,

@@ -547,7 +547,7 @@ describe("a sentence of the daemon", () => {
       'f.json: setting "a" is 7',
       'must be a string in double quotes: "..."',
     ],
-    ["eth1 is missing: its traffic waits for it", "eth1 is missing: its traffic waits for it", ""],
+    ["eth1 is missing: its traffic resumes when it is back", "eth1 is missing: its traffic resumes when it is back", ""],
     [
       "a is taken: start the daemon with a free one: weft daemon --set b=c",
       "a is taken",

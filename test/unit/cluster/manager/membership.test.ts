@@ -80,7 +80,7 @@ describe("joining", () => {
     cluster.manager.checkToken(secret);
     const refused = {
       code: "PERMISSION_DENIED",
-      message: expect.stringContaining("this token has already been used as often as it allows"),
+      message: expect.stringContaining("this token has reached its maximum number of uses"),
     };
     // What others know of it isn't enough, and what was signed for one request is worth nothing for another.
     await expect(cluster.manager.admit(asking)).rejects.toMatchObject(refused);
@@ -90,7 +90,7 @@ describe("joining", () => {
     await new Following(cluster.manager.linkFor(second.node.id), second.node).next();
     const row = cluster.manager.replica.nodes.get(second.node.id);
     await expect(cluster.manager.admit(signed(asking))).rejects.toMatchObject(refused);
-    expect(() => cluster.manager.checkToken(secret)).toThrow("already been used");
+    expect(() => cluster.manager.checkToken(secret)).toThrow("maximum number of uses");
     // Nor does another token change a member.
     const other = await cluster.manager.createToken(worker);
     const again = { ...hostRequest("a", 9, other.secret), publicKey: cluster.first.publicKey };

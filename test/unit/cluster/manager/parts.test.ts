@@ -232,7 +232,7 @@ describe("a manager", () => {
     await cluster.finish(startControlled(d!.host, countingBytes(), undefined, false, d));
     await cluster.settle();
     expect((await publish("web", "8000:80")).warnings).toEqual([
-      "host host4 didn't answer in time whether port 8000/tcp is free there: `weft status` on that host warns if it isn't",
+      "host host4 didn't confirm in time that port 8000/tcp is free there: `weft status` on that host warns if it isn't",
     ]);
   });
 });

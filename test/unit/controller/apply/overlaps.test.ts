@@ -109,7 +109,7 @@ it("a routing table that diverts traffic from a network is named with the remedy
   namespaces.routing.routes = [{ ...route, destination: "10.0.0.0/8" }];
   await controller.networks.create({ name: "web", ipam: [{ subnet: "10.1.0.0/24" }] });
   expect(controller.warnings()).toEqual([
-    "this host can't reach network web: routing table 52, which comes before the main table, sends 10.0.0.0/8 elsewhere; run `ip rule add to 10.1.0.0/24 lookup main priority 5269`",
+    "this host can't reach network web: routing table 52, which comes before the main table, routes 10.0.0.0/8 elsewhere; run `ip rule add to 10.1.0.0/24 lookup main priority 5269`",
   ]);
 });
 

@@ -29,7 +29,7 @@ it.each<[string, boolean, string[]]>([
 });
 
 it("refuses to open a service's port on a host that only has the same private address", () => {
-  expect(() => atOwnAddresses(context, at("198.51.100.6"), true)).toThrow("leads to 172.31.0.6, which is also an address of twin");
+  expect(() => atOwnAddresses(context, at("198.51.100.6"), true)).toThrow("is forwarded to 172.31.0.6, which is also an address of twin");
 });
 
 it("withdraws what was published at the public address", () => {

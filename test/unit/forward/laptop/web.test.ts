@@ -113,7 +113,7 @@ describe("a request", () => {
 
   it("to a port without HTTP says so", async () => {
     const { curl } = await site(await tcpServer((socket) => socket.end("SSH-2.0-OpenSSH\r\n")));
-    expect(await curl("http://web.localhost")).toMatch(/^502 weft: web:PORT sent no answer in HTTP/);
+    expect(await curl("http://web.localhost")).toMatch(/^502 weft: web:PORT sent no HTTP response/);
   });
 });
 

@@ -191,7 +191,7 @@ describe("what goes wrong", () => {
     await expect(taken).rejects.toMatchObject({
       code: "ADDRESS_IN_USE",
       message:
-        "Address already in use: 10.77.0.1 on network net is taken by the network's gateway; choose another or leave it out to have one chosen",
+        "Address already in use: 10.77.0.1 on network net is taken by the network's gateway; choose another, or omit it to get a free one",
     });
     expect((await plugin.books())["plocal/10.77.0.0/24"]!.addresses).toEqual(["10.77.0.1"]);
     await controller.networks.remove("net");

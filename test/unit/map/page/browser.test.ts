@@ -75,7 +75,7 @@ it("finds a service by its domain, and says why a domain is closed", async () =>
   const page = await openMap(browser, doors.url, { width: 1280, height: 800 }, errors);
   const details = page.getByRole("complementary", { name: "Details" });
   await page.getByRole("status").getByText("2 domains closed").waitFor();
-  await details.getByRole("button", { name: "blog.example.com to blog:80 Closed: service blog has no member that serves." }).waitFor();
+  await details.getByRole("button", { name: "blog.example.com to blog:80 Closed: service blog has no serving member." }).waitFor();
   await page.getByRole("combobox").fill("wiki.internal");
   await page.keyboard.press("Enter");
   await details.getByRole("heading", { name: "wiki", exact: true }).waitFor();

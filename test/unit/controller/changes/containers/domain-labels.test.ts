@@ -365,6 +365,6 @@ it("warns if a label takes a path out of a name with a password", async () => {
   await services.create({ name: "web", networks: [{ network: "shop" }], domains: parseDomains(SHOP), passwords: PASSWORD });
   await site("thief", `${SHOP}/login`);
   expect((await services.inspect("thief")).warnings).toEqual([
-    expect.stringContaining(`${SHOP}/login leads to service thief without the password of ${SHOP}`),
+    expect.stringContaining(`${SHOP}/login routes to service thief without the password of ${SHOP}`),
   ]);
 });
