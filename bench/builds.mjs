@@ -1,4 +1,4 @@
-// How much processor time do the daemons take for a GB of TCP between two hosts, and how long do responses take, compared with another
+// How much CPU time do the daemons take for a GB of TCP between two hosts, and how long do responses take, compared with another
 // build of Weft? The daemons of both builds run at the same time and have traffic in turn, each of them first in every other round.
 // WEFT_OTHER names the other build's checkout. With WEFT_CABLES=1, the sandboxes of this build have veths, so the figures say what those
 // cost packets that the kernel doesn't forward by itself.
@@ -15,7 +15,7 @@ const NETWORKS = { overlay: [0, 1], "encrypted overlay": [1, 4] };
 export const subjects = unable === null ? Object.keys(NETWORKS) : [];
 
 export const metrics = {
-  ownSecondsPerGb: { title: "processor time of both daemons for a GB", unit: "s", digits: 3 },
+  ownSecondsPerGb: { title: "CPU time of both daemons for a GB", unit: "s", digits: 3 },
   otherSecondsPerGb: { title: "the same, other build", unit: "s", digits: 3 },
   ratio: { title: "this build / the other one", unit: "", digits: 3 },
   ownGbps: { title: "TCP, 1 stream", unit: "Gbit/s", digits: 2 },

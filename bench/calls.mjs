@@ -1,5 +1,5 @@
 // How long does a request wait for its response if there are pauses between the requests, as for most services? Processors, workers and
-// their caches have gone to sleep then. The processor time says what it costs to stay awake for the response.
+// their caches have gone to sleep then. The CPU time says what it costs to stay awake for the response.
 import { ask, SENDER, serve } from "./child.mjs";
 import { processSeconds } from "./cpu.mjs";
 

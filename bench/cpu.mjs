@@ -1,4 +1,4 @@
-// Processor time of the whole machine, and of processes. The kernel's networking runs in softirqs that no process is charged for, so only
+// CPU time of the whole machine, and of processes. The kernel's networking runs in softirqs that no process is charged for, so only
 // the machine's figure compares the two fairly. A daemon's own figure shows Weft's share.
 import { readdirSync, readFileSync } from "node:fs";
 

@@ -1,5 +1,5 @@
 // How many questions per second does the embedded DNS server answer? A sandbox asks for one name, with 64 questions under way. The network
-// has either one other member, or a thousand names. The figure is answers per second of the daemon's processor time, because the client
+// has either one other member, or a thousand names. The figure is answers per second of the daemon's CPU time, because the client
 // uses the other core and may be the slower one.
 import { join } from "node:path";
 import { ROOT } from "../scripts/steps.mjs";
@@ -11,7 +11,7 @@ export const subjects = ["2 names", "1000 names"];
 
 export const metrics = {
   perSecond: { title: "local names, asked from one sandbox", unit: "answers/s", digits: 0 },
-  perCore: { title: "per second of the daemon's processor time", unit: "answers/s of a core", digits: 0 },
+  perCore: { title: "per second of the daemon's CPU time", unit: "answers/s of a core", digits: 0 },
 };
 
 const SECONDS = 2;

@@ -13,7 +13,7 @@ export const subjects = ["weft-encrypted", "engine-overlay", "kernel-vxlan", ...
 
 export const metrics = {
   gbps1: { title: "encrypted: TCP, 1 stream", unit: "Gbit/s", digits: 2 },
-  machineSecondsPerGb: { title: "processor time per GB, whole machine", unit: "s", digits: 2 },
+  machineSecondsPerGb: { title: "CPU time per GB, whole machine", unit: "s", digits: 2 },
   overloadKpps: { title: "encrypted: 64-byte datagrams arriving in overload", unit: "kpps", digits: 0 },
   p50Us: { title: "encrypted: request and response, p50", unit: "us", digits: 1 },
 };

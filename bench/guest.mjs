@@ -17,7 +17,7 @@ export class Guest {
   /**
    * @param {string} namespacePath
    * @param {string} folder for the files needed to boot
-   * @param {string[]} network QEMU's arguments for its network card
+   * @param {string[]} network QEMU's arguments for its NIC
    * @param {string[]} [launcher] a program that starts QEMU
    */
   static async boot(namespacePath, folder, network, launcher = []) {

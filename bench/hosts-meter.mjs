@@ -1,4 +1,4 @@
-// Measures what a change costs a cluster: the processor time of its daemons and the bytes that its hosts send, less what they use anyway.
+// Measures what a change costs a cluster: the CPU time of its daemons and the bytes that its hosts send, less what they use anyway.
 // It only reads /proc, because a call to each daemon would cost more than some of the changes.
 //
 // Idle hosts don't work evenly: about ten times a minute, each audits something or opens a TLS connection, which costs more than most

@@ -58,12 +58,12 @@ const CHANGES = {
 export const metrics = {
   ...Object.fromEntries(
     Object.entries(CHANGES).flatMap(([key, title]) => [
-      [`${key}Seconds`, { title: `${title}: processor time of all daemons`, unit: "s", digits: 3 }],
+      [`${key}Seconds`, { title: `${title}: CPU time of all daemons`, unit: "s", digits: 3 }],
       [`${key}MeanSeconds`, { title: `${title}: the same as a mean`, unit: "s", digits: 3 }],
       [`${key}Kb`, { title: `${title}: sent by all hosts`, unit: "kB", digits: 1 }],
     ]),
   ),
-  newcomerSeconds: { title: "a host: processor time of its own daemon until the join returns", unit: "s", digits: 3 },
+  newcomerSeconds: { title: "a host: CPU time of its own daemon until the join returns", unit: "s", digits: 3 },
   idlePercent: { title: "an idle daemon", unit: "% of a core", digits: 2 },
   downPercent: { title: "a worker's daemon while the manager is down", unit: "% of a core", digits: 2 },
 };

@@ -1,4 +1,4 @@
-// What does a daemon cost without traffic? The processor time of its threads, with connected sandboxes.
+// What does a daemon cost without traffic? The CPU time of its threads, with connected sandboxes.
 import { setTimeout as wait } from "node:timers/promises";
 import { processSeconds } from "./cpu.mjs";
 

@@ -16,7 +16,7 @@ const COMMANDS = {
 };
 
 export const metrics = {
-  servicesMs: { title: "weft service ls, processor time of the daemon", unit: "ms", digits: 1 },
+  servicesMs: { title: "weft service ls, CPU time of the daemon", unit: "ms", digits: 1 },
   membersMs: { title: "weft service ps of one service, the same", unit: "ms", digits: 1 },
   sandboxesMs: { title: "weft sandbox ls, the same", unit: "ms", digits: 1 },
 };

@@ -1,5 +1,5 @@
 // What does it cost that a client comes by another host than the one that has the member? A service of a cluster publishes its ports, and
-// the client asks either host. TCP and new connections, both ways in turn, with the processor time of each daemon:
+// the client asks either host. TCP and new connections, both ways in turn, with the CPU time of each daemon:
 //
 //   through the mesh   client ══ host a ══ VXLAN ══ host b ── member
 //   straight           client ═══════════════════ host b ── member
@@ -7,7 +7,7 @@
 // The kernel does the same with its own address translation, routes and VXLAN, and one member that never changes. All share the cores of
 // this machine, so the way through two hosts is slower wherever it needs all of them. Therefore there are two more figures. Where
 // host a and the client have one core, and host b and the member the other, none takes the other's time. At a limited rate none is short of
-// time. Then the rate that arrives tells what the way itself can carry, and the processor time is what two hosts would pay.
+// time. Then the rate that arrives tells what the way itself can carry, and the CPU time is what two hosts would pay.
 import { setTimeout as wait } from "node:timers/promises";
 import { inNamespace } from "../scripts/lab.mjs";
 import { run } from "../scripts/steps.mjs";
@@ -25,14 +25,14 @@ export const subjects = [MESH, STRAIGHT, KERNEL_MESH, KERNEL_STRAIGHT];
 
 export const metrics = {
   gbps1: { title: "TCP to a port of the cluster, 1 stream", unit: "Gbit/s", digits: 2 },
-  machineSecondsPerGb: { title: "processor time per GB, whole machine", unit: "s", digits: 3 },
+  machineSecondsPerGb: { title: "CPU time per GB, whole machine", unit: "s", digits: 3 },
   nearSecondsPerGb: { title: "... of it the daemon of host a", unit: "s", digits: 3 },
   farSecondsPerGb: { title: "... of it the daemon of host b, which has the member", unit: "s", digits: 3 },
   ownCoreGbps: { title: "TCP to a port of the cluster, where each host has a core of its own", unit: "Gbit/s", digits: 2 },
   pacedGbps: { title: "TCP to a port of the cluster at 1 Gbit/s", unit: "Gbit/s", digits: 3 },
   requests: { title: "HTTP requests to a port of the cluster, each by a new connection", unit: "1/s", digits: 0 },
-  nearMicroseconds: { title: "processor time for each, the daemon of host a", unit: "us", digits: 1 },
-  farMicroseconds: { title: "processor time for each, the daemon of host b", unit: "us", digits: 1 },
+  nearMicroseconds: { title: "CPU time for each, the daemon of host a", unit: "us", digits: 1 },
+  farMicroseconds: { title: "CPU time for each, the daemon of host b", unit: "us", digits: 1 },
 };
 
 const CLIENT = "mo";

@@ -14,7 +14,7 @@ export const subjects = Object.keys(LISTS);
 export const metrics = {
   p50Ms: { title: "answer to a new name, p50", unit: "ms", digits: 2 },
   p99Ms: { title: "answer to a new name, p99", unit: "ms", digits: 2 },
-  cpuUs: { title: "processor time of the daemon for it", unit: "us", digits: 0 },
+  cpuUs: { title: "CPU time of the daemon for it", unit: "us", digits: 0 },
 };
 
 const QUESTIONS = 1000;

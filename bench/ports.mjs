@@ -7,7 +7,7 @@ const [SMALL, LARGE] = ["of a sandbox with one port", "of a sandbox with 100 por
 export const subjects = [SMALL, LARGE];
 
 export const metrics = {
-  cpuMs: { title: "one published port changed among 5,000, processor time of the daemon", unit: "ms", digits: 2 },
+  cpuMs: { title: "one published port changed among 5,000, CPU time of the daemon", unit: "ms", digits: 2 },
   changeMs: { title: "the same, from the call to its answer", unit: "ms", digits: 1 },
 };
 

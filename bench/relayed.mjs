@@ -19,7 +19,7 @@ export const subjects = [IDLE, RELAYED, HALF];
 
 export const metrics = {
   gbps1: { title: "TCP of laptops, 1 stream", unit: "Gbit/s", digits: 2 },
-  machineSecondsPerGb: { title: "processor time per GB, whole machine", unit: "s", digits: 3 },
+  machineSecondsPerGb: { title: "CPU time per GB, whole machine", unit: "s", digits: 3 },
   datagrams: { title: "UDP datagrams of a laptop, both directions", unit: "1/s", digits: 2 },
 };
 

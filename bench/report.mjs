@@ -34,7 +34,7 @@ const ENCRYPTED = { question: "encrypted", metric: "gbps1", subject: "weft-encry
 const PATHS = [
   ["TCP between hosts, 1 stream / kernel VXLAN", "tcp", "gbps1", "overlay", "kernel-vxlan", { atLeast: 0.9 }, { atLeast: 0.7 }],
   ["TCP between hosts, 4 streams / kernel VXLAN", "tcp", "gbps4", "overlay", "kernel-vxlan", { atLeast: 0.9 }, { atLeast: 0.6 }],
-  ["processor time per GB / kernel VXLAN", "tcp", "machineSecondsPerGb", "overlay", "kernel-vxlan", { atMost: 1.2 }, { atMost: 1.5 }],
+  ["CPU time per GB / kernel VXLAN", "tcp", "machineSecondsPerGb", "overlay", "kernel-vxlan", { atMost: 1.2 }, { atMost: 1.5 }],
   ["64-byte datagrams between hosts / kernel VXLAN", "rate", "kpps", "overlay", "kernel-vxlan", { atLeast: 1.3 }, { atLeast: 2 }],
   ["round trip between hosts / kernel VXLAN", "rtt", "p50Us", "overlay", "kernel-vxlan", { atMost: 1.25 }, { atMost: 1.4 }],
   ["TCP on one host, 1 stream / kernel bridge", "tcp", "gbps1", "bridge", "kernel-bridge", { atLeast: 0.95 }, { atLeast: 0.8 }],
@@ -270,7 +270,7 @@ export const RATIOS = [
   ...[
     { metric: "gbps1", name: "TCP, 1 stream" },
     { metric: "gbps4", name: "TCP, 4 streams" },
-    { metric: "machineSecondsPerGb", name: "processor time per GB" },
+    { metric: "machineSecondsPerGb", name: "CPU time per GB" },
   ].map(({ metric, name }) => {
     return { figure: `overlay, ${name} / VXLAN alone`, question: "tcp", metric, subject: "engine-overlay", against: "weft-vxlan" };
   }),

@@ -16,7 +16,7 @@ export const subjects = [WEFT, PASTA];
 
 export const metrics = {
   gbps1: { title: "TCP to another host, 1 stream", unit: "Gbit/s", digits: 2 },
-  machineSecondsPerGb: { title: "processor time per GB, whole machine", unit: "s", digits: 3 },
+  machineSecondsPerGb: { title: "CPU time per GB, whole machine", unit: "s", digits: 3 },
 };
 
 const UID = 1000;

@@ -19,7 +19,7 @@ export const subjects = [DIRECT, KERNEL_DIRECT, WRAPPED, KERNEL_WRAPPED, PROGRAM
 
 export const metrics = {
   gbps1: { title: "TCP between ranges, 1 stream", unit: "Gbit/s", digits: 2 },
-  machineSecondsPerGb: { title: "processor time per GB, whole machine", unit: "s", digits: 3 },
+  machineSecondsPerGb: { title: "CPU time per GB, whole machine", unit: "s", digits: 3 },
   daemonSecondsPerGb: { title: "... of it the daemons", unit: "s", digits: 3 },
 };
 

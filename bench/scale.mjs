@@ -14,7 +14,7 @@ export const subjects = unable === null ? COUNTS.map(titleOf) : [];
 
 export const metrics = {
   gbps: { title: "TCP of all pairs together", unit: "Gbit/s", digits: 2 },
-  secondsPerGb: { title: "processor time per GB, the daemon", unit: "s", digits: 3 },
+  secondsPerGb: { title: "CPU time per GB, the daemon", unit: "s", digits: 3 },
 };
 
 /** @type {Map<string, Promise<import("./topology.mjs").Subject[]>>} */

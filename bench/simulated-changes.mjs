@@ -1,6 +1,6 @@
 // Makes changes in a simulated cluster, and prints as JSON what each costs the manager above idle. A change is counted until each follower
 // has had its next heartbeat, because a manager may leave work for then. One round of heartbeats of the idle cluster is subtracted. That is
-// exact for messages and bytes. The processor time of thousands of heartbeats varies by more than a cheap change costs, so the time before
+// exact for messages and bytes. The CPU time of thousands of heartbeats varies by more than a cheap change costs, so the time before
 // them is printed too.
 //
 //   node --expose-gc simulated-changes.mjs HOSTS

@@ -115,7 +115,7 @@ export class SimulatedCluster {
     return cluster;
   }
 
-  /** Returns the processor time of this process so far, and what the manager has sent. */
+  /** Returns the CPU time of this process so far, and what the manager has sent. */
   used() {
     const { user, system } = process.cpuUsage();
     return { ms: (user + system) / 1000, messages: this.#messages, bytes: this.#bytes };

@@ -19,13 +19,13 @@ const CHANGES = { join: "a join", sandbox: "a new sandbox", label: "a label on a
 export const metrics = {
   ...Object.fromEntries(
     Object.entries(CHANGES).flatMap(([key, title]) => [
-      [`${key}AtOnceMs`, { title: `${title}: processor time of the manager before the next heartbeat`, unit: "ms", digits: 2 }],
+      [`${key}AtOnceMs`, { title: `${title}: CPU time of the manager before the next heartbeat`, unit: "ms", digits: 2 }],
       [`${key}Ms`, { title: `${title}: the same with what it adds to that heartbeat`, unit: "ms", digits: 2 }],
       [`${key}Messages`, { title: `${title}: sent by the manager`, unit: "messages", digits: 0 }],
       [`${key}Kb`, { title: `${title}: sent by the manager`, unit: "kB", digits: 1 }],
     ]),
   ),
-  beatMs: { title: "a heartbeat to each host: processor time of the manager", unit: "ms", digits: 2 },
+  beatMs: { title: "a heartbeat to each host: CPU time of the manager", unit: "ms", digits: 2 },
 };
 
 /** @param {string} subject @returns {Promise<Record<string, number>>} */

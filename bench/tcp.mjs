@@ -1,4 +1,4 @@
-// How fast is TCP with one stream and with four, and how much processor time does a gigabyte cost? iperf3 runs on both ends. The namespaces
+// How fast is TCP with one stream and with four, and how much CPU time does a gigabyte cost? iperf3 runs on both ends. The namespaces
 // use cubic for congestion control, whatever the host uses.
 import { setTimeout as wait } from "node:timers/promises";
 import { StepError } from "../scripts/steps.mjs";
@@ -13,7 +13,7 @@ export const subjects = [
 export const metrics = {
   gbps1: { title: "TCP, 1 stream", unit: "Gbit/s", digits: 2 },
   gbps4: { title: "TCP, 4 streams", unit: "Gbit/s", digits: 2 },
-  machineSecondsPerGb: { title: "processor time per GB, whole machine, 1 stream", unit: "s", digits: 3 },
+  machineSecondsPerGb: { title: "CPU time per GB, whole machine, 1 stream", unit: "s", digits: 3 },
   daemonSecondsPerGb: { title: "... of it the daemons", unit: "s", digits: 3 },
 };
 

@@ -6,7 +6,7 @@
 //   published: client ══ veth ══ host, nftables ── server                            MTU 1500
 //
 // Each exists for Weft, with TAPs and a daemon in each host, and for the kernel, with veths, a bridge and VXLAN. The kernel's overlay
-// exists a second time without offloads. It then works on packets of the MTU's size, as with a network card that can't offload tunnels.
+// exists a second time without offloads. It then works on packets of the MTU's size, as with a NIC that can't offload tunnels.
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inNamespace, Lab } from "../scripts/lab.mjs";

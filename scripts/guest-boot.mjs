@@ -1,7 +1,7 @@
 // What QEMU needs to run Debian's kernel with this machine's files, for tests and benchmarks.
 //
 // in   build/guest, from guest-kernel.mjs
-// out  QEMU's arguments, without network cards. The machine prints @@ready on its serial line, and has a shell there
+// out  QEMU's arguments, without NICs. The machine prints @@ready on its serial line, and has a shell there
 import { execFileSync } from "node:child_process";
 import { chmodSync, cpSync, existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

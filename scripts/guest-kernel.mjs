@@ -21,7 +21,7 @@ const OLDEST = {
 };
 
 /**
- * For a network card, the host's files, ESP with AES-GCM and ChaCha20-Poly1305, VXLAN and ipvlan. Without drbg, security associations have no IV
+ * For a NIC, the host's files, ESP with AES-GCM and ChaCha20-Poly1305, VXLAN and ipvlan. Without drbg, security associations have no IV
  * generator.
  */
 export const GUEST_MODULES = [

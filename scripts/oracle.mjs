@@ -11,7 +11,7 @@
 //   npm run oracle -- --only dns,ports         some areas
 //   npm run oracle -- --verbose                also prints the differences that have a reason
 //   npm run oracle -- --format json            prints one JSON document
-//   npm run oracle -- --write                  writes docs/differences-from-docker.md from the list
+//   npm run oracle -- --write                  writes oracle/differences.md from the list
 import { parseArgs } from "node:util";
 import { build } from "./build.mjs";
 import { AREAS } from "./oracle/areas.mjs";

@@ -7,7 +7,7 @@ export function kernelVersion(release: string): number {
 }
 
 /**
- * Linux 7.0 to 7.1.4 write the length of a whole train into the UDP header if all its datagrams have the same length and a network card
+ * Linux 7.0 to 7.1.4 write the length of a whole train into the UDP header if all its datagrams have the same length and a NIC
  * does the segmentation. Receivers drop such datagrams. A shorter last datagram avoids the bug.
  */
 export function breaksEqualTrains(release: string): boolean {

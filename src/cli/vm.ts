@@ -119,7 +119,7 @@ function words(sandbox: Sandbox__Output): string {
   return [`${sandbox.name} has ${places.join(", ")}. It is configured by DHCP when you start it with:`, "", ...lines, ""].join("\n");
 }
 
-/** A line for each network card, joined with the shell's line continuations. */
+/** A line for each NIC, joined with the shell's line continuations. */
 const each = (cards: readonly Card[], line: (card: Card, id: string) => string): string =>
   cards.map((card, index) => `  ${line(card, `net${index}`)}`).join(" \\\n");
 

@@ -146,7 +146,7 @@ export interface CreateSandboxRequest {
   /** The container that owns the namespace. `isUnnamed`: its labels follow, and until then policies close it. */
   container?: { engine: Engine; id: string; isUnnamed?: boolean };
   /**
-   * Asks for a virtual machine. `ownerUid`: the user who runs it; absent: root. `mtuBytes`: what its network cards support. `taps`: whether
+   * Asks for a virtual machine. `ownerUid`: the user who runs it; absent: root. `mtuBytes`: what its NICs support. `taps`: whether
    * these are TAPs on the host instead of sockets.
    */
   machine?: { ownerUid?: number; mtuBytes?: number; taps?: boolean };

@@ -59,7 +59,7 @@ export function tapEndpoint(
   };
 }
 
-/** The port of a virtual machine's network card, and its service interface. */
+/** The port of a virtual machine's NIC, and its service interface. */
 function cardPorts(
   id: string,
   { path, tap, ownerUid, mtuBytes }: MachineCard,

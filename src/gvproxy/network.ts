@@ -137,7 +137,7 @@ export class MachineNetwork {
   }
 
   /**
-   * The sockets of a machine's network card are in the daemon's folder. Links lead to them from where the machine's program looks for them.
+   * The sockets of a machine's NIC are in the daemon's folder. Links lead to them from where the machine's program looks for them.
    */
   async #offerSockets({ endpoints }: SandboxView): Promise<void> {
     const { datagram, stream } = machineSockets(endpoints[0]!.endpoint.card!.path);

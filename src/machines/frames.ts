@@ -1,6 +1,6 @@
 // The frames of requests and answers: Ethernet, then IPv4 or IPv6, then UDP or ICMPv6. Headers are written without options.
 //
-// Checksums of requests aren't verified: a guest may leave them to its network card, and the link is this host's memory.
+// Checksums of requests aren't verified: a guest may leave them to its NIC, and the link is this host's memory.
 import { complement, sum } from "../net/internet-checksum.ts";
 import { SERVICE } from "./lease.ts";
 

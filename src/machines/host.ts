@@ -26,7 +26,7 @@ export class ServedMachines implements MachineHost {
   readonly folder: string;
   readonly #native: ServedMachinesOptions["native"];
   readonly #services: MachineServices;
-  /** The ids of the services for each machine, one for each network card. */
+  /** The ids of the services for each machine, one for each NIC. */
   readonly #served = new Map<Id, readonly string[]>();
 
   constructor(options: ServedMachinesOptions) {

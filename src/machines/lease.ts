@@ -7,15 +7,15 @@ import { parseInterfaceAddress } from "../net/prefix.ts";
 import { SERVICE_IPV4, SERVICE_IPV6, SERVICE_MAC, SERVICE_RESOLVER_IPV6 } from "../net/service-addresses.ts";
 
 export interface MachineLease {
-  /** The MAC of the machine's network card. Other senders get no answer. */
+  /** The MAC of the machine's NIC. Other senders get no answer. */
   readonly mac: string;
   /** "10.2.0.5/24" */
   readonly ipv4: string | null;
   /** "fd00::5/64" */
   readonly ipv6: string | null;
-  /** Null: no default route through this network card. */
+  /** Null: no default route through this NIC. */
   readonly routerIpv4: string | null;
-  /** The router's link-local address and its MAC. Null: no default route through this network card. */
+  /** The router's link-local address and its MAC. Null: no default route through this NIC. */
   readonly routerIpv6: { readonly address: string; readonly mac: string } | null;
   readonly mtuBytes: number;
   readonly hostname: string;

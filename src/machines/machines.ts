@@ -83,7 +83,7 @@ class Service {
   #closed = false;
   #hasDeclined = false;
   #isShortened = false;
-  /** A warning about a network card with the wrong MAC; null: there was none, or it has the right MAC by now. */
+  /** A warning about a NIC with the wrong MAC; null: there was none, or it has the right MAC by now. */
   warning: string | null = null;
   #cancelAdvertising = (): void => {};
 
@@ -150,7 +150,7 @@ class Service {
   }
 
   /**
-   * QEMU and others choose the network card's address themselves unless it is specified. Such a machine gets no answers, and its user
+   * QEMU and others choose the NIC's address themselves unless it is specified. Such a machine gets no answers, and its user
    * wouldn't know why.
    */
   #noteStranger(sender: Buffer): void {

@@ -6,7 +6,7 @@ export type { MachineLease } from "./lease.ts";
 
 /** Serves virtual machines from inside their sandboxes' namespaces. */
 export interface MachineHost {
-  /** The folder for their network cards' sockets, with a subfolder for each machine. */
+  /** The folder for their NICs' sockets, with a subfolder for each machine. */
   readonly folder: string;
   /** Returns the id that a user has in the daemon's namespace. */
   userOf(uid: number): number;
@@ -21,7 +21,7 @@ export interface MachineHost {
 }
 
 export interface MachineService {
-  /** By the name of the network card's service interface. */
+  /** By the name of the NIC's service interface. */
   readonly leases: ReadonlyMap<string, MachineLease>;
   /** The interface whose addresses the machine has for the host, and the machine's own addresses. Null: it has no such interface. */
   readonly egress: { readonly interfaceName: string; readonly addresses: readonly string[] } | null;

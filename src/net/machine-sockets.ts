@@ -1,4 +1,4 @@
-// The names of the sockets of network cards, and of QEMU's monitor. Each virtual machine has one folder for them.
+// The names of the sockets of NICs, and of QEMU's monitor. Each virtual machine has one folder for them.
 
 const EXTENSION = ".datagram";
 

@@ -1,4 +1,4 @@
-// The addresses of a virtual machine's service interface. They are the same for each network card, because no other station reaches it.
+// The addresses of a virtual machine's service interface. They are the same for each NIC, because no other station reaches it.
 
 export const SERVICE_MAC = "0a:57:53:56:43:00";
 /** The DHCP server and the resolver. */

@@ -1,4 +1,4 @@
-// The sockets of a virtual machine's network card. The program that runs the machine uses whichever it supports:
+// The sockets of a virtual machine's NIC. The program that runs the machine uses whichever it supports:
 //
 //   eth0.datagram   one Ethernet frame per datagram; the answers go to eth0.machine, or to where the machine sends from
 //   eth0.stream     the frame's length in four bytes, big-endian, then the frame

@@ -363,7 +363,7 @@ export interface Native {
   /** Creates a TAP for a virtual machine, unless one with this name exists, and opens a packet socket on it. */
   openMachineTap(options: { name: string; ownerUid: number; mtuBytes: number }): Promise<number>;
   listenPacket(fd: number, wanted: PacketListening): void;
-  /** Reports whether the network card drops frames of unregistered VLANs unless it is promiscuous. */
+  /** Reports whether the NIC drops frames of unregistered VLANs unless it is promiscuous. */
   filtersVlans(fd: number): boolean;
   /**
    * Reports whether the socket still has its interface. If the interface was deleted or moved to another namespace, the socket never

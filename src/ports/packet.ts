@@ -1,7 +1,7 @@
 // A packet socket on a host interface that is the parent of macvlan networks. One socket serves all VLANs, because the kernel gives each
 // packet socket on an interface a copy of every frame.
 //
-// The sandboxes' MACs are registered with the parent's network card (PACKET_MR_UNICAST). A card has filters for a few dozen MACs, and the
+// The sandboxes' MACs are registered with the parent's NIC (PACKET_MR_UNICAST). A card has filters for a few dozen MACs, and the
 // kernel makes it promiscuous when they are used up. All multicast frames are received (PACKET_MR_ALLMULTI), because only a sandbox's
 // kernel knows which groups it listens to. The card is made promiscuous on request in passthru mode, and for networks on a VLAN if the card
 // filters VLANs, because registering a VLAN would need a device for it. All of these settings belong to the socket and end with it, even

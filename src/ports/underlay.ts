@@ -1,7 +1,7 @@
 // Opens the sockets of one underlay address, which carry VXLAN datagrams over the physical network.
 //
 // One socket, bound to the address and the VXLAN port, receives. ENTROPY_SOCKETS others send, each from its own source port in 49152-65535.
-// The engine chooses one by the hash of the inner flow. This lets routers and network cards spread flows over paths and queues, as RFC 7348
+// The engine chooses one by the hash of the inner flow. This lets routers and NICs spread flows over paths and queues, as RFC 7348
 // section 5 recommends, while the frames of one flow stay in order.
 //
 // If the host has several workers, each has its own receiving socket. The kernel gives all datagrams of one source port to the same one, so

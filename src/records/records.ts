@@ -115,7 +115,7 @@ export interface EndpointRecord {
   readonly guest?: MovedInterface;
   /** The container engine's name for the network, if the engine requested the endpoint through CNI. */
   readonly cniNetwork?: string;
-  /** Set if it is a network card of a virtual machine. The interface in the namespace is then the machine's service interface. */
+  /** Set if it is a NIC of a virtual machine. The interface in the namespace is then the machine's service interface. */
   readonly card?: MachineCard;
   /** Set if a DHCP server has assigned `ipv4`. */
   readonly dhcp?: DhcpLease;
@@ -234,13 +234,13 @@ export interface Asleep {
 }
 
 export interface Machine {
-  /** Where the sockets of its network cards are. */
+  /** Where the sockets of its NICs are. */
   readonly folder: string;
   /** The user whose programs can use them. */
   readonly ownerUid: number;
-  /** The largest packet that its network cards support. */
+  /** The largest packet that its NICs support. */
   readonly mtuBytes: number;
-  /** Whether its network cards are TAPs on the host instead of sockets. */
+  /** Whether its NICs are TAPs on the host instead of sockets. */
   readonly hasTaps?: true;
 }
 

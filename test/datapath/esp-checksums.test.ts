@@ -105,7 +105,7 @@ function greet(a: Host, b: Host): void {
   a.receive(b.send([input(1, tcp(10))]));
 }
 
-/** The frame that a network card sends for one with an unfinished checksum: it adds the sum of all bytes to what is in the field. */
+/** The frame that a NIC sends for one with an unfinished checksum: it adds the sum of all bytes to what is in the field. */
 function finished({ vnet, frame: bytes }: Sent): Uint8Array {
   const out = bytes.slice();
   if (vnet.flags === 0) return out;

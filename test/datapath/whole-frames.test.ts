@@ -1,5 +1,5 @@
 // TCP between two Wefts, whose super-frames aren't cut into VXLAN datagrams. The underlay between them is a list of datagrams here: it joins
-// and separates them as network cards do, and loses some. What a sandbox gets is compared with what was sent, byte by byte.
+// and separates them as NICs do, and loses some. What a sandbox gets is compared with what was sent, byte by byte.
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";

@@ -41,7 +41,7 @@ it("opens a new domain on all hosts, with one order", async () => {
   expect(doors.orders).toBe(1);
 });
 
-/** The processor time of processes in milliseconds (proc_pid_stat(5), with 100 ticks a second). */
+/** The CPU time of processes in milliseconds (proc_pid_stat(5), with 100 ticks a second). */
 const processorMs = (pids: readonly number[]): number =>
   pids.reduce((sum, pid) => {
     const [user, system] = readFileSync(`/proc/${pid}/stat`, "utf8")

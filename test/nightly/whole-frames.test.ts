@@ -1,4 +1,4 @@
-// TCP in whole frames between two daemons, over links as they are between machines: network cards cut messages into datagrams, the receiving
+// TCP in whole frames between two daemons, over links as they are between machines: NICs cut messages into datagrams, the receiving
 // kernel joins them as they come, and some are lost. Every byte of the streams is compared.
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";

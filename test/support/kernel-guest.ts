@@ -1,5 +1,5 @@
 // A host that runs Debian's kernel instead of this machine's, which may lack or forbid something: a virtual machine by emulation, without
-// /dev/kvm. Its network card is a TAP in a namespace of the test, so the namespace and the machine are two hosts on one link, or whatever the
+// /dev/kvm. Its NIC is a TAP in a namespace of the test, so the namespace and the machine are two hosts on one link, or whatever the
 // test gives it. It has this machine's files, read-only, by 9p, so it can run the same programs.
 //
 // in   build/guest: vmlinuz, modules and busybox, from scripts/guest-kernel.mjs
@@ -37,7 +37,7 @@ export class KernelGuest {
     return await KernelGuest.boot(lab, host, network, machine);
   }
 
-  /** `network`: QEMU's arguments for the network cards. */
+  /** `network`: QEMU's arguments for the NICs. */
   static async boot(lab: Lab, host: Host, network: readonly string[], machine: Machine = BARE): Promise<KernelGuest> {
     const folder = mkdtempSync(join(tmpdir(), "weft-t"));
     lab.defer(() => rmSync(folder, { recursive: true }));

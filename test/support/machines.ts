@@ -50,7 +50,7 @@ export async function bootMachine(lab: Lab, daemon: Daemon, name: string, by: ke
   const under = (heading: string): string => shown.split(`\n${heading}:\n`)[1]?.split(/\n(?=\S)/)[0] ?? "";
   const printed = `${under(HEADINGS[by])} ${under("QEMU also needs this if the service has --sleep")}`;
   const words = printed.replaceAll("\\\n", " ").trim().split(/\s+/);
-  // QEMU 7.2 supports streams, but can't reconnect them. No machine boots from its network card here.
+  // QEMU 7.2 supports streams, but can't reconnect them. No machine boots from its NIC here.
   const arguments_ = words.map((word) => word.replace("reconnect=1,", "").replace(/^virtio-net-pci.*/, "$&,romfile="));
   return await KernelGuest.boot(lab, daemon.host, arguments_);
 }

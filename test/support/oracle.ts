@@ -134,7 +134,7 @@ function pseudoSum(s: Segment, bytes: Bytes, at: Layout): number {
   return checksum(tail, checksum(addresses));
 }
 
-/** Returns what a network card would send for the super-frame `s`, with `size` bytes of payload per segment. */
+/** Returns what a NIC would send for the super-frame `s`, with `size` bytes of payload per segment. */
 export function cut(s: Segment, size: number): Bytes[] {
   const frames: Bytes[] = [];
   for (let at = 0; at < s.payload.length; at += size) {

@@ -10,7 +10,7 @@
 // frames also gets all VLANs without an uplink of their own, with their tags restored.
 //
 // Multicast passes, but unicast only for MACs of the network. The socket's filter lets few other frames through (src/ports/packet.ts), but
-// that of the network card may be coarse, and the host has other stations on the same interface.
+// that of the NIC may be coarse, and the host has other stations on the same interface.
 //
 // @ts-nocheck: AssemblyScript's decorators
 import {
@@ -119,7 +119,7 @@ function restoreTag(packet: Packet, header: usize, tpid: u32, tci: u32): usize {
 }
 
 /**
- * A super-frame that a network card merged (LRO) has finished, verified checksums. Segmentation writes new ones. So this gives the frame
+ * A super-frame that a NIC merged (LRO) has finished, verified checksums. Segmentation writes new ones. So this gives the frame
  * the form in which a sandbox's kernel sends it: the field holds the pseudo-header's sum, and the rest must be added.
  */
 function leaveChecksumUnfinished(packet: Packet, header: usize): void {

@@ -3,7 +3,7 @@
 // in   vxlan-encap: toVtep is set, and its underlay port exists
 // out  runs (core/runs), which are closed at the end of the batch at the latest
 //
-// Only the flow's hash chooses the socket, and with it the source port. By that port switches and network cards spread flows (RFC 7348
+// Only the flow's hash chooses the socket, and with it the source port. By that port switches and NICs spread flows (RFC 7348
 // section 5), and a flow that always takes the same path keeps its order.
 //
 // TCP super-frames go whole to a VTEP that accepts that (offload/whole). If the underlay is captured or the path may be narrow, they are

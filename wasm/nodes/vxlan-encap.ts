@@ -1,4 +1,4 @@
-// vxlan-encap: adds the VXLAN header to frames for other hosts, and finishes checksums that a sandbox's kernel left to its network card,
+// vxlan-encap: adds the VXLAN header to frames for other hosts, and finishes checksums that a sandbox's kernel left to its NIC,
 // unless they can stay so (esp/marks).
 //
 // in   l2-forward, l2-flood: toVtep is set
@@ -10,7 +10,7 @@
 // Its bytes are not read again, since offload/deliver writes a new virtio-net header for shared frames. l2-flood finishes checksums before
 // it makes copies for VTEPs, so no shared frame needs one here.
 //
-// not  here: the outer UDP checksum, which the kernel or the network card computes; the network's MTU, which policy checks
+// not  here: the outer UDP checksum, which the kernel or the NIC computes; the network's MTU, which policy checks
 //
 import { DIRECTION_TX, DOMAIN_FLAG_ENCRYPTED, EVENT_TO_VTEP, PORT_UNDERLAY, VNI_NONE } from "../shared/abi";
 import { DROP_MTU_EXCEEDED, DROP_NO_UNDERLAY, DROP_VNI_UNKNOWN, DROP_VTEP_UNKNOWN, DROP_VXLAN_NESTED } from "../shared/counters";

@@ -1,4 +1,4 @@
-// Sends packets to a port that takes finished Ethernet frames: a virtual machine's, whose network card does without offloads.
+// Sends packets to a port that takes finished Ethernet frames: a virtual machine's, whose NIC does without offloads.
 //
 //   super-frame            segments with headers of their own, as for a tunnel (offload/segment)
 //   unfinished checksum    is finished in place, or in a copy if another port gets the frame too

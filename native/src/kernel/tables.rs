@@ -402,7 +402,7 @@ impl Record<'_> {
     }
 }
 
-/// Where the flow's datagrams come from: routers and network cards spread flows by it (RFC 7348 section 5).
+/// Where the flow's datagrams come from: routers and NICs spread flows by it (RFC 7348 section 5).
 fn source_port(key: &Key) -> u16 {
     let word = |bytes: &[u8; 16], at: usize| u32::from_ne_bytes(bytes[at..at + 4].try_into().unwrap_or_default());
     let all = [0, 4, 8, 12].map(|at| word(&key.source, at) ^ word(&key.destination, at).rotate_left(16));

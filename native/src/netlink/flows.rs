@@ -92,7 +92,7 @@ pub fn forget_flows(env: &Env, namespace: Option<String>, filters: Vec<FlowFilte
     })
 }
 
-/// Reports whether the namespace tracks no connections. Reading the table would take about 12 ms of processor time, because the kernel
+/// Reports whether the namespace tracks no connections. Reading the table would take about 12 ms of CPU time, because the kernel
 /// searches the connections of all namespaces.
 fn is_empty(object: &str) -> SystemResult<bool> {
     let request = Request::new(GET_STATS, 0, &[libc::AF_UNSPEC as u8, 0, 0, 0]);

@@ -1,4 +1,4 @@
-// A port that is the network card of a virtual machine. Its frames have no virtio-net header, so there are no super-frames and no unfinished
+// A port that is the NIC of a virtual machine. Its frames have no virtio-net header, so there are no super-frames and no unfinished
 // checksums in either direction. The program that runs the machine chooses between two sockets:
 //
 //   datagram   one frame each. It survives a restart of the daemon, since the next one binds the same path

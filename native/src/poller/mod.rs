@@ -3,7 +3,7 @@
 //
 //   layout     where rings and arena are
 //   ports      number -> descriptors and state
-//   machine    network cards of virtual machines, by unix sockets
+//   machine    NICs of virtual machines, by unix sockets
 //   ready      epoll, and the eventfd that wakes the poller
 //   receive    read and recvmmsg into the arena
 //   cut        trains into single datagrams or frames
@@ -183,7 +183,7 @@ impl Poller {
         self.scheduler.borrow_mut().rest(port, Duration::from_micros(us.into()));
     }
 
-    /// The processor time used by the calling thread.
+    /// The CPU time used by the calling thread.
     #[napi(catch_unwind)]
     pub fn cpu_ms(&self) -> f64 {
         clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map_or(0.0, |time| Duration::from(time).as_secs_f64() * 1e3)

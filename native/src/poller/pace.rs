@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 const MARGIN: Duration = Duration::from_micros(20);
 /// How many of the last eight waits must be short.
 const ENOUGH: u32 = 2;
-/// Roughly the processor time of a sleep and the subsequent wake-up.
+/// Roughly the CPU time of a sleep and the subsequent wake-up.
 const SLEEP_COST: Duration = Duration::from_micros(10);
 /// A batch longer than the longest frame belongs to a stream.
 const STREAM_BYTES: u32 = 64 * 1024;

@@ -1,4 +1,4 @@
-// What a network card can do, by ethtool's ioctl (linux/ethtool.h). It takes an ifreq that names the interface and points to a structure,
+// What a NIC can do, by ethtool's ioctl (linux/ethtool.h). It takes an ifreq that names the interface and points to a structure,
 // which begins with the command.
 
 use std::mem::zeroed;

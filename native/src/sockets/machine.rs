@@ -1,4 +1,4 @@
-// The unix sockets by which a virtual machine's network card reaches its port: one for datagrams, and one that listens for streams. The
+// The unix sockets by which a virtual machine's NIC reaches its port: one for datagrams, and one that listens for streams. The
 // program that runs the machine chooses one of them (poller/machine.rs).
 //
 //   db/eth0.datagram   ours     db/eth0.stream   ours, listens     db/eth0.machine   the machine's own, for datagrams

@@ -3,9 +3,9 @@
 //   udp       datagrams of the underlay             raw       IP protocols without ports
 //   packet    frames of macvlan parents             path_mtu  ICMP errors about long packets
 //   address   addresses for the kernel              filter    which packets a socket gets
-//   ethtool   what network cards can do             echo      which packets reach a host whole
+//   ethtool   what NICs can do             echo      which packets reach a host whole
 //   udp_probe which UDP ports let another host in
-//   machine   network cards of virtual machines     pings     which of many hosts answer
+//   machine   NICs of virtual machines     pings     which of many hosts answer
 //   requests  what virtual machines ask for their addresses
 //   discovery mDNS and SSDP on one interface
 //   workers   what the workers of the data path share

@@ -1,4 +1,4 @@
-// Serves virtual machines. A machine's sandbox has a namespace without programs, and one interface for each of the machine's network cards.
+// Serves virtual machines. A machine's sandbox has a namespace without programs, and one interface for each of the machine's NICs.
 // The data path connects each card with its interface, which nothing else can reach:
 //
 //   card ─┬─ the network                                                   service interface: DHCP, router advertisements, resolver
@@ -74,7 +74,7 @@ async function serve(context: ServiceContext, sandbox: SandboxRecord, hostSearch
   });
 }
 
-/** The network card that carries the machine's default route. */
+/** The NIC that carries the machine's default route. */
 function routed(cards: readonly EndpointView[], egress: EndpointView | undefined, family: Family): EndpointView | undefined {
   return [...cards].sort(gatewayOrder).find((view) => view.endpoint[family] !== null && hasRouter(view, egress, family));
 }

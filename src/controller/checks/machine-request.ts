@@ -1,4 +1,4 @@
-// Checks a request for a virtual machine, and chooses the paths of its network cards' sockets.
+// Checks a request for a virtual machine, and chooses the paths of its NICs' sockets.
 import { join } from "node:path";
 import { MTU_MIN } from "../../../wasm/shared/limits.ts";
 import { invalidArgument, unavailable } from "../../base/errors.ts";
@@ -7,7 +7,7 @@ import type { Machine, SandboxRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import type { CreateSandboxRequest } from "../types.ts";
 
-/** What network cards accept by default. */
+/** What NICs accept by default. */
 export const MACHINE_MTU_BYTES = 1500;
 /** QEMU closes a stream that has longer frames. */
 const MTU_MAX_BYTES = 65_520;

@@ -1,4 +1,4 @@
-// The addresses of the interface that serves a virtual machine's network card.
+// The addresses of the interface that serves a virtual machine's NIC.
 import { SERVICE_IPV4, SERVICE_IPV6, SERVICE_RESOLVER_IPV6 } from "../../net/service-addresses.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { EndpointView } from "./endpoints.ts";

@@ -1,4 +1,4 @@
-// Ports: where frames enter and leave the engine. Owners declare TAPs of sandboxes and gateways, network cards of virtual machines, and for
+// Ports: where frames enter and leave the engine. Owners declare TAPs of sandboxes and gateways, NICs of virtual machines, and for
 // macvlan networks parent interfaces with one uplink for each VLAN. The host's own ports (host-ports.ts) have rows here as well.
 import { release } from "node:os";
 import * as abi from "../../../wasm/shared/abi.ts";
@@ -60,7 +60,7 @@ export interface TapPortDeclaration {
   readonly isService?: true;
 }
 
-/** The network card of a virtual machine that another program runs. */
+/** The NIC of a virtual machine that another program runs. */
 export interface MachinePortDeclaration {
   readonly kind: "machine";
   readonly id: string;
@@ -156,7 +156,7 @@ function checkInterfaceName(name: string): void {
 
 /**
  * Before Linux 6.2, a TAP refuses UDP super-frames (EINVAL), so the engine must not build any. The host doesn't get any either while its
- * kernel would break them, because its frames may leave through a network card.
+ * kernel would break them, because its frames may leave through a NIC.
  */
 export function takesUdpGso(kernelRelease: string, isHost: boolean): boolean {
   return kernelVersion(kernelRelease) >= 6_002_000 && !(isHost && breaksEqualTrains(kernelRelease));

@@ -220,7 +220,7 @@ async function takeAddresses(
   return { mac, hostMacs, lease, byDhcp, giveBack };
 }
 
-/** The network card that attaches a virtual machine to a network with this MTU. */
+/** The NIC that attaches a virtual machine to a network with this MTU. */
 const cardOf = (
   { folder, ownerUid, mtuBytes, hasTaps }: Machine,
   endpointId: Id,

@@ -11,7 +11,7 @@ interface Worker {
 
 /**
  * A second of a worker whose turns take `turnMs` of work and then `idleMs` of waiting, while floods of `costMs` always wait. The
- * processor is the worker's for `speed` of the time. Answers the share of the worker's processor time that floods got.
+ * processor is the worker's for `speed` of the time. Answers the share of the worker's CPU time that floods got.
  */
 function floodsShare(worker: Worker): number {
   const { turnMs, idleMs = 0, costMs = 0.2, sends = true, speed = 1 } = worker;
