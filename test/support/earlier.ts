@@ -1,6 +1,6 @@
 // Earlier versions of Weft, built from this repository's history.
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../../src/base/paths.ts";
 
@@ -63,4 +63,14 @@ export function earlierWeft(commit: string): string {
   if (!existsSync(folder)) checkOut(commit, folder);
   execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: folder, env: { ...process.env, ...QUICK_BUILD } });
   return join(folder, "bin", "weft");
+}
+
+/** Returns the Debian package of a program from `earlierWeft`. */
+export function earlierPackage(weft: string): string {
+  const folder = join(weft, "../..");
+  const packages = join(folder, "build/packages");
+  const find = (): string | undefined => (existsSync(packages) ? readdirSync(packages) : []).find((name) => name.endsWith(".deb"));
+  if (find() === undefined)
+    execFileSync(process.execPath, ["scripts/package.mjs", "deb"], { cwd: folder, env: { ...process.env, ...QUICK_BUILD } });
+  return join(packages, find()!);
 }
