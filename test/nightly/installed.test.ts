@@ -1,6 +1,9 @@
 // The packages on a machine with systemd and without a network.
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
 import { debianPackage, npmPackage } from "../support/debian-package.ts";
 import { SystemdHost } from "../support/systemd-host.ts";
@@ -70,6 +73,20 @@ describe("the Debian package", () => {
     )!.groups!;
     // The pings before and after the pause arrive.
     expect(Number(received)).toBeGreaterThan(Number(sent) / 2);
+  });
+
+  it("has a program started after a crash and at boot, by the unit of docs/sandboxes.md", async () => {
+    const [, unit = ""] = /^```ini\n(.*?)^```/ms.exec(readFileSync(join(ROOT, "docs/sandboxes.md"), "utf8")) ?? [];
+    const fetch = ["weft", "run", "--rm", "--network", "lab", "--", "curl", "-sfm2", "http://web:8000/"];
+    const answers = (): Promise<boolean> => eventually("web answers", async () => (await host.run(...fetch)).code === 0);
+    await host.must("sh", "-c", 'echo "$0" > /etc/systemd/system/web.service && systemctl enable --now web', unit);
+    await answers();
+    await host.must("pkill", "-KILL", "--uid", "nobody", "python3");
+    await answers();
+    await host.reboot();
+    await answers();
+    await host.must("sh", "-c", "systemctl disable --now web && rm /etc/systemd/system/web.service");
+    expect(await host.must("weft", "ps", "--format", "{{.Names}}")).not.toContain("web");
   });
 
   it("takes calls while the daemon isn't there, which starts for them", async () => {

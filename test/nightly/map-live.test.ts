@@ -16,14 +16,14 @@ const stop = new AbortController();
 /** Sends for as long as it runs, 1 Mbit/s. */
 const SENDER = `
 import socket, sys, time
-s = socket.create_connection((sys.argv[1], 5432))
+s = socket.create_connection((sys.argv[1], int(sys.argv[2])))
 while True:
     s.sendall(bytes(12500))
     time.sleep(0.1)
 `;
 const RECEIVER = `
-import socket, threading
-s = socket.create_server(("", 5432))
+import socket, sys, threading
+s = socket.create_server(("", int(sys.argv[1])))
 print("serving", flush=True)
 def drain(c):
     while c.recv(65536): pass
@@ -36,7 +36,7 @@ import socket, sys, time
 while True:
     s = socket.socket()
     s.settimeout(0.5)
-    try: s.connect((sys.argv[1], 5432))
+    try: s.connect((sys.argv[1], int(sys.argv[2])))
     except OSError: pass
     s.close()
     time.sleep(0.2)
@@ -50,11 +50,12 @@ beforeAll(async () => {
   await daemon.must("policy", "allow", "--network", "shop", "--from", "api", "--to", "db:5432", "-y");
   const [web, api, db, , stranger] = (await daemon.enterAll(...SANDBOXES)) as [Host, Host, Host, Host, Host];
   const address = async (name: string): Promise<string> => (await daemon.json("inspect", name))[0].NetworkSettings.Networks.shop.IPAddress;
-  for (const server of [db, api]) await lab.background(server, ["python3", "-c", RECEIVER]).until(/serving/);
-  lab.background(api, ["python3", "-c", SENDER, await address("db")]);
-  lab.background(web, ["python3", "-c", SENDER, await address("api")]);
-  lab.background(stranger, ["python3", "-c", KNOCKER, await address("db")]);
-  lab.background(api, ["python3", "-c", KNOCKER, await address("cache")]);
+  await lab.background(db, ["python3", "-c", RECEIVER, "5432"]).until(/serving/);
+  await lab.background(api, ["python3", "-c", RECEIVER, "80"]).until(/serving/);
+  lab.background(api, ["python3", "-c", SENDER, await address("db"), "5432"]);
+  lab.background(web, ["python3", "-c", SENDER, await address("api"), "80"]);
+  lab.background(stranger, ["python3", "-c", KNOCKER, await address("db"), "5432"]);
+  lab.background(api, ["python3", "-c", KNOCKER, await address("cache"), "6379"]);
   browser = await startBrowser();
 });
 afterAll(async () => {
