@@ -14,8 +14,8 @@ export const metrics = {
 
 const SANDBOXES = 500;
 const LANES = { "pool of 16 calls": POOL, "one call after another": 1 };
-/** The engine's memory is the daemon's largest mapping. */
-const ENGINE_KB = 128 * 1024;
+/** The engine's memory is the mapping of this size: MEMORY_LENGTH in wasm/shared/layout.ts. */
+const ENGINE_KB = 160 * 1024;
 
 /** Returns the resident memory of the process, and of the mapping with the engine's memory. @param {number} pid */
 function memoryOf(pid) {
