@@ -46,7 +46,7 @@ const ASSUMED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "docs/configuration.md": {
     "Settings of the daemon": "$ awk '/^```/ { shown = /json/; next } shown' /usr/share/doc/weft/docs/configuration.md > office.json\n",
   },
-  "docs/docker.md": { "Several hosts": CLUSTER, "Services of a swarm": SWARM },
+  "docs/docker.md": { "Several hosts": CLUSTER, "Swarm services": SWARM },
   "docs/domains.md": {
     Domains: `${CLUSTER}$ weft network create -d overlay --opt encrypted accounts
 $ openssl req -x509 -newkey rsa:2048 -nodes -subj /O=Example -addext 'subjectAltName=DNS:*.example.com' -out fullchain.pem -keyout privkey.pem
