@@ -151,6 +151,13 @@ export class Esp {
         datagram: bytes,
       };
     }
+    if (kind === abi.ESP_EVENT_PATH_SUSPECTED) {
+      // Otherwise the fast path would go on sending what the path drops, until its flows expire.
+      this.#state
+        .serially(() => this.#state.knownFlows.judgeAnew(null, async () => {}))
+        .catch((error: Error) => log("debug", `cannot take back the flows of the fast path: ${error.message}`));
+      return null;
+    }
     const index = view.getUint16(at + abi.ESP_EVENT_SA, true);
     if (kind === abi.ESP_EVENT_PLAIN_PATH_MTU) {
       // The only event about unencrypted traffic: it concerns a VTEP.

@@ -132,6 +132,16 @@ describe.each(BUILDS)("path MTU in the clear (%s)", (build) => {
       expect(engine.lawDifference()).toBe(0);
     });
 
+    it.each([4789, 14789])("asks once for the fast path's flows, after an error about a datagram to port %i", (destination) => {
+      engine.exports.knownFlowsSet(1, 1);
+      engine.exports.espEventsClear();
+      const error = tooBig(family, onWire(family, wire.subarray(outer(family)), { destination }), 1400);
+      for (const _ of [1, 2]) hear(engine, family, error);
+      expect(engine.drops()).toEqual({ "path-mtu-unproven": 2 });
+      expect(engine.view.getUint32(ESP_EVENTS, true)).toBe(8 + abi.ESP_EVENT_HEADER_LENGTH);
+      expect(engine.view.getUint32(ESP_EVENTS + 8 + abi.ESP_EVENT_KIND, true)).toBe(abi.ESP_EVENT_PATH_SUSPECTED);
+    });
+
     it("needs the noted beginning of the datagram quoted, to the byte, and no smaller length", () => {
       const noted = doubted();
       const end = outer(family) + PROOF;

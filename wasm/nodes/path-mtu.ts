@@ -17,7 +17,8 @@
 // are not believed.
 //
 import {
-  DOMAIN_FLAG_ENCRYPTED, ESP_EVENT_PATH_MTU, ESP_EVENT_PLAIN_PATH_MTU, EVENT_PATH_MTU, PORT_FLAG_IPV4_HEADER, RX_LENGTH, RX_OFFSET, RX_PORT,
+  DOMAIN_FLAG_ENCRYPTED, ESP_EVENT_PATH_MTU, ESP_EVENT_PATH_SUSPECTED, ESP_EVENT_PLAIN_PATH_MTU, EVENT_PATH_MTU, PORT_FLAG_IPV4_HEADER,
+  RX_LENGTH, RX_OFFSET, RX_PORT, SECOND_PORT_DISTANCE,
 } from "../shared/abi";
 import {
   DROP_PATH_MTU_FOREIGN, DROP_PATH_MTU_LEARNED, DROP_PATH_MTU_SEQUENCE, DROP_PATH_MTU_SHORT, DROP_PATH_MTU_SPI, DROP_PATH_MTU_UNPROVEN,
@@ -47,6 +48,7 @@ import * as espEvent from "../esp/event";
 import * as domains from "../tables/bridge-domain";
 import * as members from "../tables/member";
 import * as path from "../tables/path";
+import * as known from "../state/known";
 import * as pathProof from "../state/path-proof";
 import * as ports from "../tables/port";
 import * as sad from "../tables/sad";
@@ -124,25 +126,27 @@ function judge(packet: Packet, destination: usize, protocol: u32, p: usize, leng
 /** The same for a UDP datagram that isn't ESP. */
 function judgePlain(packet: Packet, destination: usize, p: usize, length: u32, total: u32, bytes: u32): u32 {
   const vtep = vteps.find(destination);
-  if (vtep == 0 || udp.sourcePort(p) < <u32>ENTROPY_PORT_MIN || udp.destinationPort(p) != <u32>vteps.at(vtep).udpPort) {
-    return DROP_PATH_MTU_FOREIGN;
-  }
+  const distance = udp.destinationPort(p) - <u32>vteps.at(vtep).udpPort;
+  const isItsPort = distance == 0 || distance == <u32>SECOND_PORT_DISTANCE;
+  if (vtep == 0 || udp.sourcePort(p) < <u32>ENTROPY_PORT_MIN || !isItsPort) return DROP_PATH_MTU_FOREIGN;
   if (length < udp.LENGTH + pathProof.PROOF_LENGTH) return DROP_PATH_MTU_SHORT;
   const datagram = p + udp.LENGTH;
   // A piece of a whole frame has the VNI at the same offset. It proves nothing, but makes this host send only VXLAN from then on.
   const hasVni = vxlan.hasVni(datagram) || piece.isOne(datagram, pathProof.PROOF_LENGTH);
   const domain = hasVni ? domains.byVni(vxlan.vni(datagram)) : -1;
   if (domain < 0 || !members.has(domain, vtep) || (domains.at(domain).flags & DOMAIN_FLAG_ENCRYPTED) != 0) return DROP_PATH_MTU_FOREIGN;
-  const known = vteps.at(vtep).plainMtu;
-  if (bytes == 0 || (known != 0 && bytes > known)) return DROP_PATH_MTU_VALUE;
+  const former = vteps.at(vtep).plainMtu;
+  if (bytes == 0 || (former != 0 && bytes > former)) return DROP_PATH_MTU_VALUE;
   if (!pathProof.proves(vtep, datagram, total, bytes)) {
+    // A suspect path gets no flows, so this happens once.
+    if (known.areWanted() && vteps.at(vtep).suspectedMtu == 0) espEvent.add(ESP_EVENT_PATH_SUSPECTED, vtep, 0, 0, 0, 0);
     pathProof.suspect(vtep, bytes);
     return DROP_PATH_MTU_UNPROVEN;
   }
   vteps.narrowPlain(vtep, bytes, clock.seconds() + PATH_MTU_AGE_S);
   pathProof.confirm(vtep, bytes);
   trace.mark(packet, EVENT_PATH_MTU, vtep, bytes, 0);
-  if (bytes != known) espEvent.addPathMtu(ESP_EVENT_PLAIN_PATH_MTU, vtep, 0, packet.offset, bytes);
+  if (bytes != former) espEvent.addPathMtu(ESP_EVENT_PLAIN_PATH_MTU, vtep, 0, packet.offset, bytes);
   return DROP_PATH_MTU_LEARNED;
 }
 
@@ -169,11 +173,11 @@ function sentTo(destination: usize, protocol: u32, p: usize, length: u32): i32 {
 }
 
 function learn(packet: Packet, vtep: u32, bytes: u32): u32 {
-  const known = vteps.at(vtep).pathMtu;
-  if (known != 0 && bytes > known) return DROP_PATH_MTU_VALUE;
+  const former = vteps.at(vtep).pathMtu;
+  if (former != 0 && bytes > former) return DROP_PATH_MTU_VALUE;
   vteps.narrow(vtep, bytes, clock.seconds() + PATH_MTU_AGE_S);
   trace.mark(packet, EVENT_PATH_MTU, vtep, bytes, 0);
-  if (bytes != known) {
+  if (bytes != former) {
     const index = spd.outbound(vtep);
     espEvent.addPathMtu(ESP_EVENT_PATH_MTU, index, sad.at(index).spi, packet.offset, bytes);
   }

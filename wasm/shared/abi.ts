@@ -650,6 +650,8 @@ export const ESP_EVENT_PATH_MTU = 5;
 export const ESP_EVENT_PLAIN_PATH_MTU = 6;
 /** An authentic dummy packet of an inbound association contained a note: a text for the control plane. */
 export const ESP_EVENT_TOLD = 7;
+/** An unproven error says that the path to a VTEP is narrow. The engine needs the flows of the fast path back to prove it. */
+export const ESP_EVENT_PATH_SUSPECTED = 8;
 
 /** What espProbe sends. */
 export const PROBE_DUMMY = 0; // an ESP datagram without content (RFC 4303 section 2.6): shows that the sender is alive and has the key
