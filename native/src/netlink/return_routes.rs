@@ -1,7 +1,10 @@
 // Makes a namespace's answers leave by the interface that has their source address, whatever its other routes say. For each such address:
 //
 //   ip rule add from ADDRESS lookup T priority 32000 protocol 87
-//   ip route add SUBNET dev I table T;  ip route add default via GATEWAY dev I table T
+//   ip route add throw SUBNET table T;  ip route add default via GATEWAY dev I table T
+//
+// The subnet is left to the main table. The kernel stores a path MTU with the route that has it, and sockets without a source address,
+// such as those of most UDP servers, only see the main table.
 //
 // A UDP server that binds all addresses answers from the address of its default route, which no rule can change. So datagrams from outside
 // the subnet can get the gateway as their source:
@@ -21,7 +24,7 @@ use super::nftables::{
     HOOK_INPUT, NETWORK_HEADER, REGISTER, appended, base_chain, commit, data, emptied, expression, is_equal,
     is_protocol, is_unequal, load, masked, number, remove_of, rules_in,
 };
-use super::routes::{PROTOCOL, RouteHeader};
+use super::routes::{PROTOCOL, RouteHeader, of_table};
 use super::socket::Netlink;
 use super::wire::{Request, attributes, u32_at};
 use crate::node::error::{SystemError, SystemResult};
@@ -84,6 +87,10 @@ fn replace(place: &Netns, routes: &[ReturnRoute]) -> SystemResult<()> {
     }
     for rule in present.iter().filter(|rule| !wanted.contains(rule)) {
         netlink.change(about(libc::RTM_DELRULE, 0, rule), "RTM_DELRULE", object)?;
+        let (source, table) = *rule;
+        if !wanted.iter().any(|(other, its)| *its == table && other.is_ipv4() == source.is_ipv4()) {
+            remove_subnets(netlink, rule, object)?;
+        }
     }
     [libc::AF_INET as u8, libc::AF_INET6 as u8].into_iter().try_for_each(|family| hide_udp_clients(family, &routes))
 }
@@ -104,17 +111,33 @@ fn subnet_of(prefix: &Prefix) -> (Vec<u8>, Vec<u8>) {
     octets_of(&prefix.address).into_iter().enumerate().map(byte).unzip()
 }
 
+fn throw(call: u16, flags: i32, subnet: &Prefix, table: u32) -> Request {
+    let (family, destination_length, kind) = (family_of(&subnet.address), subnet.length, libc::RTN_THROW);
+    let header = RouteHeader { family, destination_length, protocol: PROTOCOL, kind, ..Default::default() };
+    Request::new(call, flags | libc::NLM_F_ACK, &header.bytes())
+        .number(libc::RTA_TABLE, table)
+        .attribute(libc::RTA_DST, &subnet_of(subnet).1)
+}
+
 fn fill_table(netlink: &mut Netlink, route: &Resolved, object: &str) -> SystemResult<()> {
-    let request = |destination_length, scope| {
-        let (family, kind) = (family_of(&route.gateway), libc::RTN_UNICAST);
-        let header = RouteHeader { family, destination_length, protocol: PROTOCOL, scope, kind, ..Default::default() };
-        Request::new(libc::RTM_NEWROUTE, libc::NLM_F_CREATE | libc::NLM_F_REPLACE | libc::NLM_F_ACK, &header.bytes())
-            .number(libc::RTA_TABLE, FIRST_TABLE + route.index)
-            .number(libc::RTA_OIF, route.index)
-    };
-    let subnet = request(route.own.length, libc::RT_SCOPE_LINK).attribute(libc::RTA_DST, &subnet_of(&route.own).1);
-    let rest = request(0, libc::RT_SCOPE_UNIVERSE).attribute(libc::RTA_GATEWAY, &octets_of(&route.gateway));
+    let (flags, table) = (libc::NLM_F_CREATE | libc::NLM_F_REPLACE, FIRST_TABLE + route.index);
+    let (family, kind) = (family_of(&route.gateway), libc::RTN_UNICAST);
+    let header = RouteHeader { family, protocol: PROTOCOL, kind, ..Default::default() };
+    let rest = Request::new(libc::RTM_NEWROUTE, flags | libc::NLM_F_ACK, &header.bytes())
+        .number(libc::RTA_TABLE, table)
+        .number(libc::RTA_OIF, route.index)
+        .attribute(libc::RTA_GATEWAY, &octets_of(&route.gateway));
+    let subnet = throw(libc::RTM_NEWROUTE, flags, &route.own, table);
     [subnet, rest].into_iter().try_for_each(|request| netlink.change(request, "RTM_NEWROUTE", object))
+}
+
+/// Unlike the default route, these don't disappear with the interface.
+fn remove_subnets(netlink: &mut Netlink, (source, table): &Rule, object: &str) -> SystemResult<()> {
+    let routes = of_table(netlink, *table, libc::RTN_THROW, object)?;
+    for route in routes.iter().filter(|route| route.destination.address.is_ipv4() == source.is_ipv4()) {
+        netlink.change(throw(libc::RTM_DELROUTE, 0, &route.destination, *table), "RTM_DELROUTE", object)?;
+    }
+    Ok(())
 }
 
 fn about(kind: u16, flags: i32, (source, table): &Rule) -> Request {
