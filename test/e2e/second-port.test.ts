@@ -143,6 +143,9 @@ describe.runIf(BY_KERNEL)("the second port", () => {
     await other.until(/its own/);
     expect(other.stdout).not.toContain("\\x08");
     await other.end();
+    // It can restart.
+    await transfer(client!, SERVER, 600);
+    expect(await cluster.hosts[1]!.must(["ss", "-Hlun", "sport = :14789"])).toBe("");
   });
 
   test("isn't taken or used with datapath.secondPort=false", async () => {

@@ -5,6 +5,8 @@
 
 use std::fs::File;
 
+use nix::errno::Errno;
+
 use super::Kernel;
 use crate::netlink::filters::{Frames, attach};
 use crate::netlink::socket::Netlink;
@@ -18,7 +20,8 @@ const OBJECT: &str = "the VXLAN device of the second port";
 pub struct Device {
     /// In the namespace of all veths.
     netlink: Netlink,
-    is_up: bool,
+    /// Whether it has the port, or has left it to another program.
+    is_settled: bool,
 }
 
 impl Device {
@@ -40,12 +43,15 @@ impl Device {
             veths::create_vxlan(host, &name, INDEX, port, veths, OBJECT)?;
         }
         attach(&mut netlink, INDEX, Frames::Received, &kernel.closed, "weft-closed", OBJECT)?;
-        Ok(Some(Self { netlink, is_up: false }))
+        Ok(Some(Self { netlink, is_settled: false }))
     }
 
-    /// Takes the port, unless another program has it.
+    /// Takes the port, unless another program has it. That one then keeps it, because it needs the port again after a restart.
     pub fn listen(&mut self) {
-        self.is_up = self.is_up || veths::set_up(&mut self.netlink, INDEX, OBJECT).is_ok();
+        if !self.is_settled {
+            let error = veths::set_up(&mut self.netlink, INDEX, OBJECT).err();
+            self.is_settled = error.is_none_or(|error| error.errno == Errno::EADDRINUSE);
+        }
     }
 }
 
