@@ -8,6 +8,7 @@
 //
 // While ufw is active, the policy is also the administrator's choice. Then only outbound traffic, its answers and traffic between hosts are
 // accepted, and the ports of sleeping containers, which Docker opens past ufw while they are awake. Without Docker, there is no chain.
+import { readFile } from "node:fs/promises";
 import { PROTOCOL_NUMBERS } from "../net/port-spec.ts";
 import { isIpv6 } from "../net/text.ts";
 import { type FilterTable, type Iptables, VARIANTS, type Variant } from "./iptables.ts";
@@ -21,8 +22,11 @@ const JUMP = `-j ${CHAIN}`;
 /** iptables would read other names as patterns or as several words. */
 const isPlain = (name: string): boolean => /^[\w.-]+$/.test(name);
 
+/** While ufw starts or reloads, its chains are empty for a moment, as they are after `ufw disable`. Only its settings tell which it is. */
+const isUfwEnabled = async (): Promise<boolean> => /^ENABLED=["']?yes/im.test(await readFile("/etc/ufw/ufw.conf", "utf8").catch(() => ""));
+
 /** The rules of the chain. Empty: the table needs none. */
-export function chainRules({ networks, near = [], publications }: NatPlan, family: 4 | 6, table: FilterTable): string[] {
+export function chainRules({ networks, near = [], publications }: NatPlan, family: 4 | 6, table: FilterTable, isUfwOn = false): string[] {
   const forward = table.get("FORWARD");
   if (forward?.policy !== "DROP" || !forward.rules.includes("-j DOCKER-USER")) return [];
   const own = networks.filter((one) => isForwarded(one) && one[`ipv${family}`] !== null && isPlain(one.interfaceName));
@@ -30,7 +34,8 @@ export function chainRules({ networks, near = [], publications }: NatPlan, famil
   const gateways = own.map(({ interfaceName }) => interfaceName).sort();
   const bridges = forward.rules.flatMap((rule) => /^-o (\S+) -j DOCKER$/.exec(rule)?.[1] ?? []);
   const outbound = [...bridges.map((name) => `-o ${name} -j RETURN`), ...gateways.map((name) => `-i ${name} -j ACCEPT`)];
-  const hasUfw = (table.get(family === 4 ? "ufw-before-forward" : "ufw6-before-forward")?.rules.length ?? 0) > 0;
+  const ufw = table.get(family === 4 ? "ufw-before-forward" : "ufw6-before-forward");
+  const hasUfw = ufw !== undefined && (ufw.rules.length > 0 || isUfwOn);
   if (!hasUfw) return [...gateways.map((name) => `-o ${name} -j ACCEPT`), ...outbound];
   const isOwn = ({ interfaceName }: { readonly interfaceName: string }): boolean => gateways.includes(interfaceName);
   const inbound = [
@@ -98,9 +103,10 @@ export class DockerChain {
     const { iptables, isWanted } = this.#options;
     const tables = this.#tables ?? (await this.#read());
     this.#tables = tables;
+    const isUfwOn = tables.size > 0 && (await isUfwEnabled());
     let isChanged = false;
     for (const [variant, known] of tables) {
-      const rulesFor = (table: FilterTable): string[] => (isWanted ? chainRules(plan, variant.family, table) : []);
+      const rulesFor = (table: FilterTable): string[] => (isWanted ? chainRules(plan, variant.family, table, isUfwOn) : []);
       const last = this.#written.get(variant);
       const text = rulesFor(known).join("\n");
       if (text === "" ? !known.has(CHAIN) : last?.rules === text && last.part === partIn(known)) continue;

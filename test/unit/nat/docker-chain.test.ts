@@ -36,3 +36,8 @@ it("opens no port past ufw, except that of a sleeping container, which Docker op
     "-i br-a -j ACCEPT",
   ]);
 });
+
+it("opens no port while ufw reloads, and its chains are empty", () => {
+  const loaded = chainRules(plan, 4, table("DROP", `${DOCKER}-A ufw-before-forward -j ufw-user-forward`));
+  expect(chainRules(plan, 4, table("DROP", DOCKER), true)).toEqual(loaded);
+});
