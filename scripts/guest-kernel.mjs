@@ -49,7 +49,7 @@ export const SYSTEM_MODULES = [
     "nft_reject_inet",
     "nf_conntrack_netlink",
   ],
-  ...["veth", "sch_ingress", "cls_bpf"],
+  ...["veth", "sch_ingress", "cls_bpf", "vxlan"],
 ];
 
 /** The folders in GUEST_FOLDER with these modules. @type {Readonly<Record<string, readonly string[]>>} */

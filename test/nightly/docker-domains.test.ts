@@ -165,7 +165,7 @@ it("gives a worker's container its domains after the commands that `weft status`
     ["two.internal", "service update --domain-add two.internal web"],
   ] as const) {
     await b.command("run", "-d", "--name", "web", "--network", "shop", "--label", `weft.domain=${domain}`, IMAGE, ...SERVER);
-    await expect.poll(() => b.weft("status"), RETRIED).toContain(`so use a to run \`weft ${advice}\``);
+    await expect.poll(() => b.weft("status"), RETRIED).toContain(`on a manager: a. The command is \`weft ${advice}\``);
     await a.weft(...advice.split(" "));
     await opens(domain);
     await b.docker("remove", "web");

@@ -45,7 +45,12 @@ async function addCertificate(): Promise<string> {
 }
 
 it("knows which test runs each of the other examples", () => {
-  const tests: Record<string, string> = { "agent.sh": "e2e/limits", api: "e2e/api-clients", faults: "nightly/fault-examples" };
+  const tests: Record<string, string> = {
+    "agent.sh": "e2e/limits",
+    api: "e2e/api-clients",
+    faults: "nightly/fault-examples",
+    "wireguard.sh": "nightly/forward-wireguard",
+  };
   // Lima needs a Mac.
   for (const name of ALL.filter((one) => !one.endsWith(".yml") && one !== "lima"))
     expect(read(`test/${tests[name]}.test.ts`)).toContain(`examples/${name}`);

@@ -228,7 +228,7 @@ async function withFreeDomains<T>(
 /** Throws on a worker of a cluster. */
 function askManager({ cluster }: Pick<Context, "cluster">, command: string): void {
   const reason = cluster?.self?.isManager === false ? cluster.whyNoManager() : null;
-  if (reason !== null) throw forbidden(`${reason} to run ${command}`);
+  if (reason !== null) throw forbidden(`${reason}. The command is ${command}`);
 }
 
 const isAmong = (domains: readonly Domain[], domain: Domain): boolean => domains.some((one) => isSamePlace(one, domain));

@@ -154,7 +154,7 @@ export async function wakeContainer(context: Context, id: Id, by: string, called
       await openReturnPaths(context, woken);
     }
     const failure = woken === undefined ? "ended" : await awaitListening(context, placeholder, called, () => !!running());
-    if (failure === "ended") reason = `was woken, but its program has ended: ${outputAdvice(placeholder)}`;
+    if (failure === "ended") reason = `was woken, but its program has exited: ${outputAdvice(placeholder)}`;
     else {
       if (failure !== null) warnWhileLate(context, placeholder, woken!, failure);
       await sleeper.containers!.admit(placeholder);
