@@ -33,6 +33,10 @@ async function versioned(host: Host, name: string, first: string): Promise<Versi
     get weft() {
       return weft;
     },
+    // As docs/upgrade.md says for a downgrade: the earlier version can't use the veths of the fast path.
+    get args() {
+      return weft === WEFT ? ["--set", "datapath.kernel=false"] : [];
+    },
   });
   const install = async (next: string): Promise<void> => {
     await daemon.sigterm();
