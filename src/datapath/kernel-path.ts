@@ -1,7 +1,7 @@
 // Whether the kernel forwards known flows (known-flows.ts), or why it can't.
 //
 // Sandboxes keep their veths when the setting is switched off. The kernel's programs then only connect them with the engine.
-import { existsSync, readFileSync } from "node:fs";
+import { isInUserNamespace } from "../base/user-namespace.ts";
 import { vethsPath } from "../config/defaults.ts";
 import { haveVeths, type KernelFlows, loadKernelFlows, removeVeths } from "../ports/known-flows.ts";
 import type { Veths } from "../ports/veths.ts";
@@ -34,11 +34,6 @@ const REMEDIES: Readonly<Record<string, string>> = {
 };
 const REMEDY = "this needs Linux 5.10 or newer, with the modules veth, sch_ingress and cls_bpf";
 const IN_USER_NAMESPACE = "only the host's root can load BPF programs, and the daemon runs in an unprivileged container";
-
-function isInUserNamespace(): boolean {
-  const path = "/proc/self/uid_map";
-  return existsSync(path) && !/^\s*0\s+0\s+4294967295\s*$/.test(readFileSync(path, "utf8"));
-}
 
 const HOST: KernelAccess = {
   load: loadKernelFlows,

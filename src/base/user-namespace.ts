@@ -1,0 +1,8 @@
+// The kernel refuses some things to the root of a user namespace, as in a rootless daemon or an unprivileged LXC container.
+import { existsSync, readFileSync } from "node:fs";
+
+/** Reports whether this process is outside the host's own user namespace. */
+export function isInUserNamespace(): boolean {
+  const path = "/proc/self/uid_map";
+  return existsSync(path) && !/^\s*0\s+0\s+4294967295\s*$/.test(readFileSync(path, "utf8"));
+}
