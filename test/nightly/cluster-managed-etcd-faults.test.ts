@@ -104,7 +104,9 @@ it("names the managers that are missing, and goes on with the copy of one", asyn
   await Promise.all([b!, c!].map(cutPower));
   await eventually("host a knows that they are down", async () => {
     const { stderr } = await a!.cli(["network", "create", "-d", "overlay", "refused"]);
-    return /etcd needs 2 of the 3 voting managers.*, and these are down: b \(since 2.*\), c \(since 2.*\)\. .*weft cluster recover/.test(stderr);
+    return /etcd needs 2 of the 3 voting managers.*, and these are down: b \(since 2.*\), c \(since 2.*\)\. .*weft cluster recover/.test(
+      stderr,
+    );
   });
   expect((await statusOf(a!)).Warnings.join()).toMatch(/these are down: b/);
   const recovered = await a!.cli(["cluster", "recover"]);
