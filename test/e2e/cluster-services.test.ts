@@ -140,7 +140,7 @@ describe("a service of the cluster", () => {
   it("is the host's own with a network of the host, and says so", async () => {
     await a!.must("network", "create", "lan");
     const created = await a!.cli(["service", "create", "--network", "lan", "--network", "plain", "mixed"]);
-    expect(created.stderr).toMatch(/service mixed exists only on this host, because network lan does/);
+    expect(created.stderr).toMatch(/service mixed exists only on this host, because network lan is local/);
     expect((await a!.cli(["service", "create", "--network", "lan", "own"])).stderr).toBe("");
   });
 
