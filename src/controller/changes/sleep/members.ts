@@ -115,7 +115,7 @@ async function wakeSandbox(context: Context, id: Id, by: string, called: Readonl
   const failure = await awaitListening(context, started, called, () => context.programs!.alive(started.program!.process!));
   await withSandbox(context, id, async (sandbox) => {
     if (sandbox.asleep === undefined) return;
-    if (failure === "ended") return await failed(context, sandbox, `was woken, but its program exited: ${outputAdvice(sandbox)}`);
+    if (failure === "ended") return await failed(context, sandbox, `was woken, but its program has exited: ${outputAdvice(sandbox)}`);
     if (failure !== null) warnWhileLate(context, sandbox, id, failure);
     sleeperOf(context, sandbox).confirm?.(sandbox);
     await store(context, sandbox, null);

@@ -105,6 +105,6 @@ it("says which managers are lost if their number is the reason, and nothing on a
     awaySince: (node: string) => (node === "a" ? null : "2026-01-01T00:00:00.123Z"),
   } as unknown as ReconcilerView;
   const lossOf = (members: string): string | null => findLoss(seen, situation(members, "").members);
-  expect(lossOf("a b c")).toMatch(/2 of the 3 managers .* are down: b \(since 2026-01-01T00:00:00Z\), c/);
+  expect(lossOf("a b c")).toMatch(/2 of the 3 voting managers .* are down: b \(since 2026-01-01T00:00:00Z\), c/);
   expect([lossOf("a"), lossOf("")]).toEqual([null, null]);
 });

@@ -42,5 +42,5 @@ test.each([
   const ports = [...datapath.declared.values()].flatMap((declaration) => declaration.ports ?? []);
   const addresses = ports.flatMap((port) => (port.kind === "tap" ? (port.addresses ?? []) : []));
   expect(addresses.filter((address) => /\.[89]$/.test(address))).toEqual(granted);
-  expect(controller.warnings().filter((text) => /doesn't reach 10.70.0.8 .* an ipvlan interface/.test(text))).toHaveLength(warnings);
+  expect(controller.warnings().filter((text) => /can't reach 10.70.0.8 .* an ipvlan interface/.test(text))).toHaveLength(warnings);
 });

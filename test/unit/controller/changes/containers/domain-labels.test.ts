@@ -347,10 +347,10 @@ it("tells a worker's user what to run on a manager, and counts members on all ho
   const done = async <T>(work: Promise<T>): Promise<T> => await cluster.finish(work).finally(() => cluster.settle());
   await done(manager.controller.networks.create({ name: "shop", driver: "overlay" }));
   const first = await done(run("one", { ...WEB, "weft.domain": "*.example.com" }, ["shop"], worker));
-  expect(worker.controller.warnings().join()).toContain("to run `weft service create --network shop --domain '*.example.com' web`");
+  expect(worker.controller.warnings().join()).toContain("is `weft service create --network shop --domain '*.example.com' web`");
   const own = await done(run("two", { ...WEB, "weft.domain": SHOP }, ["shop"], manager));
   await done(worker.controller.containers.followDomainLabels());
-  expect(worker.controller.warnings().join()).toContain("to run `weft service update --domain-add '*.example.com' web`");
+  expect(worker.controller.warnings().join()).toContain("is `weft service update --domain-add '*.example.com' web`");
   await done(worker.controller.containers.end(first));
   await done(run("three", { ...WEB, "weft.domain": SHOP }, ["shop"], worker));
   await done(manager.controller.containers.end(own));
