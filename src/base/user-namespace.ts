@@ -1,4 +1,4 @@
-// The kernel refuses some things to the root of a user namespace, as in a rootless daemon or an unprivileged LXC container.
+// Root in a user namespace can't load BPF or some nftables rules. That applies to rootless daemons and unprivileged LXC containers.
 import { existsSync, readFileSync } from "node:fs";
 
 /** Reports whether this process is outside the host's own user namespace. */

@@ -46,7 +46,7 @@ export const RX_HANDED_SEGMENT = -10;
 export const HANDOVER_HEADER_LENGTH = 64;
 /** The first byte of datagrams that carry pieces of a whole frame. VXLAN has its flags there (wasm/wire/piece.ts). */
 export const PIECE_FLAG = 0x40;
-/** The second port is this far above the VXLAN port. Neighbouring ports are taken: by VXLAN-GPE, and by whatever gives way to Weft. */
+/** The second port is this far above the VXLAN port. The next port would clash with VXLAN-GPE, or with a second daemon. */
 export const SECOND_PORT_DISTANCE = 10000;
 /** The fourth byte of a question to the second port, and what this host's rule makes of it (src/nat/second-port.ts). */
 export const PIECE_ASKS_SECOND = 3;

@@ -46,7 +46,7 @@ impl Device {
         Ok(Some(Self { netlink, is_settled: false }))
     }
 
-    /// Takes the port, unless another program has it. That one then keeps it, because it needs the port again after a restart.
+    /// Takes the port, unless another program has it. Weft then doesn't retry, so that program can restart.
     pub fn listen(&mut self) {
         if !self.is_settled {
             let error = veths::set_up(&mut self.netlink, INDEX, OBJECT).err();

@@ -3,7 +3,7 @@
 //   ip rule add from ADDRESS lookup T priority 32000 protocol 87
 //   ip route add throw SUBNET table T;  ip route add default via GATEWAY dev I table T
 //
-// The subnet is left to the main table. The kernel stores a path MTU with the route that has it, and sockets without a source address,
+// The main table routes the subnet. The kernel caches a path MTU on the route that it used, and sockets without a source address,
 // such as those of most UDP servers, only see the main table.
 //
 // A UDP server that binds all addresses answers from the address of its default route, which no rule can change. So datagrams from outside
