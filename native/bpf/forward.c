@@ -19,6 +19,9 @@
 //   uplink ── `uplink` ┬─ known flow ──> trunk ── `inward` ─ removes headers ──> eth0 of a sandbox
 //                      └─ all else ────> other programs' filters, the host's firewall, the engine's socket
 //
+// Flows between a gateway and another host, as on routed networks, stay in the host's namespace: `gateway` adds the headers, and `uplink`
+// removes them.
+//
 // The kernel's own VXLAN device isn't used, because it can't share its UDP port with the engine's sockets. But GRO only merges segments on
 // a port that has such a device. So TCP goes to a second port if the other host accepts that, with its cookie in VXLAN's reserved bits
 // (wasm/tables/second-port.ts).
@@ -399,15 +402,19 @@ INLINE __u16 second_port(const struct verdict *verdict) {
   return NETWORK16((__u16)(NETWORK16(verdict->udp_port) + SECOND_PORT_DISTANCE));
 }
 
-/** Sends a known frame to another host. */
-INLINE int send_remote(struct __sk_buff *skb, const struct key *key, const struct verdict *verdict) {
+/** The kernel refuses to add headers to a frame that is tunnelled already. The engine has to get it. */
+#define REFUSED 1
+#define BROKEN 2
+
+/** Adds the headers for another host to a known frame. Returns 0, REFUSED if the frame is still as it came, or BROKEN. */
+INLINE int encapsulate(struct __sk_buff *skb, const struct key *key, const struct verdict *verdict) {
   struct {
     struct outer outer;
     struct ethhdr eth;
   } __attribute__((packed)) headers = {};
   struct outer *outer = &headers.outer;
   __u32 length = skb->len + OUTER_WITHOUT_ETHERNET;
-  if (copy(skb, 0, &headers.eth, ETH_HLEN)) return TC_ACT_SHOT;
+  if (copy(skb, 0, &headers.eth, ETH_HLEN)) return BROKEN;
   // The kernel writes the real MACs. Until then, the sender's has the interface by which the frame leaves.
   outer->eth.h_proto = NETWORK16(ETH_P_IP);
   __builtin_memcpy(outer->eth.h_source, &verdict->uplink, sizeof(verdict->uplink));
@@ -420,7 +427,7 @@ INLINE int send_remote(struct __sk_buff *skb, const struct key *key, const struc
   outer->ip.saddr = verdict->local;
   outer->ip.daddr = verdict->remote;
   void *data = (void *)(long)skb->data, *end = (void *)(long)skb->data_end;
-  if (data + ETH_HLEN + 8 > end) return TC_ACT_SHOT;
+  if (data + ETH_HLEN + 8 > end) return BROKEN;
   __u8 *ip = data + ETH_HLEN;
   // Routers on the way may mark congestion if the sandboxes understand it (RFC 6040).
   outer->ip.tos = (headers.eth.h_proto == NETWORK16(ETH_P_IP) ? ip[1] : ip[1] >> 4) & 3;
@@ -435,11 +442,9 @@ INLINE int send_remote(struct __sk_buff *skb, const struct key *key, const struc
   outer->udp.len = NETWORK16((__u16)(length - sizeof(struct iphdr)));
   outer->vxlan[0] = HAS_VNI | NETWORK32(verdict->cookie);
   outer->vxlan[1] = NETWORK32(verdict->vni << 8);
-  // The kernel refuses frames that are tunnelled already. The engine gets them as they came, so a service's are translated afterwards.
-  if (make_room(skb, sizeof(struct outer), BPF_ADJ_ROOM_MAC, ENCAPSULATION)) return send_out(skb->ifindex + TAPS, 0);
-  if (write(skb, 0, &headers, sizeof(headers), BPF_F_INVALIDATE_HASH)) return TC_ACT_SHOT;
-  if (verdict->change && translate(skb, sizeof(struct outer), key, verdict)) return TC_ACT_SHOT;
-  return send_in(TRUNK, 0);
+  if (make_room(skb, sizeof(struct outer), BPF_ADJ_ROOM_MAC, ENCAPSULATION)) return REFUSED;
+  if (write(skb, 0, &headers, sizeof(headers), BPF_F_INVALIDATE_HASH)) return BROKEN;
+  return verdict->change && translate(skb, sizeof(struct outer), key, verdict) ? BROKEN : 0;
 }
 
 /** Sends a known frame to a sandbox of this host, or to the host. */
@@ -447,16 +452,15 @@ INLINE int send_local(struct __sk_buff *skb, const struct key *key, const struct
   return verdict->change && translate(skb, 0, key, verdict) ? TC_ACT_SHOT : deliver(skb, verdict->veth);
 }
 
-/** Sends a known frame where the engine would send it. */
-INLINE int forward(struct __sk_buff *skb, const struct key *key, const struct verdict *verdict) {
-  return verdict->remote ? send_remote(skb, key, verdict) : send_local(skb, key, verdict);
-}
-
 /** For frames that a sandbox sends. */
 SECTION("tc/cable") int cable(struct __sk_buff *skb) {
   struct key key = {.veth = skb->ifindex};
   struct verdict verdict;
-  return find_known(skb, &key, &verdict) ? forward(skb, &key, &verdict) : send_out(skb->ifindex + TAPS, 0);
+  if (!find_known(skb, &key, &verdict)) return send_out(skb->ifindex + TAPS, 0);
+  if (!verdict.remote) return send_local(skb, &key, &verdict);
+  int failure = encapsulate(skb, &key, &verdict);
+  if (failure) return failure == REFUSED ? send_out(skb->ifindex + TAPS, 0) : TC_ACT_SHOT;
+  return send_in(TRUNK, 0);
 }
 
 /** For frames that the engine sends to a sandbox. */
@@ -468,14 +472,21 @@ SECTION("tc/engine") int engine(struct __sk_buff *skb) {
 SECTION("tc/gateway") int gateway(struct __sk_buff *skb) {
   struct key key = {.veth = skb->ifindex + GATEWAYS};
   struct verdict verdict;
-  return find_known(skb, &key, &verdict) ? send_out(skb->ifindex + TAPS, 0) : TC_ACT_UNSPEC;
+  if (!find_known(skb, &key, &verdict)) return TC_ACT_UNSPEC;
+  if (!verdict.remote) return send_out(skb->ifindex + TAPS, 0);
+  int failure = encapsulate(skb, &key, &verdict);
+  if (failure) return failure == REFUSED ? TC_ACT_UNSPEC : TC_ACT_SHOT;
+  // The engine's datagrams have neither. The mark of the inner packet would choose the route.
+  skb->mark = 0;
+  skb->priority = 0;
+  return send_routed(verdict.uplink, 0, 0, 0);
 }
 
-/** For those of them that are known: the generation may have changed since, but the frame was sent before. */
+/** For those of them that are known and stay on this host: the generation may have changed since, but the frame was sent before. */
 SECTION("tc/onward") int onward(struct __sk_buff *skb) {
   struct key key = {.veth = skb->ifindex};
   struct verdict verdict;
-  return read_flow(skb, 0, &key) && find(&key, &verdict) ? forward(skb, &key, &verdict) : TC_ACT_SHOT;
+  return read_flow(skb, 0, &key) && find(&key, &verdict) && !verdict.remote ? send_local(skb, &key, &verdict) : TC_ACT_SHOT;
 }
 
 /** For known frames that a sandbox sends to the host. */
@@ -533,6 +544,19 @@ INLINE int may_be_vxlan(const struct __sk_buff *skb) {
   return protocol == IPPROTO_UDP && !copy(skb, offsetof(struct outer, vxlan), &flags, 4) && (flags & NETWORK32(0xff000000)) == HAS_VNI;
 }
 
+/** Removes the headers from a known datagram. Returns 0 unless the kernel has no memory. */
+INLINE long decapsulate(struct __sk_buff *skb) {
+  struct ethhdr eth;
+  if (copy(skb, sizeof(struct outer), &eth, ETH_HLEN)) return 1;
+  __s32 bytes = sizeof(struct outer);
+  if (eth.h_proto == NETWORK16(ETH_P_IPV6)) {
+    // Only this tells the kernel that the packet is IPv6. It makes room for the longer header, which isn't needed.
+    if (change_protocol(skb, NETWORK16(ETH_P_IPV6), 0)) return 1;
+    bytes += sizeof(struct ipv6hdr) - sizeof(struct iphdr);
+  }
+  return make_room(skb, -bytes, BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO) || write(skb, 0, &eth, ETH_HLEN, BPF_F_INVALIDATE_HASH);
+}
+
 /** For frames that an uplink receives. */
 SECTION("tc/uplink") int uplink(struct __sk_buff *skb) {
   if (!may_be_vxlan(skb) || skb->pkt_type != PACKET_HOST) return TC_ACT_UNSPEC;
@@ -544,7 +568,11 @@ SECTION("tc/uplink") int uplink(struct __sk_buff *skb) {
   if (!flow || verdict.uplink != skb->ifindex || !is_current(flow, &verdict)) return TC_ACT_UNSPEC;
   __u32 bytes = skb->len - sizeof(struct outer);
   count(flow, &verdict, bytes, bytes - ETH_HLEN - headers);
-  return send_in(TRUNK_ON_HOST, 0);
+  if (verdict.veth < GATEWAYS) return send_in(TRUNK_ON_HOST, 0);
+  if (decapsulate(skb) || (verdict.change && translate(skb, 0, &key, &verdict))) return TC_ACT_SHOT;
+  // The host's firewall must see the frame as if the engine had sent it.
+  skb->mark = 0;
+  return send_out(verdict.veth - GATEWAYS, BPF_F_INGRESS);
 }
 
 /** For known datagrams from other hosts, in the namespace of all veths. */
@@ -552,15 +580,5 @@ SECTION("tc/inward") int inward(struct __sk_buff *skb) {
   struct key key = {};
   struct verdict verdict;
   __u32 headers;
-  struct ethhdr eth;
-  if (!find_remote(skb, &key, &verdict, &headers) || copy(skb, sizeof(struct outer), &eth, ETH_HLEN)) return TC_ACT_SHOT;
-  __s32 bytes = sizeof(struct outer);
-  if (eth.h_proto == NETWORK16(ETH_P_IPV6)) {
-    // Only this tells the kernel that the packet is IPv6. It makes room for the longer header, which isn't needed.
-    if (change_protocol(skb, NETWORK16(ETH_P_IPV6), 0)) return TC_ACT_SHOT;
-    bytes += sizeof(struct ipv6hdr) - sizeof(struct iphdr);
-  }
-  if (make_room(skb, -bytes, BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO)) return TC_ACT_SHOT;
-  if (write(skb, 0, &eth, ETH_HLEN, BPF_F_INVALIDATE_HASH)) return TC_ACT_SHOT;
-  return send_local(skb, &key, &verdict);
+  return find_remote(skb, &key, &verdict, &headers) && !decapsulate(skb) ? send_local(skb, &key, &verdict) : TC_ACT_SHOT;
 }

@@ -91,7 +91,7 @@ const RULES: ReadonlyMap<Table, Rule<never>> = new Map([
   always(faultSides, ({ port }, { ofPort }) => ofPort(port)),
   always(faultRemotes, ownDomain),
 
-  // These are only about traffic with other hosts, which the kernel doesn't forward.
+  // These only say how other hosts are reached, not what may pass. The engine confirms flows to other hosts every second.
   never(hosts),
   never(paths),
   never(associations),

@@ -96,6 +96,20 @@ describe.runIf(BY_KERNEL)("a routed network inside VXLAN", () => {
 
   test("is forwarded by the kernels", () => expectFastPath([a, b], () => sendTo(client!.host, server!.addresses)));
 
+  test("is forwarded by them if the host routes marked packets elsewhere, as VPNs do", async () => {
+    const host = cluster.hosts[0]!;
+    await host.must([
+      "nft",
+      "table inet vpn { chain marks { type filter hook postrouting priority 0; fib saddr type unicast meta mark set 7; }; }",
+    ]);
+    await host.ip("route add default via 192.0.2.99 dev up0 onlink table 7\nrule add fwmark 7 lookup 7");
+    onTestFinished(async () => {
+      await host.must(["nft", "delete table inet vpn"]);
+      await host.ip("rule del fwmark 7 lookup 7\nroute flush table 7");
+    });
+    await expectFastPath([a, b], () => sendTo(client!.host, server!.addresses));
+  });
+
   test("lets no datagram arrive after a call has forbidden it", async () => {
     const flow = await NumberedFlow.start(b, client!.host, server!.host, server!.addresses[0], 10_000);
     const forbidden: [bigint, bigint][] = [];
@@ -130,19 +144,20 @@ describe.runIf(BY_KERNEL)("pings between hosts", () => {
     onTestFinished(async () => void (await ping.end()));
     const arrived = async (): Promise<number> =>
       Number(/InEchos +(\d+)/.exec(await server!.host.must(["nstat", "-az", "IcmpInEchos"]))![1]);
-    const expectEnded = async (daemon: Daemon): Promise<void> => {
-      const dropped = async (): Promise<number> => Object.values(await daemon.drops()).reduce((sum, one) => sum + one, 0);
+    // The receiver's host applies both allowlists and faults.
+    const expectEnded = async (): Promise<void> => {
+      const dropped = async (): Promise<number> => Object.values(await b.drops()).reduce((sum, one) => sum + one, 0);
       const [echoes, drops] = [await arrived(), await dropped()];
       await eventually("pings are dropped", async () => (await dropped()) > drops + 10);
       expect(await arrived()).toBe(echoes);
     };
     await kernelForwards(b);
     await close(b, "lab-b");
-    await expectEnded(b);
+    await expectEnded();
     await open(b, "lab-b");
     await kernelForwards(b);
     await a.must("fault", "add", "--from", "lab-a", "--to", "lab-b", "--cut", "--for", "1m");
-    await expectEnded(a);
+    await expectEnded();
     await a.must("fault", "rm", "--all");
     await kernelForwards(a);
     expect(await a.must("trace", "lab-a")).toMatch(/98 bytes from port lab-a/);
