@@ -16,21 +16,23 @@ import { BUILDS, Engine, type TapInput } from "../support/wasm.ts";
 /** The nightly run has more than 100,000 frames. */
 const RUNS = Math.min(Number(process.env.WEFT_PROPERTY_RUNS ?? 40), 1300);
 
+const SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);
+
 /** On a busy machine, a run takes up to 100 ms. */
 const TIMEOUT_MS = 30_000 + 200 * RUNS;
 
 const TC_ACT_REDIRECT = 7;
 
-function expectNoDifference(hosts: Hosts, about = stories): void {
+function expectNoDifference(hosts: Hosts, about = stories, numRuns = RUNS): void {
   fc.assert(
     fc.property(about, (story) => hosts.run(story)),
-    { numRuns: RUNS },
+    { numRuns, seed: SEED },
   );
   expect(hosts.known).toBeGreaterThan(RUNS / 4);
 }
 
-function expectNoDifferenceOfServices(hosts: Hosts, about = serviceStories): void {
-  expectNoDifference(hosts, about);
+function expectNoDifferenceOfServices(hosts: Hosts, about = serviceStories, numRuns = RUNS): void {
+  expectNoDifference(hosts, about, numRuns);
   expect(hosts.translated).toBeGreaterThan(RUNS / 4);
 }
 
@@ -54,7 +56,8 @@ describe.each(BUILDS)("known flows (%s)", (build) => {
   it(
     "of the routing mesh leave as if the engine had seen each frame",
     () => {
-      expectNoDifferenceOfServices(new Hosts(build, new KernelPrograms()), meshStories);
+      // Few of these stories have a connection that lasts.
+      expectNoDifferenceOfServices(new Hosts(build, new KernelPrograms()), meshStories, Math.max(RUNS, 120));
     },
     TIMEOUT_MS,
   );

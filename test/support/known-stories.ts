@@ -94,7 +94,11 @@ const frames = (oddities: readonly Oddity[]): fc.Arbitrary<Frame> =>
   fc.record({
     flow: fc.nat(4),
     backwards: fc.boolean(),
-    flags: fc.constantFrom(SYN, SYN | ACK, ACK, ACK, ACK, ACK, ACK | PSH, ACK | PSH, ACK | FIN, RST),
+    // Connections have to last for a while, because the kernel doesn't get flows of services that have ended.
+    flags: fc.oneof(
+      { weight: 3, arbitrary: fc.constantFrom(ACK, ACK, ACK | PSH) },
+      { weight: 1, arbitrary: fc.constantFrom(SYN, SYN, SYN | ACK, ACK | FIN, RST) },
+    ),
     odd: fc.option(fc.constantFrom(...oddities), { freq: 2 }),
     size: fc.constantFrom(0, 1, 20, 700, 1300),
     number: fc.nat(255),

@@ -297,8 +297,10 @@ export function free(flow: Flow): void {
 /** Records a packet of the flow. `tcpFlags` are 0 for other protocols. */
 export function touch(flow: Flow, byMember: bool, tcpFlags: u32): void {
   const now = clock.quarters();
-  const isRepeated = !byMember && (tcpFlags & tcp.SYN) != 0 && (<u32>flow.state & ANSWERED) == 0;
-  if (flow.seen != now && !isRepeated) flow.seen = now;
+  // Until the member answers, `seen` tells how long it has been silent. The client's segments only count if they end the connection: the
+  // fast path may forward the others.
+  const isWaiting = !byMember && <u32>flow.protocol == <u32>IP_PROTOCOL_TCP && (<u32>flow.state & ANSWERED) == 0;
+  if (flow.seen != now && (!isWaiting || (tcpFlags & (tcp.FIN | tcp.RST)) != 0)) flow.seen = now;
   let state: u32 = flow.state;
   if (byMember) state |= ANSWERED;
   else state &= ~DIRECT;
