@@ -34,7 +34,14 @@ export const webTemplate = (labels: Readonly<Record<string, string>>, port: obje
     terminationGracePeriodSeconds: 0,
     containers: [{ name: "web", image: IMAGE, command: ["/bin/sh", "-c", SERVE], ports: [{ containerPort: 80, ...port }] }],
     topologySpreadConstraints: [
-      { maxSkew: 1, topologyKey: "kubernetes.io/hostname", whenUnsatisfiable: "DoNotSchedule", labelSelector: { matchLabels: labels } },
+      {
+        maxSkew: 1,
+        topologyKey: "kubernetes.io/hostname",
+        whenUnsatisfiable: "DoNotSchedule",
+        labelSelector: { matchLabels: labels },
+        // In a rollout, the pods that are about to go must not count, or a node may end up with none.
+        matchLabelKeys: ["pod-template-hash"],
+      },
     ],
   },
 });
