@@ -1,5 +1,5 @@
-// Known flows to and from other hosts. They pass the trunk, a veth between the host's namespace and that of all veths, and the host's
-// uplinks: the interfaces by which the routes to other hosts lead.
+// Known flows to and from other hosts. They pass the host's uplinks: the interfaces by which the routes to other hosts lead. Those of
+// sandboxes also pass the trunk, a veth between the host's namespace and that of all veths.
 //
 // The program on an uplink lets everything pass but datagrams of known flows. Whatever other programs have there stays as it is:
 //
