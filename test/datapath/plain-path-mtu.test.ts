@@ -142,6 +142,18 @@ describe.each(BUILDS)("path MTU in the clear (%s)", (build) => {
       expect(engine.view.getUint32(ESP_EVENTS + 8 + abi.ESP_EVENT_KIND, true)).toBe(abi.ESP_EVENT_PATH_SUSPECTED);
     });
 
+    it("asks for them again after an error with a smaller MTU than the one that was proved", () => {
+      hear(engine, family, tooBig(family, doubted(), 1400));
+      engine.exports.knownFlowsSet(1, 1);
+      const eventBytesAfter = (mtuBytes: number): number => {
+        engine.exports.espEventsClear();
+        const before = engine.view.getUint32(ESP_EVENTS, true);
+        hear(engine, family, tooBig(family, wire, mtuBytes));
+        return engine.view.getUint32(ESP_EVENTS, true) - before;
+      };
+      expect([1400, 1380, 1360].map((mtuBytes) => eventBytesAfter(mtuBytes) > 0)).toEqual([false, true, false]);
+    });
+
     it("needs the noted beginning of the datagram quoted, to the byte, and no smaller length", () => {
       const noted = doubted();
       const end = outer(family) + PROOF;

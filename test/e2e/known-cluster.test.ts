@@ -10,8 +10,8 @@ import { ethernet, ipv4, udp, vxlan } from "../support/packet-builder.ts";
 import { servers, TCP_PORT, transfer } from "../support/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
 
-/** The engine keeps flows between hosts that reach each other by IPv6, and those whose links carry packets of different lengths. */
-const BY_KERNEL = world().underlay !== "ipv6" && (world().mtusBytes ?? []).length < 2;
+/** The engine keeps flows between hosts that reach each other by IPv6. */
+const BY_KERNEL = world().underlay !== "ipv6";
 const SECRET_VNI = 4300;
 const LISTEN = `
 import socket, sys

@@ -9,8 +9,8 @@ import { datagramSizes, servers, transfer } from "../support/traffic.ts";
 import { Watcher } from "../support/watched.ts";
 import { world } from "../support/worlds/choice.ts";
 
-/** The engine keeps flows between hosts that reach each other by IPv6, and those whose links carry packets of different lengths. */
-const BY_KERNEL = world().underlay !== "ipv6" && (world().mtusBytes ?? []).length < 2;
+/** The engine keeps flows between hosts that reach each other by IPv6. */
+const BY_KERNEL = world().underlay !== "ipv6";
 const TURNS = Number(process.env.WEFT_CHANGES ?? 10);
 const lab = new Lab();
 let cluster: ClusterHosts;

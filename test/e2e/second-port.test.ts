@@ -9,7 +9,7 @@ import { ethernet, ipv4, udp, vxlan } from "../support/packet-builder.ts";
 import { servers, transfer } from "../support/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
 
-const BY_KERNEL = world().underlay !== "ipv6" && (world().mtusBytes ?? []).length < 2;
+const BY_KERNEL = world().underlay !== "ipv6";
 const [VNI, SERVER, SERVER6, MAC] = [4300, "10.84.0.12", "fd84::12", "02:00:00:00:00:12"];
 const SEND = `
 import socket, sys

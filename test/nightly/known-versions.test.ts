@@ -11,7 +11,7 @@ import { world } from "../support/worlds/choice.ts";
 
 const RELEASED = earlierWeft("f6c00dad");
 const NETWORKS = { plain: "10.84.0", secret: "10.85.0" };
-/** The engine keeps flows between hosts that reach each other by IPv6, and those whose links carry packets of different lengths. */
+/** The engine keeps flows between hosts that reach each other by IPv6. f6c00dad's also keeps those whose links differ in MTU. */
 const BY_KERNEL = world().underlay !== "ipv6" && (world().mtusBytes ?? []).length < 2;
 
 const lab = new Lab();

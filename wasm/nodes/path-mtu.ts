@@ -138,9 +138,10 @@ function judgePlain(packet: Packet, destination: usize, p: usize, length: u32, t
   const former = vteps.at(vtep).plainMtu;
   if (bytes == 0 || (former != 0 && bytes > former)) return DROP_PATH_MTU_VALUE;
   if (!pathProof.proves(vtep, datagram, total, bytes)) {
-    // A suspect path gets no flows, so this happens once.
-    if (known.areWanted() && vteps.at(vtep).suspectedMtu == 0) espEvent.add(ESP_EVENT_PATH_SUSPECTED, vtep, 0, 0, 0, 0);
+    const wasInDoubt = vteps.isInDoubt(vtep);
     pathProof.suspect(vtep, bytes);
+    // A path in doubt gets no flows, so they are taken back once.
+    if (known.areWanted() && !wasInDoubt && vteps.isInDoubt(vtep)) espEvent.add(ESP_EVENT_PATH_SUSPECTED, vtep, 0, 0, 0, 0);
     return DROP_PATH_MTU_UNPROVEN;
   }
   vteps.narrowPlain(vtep, bytes, clock.seconds() + PATH_MTU_AGE_S);

@@ -18,7 +18,7 @@
 //   services          flows to their members and the answers, which the kernel translates like the engine (state/original). They are
 //                     taken back when the client's packets go to another member, or when the client calls a member directly over the
 //                     same ports (balance/taken). A flow of the routing mesh is in two domains, and depends on both
-//   other hosts       reached over IPv4, by a path on which no packet was too long. None of the flow's domains is encrypted
+//   other hosts       reached over IPv4, by a path whose MTU isn't in doubt. None of the flow's domains is encrypted
 //   MACs              of this host's sandboxes, pinned to their ports. Learned ones move and age without a change of tables
 //   addresses         the sender's own, where the host relies on them. What is only added to the tables takes back no flows
 //   observers         none: each capture and trace must see all packets that it asked for. Watches add the kernel's figures, and get
@@ -61,6 +61,7 @@ import * as trace from "../core/trace";
 import * as domains from "../tables/bridge-domain";
 import * as fdb from "../tables/fdb";
 import * as neighbors from "../tables/neighbor";
+import { frameMax } from "../tables/path";
 import * as ports from "../tables/port";
 import * as vteps from "../tables/vtep";
 import * as original from "./original";
@@ -122,7 +123,7 @@ export function mayEnter(packet: Packet): bool {
 export function mayGoOut(packet: Packet): bool {
   if (!isPlain(packet, PACKET_FLAGS) || !isSimple(packet) || isEncrypted()) return false;
   const vtep = vteps.at(packet.toVtep);
-  if (!vteps.isIpv4(packet.toVtep) || vtep.suspectedMtu != 0 || vteps.pathBytes(packet.toVtep, false) != 0) return false;
+  if (!vteps.isIpv4(packet.toVtep) || vteps.isInDoubt(packet.toVtep)) return false;
   return (
     isFromSandbox(packet) && isBehind(packet.domain, ethernet.destination(packet.offset), packet.toVtep) &&
     !(capture.armed() && (isCapturedAt(packet.port) || capture.wantsDatagrams(vtep.port)))
@@ -202,6 +203,12 @@ function isCapturedAt(port: u32): bool {
   return (domain.flags & DOMAIN_FLAG_HAS_VNI) != 0 && domain.mtuBytes != 0 ? <u32>domain.mtuBytes : 0x10000;
 }
 
+/** The longest IP packet that fits the path to another host. The engine gets longer ones, and tells their senders. */
+@inline function mtuTo(vtep: u32): u32 {
+  const most = frameMax(vtep, false);
+  return most == 0 ? 0x10000 : most - ethernet.LENGTH;
+}
+
 /**
  * Writes a record of the packet's flow, which one of the functions above has just allowed. If there is no room, the flow's next packet may
  * get one. `vtep`: the other host that it comes from or goes to, or 0. `toPort`: by which port it leaves. `udpPort`: where the receiving
@@ -220,7 +227,7 @@ export function note(packet: Packet, vtep: u32, toPort: u32, udpPort: u32, cooki
   store<u32>(record, domain.generation, KNOWN_GENERATION);
   store<u16>(record, <u16>original.vipDomain, KNOWN_VIP_DOMAIN);
   store<u32>(record, vipDomain.generation, KNOWN_VIP_GENERATION);
-  store<u16>(record, <u16>min(mtuOf(domain), mtuOf(vipDomain)), KNOWN_MTU);
+  store<u16>(record, <u16>min(min(mtuOf(domain), mtuOf(vipDomain)), mtuTo(vtep)), KNOWN_MTU);
   writeTransport(record, packet.protocol, frame + packet.l4);
   ethernet.setDestination(record + KNOWN_MACS, original.receiver);
   ethernet.setSource(record + KNOWN_MACS, original.sender);

@@ -135,6 +135,13 @@ export function remove(vtep: u32): void {
   return learned == 0 || (entry.linkMtu != 0 && entry.linkMtu < learned) ? entry.linkMtu : learned;
 }
 
+/** Reports whether the path may be narrower for plaintext than is known. The engine then has to see what is sent (state/path-proof). */
+export function isInDoubt(vtep: u32): bool {
+  const suspected = at(vtep).suspectedMtu;
+  const known = pathBytes(vtep, false);
+  return suspected != 0 && (known == 0 || suspected < known);
+}
+
 /** Limits IP packets with ESP on the path to `vtep` to `bytes`, until the second `expires`. */
 export function narrow(vtep: u32, bytes: u32, expires: u32): void {
   at(vtep).pathMtu = bytes;
