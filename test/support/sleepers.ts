@@ -29,8 +29,9 @@ export async function startMember(daemon: Daemon, service: string, name: string,
 
 /** Waits until the member's program is stopped or paused. */
 export async function fallenAsleep(daemon: Daemon, name: string): Promise<void> {
-  const count = (text: string): number => daemon.log.split("\n").filter((line) => line.includes(text) && line.includes(`"${name}"`)).length;
-  await eventually(`${name} is asleep`, () => count("a member of a service is asleep") > count("a member of a service wakes"));
+  // The log of a daemon that has replaced another may begin with either event.
+  const isEvent = (line: string): boolean => /a member of a service (is asleep|wakes)/.test(line) && line.includes(`"${name}"`);
+  await eventually(`${name} is asleep`, () => daemon.log.split("\n").findLast(isEvent)?.includes("is asleep"));
 }
 
 const CLIENTS = `
