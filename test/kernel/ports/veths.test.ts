@@ -129,6 +129,8 @@ describe("a known flow", () => {
       rig.view.setUint16(at + abi.KNOWN_DOMAIN, DOMAIN, true);
       rig.view.setUint16(at + abi.KNOWN_MTU, 1000, true);
       rig.view.setUint32(at + abi.KNOWN_GENERATION, generation, true);
+      rig.view.setUint16(at + abi.KNOWN_VIP_DOMAIN, DOMAIN, true);
+      rig.view.setUint32(at + abi.KNOWN_VIP_GENERATION, generation, true);
       rig.view.setUint32(at + abi.KNOWN_PROTOCOL, 17, true);
       rig.view.setUint16(at + abi.KNOWN_TRANSPORT_PORTS, 4000);
       rig.view.setUint16(at + abi.KNOWN_TRANSPORT_PORTS + 2, 4000);
