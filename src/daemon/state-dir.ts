@@ -50,29 +50,42 @@ function sign(fd: number, stateDir: string, log: Logger): number {
 }
 
 /** Returns the descriptor that holds the lock. Throws, naming the owner, if another daemon has it. */
-export async function lockStateDir(stateDir: string, log: Logger): Promise<number> {
-  for (const deadline = systemClock.monotonicMs() + END_MS; systemClock.monotonicMs() < deadline; await wait(CHECK_MS)) {
-    const isEnding = isOwnerEnding(stateDir);
-    const fd = tryLock(stateDir);
-    if (fd !== null) return sign(fd, stateDir, log);
-    if (!isEnding) break;
-  }
+export function lockStateDir(stateDir: string, log: Logger): number {
+  const fd = tryLock(stateDir);
+  if (fd !== null) return sign(fd, stateDir, log);
   const owner = readFileSync(join(stateDir, LOCK_FILE), "utf8").trim();
   const who = owner === "" ? "another weft daemon" : `another weft daemon (pid ${owner})`;
   throw forbidden(`${who} uses state directory ${stateDir}: stop it, replace it with --replace, or use another --state-dir`);
 }
 
+/**
+ * Waits until the kernel has closed the files of a daemon that was killed. Until then, that daemon still has the lock and its ports, and
+ * its socket accepts connections. It can take seconds: the kernel removes a table in each of Docker's containers, some 10 ms each.
+ */
+export async function waitForKilledOwner(stateDir: string, log: Logger): Promise<void> {
+  if (!isOwnerEnding(stateDir)) return;
+  log.info("waiting for the previous daemon to exit");
+  const deadline = systemClock.monotonicMs() + END_MS;
+  while (isOwnerEnding(stateDir) && systemClock.monotonicMs() < deadline) await wait(CHECK_MS);
+}
+
 /** PF_EXITING in linux/sched.h. */
 const EXITING = 4;
+const SIGKILL_PENDING = 1 << 8;
 
-/** A killed daemon keeps its lock until the kernel has removed its table in each of Docker's containers, which takes some 10 ms each. */
 function isOwnerEnding(stateDir: string): boolean {
+  let stat: string;
   try {
-    const stat = readFileSync(`/proc/${Number(readFileSync(join(stateDir, LOCK_FILE), "utf8"))}/stat`, "utf8");
-    return (Number(stat.slice(stat.lastIndexOf(")") + 2).split(" ")[6]) & EXITING) !== 0;
+    stat = readFileSync(`/proc/${Number(readFileSync(join(stateDir, LOCK_FILE), "utf8"))}/stat`, "utf8");
   } catch {
     return false;
   }
+  // The numbers are those of proc_pid_stat(5). The second field is the command, which may contain spaces.
+  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  const [state, flags, threads, pending] = [3, 9, 20, 31].map((number) => fields[number - 3]);
+  // The last thread closes the files. After that, a zombie remains until its parent collects it.
+  if (state === "Z") return Number(threads) > 1;
+  return (Number(flags) & EXITING) !== 0 || (Number(pending) & SIGKILL_PENDING) !== 0;
 }
 
 /**

@@ -13,14 +13,15 @@ import { openLmdbStore, readAhead, STORE_FILE, type StoreAhead } from "../store/
 import { markClosed } from "../store/lmdb-probe.ts";
 import type { Store } from "../store/store.ts";
 import { lateModules, logTo, type Startup } from "./startup.ts";
-import { lockStateDir, makeStateDir, takeStateDir } from "./state-dir.ts";
+import { lockStateDir, makeStateDir, takeStateDir, waitForKilledOwner } from "./state-dir.ts";
 
 const SOCKET_FOLDER_MODE = 0o755;
 
 /** Returns the MTU of the underlay. */
-export async function checkHost({ config, replace, inherited }: Startup): Promise<number> {
+export async function checkHost({ config, log, replace, inherited }: Startup): Promise<number> {
   checkPrivileges();
   checkTun();
+  await waitForKilledOwner(config.stateDir, log);
   if (!replace && inherited.api === null) await checkSocketPath(config.socket);
   return await underlayMtu(config.underlayAddresses);
 }
@@ -63,7 +64,7 @@ export async function lock({ config, log, teardown, replace, inherited }: Startu
   };
   teardown.push("prepared datapath", () => datapath.stop({ keepInterfaces: true }));
   if (!replace) {
-    const fd = await lockStateDir(stateDir, log);
+    const fd = lockStateDir(stateDir, log);
     teardown.push("lock", () => closeSync(fd));
     datapath.prepare(options).catch(() => {}); // `start` reports the failure
     return { datapath, options, ahead: null };

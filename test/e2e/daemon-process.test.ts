@@ -109,3 +109,28 @@ test("goes on without the terminal that it was started on", async () => {
   await terminal.until(new RegExp(`^${pid} 0$`, "m"));
   await daemon.start();
 });
+
+/**
+ * Stands in for a daemon that is killed on a host with many containers. It holds the lock and the API's socket, and kills itself. The
+ * kernel closes the newest descriptors first, and needs some milliseconds for each packet socket.
+ */
+const DIES_SLOWLY = `
+import fcntl, os, socket, sys
+lock = open(sys.argv[1], "w")
+fcntl.flock(lock, fcntl.LOCK_EX)
+print(os.getpid(), file=lock, flush=True)
+api = socket.socket(socket.AF_UNIX)
+api.bind(sys.argv[2])
+api.listen()
+slow = [socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0) for _ in range(200)]
+print("dying", flush=True)
+os.kill(os.getpid(), 9)
+`;
+
+test.for(["without", "with"])("starts %s --replace while the kernel is still closing the files of a killed daemon", async (how) => {
+  const next = new Daemon(lab, await lab.host(how));
+  const killed = lab.background(next.host, ["python3", "-c", DIES_SLOWLY, join(next.stateDir, "lock"), next.socket]);
+  await eventually("it is dying", () => killed.stdout !== "");
+  await next.start(how === "with" ? ["--replace"] : []);
+  expect(await next.api.call("node", "Status", {})).toMatchObject({ pid: next.pid });
+});
