@@ -97,7 +97,7 @@ it("publishes a service's port on both hosts for a worker's container, beside it
     shared("  web: { image: server, hostname: web, ports: ['8080:80'], labels: { weft.publish: '8001:80' } }"),
   );
   await front.run("up", "-d");
-  const advice = async (): Promise<string> => /to run `weft (service create .*?)`/.exec(await b.weft("status"))?.[1] ?? "";
+  const advice = async (): Promise<string> => /The command is `weft (service create .*?)`/.exec(await b.weft("status"))?.[1] ?? "";
   await expect.poll(advice, SOON).toBe("service create --network shop --publish 8001:80 front-web");
   await a.weft(...(await advice()).split(" "));
   await expect.poll(() => curl(a, `${b.address}:8001`), SOON).toBe("web");
