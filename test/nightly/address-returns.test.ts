@@ -45,6 +45,8 @@ describe("a host that loses its address and gets it back", () => {
     await b!.start();
     await eventually("host b uses another address", async () => b!.log.includes("overlays use this host's current address"), 40_000);
     await getBack(1);
+    // Host b writes its copy of the cluster's rows once a second, so it may have been killed before it stored s0.
+    await eventually("host b knows s0", async () => (await b!.cli(["sandbox", "exec", "s1", "--", "getent", "hosts", "s0"])).code === 0);
     await reaches(b!, "s1", "s0");
     await eventually("the cluster knows it at its former address", async () => (await known()) === before, 20_000);
   });
