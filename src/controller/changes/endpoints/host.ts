@@ -114,7 +114,12 @@ async function joinHost(context: Context, id: Id): Promise<void> {
  */
 export async function joinAgain(context: Context): Promise<void> {
   const { state, warnings } = context;
-  for (const id of [...state.networks.keys()]) if (warnings.has(WARNING_KEY + id)) await joinHost(context, id);
+  for (const id of [...state.networks.keys()]) {
+    if (!warnings.has(WARNING_KEY + id)) continue;
+    await joinHost(context, id);
+    // The last sandbox may have left while this waited for the network.
+    await leaveUnused(context, [id]);
+  }
 }
 
 /** Throws if this host can't have the endpoint on the network that the user asks for. */

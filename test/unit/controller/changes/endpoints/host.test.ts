@@ -31,3 +31,22 @@ it("has left with its last sandbox, even if the periodic upkeep began to take it
   await expect(cluster.finish(manager.controller.networks.remove("shop"))).resolves.toMatchObject({ name: "shop" });
   await cluster.finish(upkeep!);
 });
+
+it("doesn't join a network whose subnet is free again while its last sandbox is leaving", async () => {
+  const cluster = await ControlledCluster.of(1, true);
+  const { controller, namespaces } = cluster.hosts[0] as ControlledHost;
+  await cluster.finish(controller.networks.create({ name: "shop", driver: "overlay", ipam: [{ subnet: "10.1.0.0/24" }] }));
+  await cluster.settle();
+  // Each head start of the removal gives another order of their steps.
+  for (let headStart = 0; headStart < 60; headStart++) {
+    namespaces.routing.attached = ["10.1.0.0/16"];
+    await cluster.finish(controller.sandboxes.create({ name: "web", networks: [{ network: "shop" }] }));
+    expect(controller.warnings().join()).toContain("no address on network shop");
+    namespaces.routing.attached = [];
+    const removal = controller.sandboxes.remove("web", false);
+    for (let step = 0; step < headStart; step++) await Promise.resolve();
+    await cluster.finish(Promise.all([removal, controller.auditHost()]));
+    expect(controller.warnings().join(), `head start ${headStart}`).not.toContain("no address on network shop");
+    expect(controller.networks.inspect("shop").network.host, `head start ${headStart}`).toBeUndefined();
+  }
+});
