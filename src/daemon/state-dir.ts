@@ -60,7 +60,7 @@ export function lockStateDir(stateDir: string, log: Logger): number {
 
 /**
  * Waits until the kernel has closed the files of a daemon that was killed. Until then, that daemon still has the lock and its ports, and
- * its socket accepts connections. It can take seconds: the kernel removes a table in each of Docker's containers, some 10 ms each.
+ * its socket accepts connections. It can take seconds: the kernel removes an nftables table from each Docker container, at 10 ms each.
  */
 export async function waitForKilledOwner(stateDir: string, log: Logger): Promise<void> {
   if (!isOwnerEnding(stateDir)) return;
@@ -71,6 +71,7 @@ export async function waitForKilledOwner(stateDir: string, log: Logger): Promise
 
 /** PF_EXITING in linux/sched.h. */
 const EXITING = 4;
+/** The bit of signal 9 in the mask of pending signals. */
 const SIGKILL_PENDING = 1 << 8;
 
 function isOwnerEnding(stateDir: string): boolean {
@@ -80,10 +81,10 @@ function isOwnerEnding(stateDir: string): boolean {
   } catch {
     return false;
   }
-  // The numbers are those of proc_pid_stat(5). The second field is the command, which may contain spaces.
+  // Fields are numbered as in proc_pid_stat(5). Field 2 is the command in parentheses, and may contain spaces.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   const [state, flags, threads, pending] = [3, 9, 20, 31].map((number) => fields[number - 3]);
-  // The last thread closes the files. After that, a zombie remains until its parent collects it.
+  // The last thread closes the files. After that, a zombie remains until its parent reaps it.
   if (state === "Z") return Number(threads) > 1;
   return (Number(flags) & EXITING) !== 0 || (Number(pending) & SIGKILL_PENDING) !== 0;
 }

@@ -117,7 +117,7 @@ export async function joinAgain(context: Context): Promise<void> {
   for (const id of [...state.networks.keys()]) {
     if (!warnings.has(WARNING_KEY + id)) continue;
     await joinHost(context, id);
-    // The last sandbox may have left while this waited for the network.
+    // The last sandbox may have left while joinHost waited for the network's lock.
     await leaveUnused(context, [id]);
   }
 }

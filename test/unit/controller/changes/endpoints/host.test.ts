@@ -32,12 +32,12 @@ it("has left with its last sandbox, even if the periodic upkeep began to take it
   await cluster.finish(upkeep!);
 });
 
-it("doesn't join a network whose subnet is free again while its last sandbox is leaving", async () => {
+it("keeps no address on a network whose subnet becomes free while its last sandbox is leaving", async () => {
   const cluster = await ControlledCluster.of(1, true);
   const { controller, namespaces } = cluster.hosts[0] as ControlledHost;
   await cluster.finish(controller.networks.create({ name: "shop", driver: "overlay", ipam: [{ subnet: "10.1.0.0/24" }] }));
   await cluster.settle();
-  // Each head start of the removal gives another order of their steps.
+  // The removal starts a few more microtasks before the audit each time, to try different interleavings.
   for (let headStart = 0; headStart < 60; headStart++) {
     namespaces.routing.attached = ["10.1.0.0/16"];
     await cluster.finish(controller.sandboxes.create({ name: "web", networks: [{ network: "shop" }] }));
