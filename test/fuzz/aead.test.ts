@@ -34,6 +34,11 @@ function operation(rnd: Random): Uint8Array {
     AEAD_STATE + AEAD_STATE_LENGTH - rnd.below(3),
   ]);
   view.setUint32(aead.AEAD_OFFSET, offset >>> 0, true);
+  const to = rnd.pick([0, rnd.below(100), 65535]);
+  view.setUint16(aead.AEAD_COPY_TO, to, true);
+  view.setUint16(aead.AEAD_COPY_BYTES, rnd.pick([0, 0, rnd.below(100), length - to, length - to + 1]), true);
+  const from = rnd.pick([RX_ARENA + rnd.below(3000), offset, MEMORY_LENGTH - rnd.below(300), 0xffffffff, AEAD_STATE - rnd.below(300)]);
+  view.setUint32(aead.AEAD_COPY_FROM, from >>> 0, true);
   return bytes;
 }
 
@@ -48,7 +53,10 @@ const REGIONS: readonly (readonly [number, number])[] = [
 function touchesKeys(view: DataView, at: number): boolean {
   const offset = view.getUint32(at + aead.AEAD_OFFSET, true);
   const end = offset + view.getUint32(at + aead.AEAD_BYTES, true) + view.getUint8(at + aead.AEAD_ICV_BYTES);
-  return offset < AEAD_STATE + AEAD_STATE_LENGTH && end > AEAD_STATE;
+  const from = view.getUint32(at + aead.AEAD_COPY_FROM, true);
+  const copied = view.getUint8(at + aead.AEAD_KIND) === aead.AEAD_SEAL ? view.getUint16(at + aead.AEAD_COPY_BYTES, true) : 0;
+  const overlaps = (first: number, last: number): boolean => first < AEAD_STATE + AEAD_STATE_LENGTH && last > AEAD_STATE;
+  return overlaps(offset, end) || (copied !== 0 && overlaps(from, from + copied));
 }
 
 it.each(["debug", "release"] as const)("any operation ends the same way in native and wasm (%s)", (build) => {

@@ -21,6 +21,7 @@ import {
   AEAD_STATUS,
 } from "../../wasm/shared/aead.ts";
 import { ESP_EVENTS, ESP_EVENTS_LENGTH, SAD } from "../../wasm/shared/layout.ts";
+import { copyPayload } from "../support/node-cipher.ts";
 import { concat, ethernet, icmp, icmpv6, ipv4, ipv6, pattern, raw, rawL4, u16, u32, udp, vxlan } from "../support/packet-builder.ts";
 import { type Random, random } from "../support/random.ts";
 import { BUILDS, type Cipher, Engine, type Input } from "../support/wasm.ts";
@@ -88,6 +89,7 @@ function dice(r: Random): Cipher {
       const end = memory.getUint32(op + AEAD_OFFSET, true) + memory.getUint32(op + AEAD_BYTES, true) + memory.getUint8(op + AEAD_ICV_BYTES);
       if (end > memory.byteLength) throw new Error("an operation reaches outside of the memory");
       if (memory.getUint32(op + AEAD_STATUS, true) !== AEAD_PENDING) throw new Error("an operation has a status before it ran");
+      if (kind === AEAD_SEAL) copyPayload(memory, op);
       const status = kind === AEAD_SEAL || r.chance(0.9) ? AEAD_DONE : r.pick([AEAD_PENDING, AEAD_FORGED, AEAD_REFUSED, 0x100, 0x7fffffff]);
       memory.setUint32(op + AEAD_STATUS, status, true);
     }

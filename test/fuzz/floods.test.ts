@@ -7,8 +7,9 @@
 // A frame is recognized by its source port, which is in every copy and every segment.
 import { describe, expect, it } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";
-import { AEAD_DONE, AEAD_OP_LENGTH, AEAD_STATUS } from "../../wasm/shared/aead.ts";
+import { AEAD_DONE, AEAD_KIND, AEAD_OP_LENGTH, AEAD_SEAL, AEAD_STATUS } from "../../wasm/shared/aead.ts";
 import { VTEPS } from "../../wasm/shared/layout.ts";
+import { copyPayload } from "../support/node-cipher.ts";
 import { BROADCAST, checksumFault, ethernet, ipv4, ipv6, pattern, tcp, udp } from "../support/packet-builder.ts";
 import { type Random, random } from "../support/random.ts";
 import { BUILDS, destinationOf, Engine, type Sent, type TapInput } from "../support/wasm.ts";
@@ -142,7 +143,10 @@ describe.each(BUILDS)("floods (%s)", (build) => {
     const r = random(SEED);
     const engine = new Engine(build);
     engine.cipher = (memory, ring, count) => {
-      for (let i = 0; i < count; i++) memory.setUint32(ring + i * AEAD_OP_LENGTH + AEAD_STATUS, AEAD_DONE, true);
+      for (let op = ring; op < ring + count * AEAD_OP_LENGTH; op += AEAD_OP_LENGTH) {
+        if (memory.getUint8(op + AEAD_KIND) === AEAD_SEAL) copyPayload(memory, op);
+        memory.setUint32(op + AEAD_STATUS, AEAD_DONE, true);
+      }
       return 0;
     };
     for (let round = 0; round < ROUNDS; round++) {

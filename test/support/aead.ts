@@ -35,6 +35,7 @@ export interface Operation {
   /** The payload's address; RX_ARENA by default. */
   readonly offset?: number;
   readonly length: number;
+  readonly copy?: { readonly from: number; readonly to: number; readonly bytes: number };
 }
 
 export const ALGORITHMS = [aead.AEAD_ALGORITHM_AES_128_GCM, aead.AEAD_ALGORITHM_AES_256_GCM, aead.AEAD_ALGORITHM_CHACHA20_POLY1305];
@@ -85,6 +86,9 @@ export function writeOperation(bytes: Uint8Array, at: number, operation: Operati
   view.setUint8(aead.AEAD_AAD_BYTES, operation.aad.length);
   bytes.set(operation.aad.subarray(0, 12), at + aead.AEAD_AAD);
   bytes.set(operation.nonce.subarray(4), at + aead.AEAD_IV);
+  view.setUint32(aead.AEAD_COPY_FROM, operation.copy?.from ?? 0, true);
+  view.setUint16(aead.AEAD_COPY_TO, operation.copy?.to ?? 0, true);
+  view.setUint16(aead.AEAD_COPY_BYTES, operation.copy?.bytes ?? 0, true);
 }
 
 export function statusOf(bytes: Uint8Array, at: number): number {

@@ -6,6 +6,9 @@ import {
   AEAD_AAD,
   AEAD_AAD_BYTES,
   AEAD_BYTES,
+  AEAD_COPY_BYTES,
+  AEAD_COPY_FROM,
+  AEAD_COPY_TO,
   AEAD_DONE,
   AEAD_FORGED,
   AEAD_ICV_BYTES,
@@ -73,6 +76,14 @@ export function nodeCipher(slots: ReadonlyMap<number, NodeKey>): Cipher {
   };
 }
 
+/** Makes the copy that an operation of the kind AEAD_SEAL asks for. Throws if it doesn't fit. */
+export function copyPayload(memory: DataView, op: number): void {
+  const length = memory.getUint16(op + AEAD_COPY_BYTES, true);
+  if (length === 0) return;
+  const text = new Uint8Array(memory.buffer, memory.getUint32(op + AEAD_OFFSET, true), memory.getUint32(op + AEAD_BYTES, true));
+  text.set(new Uint8Array(memory.buffer, memory.getUint32(op + AEAD_COPY_FROM, true), length), memory.getUint16(op + AEAD_COPY_TO, true));
+}
+
 function one(memory: DataView, op: number, slots: ReadonlyMap<number, NodeKey>): number {
   const slot = slots.get(memory.getUint16(op + AEAD_KEY, true));
   if (slot === undefined) return AEAD_REFUSED;
@@ -84,6 +95,7 @@ function one(memory: DataView, op: number, slots: ReadonlyMap<number, NodeKey>):
   const icv = bytes(text.byteOffset + text.length, authTagLength);
   const algorithm = slot.algorithm as CipherGCMTypes;
   if (memory.getUint8(op + AEAD_KIND) === AEAD_SEAL) {
+    copyPayload(memory, op);
     const cipher = createCipheriv(algorithm, slot.key, nonce, { authTagLength }).setAAD(aad, { plaintextLength: text.length });
     text.set(Buffer.concat([cipher.update(text), cipher.final()]));
     icv.set(cipher.getAuthTag());

@@ -12,8 +12,8 @@
 // @ts-nocheck: AssemblyScript's decorators
 import {
   AEAD_AAD, AEAD_AAD_BYTES, AEAD_AAD_MAX, AEAD_ALGORITHM_AES_128_GCM, AEAD_ALGORITHM_AES_256_GCM, AEAD_ALGORITHM_CHACHA20_POLY1305,
-  AEAD_BYTES, AEAD_BYTES_MAX, AEAD_DONE, AEAD_FORGED, AEAD_ICV_BYTES, AEAD_IV, AEAD_KEY, AEAD_KEYS, AEAD_KIND, AEAD_NONE, AEAD_OFFSET,
-  AEAD_OP_LENGTH, AEAD_OPEN, AEAD_OPS, AEAD_REFUSED, AEAD_SEAL, AEAD_STATUS,
+  AEAD_BYTES, AEAD_BYTES_MAX, AEAD_COPY_BYTES, AEAD_COPY_FROM, AEAD_COPY_TO, AEAD_DONE, AEAD_FORGED, AEAD_ICV_BYTES, AEAD_IV, AEAD_KEY,
+  AEAD_KEYS, AEAD_KIND, AEAD_NONE, AEAD_OFFSET, AEAD_OP_LENGTH, AEAD_OPEN, AEAD_OPS, AEAD_REFUSED, AEAD_SEAL, AEAD_STATUS,
 } from "../shared/aead";
 import { AEAD_OPERATION, AEAD_SLOTS, AEAD_STATE, AEAD_STATE_LENGTH, MEMORY_LENGTH } from "../shared/layout";
 import * as aes from "./aes";
@@ -93,6 +93,23 @@ export function run(at: usize, count: u32): u32 {
   return failed;
 }
 
+/** Reports whether the bytes are inside the memory, but outside the key area. */
+function isAccessible(offset: usize, length: u32): bool {
+  const end = <u64>offset + length;
+  return end <= <u64>MEMORY_LENGTH && (offset >= <usize>AEAD_STATE + AEAD_STATE_LENGTH || end <= <u64>AEAD_STATE);
+}
+
+/** Copies the payload of the operation at `at` into the `length` bytes at `offset`. Reports false, without a change, if it doesn't fit. */
+function copyIn(at: usize, offset: usize, length: u32): bool {
+  const from = <usize>load<u32>(at, AEAD_COPY_FROM);
+  const to: u32 = load<u16>(at, AEAD_COPY_TO);
+  const bytes: u32 = load<u16>(at, AEAD_COPY_BYTES);
+  if (bytes == 0) return true;
+  if (to + bytes > length || !isAccessible(from, bytes)) return false;
+  memory.copy(offset + to, from, bytes);
+  return true;
+}
+
 /** Runs one operation. Its bytes may have any value. */
 function perform(at: usize): u32 {
   const kind = <u32>load<u8>(at, AEAD_KIND);
@@ -104,10 +121,7 @@ function perform(at: usize): u32 {
   if (kind != AEAD_SEAL && kind != AEAD_OPEN) return AEAD_REFUSED;
   if (icvBytes != 16 && icvBytes != 12 && icvBytes != 8) return AEAD_REFUSED;
   if (aadBytes > <u32>AEAD_AAD_MAX || length > <u32>AEAD_BYTES_MAX) return AEAD_REFUSED;
-  // The bytes must be inside the memory, but outside the key area.
-  const end = <u64>offset + length + icvBytes;
-  const isOfKeys = offset < <usize>AEAD_STATE + AEAD_STATE_LENGTH && end > <u64>AEAD_STATE;
-  if (end > <u64>MEMORY_LENGTH || isOfKeys) return AEAD_REFUSED;
+  if (!isAccessible(offset, length + icvBytes)) return AEAD_REFUSED;
   if (slot == 0 || slot >= <u32>AEAD_KEYS) return AEAD_REFUSED;
   const entry = slotAt(slot);
   const algorithm = load<u32>(entry, SLOT_ALGORITHM);
@@ -117,6 +131,7 @@ function perform(at: usize): u32 {
   store<u64>(AAD, load<u64>(at, AEAD_AAD));
   store<u32>(AAD, load<u32>(at, AEAD_AAD + 8), 8);
   const seals = kind == AEAD_SEAL;
+  if (seals && !copyIn(at, offset, length)) return AEAD_REFUSED;
   if (algorithm == AEAD_ALGORITHM_CHACHA20_POLY1305) {
     return chacha20Poly1305.run(seals, entry + SLOT_SCHEDULE, NONCE, AAD, aadBytes, offset, length, icvBytes) ? AEAD_DONE : AEAD_FORGED;
   }

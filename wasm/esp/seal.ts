@@ -11,8 +11,8 @@
 // This is transport mode (RFC 4303 section 3.1.1). The inner UDP header is that of the VXLAN datagram; its source port depends on the flow.
 // Its checksum is zero, since the ICV covers more, unless the peer's kernel demands one (SA_FLAG_CHECKSUM).
 //
-// The payload is copied here, even that of a super-frame: ciphers need it in one piece, and a copy out of the first-level cache costs a
-// tenth of the encryption. So bytes of SHARED packets stay unchanged.
+// The payload is copied into the datagram, because ciphers need it in one piece. So bytes of SHARED packets stay unchanged. The cipher
+// makes that copy for segments of a super-frame (`copyLater`), whose bytes must therefore stay as they are until the flush, as for iovecs.
 //
 // in   an association that `allows` these datagrams; the VXLAN header and frame at `contentOf(start)`
 // out  the datagram in its run, and an operation in SEAL_OPS
@@ -20,8 +20,8 @@
 // @ts-nocheck: AssemblyScript's decorators
 import { EVENT_SEALED, SA_FLAG_CHECKSUM, SA_FLAG_ESN } from "../shared/abi";
 import {
-  AEAD_AAD, AEAD_AAD_BYTES, AEAD_BYTES, AEAD_ICV_BYTES, AEAD_IV, AEAD_KEY, AEAD_KIND, AEAD_OFFSET, AEAD_OPS, AEAD_OP_LENGTH, AEAD_PENDING,
-  AEAD_SEAL, AEAD_STATUS,
+  AEAD_AAD, AEAD_AAD_BYTES, AEAD_BYTES, AEAD_COPY_BYTES, AEAD_COPY_FROM, AEAD_COPY_TO, AEAD_ICV_BYTES, AEAD_IV, AEAD_KEY, AEAD_KIND,
+  AEAD_OFFSET, AEAD_OPS, AEAD_OP_LENGTH, AEAD_PENDING, AEAD_SEAL, AEAD_STATUS,
 } from "../shared/aead";
 import { SEAL_OPS, SEAL_OPS_LENGTH } from "../shared/layout";
 import { ENTROPY_PORT_MIN, IP_PROTOCOL_NONE, IP_PROTOCOL_UDP, UDP_HEADER_LENGTH } from "../shared/protocol";
@@ -73,17 +73,31 @@ let operations: u32 = 0;
 }
 
 /** Takes the next sequence number, writes the ESP header, and adds an operation to encrypt the `length` bytes after it. */
-function addOperation(index: u32, sa: SecurityAssociation, start: usize, length: u32): void {
+@inline function addOperation(index: u32, sa: SecurityAssociation, start: usize, length: u32): void {
   const sequence = ++sa.sequence;
   esp.write(start, sa.spi, sequence);
   const op = <usize>SEAL_OPS + <usize>(operations++ * AEAD_OP_LENGTH);
   describe(op, index, sa, start, sequence);
   store<u8>(op, <u8>AEAD_SEAL, AEAD_KIND);
   store<u32>(op, length, AEAD_BYTES);
+  store<u16>(op, 0, AEAD_COPY_BYTES);
+}
+
+/** Reports whether the cipher may copy payloads for this association. A checksum needs them earlier. */
+@inline export function mayCopyLater(sa: SecurityAssociation): bool {
+  return (sa.flags & SA_FLAG_CHECKSUM) == 0;
+}
+
+/** Has the cipher copy `length` bytes from `from` into the last datagram, `position` bytes after `contentOf` it. */
+@inline export function copyLater(position: u32, from: usize, length: u32): void {
+  const op = <usize>SEAL_OPS + <usize>((operations - 1) * AEAD_OP_LENGTH);
+  store<u32>(op, <u32>from, AEAD_COPY_FROM);
+  store<u16>(op, <u16>(UDP_HEADER_LENGTH + position), AEAD_COPY_TO);
+  store<u16>(op, <u16>length, AEAD_COPY_BYTES);
 }
 
 /** Fills in the fields that operations of both directions share. The ESP header is at `start`. */
-export function describe(op: usize, index: u32, sa: SecurityAssociation, start: usize, sequence: u64): void {
+@inline export function describe(op: usize, index: u32, sa: SecurityAssociation, start: usize, sequence: u64): void {
   store<u8>(op, sa.icvBytes, AEAD_ICV_BYTES);
   store<u16>(op, <u16>index, AEAD_KEY);
   store<u32>(op, <u32>start + FRONT, AEAD_OFFSET);
@@ -104,7 +118,7 @@ export function describe(op: usize, index: u32, sa: SecurityAssociation, start: 
  * Completes the datagram, whose VXLAN header and frame have `content` bytes at `contentOf(start)`, and adds it to the run. `packets` is as
  * in runs.add, `udpPort` the port of the peer's tunnel. Returns the datagram's length.
  */
-export function datagram(
+@inline export function datagram(
   index: u32, sa: SecurityAssociation, run: runs.Run, packets: u32, start: usize, content: u32, flow: u32, udpPort: u32,
 ): u32 {
   const header = start + FRONT;

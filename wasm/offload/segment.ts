@@ -45,8 +45,6 @@ import * as seal from "../esp/seal";
 const COPY_MAX: u32 = 256;
 /** Returned by `reserve` if there is no room. */
 const FULL: usize = <usize>-1;
-/** Above this length memory.copy is faster than a loop of 16-byte moves. */
-const COPY_LOOP_MAX: u32 = 512;
 
 let first: usize = 0;
 
@@ -235,9 +233,10 @@ export function segmentSealed(
 
     const packets: u32 = i == 0 ? 1 : 0;
     if (sealing) {
-      if (length <= COPY_LOOP_MAX) copy16(head + pieceLength, slice, length);
-      else memory.copy(head + pieceLength, slice, length);
+      const isLater = seal.mayCopyLater(sa);
+      if (!isLater) memory.copy(head + pieceLength, slice, length);
       next += seal.datagram(index, sa, run, packets, next, pieceLength + length, packet.flow, udpPort);
+      if (isLater) seal.copyLater(pieceLength, slice, length);
     } else if (copies) {
       copy16(head + pieceLength, slice, length);
       next = head + pieceLength + length;

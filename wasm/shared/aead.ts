@@ -11,7 +11,10 @@
 // icv: length of the integrity check value, 8, 12 or 16. The value lies directly behind the `length` bytes at `offset`.
 // aad: length of the AAD, 8, or 12 with an extended sequence number; less is accepted too. IV: the eight bytes that are sent. The nonce is
 // the slot's salt (4 bytes) followed by the IV, for AES-GCM (RFC 4106) and ChaCha20-Poly1305 (RFC 7634).
-// status: AEAD_PENDING until the operation has run. own: eight bytes for the engine's use.
+// status: AEAD_PENDING until the operation has run. own: eight bytes for the engine's use, when opening.
+//
+// When sealing, those bytes describe a copy that is made first: from anywhere in the memory to a position in the `length` bytes. A payload
+// that is copied just before it is encrypted is still in the L1 cache; after copying a whole batch, it isn't.
 export const AEAD_OP_LENGTH = 48;
 export const AEAD_KIND = 0; // u8
 export const AEAD_ICV_BYTES = 1; // u8
@@ -23,6 +26,9 @@ export const AEAD_AAD = 16; // 12 B
 export const AEAD_AAD_BYTES = 28; // u8
 export const AEAD_IV = 32; // 8 B, in wire order
 export const AEAD_OWN = 40; // 8 B
+export const AEAD_COPY_FROM = 40; // u32
+export const AEAD_COPY_TO = 44; // u16, relative to `offset`
+export const AEAD_COPY_BYTES = 46; // u16; 0: no copy
 
 /** Skipped; its status stays. */
 export const AEAD_NONE = 0;

@@ -72,6 +72,9 @@ fn perform(memory: &Region, keys: &Keys, operation: &Operation) -> Option<i32> {
     nonce[..salt.len()].copy_from_slice(salt);
     nonce[salt.len()..].copy_from_slice(operation.bytes(AEAD_IV, IV_BYTES));
     let aad = operation.bytes(AEAD_AAD, aad_bytes);
+    if seals {
+        copy_in(memory, operation, start, length)?;
+    }
     // SAFETY: inside the memory; nothing else refers to it while the slice lives, and no other thread can write to it.
     let whole = unsafe { slice::from_raw_parts_mut(start, length as usize + icv_bytes) };
     let (payload, icv) = whole.split_at_mut(length as usize);
@@ -85,6 +88,19 @@ fn perform(memory: &Region, keys: &Keys, operation: &Operation) -> Option<i32> {
         Err(_) => truncated::open(key, nonce, aad, payload, icv)?,
     };
     Some(if opened { AEAD_DONE } else { AEAD_FORGED })
+}
+
+/// Copies the operation's payload into the `length` checked bytes at `start`. None, without a change, if it doesn't fit.
+#[inline]
+fn copy_in(memory: &Region, operation: &Operation, start: *mut u8, length: u32) -> Option<()> {
+    let (to, bytes) = (u32::from(operation.short(AEAD_COPY_TO)), u32::from(operation.short(AEAD_COPY_BYTES)));
+    if bytes == 0 {
+        return Some(());
+    }
+    let source = memory.pointer(operation.word(AEAD_COPY_FROM), bytes).filter(|_| to + bytes <= length)?;
+    // SAFETY: both ranges are inside the memory, and `copy` allows them to overlap.
+    unsafe { ptr::copy(source, start.add(to as usize), bytes as usize) };
+    Some(())
 }
 
 #[cfg(test)]

@@ -81,6 +81,9 @@ constants! {
     AEAD_AAD = 16;
     AEAD_AAD_BYTES = 28;
     AEAD_IV = 32;
+    AEAD_COPY_FROM = 40;
+    AEAD_COPY_TO = 44;
+    AEAD_COPY_BYTES = 46;
     AEAD_NONE = 0;
     AEAD_SEAL = 1;
     AEAD_OPEN = 2;

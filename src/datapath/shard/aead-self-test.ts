@@ -81,6 +81,8 @@ const ANSWERS: readonly Answer[] = [
 ];
 
 const ICV_BYTES = 16;
+/** Where a message is before it is sealed. The cipher has to copy all but its first byte from there, as it copies a segment's payload. */
+const SOURCE = SCRATCH + 4096;
 const SLOT = aead.AEAD_KEYS - 1;
 const equal = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0;
 
@@ -97,6 +99,9 @@ export function selfTest(cipher: Tested, memory: Uint8Array<ArrayBuffer>): strin
     view.setUint16(SEAL_OPS + aead.AEAD_KEY, SLOT, true);
     view.setUint32(SEAL_OPS + aead.AEAD_OFFSET, SCRATCH, true);
     view.setUint32(SEAL_OPS + aead.AEAD_BYTES, answer.plain.length, true);
+    view.setUint32(SEAL_OPS + aead.AEAD_COPY_FROM, SOURCE + 1, true);
+    view.setUint16(SEAL_OPS + aead.AEAD_COPY_TO, 1, true);
+    view.setUint16(SEAL_OPS + aead.AEAD_COPY_BYTES, answer.plain.length - 1, true);
     cipher.run(SEAL_OPS, 1);
     return view.getUint32(SEAL_OPS + aead.AEAD_STATUS, true);
   };
@@ -104,7 +109,8 @@ export function selfTest(cipher: Tested, memory: Uint8Array<ArrayBuffer>): strin
     const { algorithm, key, nonce, plain, end } = answer;
     const name = `${aead.AEAD_ALGORITHM_NAMES[algorithm]} (${answer.from})`;
     cipher.setKey(SLOT, algorithm, Buffer.concat([key, nonce.subarray(0, aead.AEAD_SALT_BYTES)]));
-    memory.set(plain, SCRATCH);
+    memory.set(plain, SOURCE);
+    memory.fill(plain[0]!, SCRATCH, SCRATCH + plain.length);
     const total = plain.length + ICV_BYTES;
     if (run(answer, aead.AEAD_SEAL) !== aead.AEAD_DONE) return `${name} does not seal`;
     const sealed = memory.slice(SCRATCH, SCRATCH + total);

@@ -2,7 +2,8 @@
 // is sealed opens again, and what was touched anywhere does not.
 import { describe, expect, it } from "vitest";
 import * as aead from "../../../wasm/shared/aead.ts";
-import { ALGORITHMS, opensslSeal, perform, RIGS } from "../../support/aead.ts";
+import { MEMORY_LENGTH, RX_ARENA, SCRATCH, SEAL_OPS } from "../../../wasm/shared/layout.ts";
+import { ALGORITHMS, material, opensslSeal, perform, RIGS, statusOf, writeOperation } from "../../support/aead.ts";
 import { random } from "../../support/random.ts";
 
 describe.each(RIGS)("%s", (_name, open) => {
@@ -25,6 +26,34 @@ describe.each(RIGS)("%s", (_name, open) => {
         const opened = perform(rig, aead.AEAD_OPEN, one, one.sealed);
         expect([length, opened.status, Buffer.from(opened.bytes).equals(one.plain)]).toEqual([length, aead.AEAD_DONE, true]);
       }
+    });
+
+    describe("with a payload to copy", () => {
+      const one = message(200, 8);
+      /** Bytes 30 to 189 of the message are only at SCRATCH. */
+      const incomplete = Buffer.concat([one.plain, new Uint8Array(16)]).fill(0, 30, 190);
+      const seal = (copy: { from: number; to: number; bytes: number }): [number, Buffer] => {
+        rig.setKey(1, algorithm, material(one.key, one.nonce));
+        rig.bytes.set(incomplete, RX_ARENA);
+        rig.bytes.set(one.plain.subarray(30, 190), SCRATCH);
+        writeOperation(rig.bytes, SEAL_OPS, { kind: aead.AEAD_SEAL, nonce: one.nonce, aad: one.aad, length: 200, copy });
+        rig.run(SEAL_OPS, 1);
+        return [statusOf(rig.bytes, SEAL_OPS), Buffer.from(rig.bytes.subarray(RX_ARENA, RX_ARENA + 216))];
+      };
+
+      it("seals the whole message, and leaves the source as it is", () => {
+        expect(seal({ from: SCRATCH, to: 30, bytes: 160 })).toEqual([aead.AEAD_DONE, Buffer.from(one.sealed)]);
+        expect(Buffer.from(rig.bytes.subarray(SCRATCH, SCRATCH + 160))).toEqual(Buffer.from(one.plain.subarray(30, 190)));
+      });
+
+      it.each([
+        ["ends after the message", { from: SCRATCH, to: 41, bytes: 160 }],
+        ["begins after the message", { from: SCRATCH, to: 65535, bytes: 2 }],
+        ["comes from outside the memory", { from: MEMORY_LENGTH - 159, to: 30, bytes: 160 }],
+        ["comes from an address that wraps", { from: 0xffffffff, to: 30, bytes: 160 }],
+      ])("refuses a copy that %s, and changes nothing", (_what, copy) => {
+        expect(seal(copy)).toEqual([aead.AEAD_REFUSED, incomplete]);
+      });
     });
 
     it.each([8, 12])("seals and opens with an ICV cut to %i bytes", (icvBytes) => {

@@ -163,6 +163,15 @@ describe("the self-test", () => {
     expect(selfTest(spoilt(spoil), options.views.bytes)).toMatch(message);
   });
 
+  it("finds a cipher that doesn't copy the payload", () => {
+    const cipher = sound();
+    const run = (at: number, count: number): number => {
+      options.views.data.setUint16(at + aead.AEAD_COPY_BYTES, 0, true);
+      return cipher.run(at, count);
+    };
+    expect(selfTest({ ...cipher, run }, options.views.bytes)).toMatch(/seals to something else/);
+  });
+
   it("finds a cipher that throws", () => {
     expect(selfTest({ ...sound(), run: missing }, options.views.bytes)).toBe("built without");
   });
