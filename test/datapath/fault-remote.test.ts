@@ -81,6 +81,16 @@ describe.each(BUILDS)("faults between hosts (%s)", (build) => {
     expect(engine.run([{ port: 1, frame }]).map(({ port }) => port)).toEqual([UNDERLAY]);
   });
 
+  it("lose each of many equal packets by itself", () => {
+    const engine = network(build, 0, 2 ** 31);
+    engine.exports.faultSideSet(1, 1, abi.FAULT_SIDE_RECEIVES, 12);
+    remote(engine, macOf(20));
+    fromHost(engine, 20, macOf(1), Array(60).fill(packet(4, 20, 1, datagram())));
+    const lost = engine.drops()["fault-loss"];
+    expect(lost).toBeGreaterThan(10);
+    expect(lost).toBeLessThan(50);
+  });
+
   it("hit the way back if they hit both directions", () => {
     for (const flags of [abi.FAULT_FLAG_CUT, abi.FAULT_FLAG_CUT | abi.FAULT_FLAG_BOTH]) {
       const engine = network(build, flags);

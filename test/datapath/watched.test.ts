@@ -27,6 +27,7 @@ import {
   tcp,
   u16,
   udp,
+  vxlan,
 } from "../support/packet-builder.ts";
 import { BUILDS, type Build, Engine } from "../support/wasm.ts";
 
@@ -117,6 +118,17 @@ const brief = ({ client, server, ...one }: WatchedConnection) => [
 describe.each(BUILDS)("watched networks (%s)", (build) => {
   describe.each(FAMILIES)("IPv%i", (family) => {
     const a = (host: number, port = 0): string => `${addressOf(family, host)} ${port}`;
+
+    it("count each of many equal segments from another host", () => {
+      const net = new Watched(build, family);
+      net.engine.domain(0, { vni: 7 });
+      net.engine.underlay(8);
+      net.engine.vtep(1, "192.0.2.2", 8, [0]);
+      net.read();
+      const frame = ethernet({ source: mac(5), destination: mac(1) }, net.packet(5, 1, segment(40000, 80, ACK, 100)));
+      net.engine.run([{ port: 8, from: "192.0.2.2", datagrams: Array(6).fill(vxlan(7, frame)) }]);
+      expect(net.read().connections.map(brief)).toEqual([[a(5, 40000), a(1, 80), [600, 6], [0, 0]]]);
+    });
 
     it("note how a TCP connection begins, what it carries and that it ends", () => {
       const net = new Watched(build, family);

@@ -48,10 +48,10 @@ const EDQUOT: u32 = 122;
   addToPort(port, PORT_RX_BYTES, bytes);
 }
 
-/** Counts the packet as sent by the local port `packet.toPort`. It is in a descriptor, or in an aggregate that will become a descriptor. */
-@inline export function tx(packet: Packet): void {
-  add(COUNTER_TX, 1);
-  addToPort(packet.toPort, PORT_TX_PACKETS, 1);
+/** Counts packets as sent by the local port `packet.toPort`. They are in a descriptor, or in an aggregate that will become a descriptor. */
+@inline export function tx(packet: Packet, packets: u32 = 1): void {
+  add(COUNTER_TX, packets);
+  addToPort(packet.toPort, PORT_TX_PACKETS, packets);
 }
 
 /** Counts a packet as sent to a VTEP by the underlay port `port`. It is in a descriptor, or in a run that will become a descriptor. */

@@ -3,11 +3,11 @@
 //
 //   underlay ─> │ 0 │ 1 │ 2 │ 3 │ ─> ethernet-input ─> │ 0, followers: 3 │ ─> ... lb ─> l2-forward ─> │ 0 │ 1 │ 2 │ 3 │
 //
-// After l2-forward, each continues by itself, with the first one's descriptor, and the MACs and addresses that lb has given it. Gro merges
-// them or not. If the first one is dropped, all are, and their sender gets one error.
+// After l2-forward, each continues by itself, with the first one's descriptor, and the MACs and addresses that lb has given it. A train for
+// a TAP stays together until gro merges it (offload/merge-train). If the first one is dropped, all are, and their sender gets one error.
 //
 // in   ethernet-input: each packet from the underlay, in order. The descriptors of a train are neighbours in the pool
-// out  l2-forward: `follower`
+// out  l2-forward, gro: `follower`
 // not  here: checksums, sequence numbers and TCP options, which only gro compares. While there are captures or traces, ethernet-input makes
 //      no trains, since these show each packet at each node
 //

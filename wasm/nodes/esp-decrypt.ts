@@ -99,7 +99,7 @@ export function espPrepare(count: u32): u32 {
 }
 
 /** Fills in the operation. Returns 0, TO_RELAY, or the reason to drop the datagram without decryption. No such reason is 0. */
-function prepare(op: usize, port: u32, buffer: u32, offset: u32, length: u32): u32 {
+@inline function prepare(op: usize, port: u32, buffer: u32, offset: u32, length: u32): u32 {
   store<u16>(op, 0, AEAD_KEY);
   if (ports.at(port).flags & PORT_FLAG_IPV4_HEADER) {
     if (length < ipv4.LENGTH) return DROP_ESP_SHORT;
@@ -172,7 +172,7 @@ export function espDecrypt(): void {
 }
 
 /** Turns the packet into the VXLAN datagram that was encrypted. Returns 0, TO_RELAY, or the reason to drop it. */
-function accept(packet: Packet, op: usize, buffer: u32): u32 {
+@inline function accept(packet: Packet, op: usize, buffer: u32): u32 {
   const status = load<u32>(op, AEAD_STATUS);
   if (load<u8>(op, AEAD_KIND) == AEAD_NONE) {
     if (status != VERDICT + TO_RELAY) return status - VERDICT;

@@ -1,6 +1,6 @@
 // gro: merges unicast for a local port into super-frames where possible, and sends it. A virtual machine gets single frames instead.
 //
-// in   l2-forward, machine-service: toPort is set and up
+// in   l2-forward, machine-service: toPort is set and up. Packets for a TAP may have followers (core/train)
 // out  transmit descriptors, by offload/aggregates and offload/deliver. An aggregate may close at any moment, and a flow keeps its order
 //      only if all its packets leave here. port-output sends floods and frames that the engine composed, which belong to no flow.
 //      port-output also sends ICMP errors to senders of packets that are too long for a virtual machine
@@ -18,6 +18,7 @@ import { clear, packetAt, room, waiting } from "../core/vector";
 import { offer } from "../offload/aggregates";
 import { deliverPlain } from "../offload/plain";
 import { deliverLater } from "../offload/later";
+import { offerTrain } from "../offload/merge-train";
 import * as faults from "../tables/fault";
 import * as ports from "../tables/port";
 import { restore } from "../balance/translate";
@@ -66,10 +67,12 @@ function outputWithFaults(n: u32, capturing: bool): void {
   if (capturing && ports.captured(packet.toPort, packet.domain)) capture.copy(packet, packet.toPort, DIRECTION_TX);
   const port = ports.at(packet.toPort);
   const isPlain = port.kind == PORT_MACHINE;
+  const takesUdp = (port.flags & PORT_FLAG_NO_UDP_GSO) == 0;
   if (isPlain && exceeds(packet, port.mtuBytes)) refuse(packet, port.mtuBytes);
   else if (delayMs != 0) deliverLater(packet, delayMs, isPlain);
   else if (isPlain) deliverPlain(packet);
-  else offer(packet, (port.flags & PORT_FLAG_NO_UDP_GSO) == 0);
+  else if (packet.followers != 0) offerTrain(packet, takesUdp);
+  else offer(packet, takesUdp);
 }
 
 function refuse(packet: Packet, mtuBytes: u32): void {

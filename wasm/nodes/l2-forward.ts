@@ -12,7 +12,7 @@
 // @ts-nocheck: AssemblyScript's decorators
 import {
   EVENT_FDB_HIT, EVENT_FDB_MISS, EVENT_TO_PORT, EVENT_TO_VTEP, PORT_FLAG_HOST, PORT_FLAG_ISOLATED, PORT_FLAG_PRIVATE, PORT_FLAG_VEPA,
-  PORT_NONE, PORT_UPLINK,
+  PORT_NONE, PORT_TAP, PORT_UPLINK,
 } from "../shared/abi";
 import {
   DROP_HAIRPIN, DROP_ISOLATED, DROP_MACVLAN_MODE, DROP_PORT_DOWN, DROP_SOURCE_FORGED, DROP_SPLIT_HORIZON, DROP_VTEP_UNKNOWN,
@@ -26,8 +26,10 @@ import { BALANCED, CROSSED, FROM_UNDERLAY, Packet, REFLECTED, TRACED } from "../
 import * as trace from "../core/trace";
 import { follower } from "../core/train";
 import { clear, packetAt, send, waiting } from "../core/vector";
+import * as watch from "../core/watch";
 import * as links from "../firewall/links";
 import * as domains from "../tables/bridge-domain";
+import * as faults from "../tables/fault";
 import * as fdb from "../tables/fdb";
 import * as owners from "../tables/owner";
 import * as ports from "../tables/port";
@@ -113,7 +115,9 @@ export function l2Forward(): void {
   } else {
     packet.toPort = <u16>port;
     trace.mark(packet, EVENT_TO_PORT, port, 0, 0);
-    sendAll(NODE_GRO, packet);
+    // Faults and watches look at each packet.
+    if (target.kind == PORT_TAP && !faults.armed() && !watch.armed()) send(NODE_GRO, packet);
+    else sendAll(NODE_GRO, packet);
   }
 }
 

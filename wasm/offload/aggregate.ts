@@ -11,7 +11,7 @@ import { Packet } from "../core/packet";
 
 /** The first packet as it was received, and the state of the packets that joined it. */
 @unmanaged export class Aggregate extends Packet {
-  segments: u32; // 0: closed; 1: only the first packet
+  segments: u32; // 1: only the first packet
   bytes: u32; // total bytes of payload
   size: u32; // bytes of payload in each segment except the last
   sequence: u32; // TCP: of the next packet

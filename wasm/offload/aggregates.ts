@@ -40,36 +40,37 @@ let openAggregates: u32 = 0; // bit i: aggregate i is open
 
 /**
  * Takes a packet for `packet.toPort`. It joins an aggregate, or is sent after any packets that it must not overtake. `takesUdp`: the port
- * accepts UDP super-frames.
+ * accepts UDP super-frames. Returns the aggregate if the packet has joined one that is still open.
  */
-export function offer(packet: Packet, takesUdp: bool): void {
+export function offer(packet: Packet, takesUdp: bool): Aggregate | null {
   if (packet.l4 == 0 || packet.flags & FRAGMENT) {
     if (packet.l3 != 0 && openAggregates != 0) closeConversation(packet);
     deliver(packet);
-    return;
+    return null;
   }
   if (packet.protocol != IP_PROTOCOL_TCP && (packet.protocol != IP_PROTOCOL_UDP || !takesUdp)) {
     deliver(packet);
-    return;
+    return null;
   }
   const set = setOf(packet);
   const ways = waysWith(set, keyOf(packet));
   if (!mergeable(packet)) {
     if (ways != 0) close(at(set * WAYS + ctz(ways)));
     deliver(packet);
-    return;
+    return null;
   }
   if (ways != 0) {
     const aggregate = at(set * WAYS + ctz(ways));
     if (
       sameFlow(aggregate, packet) && follows(aggregate, packet) && (aggregate.segments != 1 || hasGoodChecksum(aggregate)) &&
       hasGoodChecksum(packet) && join(aggregate, packet)
-    ) return;
+    ) return (openAggregates & (1 << slotOf(aggregate))) != 0 ? aggregate : null;
     close(aggregate);
   }
   // No packet may follow a PSH, so it is sent immediately.
   if (packet.protocol == IP_PROTOCOL_TCP && (tcp.flags(<usize>packet.offset + packet.l4) & tcp.PSH) != 0) deliver(packet);
   else begin(packet, set);
+  return null;
 }
 
 /** Opens an aggregate with this packet. In a full set, closes another aggregate first. */
@@ -110,7 +111,7 @@ function join(aggregate: Aggregate, packet: Packet): bool {
     aggregate.step = <u16>(id - aggregate.identification);
     aggregate.identification = <u16>id;
   }
-  addPayload(aggregate, packet, aggregate.segments);
+  addPayload(aggregate, packet.offset + packet.payload, length, aggregate.segments);
   aggregate.segments++;
   aggregate.bytes += length;
   tx(packet);

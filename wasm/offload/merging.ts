@@ -16,13 +16,13 @@ import * as ipv4 from "../wire/ipv4";
 import * as ipv6 from "../wire/ipv6";
 import * as tcp from "../wire/tcp";
 import * as udp from "../wire/udp";
-import { fold, pseudoOf, sum, verifies } from "../core/checksum";
+import { fold, pseudoOf, verifies } from "../core/checksum";
 import { CHECKSUM_GOOD, NEEDS_CHECKSUM, Packet } from "../core/packet";
 import { ANY, Aggregate } from "./aggregate";
 
 /** Headers up to this length fit into a slot after a virtio-net header, when copied in steps of 8 bytes. */
 const HEADERS_MAX: u32 = (HEADER_SLOT_LENGTH - VNET_HEADER_LENGTH) & ~7;
-const IP_LENGTH_MAX: u32 = 65535;
+export const IP_LENGTH_MAX: u32 = 65535;
 
 /** Reports whether packets of this kind can merge. */
 export function mergeable(packet: Packet): bool {
@@ -116,10 +116,16 @@ function followsTcp(aggregate: Aggregate, packet: Packet): bool {
  */
 @inline export function hasGoodChecksum(packet: Packet): bool {
   const ip = <usize>packet.offset + packet.l3;
-  if (packet.ethertype == ETHERTYPE_IPV4 && fold(sum(ip, ipv4.LENGTH)) != 0xffff) return false;
+  if (packet.ethertype == ETHERTYPE_IPV4 && !hasGoodIpv4Checksum(ip)) return false;
   if ((packet.flags & (NEEDS_CHECKSUM | CHECKSUM_GOOD)) == 0) {
     const l4 = <usize>packet.offset + packet.l4;
     if (!verifies(pseudoOf(packet), l4, packet.length - packet.l4, packet.protocol)) return false;
   }
   return true;
+}
+
+/** For an IPv4 header without options. */
+@inline export function hasGoodIpv4Checksum(ip: usize): bool {
+  const total = <u64>load<u32>(ip) + <u64>load<u32>(ip, 4) + <u64>load<u32>(ip, 8) + <u64>load<u32>(ip, 12) + <u64>load<u32>(ip, 16);
+  return fold(total) == 0xffff;
 }

@@ -17,7 +17,6 @@ import * as tcp from "../wire/tcp";
 import * as udp from "../wire/udp";
 import * as arena from "../core/arena";
 import { copy16, copy8 } from "../core/bytes";
-import { Packet } from "../core/packet";
 import * as transmit from "../core/transmit";
 import { Aggregate, PIECES } from "./aggregate";
 import { writeVnetHeader } from "../core/vnet-header";
@@ -25,9 +24,7 @@ import { fitIp } from "./part";
 
 const COPY_MAX: u32 = 128;
 
-@inline export function addPayload(aggregate: Aggregate, packet: Packet, position: u32): void {
-  const payload = packet.offset + packet.payload;
-  const length = packet.length - packet.payload;
+@inline export function addPayload(aggregate: Aggregate, payload: u32, length: u32, position: u32): void {
   if (aggregate.end != 0) {
     copy16(aggregate.end, payload, length);
     aggregate.end += length;
@@ -47,7 +44,7 @@ export function grow(aggregate: Aggregate): bool {
   copy8(header + VNET_HEADER_LENGTH, aggregate.offset, aggregate.payload);
   aggregate.header = <u32>header;
   aggregate.end = copies ? <u32>header + headers : 0;
-  addPayload(aggregate, aggregate, 0);
+  addPayload(aggregate, aggregate.offset + aggregate.payload, aggregate.size, 0);
   return true;
 }
 
