@@ -153,10 +153,14 @@ describe.each(BUILDS)("floods (%s)", (build) => {
       const here = world(engine, r);
       const frames = Array.from({ length: r.pick([10, 60, 256]) }, (_, i) => frameOf(here, r, i + 1));
       const sent = engine.run(frames.map(({ input }) => input));
-      const expected = new Map(frames.flatMap(({ expected }) => [...expected]));
-      const difference = [...received(here, sent)].filter(([key, bytes]) => expected.get(key) !== bytes || !expected.delete(key));
+      const arrived = received(here, sent);
+      // If a sandbox floods more than may wait, whole frames are dropped and counted.
+      const passed = frames.filter(({ expected }) => [...expected.keys()].some((key) => arrived.has(key)) || expected.size === 0);
+      const { "flood-limit": limited = 0, "mtu-exceeded": _, ...others } = engine.drops();
+      expect({ round, lost: frames.length - passed.length, others }).toEqual({ round, lost: limited, others: {} });
+      const expected = new Map(passed.flatMap(({ expected }) => [...expected]));
+      const difference = [...arrived].filter(([key, bytes]) => expected.get(key) !== bytes || !expected.delete(key));
       expect({ round, difference, missing: [...expected] }).toEqual({ round, difference: [], missing: [] });
-      expect(Object.keys(engine.drops()).filter((name) => name !== "mtu-exceeded")).toEqual([]);
       expect(engine.lawDifference()).toBe(0);
     }
   });
