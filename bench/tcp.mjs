@@ -17,6 +17,12 @@ export const metrics = {
   daemonSecondsPerGb: { title: "... of it the daemons", unit: "s", digits: 3 },
 };
 
+/**
+ * The size of iperf3's writes. On AMD's Zen 3, the kernel copies twenty times as slowly if the target is 1 to 31 bytes after the source,
+ * modulo 4096. With the default of 128 KB that distance rarely changes, so some connections are that slow for much of a round.
+ */
+const WRITE_BYTES = 128 * 1024 + 200;
+
 /** @param {import("./topology.mjs").Subject} subject @param {number} streams @param {number} seconds @param {string[]} [more] of iperf3 */
 export async function throughput(subject, streams, seconds, more = []) {
   const server = await serve(subject.server, ["iperf3", "-s", "-1", "--forceflush"], /Server listening/);
@@ -24,7 +30,7 @@ export async function throughput(subject, streams, seconds, more = []) {
     const [machine, daemons] = [machineSeconds(), subject.daemons.map(processSeconds)];
     const result = await ask(subject.client, [
       ...["iperf3", "-c", subject.address, "-J", "--connect-timeout", "3000"],
-      ...["-t", String(Math.ceil(seconds)), "-P", String(streams), ...more],
+      ...["-t", String(Math.ceil(seconds)), "-P", String(streams), "-l", String(WRITE_BYTES), ...more],
     ]);
     if (result.error) throw new StepError(`${subject.title}: iperf3 says ${result.error}`);
     const gigabytes = result.end.sum_received.bytes / 1e9;
