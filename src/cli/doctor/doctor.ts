@@ -17,7 +17,8 @@ import { PEER_CHECKS } from "./peer-checks.ts";
 import { thisHost } from "./this-host.ts";
 
 /** Even a busy daemon answers within milliseconds. */
-const ANSWER_MS = 3000;
+/** A daemon that has just lost its manager waits two seconds for it before it answers. */
+const ANSWER_MS = 5000;
 /** Peers that don't answer take most of this time. */
 const CHECK_MS = 8000;
 
@@ -116,10 +117,12 @@ export async function answersOf(client: ApiClient): Promise<Answers> {
     client.call("sandbox", "List", {}),
   ]);
   const shared = networks.filter(({ configOnly }) => !configOnly);
-  const { members, distant } = await membersOf(client, info);
-  const overlays = await Promise.all(
-    shared.map(async ({ id }) => overlayOf(await client.call("network", "Inspect", { network: id }), members)),
-  );
+  // Each of these calls may wait for a manager, so they are made at the same time.
+  const [{ members, distant }, inspected] = await Promise.all([
+    membersOf(client, info),
+    Promise.all(shared.map(({ id }) => client.call("network", "Inspect", { network: id }))),
+  ]);
+  const overlays = inspected.map((one) => overlayOf(one, members));
   const containers = sandboxes.flatMap(({ name, engine }) => (engine === "docker" ? name : []));
   return { info, containers, peers: [...fixed, ...members], keyed, overlays, hosts: [...members, ...distant] };
 }
