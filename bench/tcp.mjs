@@ -18,8 +18,8 @@ export const metrics = {
 };
 
 /**
- * The size of iperf3's writes. On AMD's Zen 3, the kernel copies twenty times as slowly if the target is 1 to 31 bytes after the source,
- * modulo 4096. With the default of 128 KB that distance rarely changes, so some connections are that slow for much of a round.
+ * The size of iperf3's writes. On AMD's Zen 3, a copy takes twenty times as long if its target is 1 to 31 bytes after its source, modulo
+ * 4096. With iperf3's default of 128 KB, that distance rarely changes, so some connections stay slow for much of a round.
  */
 const WRITE_BYTES = 128 * 1024 + 200;
 

@@ -11,8 +11,8 @@
 // This is transport mode (RFC 4303 section 3.1.1). The inner UDP header is that of the VXLAN datagram; its source port depends on the flow.
 // Its checksum is zero, since the ICV covers more, unless the peer's kernel demands one (SA_FLAG_CHECKSUM).
 //
-// The payload is copied into the datagram, because ciphers need it in one piece. So bytes of SHARED packets stay unchanged. The cipher
-// makes that copy for segments of a super-frame (`copyLater`), whose bytes must therefore stay as they are until the flush, as for iovecs.
+// The payload is copied into the datagram, because ciphers need it in one piece. So bytes of SHARED packets stay unchanged. For the
+// segments of a super-frame, the cipher makes that copy (`copyLater`). So the super-frame must not change until the flush.
 //
 // in   an association that `allows` these datagrams; the VXLAN header and frame at `contentOf(start)`
 // out  the datagram in its run, and an operation in SEAL_OPS
@@ -83,7 +83,7 @@ let operations: u32 = 0;
   store<u16>(op, 0, AEAD_COPY_BYTES);
 }
 
-/** Reports whether the cipher may copy payloads for this association. A checksum needs them earlier. */
+/** Reports whether the cipher may copy payloads for this association. It may not if the engine must compute a UDP checksum. */
 @inline export function mayCopyLater(sa: SecurityAssociation): bool {
   return (sa.flags & SA_FLAG_CHECKSUM) == 0;
 }

@@ -1,7 +1,7 @@
 // Merges a train (core/train) for a TAP. The result is the same as if each of its packets had been offered (offload/aggregates).
 //
 // ethernet-input has already compared most headers of a train. So once one of its TCP segments has joined an aggregate, only the fields
-// that may differ within a train are compared for the next ones. This is the bulk of an encrypted network's traffic.
+// that may differ within a train are compared for the next ones. Most traffic of an encrypted network takes this path.
 //
 // in   gro: the first packet, with its followers
 // not  here: the first two segments of an aggregate, the one that closes it, UDP, and checksums that must be verified. `offer` takes these
@@ -16,9 +16,10 @@ import { NEEDS_CHECKSUM, Packet, SIZE } from "../core/packet";
 import { follower } from "../core/train";
 import { Aggregate } from "./aggregate";
 import { offer } from "./aggregates";
-import { hasGoodIpv4Checksum, IP_LENGTH_MAX } from "./merging";
+import { hasGoodIpv4Checksum, hasSameOptions, IP_LENGTH_MAX } from "./merging";
 import { addPayload } from "./super-frame";
 
+/** Offers a packet and its followers to `leader.toPort`. `takesUdp`: the port accepts UDP super-frames. */
 export function offerTrain(leader: Packet, takesUdp: bool): void {
   const followers: u32 = leader.followers;
   leader.followers = 0;
@@ -67,7 +68,5 @@ function joinNext(aggregate: Aggregate, last: Packet, left: u32): u32 {
 
 /** Compares two TCP headers of `length` bytes, except for ports, sequence number and checksum. */
 @inline function hasSameFields(a: usize, b: usize, length: usize): bool {
-  if (load<u64>(a, 8) != load<u64>(b, 8) || load<u16>(a, 18) != load<u16>(b, 18)) return false;
-  for (let i: usize = tcp.LENGTH; i < length; i += 4) if (load<u32>(a + i) != load<u32>(b + i)) return false;
-  return true;
+  return load<u64>(a, 8) == load<u64>(b, 8) && hasSameOptions(a, b, length);
 }

@@ -103,10 +103,15 @@ function followsTcp(aggregate: Aggregate, packet: Packet): bool {
   const a = <usize>aggregate.offset + packet.l4;
   const b = <usize>packet.offset + packet.l4;
   if (tcp.sequence(b) != aggregate.sequence || load<u32>(a, 8) != load<u32>(b, 8)) return false;
-  // Data offset and window (flags were checked earlier), and the urgent pointer, even though it has no meaning without URG.
-  if (load<u8>(a, 12) != load<u8>(b, 12) || load<u16>(a, 14) != load<u16>(b, 14) || load<u16>(a, 18) != load<u16>(b, 18)) return false;
-  const end: usize = packet.payload - packet.l4;
-  for (let i: usize = tcp.LENGTH; i < end; i += 4) if (load<u32>(a + i) != load<u32>(b + i)) return false;
+  // Data offset and window. Flags were checked earlier.
+  if (load<u8>(a, 12) != load<u8>(b, 12) || load<u16>(a, 14) != load<u16>(b, 14)) return false;
+  return hasSameOptions(a, b, packet.payload - packet.l4);
+}
+
+/** Reports whether two TCP headers of `length` bytes have the same options and urgent pointer, even though URG isn't set. */
+@inline export function hasSameOptions(a: usize, b: usize, length: usize): bool {
+  if (load<u16>(a, 18) != load<u16>(b, 18)) return false;
+  for (let i: usize = tcp.LENGTH; i < length; i += 4) if (load<u32>(a + i) != load<u32>(b + i)) return false;
   return true;
 }
 
@@ -124,7 +129,7 @@ function followsTcp(aggregate: Aggregate, packet: Packet): bool {
   return true;
 }
 
-/** For an IPv4 header without options. */
+/** Reports whether an IPv4 header without options has the right checksum. */
 @inline export function hasGoodIpv4Checksum(ip: usize): bool {
   const total = <u64>load<u32>(ip) + <u64>load<u32>(ip, 4) + <u64>load<u32>(ip, 8) + <u64>load<u32>(ip, 12) + <u64>load<u32>(ip, 16);
   return fold(total) == 0xffff;

@@ -13,8 +13,8 @@
 // the slot's salt (4 bytes) followed by the IV, for AES-GCM (RFC 4106) and ChaCha20-Poly1305 (RFC 7634).
 // status: AEAD_PENDING until the operation has run. own: eight bytes for the engine's use, when opening.
 //
-// When sealing, those bytes describe a copy that is made first: from anywhere in the memory to a position in the `length` bytes. A payload
-// that is copied just before it is encrypted is still in the L1 cache; after copying a whole batch, it isn't.
+// A sealing operation uses these eight bytes to name a payload, which the cipher copies into the datagram before it encrypts. The payload
+// is then still in the L1 cache, which wouldn't be so if the engine had copied the whole batch first.
 export const AEAD_OP_LENGTH = 48;
 export const AEAD_KIND = 0; // u8
 export const AEAD_ICV_BYTES = 1; // u8

@@ -16,8 +16,7 @@ import { HOST_CHECKS, isElsewhere } from "./host-checks.ts";
 import { PEER_CHECKS } from "./peer-checks.ts";
 import { thisHost } from "./this-host.ts";
 
-/** Even a busy daemon answers within milliseconds. */
-/** A daemon that has just lost its manager waits two seconds for it before it answers. */
+/** A daemon usually answers within milliseconds, but takes two seconds if it has just lost its manager. */
 const ANSWER_MS = 5000;
 /** Peers that don't answer take most of this time. */
 const CHECK_MS = 8000;
