@@ -395,8 +395,11 @@ const ENGINES = {
   /** The families in which a new network of this driver has no gateway address, unless the user sets one. */
   skippedGateways: ({ drivers }: Context, driver: string, draft: Pick<NetworkRecord, "options" | "internal">): GatewaySkips =>
     drivers.get(driver).skipsGateway?.(draft) ?? { 4: false, 6: false },
-  /** A worker can't create networks for the cluster. */
-  isWorker: ({ cluster }: Context): boolean => cluster?.self?.isManager === false,
+  /** Throws if the driver doesn't accept these options. */
+  checkOptions: ({ drivers }: Context, driver: string, options: NetworkRecord["options"]): void =>
+    void drivers.get(driver).readOptions(options),
+  /** Overlays need an underlay, and a worker can't create networks for the cluster. */
+  mayCreateOverlays: ({ cluster, host }: Context): boolean => host.underlay.addresses.length > 0 && cluster?.self?.isManager !== false,
   holderOf,
   refuseOtherOptions,
   requireGateway,

@@ -10,7 +10,8 @@ import { addressInUse, forbidden, invalidArgument, WeftError } from "../base/err
 import type { Logger } from "../base/log.ts";
 import { shortId } from "../base/text.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
-import { NETWORK_OPTION } from "../controller/views/engine-words.ts";
+import type { CreateNetworkRequest } from "../controller/types.ts";
+import { limitIn, NETWORK_OPTION } from "../controller/views/engine-words.ts";
 import { addressBits } from "../net/address.ts";
 import { formatPrefix, parsePrefix, prefixesOverlap, subPrefix } from "../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
@@ -18,10 +19,11 @@ import { isOnLan, unknownRange } from "../records/docker-ranges.ts";
 import { laptopOf } from "../records/laptops.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import { DOCKER_NETWORK_LABEL } from "../records/roles.ts";
+import { bridgeChoice, type Choice, defaultChoice, whyBridge } from "./default-driver.ts";
 import type { DockerHost } from "./host.ts";
 import { ADDRESS_SPACES, findNetwork, HOW_TO_JOIN } from "./ipam.ts";
 import type * as messages from "./messages.ts";
-import { defaultDriver, limitIn, type NetworkOptions, readNetworkOptions, usesDhcp } from "./options.ts";
+import { type NetworkOptions, readNetworkOptions, usesDhcp } from "./options.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
 import { checkShared, howToConfigure, isOfSwarm, withoutNetwork } from "./swarm.ts";
 
@@ -33,6 +35,8 @@ interface Pool {
   readonly gateway: string | undefined;
   readonly reserved: Readonly<Record<string, string>>;
 }
+
+type Created = { readonly network: NetworkRecord } & Pick<DockerNetwork, "whyBridge">;
 
 export interface DockerNetworksOptions {
   readonly host: DockerHost;
@@ -52,12 +56,12 @@ export class DockerNetworks {
 
   /** Returns for which families Docker needs no gateway address when it creates this network. */
   skippedGateways({ Options }: messages.Message<typeof messages.gatewayCheck>): object {
-    const { existing, driver, rest, internal } = readNetworkOptions(Options);
+    const options = readNetworkOptions(Options);
+    const { existing, internal } = options;
+    const { driver, rest } = this.#chosen(options);
     // On an existing Weft network, Weft assigns the addresses. On others Docker does, and must leave out the address of Weft's network.
     const skips =
-      existing === undefined
-        ? this.#options.host.engines.skippedGateways(driver ?? this.#defaultDriver(rest), { options: rest, internal })
-        : { 4: true, 6: true };
+      existing === undefined ? this.#options.host.engines.skippedGateways(driver, { options: rest, internal }) : { 4: true, 6: true };
     return { SkipIPv4: skips[4], SkipIPv6: skips[6] };
   }
 
@@ -97,8 +101,9 @@ export class DockerNetworks {
     return successor;
   }
 
-  #defaultDriver(options: NetworkOptions["rest"]): string {
-    return defaultDriver(options, this.#options.host.engines.isWorker());
+  /** The driver to try first, with its options. */
+  #chosen({ driver, rest }: NetworkOptions): Choice {
+    return driver === undefined ? defaultChoice(this.#options.host.engines, rest) : { driver, rest };
   }
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
@@ -167,56 +172,45 @@ export class DockerNetworks {
 
   async #createOwn(id: string, options: NetworkOptions, pools: readonly Pool[]): Promise<void> {
     const { host, records } = this.#options;
-    const { enableIpv4, enableIpv6, internal, rest } = options;
-    const driver = options.driver ?? this.#defaultDriver(rest);
     await this.#removeLeft();
-    const request = {
-      ...{
-        name: `docker-${shortId(id)}`,
-        driver,
-        enableIpv4,
-        enableIpv6,
-        internal,
-        options: { ...rest },
-        labels: { [DOCKER_NETWORK_LABEL]: id },
-      },
-      ipam: pools.map(({ subnet, gateway, reserved }) => ({
-        ...{
-          subnet,
-          ipRange: isOnLan({ driver, options: rest }) ? unknownRange(subnet) : rangeOfSandboxes(subnet),
-          auxAddresses: reserved,
-        },
-        ...(gateway === undefined ? {} : { gateway }),
-      })),
-    };
-    const create = (): Promise<NetworkRecord> =>
-      host.networks.create(request).catch(async (error) => Promise.reject(await this.#explained(error, options, pools)));
     // The daemon may have crashed before it stored the record.
-    const network = host.networks.list().find(({ labels }) => labels[DOCKER_NETWORK_LABEL] === id) ?? (await create());
+    const found = host.networks.list().find(({ labels }) => labels[DOCKER_NETWORK_LABEL] === id);
+    const { network, ...why } = found === undefined ? await this.#createOrFallBack(id, options, pools) : { network: found };
     const gateway = await this.#gatewayOn(network, options).catch(async (error) => {
       await host.networks.remove(network.id);
       throw error;
     });
-    await records.setNetwork(id, { network: network.id, isOwn: true, name: "", isRemoved: false, ...gateway });
+    await records.setNetwork(id, { network: network.id, isOwn: true, name: "", isRemoved: false, ...gateway, ...why });
   }
 
-  /** Gives a remedy to Docker's users, who may have chosen neither the subnet nor the driver. */
-  async #explained(error: Error, { driver, rest }: NetworkOptions, pools: readonly Pool[]): Promise<Error> {
-    if (!(error instanceof WeftError)) return error;
-    const refused = error.code === "ADDRESS_IN_USE" ? pools.find(({ subnet }) => error.message.includes(subnet)) : undefined;
-    if (refused !== undefined) {
-      const family = isIpv6(refused.subnet) ? 6 : 4;
-      const subnet = await this.#options.host.engines.freeSubnet(driver ?? this.#defaultDriver(rest), family).catch(() => null);
-      const free = `choose another subnet${subnet === null ? "" : `, as in \`--subnet ${subnet}\``}`;
-      const overlap = this.#overlap(pools);
-      return addressInUse(overlap === null ? `${error.message.split(";")[0]}; ${free}` : `${overlap}, or ${free}`);
+  /** If the default overlay and the bridge are both refused, the user gets the overlay's reason. */
+  async #createOrFallBack(id: string, options: NetworkOptions, pools: readonly Pool[]): Promise<Created> {
+    const { networks, engines } = this.#options.host;
+    const first = this.#chosen(options);
+    try {
+      return { network: await networks.create(requestFor(id, first, options, pools)) };
+    } catch (refusal) {
+      if (!(refusal instanceof WeftError)) throw refusal;
+      const taken = refusal.code === "ADDRESS_IN_USE" ? pools.find(({ subnet }) => refusal.message.includes(subnet)) : undefined;
+      const free = taken === undefined ? null : await this.#freeSubnet(first.driver, taken);
+      if (options.driver === undefined && first.driver === "overlay") {
+        const bridge = requestFor(id, bridgeChoice(engines, options.rest), options, pools);
+        const network = await networks.create(bridge).catch(() => null);
+        if (network !== null) return { network, whyBridge: whyBridge(refusal, free) };
+      }
+      throw taken === undefined ? refusal : this.#explained(refusal, pools, free);
     }
-    // An overlay may be impossible where a bridge works, for example if the cluster has lost its managers.
-    if (driver !== undefined || !["FORBIDDEN", "UNAVAILABLE"].includes(error.code)) return error;
-    return new WeftError(
-      error.code,
-      `${error.message}; for containers on this host only, add \`-o weft.driver=bridge\`; for containers on all hosts, add \`-o weft.network=NAME\` with the name of a Weft network`,
-    );
+  }
+
+  #freeSubnet(driver: string, { subnet }: Pool): Promise<string | null> {
+    return this.#options.host.engines.freeSubnet(driver, isIpv6(subnet) ? 6 : 4).catch(() => null);
+  }
+
+  /** Gives a remedy to Docker's users, who may not have chosen the subnet. */
+  #explained(refusal: WeftError, pools: readonly Pool[], freeSubnet: string | null): WeftError {
+    const free = `choose another subnet${freeSubnet === null ? "" : `, as in \`--subnet ${freeSubnet}\``}`;
+    const overlap = this.#overlap(pools);
+    return addressInUse(overlap === null ? `${refusal.message.split(";")[0]}; ${free}` : `${overlap}, or ${free}`);
   }
 
   /** Names the Weft network that has one of the subnets, and how containers can use it or how to remove it. */
@@ -264,6 +258,20 @@ export class DockerNetworks {
     }
     await records.setNetwork(id, null);
   }
+}
+
+function requestFor(id: string, { driver, rest }: Choice, options: NetworkOptions, pools: readonly Pool[]): CreateNetworkRequest {
+  const { enableIpv4, enableIpv6, internal } = options;
+  return {
+    ...{ name: `docker-${shortId(id)}`, driver, enableIpv4, enableIpv6, internal },
+    ...{ options: { ...rest }, labels: { [DOCKER_NETWORK_LABEL]: id } },
+    ipam: pools.map(({ subnet, gateway, reserved }) => ({
+      subnet,
+      ipRange: isOnLan({ driver, options: rest }) ? unknownRange(subnet) : rangeOfSandboxes(subnet),
+      auxAddresses: reserved,
+      ...(gateway === undefined ? {} : { gateway }),
+    })),
+  };
 }
 
 /** Networks that are too small to divide are shared. */

@@ -3,25 +3,13 @@
 
 import { invalidArgument } from "../base/errors.ts";
 import { nearest } from "../base/nearest.ts";
-import { DRIVER_OPTION, LIMIT_OPTIONS, NETWORK_OPTION, refuseMisspelt, unknownOption } from "../controller/views/engine-words.ts";
+import { DRIVER_OPTION, LIMIT_OPTIONS, limitIn, NETWORK_OPTION, refuseMisspelt, unknownOption } from "../controller/views/engine-words.ts";
 import { checkSettings, EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 
 /** Whether containers use this host's address on the network as their gateway, instead of Docker's bridge. */
 export const GATEWAY_OPTION = "weft.gateway";
-const OVERLAY = "overlay";
 
 const DISCOVER_OPTION = "weft.discover";
-
-/**
- * The driver of a network whose user specifies none. Untrusted programs mostly run on one host, only bridges have discovery, and a worker
- * can't create an overlay.
- */
-export const defaultDriver = (given: Readonly<Record<string, unknown>>, isWorker: boolean): string =>
-  limitIn(given) === undefined && given[DISCOVER_OPTION] === undefined && !isWorker ? OVERLAY : "bridge";
-
-/** The first option with limits. If there is one, nothing may leave through Docker's bridge, which Weft doesn't see. */
-export const limitIn = (given: Readonly<Record<string, unknown>>): string | undefined =>
-  LIMIT_OPTIONS.find((key) => given[key] !== undefined);
 
 /** As passed on by Docker's command line and API. */
 export type DockerOptions = Readonly<Record<string, unknown>> | null | undefined;
@@ -72,7 +60,8 @@ export function readNetworkOptions(options: DockerOptions): NetworkOptions {
     // With a gateway on the network, Weft publishes the ports and provides egress.
     if (!hasGateway && own !== undefined && !own.accepted.includes(text)) {
       const why = "Docker publishes the ports and provides egress through its own bridge docker_gwbridge";
-      const isBridge = existing === undefined && (driver ?? defaultDriver(rest, false)) === "bridge";
+      // These options make a bridge the default.
+      const isBridge = existing === undefined && (driver ?? "bridge") === "bridge";
       const byWeft = isBridge ? `add \`-o ${GATEWAY_OPTION}=true\`, so that Weft does both, or ` : "";
       throw invalidArgument(`option ${key}=${text} has no effect on this network, because ${why}: ${byWeft}${own.remedy}`);
     }

@@ -18,6 +18,8 @@ const network = z.object({
   hasGateway: z.boolean().default(false),
   /** Whether containers use the router of a macvlan network as their gateway. Absent: an earlier version has created it, so they don't. */
   leavesByLan: z.boolean().exactOptional(),
+  /** Set if it is a bridge because the default overlay was refused: the reason, with its remedy. */
+  whyBridge: z.string().exactOptional(),
 });
 export type DockerNetwork = Readonly<z.infer<typeof network>>;
 

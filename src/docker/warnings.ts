@@ -1,6 +1,7 @@
 // What doesn't work for Docker's networks and containers, for `weft status` and `inspect`.
 import type { Id, SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
+import { bridgeWarning } from "./default-driver.ts";
 import type { DockerHost } from "./host.ts";
 import { GATEWAY_OPTION } from "./options.ts";
 import type { DockerRecords } from "./records.ts";
@@ -62,6 +63,14 @@ export class DockerWarnings {
   }
 
   ofNetworks(): string[] {
+    const { records, networkName } = this.#options;
+    const bridges = [...records.networks].flatMap(([id, { whyBridge, isRemoved }]) =>
+      whyBridge === undefined || isRemoved ? [] : bridgeWarning(networkName(id), whyBridge),
+    );
+    return [...bridges, ...this.#ofEarlierMacvlans()];
+  }
+
+  #ofEarlierMacvlans(): string[] {
     const { host, records, networkName } = this.#options;
     const earlier = [...records.networks].filter(([, { leavesByLan, isRemoved }]) => leavesByLan === undefined && !isRemoved);
     const macvlans = earlier.length === 0 ? [] : host.networks.list().filter(({ driver, internal }) => driver === "macvlan" && !internal);

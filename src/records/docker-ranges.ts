@@ -3,14 +3,14 @@
 import { addressBits } from "../net/address.ts";
 import { formatPrefix, parsePrefix } from "../net/prefix.ts";
 import type { NetworkRecord } from "./records.ts";
-import { DOCKER_NETWORK_LABEL } from "./roles.ts";
+import { isMadeForDocker } from "./roles.ts";
 
 /** Reports whether other machines have addresses in the network's subnets. */
 export const isOnLan = ({ driver, options }: Pick<NetworkRecord, "driver" | "options">): boolean =>
   Boolean(options.parent) && (driver === "macvlan" || (driver === "ipvlan" && !options.ipvlan_mode?.startsWith("l3")));
 
 /** Reports whether Docker and Weft both choose addresses in the network's range. */
-export const sharesDockersRange = (network: NetworkRecord): boolean => DOCKER_NETWORK_LABEL in network.labels && isOnLan(network);
+export const sharesDockersRange = (network: NetworkRecord): boolean => isMadeForDocker(network) && isOnLan(network);
 
 /** The subnet's own address alone. */
 export function unknownRange(subnet: string): string {

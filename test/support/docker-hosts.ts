@@ -69,17 +69,8 @@ export class DockerHost {
   }
 
   #serveWeft(by: readonly string[], options: readonly string[]): void {
-    const { machine, address } = this;
-    const places = [
-      "--socket",
-      SOCKET,
-      "--state-dir",
-      join(this.disk, "weft"),
-      "--node-name",
-      machine.short,
-      "--underlay-address",
-      address,
-    ];
+    const { machine } = this;
+    const places = ["--socket", SOCKET, "--state-dir", join(this.disk, "weft"), "--node-name", machine.short];
     const argv = [
       ...by,
       join(ROOT, "bin/weft"),

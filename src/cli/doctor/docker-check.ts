@@ -54,7 +54,8 @@ export async function docker({ daemon, settings, host }: Examined): Promise<Find
 
 function whatItGets({ info }: Answers, version: string, hasNames: boolean): Finding {
   const { state = "alone", role } = info.status?.cluster ?? {};
-  const network = state === "alone" ? "an overlay on this host" : role === "worker" ? "a bridge on this host" : "an overlay of the cluster";
+  const overlay = state === "alone" ? "an overlay on this host" : "an encrypted overlay of the cluster";
+  const network = info.underlay.length === 0 || role === "worker" ? "a bridge on this host" : overlay;
   const names = hasNames ? "Docker's and Weft's names" : "Weft's names only with --dns 127.0.0.12, because Linux is older than 5.12";
   return note(
     `with \`driver: weft\`, a container of Docker ${version} gets ${network}, ${names}, and its ports and outbound traffic from Docker`,

@@ -24,9 +24,10 @@ import {
 } from "../../net/prefix.ts";
 import { PrefixSet } from "../../net/prefix-set.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { isDoor } from "../../records/doors.ts";
 import { divisionsOf, wholeSubnets } from "../../records/ranges.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
-import { isMesh } from "../../records/roles.ts";
+import { isMadeForDocker, isMesh } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 
@@ -128,6 +129,18 @@ const parsedSubnets = new WeakMap<NetworkRecord, readonly TakenSubnet[]>();
 /** The subnets of all networks. New ones must not overlap them. */
 export const takenSubnets = ({ state }: Pick<PlanContext, "state">): TakenSubnet[] => subnetsOf([...state.networks.values()]);
 
+/**
+ * Reports whether a manager's Docker has created this overlay, and this host has nothing on it but a front door. All Dockers choose the
+ * same subnets, so this host's Docker may use that subnet for a network of its own.
+ */
+export function isUsedElsewhereOnly({ state }: Pick<PlanContext, "state">, network: NetworkRecord): boolean {
+  if (!network.cluster || !isMadeForDocker(network) || network.host !== undefined) return false;
+  return state
+    .endpointsOfNetwork(network.id)
+    .flatMap(({ sandboxId }) => state.sandboxes.get(sandboxId ?? "") ?? [])
+    .every(isDoor);
+}
+
 export function subnetsOf(networks: readonly NetworkRecord[]): TakenSubnet[] {
   const others = networks.filter(({ configOnly, ipamDriver }) => !configOnly && ipamDriver !== NULL_IPAM);
   return others.flatMap((network) => {
@@ -169,12 +182,18 @@ function describeDiversion(network: NetworkRecord, subnet: Prefix, { rule, route
   return `${lost}routing table ${rule.table}, which comes before the main table, routes ${route.destination} elsewhere; run \`${exception}\``;
 }
 
-/** Networks of a cluster with a subnet that a host is attached to. Each host warns about its own, and managers about all. */
+/**
+ * Networks of a cluster with a subnet that a host is attached to. Each host warns about its own, and managers about all. A network that was
+ * made for Docker only concerns the hosts that use it.
+ */
 function* hiddenSubnets(records: Records, networks: readonly NetworkRecord[]): Generator<[Id, string]> {
   const own = records.attached.subnets.map((prefix) => ({ prefix, what: ", which this host is attached to" }));
-  const attached = new PrefixSet([...own, ...(records.cluster?.self?.isManager ? attachedElsewhere(records) : [])]);
+  const here = new PrefixSet(own);
+  const anywhere = new PrefixSet([...own, ...(records.cluster?.self?.isManager ? attachedElsewhere(records) : [])]);
   for (const network of networks) {
-    const found = network.cluster ? network.ipam.flatMap(({ subnet }) => attached.overlapping(parsePrefix(subnet)) ?? [])[0] : undefined;
+    if (!network.cluster || isUsedElsewhereOnly(records, network)) continue;
+    const attached = isMadeForDocker(network) ? here : anywhere;
+    const [found] = network.ipam.flatMap(({ subnet }) => attached.overlapping(parsePrefix(subnet)) ?? []);
     if (found === undefined) continue;
     const lost = isMesh(network) ? "published ports aren't open there" : "its sandboxes there can't reach anything else in that subnet";
     yield [network.id, `network ${network.name} overlaps ${describeReserved(found)}, so ${lost}: ${remedyFor(network)}`];

@@ -7,7 +7,7 @@ import { bareAddress } from "../../net/text.ts";
 import type { ReturnRoute } from "../../netns/namespaces.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { type EndpointRecord, isServedByEngine, type SandboxRecord, type ServiceRecord } from "../../records/records.ts";
-import { DOCKER_NETWORK_LABEL, isSharedWithDocker } from "../../records/roles.ts";
+import { isMadeForDocker, isSharedWithDocker } from "../../records/roles.ts";
 import { traitsOf } from "../../records/traits.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
@@ -42,7 +42,7 @@ export function ipv6ExitOf(context: Records, sandbox: SandboxRecord): EndpointVi
   if (endpoints.some(({ endpoint }) => endpoint.gwPriority === BY_HOST)) return undefined;
   return endpoints.find(({ network, endpoint, driver }) => {
     const isRouted = driver.admitsHosts?.(network) ?? driver.translation?.(network) !== undefined;
-    const isMadeByWeft = DOCKER_NETWORK_LABEL in network.labels || isSharedWithDocker(network);
+    const isMadeByWeft = isMadeForDocker(network) || isSharedWithDocker(network);
     return isRouted && isMadeByWeft && !network.internal && ipv6Of(sandbox, endpoint) !== null && endpoint.guest?.isMoved === true;
   });
 }

@@ -12,6 +12,10 @@ export const DRIVER_OPTION = "weft.driver";
 /** What containers can connect to, and who can connect to them. These options belong to Weft's network. */
 export const LIMIT_OPTIONS = ["weft.egress", "weft.ingress"];
 
+/** The first option with limits. If there is one, nothing may leave through Docker's bridge, which Weft doesn't see. */
+export const limitIn = (given: Readonly<Record<string, unknown>>): string | undefined =>
+  LIMIT_OPTIONS.find((key) => given[key] !== undefined);
+
 export const unknownOption = (key: string, meant: string): WeftError =>
   invalidArgument(`unknown option "${key}"; did you mean "${meant}"?`);
 

@@ -1,9 +1,9 @@
 // The options of overlay networks.
 import { VNI_MAX } from "../../../wasm/shared/protocol.ts";
 import { invalidArgument } from "../../base/errors.ts";
+import { ENCRYPTED_OPTION } from "../../records/roles.ts";
 import { boolean, COMMON_OPTIONS, type Option, type OptionValues, readOptions } from "../options.ts";
 
-const ENCRYPTED_KEY = "encrypted";
 export const VNI_KEY = "com.docker.network.driver.overlay.vxlanid_list";
 
 /** VNI 0 is valid (RFC 7348 section 5), but other implementations don't use it. */
@@ -20,7 +20,7 @@ const OVERLAY_OPTIONS = {
     read: readVnis,
   } as Option<readonly number[]>,
   encrypted: {
-    key: ENCRYPTED_KEY,
+    key: ENCRYPTED_OPTION,
     doc: "Whether frames only cross the underlay inside ESP. It must be the same on every host of the network.",
     fallback: false,
     // Docker's option has no value: `--opt encrypted`.

@@ -219,7 +219,7 @@ export function requireCipher(name: string, host: DriverHost): void {
   const { by, reason } = host.cipher();
   if (by !== "none") return;
   throw unavailable(
-    `network ${name} can't be encrypted, because no cipher passes its test on this host (${reason}): change datapath.crypto, build Weft again, or leave out --opt encrypted`,
+    `network ${name} can't be encrypted, because no cipher passes its test on this host (${reason}): change datapath.crypto, build Weft again, or set the option encrypted=false`,
   );
 }
 

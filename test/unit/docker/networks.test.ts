@@ -135,7 +135,7 @@ describe("options of a network", () => {
 
   it.each([
     [{ macvlan_mode: "bridge" }, "macvlan"],
-    [{ "com.docker.network.bridge.name": "br9" }, "bridge"],
+    [{ "weft.driver": "overlay", "com.docker.network.bridge.name": "br9" }, "bridge"],
     [{ "weft.driver": "bridge", encrypted: "" }, "overlay"],
   ])("that belong to another driver: %j", async (options, other) => {
     expect(await createAsAdvised(options, OWN)).toMatch(`it belongs to driver ${other}: add -o weft.driver=${other}, or leave it out`);
@@ -343,16 +343,12 @@ describe("a network of Docker alone", () => {
     expect(names()).toEqual(["docker-cccccccccccc", "shop"]);
   });
 
-  it("says which subnet is free, and which other drivers there are", async () => {
+  it("says which subnet is free", async () => {
     expect(await createAsAdvised({}, [{ Pool: "10.1.0.0/16" }])).toMatch(
       /can't use 10\.1\.0\.0\/16, because Weft network shop uses it: .*-o weft\.network=shop .*, or choose another subnet, as in `--subnet 10\./,
     );
     expect(await createAsAdvised({ "weft.driver": "bridge" }, [{ Pool: "10.1.0.0/16" }])).toMatch(/as in `--subnet 172\./);
     expect(await createAsAdvised({}, [{ Pool: "fd01::/64" }], IPV6)).toMatch(/as in `--subnet fd/);
-    const { controller } = await startController({ options: { underlay: { addresses: [], mtuBytes: 1500, vxlanPort: 4789 } } });
-    bench = { ...bench, controller };
-    await serve();
-    expect(await createAsAdvised({}, [{ Pool: "10.2.0.0/16" }])).toMatch(/add `-o weft\.driver=bridge`/);
   });
 });
 

@@ -7,7 +7,7 @@ import type { Driver, NetworkDraft } from "../../../drivers/driver.ts";
 import { DEFAULT_IPAM } from "../../../ipam/ipam.ts";
 import type { ReservedPrefix } from "../../../ipam/reserved-prefixes.ts";
 import type { IpamConfig, NetworkRecord } from "../../../records/records.ts";
-import { EGRESS_NETWORK, roleOf } from "../../../records/roles.ts";
+import { EGRESS_NETWORK, ENCRYPTED_OPTION, isMadeForDocker, roleOf } from "../../../records/roles.ts";
 import { networkKey } from "../../../store/keys.ts";
 import type { Put } from "../../../store/store.ts";
 import { warnOfGateways } from "../../apply/lan-gateways.ts";
@@ -23,6 +23,7 @@ import {
   withFamilyOptions,
   withPlainLists,
 } from "../../checks/network-request.ts";
+import { areHostsFar } from "../../plan/own-overlays.ts";
 import { leftOut, leftOutText } from "../../plan/peers.ts";
 import { ownRecord } from "../../plan/ranges.ts";
 import { attempt, commit, commitThenApply, put, type Revert } from "../../state/commit.ts";
@@ -182,10 +183,15 @@ export async function freeSubnet(context: Context, driverName: string, family: 4
 const isOnAllHosts = ({ cluster }: Pick<Context, "cluster">, { scope }: Pick<Driver, "scope">): boolean =>
   scope === "global" && (cluster?.self ?? null) !== null;
 
+/** A Compose file that names only the driver doesn't ask for its traffic to leave the host, so that traffic is never sent in the clear. */
+const isEncryptedByDefault = (context: Context, network: NetworkRecord): boolean =>
+  network.cluster && !(ENCRYPTED_OPTION in network.options) && (isMadeForDocker(network) || areHostsFar(context));
+
 async function storeAndApply(context: Context, driver: Driver, draft: NetworkDraft, puts: readonly Put[]): Promise<NetworkRecord> {
   const { id } = draft;
   const host = { ...context.host, networks: [...context.host.networks, ...networksElsewhere(context, driver)] };
-  const row: NetworkRecord = { ...draft, driverState: await driver.createNetwork(draft, host) };
+  const asked: NetworkRecord = { ...draft, driverState: await driver.createNetwork(draft, host) };
+  const row = driver.encrypted !== undefined && isEncryptedByDefault(context, asked) ? driver.encrypted(asked, host) : asked;
   const network = ownRecord(context, row);
   await commitThenApply(context, {
     what: `network ${network.name}`,

@@ -7,10 +7,11 @@ import { type HostNeeds, type ReservedPrefix, reservedPrefixes } from "../../../
 import { checkSubnets } from "../../../ipam/subnets.ts";
 import { parsePrefix } from "../../../net/prefix.ts";
 import type { Id, IpamConfig, NetworkRecord } from "../../../records/records.ts";
+import { isMadeForDocker } from "../../../records/roles.ts";
 import { ULA_KEY } from "../../../store/keys.ts";
 import type { Put } from "../../../store/store.ts";
 import { configurationSubnets } from "../../checks/network-request.ts";
-import { attachedElsewhere, hostNeeds, subnetsOf, takenSubnets } from "../../plan/host-conflicts.ts";
+import { attachedElsewhere, hostNeeds, isUsedElsewhereOnly, subnetsOf, takenSubnets } from "../../plan/host-conflicts.ts";
 import { withLanGateways } from "../../plan/lan.ts";
 import type { Context } from "../../state/context.ts";
 import type { CreateNetworkRequest } from "../../types.ts";
@@ -65,12 +66,18 @@ export async function chooseSubnets(
     enableIpv4,
     enableIpv6: enableIpv6 && !isAdvertised,
     ...(skips === undefined ? {} : { withoutGateway: skips }),
-    networks: [...takenSubnets(context), ...ofCluster, ...context.state.setAside.subnets],
+    networks: [...subnetsOf(networksInTheWay(context, driver, request)), ...ofCluster, ...context.state.setAside.subnets],
     host: [...reservedPrefixes(needs), ...(driver.scope === "global" ? attachedElsewhere(context) : []), ...used],
     joinsHost: driver.joinsHost({ options: request.options ?? {} }) || (request.ingress === true && context.cluster?.self != null),
     ulaGlobalId: ulaGlobalId(context, enableIpv6 && ipam.name === DEFAULT_IPAM ? puts : []),
   };
   return { subnets: await ipam.chooseSubnets(plan, { networkId, options: request.ipamOptions ?? {} }), needs };
+}
+
+/** The networks of this host whose subnets the new one can't have. */
+function networksInTheWay(context: Pick<Context, "state">, { scope }: Driver, { labels = {} }: CreateNetworkRequest): NetworkRecord[] {
+  const all = [...context.state.networks.values()];
+  return scope === "local" && isMadeForDocker({ labels }) ? all.filter((one) => !isUsedElsewhereOnly(context, one)) : all;
 }
 
 /** Networks of the cluster that this host doesn't have, or doesn't have yet. Those of local drivers may have the same subnets. */

@@ -135,6 +135,17 @@ it("encrypts the network of the front doors, but no other", async () => {
   expect(["doors", "front"].map((name) => b.controller.networks.inspect(name).encrypted)).toEqual([true, false]);
 });
 
+it.each<[string, () => unknown]>([
+  ["a host is behind a NAT", () => cluster.joinRoaming()],
+  ["a host has a routable address", () => moveB(ROUTABLE)],
+])("encrypts a user's new overlay if %s, unless it has encrypted=false", async (_, arrange) => {
+  await arrange();
+  await create("later");
+  await create("plain", { options: { encrypted: "false" } });
+  await cluster.settle();
+  expect(["front", "later", "plain"].map((name) => b.controller.networks.inspect(name).encrypted)).toEqual([false, true, false]);
+});
+
 describe("a plain network", () => {
   it.each(["overlay", "routed"])("with driver %s warns of routable addresses, unless the user has chosen that", async (driver) => {
     const options = [{}, { encrypted: "false" }, { encrypted: "" }];

@@ -1,0 +1,56 @@
+// The driver of a Docker network that doesn't set weft.driver. Such a network starts on any host:
+//
+//   a host without an underlay, or a worker       a bridge
+//   options that need a bridge, or allowlists     a bridge
+//   otherwise                                     an overlay, or a bridge if the overlay is refused
+//
+// A manager's overlay is often refused. Docker has chosen its subnet, and the Docker of another host chooses the same ones.
+import type { WeftError } from "../base/errors.ts";
+import { DRIVER_OPTION, limitIn } from "../controller/views/engine-words.ts";
+import { ENCRYPTED_OPTION } from "../records/roles.ts";
+import type { DockerHost } from "./host.ts";
+
+type Options = Readonly<Record<string, string>>;
+type Engines = Pick<DockerHost["engines"], "mayCreateOverlays" | "checkOptions">;
+
+export interface Choice {
+  readonly driver: string;
+  /** The driver's options. */
+  readonly rest: Options;
+}
+
+/** The driver to try first. */
+export function defaultChoice(engines: Engines, rest: Options): Choice {
+  const bridge = bridgeChoice(engines, rest);
+  const overlay = { driver: "overlay", rest };
+  if (!engines.mayCreateOverlays() || limitIn(rest) !== undefined) return bridge;
+  return !hasValidOptions(engines, overlay) && hasValidOptions(engines, bridge) ? bridge : overlay;
+}
+
+/** A bridge that stands in for an overlay. Its frames never leave the host, so there is nothing to encrypt. */
+export function bridgeChoice(engines: Engines, { [ENCRYPTED_OPTION]: encrypted, ...rest }: Options): Choice {
+  // A value that a manager refuses is refused on every host.
+  if (encrypted !== undefined) engines.checkOptions("overlay", { [ENCRYPTED_OPTION]: encrypted });
+  return { driver: "bridge", rest };
+}
+
+function hasValidOptions(engines: Engines, { driver, rest }: Choice): boolean {
+  try {
+    engines.checkOptions(driver, rest);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Why a network is a bridge, and how it becomes an overlay. `freeSubnet`: null if none is known. */
+export function whyBridge(refusal: WeftError, freeSubnet: string | null): string {
+  if (refusal.code !== "ADDRESS_IN_USE") return `${refusal.message}. Once that is solved, recreate the network`;
+  const overlap = refusal.message.split(";")[0]!.replace(/^Pool overlaps[^:]*: /, "");
+  const example = freeSubnet === null ? "" : `, as in \`ipam: { config: [{ subnet: ${freeSubnet} }] }\``;
+  return `${overlap}. For an overlay, recreate the network with a free subnet${example}`;
+}
+
+/** For `weft status`. `why`: the result of `whyBridge`. */
+export const bridgeWarning = (name: string, why: string): string =>
+  `Docker's network ${name} is a bridge on this host instead of an overlay, so other hosts can't reach its containers: ${why}. To keep the bridge, set \`${DRIVER_OPTION}: bridge\` in its driver_opts`;
