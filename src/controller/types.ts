@@ -40,6 +40,8 @@ export interface CreateNetworkRequest {
   ingress?: boolean;
   /** Whether Weft creates this ingress network by itself. */
   isAutomatic?: boolean;
+  /** For the predefined `bridge`: whether the host gets no interface on it yet. */
+  isIdle?: boolean;
   configOnly?: boolean;
   /** Name of a configuration-only network. */
   configFrom?: string;

@@ -149,6 +149,8 @@ export interface Driver {
   readonly stack: "interfaces" | "loopback" | "host";
   /** The default pools that subnets come from; null: its networks have no subnets. */
   readonly addressSpace: AddressSpace | null;
+  /** The prefix length of its default IPv4 subnets. Absent: that of the pools. */
+  readonly ipv4Length?: number;
   /** Whether its networks work without addresses (`--ipam-driver null`). */
   readonly withoutAddresses?: boolean;
   /** Reports whether the host gets an address in the network's subnets. If so, they must not overlap the host's own. */

@@ -1,5 +1,15 @@
-// Default subnets, for networks whose user specifies none. For IPv4, these are Docker's lists in Docker's order. For IPv6, they are /64
-// subnets of the host's own unique local prefix (RFC 4193): fd00::/8, a stored random number of 40 bits, and 16 bits for the network.
+// Default subnets, for networks whose user specifies none. IPv6 subnets are /64s of the host's own unique local prefix (RFC 4193):
+// fd00::/8, a stored random number of 40 bits, and 16 bits for the network.
+//
+// A host can't see which addresses lie behind its default route, so IPv4 subnets come from 10.52.0.0 to 10.63.255.255, which others don't
+// use by default:
+//
+//   10.0 to 10.49          the VPCs of AWS, Azure, Oracle, Hetzner and Vultr, DigitalOcean's anchor addresses, Swarm, k3s, VPN servers
+//   10.64 and above        Mullvad, podman, Kubernetes, the VPCs of DigitalOcean, Google and IBM
+//   172.17 to 172.31       Docker, AWS's default VPC
+//   192.168                home routers, Docker
+//
+// The other pools are for hosts that route all of 10.0.0.0/8 elsewhere, or have filled the first ones.
 import { invalidArgument, WeftError } from "../base/errors.ts";
 import { addressBits, type Family } from "../net/address.ts";
 import { type Prefix, parsePrefix, prefixesOverlap, subPrefix } from "../net/prefix.ts";
@@ -19,6 +29,9 @@ const pool = (base: string, length: number): DefaultPool => ({ base: parsePrefix
 
 const IPV4_POOLS: Readonly<Record<AddressSpace, readonly DefaultPool[]>> = {
   local: [
+    pool("10.56.0.0/14", 20),
+    pool("10.52.0.0/14", 20),
+    pool("172.16.128.0/17", 20),
     pool("172.17.0.0/16", 16),
     pool("172.18.0.0/16", 16),
     pool("172.19.0.0/16", 16),
@@ -27,7 +40,7 @@ const IPV4_POOLS: Readonly<Record<AddressSpace, readonly DefaultPool[]>> = {
     pool("172.28.0.0/14", 16),
     pool("192.168.0.0/16", 20),
   ],
-  global: [pool("10.0.0.0/8", 24)],
+  global: [pool("10.60.0.0/14", 24), pool("10.0.0.0/8", 24)],
 };
 
 /** Reports whether a network of this host could have got the subnet without `--subnet`, from Weft or from Docker. */

@@ -25,6 +25,8 @@ export type GatewaySkips = Readonly<Record<4 | 6, boolean>>;
 
 export interface SubnetPlan {
   readonly space: AddressSpace;
+  /** The prefix length of a default IPv4 subnet. Absent: that of the pools. */
+  readonly ipv4Length?: number;
   readonly requests: readonly SubnetRequest[];
   readonly enableIpv4: boolean;
   readonly enableIpv6: boolean;

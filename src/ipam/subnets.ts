@@ -2,7 +2,7 @@
 // networks, and what the host itself needs (reserved-prefixes.ts). Errors have Docker's wording, followed by the value and the remedy.
 
 import { addressInUse, invalidArgument } from "../base/errors.ts";
-import { type Address, addressRange, type Family, formatAddress, parseAddress } from "../net/address.ts";
+import { type Address, addressBits, addressRange, type Family, formatAddress, parseAddress } from "../net/address.ts";
 import { comparePrefixes, containsAddress, containsPrefix, firstAddress, formatPrefix, type Prefix, parsePrefix } from "../net/prefix.ts";
 import { PrefixSet } from "../net/prefix-set.ts";
 import type { IpamConfig } from "../records/records.ts";
@@ -57,7 +57,8 @@ export function planSubnets(plan: SubnetPlan): IpamConfig[] {
     return chosen;
   };
   return wanted.map(({ request, subnet }) => {
-    const final = isAny(subnet) ? choose(subnet.family, request.subnet === undefined ? undefined : subnet.length) : subnet;
+    const usual = subnet.family === 4 ? plan.ipv4Length : undefined;
+    const final = isAny(subnet) ? choose(subnet.family, request.subnet === undefined ? usual : subnet.length) : subnet;
     return configure(final, request);
   });
 }
@@ -72,7 +73,7 @@ export function takenPrefixes({ networks, host, joinsHost }: SubnetPlan): Taken[
 function yielding({ host, joinsHost }: SubnetPlan): ReservedPrefix[][] {
   const order = ["routed", "diverted", ...(joinsHost ? [] : ["attached"]), "used"];
   const groups = new Map<number, ReservedPrefix[]>();
-  for (const reserved of host) {
+  for (const reserved of [...host, ...host.flatMap(surroundings)]) {
     const place = order.indexOf(reserved.claim);
     if (place < 0) continue;
     const key = place * 1000 + reserved.prefix.length;
@@ -81,6 +82,15 @@ function yielding({ host, joinsHost }: SubnetPlan): ReservedPrefix[][] {
     else group.push(reserved);
   }
   return [...groups.entries()].sort(([a], [b]) => a - b).map(([, group]) => group);
+}
+
+const VPC_LENGTH = 16;
+
+/** A host only has a route for its own subnet. The rest of its VPC or LAN, usually in the same /16, lies behind the default route. */
+function surroundings({ prefix, claim, what }: ReservedPrefix): ReservedPrefix[] {
+  if (prefix.family !== 4 || prefix.length <= VPC_LENGTH || claim === "routed") return [];
+  const hostBits = BigInt(addressBits(4) - VPC_LENGTH);
+  return [{ prefix: { family: 4, value: (prefix.value >> hostBits) << hostBits, length: VPC_LENGTH }, claim: "routed", what }];
 }
 
 const networkSubnet = ({ name, prefix }: SubnetPlan["networks"][number]): Taken => ({ prefix, what: ` of network ${name}` });

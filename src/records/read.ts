@@ -97,6 +97,7 @@ const storedNetwork = row({
   attachable: z.boolean(),
   ingress: z.boolean().default(false),
   isAutomatic: z.boolean().exactOptional(),
+  isIdle: z.literal(true).exactOptional(),
   configOnly: z.boolean().default(false),
   configFrom: z.string().nullable().default(null),
   ipamDriver: z.string(),

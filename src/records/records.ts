@@ -38,6 +38,8 @@ export interface NetworkRecord {
   readonly ingress: boolean;
   /** For a cluster's ingress network: whether Weft has created it, and not a user. Absent: an earlier version didn't record that. */
   readonly isAutomatic?: boolean;
+  /** Set on the predefined `bridge` while nothing uses it. The host then has no interface on it. */
+  readonly isIdle?: true;
   /** Whether it only holds settings for other networks. If so, it has no pools and no endpoints. */
   readonly configOnly: boolean;
   /** The name of the configuration-only network that its settings came from. */

@@ -53,7 +53,7 @@ describe.each(ready)("the example for $name", (client) => {
     const before = await daemon.state();
     expect(await run(client)).toEqual({
       code: 0,
-      stdout: expect.stringMatching(/^network: bridge\nnetwork: host\nnetwork: none\naddress: 172\.\d+\.0\.2\/16\n$/),
+      stdout: expect.stringMatching(/^network: bridge\nnetwork: host\nnetwork: none\naddress: 10\.56\.\d+\.2\/20\n$/),
       stderr: "",
     });
     expect(await daemon.state()).toBe(before);

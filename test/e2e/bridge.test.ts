@@ -57,7 +57,7 @@ test("the host reaches sandboxes by its gateway, and they reach it", async () =>
 test("without a subnet: one of Docker's default pools", async () => {
   await daemon.must("network", "create", "plain");
   const [network] = await daemon.json("network", "inspect", "plain");
-  expect(network.IPAM.Config[0].Subnet).toMatch(/^(172\.(1[7-9]|2\d|3[01])\.0\.0\/16|192\.168\.\d+\.0\/20)$/);
+  expect(network.IPAM.Config[0].Subnet).toMatch(/^10\.5[2-9]\.\d+\.0\/20$/);
   expect(await daemon.must("run", "--rm", "--network", "plain", "--", "ping", "-n", "-c", "1", network.IPAM.Config[0].Gateway)).toContain(
     "1 received",
   );

@@ -232,7 +232,7 @@ describe("the host's routes", () => {
       });
     }
     const { ipam } = await controller.networks.create({ name: "any", options: { [NAME]: `${BRIDGE}b` } });
-    expect(ipam[0]!.subnet).toMatch(/^(172\.(1[7-9]|2\d|3[01])\.0\.0\/16|192\.168\.\d+\.0\/20)$/);
+    expect(ipam[0]!.subnet).toMatch(/^10\.5[2-9]\.\d+\.0\/20$/);
   });
 });
 

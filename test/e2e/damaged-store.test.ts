@@ -61,11 +61,11 @@ test("an emptied store is damage, and takes nothing along", async () => {
 
 test("a store that was moved away is a beginning: subnets and interfaces of before are free", async () => {
   const ours = async () => (await daemon.host.links()).map(({ ifname }) => ifname).filter((name) => /^(br-|weft)/.test(name));
-  expect(await ours()).toHaveLength(3);
+  expect(await ours()).toHaveLength(2);
   expect(await daemon.sigterm()).toBe(0);
   renameSync(store, `${store}.away`);
   await daemon.start();
-  expect(await ours()).toEqual(["weft0"]);
+  expect(await ours()).toEqual([]);
   expect(namespaceMounts(join(daemon.stateDir, "netns"))).toEqual([]);
   await daemon.must("network", "create", "--subnet", "10.88.0.0/24", "whole");
   expect(await daemon.sigterm()).toBe(0);

@@ -6,14 +6,18 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { furnish } from "../support/worlds/choice.ts";
 
 const lab = new Lab();
 let host: Host;
 let outside: Host;
 let daemon: Daemon;
 let resolvConf: string;
+let beforeStart: string;
 
 const OUTSIDE = "192.0.2.2";
+const addressesAndRoutes = (): Promise<string> =>
+  host.must(["sh", "-c", "ip -4 -o address; ip -4 route show table all; ip -6 -o address show scope global"]);
 const run = (...argv: string[]): Promise<string> => daemon.must("run", "--rm", ...argv);
 const inside = (name: string, ...argv: string[]): Promise<string> => daemon.must("sandbox", "exec", name, "--", ...argv);
 /** Runs several commands there in one program, because each start of the CLI takes longer than the commands. */
@@ -33,20 +37,22 @@ beforeAll(async () => {
   lab.defer(() => rmSync(folder, { recursive: true }));
   resolvConf = join(folder, "resolv.conf");
   writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 192.0.2.53\nsearch host.example\noptions timeout:1\n");
+  await furnish(lab, host);
+  beforeStart = await addressesAndRoutes();
   daemon = await Daemon.start(lab, host, { args: ["--set", `resolvConf=${resolvConf}`] });
 });
 afterEach(() => daemon.law());
 afterAll(() => lab.dispose());
 
-test("is there from the start, beside a docker0, under a name that is free", async () => {
+test("is listed from the start, under a name that is free, but takes nothing from the host", async () => {
   const [network] = await daemon.json("network", "inspect", "bridge");
   expect(network).toMatchObject({
     Name: "bridge",
     Driver: "bridge",
-    IPAM: { Config: [{ Subnet: "172.18.0.0/16", Gateway: "172.18.0.1" }] },
+    IPAM: { Config: [{ Subnet: "10.56.0.0/20", Gateway: "10.56.0.1" }] },
     Options: { "com.docker.network.bridge.default_bridge": "true", "com.docker.network.bridge.name": "weft1" },
   });
-  expect(await host.must(["ip", "-o", "address", "show", "weft1"])).toContain("172.18.0.1/16");
+  expect(await addressesAndRoutes()).toBe(beforeStart);
   expect(JSON.parse(await daemon.must("status", "--format", "json")).Warnings).toEqual([]);
 });
 
@@ -54,16 +60,17 @@ test("is where a sandbox goes that names no network, with a way out and to its n
   await daemon.must("sandbox", "create", "a");
   await daemon.must("sandbox", "create", "--network", "default", "b");
   const [a, b] = (await daemon.enterAll("a", "b")) as [Host, Host];
-  expect(await a.must(["ip", "-o", "address", "show", "eth0"])).toContain("172.18.0.2/16");
-  expect(await a.reaches("172.18.0.3")).toBe(true);
+  expect(await a.must(["ip", "-o", "address", "show", "eth0"])).toContain("10.56.0.2/20");
+  expect(await host.must(["ip", "-o", "address", "show", "weft1"])).toContain("10.56.0.1/20");
+  expect(await a.reaches("10.56.0.3")).toBe(true);
   expect(await b.reaches(OUTSIDE)).toBe(true);
-  expect(await host.reaches("172.18.0.2")).toBe(true);
+  expect(await host.reaches("10.56.0.2")).toBe(true);
 });
 
 test("answers no names: whoever resolves is the host's server, without the one on its loopback", async () => {
   const [servers, hosts] = await each("a", "cat /etc/resolv.conf", "cat /etc/hosts");
   expect(servers).toBe("nameserver 192.0.2.53\nsearch host.example\noptions timeout:1\n");
-  expect(hosts).toMatch(/^172\.18\.0\.2\t[0-9a-f]{12}$/m);
+  expect(hosts).toMatch(/^10\.56\.0\.2\t[0-9a-f]{12}$/m);
   const a = await daemon.enter("a");
   // No server answers at 127.0.0.11, and nothing blocks the address.
   expect(await a.must(["ss", "-Hlnut"])).toBe("");
@@ -126,7 +133,7 @@ test("refuses in Docker's words what is for user-defined networks", async () => 
     expect(outcome.code).toBe(1);
     return outcome.stderr.trim();
   };
-  expect(await refused("sandbox", "create", "--network", "bridge,ip=172.18.0.9", "x")).toBe(
+  expect(await refused("sandbox", "create", "--network", "bridge,ip=10.56.0.9", "x")).toBe(
     "weft: user specified IP address is supported on user defined networks only",
   );
   expect(await refused("sandbox", "create", "--network", "bridge", "--network-alias", "y", "x")).toBe(

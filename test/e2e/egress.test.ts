@@ -66,7 +66,7 @@ afterEach(() => daemon.law());
 afterAll(() => lab.dispose());
 
 test("a sandbox on an overlay reaches the outside by its last interface, as the host, IPv4 and IPv6", async () => {
-  expect(await routes(a, "-4")).toMatch(/^default via 172\.\d+\.0\.1 dev eth1/);
+  expect(await routes(a, "-4")).toMatch(/^default via 10\.56\.\d+\.1 dev eth1/);
   expect(await routes(a, "-6")).toMatch(/^default via fd[0-9a-f:]+::1 dev eth1/);
   expect([await ask(a, OUTSIDE4, 7000), await ask(a, OUTSIDE6, 7000)]).toEqual([HOST4, HOST6]);
   expect(await a.reaches("10.51.0.9")).toBe(true);

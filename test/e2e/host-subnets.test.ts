@@ -8,7 +8,7 @@ import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 
 const lab = new Lab();
-const SERVER = "172.17.0.53";
+const SERVER = "10.56.0.53";
 let host: Host;
 let outside: Host;
 let daemon: Daemon;
@@ -29,18 +29,19 @@ beforeAll(async () => {
     "route add 172.16.0.0/12 via 192.0.2.2",
     "route add 192.168.0.0/16 via 192.0.2.2",
     "route add 10.0.0.0/8 dev vpn0",
+    `route add ${SERVER} via 192.0.2.2`,
     "route add 10.60.0.0/16 dev eth0",
-    "route add blackhole 172.20.0.0/14",
+    "route add blackhole 10.58.0.0/15",
     "-6 route add unreachable fc00::/7",
     // Routes and rules as Tailscale sets them.
     "rule add priority 5270 lookup 52",
     "-6 rule add priority 5270 lookup 52",
-    "route add 172.18.0.0/16 dev vpn0 table 52",
+    "route add 10.57.0.0/16 dev vpn0 table 52",
     "route add 10.70.0.0/16 dev vpn0 table 52",
     "-6 route add fd70::/16 dev vpn0 table 52",
     // A rule for packets with one source.
     "rule add priority 100 from 203.0.113.9 lookup 1000",
-    "route add 172.19.0.0/16 dev vpn0 table 1000",
+    "route add 10.58.0.0/16 dev vpn0 table 1000",
   ]) {
     await ip(command);
   }
@@ -55,7 +56,7 @@ afterAll(() => lab.dispose());
 
 test("the host keeps its name server, and the network bridge is where routes lead nowhere else", async () => {
   const [{ IPAM }] = await daemon.json("network", "inspect", "bridge");
-  expect(IPAM.Config.map(({ Subnet }: { Subnet: string }) => Subnet)).toEqual(["172.20.0.0/16", expect.stringMatching(/^fd/)]);
+  expect(IPAM.Config.map(({ Subnet }: { Subnet: string }) => Subnet)).toEqual(["10.58.0.0/20", expect.stringMatching(/^fd/)]);
   expect(await host.reaches(SERVER)).toBe(true);
   expect(JSON.parse(await daemon.must("status", "--format", "json")).Warnings).toEqual([]);
 });

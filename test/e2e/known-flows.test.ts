@@ -1,5 +1,5 @@
-// With datapath.kernel, the kernel forwards connections between two sandboxes after the engine has judged them. Whatever observes, counts or
-// forbids packets works as without it.
+// With datapath.kernel, the kernel forwards connections between two sandboxes after the engine has judged them. Whatever observes, counts
+// or forbids packets works as without it.
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
@@ -197,5 +197,5 @@ test("the engine forwards everything if the kernel has no BPF, and `weft info` s
   const plain = await Daemon.start(lab, await lab.host("plain"), { by, args: ["--set", "datapath.kernel=true"] });
   expect(await plain.must("info")).toMatch(/^known flows +by the engine: .*bpf/im);
   await plain.must("sandbox", "create", "one");
-  expect(await (await plain.enter("one")).reaches("172.17.0.1")).toBe(true);
+  expect(await (await plain.enter("one")).reaches("10.56.0.1")).toBe(true);
 });

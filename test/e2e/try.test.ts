@@ -16,7 +16,7 @@ afterAll(() => {
 it("runs a command on a host of its own, and returns its exit code", () => {
   const { status, stdout, stderr } = typed("sh", "-c", "weft run --rm -- ip -4 -brief address show eth0; exit 7");
   expect(status, stderr).toBe(7);
-  expect(stdout).toMatch(/^eth0(@\w+)? +\w+ +172\./m);
+  expect(stdout).toMatch(/^eth0(@\w+)? +\w+ +10\.56\./m);
   expect(existsSync(`/run/${NAME}`)).toBe(false);
   expect(execFileSync("ip", ["netns"], { encoding: "utf8" })).not.toContain(NAME);
 });

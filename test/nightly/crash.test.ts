@@ -216,5 +216,5 @@ test("after removal nothing is left", async () => {
   await a.must("network", "rm", "local", NETWORK, "weft_gwbridge");
   for (const path of paths) expect(namespaceMounts(a.stateDir)).not.toContain(path);
   const names = (await a.host.links()).map(({ ifname }) => ifname);
-  expect(names.filter((name) => /^(br-|weft)/.test(name))).toEqual(["weft0"]); // that of the predefined network
+  expect(names.filter((name) => /^(br-|weft)/.test(name))).toEqual([]);
 });

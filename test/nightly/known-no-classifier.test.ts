@@ -13,5 +13,5 @@ test("without the module cls_bpf, the engine forwards everything, and `weft info
   await run(`${OLDEST.folder}/busybox rmmod cls_bpf`);
   await startDaemon();
   expect(await weft("info")).toMatch(/^known flows +by the engine: .*RTM_NEWTFILTER.* cls_bpf$/m);
-  expect(await run(`${await sandbox("plain", "")} ping -c 1 -w 30 172.17.0.1`)).toContain("1 received");
+  expect(await run(`${await sandbox("plain", "")} ping -c 1 -w 30 10.56.0.1`)).toContain("1 received");
 });

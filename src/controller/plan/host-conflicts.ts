@@ -43,7 +43,7 @@ export async function hostNeeds(context: Pick<ViewContext, "drivers" | "namespac
   const ofNetworks = new Set<string | null>();
   for (const network of state.networks.values()) {
     for (const address of [network.host?.ipv4, network.host?.ipv6]) if (address) ofNetworks.add(bareAddress(address));
-    if (network.configOnly) continue;
+    if (network.configOnly || network.isIdle) continue;
     const isRouted = divisionsOf(network).length > 0;
     for (const { subnet, gateway } of network.ipam) {
       ofNetworks.add(subnet).add(gateway);
@@ -223,7 +223,7 @@ interface HostSubnet {
 }
 
 /** For each network, the first single address that the host needs and that one of the network's subnets contains. */
-export function neededWithin(
+function neededWithin(
   records: Pick<PlanContext, "drivers" | "state">,
   networks: readonly NetworkRecord[],
   needs: HostNeeds,
@@ -245,7 +245,10 @@ export function neededWithin(
 /** The subnets in which the host has an address. Others don't affect the host's own traffic. */
 function hostSubnets({ drivers }: Pick<PlanContext, "drivers">, networks: readonly NetworkRecord[]): HostSubnet[] {
   const joined = networks.filter(
-    (network) => !network.configOnly && (drivers.get(network.driver).joinsHost(network) || isMesh(network) || network.host !== undefined),
+    (network) =>
+      !network.configOnly &&
+      !network.isIdle &&
+      (drivers.get(network.driver).joinsHost(network) || isMesh(network) || network.host !== undefined),
   );
   return joined.flatMap((network) => network.ipam.map(({ subnet, gateway }) => ({ network, prefix: parsePrefix(subnet), gateway })));
 }

@@ -105,10 +105,11 @@ export class BridgeDriver implements Driver {
   }
 
   declareNetwork(network: NetworkRecord): Declaration {
-    return bridgeNetwork(network);
+    return network.isIdle ? {} : bridgeNetwork(network);
   }
 
-  translation(network: NetworkRecord): Translation {
+  translation(network: NetworkRecord): Translation | undefined {
+    if (network.isIdle) return undefined;
     return { ...bridgeTranslation(network), hostBindingIpv4: readBridgeOptions(network.options).hostBindingIpv4 };
   }
 
@@ -117,7 +118,7 @@ export class BridgeDriver implements Driver {
   }
 
   hostInterfaces(network: NetworkRecord): readonly HostInterface[] {
-    return [bridgeHostInterface(network)];
+    return network.isIdle ? [] : [bridgeHostInterface(network)];
   }
 
   domain({ id }: NetworkRecord): string {

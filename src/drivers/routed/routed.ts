@@ -72,6 +72,8 @@ export class RoutedDriver implements Driver {
   readonly stack = "interfaces";
   /** Pools belong to this host. */
   readonly addressSpace = "local";
+  /** Room for the ranges of 256 hosts. */
+  readonly ipv4Length = 16;
   readonly joinsHost = (): boolean => true;
   readonly hasPeers = false;
   readonly #underlay: Underlay | null;

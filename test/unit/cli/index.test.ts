@@ -413,7 +413,7 @@ describe("ls", () => {
     expect(stdout.replace(/[0-9a-f]{12}/g, "ID..........")).toBe(
       [
         "NETWORK ID    NAME  DRIVER   SCOPE   SUBNETS",
-        "ID..........  back  bridge   local   172.17.0.0/16",
+        "ID..........  back  bridge   local   10.56.0.0/20",
         "ID..........  prod  overlay  global  10.1.0.0/24",
         "",
       ].join("\n"),

@@ -81,7 +81,7 @@ describe("two hosts behind NATs", () => {
   });
 
   it("are missing on networks without encryption, which say so when they are created", async () => {
-    await cluster.finish(office!.controller.networks.create({ name: "plain", driver: "overlay" }));
+    await cluster.finish(office!.controller.networks.create({ name: "plain", driver: "overlay", options: { encrypted: "false" } }));
     expect(office!.controller.networks.inspect("plain").warnings).toEqual([
       expect.stringMatching(/^network plain can't reach host2, host3: .* recreate it with --opt encrypted/),
     ]);

@@ -411,7 +411,7 @@ describe("restore", () => {
     };
     const report = await next.controller.restore();
     expect(report.failures).toEqual([{ what: "sandbox box", error: new Error("no buffer space") }]);
-    expect(namespaces.link(sandbox.namespacePath, "eth1")).toMatchObject({ addresses: ["172.18.0.2/16"], up: true });
+    expect(namespaces.link(sandbox.namespacePath, "eth1")).toMatchObject({ addresses: ["10.56.16.2/20"], up: true });
   });
 });
 

@@ -40,17 +40,17 @@ async function managerWith({ askUses, rows = {}, ...parts }: Parts, ...others: P
 it("chooses subnets that no host is attached to, and warns of one that the user names", async () => {
   const { controller } = await managerWith(
     { rows: { b: { subnets: [], ports: [], addresses: [] } } },
-    { name: "b", attached: ["10.0.0.0/24", "fd00:7::/64"], mtuBytes: 1500 },
+    { name: "b", attached: ["10.60.0.0/24", "fd00:7::/64"], mtuBytes: 1500 },
   );
   for (const request of [{ name: "intern" }, { name: "ingress", ingress: true }]) {
     const { ipam } = await controller.networks.create({ ...request, driver: "overlay" });
-    expect(ipam[0]!.subnet).toMatch(/^10\.0\.[12]\.0\/24$/);
+    expect(ipam[0]!.subnet).toMatch(/^10\.61\.[01]\.0\/24$/);
   }
   expect(controller.warnings()).toEqual([]);
-  await controller.networks.create({ name: "lan", driver: "overlay", ipam: [{ subnet: "10.0.0.0/25" }] });
+  await controller.networks.create({ name: "lan", driver: "overlay", ipam: [{ subnet: "10.60.0.0/25" }] });
   await controller.networks.create({ name: "six", driver: "overlay", ipam: [{ subnet: "fd00:7::/64" }] });
   expect(controller.networks.inspect("lan").warnings).toEqual([
-    "network lan overlaps 10.0.0.0/24, which host b is attached to, so its sandboxes there can't reach anything else in that subnet: remove the network and create it with another --subnet",
+    "network lan overlaps 10.60.0.0/24, which host b is attached to, so its sandboxes there can't reach anything else in that subnet: remove the network and create it with another --subnet",
   ]);
   expect(controller.networks.inspect("six").warnings).toEqual([expect.stringContaining("fd00:7::/64, which host b is attached to")]);
 });

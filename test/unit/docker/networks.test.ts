@@ -54,7 +54,9 @@ const lead = (digit: string, options: Record<string, string> = {}, data: Omit<Da
 const IPV6 = { "com.docker.network.enable_ipv6": true };
 const OWN = [{ Pool: "10.2.0.0/24", Gateway: "10.2.0.1/24" }];
 
-/** Creates a network as `create` does, which is refused, and then again with the flags that the message advises in backticks or after "add". */
+/**
+ * Creates a network as `create` does, which is refused, and then again with the flags that the message advises in backticks or after "add".
+ */
 async function createAsAdvised(options: Record<string, string>, data: readonly Data[], more: object = {}): Promise<string> {
   const refused = await create("a", options, data, more).then(
     () => "",
@@ -347,7 +349,7 @@ describe("a network of Docker alone", () => {
     expect(await createAsAdvised({}, [{ Pool: "10.1.0.0/16" }])).toMatch(
       /can't use 10\.1\.0\.0\/16, because Weft network shop uses it: .*-o weft\.network=shop .*, or choose another subnet, as in `--subnet 10\./,
     );
-    expect(await createAsAdvised({ "weft.driver": "bridge" }, [{ Pool: "10.1.0.0/16" }])).toMatch(/as in `--subnet 172\./);
+    expect(await createAsAdvised({ "weft.driver": "bridge" }, [{ Pool: "10.1.0.0/16" }])).toMatch(/as in `--subnet 10\.56\./);
     expect(await createAsAdvised({}, [{ Pool: "fd01::/64" }], IPV6)).toMatch(/as in `--subnet fd/);
   });
 });

@@ -193,7 +193,7 @@ describe("bridge", () => {
       ["br-web", 9000],
       ["web0", 9000],
     ]);
-    expect(namespaces.link(sandbox.namespacePath, "web0").addresses).toEqual(["172.17.0.2/16"]);
+    expect(namespaces.link(sandbox.namespacePath, "web0").addresses).toEqual(["10.56.0.2/20"]);
   });
 
   it("takes what Docker takes for not given: an empty name or prefix, an MTU of 0", async () => {
@@ -211,7 +211,7 @@ describe("bridge", () => {
     const { controller, namespaces } = await startController();
     const network = await controller.networks.create({ name: "web", internal: true });
     const { sandbox, endpoints } = await controller.sandboxes.create({ networks: [{ network: "web" }] });
-    expect(namespaces.link(null, `br-${network.id.slice(0, 12)}`).addresses).toEqual(["172.17.0.1/16"]);
+    expect(namespaces.link(null, `br-${network.id.slice(0, 12)}`).addresses).toEqual(["10.56.0.1/20"]);
     expect(endpoints[0]).toMatchObject({ gatewayIpv4: null });
     expect(namespaces.at(sandbox.namespacePath).routes.size).toBe(0);
   });
@@ -316,7 +316,7 @@ describe("overlay", () => {
     const { controller, namespaces } = await startController();
     namespaces.routing.attached = ["10.0.0.0/8"];
     const network = await controller.networks.create({ name: "far", driver: "overlay" });
-    expect(network.ipam[0]!.subnet).toBe("10.0.0.0/24");
+    expect(network.ipam[0]!.subnet).toBe("10.60.0.0/24");
   });
 
   it("takes VNIs that are given, and the lowest free ones otherwise", async () => {

@@ -201,19 +201,20 @@ describe("default pools", () => {
       ),
     );
 
-  it("are Docker's 31, in its order", () => {
+  it("have 136 subnets that neither Docker nor home routers use by default, and then Docker's 31", () => {
     const taken: string[] = [];
-    for (let n = 0; n < 31; n++) taken.push(local(taken));
-    expect(taken.slice(0, 15)).toEqual(Array.from({ length: 15 }, (_, n) => `172.${17 + n}.0.0/16`));
-    expect(taken.slice(15)).toEqual(Array.from({ length: 16 }, (_, n) => `192.168.${n * 16}.0/20`));
+    for (let n = 0; n < 136 + 31; n++) taken.push(local(taken));
+    expect(taken.slice(0, 136).filter((one) => !/^(10\.5[2-9]|172\.16)\.\d+\.0\/20$/.test(one))).toEqual([]);
+    expect(taken.slice(136, 151)).toEqual(Array.from({ length: 15 }, (_, n) => `172.${17 + n}.0.0/16`));
+    expect(taken.slice(151)).toEqual(Array.from({ length: 16 }, (_, n) => `192.168.${n * 16}.0/20`));
     expect(() => local(taken)).toThrow("all predefined address pools have been fully subnetted");
   });
 
   it.each([
-    [["172.17.0.0/16"], "172.18.0.0/16"],
-    [["172.17.5.0/24"], "172.18.0.0/16"],
-    [["172.16.0.0/12"], "192.168.0.0/20"],
-    [["172.16.0.0/12", "192.168.1.0/24"], "192.168.16.0/20"],
+    [[], "10.56.0.0/20"],
+    [["10.56.5.0/24"], "10.56.16.0/20"],
+    [["10.0.0.0/8"], "172.16.128.0/20"],
+    [["10.0.0.0/8", "172.16.0.0/12", "192.168.1.0/24"], "192.168.16.0/20"],
   ])("avoid %j: %s", (taken, expected) => expect(local(taken)).toBe(expected));
 
   it("give /24 of 10/8 to networks that span hosts, hopping over what is taken", () => {
@@ -226,7 +227,7 @@ describe("default pools", () => {
           "0123456789",
         ),
       );
-    expect(choose([])).toBe("10.0.0.0/24");
+    expect(choose([])).toBe("10.60.0.0/24");
     expect(choose(["10.0.0.0/9"])).toBe("10.128.0.0/24");
     expect(() => choose(["10.0.0.0/8"])).toThrow("all predefined address pools");
   });
@@ -268,20 +269,21 @@ describe("choosing subnets", () => {
   });
 
   const CHOSEN: readonly [string, SubnetPlan, Partial<IpamConfig>[]][] = [
-    ["nothing asked: a default pool that no route has", plan([]), [{ subnet: "172.18.0.0/16", gateway: "172.18.0.1" }]],
+    ["nothing asked: a default pool that no route has", plan([]), [{ subnet: "172.16.128.0/20", gateway: "172.16.128.1" }]],
     [
       "IPv6 without a subnet: one of the host's own",
       plan([], { enableIpv6: true }),
-      [{ subnet: "172.18.0.0/16" }, { subnet: "fd01:2345:6789::/64", gateway: "fd01:2345:6789::1" }],
+      [{ subnet: "172.16.128.0/20" }, { subnet: "fd01:2345:6789::/64", gateway: "fd01:2345:6789::1" }],
     ],
     ["IPv6 alone", plan([], { enableIpv4: false, enableIpv6: true }), [{ subnet: "fd01:2345:6789::/64" }]],
     [
       "an IPv6 subnet: IPv4 from the pools",
       plan([{ subnet: "fd02::/64" }]),
-      [{ subnet: "172.18.0.0/16" }, { subnet: "fd02::/64", gateway: "fd02::1" }],
+      [{ subnet: "172.16.128.0/20" }, { subnet: "fd02::/64", gateway: "fd02::1" }],
     ],
     ["inside what a router leads to", plan([{ subnet: "10.2.0.0/24" }]), [{ subnet: "10.2.0.0/24", gateway: "10.2.0.1" }]],
-    ["any of a size", plan([{ subnet: "0.0.0.0/24" }]), [{ subnet: "172.18.0.0/24" }]],
+    ["any of a size", plan([{ subnet: "0.0.0.0/24" }]), [{ subnet: "172.16.128.0/24" }]],
+    ["the size that the driver needs", plan([], { ipv4Length: 16, host: [] }), [{ subnet: "10.56.0.0/16" }]],
     ["any of a size, IPv6", plan([{ subnet: "::/80" }]), [{}, { subnet: "fd01:2345:6789::/80" }]],
     ["with a gateway", plan([{ subnet: "10.2.0.0/24", gateway: "10.2.0.254" }]), [{ gateway: "10.2.0.254" }]],
     [

@@ -106,7 +106,7 @@ describe("a reconciliation", () => {
     const ipam = new IpamRegistry([new EmbeddedIpam(), new NullIpam()]);
     const { controller } = await startController({ options: { ipam } });
     for (const name of ["plugged", "zone"]) await controller.networks.create({ name });
-    const address = "172.18.0.2";
+    const address = "10.56.16.2";
     const alone = { network: "zone", ipv4: address };
     await controller.sandboxes.create({ name: "a", networks: [{ network: "plugged" }, alone] });
     const slow = controller.networks.inspect("plugged").network.id;

@@ -42,7 +42,7 @@ describe("the null IPAM driver", () => {
     const { controller } = await startController();
     for (const name of ["a", "b"]) await controller.networks.create({ name, driver: "overlay", ...NULL_IPAM });
     const web = await controller.networks.create({ name: "web" });
-    expect(web.ipam[0]!.subnet).toBe("172.17.0.0/16");
+    expect(web.ipam[0]!.subnet).toBe("10.56.0.0/20");
   });
 
   it.each([

@@ -7,6 +7,7 @@ import { type Family, keptKey } from "../../state/leases.ts";
 import { networkLock, shared } from "../../state/locks.ts";
 import { findNetwork, heldNetwork } from "../../views/networks.ts";
 import { requestAddresses, requestFromPools } from "../endpoints/addresses.ts";
+import { withDefaultBridge } from "../networks/idle-bridge.ts";
 
 /**
  * Takes an address for an endpoint that a container engine is about to create. Returns it with its prefix length. It is stored first, so
@@ -21,7 +22,7 @@ export async function leaseAddress(
   mayBeAuxiliary = false,
 ): Promise<string> {
   const found = findNetwork(context, reference);
-  return await context.locks.run([shared(networkLock(found))], async () => {
+  const leaseHeld = async (): Promise<string> => {
     const network = heldNetwork(context, found.id, reference);
     let address = wanted === null ? context.leases.spare(network.id, family) : null;
     let cursors: readonly Put[] = [];
@@ -39,7 +40,8 @@ export async function leaseAddress(
       throw error;
     }
     return address;
-  });
+  };
+  return await withDefaultBridge(context, [found], () => context.locks.run([shared(networkLock(found))], leaseHeld));
 }
 
 async function dropLease({ leases, ipam }: Pick<Context, "leases" | "ipam">, network: Id, address: string): Promise<void> {

@@ -16,12 +16,12 @@ import { attempt, commit, commitThenApply, put } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
 import { exclusive, networkLock, sandboxLock, shared } from "../../state/locks.ts";
 import type { AttachRequest } from "../../types.ts";
-import { findNetwork } from "../../views/networks.ts";
 import { refuseTakenName } from "../../views/sandboxes.ts";
 import { disconnect } from "../endpoints/connections.ts";
 import { withHost } from "../endpoints/host.ts";
 import { otherHostsOf } from "../endpoints/meeting.ts";
 import { type ReservedEndpoint, releaseAddresses, reserveEndpoints, storeEndpoints } from "../endpoints/reserve.ts";
+import { withDefaultBridge } from "../networks/idle-bridge.ts";
 import { removeSandbox } from "../sandboxes/removal.ts";
 
 export interface ContainerRequest {
@@ -46,12 +46,13 @@ const hasAddresses = (endpoint: Pick<EndpointRecord, "ipv4" | "ipv6">, { ipv4, i
 export async function attachContainer(context: Context, request: ContainerRequest): Promise<string> {
   const { leavesByHost = false, attach } = request;
   const byHost = (): Promise<string> => attachHeld(context, { ...request, attach: { ...attach, gwPriority: BY_HOST } });
-  const name = await (leavesByHost
-    ? withHost(context, [planEndpoint(context, attach).network], byHost, true)
-    : attachHeld(context, request));
+  const networks = [planEndpoint(context, attach).network];
+  const name = await withDefaultBridge(context, networks, () =>
+    leavesByHost ? withHost(context, networks, byHost, true) : attachHeld(context, request),
+  );
   const sandbox = containerIn(context, request);
   if (sandbox !== undefined) await context.names.joining?.(sandbox);
-  await otherHostsOf(context).meet([findNetwork(context, attach.network)]);
+  await otherHostsOf(context).meet(networks);
   return name;
 }
 

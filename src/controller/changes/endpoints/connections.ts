@@ -18,6 +18,7 @@ import { exclusive, type LockRequest, networkLock, sandboxLock, shared } from ".
 import type { AttachRequest } from "../../types.ts";
 import { findNetwork, heldNetwork } from "../../views/networks.ts";
 import { findSandbox, heldSandbox, stackInode } from "../../views/sandboxes.ts";
+import { withDefaultBridge } from "../networks/idle-bridge.ts";
 import { ensureEgressNetwork, removeEgressEndpoint, withEgress } from "./egress.ts";
 import { leaveUnused, withHost } from "./host.ts";
 import { otherHostsOf } from "./meeting.ts";
@@ -41,10 +42,13 @@ export async function connect(context: Context, reference: string, request: Atta
       found,
     );
   };
-  const endpoint = await withRanges(context, [requested.network], () => withHost(context, [requested.network], connectPlanned));
+  const networks = [requested.network];
+  const endpoint = await withDefaultBridge(context, networks, () =>
+    withRanges(context, networks, () => withHost(context, networks, connectPlanned)),
+  );
   await refreshLinkingSandboxes(context, id);
   await refreshMember(context, id);
-  await otherHostsOf(context).meet([requested.network]);
+  await otherHostsOf(context).meet(networks);
   return endpoint;
 }
 

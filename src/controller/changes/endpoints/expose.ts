@@ -21,6 +21,7 @@ import { exclusive, networkLock } from "../../state/locks.ts";
 import type { ExposedNetwork } from "../../types.ts";
 import { firewallWarnings } from "../../views/firewalls.ts";
 import { findNetwork, heldNetwork } from "../../views/networks.ts";
+import { withDefaultBridge } from "../networks/idle-bridge.ts";
 import { joinHeld, leaveUnused, requireHost } from "./host.ts";
 import { otherHostsOf } from "./meeting.ts";
 
@@ -29,7 +30,7 @@ const EVERYBODY = ["0.0.0.0/0", "::/0"];
 /** `from`: prefixes, which replace those of the last call. None: all addresses. */
 export async function exposeNetwork(context: Context, reference: string, from: readonly string[]): Promise<ExposedNetwork> {
   const { id } = findNetwork(context, reference);
-  const network = await context.locks.run([exclusive(networkLock({ id }))], async () => {
+  const exposeHeld = async (): Promise<NetworkRecord> => {
     const before = heldNetwork(context, id, reference);
     refuseClosed(context, before);
     const exposed = clientsOf(before, from);
@@ -38,7 +39,8 @@ export async function exposeNetwork(context: Context, reference: string, from: r
       return await joinHeld(context, before, { exposed });
     }
     return await store(context, before, { ...before, exposed });
-  });
+  };
+  const network = await withDefaultBridge(context, [{ id }], () => context.locks.run([exclusive(networkLock({ id }))], exposeHeld));
   await otherHostsOf(context).meet([network]);
   context.log("info", "network exposed", { name: network.name, to: network.exposed });
   return { network, routes: await inboundRoutes(context, network), warnings: firewallWarnings(context, [network]) };

@@ -33,6 +33,7 @@ import { checkName, refusePredefined } from "../../state/names.ts";
 import { unaskedHostsOf } from "../../state/unasked-hosts.ts";
 import type { CreateNetworkRequest } from "../../types.ts";
 import { refuseUsed, usedByHosts } from "./agreed-subnets.ts";
+import { vacateSubnets } from "./idle-bridge.ts";
 import { type ChosenSubnets, chooseSubnets, findIpamDriver, networksElsewhere, refuseOverlaps } from "./subnets.ts";
 
 const DEFAULT_DRIVER = "bridge";
@@ -44,6 +45,8 @@ export async function createUserNetwork(context: Context, request: CreateNetwork
   refusePredefined(request.name);
   checkName(request.name, "network name");
   checkEgressNetwork(request);
+  if (isMadeForDocker({ labels: request.labels ?? {} }))
+    await vacateSubnets(context, request.ipam?.flatMap(({ subnet }) => subnet ?? []) ?? []);
   const network = await createNetwork(context, request);
   await context.nat?.refreshWarnings?.();
   await attempt(context, `checking the gateway of network ${network.name}`, () => warnOfGateways(context, network));
@@ -143,6 +146,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
       attachable: request.attachable ?? false,
       ingress: request.ingress ?? false,
       ...(request.ingress && isShared && { isAutomatic: request.isAutomatic ?? false }),
+      ...(request.isIdle && { isIdle: true }),
       configOnly: request.configOnly ?? false,
       configFrom: request.configFrom || null,
       ipamDriver: ipam?.name ?? (request.ipamDriver || DEFAULT_IPAM),

@@ -1,21 +1,29 @@
 // Creates the networks `bridge`, `host` and `none` when the daemon starts, if they are missing.
 //
-// `bridge` is the network for sandboxes that don't name one, as in Docker. It exists before the first sandbox, because programs on the host
-// and `host-gateway` rely on its address. The daemon's settings describe it. If they change, the network is recreated, unless sandboxes are
-// on it. If it can't be created, the daemon shows a warning, and the next sandbox that needs it tries again.
-import { exhausted, unavailable } from "../../../base/errors.ts";
+// `bridge` is the network for sandboxes that don't name one, as in Docker. It takes nothing from the host until it is used
+// (idle-bridge.ts). The daemon's settings describe it. If they change, the network is recreated, unless sandboxes are on it. If it can't be
+// created, the daemon shows a warning, and the next sandbox that needs it tries again.
+import { unavailable } from "../../../base/errors.ts";
 import { PoolsTaken } from "../../../ipam/default-pools.ts";
 import { formatAddress } from "../../../net/address.ts";
 import { formatPrefix, parseInterfaceAddress } from "../../../net/prefix.ts";
 import type { NetworkRecord } from "../../../records/records.ts";
 import { DEFAULT_BRIDGE } from "../../../records/roles.ts";
 import { auditOverlaps } from "../../apply/overlaps.ts";
-import { hostNeeds, neededWithin } from "../../plan/host-conflicts.ts";
 import { attempt } from "../../state/commit.ts";
 import type { Context, DefaultBridgeSettings } from "../../state/context.ts";
 import { exclusive } from "../../state/locks.ts";
 import type { CreateNetworkRequest } from "../../types.ts";
 import { createNetwork } from "./create.ts";
+import {
+  activateBridge,
+  FREE_SUBNET,
+  freeInterfaceName,
+  INTERFACE_KEY,
+  idleUnusedBridge,
+  mayIdle,
+  usesHostGateway,
+} from "./idle-bridge.ts";
 import { removeNetwork } from "./removal.ts";
 
 const BUILTIN_NETWORKS: readonly CreateNetworkRequest[] = [
@@ -47,7 +55,6 @@ export async function ensureDefaultNetwork(context: Context): Promise<NetworkRec
   return network ?? null;
 }
 
-const FREE_SUBNET = "start the daemon with a free subnet: weft daemon --set bridge.ipv4=10.9.0.1/24";
 /** Operations that also need other locks take this one first. */
 const LOCK = "default-bridge";
 
@@ -67,21 +74,21 @@ async function updateDefaultBridge(context: Context): Promise<string | null> {
   if (settings === undefined) return null;
   const request = settings.enabled ? bridgeRequest(settings) : null;
   if (stored !== undefined) {
-    const isAsRequested = request !== null && matches(stored, request);
-    const isUsed = state.endpointsOfNetwork(stored.id).length > 0;
-    if (isAsRequested && (isUsed || !(await overlapsHost(context, stored, settings)))) return null;
-    if (isUsed) {
+    if (request !== null && matches(stored, request)) {
+      await (mayIdle(settings) ? idleUnusedBridge : activateBridge)(context, stored.id);
+      return null;
+    }
+    if (state.endpointsOfNetwork(stored.id).length > 0) {
       return `network ${DEFAULT_BRIDGE} keeps its old settings, because sandboxes are on it: disconnect them and restart the daemon`;
     }
     await removeNetwork(context, stored.id);
   }
   if (request === null) return null;
-  const name = settings.interfaceName ?? freeInterfaceName((taken) => context.host.hasLink(taken));
-  await createNetwork(context, { ...request, options: { ...request.options, [INTERFACE_KEY]: name } });
+  const name = settings.interfaceName ?? freeInterfaceName(context);
+  const isIdle = mayIdle(settings) && ![...state.sandboxes.values()].some(usesHostGateway);
+  await createNetwork(context, { ...request, isIdle, options: { ...request.options, [INTERFACE_KEY]: name } });
   return null;
 }
-
-const INTERFACE_KEY = "com.docker.network.bridge.name";
 
 /** The request for `bridge` with Docker's options. An interface name that isn't set is chosen later. */
 function bridgeRequest(settings: DefaultBridgeSettings): CreateNetworkRequest {
@@ -110,19 +117,6 @@ function matches(stored: NetworkRecord, request: CreateNetworkRequest): boolean 
     stored.ipam.some((one) => one.subnet === subnet && one.gateway === gateway),
   );
   return hasOptions && hasSubnets && stored.enableIpv6 === request.enableIpv6;
-}
-
-/** Reports whether the host needs an address in a subnet that was chosen automatically, so another subnet should be chosen. */
-async function overlapsHost(context: Context, stored: NetworkRecord, settings: DefaultBridgeSettings): Promise<boolean> {
-  const found = neededWithin(context, [stored], await hostNeeds(context)).get(stored.id);
-  return found !== undefined && (found.prefix.family === 4 ? settings.ipv4 : settings.ipv6) === null;
-}
-
-const NAMES_TRIED = 100;
-
-function freeInterfaceName(isTaken: (name: string) => boolean): string {
-  for (let number = 0; number < NAMES_TRIED; number++) if (!isTaken(`weft${number}`)) return `weft${number}`;
-  throw exhausted(`the host already has interfaces weft0 to weft${NAMES_TRIED - 1}: set bridge.interfaceName`);
 }
 
 /** Null: deletes the warning. */

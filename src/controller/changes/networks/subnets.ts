@@ -62,11 +62,12 @@ export async function chooseSubnets(
     !requests.some(({ subnet }) => subnet?.includes(":"));
   const plan = {
     space: driver.addressSpace,
+    ...(driver.ipv4Length !== undefined && { ipv4Length: driver.ipv4Length }),
     requests: isOnLan ? withLanGateways(requests, needs, options.parent!, await context.namespaces.addresses(null)) : requests,
     enableIpv4,
     enableIpv6: enableIpv6 && !isAdvertised,
     ...(skips === undefined ? {} : { withoutGateway: skips }),
-    networks: [...subnetsOf(networksInTheWay(context, driver, request)), ...ofCluster, ...context.state.setAside.subnets],
+    networks: [...subnetsOf(networksInTheWay(context, driver, networkId, request)), ...ofCluster, ...context.state.setAside.subnets],
     host: [...reservedPrefixes(needs), ...(driver.scope === "global" ? attachedElsewhere(context) : []), ...used],
     joinsHost: driver.joinsHost({ options: request.options ?? {} }) || (request.ingress === true && context.cluster?.self != null),
     ulaGlobalId: ulaGlobalId(context, enableIpv6 && ipam.name === DEFAULT_IPAM ? puts : []),
@@ -74,9 +75,14 @@ export async function chooseSubnets(
   return { subnets: await ipam.chooseSubnets(plan, { networkId, options: request.ipamOptions ?? {} }), needs };
 }
 
-/** The networks of this host whose subnets the new one can't have. */
-function networksInTheWay(context: Pick<Context, "state">, { scope }: Driver, { labels = {} }: CreateNetworkRequest): NetworkRecord[] {
-  const all = [...context.state.networks.values()];
+/** The networks of this host whose subnets the one with this id can't have. */
+function networksInTheWay(
+  context: Pick<Context, "state">,
+  { scope }: Driver,
+  id: Id,
+  { labels = {} }: CreateNetworkRequest,
+): NetworkRecord[] {
+  const all = [...context.state.networks.values()].filter((one) => one.id !== id);
   return scope === "local" && isMadeForDocker({ labels }) ? all.filter((one) => !isUsedElsewhereOnly(context, one)) : all;
 }
 

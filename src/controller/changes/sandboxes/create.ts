@@ -28,6 +28,7 @@ import { withHost } from "../endpoints/host.ts";
 import { otherHostsOf } from "../endpoints/meeting.ts";
 import { withRanges } from "../endpoints/ranges.ts";
 import { type ReservedEndpoint, releaseAddresses, reserveEndpoints, storeEndpoints } from "../endpoints/reserve.ts";
+import { withDefaultBridge } from "../networks/idle-bridge.ts";
 import { ensureDefaultNetwork } from "../networks/predefined.ts";
 import { choosePorts, discardedPorts, unpublishedPorts } from "../ports.ts";
 import { removeWhenEnded } from "./transient.ts";
@@ -38,7 +39,8 @@ export async function createSandbox(context: Context, request: CreateSandboxRequ
   const networks = requested.map(({ network }) => network);
   const planned = (): PlannedEndpoint[] => requested.map((one) => asItIs(context, one));
   const create = (): Promise<SandboxView> => createPlanned(context, request, checked, planned());
-  const view = await withRanges(context, networks, () => withHost(context, networks, create));
+  const prepared = (): Promise<SandboxView> => withRanges(context, networks, () => withHost(context, networks, create));
+  const view = await withDefaultBridge(context, networks, prepared, checked.draft);
   await otherHostsOf(context).meet(networks);
   return view;
 }

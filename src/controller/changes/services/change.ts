@@ -52,8 +52,8 @@ import {
   planNetworks,
   releaseVips,
   reserveVips,
-  withEntrance,
   withEntranceVip,
+  withNetworks,
 } from "./vips.ts";
 
 /** Held during the whole change of a service. Holders of other locks never wait for it. */
@@ -70,7 +70,7 @@ export async function createService(context: Context, request: CreateServiceRequ
   refuseWorker(context, draft, "created");
   if (domainAdd.length > 0) await checkDoors(context, null, draft);
   await withAgreedPorts(context, draft, atOwnAddresses(context, request.publish, draft.cluster), (publish) =>
-    withEntrance(context, publish.length > 0, planned, (networks) =>
+    withNetworks(context, publish.length > 0, planned, (networks) =>
       context.locks.run(locksFor(draft, networks, publish.length > 0), async () => {
         refuseTakenServiceName(context, name);
         refuseSharedNames(context, draft.id, namesOf(draft), planned);
@@ -126,7 +126,7 @@ async function changeService(context: Context, id: Id, reference: string, reques
     await withAgreedPorts(context, draft, atOwnAddresses(context, request.publishAdd, draft.cluster), async (publishAdd) => {
       const publishes = keptPorts.length + publishAdd.length > 0;
       checkPublishing(service.mode, [...keptPorts, ...publishAdd]);
-      await withEntrance(context, publishes, [...kept, ...joined], async (networks) => {
+      await withNetworks(context, publishes, [...kept, ...joined], async (networks) => {
         const locks = locksFor(draft, networks, publishes || service.ports.length > 0);
         await context.locks.run(locks, async () => {
           refuseSharedNames(context, id, namesOf(draft), joined);

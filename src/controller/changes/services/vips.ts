@@ -7,7 +7,7 @@ import type { EndpointRecord, PublishedPort, ServiceRecord } from "../../../reco
 import { endpointKey } from "../../../store/keys.ts";
 import { endConnections, releasePorts } from "../../apply/host-rules.ts";
 import { checkEndpoint } from "../../checks/endpoint-request.ts";
-import { type PlannedEndpoint, planEndpoint } from "../../checks/modes.ts";
+import { asItIs, type PlannedEndpoint, planEndpoint } from "../../checks/modes.ts";
 import { refuseEgressNetwork } from "../../plan/egress.ts";
 import type { EndpointView } from "../../plan/endpoints.ts";
 import { isEncrypted } from "../../plan/peers.ts";
@@ -19,6 +19,7 @@ import { findNetwork, heldNetwork } from "../../views/networks.ts";
 import { requestAddresses } from "../endpoints/addresses.ts";
 import { withEgress } from "../endpoints/egress.ts";
 import { type ReservedEndpoint, releaseAddresses } from "../endpoints/reserve.ts";
+import { withDefaultBridge } from "../networks/idle-bridge.ts";
 import { ensureDefaultNetwork } from "../networks/predefined.ts";
 import { routedNetworks } from "../ports.ts";
 import { ensureIngress } from "./ingress.ts";
@@ -101,7 +102,18 @@ export function changedNetworks(
  * Runs `work` with the service's networks. If it publishes ports, they include the network where clients arrive: the ingress network for a
  * cluster service, or else the egress network if it is needed for that.
  */
-export async function withEntrance<T>(
+export function withNetworks<T>(
+  context: Context,
+  publishes: boolean,
+  planned: readonly PlannedVip[],
+  work: (networks: readonly PlannedVip[]) => Promise<T>,
+): Promise<T> {
+  const networks = planned.map(({ network }) => network);
+  const current = (): PlannedVip[] => planned.map((one) => asItIs(context, one));
+  return withDefaultBridge(context, networks, () => withEntrance(context, publishes, current(), work));
+}
+
+async function withEntrance<T>(
   context: Context,
   publishes: boolean,
   planned: readonly PlannedVip[],

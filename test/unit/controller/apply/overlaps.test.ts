@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { schema } from "../../../../src/config/schema.ts";
 import { type Bench, startController } from "../../../support/controller.ts";
 
-const SERVER = "172.17.0.53";
+const SERVER = "10.56.0.53";
 
 /** `before`: the bench of the previous daemon. */
 async function start(nameServers: string[], before?: Bench, bridge = {}): Promise<Bench> {
@@ -20,29 +20,29 @@ const subnetOf = ({ controller }: Bench, name: string) => controller.networks.in
 
 it("bridge, weft_gwbridge and networks without --subnet keep clear of name servers and peers", async () => {
   const bench = await start([SERVER]);
-  expect(subnetOf(bench, "bridge")).toBe("172.18.0.0/16");
-  await bench.controller.peers.add("172.19.7.7", undefined, undefined);
+  expect(subnetOf(bench, "bridge")).toBe("10.57.0.0/20");
+  await bench.controller.peers.add("10.57.17.7", undefined, undefined);
   await bench.controller.networks.create({ name: "far", driver: "overlay" });
   await bench.controller.sandboxes.create({ name: "a", networks: [{ network: "far" }] });
-  expect(subnetOf(bench, "weft_gwbridge")).toBe("172.20.0.0/16");
+  expect(subnetOf(bench, "weft_gwbridge")).toBe("10.58.0.0/20");
   await bench.controller.networks.create({ name: "web" });
-  expect(subnetOf(bench, "web")).toBe("172.21.0.0/16");
+  expect(subnetOf(bench, "web")).toBe("10.58.16.0/20");
   expect(bench.controller.warnings()).toEqual([]);
 });
 
-it("a bridge that is older than the name server gets another subnet at the next start, unless sandboxes are on it or a setting gives its subnet", async () => {
+it("a bridge that is older than the name server gets another subnet with its first sandbox, unless sandboxes are on it or a setting gives its subnet", async () => {
   const first = await start([]);
-  expect(subnetOf(first, "bridge")).toBe("172.17.0.0/16");
+  expect(subnetOf(first, "bridge")).toBe("10.56.0.0/20");
   const second = await start([SERVER], first);
-  expect(subnetOf(second, "bridge")).toBe("172.18.0.0/16");
   await second.controller.sandboxes.create({ name: "a" });
-  const third = await start(["172.18.0.53"], second);
-  expect(subnetOf(third, "bridge")).toBe("172.18.0.0/16");
+  expect(subnetOf(second, "bridge")).toBe("10.57.0.0/20");
+  const third = await start(["10.57.0.53"], second);
+  expect(subnetOf(third, "bridge")).toBe("10.57.0.0/20");
   expect(third.controller.warnings()).toEqual([
-    "172.18.0.53, a name server of this host, is in subnet 172.18.0.0/16 of network bridge, so this host can't reach it: set another subnet with bridge.ipv4 or bridge.ipv6",
+    "10.57.0.53, a name server of this host, is in subnet 10.57.0.0/20 of network bridge, so this host can't reach it: set another subnet with bridge.ipv4 or bridge.ipv6",
   ]);
-  const chosen = await start([SERVER], undefined, { ipv4: "172.17.0.1/16" });
-  expect(subnetOf(await start([SERVER], chosen, { ipv4: "172.17.0.1/16" }), "bridge")).toBe("172.17.0.0/16");
+  const chosen = await start([SERVER], undefined, { ipv4: "10.56.0.1/20" });
+  expect(subnetOf(await start([SERVER], chosen, { ipv4: "10.56.0.1/20" }), "bridge")).toBe("10.56.0.0/20");
 });
 
 it("an address that is added in a network's subnet later is a warning while it exists", async () => {
@@ -76,20 +76,20 @@ it("the host's routes to containers are no conflict, also when their container h
   const { controller, namespaces } = await start([]);
   await controller.networks.create({ name: "far", driver: "overlay" });
   await controller.sandboxes.create({ name: "a", networks: [{ network: "far" }] });
-  const route = { gateway: "172.18.0.9", interfaceIndex: 3, metric: null, table: 254, kind: "unicast", source: null, own: true };
+  const route = { gateway: "10.56.16.9", interfaceIndex: 3, metric: null, table: 254, kind: "unicast", source: null, own: true };
   namespaces.routing.routes.push({ ...route, destination: "10.81.0.33/32" });
   await controller.auditHost();
   expect(controller.warnings()).toEqual([]);
   namespaces.routing.routes.push({ ...route, destination: "10.99.0.0/16", own: false });
   await controller.auditHost();
-  expect(controller.warnings()).toEqual([expect.stringContaining("172.18.0.9, through which this host reaches 10.99.0.0/16")]);
+  expect(controller.warnings()).toEqual([expect.stringContaining("10.56.16.9, through which this host reaches 10.99.0.0/16")]);
 });
 
 it("of the host's routes by a container, those of other programs stay", async () => {
   const { controller, namespaces } = await start([]);
   await controller.networks.create({ name: "far", driver: "overlay" });
   await controller.sandboxes.create({ name: "a", networks: [{ network: "far" }] });
-  const route = { gateway: "172.18.0.9", interfaceIndex: 3, metric: null, table: 254, kind: "unicast", source: null };
+  const route = { gateway: "10.56.16.9", interfaceIndex: 3, metric: null, table: 254, kind: "unicast", source: null };
   for (const [destination, own] of [["10.81.0.33/32", true] as const, ["10.81.0.34/32", false] as const]) {
     namespaces.routing.routes.push({ ...route, destination, own });
     namespaces.at(null).routes.set(destination, route.gateway);
@@ -115,10 +115,10 @@ it("a routing table that diverts traffic from a network is named with the remedy
 
 it("if all default subnets are taken, the message names what takes them and the setting or command that helps", async () => {
   const first = await startController({ options: { defaultBridge: schema.parse({}).bridge, egress: true } });
-  first.namespaces.routing.attached = ["172.16.0.0/12", "192.168.0.0/16"];
+  first.namespaces.routing.attached = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"];
   const { controller } = first;
   await controller.ensurePredefined();
-  const taken = "172.16.0.0/12, which this host is attached to; 192.168.0.0/16, which this host is attached to";
+  const taken = first.namespaces.routing.attached.map((one) => `${one}, which this host is attached to`).join("; ");
   await expect(controller.sandboxes.create({ name: "a" })).rejects.toThrow(
     `network bridge could not be created: all default subnets are taken by ${taken}; start the daemon with a free subnet: weft daemon --set bridge.ipv4=10.9.0.1/24; use another network`,
   );

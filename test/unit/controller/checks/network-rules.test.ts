@@ -183,7 +183,7 @@ describe("a configuration network", () => {
     await controller.networks.create({ name: "six", configOnly: true, ipam: [{ subnet: "fd06::/64" }] });
     expect(controller.networks.inspect("six").network.ipam.map(({ subnet }) => subnet)).toEqual(["fd06::/64"]);
     const made = await controller.networks.create({ name: "from", driver: "overlay", configFrom: "six" });
-    expect(made.ipam.map(({ subnet }) => subnet)).toEqual(["10.0.0.0/24", "fd06::/64"]);
+    expect(made.ipam.map(({ subnet }) => subnet)).toEqual(["10.60.0.0/24", "fd06::/64"]);
   });
 
   it("gives its settings to networks created from it, and can't be removed before them", async () => {

@@ -26,23 +26,23 @@ describe("on the network bridge", () => {
     const expose = ["6380/udp", "6379", "6380", "6381", "53/udp", "53"].map((text) => parseExposed(text));
     await bench.controller.sandboxes.create({ name: "redis", expose });
     await bench.controller.sandboxes.create({ name: "web", ...linked("redis", "my-db") });
-    const at = (url: string, port: number, protocol: string) => ({ [url]: `${protocol}://172.17.0.2:${port}` });
+    const at = (url: string, port: number, protocol: string) => ({ [url]: `${protocol}://10.56.0.2:${port}` });
     const port = (number: number, protocol: string) => {
       const key = `MY_DB_PORT_${number}_${protocol.toUpperCase()}`;
-      return { ...at(key, number, protocol), [`${key}_ADDR`]: "172.17.0.2", [`${key}_PORT`]: String(number), [`${key}_PROTO`]: protocol };
+      return { ...at(key, number, protocol), [`${key}_ADDR`]: "10.56.0.2", [`${key}_PORT`]: String(number), [`${key}_PROTO`]: protocol };
     };
     expect(environment(bench, "web")).toEqual({
       MY_DB_NAME: "/web/my-db",
-      MY_DB_PORT: "tcp://172.17.0.2:53",
+      MY_DB_PORT: "tcp://10.56.0.2:53",
       ...port(53, "tcp"),
       ...port(53, "udp"),
       ...port(6379, "tcp"),
       ...port(6380, "tcp"),
       ...port(6380, "udp"),
       ...port(6381, "tcp"),
-      MY_DB_PORT_6379_TCP_START: "tcp://172.17.0.2:6379",
+      MY_DB_PORT_6379_TCP_START: "tcp://10.56.0.2:6379",
       MY_DB_PORT_6379_TCP_PORT_START: "6379",
-      MY_DB_PORT_6379_TCP_END: "tcp://172.17.0.2:6381",
+      MY_DB_PORT_6379_TCP_END: "tcp://10.56.0.2:6381",
       MY_DB_PORT_6379_TCP_PORT_END: "6381",
     });
     expect(environment(bench, "redis")).toEqual({});
@@ -83,8 +83,8 @@ describe("on the network bridge", () => {
       networks: [{ network: "default", links: [{ sandbox: sandbox.id.slice(0, 12), alias: "db" }, { sandbox: "sql" }] }],
     });
     expect(hosts(bench, "web")).toEqual([
-      { names: ["db", sandbox.id.slice(0, 12), "redis"], ipv4: "172.17.0.2/16", ipv6: null },
-      { names: ["sql", "db1"], ipv4: "172.17.0.3/16", ipv6: null },
+      { names: ["db", sandbox.id.slice(0, 12), "redis"], ipv4: "10.56.0.2/20", ipv6: null },
+      { names: ["sql", "db1"], ipv4: "10.56.0.3/20", ipv6: null },
     ]);
   });
 

@@ -3,7 +3,9 @@ import { describe, expect, it } from "vitest";
 import { schema } from "../../../../../src/config/schema.ts";
 import type { DefaultBridgeSettings } from "../../../../../src/controller/state/context.ts";
 import type { CreateSandboxRequest } from "../../../../../src/controller/types.ts";
+import { DOCKER_NETWORK_LABEL } from "../../../../../src/records/roles.ts";
 import { type Bench, startController } from "../../../../support/controller.ts";
+import { MemoryNat } from "../../../../support/memory-nat.ts";
 
 const DEFAULTS: DefaultBridgeSettings = schema.parse({}).bridge;
 
@@ -28,13 +30,13 @@ const refusal = (work: Promise<unknown>) =>
   );
 
 describe("the network", () => {
-  it("exists from the start, with Docker's options and its gateway on the host", async () => {
+  it("exists from the start, with Docker's options", async () => {
     const bench = await start();
     expect(bridgeOf(bench)).toMatchObject({
       driver: "bridge",
       scope: "local",
       enableIpv6: false,
-      ipam: [{ subnet: "172.17.0.0/16", gateway: "172.17.0.1" }],
+      ipam: [{ subnet: "10.56.0.0/20", gateway: "10.56.0.1" }],
       options: {
         "com.docker.network.bridge.default_bridge": "true",
         "com.docker.network.bridge.enable_icc": "true",
@@ -44,7 +46,6 @@ describe("the network", () => {
         "com.docker.network.driver.mtu": "1500",
       },
     });
-    expect(bench.namespaces.link(null, "weft0")).toMatchObject({ addresses: ["172.17.0.1/16"], up: true });
     expect(bench.controller.warnings()).toEqual([]);
   });
 
@@ -64,10 +65,10 @@ describe("the network", () => {
   it("takes an interface name and a subnet that are free on the host, and keeps them", async () => {
     const first = await start({}, undefined, ({ namespaces }) => {
       namespaces.addLink(null, "weft0");
-      namespaces.routing.attached = ["172.17.0.0/16"];
+      namespaces.routing.attached = ["10.56.0.0/20"];
     });
     const network = bridgeOf(first);
-    expect([network.options["com.docker.network.bridge.name"], network.ipam[0]?.subnet]).toEqual(["weft1", "172.18.0.0/16"]);
+    expect([network.options["com.docker.network.bridge.name"], network.ipam[0]?.subnet]).toEqual(["weft1", "10.57.0.0/20"]);
     expect(bridgeOf(await start({}, first))).toEqual(network);
   });
 
@@ -103,6 +104,81 @@ describe("the network", () => {
   });
 });
 
+describe("the host's address on it", () => {
+  const addresses = ({ namespaces }: Bench): readonly string[] => namespaces.at(null).links.get("weft0")?.addresses ?? [];
+  const GATEWAY = ["10.56.0.1/20"];
+  const NAMED = [{ network: "bridge" }];
+  const alone = async ({ controller }: Bench): Promise<unknown> => {
+    await controller.networks.create({ name: "web", ipam: [{ subnet: "10.9.0.0/24" }] });
+    await controller.services.create({ name: "s", networks: [{ network: "web" }] });
+    return controller.sandboxes.create({ name: "a", networks: [{ network: "web" }] });
+  };
+
+  it("isn't there at the start, nor are an interface or rules", async () => {
+    const nat = new MemoryNat();
+    const bench = await startController({ options: { defaultBridge: DEFAULTS, nat } });
+    const plans: unknown[] = [];
+    nat.onApply = ({ networks }) => void plans.push(...networks);
+    await bench.controller.restore();
+    await bench.controller.ensurePredefined();
+    expect([bench.namespaces.at(null).links.has("weft0"), plans]).toEqual([false, []]);
+    await bench.controller.sandboxes.create({ name: "a" });
+    expect(plans).toContainEqual(expect.objectContaining({ interfaceName: "weft0" }));
+  });
+
+  it.each<[string, (controller: Bench["controller"]) => Promise<unknown>]>([
+    ["a sandbox without a network", (one) => one.sandboxes.create({ name: "b" })],
+    ["two sandboxes at once", (one) => Promise.all(["b", "c"].map((name) => one.sandboxes.create({ name, networks: NAMED })))],
+    ["a sandbox that connects", (one) => one.sandboxes.connect("a", NAMED[0]!)],
+    ["host-gateway", (one) => one.sandboxes.create({ name: "b", networks: [], extraHosts: [{ name: "h", address: "host-gateway" }] })],
+    ["a service", (one) => one.services.create({ name: "t" })],
+    ["a service that joins", (one) => one.services.update("s", { networkAdd: NAMED })],
+    ["an address for Docker", (one) => one.engines.leaseAddress("bridge", "ipv4", null)],
+    ["expose", (one) => one.networks.expose("bridge", [])],
+  ])("comes with %s, and stays across a restart", async (_, use) => {
+    const bench = await start();
+    await alone(bench);
+    expect(addresses(bench)).toEqual([]);
+    await use(bench.controller);
+    expect(addresses(bench)).toEqual(GATEWAY);
+    expect(addresses(await start({}, bench))).toEqual(GATEWAY);
+  });
+
+  it("goes at the next start after the last sandbox, unless the settings name it", async () => {
+    const first = await start();
+    await first.controller.sandboxes.create({ name: "a" });
+    await first.controller.sandboxes.remove("a", false);
+    const second = await start({}, first);
+    expect([addresses(second), bridgeOf(second).id]).toEqual([[], bridgeOf(first).id]);
+    expect(addresses(await start({ ipv4: GATEWAY[0]! }, second))).toEqual(GATEWAY);
+  });
+
+  it("isn't left by a sandbox that is refused", async () => {
+    const bench = await start();
+    await alone(bench);
+    expect(await refusal(bench.controller.sandboxes.create({ name: "a" }))).toMatchObject({ code: "ALREADY_EXISTS" });
+    expect(addresses(bench)).toEqual([]);
+  });
+
+  it("is another one if a program has taken the subnet and the interface's name in the meantime", async () => {
+    const bench = await start();
+    bench.namespaces.addLink(null, "weft0");
+    bench.namespaces.routing.attached = ["10.56.0.0/20"];
+    await bench.controller.ensurePredefined();
+    expect(bench.controller.warnings()).toEqual([]);
+    const { endpoints } = await bench.controller.sandboxes.create({ name: "a" });
+    expect([endpoints[0]!.endpoint.ipv4, bench.namespaces.link(null, "weft1").addresses]).toEqual(["10.57.0.2/20", ["10.57.0.1/20"]]);
+  });
+
+  it("leaves its subnet to a network of Docker, which can't see that it is taken", async () => {
+    const bench = await start();
+    const ipam = [{ subnet: "10.56.0.0/16" }];
+    expect(await refusal(bench.controller.networks.create({ name: "own", ipam }))).toMatchObject({ code: "ADDRESS_IN_USE" });
+    await bench.controller.networks.create({ name: "docker-1", ipam, labels: { [DOCKER_NETWORK_LABEL]: "1" } });
+    expect([bridgeOf(bench).ipam[0]!.subnet, addresses(bench)]).toEqual(["10.57.0.0/20", []]);
+  });
+});
+
 describe("a host that can't have it", () => {
   it("runs the daemon with a warning, and gets the network as soon as possible", async () => {
     const bench = await start({ ipv4: "10.9.0.1/16" }, undefined, ({ namespaces }) => {
@@ -133,9 +209,9 @@ describe("a sandbox", () => {
   it("is on it if it names no network, and by Docker's other name", async () => {
     const { controller, namespaces } = await start();
     const { sandbox, endpoints } = await controller.sandboxes.create({ name: "a" });
-    expect(endpoints.map(({ network, gatewayIpv4 }) => [network.name, gatewayIpv4])).toEqual([["bridge", "172.17.0.1"]]);
-    expect(namespaces.link(sandbox.namespacePath, "eth0").addresses).toEqual(["172.17.0.2/16"]);
-    expect(namespaces.at(sandbox.namespacePath).routes.get("0.0.0.0/0")).toBe("172.17.0.1");
+    expect(endpoints.map(({ network, gatewayIpv4 }) => [network.name, gatewayIpv4])).toEqual([["bridge", "10.56.0.1"]]);
+    expect(namespaces.link(sandbox.namespacePath, "eth0").addresses).toEqual(["10.56.0.2/20"]);
+    expect(namespaces.at(sandbox.namespacePath).routes.get("0.0.0.0/0")).toBe("10.56.0.1");
     const { endpoints: named } = await controller.sandboxes.create({ name: "b", networks: [{ network: "default" }] });
     expect(named.map(({ network }) => network.name)).toEqual(["bridge"]);
     expect((await controller.sandboxes.create({ name: "c", networks: [] })).endpoints).toEqual([]);
@@ -145,7 +221,7 @@ describe("a sandbox", () => {
   const ALIAS = "network-scoped alias is supported only for containers in user defined networks";
   const MIXED = "conflicting options: cannot attach both user-defined and non-user-defined network-modes";
   const REFUSED: readonly [CreateSandboxRequest, string][] = [
-    [{ networks: [{ network: "bridge", ipv4: "172.17.0.9" }] }, ADDRESS],
+    [{ networks: [{ network: "bridge", ipv4: "10.56.0.9" }] }, ADDRESS],
     [{ networks: [{ network: "bridge", ipv6: "fd00::9" }] }, ADDRESS],
     [{ networks: [{ network: "bridge", aliases: ["db"] }] }, ALIAS],
     [{ networks: [{ network: "bridge" }, { network: "web" }] }, MIXED],
@@ -165,9 +241,9 @@ describe("a sandbox", () => {
     await controller.networks.create({ name: "web" });
     await controller.sandboxes.create({ name: "a" });
     await controller.sandboxes.create({ name: "b", networks: [{ network: "web" }] });
-    await controller.sandboxes.connect("a", { network: "web", ipv4: "172.18.0.9", aliases: ["db"] });
+    await controller.sandboxes.connect("a", { network: "web", ipv4: "10.56.16.9", aliases: ["db"] });
     expect((await refusal(controller.sandboxes.connect("b", { network: "bridge", aliases: ["db"] }))).message).toBe(ALIAS);
-    expect((await refusal(controller.sandboxes.connect("b", { network: "bridge", ipv4: "172.17.0.77" }))).message).toBe(ADDRESS);
+    expect((await refusal(controller.sandboxes.connect("b", { network: "bridge", ipv4: "10.56.0.77" }))).message).toBe(ADDRESS);
     await controller.sandboxes.connect("b", { network: "bridge", mac: "02:00:00:00:00:77" });
   });
 
