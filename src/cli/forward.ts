@@ -16,6 +16,7 @@ import { serveWeb, WEB_PORT } from "../forward/laptop/web.ts";
 import { withoutNetwork } from "../forward/protocol.ts";
 import { openLocalWeft } from "../remote/local.ts";
 import { openWeft } from "../remote/ssh.ts";
+import { missingNewline } from "./appended.ts";
 import { addCommand, collect, integer } from "./command.ts";
 import { UsageError } from "./errors.ts";
 import { requireWholeWeft } from "./remote.ts";
@@ -37,6 +38,9 @@ interface Wanted {
 const SITES_MAX = 20;
 /** A connection that other sessions share may be the one that is lost. */
 const AGAIN_SETTINGS = ["ConnectTimeout=10", "ControlPath=none"];
+
+const hostsFile = (env: CliRun["env"]): string =>
+  process.platform === "win32" ? `${env.SystemRoot}\\System32\\drivers\\etc\\hosts` : "/etc/hosts";
 
 function accountName(env: CliRun["env"]): string {
   try {
@@ -133,7 +137,7 @@ function printHosts(session: CliSession, { network, forwarded }: Wanted): void {
   const moved = named.filter(({ port, local }) => port !== local);
   const names = new Set(named.map(({ name }) => name).filter((name) => !moved.some((pair) => pair.name === name)));
   const lines = [...names].map((name) => `127.0.0.1 ${name}.${network} ${name}`);
-  session.printObject({ Lines: lines }, () => lines.map((line) => `${line}\n`).join(""));
+  session.printObject({ Lines: lines }, () => missingNewline(hostsFile(session.host.env)) + lines.map((line) => `${line}\n`).join(""));
   session.reportWarnings(
     moved.map(
       ({ name, port }) => `${name} gets no hosts entry, because it isn't forwarded to local port ${port}: use localhost and its local port`,

@@ -13,6 +13,7 @@ import { noteEnd } from "../forward/host/endings.ts";
 import { endSession, isTaken, namesOn, sessionsOf, takenError, usableNetwork, usableService } from "../forward/host/sandbox.ts";
 import type { Name } from "../forward/protocol.ts";
 import { rerunAsRoot } from "../remote/sudo.ts";
+import { missingNewline } from "./appended.ts";
 import { addCommand, collectList } from "./command.ts";
 import { UsageError } from "./errors.ts";
 import { requireWholeWeft, runElsewhere } from "./remote.ts";
@@ -76,7 +77,8 @@ async function printGrant(session: CliSession, grant: Grant, key: string): Promi
     needsSudo: sudoUser !== undefined,
   });
   warnIfKnown(session, key, keysFile(sudoUser));
-  session.printObject({ Name: grant.user, Networks: grant.networks, Services: grant.services, Line: line }, () => `${line}\n`);
+  const document = { Name: grant.user, Networks: grant.networks, Services: grant.services, Line: line };
+  session.printObject(document, () => `${missingNewline(keysFile(sudoUser))}${line}\n`);
   if (!session.quiet) session.report(`add this line to ${keysFile(sudoUser) ?? "your authorized_keys"} on ${hostname()}`);
 }
 

@@ -1,5 +1,6 @@
 // `weft forward` with a real sshd: ports, names for browsers, a grant and --serve. test/unit/forward has the protocol, and
 // test/nightly/forward-*.test.ts have clusters, Chromium, psql and broken links.
+import { readFileSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon, WEFT } from "../support/daemon.ts";
 import { curl, forward, runApp, sessions, startApp, vipOf } from "../support/forwarding.ts";
@@ -69,6 +70,30 @@ test("a grant allows serving one service and nothing else, until it is ended", a
   expect(await daemon.must("grant", "--end", "ben")).toBe(session);
   expect(await command.ended).toBe(1);
   expect(command.stderr).toContain(`weft: session ${session} was ended on db-1`);
+});
+
+test.each([
+  ["admin", "sudo weft grant cleo --network shop --key - | tee -a ~/.ssh/authorized_keys"],
+  ["me", "sudo weft grant cleo --network shop --key - >> ~me/.ssh/authorized_keys"],
+] as const)("a grant gets its own line if %s's authorized_keys has no final newline", async (account, command) => {
+  const path = server.authorizedKeys(account);
+  const own = readFileSync(path, "utf8").split(" ").slice(0, 2).join(" ");
+  writeFileSync(path, own);
+  const key = readFileSync(await laptop.newKey(`cleo-${account}`), "utf8").trim();
+  await laptop.execute(["ssh", account === "admin" ? "admin@db-1" : "db-1", `echo ${key} | ${command}`]);
+  expect(readFileSync(path, "utf8").split("\n")).toEqual([own, expect.stringMatching(/^restrict,.* weft-grant-cleo$/), ""]);
+});
+
+test.each([
+  ["| cat", "::1 localhost", "\n127.0.0.1 db.shop db\n"],
+  ["| cat", "::1 localhost\n", "127.0.0.1 db.shop db\n"],
+  [">> $1; cat $1", "::1 localhost\n", "other\n127.0.0.1 db.shop db\n"],
+])("forward --hosts %s starts a new line if /etc/hosts is %j", async (redirect, hosts, expected) => {
+  const [own, other] = [`${laptop.home}/hosts`, `${laptop.home}/other`];
+  writeFileSync(own, hosts);
+  writeFileSync(other, "other");
+  const script = `mount --bind $0 /etc/hosts; ${WEFT} forward shop db:5432 --hosts ${redirect}`;
+  expect((await laptop.execute(["unshare", "--mount", "sh", "-ec", script, own, other])).stdout).toBe(expected);
 });
 
 test("the same command works on the host itself", async () => {
