@@ -327,7 +327,7 @@ export class Reconciler {
     const pairs = await this.#pairsOf(held, rows, self);
     // A new door would take visitors from others that have certificates for them.
     if (pairs.size === 0 && this.#errors.has("keys") && controller.doors.sandboxes().length === 0) return null;
-    const sites = sitesOf(controller.doors, this.#door.joined);
+    const sites = sitesOf(controller.doors, this.#door.joined, config.door.private);
     const thumbprint = rows.publicPart("account");
     const shown = new Map<string, string[]>();
     for (const name of names) shown.set(rows.forName(name)?.id ?? "", [...(shown.get(rows.forName(name)?.id ?? "") ?? []), name]);

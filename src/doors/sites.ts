@@ -5,6 +5,7 @@ import type { Domain } from "../net/domain.ts";
 import { bracketed } from "../net/text.ts";
 import { httpPort, portOf } from "../records/domains.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
+import { type Enclosure, listedWithin } from "./visitors.ts";
 
 /** One domain, and where it leads. */
 export interface Site extends Omit<Domain, "port"> {
@@ -31,13 +32,6 @@ export interface Guard {
   readonly wakers?: readonly string[];
 }
 
-/** An internal network that a door is on. */
-export interface Enclosure {
-  readonly subnets: readonly string[];
-  /** The names of the services that are on it. */
-  readonly services: readonly string[];
-}
-
 export interface Sites {
   readonly sites: readonly Site[];
   readonly guards: readonly Guard[];
@@ -55,8 +49,8 @@ type Services = Pick<
 
 const waits = ({ sleep }: ServiceRecord): Pick<Site, "wakeTimeoutMs"> | undefined => sleep && { wakeTimeoutMs: sleep.wakeTimeoutMs };
 
-/** `joined`: the networks that this host's door is on. */
-export function sitesOf(services: Services, joined: ReadonlySet<Id>): Sites {
+/** `joined`: the networks that this host's door is on. `listed`: the setting `door.private`. */
+export function sitesOf(services: Services, joined: ReadonlySet<Id>, listed: readonly string[]): Sites {
   const networks = new Map<Id, NetworkRecord>();
   const dials = new Set<string>();
   const dial = (service: ServiceRecord, port: number): string | null => {
@@ -87,14 +81,23 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>): Sites {
     if (asked !== null || Object.keys(passwords).length > 0 || wakers !== undefined)
       guards.push({ service: name, passwords, auth: asked, ...(wakers && { wakers }) });
   }
-  const enclosures = [...networks.values()].filter(({ internal }) => internal).map((network) => enclosureOf(services, network));
+  const enclosures = [...networks.values()].filter(isEnclosed).map((network) => enclosureOf(services, network, listed));
   return { sites, guards, enclosures, networks: [...networks.values()], egress: dials.size === 0 ? ["none"] : [...dials].sort() };
 }
 
-function enclosureOf(services: Services, { id, ipam }: NetworkRecord): Enclosure {
+/** Visitors of the host's ports may have addresses of other kinds of networks: a macvlan network's subnet is the LAN's. */
+const isEnclosed = ({ driver, internal }: NetworkRecord): boolean => internal || driver === "bridge" || driver === "overlay";
+
+function enclosureOf(services: Services, { id, ipam, internal }: NetworkRecord, listed: readonly string[]): Enclosure {
   const isOnIt = (service: ServiceRecord): boolean => services.addressesOfService(service.id).some(({ network }) => network.id === id);
   const inside = services.servicesWithDomains().filter(isOnIt);
-  return { subnets: ipam.map(({ subnet }) => subnet), services: inside.map(({ name }) => name) };
+  const subnets = ipam.map(({ subnet }) => subnet);
+  return {
+    subnets,
+    exempt: [...ipam.flatMap(({ gateway }) => gateway ?? []), ...listedWithin(subnets, listed)],
+    isInternal: internal,
+    services: inside.map(({ name }) => name),
+  };
 }
 
 /** A VIP only leads to the members on its network, and a service that moves to another network has none there at first. */

@@ -3,7 +3,6 @@ import { addressBits, addressRange, tryParseAddress } from "../net/address.ts";
 import { containsPrefix, formatPrefix, type Prefix, parsePrefix, prefixOf, tryParsePrefix } from "../net/prefix.ts";
 import { LOCAL_VISITORS } from "../records/doors.ts";
 import { answer, type Route } from "./routes.ts";
-import type { Enclosure } from "./sites.ts";
 
 /** RFC 1918, RFC 6598 (which Tailscale uses) and RFC 4193, with loopback and link-local addresses. */
 const PRIVATE = [
@@ -58,10 +57,34 @@ export const privateRoute = (ranges: readonly string[]): Route => ({
   handle: [answer(403, NOT_PRIVATE)],
 });
 
+/** A network that a door is on to reach services. Even a sandbox that may only reach this network can call the door. */
+export interface Enclosure {
+  readonly subnets: readonly string[];
+  /** Addresses in them that may visit all private names: the host's, and those that the setting `door.private` lists. */
+  readonly exempt: readonly string[];
+  /** Whether other networks' public names are closed to it too. */
+  readonly isInternal: boolean;
+  /** The names of the services that are on it. */
+  readonly services: readonly string[];
+}
+
 const ENCLOSED = "Your network is internal, so it only reaches the domains of its own services.";
 
-/** A door is on the networks of all services with domains, but mustn't be a way out of an internal one. */
-export const enclosureRoute = ({ subnets, services }: Enclosure): Route => ({
-  match: [{ remote_ip: { ranges: subnets }, not: [{ vars: { service: services } }] }],
-  handle: [answer(403, ENCLOSED)],
-});
+const OF_OTHER_NETWORK =
+  "This private name belongs to a service on another network, and your address {http.request.remote.host} isn't allowed to access it. " +
+  "The operator can add the address to Weft's setting door.private.";
+
+/** Returns the entries of `door.private` that single out these subnets or parts of them. Wider ones, such as 10.0.0.0/8, mean a LAN. */
+export const listedWithin = (subnets: readonly string[], words: readonly string[]): string[] =>
+  words
+    .flatMap(read)
+    .filter((one) => subnets.some((subnet) => containsPrefix(parsePrefix(subnet), one)))
+    .map(formatPrefix);
+
+/** A door is on the networks of all services with domains, but mustn't be a way out of an internal one, nor to another's private names. */
+export function enclosureRoute({ subnets, exempt, isInternal, services }: Enclosure): Route {
+  const [from, own] = [{ remote_ip: { ranges: subnets } }, { vars: { service: services } }];
+  if (isInternal) return { match: [{ ...from, not: [own] }], handle: [answer(403, ENCLOSED)] };
+  const not = [own, ...(exempt.length === 0 ? [] : [{ remote_ip: { ranges: exempt } }])];
+  return { match: [{ ...from, vars: { private: ["true"] }, not }], handle: [answer(403, OF_OTHER_NETWORK)] };
+}

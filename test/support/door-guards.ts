@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { isIpv6 } from "../../src/net/text.ts";
 import { Daemon, eventually } from "./daemon.ts";
-import { pidOf, type Seen, serving, startMember } from "./door-hosts.ts";
+import { pidOf, type Seen, selfSigned, serving, startMember } from "./door-hosts.ts";
 import { execute, type Host, Lab } from "./hosts.ts";
 
 const [DOOR, DOOR_6] = ["10.79.0.1", "2001:db8:1::1"];
@@ -15,6 +15,7 @@ const FROM = {
   ...{ lan: "10.79.0.2", lan6: "2001:db8:1::2", tailnet: "100.101.102.103", listed: "203.0.113.5" },
   ...{ proxy: "203.0.113.80", stranger: "198.51.100.7", stranger6: "2001:db8:9::7" },
 };
+const [SHOP, LISTED_SANDBOX] = ["10.78.0.0/24", "10.78.0.200"];
 const ANNA = ["-u", "anna:sesame"];
 const CURL = ["curl", "-sSk", "--noproxy", "*", "--max-time", "30", "--path-as-is", "-w", "\n%{http_code}"];
 
@@ -51,9 +52,14 @@ export function testGuards(caddy: () => Promise<string>): void {
       await outside.ip(`address add ${address} dev down0${isIpv6(address) ? " nodad" : ""}`);
       await host.ip(`route add ${address} via ${isIpv6(address) ? FROM.lan6 : FROM.lan}`);
     }
-    const args = ["--set", `door.trust=["${FROM.proxy}"]`, "--set", `door.private=["local","${FROM.listed}"]`];
+    const args = [
+      "--set",
+      `door.trust=["${FROM.proxy}"]`,
+      "--set",
+      `door.private=["local","${FROM.listed}","${LISTED_SANDBOX}","10.0.0.0/8"]`,
+    ];
     daemon = await Daemon.start(lab, host, { nodeName: "a", args, env: { PATH: `${folder}:${process.env.PATH}` } });
-    await daemon.must("network", "create", "shop");
+    await daemon.must("network", "create", "--ipv6", "--subnet", SHOP, "shop");
     await daemon.must("network", "create", "--internal", "--ipv6", "vault");
     const services = {
       open: [
@@ -63,12 +69,14 @@ export function testGuards(caddy: () => Promise<string>): void {
       locked: ["shop", "locked.internal,port=5000", "--password", `anna=@${join(folder, "password")}`],
       judged: ["shop", "judged.internal,port=5000", "--auth", "open:5000/verify"],
       refused: ["shop", "refused.internal,port=5000", "--auth", "open:5000/refuse"],
-      inside: ["vault", "inside.internal,port=5000"],
+      inside: ["vault", "inside.internal,port=5000 inside.example.org,port=5000"],
     };
     for (const [name, [network, domains, ...flags]] of Object.entries(services)) {
       await daemon.must("service", "create", "--network", network!, "--domain", domains!, ...flags, name);
       if (name !== "refused") await startMember(daemon, `${name}-1`, name);
     }
+    const [cert, key] = await selfSigned(folder, "own", "DNS:*.example.org");
+    await daemon.must("domain", "cert", "--cert", cert, "--key", key);
     for (const name of ["open", "locked", "judged", "inside"])
       await eventually(`${name} opens`, async () => (await status(FROM.lan, `https://${name}.internal/`, ...ANNA, "-b", "in=1")) === 200);
   });
@@ -185,24 +193,43 @@ export function testGuards(caddy: () => Promise<string>): void {
     expect(await ask(from, url, ...flags)).toEqual({ status: 403, body: expect.stringMatching(`your address ${named} .*door\\.private`) });
   });
 
+  /** The status of a sandbox's request to the door's address on its network, unless `flags` name another. */
+  async function from(sandbox: string, name: string, ...flags: readonly string[]): Promise<number> {
+    const { stdout } = await daemon.cli([
+      "sandbox",
+      "exec",
+      sandbox,
+      "--",
+      ...CURL,
+      ...flags,
+      "--connect-to",
+      "::door:",
+      `https://${name}/`,
+    ]);
+    return answerIn(stdout.trimEnd()).status;
+  }
+
+  it("is no way into the private names of other networks, for a sandbox that may only reach its own", async () => {
+    const { ipam } = (await daemon.api.call("network", "Inspect", { network: "shop" })).network!;
+    await daemon.must("sandbox", "create", "--network", "shop", "--egress", ipam.map(({ subnet }) => subnet).join(), "agent");
+    for (const family of ["-4", "-6"]) {
+      const statuses = ["open.internal", "inside.example.org", "inside.internal"].map((name) => from("agent", name, family));
+      expect(await Promise.all(statuses)).toEqual([200, 200, 403]);
+    }
+    const byGateway = ["--connect-to", `::${ipam[0]!.gateway}:`];
+    const atGateway = ["open.internal", "inside.example.org", "inside.internal"].map((name) => from("agent", name, ...byGateway));
+    expect(await Promise.all(atGateway)).toEqual([200, 200, 403]);
+    expect(answerIn(await daemon.host.must([...CURL, ...byGateway, "https://inside.internal/"])).status).toBe(200);
+  });
+
+  it("shows them to a sandbox whose address door.private lists", async () => {
+    await daemon.must("sandbox", "create", "--network", "shop", "--ip", LISTED_SANDBOX, "monitor");
+    expect(await from("monitor", "inside.internal", "-4")).toBe(200);
+  });
+
   it("is no way out of an internal network", async () => {
-    const from = async (sandbox: string, name: string, ...flags: readonly string[]): Promise<number> => {
-      const { stdout } = await daemon.cli([
-        "sandbox",
-        "exec",
-        sandbox,
-        "--",
-        ...CURL,
-        ...flags,
-        "--connect-to",
-        "::door:",
-        `https://${name}/`,
-      ]);
-      return answerIn(stdout.trimEnd()).status;
-    };
     for (const family of ["-4", "-6"])
       expect([await from("inside-1", "open.internal", family), await from("inside-1", "inside.internal", family)]).toEqual([403, 200]);
-    expect(await from("open-1", "inside.internal")).toBe(200);
     const addresses = await daemon.must("sandbox", "exec", "door-a", "--", "ip", "-o", "-6", "address");
     const { Networks } = (await daemon.json("sandbox", "inspect", "door-a"))[0].NetworkSettings;
     const [, link] = new RegExp(`^\\d+: (\\S+) +inet6 ${Networks.vault.GlobalIPv6Address}/`, "m").exec(addresses)!;
