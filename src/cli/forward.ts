@@ -6,7 +6,7 @@ import type { Command } from "commander";
 import { forbidden, WeftError } from "../base/errors.ts";
 import { printableInLine } from "../base/text-output.ts";
 import { isPlainName, requestWords, type SessionRequest, userNameFor } from "../forward/grant.ts";
-import { Dialer } from "../forward/laptop/dialer.ts";
+import { Dialer, grantedText, notGranted } from "../forward/laptop/dialer.ts";
 import { Link, type LinkOptions } from "../forward/laptop/link.ts";
 import { forwardPort, type Listening } from "../forward/laptop/ports.ts";
 import { serve } from "../forward/laptop/serving.ts";
@@ -14,6 +14,7 @@ import { findName, listSites, siteUrl } from "../forward/laptop/sites.ts";
 import { checkTogether, type PortPair, parseForward, parseServe } from "../forward/laptop/specs.ts";
 import { serveWeb, WEB_PORT } from "../forward/laptop/web.ts";
 import { withoutNetwork } from "../forward/protocol.ts";
+import { isGranted, portsText } from "../forward/targets.ts";
 import { openLocalWeft } from "../remote/local.ts";
 import { openWeft } from "../remote/ssh.ts";
 import { missingNewline } from "./appended.ts";
@@ -73,7 +74,7 @@ function loginFor(session: CliSession, request: SessionRequest, signal: AbortSig
 }
 
 function printSummary(session: CliSession, link: Link, { forwarded, served }: Wanted, webPort: number): void {
-  const { user, sandbox, network, names } = link.hello;
+  const { user, sandbox, network, names, targets } = link.hello;
   const sites = listSites(names, network, webPort, forwarded);
   const proxy = `localhost:${webPort}`;
   const pair = ({ name, port, local }: PortPair) => ({ Name: name, Port: port, LocalPort: local });
@@ -81,18 +82,20 @@ function printSummary(session: CliSession, link: Link, { forwarded, served }: Wa
     ...{ Network: network, Host: link.host, User: user, Sandbox: sandbox, Proxy: proxy },
     Sites: sites.map(({ name, port, url }) => ({ Name: name, Port: port, URL: url })),
     ...{ Ports: forwarded.map(pair), Served: served.map(pair) },
+    ...(targets && { Targets: targets.map(portsText) }),
   };
   session.printObject(document, () => {
     const rows = [
       ...sites.slice(0, SITES_MAX).map(({ name, url }) => [name, url] as const),
       ...(sites.length > SITES_MAX ? [[`${sites.length - SITES_MAX} more`, `http://${proxy}`] as const] : []),
-      ...(sites.length === 0 ? [["any site", siteUrl("PORT.NAME", network, webPort)] as const] : []),
+      ...(sites.length === 0 && targets === undefined ? [["any site", siteUrl("PORT.NAME", network, webPort)] as const] : []),
       ...forwarded.map(({ name, local }) => [name, `localhost:${local}`] as const),
     ];
     const width = Math.max(...rows.map(([name]) => name.length));
     const example = `http://${sites[0]?.name ?? "NAME"}.${network}:${sites[0]?.port ?? "PORT"}`;
     return [
       `Connected to ${network} on ${link.host} as ${user}.\n`,
+      ...(targets === undefined ? [] : [`Your grant allows ${grantedText(link.hello)}.\n`]),
       ...rows.map(([name, place]) => `  ${name.padEnd(width)}  ${place}\n`),
       `Proxy for names such as ${example}: ${proxy}, or http://${proxy}/proxy.pac\n`,
     ].join("");
@@ -119,6 +122,9 @@ async function forward(session: CliSession, wanted: Wanted): Promise<void> {
     listening.push(web);
     await link.open();
     if (link.hello.servedByOther !== null) throw forbidden(link.hello.servedByOther);
+    const { targets } = link.hello;
+    const refused = targets && forwarded.find(({ name, port }) => !isGranted(targets, withoutNetwork(name, network), port));
+    if (refused !== undefined) throw forbidden(notGranted(link.hello, refused));
     printSummary(session, link, { ...wanted, forwarded: forwarded.map((pair, at) => ({ ...pair, local: listening[at]!.port })) }, web.port);
     if (served.length > 0) link.on("session", (one) => void serve(one, served, say));
     await link.keep();

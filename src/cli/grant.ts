@@ -4,6 +4,7 @@ import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { homedir, hostname } from "node:os";
 import { join, resolve } from "node:path";
 import type { Command } from "commander";
+import { notFound, WeftError } from "../base/errors.ts";
 import { ROOT } from "../base/paths.ts";
 import { IS_ROOTLESS } from "../base/rootless.ts";
 import { decodeText } from "../base/text-input.ts";
@@ -11,7 +12,9 @@ import { DEFAULT_SOCKET } from "../config/socket.ts";
 import { type Grant, grantLine, isPlainName, isUserName, looksLikeKey, publicKey, userNameFor } from "../forward/grant.ts";
 import { noteEnd } from "../forward/host/endings.ts";
 import { endSession, isTaken, namesOn, sessionsOf, takenError, usableNetwork, usableService } from "../forward/host/sandbox.ts";
-import type { Name } from "../forward/protocol.ts";
+import type { Name, PortsOf } from "../forward/protocol.ts";
+import { egressWord, holderOf, parseTarget, portsText, targetsOn } from "../forward/targets.ts";
+import { readEgress } from "../policy/words.ts";
 import { rerunAsRoot } from "../remote/sudo.ts";
 import { missingNewline } from "./appended.ts";
 import { addCommand, collectList } from "./command.ts";
@@ -23,6 +26,7 @@ import { userOf } from "./user.ts";
 interface Flags {
   readonly network?: readonly string[];
   readonly serve?: readonly string[];
+  readonly to?: readonly string[];
   readonly key?: string;
   readonly end?: boolean;
 }
@@ -60,15 +64,49 @@ function warnIfKnown(session: CliSession, key: string, path: string | null): voi
   if (at >= 0) session.reportWarnings([`line ${at + 1} of ${path} already has this key, and sshd only uses the first: delete that line`]);
 }
 
+/** Throws if a target or a network would have no effect. `names`: by network. */
+function checkTargets({ networks, services, targets = [] }: Grant, names: ReadonlyMap<string, readonly Name[]>): void {
+  const isOn = (network: string, target: PortsOf): boolean =>
+    targetsOn(network, [target], networks).some(({ name }) => holderOf(names.get(network)!, name) !== undefined);
+  const unknown = targets.find((target) => !networks.some((network) => isOn(network, target)));
+  if (unknown !== undefined)
+    throw notFound(
+      `--to ${portsText(unknown)}: no sandbox or service on network ${networks.join(" or ")} has this name: start it first, or correct the name`,
+    );
+  const isUsed = (network: string): boolean =>
+    targets.some((target) => isOn(network, target)) || services.some((name) => holderOf(names.get(network)!, name.toLowerCase()));
+  const unused = targets.length === 0 ? undefined : networks.find((network) => !isUsed(network));
+  if (unused !== undefined) throw notFound(`no --to names anything on network ${unused}: add one, or leave out --network ${unused}`);
+}
+
+/** Throws if an allowlist can't contain the network's names, so every session would fail. */
+function checkZone(zone: string, targets: readonly PortsOf[] = []): void {
+  try {
+    readEgress(targets.map((target) => egressWord(target, zone)));
+  } catch {
+    throw new UsageError(`--to needs a network whose name is valid in DNS, and ${zone} isn't: create it with a name such as shop`);
+  }
+}
+
+/** A session keeps the rights with which it started. */
+async function warnIfConnected(session: CliSession, user: string): Promise<void> {
+  if ((await sessionsOf(session.client, user)).length > 0)
+    session.reportWarnings([`${user}'s open sessions keep their rights: replace the line, and then run \`weft grant --end ${user}\``]);
+}
+
 async function printGrant(session: CliSession, grant: Grant, key: string): Promise<void> {
   const { client, socketPath, host } = session;
-  const all: Name[] = [];
+  const byNetwork = new Map<string, readonly Name[]>();
   for (const network of grant.networks) {
-    const names = await namesOn(client, (await usableNetwork(client, network, true)).id);
+    const { id, name: zone } = await usableNetwork(client, network, true);
+    const names = await namesOn(client, id);
     if (isTaken(grant.user, names)) throw takenError(grant.user, network);
-    all.push(...names);
+    checkZone(zone, grant.targets);
+    byNetwork.set(network, names);
   }
+  const all = [...byNetwork.values()].flat();
   for (const service of grant.services) await usableService(client, service, all, grant.networks.join(" or "));
+  checkTargets(grant, byNetwork);
   const sudoUser = host.env.SUDO_USER === "root" || IS_ROOTLESS ? undefined : host.env.SUDO_USER;
   const isInstalled = existsSync(INSTALLED_PROGRAM) && realpathSync(INSTALLED_PROGRAM) === realpathSync(OWN_PROGRAM);
   const line = grantLine(grant, key, {
@@ -77,7 +115,14 @@ async function printGrant(session: CliSession, grant: Grant, key: string): Promi
     needsSudo: sudoUser !== undefined,
   });
   warnIfKnown(session, key, keysFile(sudoUser));
-  const document = { Name: grant.user, Networks: grant.networks, Services: grant.services, Line: line };
+  if (grant.targets !== undefined) await warnIfConnected(session, grant.user);
+  const document = {
+    Name: grant.user,
+    Networks: grant.networks,
+    Services: grant.services,
+    Targets: (grant.targets ?? []).map(portsText),
+    Line: line,
+  };
   session.printObject(document, () => `${missingNewline(keysFile(sudoUser))}${line}\n`);
   if (!session.quiet) session.report(`add this line to ${keysFile(sudoUser) ?? "your authorized_keys"} on ${hostname()}`);
 }
@@ -91,12 +136,21 @@ async function endSessions(session: CliSession, user: string): Promise<void> {
   if (names.length === 0 && !session.quiet) session.report(`${user} has no session on this host`);
 }
 
-function checkedGrant(user: string, { network: networks = [], serve: services = [] }: Flags): Grant {
+function checkedTargets(words: readonly string[]): PortsOf[] {
+  try {
+    // An empty variable in a script mustn't grant the whole network.
+    return [...new Set(words.length === 0 ? [""] : words)].map(parseTarget);
+  } catch (error) {
+    throw error instanceof WeftError ? new UsageError(error.message) : error;
+  }
+}
+
+function checkedGrant(user: string, { network: networks = [], serve: services = [], to }: Flags): Grant {
   if (networks.length === 0) throw new UsageError("a grant needs a network: add --network");
   const special = [...networks, ...services].find((name) => !isPlainName(name));
   if (special !== undefined)
     throw new UsageError(`invalid name ${JSON.stringify(special)}: --network and --serve take names, without ports`);
-  return { user, networks: [...new Set(networks)], services: [...new Set(services)] };
+  return { user, networks: [...new Set(networks)], services: [...new Set(services)], ...(to && { targets: checkedTargets(to) }) };
 }
 
 /** Does the work as root on the daemon's host, where this command may have to run again with these words. */
@@ -114,7 +168,7 @@ async function run(session: CliSession, user: string, flags: Flags): Promise<voi
       `invalid name ${JSON.stringify(user)}: use up to 32 lowercase letters, digits and dashes, as in ${userNameFor(user)}`,
     );
   if (flags.end) {
-    if ((flags.key ?? flags.network ?? flags.serve) !== undefined)
+    if ((flags.key ?? flags.network ?? flags.serve ?? flags.to) !== undefined)
       throw new UsageError("--end ends all of a user's sessions: leave out the other options");
     return await onHost(session, session.host.words, () => endSessions(session, user));
   }
@@ -134,13 +188,15 @@ export function register(program: Command, host: CliRun): void {
     summary: "Let a teammate use `weft forward`, and nothing else: prints a line for authorized_keys",
     examples: [
       "weft grant anna --network shop --key anna.pub >> ~/.ssh/authorized_keys",
-      "weft grant ben --network shop --serve web --key ben.pub   # may also redirect web to their computer",
-      "weft grant --end anna                                     # after deleting the line",
+      "weft grant cleo --network shop --to db:5432 --key cleo.pub   # may only reach the database",
+      "weft grant ben --network shop --serve web --key ben.pub      # may also redirect web to their computer",
+      "weft grant --end anna                                        # after deleting the line",
     ],
     remote: "own",
     run: (session, [name], flags) => run(session, name!, flags),
   })
     .option("--network <name>", "a network that the teammate may reach; repeatable", collectList)
+    .option("--to <name[:port]>", "a sandbox or service that the teammate may reach, instead of all; repeatable", collectList)
     .option("--serve <service>", "a service that the teammate may redirect to their computer; repeatable", collectList)
     .option("--key <file>", "the teammate's public ssh key: a file, its text, or - for standard input")
     .option("--end", "end the user's sessions on this host");

@@ -23,6 +23,7 @@ import {
   usableService,
 } from "../forward/host/sandbox.ts";
 import { END_SIGNAL, type Hello, SESSION_COMMAND } from "../forward/protocol.ts";
+import { parseTarget, visibleNames } from "../forward/targets.ts";
 import { openChannel, processOf, runProcess } from "../netns/process.ts";
 import { EXIT_REFUSED, SshError } from "../remote/errors.ts";
 import { rerunAsRoot } from "../remote/sudo.ts";
@@ -37,6 +38,7 @@ interface Flags {
   readonly as?: string;
   readonly network?: readonly string[];
   readonly serve?: readonly string[];
+  readonly to?: readonly string[];
 }
 
 /** An id that Debian reserves and no account has. As `nobody`, the forwarder could be traced by every other program of that user. */
@@ -97,13 +99,18 @@ async function serve(session: CliSession, asked: SessionRequest, isGrant: boolea
   const service = asked.service === null ? null : (await usableService(client, asked.service, names, network)).name;
   if (isGrant && isTaken(asked.user, names)) throw takenError(asked.user, network);
   const user = isTaken(asked.user, names) ? `${asked.user}-laptop` : asked.user;
-  const sandbox = await openSandbox(client, { user, network: zone, service }, isGrant);
+  const sandbox = await openSandbox(client, { ...asked, user, network: zone, service }, isGrant);
   let isEnded = false;
   try {
     // `weft grant --end` may have listed the sessions just before this one existed.
     checkLogin();
     const other = service === null ? null : servedByOther(await usableService(client, service, names, network), sandbox.id, hostname());
-    const hello = { user, sandbox: sandbox.name, network, zone, names, service, servedByOther: other, takesAddresses: !isGrant };
+    const { targets } = asked;
+    const hello: Hello = {
+      ...{ user, sandbox: sandbox.name, network, zone, service, servedByOther: other, takesAddresses: !isGrant },
+      names: visibleNames(names, targets),
+      ...(targets && { targets, subnets: found.ipam.map(({ subnet }) => subnet) }),
+    };
     isEnded = await runForwarder(session, sandbox, hello);
   } finally {
     // A daemon that isn't running removes the sandbox when it starts.
@@ -115,14 +122,15 @@ async function serve(session: CliSession, asked: SessionRequest, isGrant: boolea
 
 function requestOf([user, network, service]: readonly string[], flags: Flags, env: CliRun["env"]): SessionRequest {
   if (flags.as !== undefined) {
-    const grant = { user: flags.as, networks: flags.network ?? [], services: flags.serve ?? [] };
+    const targets = flags.to?.map(parseTarget);
+    const grant = { user: flags.as, networks: flags.network ?? [], services: flags.serve ?? [], ...(targets && { targets }) };
     if (!isUserName(grant.user) || grant.networks.length === 0)
       throw new UsageError("invalid grant: print its line again with `weft grant`");
     const request = grantedRequest(grant, env.SSH_ORIGINAL_COMMAND, hostname());
     if (typeof request === "string") throw new SshError("refused", request);
     return request;
   }
-  if (user === undefined || network === undefined || !isUserName(user) || flags.network !== undefined || flags.serve !== undefined)
+  if (user === undefined || network === undefined || !isUserName(user) || (flags.network ?? flags.serve ?? flags.to) !== undefined)
     throw new UsageError(`weft ${SESSION_COMMAND} is started by other commands: use \`weft forward\` or \`weft grant\``);
   return { user, network, service: service ?? null };
 }
@@ -144,5 +152,6 @@ export function register(program: Command, host: CliRun): void {
   })
     .option("--as <name>", "the user of a grant")
     .option("--network <name>", "a network of the grant", collect)
-    .option("--serve <service>", "a service of the grant", collect);
+    .option("--serve <service>", "a service of the grant", collect)
+    .option("--to <name:port>", "a target of the grant", collect);
 }

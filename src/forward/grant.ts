@@ -1,13 +1,16 @@
 // Grants: a line of authorized_keys that lets a key run `weft forward` and nothing else. sshd starts the line's command whatever the client
 // asks for, and passes the client's words in SSH_ORIGINAL_COMMAND.
 import { invalidArgument } from "../base/errors.ts";
-import { SESSION_COMMAND } from "./protocol.ts";
+import { type PortsOf, SESSION_COMMAND } from "./protocol.ts";
+import { portsText, targetsOn } from "./targets.ts";
 
 export interface Grant {
   readonly user: string;
   readonly networks: readonly string[];
   /** The services that it may serve. */
   readonly services: readonly string[];
+  /** All that it may connect to. Absent: everything on its networks. */
+  readonly targets?: readonly PortsOf[];
 }
 
 /** What a laptop asks for. */
@@ -15,6 +18,8 @@ export interface SessionRequest {
   readonly user: string;
   readonly network: string;
   readonly service: string | null;
+  /** The grant's targets on this network. They never come from the laptop. */
+  readonly targets?: readonly PortsOf[];
 }
 
 /** The name of a network or a service. No shell changes it, and no option parser takes it for an option. */
@@ -49,12 +54,12 @@ export const requestWords = ({ user, network, service }: SessionRequest): string
 
 /** Returns the request, with the grant's user and the grant's own words. A text says why it is refused. `host`: this host's name. */
 export function grantedRequest(grant: Grant, original: string | undefined, host: string): SessionRequest | string {
-  const { user, networks, services } = grant;
+  const { user, networks, services, targets } = grant;
   const [, , askedNetwork, askedService] = REQUEST.exec(original ?? "") ?? [];
   const network = networks.find((name) => name === askedNetwork);
   if (network === undefined) return `${user} may only run ${networks.map((name) => `\`weft forward ${name}\``).join(" or ")} on ${host}`;
   const service = askedService === undefined ? null : services.find((name) => name === askedService);
-  if (service !== undefined) return { user, network, service };
+  if (service !== undefined) return { user, network, service, ...(targets && { targets: targetsOn(network, targets, networks) }) };
   return `${user} may ${services.length === 0 ? "not use --serve" : `only serve ${services.join(" or ")}`} on ${host}: ask for another grant`;
 }
 
@@ -102,12 +107,15 @@ export interface GrantPlace {
 }
 
 /** Returns the line for authorized_keys. `key`: from `publicKey`. Throws INVALID_ARGUMENT. */
-export function grantLine({ user, networks, services }: Grant, key: string, { program, socket, needsSudo }: GrantPlace): string {
+export function grantLine(grant: Grant, key: string, { program, socket, needsSudo }: GrantPlace): string {
+  const { user, networks, services, targets = [] } = grant;
   const words = [
     ...(needsSudo ? ["sudo", "-n", "--preserve-env=SSH_ORIGINAL_COMMAND"] : []),
     ...[program, SESSION_COMMAND, "--as", user],
     ...networks.flatMap((name) => ["--network", name]),
     ...services.flatMap((name) => ["--serve", name]),
+    // Versions without this option refuse the whole line.
+    ...targets.flatMap((target) => ["--to", portsText(target)]),
     ...(socket === null ? [] : ["--socket", socket]),
   ];
   const special = words.find((word) => !/^[\w@+=:,./-]+$/.test(word));

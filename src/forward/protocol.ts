@@ -15,7 +15,7 @@ export const END_SIGNAL = "SIGUSR2";
 /** Both ends send something at least this often. */
 export const PING_MS = 1000;
 
-export type Failure = "no-name" | "address" | "refused" | "timeout" | "unreachable" | "no-daemon" | "too-many";
+export type Failure = "no-name" | "address" | "refused" | "timeout" | "unreachable" | "no-daemon" | "too-many" | "not-granted";
 
 /** A service or a sandbox on the network. See NetworkName in network.proto. */
 export interface Name {
@@ -25,6 +25,13 @@ export interface Name {
   readonly memberOf: string;
   readonly ports: readonly number[];
   readonly httpPort: number;
+}
+
+/** A name in lower case, with a range of TCP ports. */
+export interface PortsOf {
+  readonly name: string;
+  readonly first: number;
+  readonly last: number;
 }
 
 /** "web.shop" -> "web" */
@@ -47,6 +54,10 @@ export interface Hello {
   readonly servedByOther: string | null;
   /** Whether it may connect to addresses, and not only to names. */
   readonly takesAddresses: boolean;
+  /** All that its grant lets it connect to. Absent: the whole network. */
+  readonly targets?: readonly PortsOf[];
+  /** With `targets`: the network's subnets. A daemon of an earlier version asks other DNS servers for a target that isn't running. */
+  readonly subnets?: readonly string[];
 }
 
 export type FromLaptop =

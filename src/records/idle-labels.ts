@@ -1,7 +1,7 @@
 // Labels that start with "weft." but have no effect where a user has put them. For containers, see views/label-warnings.ts.
 import { nearest } from "../base/nearest.ts";
 import { DOOR_LABEL } from "./doors.ts";
-import { LAPTOP_LABEL } from "./laptops.ts";
+import { GRANT_LABEL, LAPTOP_LABEL } from "./laptops.ts";
 import { DOCKER_LABEL } from "./roles.ts";
 import { SETTING_LABELS } from "./settings.ts";
 
@@ -33,5 +33,5 @@ function remedy(kind: Labelled, key: string): string {
 /** Returns a warning for each. */
 export const idleLabels = (kind: Labelled, labels: Readonly<Record<string, string>>): string[] =>
   Object.keys(labels)
-    .filter((key) => key.startsWith("weft.") && ![DOOR_LABEL, LAPTOP_LABEL].includes(key) && !EFFECTIVE[kind].includes(key))
+    .filter((key) => key.startsWith("weft.") && ![DOOR_LABEL, GRANT_LABEL, LAPTOP_LABEL].includes(key) && !EFFECTIVE[kind].includes(key))
     .map((key) => `the label ${key} has no effect on a ${kind}: ${remedy(kind, key)}`);

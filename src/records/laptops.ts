@@ -7,6 +7,9 @@ import type { SandboxRecord } from "./records.ts";
 /** The value is the name of the laptop's user. */
 export const LAPTOP_LABEL = "weft.laptop";
 
+/** Marks the sessions of grants. */
+export const GRANT_LABEL = "weft.grant";
+
 export interface Laptop {
   readonly user: string;
   readonly since: string;
@@ -17,3 +20,7 @@ export function laptopOf({ labels, engine, createdAt }: Pick<SandboxRecord, "lab
   const user = labels[LAPTOP_LABEL];
   return user === undefined || engine !== undefined ? null : { user, since: createdAt };
 }
+
+/** Reports whether the sandbox is the session of a teammate with a grant. */
+export const isGrantSession = (sandbox: Parameters<typeof laptopOf>[0]): boolean =>
+  laptopOf(sandbox) !== null && GRANT_LABEL in sandbox.labels;

@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon, WEFT } from "../support/daemon.ts";
-import { curl, forward, runApp, sessions, startApp, vipOf } from "../support/forwarding.ts";
+import { curl, forward, grant, runApp, sessions, startApp, vipOf } from "../support/forwarding.ts";
 import { Lab } from "../support/hosts.ts";
 import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
 
@@ -70,6 +70,20 @@ test("a grant allows serving one service and nothing else, until it is ended", a
   expect(await daemon.must("grant", "--end", "ben")).toBe(session);
   expect(await command.ended).toBe(1);
   expect(command.stderr).toContain(`weft: session ${session} was ended on db-1`);
+});
+
+test("a grant with --to restricts its holder, and nobody else", async () => {
+  const anna = await grant(laptop, server, "anna", "--network", "shop", "--to", "db:5432");
+  const command = await forward(laptop, ["shop", "db:5432"], anna);
+  expect(command.stdout).toMatch(/^Connected to shop on db-1 as anna\.\nYour grant allows db:5432\.\n {2}db {2}localhost:5432\nProxy/);
+  expect(await curl(laptop, "http://localhost:5432")).toBe("db");
+  expect(await curl(laptop, "http://5000.web.shop.localhost:9480")).toContain(
+    "anna's grant doesn't allow web.shop:5000: on shop, it allows db:5432",
+  );
+  const web = `http://${await vipOf(daemon, "web")}:5000`;
+  expect(await curl(await daemon.enter((await sessions(daemon))[0]!), web)).toMatch(/^curl: \(7\)/);
+  expect(await curl(await daemon.enter("client"), web)).toBe("web-1");
+  await command.end();
 });
 
 test.each([

@@ -1,5 +1,5 @@
 // `weft forward` to a Compose project, with a real Docker. The command runs on the host itself, since ssh changes nothing here.
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ComposeProject, serverImage } from "../support/compose-project.ts";
@@ -15,13 +15,14 @@ services:
 networks:
   default: { driver: weft, ipam: { config: [{ subnet: 10.66.0.0/24 }] } }
 `;
+const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl";
 const SOON = { timeout: 40_000, interval: 200 };
 
 let world: DockerHosts;
 let host: DockerHost;
 let project: ComposeProject;
 
-const output = (): string => readFileSync(join(host.machine.lab.folder, "forward.log"), "utf8");
+const output = (name = "forward"): string => readFileSync(join(host.machine.lab.folder, `${name}.log`), "utf8");
 const curl = async (url: string): Promise<string> => (await host.machine.do(["curl", "-sm", "15", "--noproxy", "*", url])).stdout.trim();
 const fromDb = (url: string): Promise<string> => project.run("exec", "-T", "db", "/bin/busybox", "wget", "-qO-", url).catch(String);
 
@@ -63,4 +64,24 @@ it("takes the names of the Compose file, and follows the project through `down` 
 
   await host.weft("grant", "--end", "root");
   expect(await fromDb("site:3000/hostname")).toBe("container");
+}, 180_000);
+
+it("keeps a grant to its Compose services after `down` and `up`", async () => {
+  const line = await host.weft("grant", "anna", "--network", "shop_default", "--to", "db:5432,site:3000", "--key", KEY);
+  // In place of ssh and sshd: runs the grant's command with the client's words.
+  const bin = join(host.disk, "ssh-bin");
+  mkdirSync(bin);
+  writeFileSync(join(bin, "ssh"), `#!/bin/bash\nSSH_ORIGINAL_COMMAND=\${@: -1} exec ${line.split('"')[1]}\n`, { mode: 0o755 });
+  host.machine.serve(["sh", "-c", `PATH=${bin}:$PATH exec ${WEFT} forward -H db-1 --port 9490 shop_default`], "anna");
+  await expect.poll(() => output("anna"), SOON).toContain("Your grant allows db:5432, site:3000.");
+  const answers = (): Promise<string[]> =>
+    Promise.all(["5432.db", "site", "3000.admin"].map((name) => curl(`http://${name}.localhost:9490/hostname`)));
+  const expected = ["postgres", "container", expect.stringContaining("anna's grant doesn't allow admin:3000")];
+  expect(await answers()).toEqual(expected);
+
+  await project.run("down");
+  await expect.poll(() => output("anna"), SOON).toContain("still trying");
+  await project.run("up", "-d");
+  await expect.poll(answers, SOON).toEqual(expected);
+  expect(await fromDb("admin:3000/hostname")).toBe("admin");
 }, 180_000);

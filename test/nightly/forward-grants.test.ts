@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { bareAddress, bracketed } from "../../src/net/text.ts";
 import { type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import type { Daemon } from "../support/daemon.ts";
-import { curl, ends, forward, grant, runApp, runEcho, sessions, startApp } from "../support/forwarding.ts";
+import { curl, ends, forward, grant, runApp, runEcho, sessions, startApp, vipOf } from "../support/forwarding.ts";
 import { type Background, Lab } from "../support/hosts.ts";
 import { type LaptopOptions, SshLaptop, SshServer } from "../support/ssh-hosts.ts";
 
@@ -111,9 +111,72 @@ test("weft grant refuses what would give more, and warns of a key that is there 
   expect(await refusal("ben", "--network", "routed")).toContain("use a bridge or an overlay");
   expect(await refusal("ben", "--network", "host")).toContain("sandboxes have no names on network host");
   expect(await refusal("ben", "--network", "lab", "--serve", "web")).toContain("network lab has no service web");
+  expect(await refusal("ben", "--network", "lab", "--to", "far:80")).toContain("--to far:80: no sandbox or service on network lab has");
+  expect(await refusal("ben", "--network", "lab,shop", "--to", "near")).toContain("no --to names anything on network shop");
+  await a.must("network", "create", "odd-");
+  expect(await refusal("ben", "--network", "odd-", "--to", "near")).toContain("--to needs a network whose name is valid in DNS");
   const again = await laptop.weft(["-H", "db-1", "grant", "anna", "--network", "other", "--key", key]);
   expect(again.stdout).toMatch(/^restrict,command="\/usr\/bin\/weft ssh-session --as anna --network other" /);
   expect(again.stderr).toMatch(/warning: line 2 of \S+ already has this key, and sshd only uses the first: delete that line/);
+});
+
+test("--to holds in the engine, by IPv4 and IPv6, for a sandbox on another host that is replaced, and across a restart", async () => {
+  await Promise.all([runApp(b, "db", 7000, "--network", "shop"), runApp(a, "db.backup", 7000, "--network", "shop")]);
+  const cleo = await grant(laptop, server, "cleo", "--network", "shop,lab", "--to", "db.shop:7000,far:7001", "--to", "near:7000");
+  const command = await start(["shop", "7001:db:7000"], cleo);
+  const old = await addressesOf(b, "db");
+  const others = [...(await addressesOf(b, "far")), ...(await addressesOf(a, "db.backup")), ...(await hostAddresses())];
+  expect(await curl(laptop, "http://localhost:7001")).toBe("db");
+  // A lookup opens the addresses of an allowed name.
+  const inside = await a.enter((await sessions(a))[0]!);
+  for (const name of ["db.backup", "db.backup.shop", "far.shop"])
+    await a.must("exec", (await sessions(a))[0]!, "--", "getent", "ahosts", name);
+  expect(await answering([...old, ...others])).toEqual(old);
+  expect(await curl(laptop, "http://localhost:9480")).toMatch(
+    /^Sites on shop:\nhttp:..db.shop.localhost:9480\nhttp:..far.shop.localhost:9480\nhttp:..PORT[^\n]*\n$/,
+  );
+  for (const name of ["far", "far.shop", "db.backup.shop", "web"])
+    expect(await curl(laptop, "-x", "localhost:9480", "--noproxy", "", `http://${name}:7000`)).toContain("cleo's grant doesn't allow");
+
+  await b.must("rm", "-f", "db");
+  await runApp(b, "heir", 7000, "--network", "shop", "--ip", old[0]!, "--ip6", old[1]!);
+  await runApp(b, "db", 7000, "--network", "shop");
+  await expect.poll(() => curl(laptop, "http://localhost:7001")).toBe("db");
+  await expect.poll(() => answering(old), { timeout: 20_000 }).toEqual([]);
+  await a.kill9();
+  await a.start();
+  await expect.poll(() => curl(laptop, "http://localhost:7001"), { timeout: 30_000 }).toBe("db");
+  expect(await curl(inside, "-m", "3", `http://${others[0]}:7000`)).toMatch(/^curl: /);
+  await command.end();
+
+  expect(await laptop.weft(["forward", "lab", "7001:db:7000"], cleo)).toMatchObject({
+    stdout: "",
+    stderr: "weft: cleo's grant doesn't allow db:7000: on lab, it allows far:7001, near:7000. Ask for another grant\n",
+  });
+}, 180_000);
+
+test("a target that doesn't run is never looked up on other DNS servers", async () => {
+  await a.must("sandbox", "create", "--network", "lab", "brief");
+  await start(["lab"], await grant(laptop, server, "dora", "--network", "lab", "--to", "brief:80"));
+  await a.must("rm", "brief");
+  // These hosts have no other DNS server, so a forwarded query would fail in another way.
+  expect(await curl(laptop, "http://brief.localhost:9480")).toContain("network lab has no running sandbox or service called brief");
+});
+
+test("with --to, --serve gets the service's connections and hands them on, but doesn't let the laptop call the service", async () => {
+  await a.must("service", "create", "--network", "lab", "api");
+  await runApp(a, "api-1", 7000, "--service", "api");
+  const emil = await grant(laptop, server, "emil", "--network", "lab", "--serve", "api", "--to", "near:7000");
+  const app = await startApp(lab, laptop.host, "laptop", 3000);
+  const command = await start(["lab", "--serve", "api:7000:3000"], emil);
+  await command.until(/new connections to api:7000 come to localhost:3000/);
+  const [client, url] = [await a.enter("near"), `http://${await vipOf(a, "api")}:7000`];
+  expect(await curl(client, url)).toBe("laptop");
+  expect(await curl(laptop, "http://7000.api.localhost:9480")).toContain("emil's grant doesn't allow api:7000");
+  await app.end();
+  expect(await curl(client, url)).toBe("api-1");
+  const again = await a.cli(["grant", "emil", "--network", "lab", "--to", "near", "--key", join(laptop.home, ".ssh/emil.pub")]);
+  expect(again.stderr).toContain("emil's open sessions keep their rights: replace the line, and then run `weft grant --end emil`");
 });
 
 test("a grant has 8 sessions at most", async () => {

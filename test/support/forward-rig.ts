@@ -45,16 +45,18 @@ export class ForwardRig {
   readonly #stopped = new AbortController();
   readonly #link: Link;
   readonly #dialer: Dialer;
+  readonly #grant: Pick<Hello, "targets" | "subnets">;
   #pipes: PassThrough[] = [];
 
-  private constructor() {
+  private constructor(grant: Pick<Hello, "targets" | "subnets">) {
+    this.#grant = grant;
     const say = (text: string): void => void this.said.push(text);
     this.#link = new Link({ host: "db-1", login: () => this.#login(), say, signal: this.#stopped.signal });
     this.#dialer = new Dialer(this.#link, say);
   }
 
-  static async start(): Promise<ForwardRig> {
-    const rig = new ForwardRig();
+  static async start(grant: Pick<Hello, "targets" | "subnets"> = {}): Promise<ForwardRig> {
+    const rig = new ForwardRig(grant);
     await rig.#link.open();
     rig.kept = rig.#link.keep();
     const over = rig.kept.catch(() => {});
@@ -72,7 +74,7 @@ export class ForwardRig {
     this.#pipes = [stdin, stdout];
     const hello: Hello = {
       ...{ user: "anna", sandbox: "anna-3f2a", network: "shop", zone: "docker-3f2a", names: this.names },
-      ...{ service: null, servedByOther: null, takesAddresses: false },
+      ...{ service: null, servedByOther: null, takesAddresses: false, ...this.#grant },
     };
     const lookup = (name: string): Promise<string[]> =>
       findName(this.names, "docker-3f2a", name) ? Promise.resolve(["127.0.0.1"]) : Promise.reject(new DialError("no-name"));

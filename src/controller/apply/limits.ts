@@ -5,6 +5,7 @@ import type { LookupLimits } from "../../dns/names.ts";
 import { PROTOCOL_NAMES, type Protocol } from "../../net/port-spec.ts";
 import { serviceHost } from "../../policy/led-names.ts";
 import type { Destination } from "../../policy/refusals.ts";
+import { isGrantSession } from "../../records/laptops.ts";
 import type { EndpointRecord, Id } from "../../records/records.ts";
 import { viewEndpoint } from "../plan/endpoints.ts";
 import { holderOf } from "../plan/holders.ts";
@@ -29,10 +30,12 @@ export function lookupLimits(context: ApplyContext, id: Id): LookupLimits | null
   return {
     mayAsk: (name, isForKeys) => {
       const from = ledNames.from(id, name);
-      const isAllowed =
+      const isListed =
         mayLookUp(context, sandbox, name) ||
         (from !== undefined && mayLookUp(context, sandbox, from)) ||
         (isForKeys && (mayAskKeys(context, sandbox, name) || ledNames.hasIn(id, name)));
+      // A grant's db.shop means the network's db, even while that doesn't run and other servers know the name.
+      const isAllowed = isListed && !isGrantSession(sandbox);
       if (!isAllowed) refusals.add(id, { destination: name, by: hiddenBy(context, sandbox, name) });
       return isAllowed;
     },

@@ -8,8 +8,6 @@ import { exhausted } from "../../base/errors.ts";
 import { IS_ROOTLESS } from "../../base/rootless.ts";
 import { isOfHost } from "../../cluster/rows.ts";
 import type { Declaration, RuleDeclaration } from "../../datapath/declarations.ts";
-import { addressBits, parseAddress } from "../../net/address.ts";
-import { formatPrefix, parsePrefix, prefixOf, prefixWithout } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
 import { isInZone, serviceHost } from "../../policy/led-names.ts";
 import type { LookedUp } from "../../policy/open-names.ts";
@@ -18,17 +16,17 @@ import { addressRule, CALLER_LISTS, LISTS_MAX, SENDER_LISTS, staticRules } from 
 import { policiesWithout } from "../../policy/shares.ts";
 import { hasName } from "../../policy/stations.ts";
 import { type Allowed, ANY_PORT, allowedFor, mayAsk, type Ports, readEgress, readIngress } from "../../policy/words.ts";
-import { laptopOf } from "../../records/laptops.ts";
 import type { ExtraHost, Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { isEgress, policyOf } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { withoutFalseDoor } from "./door-name.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { isInside } from "./inside.ts";
+import { withLaptopHoles } from "./laptop-holes.ts";
 import { type ClosingPolicies, closingPolicies, hasIngressPolicy } from "./policies.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
-type HostsContext = Records & Pick<PlanContext, "names" | "overShare">;
+type HostsContext = Records & Pick<PlanContext, "cluster" | "names" | "overShare">;
 type NameContext = Records & Pick<PlanContext, "attached">;
 type Limited = Pick<SandboxRecord, "id" | "egress" | "ingress">;
 
@@ -125,15 +123,6 @@ export function endpointDeclaration(context: HostsContext, sandbox: SandboxRecor
 const hostRules = (port: Id, list: number, allowed: readonly Allowed[], { name, address }: ExtraHost): RuleDeclaration[] =>
   allowedFor(allowed, name.toLowerCase(), false).map((ports) => addressRule(port, list, address, ports));
 
-/** A laptop never reaches this host, even at an address that the host takes on the network after the list was made. */
-function withoutHost(allowed: readonly Allowed[], { driver, network }: EndpointView): readonly Allowed[] {
-  const own = driver.hostInterfaces(network).flatMap(({ addresses = [] }) => addresses.map((text) => parseAddress(bareAddress(text))));
-  const holes = own.map((address) => prefixOf(address, addressBits(address.family)));
-  return allowed.flatMap((one): Allowed[] =>
-    one.kind === "prefix" ? prefixWithout(parsePrefix(one.prefix), holes).map((part) => ({ ...one, prefix: formatPrefix(part) })) : [one],
-  );
-}
-
 /** The endpoint's lists with the rules that follow only from records. */
 function numberedRules(
   context: HostsContext,
@@ -144,7 +133,7 @@ function numberedRules(
   const port = view.endpoint.id;
   const given = direction === EGRESS ? (context.names.extraHosts?.(sandbox) ?? []) : [];
   const narrowed = (allowed: readonly Allowed[]): readonly Allowed[] =>
-    direction === EGRESS && laptopOf(sandbox) !== null ? withoutHost(allowed, view) : allowed;
+    direction === EGRESS ? withLaptopHoles(context, sandbox, view, allowed) : allowed;
   const lists = [
     ...listsOf(context, sandbox, view, direction).map(({ list, allowed }) => ({
       list,

@@ -2,7 +2,7 @@
 // leads anywhere else.
 import { Resolver } from "node:dns/promises";
 import { once } from "node:events";
-import { connect, isIP, type Socket } from "node:net";
+import { BlockList, connect, isIP, isIPv6, type Socket } from "node:net";
 import type { Failure } from "../protocol.ts";
 
 /** Policies drop connections without an answer, but a sleeping service may take 30 s. */
@@ -29,6 +29,19 @@ export function weftLookup(): Lookup {
     if (addresses.length > 0) return addresses;
     const isUnknown = answers.every((answer) => answer.status === "fulfilled" || NO_SUCH_NAME.includes(answer.reason.code));
     throw new DialError(isUnknown ? "no-name" : "no-daemon");
+  };
+}
+
+const familyOf = (address: string): "ipv4" | "ipv6" => (isIPv6(address) ? "ipv6" : "ipv4");
+
+/** Returns a lookup that only knows addresses in these subnets. */
+export function lookupWithin(subnets: readonly string[], lookup: Lookup): Lookup {
+  const inside = new BlockList();
+  for (const [address = "", length] of subnets.map((one) => one.split("/"))) inside.addSubnet(address, Number(length), familyOf(address));
+  return async (name) => {
+    const addresses = (await lookup(name)).filter((address) => inside.check(address, familyOf(address)));
+    if (addresses.length === 0) throw new DialError("no-name");
+    return addresses;
   };
 }
 

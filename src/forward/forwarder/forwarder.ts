@@ -5,9 +5,10 @@ import type { Readable, Writable } from "node:stream";
 import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promises";
 import { type FromLaptop, type Hello, PING_MS, type ToLaptop, withoutNetwork } from "../protocol.ts";
 import { splice } from "../splice.ts";
+import { isGranted } from "../targets.ts";
 import { type Channel, Wire } from "../wire.ts";
 import { Calls, PATIENCE_MS } from "./calls.ts";
-import { DialError, dial, type Lookup, weftLookup } from "./dial.ts";
+import { DialError, dial, type Lookup, lookupWithin, weftLookup } from "./dial.ts";
 import type { Ask } from "./supervisor.ts";
 
 const TICK_MS = 250;
@@ -37,7 +38,9 @@ class Forwarder {
   #isListing = false;
 
   constructor(wire: Wire<FromLaptop, ToLaptop>, options: ForwarderOptions) {
-    const { hello, ask, lookup = weftLookup() } = options;
+    const { hello, ask, lookup: anywhere = weftLookup() } = options;
+    // The allowlist of a grant with targets has whole names, and only these open an address.
+    const lookup = hello.targets === undefined ? anywhere : lookupWithin(hello.subnets ?? [], (name) => anywhere(`${name}.${hello.zone}`));
     [this.#wire, this.#options, this.#lookup] = [wire, options, lookup];
     this.calls = new Calls({ ask, send: (message) => wire.send(message), dial: (port) => dial(lookup, hello.service!, port) });
   }
@@ -74,9 +77,10 @@ class Forwarder {
       if (this.#wire.channelCount > CONNECTIONS_MAX) throw new DialError("too-many");
       if (typeof name !== "string" || !isPort(port)) throw new DialError("no-name");
       if (isIP(name) && !this.#options.hello.takesAddresses) throw new DialError("address");
-      const { network, zone } = this.#options.hello;
+      const { network, zone, targets } = this.#options.hello;
       const bare = withoutNetwork(name, network);
-      const socket = await dial(this.#lookup, bare === name ? name : `${bare}.${zone}`, port, cancelled.signal);
+      if (targets !== undefined && !isGranted(targets, bare, port)) throw new DialError("not-granted");
+      const socket = await dial(this.#lookup, bare === name || targets !== undefined ? bare : `${bare}.${zone}`, port, cancelled.signal);
       this.#wire.send({ type: "connected", id, failure: null });
       splice(socket, channel);
     } catch (error) {

@@ -3,6 +3,7 @@ import type { Duplex } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
 import type { ApiClient } from "../../api/client.ts";
 import { type Answers, type Hello, REQUESTS, type Request, readLines, sendLine } from "../protocol.ts";
+import { visibleNames } from "../targets.ts";
 import { namesOn, servedByOther } from "./sandbox.ts";
 
 const REQUEST_LENGTH_MAX = 16;
@@ -32,7 +33,10 @@ function handlers({ client, hello, sandboxId, host }: Session): { readonly [R in
     hello: () => Promise.resolve(hello),
     async names() {
       await takeTurn();
-      names = await namesOn(client, hello.zone).catch(() => names);
+      names = await namesOn(client, hello.zone).then(
+        (all) => visibleNames(all, hello.targets),
+        () => names,
+      );
       return names;
     },
     async active() {

@@ -1,5 +1,5 @@
-// The sandbox of a laptop's session. It starts closed, and is then opened for the network's subnets without this host's addresses, which an
-// overlay only has once the sandbox exists.
+// The sandbox of a laptop's session. It starts closed, and is then opened for its grant's targets, or else for the network's subnets
+// without this host's addresses, which an overlay only has once the sandbox exists.
 import { randomBytes } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import type { ApiClient } from "../../api/client.ts";
@@ -12,9 +12,10 @@ import { addressBits, parseAddress } from "../../net/address.ts";
 import { formatPrefix, parsePrefix, prefixOf, prefixWithout } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
 import { processOf } from "../../netns/process.ts";
-import { LAPTOP_LABEL } from "../../records/laptops.ts";
+import { GRANT_LABEL, LAPTOP_LABEL } from "../../records/laptops.ts";
 import { isSessionOf, type SessionRequest } from "../grant.ts";
 import { END_SIGNAL, type Name } from "../protocol.ts";
+import { allPortsOf, egressWord } from "../targets.ts";
 
 /** The greatest weight. The other members keep theirs, so the engine falls back to them at once. */
 const WEIGHT = 65_535;
@@ -126,11 +127,18 @@ export function allowedOn({ network, gatewayIpv4, gatewayIpv6 }: Sandbox__Output
   return ipam.flatMap(({ subnet }) => prefixWithout(parsePrefix(subnet), holes)).map(formatPrefix);
 }
 
-async function create(client: ApiClient, { user, network, service }: SessionRequest): Promise<Sandbox__Output> {
+/** The allowlist of a grant with targets. Null: it has none. The forwarder hands connections on to the other members of its service. */
+export function grantedEgress({ network, service, targets }: SessionRequest): string[] | null {
+  if (targets === undefined) return null;
+  const words = [...targets, ...(service === null ? [] : [allPortsOf(service)])].map((target) => egressWord(target, network));
+  return words.length === 0 ? ["none"] : [...new Set(words)];
+}
+
+async function create(client: ApiClient, { user, network, service }: SessionRequest, isGrant: boolean): Promise<Sandbox__Output> {
   const { sandbox } = await client.call("sandbox", "Create", {
     name: `${user}-${randomBytes(2).toString("hex")}`,
     attachments: [{ network, aliases: [user] }],
-    labels: { [LAPTOP_LABEL]: user },
+    labels: { [LAPTOP_LABEL]: user, ...(isGrant && { [GRANT_LABEL]: user }) },
     ...{ egress: ["none"], removeOnExit: true, supervisor: processOf(process.pid), argv: ["weft", "forward"] },
     ...(service !== null && { service, serviceWeight: WEIGHT }),
   });
@@ -155,13 +163,13 @@ export async function openSandbox(client: ApiClient, request: SessionRequest, is
   };
   await replace();
   await checkCount();
-  const created = await create(client, request);
+  const created = await create(client, request, isGrant);
   try {
     // Several logins may have passed the first steps together.
     await replace(created.id);
     await checkCount(created.id);
     const { sandbox } = await client.call("sandbox", "Inspect", { sandbox: created.id });
-    const egress = allowedOn(sandbox!.endpoints.find((one) => one.network!.name === network)!);
+    const egress = grantedEgress(request) ?? allowedOn(sandbox!.endpoints.find((one) => one.network!.name === network)!);
     const changes = { sandbox: created.id, egress, availability: service === null ? "" : "drain" };
     return (await client.call("sandbox", "Update", changes)).sandbox!;
   } catch (error) {

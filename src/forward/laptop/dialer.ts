@@ -1,6 +1,7 @@
 // Opens connections through the link, and tells the user about those that fail.
 
-import type { Failure } from "../protocol.ts";
+import { type Failure, type Hello, withoutNetwork } from "../protocol.ts";
+import { portsText } from "../targets.ts";
 import type { Channel } from "../wire.ts";
 import type { Link } from "./link.ts";
 import { type Target, targetText } from "./specs.ts";
@@ -11,6 +12,13 @@ const SLOW_MS = 5000;
 const SILENT_MS = 3000;
 /** Clients repeat their attempts, so the same line is printed at most this often. */
 const REPEAT_MS = 5000;
+
+/** Returns what a grant with targets allows, as in "db:5432, web". */
+export const grantedText = ({ targets = [] }: Hello): string => targets.map(portsText).join(", ") || "no connections";
+
+/** Returns the refusal of a target that the grant doesn't have. */
+export const notGranted = (hello: Hello, target: Target): string =>
+  `${hello.user}'s grant doesn't allow ${targetText(target)}: on ${hello.network}, it allows ${grantedText(hello)}. Ask for another grant`;
 
 export interface Connection {
   readonly channel: Channel;
@@ -58,7 +66,12 @@ export class Dialer {
     const { host, hello } = this.#link;
     const text = targetText(target);
     const explain = `\`weft policy explain ${hello.user} ${text}\` on ${host} may say why`;
+    const isClosedDoor = !hello.takesAddresses && hello.targets === undefined && withoutNetwork(target.name, hello.network) === "door";
+    if (failure === "unreachable" && isClosedDoor)
+      return `a grant doesn't reach the front door: connect to the service itself, or ask for a grant with --to ${text}`;
     switch (failure) {
+      case "not-granted":
+        return notGranted(hello, target);
       case "no-name":
         return `network ${hello.network} has no running sandbox or service called ${target.name}`;
       case "address":

@@ -1,0 +1,42 @@
+// A grant with --to stays closed when the laptop's command line, or the program that its line names, is 0.3.0, which has no --to.
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { Daemon } from "../support/daemon.ts";
+import { earlierWeft } from "../support/earlier.ts";
+import { curl, forward, grant, runApp, sessions } from "../support/forwarding.ts";
+import { Lab } from "../support/hosts.ts";
+import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+
+const RELEASED = earlierWeft("22e6c77f");
+
+const lab = new Lab();
+let daemon: Daemon;
+let server: SshServer;
+let laptop: SshLaptop;
+
+beforeAll(async () => {
+  daemon = await Daemon.start(lab, await lab.host("db"));
+  server = await SshServer.start(lab, daemon);
+  laptop = await SshLaptop.create(lab);
+  await laptop.connect(server);
+  laptop.program = [RELEASED];
+  await daemon.must("network", "create", "shop");
+  await Promise.all([runApp(daemon, "web", 5000, "--network", "shop"), runApp(daemon, "db", 5432, "--network", "shop")]);
+});
+afterAll(() => lab.dispose());
+
+test("an earlier laptop reaches the targets, and nothing else", async () => {
+  const anna = await grant(laptop, server, "anna", "--network", "shop", "--to", "db:5432");
+  const command = await forward(laptop, ["shop", "db:5432", "web:5000"], anna);
+  expect(await curl(laptop, "http://localhost:5432")).toBe("db");
+  expect(await curl(laptop, "http://localhost:5000")).toMatch(/^curl: /);
+  await command.until(/web:5000 can't be reached/);
+  await command.end();
+});
+
+test("after a downgrade, the line gives no session", async () => {
+  const line = await daemon.must("grant", "ben", "--network", "shop", "--to", "db:5432", "--key", await laptop.newKey("ben"));
+  server.authorize(line.replace(/command="\S+/, `command="${RELEASED}`));
+  const refused = await laptop.execute(["ssh", "-T", "db-1", "weft ssh-session ben shop"], { key: "ben" });
+  expect(refused).toMatchObject({ code: 2, stdout: "", stderr: expect.stringContaining("unknown option '--to'") });
+  expect(await sessions(daemon)).toEqual([]);
+});
