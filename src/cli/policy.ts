@@ -6,6 +6,7 @@ import { notFound } from "../base/errors.ts";
 import { readEgress } from "../policy/words.ts";
 import { addCommand, addGroup, collect, collectList } from "./command.ts";
 import { ReportedError, UsageError } from "./errors.ts";
+import { teammateWarnings } from "./policy-grants.ts";
 import { allowingPolicy, rulesText, selectorText } from "./policy-words.ts";
 import type { CliRun, CliSession } from "./session.ts";
 
@@ -46,6 +47,7 @@ function registerAllow(parent: Command, host: CliRun): void {
       if (from.length === 0 || to.length === 0) throw new UsageError("name both sides: --from web --to db:5432");
       const policy = allowingPolicy(from, to, name);
       const reference = requireNetwork(network);
+      session.reportWarnings(await teammateWarnings(session, reference, policy, to[0]!));
       const losing = yes ? "" : losingText(await apply(session, reference, [policy], true));
       if (losing !== "" && !(await session.confirmed(losing))) {
         session.report("policy allow has been cancelled, and nothing was changed: -y skips the question");

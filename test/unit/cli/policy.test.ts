@@ -240,3 +240,15 @@ it("closes egress for rules only, as the API server does where a file doesn't sa
   const { egress: _, ...ingressOnly } = POLICY;
   expect(last()).toEqual([{ ...ingressOnly, name: "defaults" }]);
 });
+
+it("says that a policy doesn't restrict a teammate, whether they are connected or not", async () => {
+  const stderr = async (from: string): Promise<string> =>
+    (await weft("allow", "-y", "--network", "shop", "--from", from, "--to", "db:5432")).stderr;
+  const warning =
+    "this policy doesn't restrict anna, but who may reach db. To restrict anna, replace their grant: `weft grant anna --network shop --to db:5432 --key FILE`\n";
+  expect(await stderr("anna")).toContain(`nothing on network shop is called anna now. If that is a teammate, ${warning}`);
+  expect(await stderr("weft.laptop=anna")).toContain(`warning: ${warning}`);
+  await api.controller.sandboxes.create({ name: "anna-3f2a", networks: [{ network: "shop", aliases: ["anna"] }] });
+  expect(await stderr("anna")).toBe(`weft: warning: ${warning}`);
+  expect(await stderr("door")).not.toContain("restrict");
+});
