@@ -13,11 +13,11 @@
 import { ENTROPY_SOCKETS } from "../../wasm/shared/limits.ts";
 import { ENTROPY_PORT_MIN } from "../../wasm/shared/protocol.ts";
 import { addressInUse, WeftError } from "../base/errors.ts";
+import { ENTROPY_PORT_MAX, sourcePorts as sourcePortCandidates } from "../net/source-ports.ts";
 import { isIpv6 } from "../net/text.ts";
 import { native } from "./native.ts";
 import { closeFds, errnoOf, portError } from "./port.ts";
 
-const ENTROPY_PORT_END = 65536;
 /** Large enough for 16 receives of 64 KB. The kernel doubles it for its own bookkeeping. */
 const BUFFER_BYTES = 8 * 1024 * 1024;
 
@@ -74,13 +74,6 @@ function tryDepartures(address: string, senders: readonly number[], warn: (messa
   }
 }
 
-/** Source ports to try, spread over the range. The start differs between daemons on one host. */
-function* sourcePortCandidates(start: number): Generator<number> {
-  const size = ENTROPY_PORT_END - ENTROPY_PORT_MIN;
-  const stride = 1021; // odd, so it visits all of a range of 2^14
-  for (let i = 0, at = start % size; i < size; i++, at = (at + stride) % size) yield ENTROPY_PORT_MIN + at;
-}
-
 /**
  * Opens all sockets of one underlay address. `seed` determines the first source port. `warn` is called if the host lacks an optional
  * feature. `workers`: how many share the address.
@@ -104,7 +97,7 @@ export async function openUnderlay(
       const { value: candidate, done } = candidates.next();
       if (done)
         throw addressInUse(
-          `${address}: fewer than ${ENTROPY_SOCKETS} UDP ports are free in ${ENTROPY_PORT_MIN}-${ENTROPY_PORT_END - 1} to send VXLAN from: stop the programs that use them`,
+          `${address}: fewer than ${ENTROPY_SOCKETS} UDP ports are free in ${ENTROPY_PORT_MIN}-${ENTROPY_PORT_MAX} to send VXLAN from: stop the programs that use them`,
         );
       if (candidate === port) continue;
       try {

@@ -41,6 +41,8 @@ const FROM_VNI: u32 = 0x8000_0000;
 pub const TO_MEMBER: u16 = 1;
 /// Up to 65535.
 const ENTROPY_PORT_MIN: u16 = 49152;
+/// Azure drops UDP from this port. As in src/net/source-ports.ts.
+const RESERVED_PORT: u16 = 65330;
 const PROCESSORS: &str = "/sys/devices/system/cpu/possible";
 
 #[repr(C)]
@@ -407,7 +409,10 @@ fn source_port(key: &Key) -> u16 {
     let word = |bytes: &[u8; 16], at: usize| u32::from_ne_bytes(bytes[at..at + 4].try_into().unwrap_or_default());
     let all = [0, 4, 8, 12].map(|at| word(&key.source, at) ^ word(&key.destination, at).rotate_left(16));
     let mixed = all.iter().fold(key.ports, |sum, one| (sum ^ one).wrapping_mul(0x9e37_79b1));
-    ENTROPY_PORT_MIN + (mixed >> 18) as u16
+    match ENTROPY_PORT_MIN + (mixed >> 18) as u16 {
+        RESERVED_PORT => RESERVED_PORT + 1,
+        port => port,
+    }
 }
 
 fn monotonic() -> Duration {
@@ -430,4 +435,21 @@ fn processors() -> usize {
     let text = read_to_string(PROCESSORS).unwrap_or_default();
     let last = text.trim().rsplit(['-', ',']).next().and_then(|number| number.parse::<usize>().ok());
     last.map_or_else(|| std::thread::available_parallelism().map_or(1, usize::from), |last| last + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn flows_use_every_source_port_but_the_one_that_azure_drops() {
+        let expected: BTreeSet<u16> = (49152..=65535).filter(|&port| port != 65330).collect();
+        for (is_ipv6, source) in [(0, [10, 9, 0, 20, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]), (1, [0xfd; 16])] {
+            let used: BTreeSet<u16> =
+                (0..1 << 19).map(|ports| source_port(&Key { ports, source, is_ipv6, ..Key::default() })).collect();
+            assert_eq!(used.symmetric_difference(&expected).collect::<Vec<_>>(), [&0; 0]);
+        }
+    }
 }

@@ -3,7 +3,7 @@
 //
 // The word is sent from the port that the traffic will use later. For ESP this is the same port on both sides, so a firewall that lets
 // answers in is open.
-import { randomInt } from "node:crypto";
+import { randomSourcePort } from "../../net/source-ports.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
 import type { UdpProbeOptions } from "../../ports/native.ts";
 
@@ -25,8 +25,6 @@ const LEAST_MS = 400;
 const MOST_MS = 2000;
 /** The other host receives the call, and starts, a little later. */
 const AHEAD_MS = 300;
-/** Tunnels send from high ports, one for each flow (RFC 7348 section 5). */
-export const SOURCE_PORTS = [49_152, 65_536] as const;
 
 /** How long a host sends and listens. `isFirst`: it has called the other. */
 export const probeTimes = (isFirst: boolean): Pick<UdpProbeOptions, "leastMs" | "mostMs"> =>
@@ -43,7 +41,7 @@ export async function heardFrom(
   return await probeUdpPorts({
     ...{ from: own, to: other.address, word, ...probeTimes(isFirst) },
     ports: [other.vxlanPort, espPort],
-    sourcePorts: [randomInt(...SOURCE_PORTS), espPort],
+    sourcePorts: [randomSourcePort(), espPort],
     ownPorts: [vxlanPort, espPort],
   }).catch(() => null);
 }

@@ -1,9 +1,10 @@
 // Tests the UDP ports of public addresses, between hosts of different sites. As in overlay-probe.ts, both send a word at the same time. But
 // here it comes from random ports: a security group or router must let in the first datagram, because a laptop can't be called first.
-import { randomBytes, randomInt } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import type { PublicAddress } from "../../cluster/rows.ts";
+import { randomSourcePort } from "../../net/source-ports.ts";
 import { isIpv6 } from "../../net/text.ts";
-import { type Heard, type OverlayProbing, probeTimes, SOURCE_PORTS } from "./overlay-probe.ts";
+import { type Heard, type OverlayProbing, probeTimes } from "./overlay-probe.ts";
 
 /** What the calling host asks of the other. */
 export interface PublicProbe {
@@ -38,7 +39,7 @@ async function exchange(
   return await probing
     .probeUdpPorts({
       ...{ from: own.address, to, word, ports, ...probeTimes(isFirst) },
-      sourcePorts: ports.map(() => randomInt(...SOURCE_PORTS)),
+      sourcePorts: ports.map(() => randomSourcePort()),
       ownPorts: probe.listens ? [own.port, probing.espPort] : [],
     })
     .catch(() => null);
