@@ -64,8 +64,8 @@ export function reduced(before: NatPlan, now: NatPlan): readonly [NatPlan, NatPl
   const seconds = difference(before.secondPorts ?? [], now.secondPorts ?? []);
   const own = difference(before.own ?? [], now.own ?? []);
   const near = isNone(difference(before.near ?? [], now.near ?? [])) ? [[], []] : [before.near, now.near];
-  const rest = ({ callPort = null, sources = [], judging, hostAddresses = [], stations, departures, secondPort }: NatPlan) => ({
-    ...{ callPort, sources, relays: [], ...(secondPort && { secondPort }) },
+  const rest = ({ callPort = null, sources = [], judging, hostAddresses = [], stations, departures, secondPort, tunnelEnds }: NatPlan) => ({
+    ...{ callPort, sources, relays: [], ...(secondPort && { secondPort }), ...(tunnelEnds && { tunnelEnds }) },
     ...{ ...(judging && { judging, hostAddresses }), ...(stations && { stations }), ...(departures && { departures }) },
   });
   // If only one plan has any, the chains differ, and the table is replaced. The same holds for `judging`.

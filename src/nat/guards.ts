@@ -25,9 +25,9 @@ import { type Collection, chain, collection, prefixSet, quoted } from "./table.t
 import type { NatNetwork, NatPlan, OwnAddress } from "./types.ts";
 
 /** Root's own tools test peers' ports as well. */
-const SENDERS = [...new Set([0, process.geteuid?.() ?? 0])].join(", ");
+export const SENDERS = [...new Set([0, process.geteuid?.() ?? 0])].join(", ");
 
-const UDP = 17;
+export const UDP = 17;
 
 /** Sources that every interface can have: for DHCP and neighbour discovery. They are never forwarded. */
 const UNROUTED = { ipv4: ["0.0.0.0"], ipv6: ["::", "fe80::/10"] } as const;

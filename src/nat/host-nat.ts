@@ -26,6 +26,7 @@ import { CHAIN, DockerChain } from "./docker-chain.ts";
 import { FlowCutter, flowsOf } from "./flows.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { Forwarding } from "./forwarding.ts";
+import { uplinksAmong } from "./guests.ts";
 import { HostPorts, type PortHolder } from "./host-ports.ts";
 import type { Iptables } from "./iptables.ts";
 import { Listeners } from "./listeners.ts";
@@ -341,7 +342,7 @@ export class KernelNat implements HostNat {
     const links = await this.#native.links(null);
     if (this.#forwarding.isOutdated) this.#log("warn", FORWARDING_REVERTED);
     const gateways = new Set(networks.flatMap(({ interfaceName, transitName }) => [interfaceName, ...(transitName ? [transitName] : [])]));
-    const opened = this.#forwarding.prepare(families, links, gateways, eachGateway);
+    const opened = { ...this.#forwarding.prepare(families, links, gateways, eachGateway), uplinks: uplinksAmong(links) };
     this.#interfaces = { families, opened };
     return opened;
   }

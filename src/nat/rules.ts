@@ -5,6 +5,7 @@
 //
 //   guard        prerouting, and
 //   tunnels      postrouting: traffic that may not pass through this host; see guards.ts
+//   arrivals     prerouting: VXLAN with a forged source; see guests.ts
 //   prerouting   rewrites the destination of packets to published ports of the host's addresses
 //   output       the same for the host's own programs
 //   late         drops segments to published ports that connection tracking considers invalid and therefore doesn't translate
@@ -26,6 +27,7 @@ import { compareText } from "../base/text.ts";
 import { PROTOCOL_NUMBERS } from "../net/port-spec.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import { guardChains, guardSets, sharedSets } from "./guards.ts";
+import { guestChains, guestSets } from "./guests.ts";
 import { callerChains, callerSets, keptSources } from "./kept-callers.ts";
 import { parentRules, stationChains, stationSets } from "./parents.ts";
 import { secondPortChains, secondPortSets } from "./second-port.ts";
@@ -48,8 +50,8 @@ export interface Rules {
 export const NO_RULES = `table ${TABLE}\ndelete table ${TABLE}\n`;
 
 /** Reports whether the plan needs a table. */
-export const needsRules = ({ networks, tunnels = [], stations = [] }: NatPlan): boolean =>
-  networks.length + tunnels.length + stations.length > 0;
+export const needsRules = ({ networks, tunnels = [], tunnelEnds = [], stations = [] }: NatPlan): boolean =>
+  networks.length + tunnels.length + tunnelEnds.length + stations.length > 0;
 
 /** The table for a plan; null if none is needed. */
 export function rulesOf(plan: NatPlan, opened: Opened, linux = LINUX): Rules | null {
@@ -60,6 +62,7 @@ export function rulesOf(plan: NatPlan, opened: Opened, linux = LINUX): Rules | n
       ...sets(networks),
       ...guardSets(networks, plan),
       ...secondPortSets(plan),
+      ...guestSets(plan, opened.uplinks),
       ...sharedSets(networks, plan.own),
       ...exposedSets(networks),
       ...backSets(networks),
@@ -71,7 +74,7 @@ export function rulesOf(plan: NatPlan, opened: Opened, linux = LINUX): Rules | n
       ...stationSets(plan),
       ...departureMaps(plan),
     ],
-    chains: chains({ ...plan, networks }, opened.ipv6 === "all", linux),
+    chains: chains({ ...plan, networks }, opened, linux),
   };
 }
 
@@ -310,11 +313,12 @@ const lookups = (areTracked: boolean): { ip: string; nfproto: string; map: strin
     ].map(([map, start]) => ({ ip, nfproto, map: `@${map}${digit}`, key: `${start} . th dport` })),
   );
 
-function chains(plan: NatPlan, closesIpv6: boolean, linux: number): string[] {
+function chains(plan: NatPlan, opened: Opened, linux: number): string[] {
   const late = lookups(false).map(({ nfproto, key, map }) => `meta nfproto ${nfproto} ${WITH_PORTS} ${key} ${map} drop`);
   return [
     ...guardChains(plan),
     ...secondPortChains(plan),
+    ...guestChains(plan, opened.uplinks, linux),
     ...callerChains(plan),
     ...stationChains(plan),
     ...chain(
@@ -343,7 +347,7 @@ function chains(plan: NatPlan, closesIpv6: boolean, linux: number): string[] {
           "type filter hook input priority 0",
         )
       : []),
-    ...forwardChains(closesIpv6, plan),
+    ...forwardChains(opened.ipv6 === "all", plan),
     ...sourceChains(plan, linux),
   ];
 }

@@ -31,9 +31,23 @@ export function secondPortSets({ secondPort, secondPorts = [] }: NatPlan): Colle
   ];
 }
 
+const TO_OTHER_HOST = "ip daddr . udp dport @second4";
+const WITH_COOKIE = `${FLAGS} != ${HAS_VNI} @th,64,8 ${HAS_VNI >> 24}`;
+const QUESTION = `${FLAGS} ${markOf(PIECE_ASKS_SECOND)}`;
+
 /** For the chain `tunnels`. */
 export const secondPortGuard = ({ secondPort }: Pick<NatPlan, "secondPort">): string[] =>
-  secondPort === undefined ? [] : [`ip daddr . udp dport @second4 ${FLAGS} != ${HAS_VNI} @th,64,8 ${HAS_VNI >> 24} goto tunnel`];
+  secondPort === undefined ? [] : [`${TO_OTHER_HOST} ${WITH_COOKIE} goto tunnel`];
+
+/** Matches Weft's datagrams to second ports, for guests.ts. Those with this host's cookie have become ordinary VXLAN by then. */
+export const secondPortMatches = ({ secondPort }: Pick<NatPlan, "secondPort">): string[] =>
+  secondPort === undefined
+    ? []
+    : [
+        `${TO_OTHER_HOST} ${WITH_COOKIE}`,
+        `${TO_OTHER_HOST} ${QUESTION}`,
+        `udp dport ${secondPort.port} ${QUESTION} ip saddr @askers4 fib daddr type local`,
+      ];
 
 /** In a user namespace, newer kernels refuse rules that rewrite these bytes. There is no fast path there, so nothing needs them. */
 export function secondPortChains({ secondPort }: Pick<NatPlan, "secondPort">): string[] {

@@ -62,6 +62,16 @@ export interface Opened {
   readonly ipv6: readonly string[] | "all";
   /** The kernel's bridges, if any interface is open. With br_netfilter, frames within a bridge appear among forwarded packets. */
   readonly bridges: readonly string[];
+  /** Absent: all bridges and veths lead to guests. */
+  readonly uplinks?: Uplinks;
+}
+
+/** The bridges and veths that lead to other machines, not only to containers and virtual machines of this host. */
+export interface Uplinks {
+  /** Those that contain a NIC, a bond, a VLAN or a tunnel. */
+  readonly bridges: readonly string[];
+  /** Whether the host has no NIC, because it is a container itself. */
+  readonly areVeths: boolean;
 }
 
 /** `count` ports of the host, beginning with `hostPort`. */
@@ -146,6 +156,8 @@ export interface NatPlan {
   readonly own?: readonly OwnAddress[];
   /** Where other hosts receive VXLAN from this one, without duplicates. Absent: nowhere. */
   readonly tunnels?: readonly SocketAddress[];
+  /** Where this host receives VXLAN. Absent: no other host sends any. */
+  readonly tunnelEnds?: readonly SocketAddress[];
   /** This host's second port. Absent: it isn't in a cluster. */
   readonly secondPort?: SecondPort;
   /** The second ports of the cluster's hosts that have them, without duplicates. Absent: there are none. */

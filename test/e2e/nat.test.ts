@@ -122,6 +122,32 @@ describe("egress", () => {
     ]);
   });
 
+  it("takes no VXLAN with a peer's address from another program's bridge", async () => {
+    const { lab, host, daemon } = routed;
+    const guest = await lab.host("guest");
+    await lab.wire([host, "port0"], [guest, "eth0", "10.77.0.2/24", "fd77::2/64", `${OUTSIDE4}/32`, `${OUTSIDE6}/128`]);
+    await host.ip(`link add guests0 type bridge\nlink set port0 master guests0\nlink set guests0 up
+      address add 10.77.0.1/24 dev guests0\naddress add fd77::1/64 dev guests0 nodad`);
+    await guest.ip("route add default via 10.77.0.1\nroute add default via fd77::1");
+    // With its neighbours known, the guest sends its datagrams in order.
+    for (const gateway of ["10.77.0.1", "fd77::1"]) expect(await guest.reaches(gateway, [], 1)).toBe(true);
+    const counted = ["ip", "ip6"].map((ip) => `iifname guests0 ${ip} saddr ${ip === "ip" ? OUTSIDE4 : OUTSIDE6} udp dport 4789 counter;`);
+    await host.must(["nft", `table inet seen { chain c { type filter hook input priority 0; ${counted.join(" ")} }; }`]);
+    const arrived = async (): Promise<number> => {
+      await guest.must([...PYTHON, DATAGRAM, OUTSIDE4, HOST4, "4789"]);
+      await guest.must([...PYTHON, DATAGRAM, OUTSIDE6, HOST6, "4789"]);
+      const counts = (await host.must(["nft", "list table inet seen"])).matchAll(/packets (\d+)/g);
+      return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);
+    };
+    const unguarded = await arrived();
+    expect(unguarded).toBeGreaterThan(0);
+    for (const peer of [OUTSIDE4, OUTSIDE6]) await daemon.must("peer", "add", peer);
+    expect(await arrived()).toBe(unguarded);
+    for (const peer of [OUTSIDE4, OUTSIDE6]) await daemon.must("peer", "rm", peer);
+    await host.must(["nft", "delete table inet seen"]);
+    await host.ip("link delete guests0\nlink delete port0");
+  });
+
   it("leaves the host's rules as it found them, and repairs what others undo", async () => {
     const { host, daemon, before, rules } = routed;
     await daemon.must("network", "create", ...dual(1), "web");

@@ -137,7 +137,11 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
 function otherHosts({
   cluster,
   state,
-}: Pick<PlanContext, "cluster" | "state">): Pick<NatPlan, "tunnels" | "calls" | "callPort" | "secondPort" | "secondPorts"> {
+  underlay,
+}: Pick<PlanContext, "cluster" | "state" | "underlay">): Pick<
+  NatPlan,
+  "tunnels" | "tunnelEnds" | "calls" | "callPort" | "secondPort" | "secondPorts"
+> {
   const seconds = new Map<string, SocketAddress>();
   const [tunnels, calls] = [new Map<string, SocketAddress>(), new Map<string, SocketAddress>()];
   const self = cluster?.node(cluster.self?.id ?? "");
@@ -155,6 +159,7 @@ function otherHosts({
   return {
     ...(secondPort === null ? {} : { secondPort, secondPorts: [...seconds.values()] }),
     tunnels: [...tunnels.values()],
+    ...(tunnels.size === 0 ? {} : { tunnelEnds: underlay.addresses.map((address) => ({ address, port: underlay.vxlanPort })) }),
     calls: [...calls.values()],
     callPort: self?.clusterPort || null,
   };
