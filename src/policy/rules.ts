@@ -3,6 +3,7 @@ import { RULE_LIST_CALLERS, RULE_LISTS } from "../../wasm/shared/abi.ts";
 import type { RuleDeclaration } from "../datapath/declarations.ts";
 import { type Address, addressBits, parseAddress } from "../net/address.ts";
 import { containsAddress, parsePrefix } from "../net/prefix.ts";
+import { PUBLIC_CLOUD_SERVICES } from "./clouds.ts";
 import { type Allowed, ANY_PORT, type Ports } from "./words.ts";
 
 /** The numbers of a port's first lists: what its sandbox can connect to, and who can connect to it. */
@@ -61,6 +62,6 @@ export function placeOf(text: string): Address {
 
 /** The rules for what isn't on the internet. `own`: the host's subnets and addresses, as prefixes. */
 export const insideRules = (own: readonly string[]): RuleDeclaration[] =>
-  [...new Set([...SPECIAL, ...own])].map((prefix) => ({
+  [...new Set([...SPECIAL, ...PUBLIC_CLOUD_SERVICES, ...own])].map((prefix) => ({
     ...{ port: null, list: 0, prefix, protocol: "any", first: 0, last: 65535, outside: false },
   }));

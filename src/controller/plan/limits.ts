@@ -9,6 +9,7 @@ import { IS_ROOTLESS } from "../../base/rootless.ts";
 import { isOfHost } from "../../cluster/rows.ts";
 import type { Declaration, RuleDeclaration } from "../../datapath/declarations.ts";
 import { bareAddress } from "../../net/text.ts";
+import { withAzure } from "../../policy/clouds.ts";
 import { isInZone, serviceHost } from "../../policy/led-names.ts";
 import type { LookedUp } from "../../policy/open-names.ts";
 import { policyRules } from "../../policy/policies.ts";
@@ -138,7 +139,7 @@ function numberedRules(
     ...listsOf(context, sandbox, view, direction).map(({ list, allowed }) => ({
       list,
       rules: withoutDuplicates([
-        ...staticRules(port, list, narrowed(allowed)),
+        ...staticRules(port, list, narrowed(withAzure(allowed, direction.policies))),
         ...given.flatMap((one) => hostRules(port, list, allowed, one)),
       ]),
     })),

@@ -4,6 +4,7 @@ import { parseAddress, tryParseAddress } from "../../net/address.ts";
 import type { Protocol } from "../../net/port-spec.ts";
 import { containsAddress, formatPrefix, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
+import { withAzure } from "../../policy/clouds.ts";
 import { decide, type Peer } from "../../policy/decide.ts";
 import type { Direction } from "../../policy/policies.ts";
 import { insideRules, placeOf } from "../../policy/rules.ts";
@@ -112,7 +113,7 @@ function stepsOf(context: Records, { network, own, direction, subject, peer, por
   const step = (by: string, isAllowed: boolean): ExplainedStep => ({ sandbox, direction, by, isAllowed });
   const inside = insideRules(context.attached.subnets.map(formatPrefix)).map(({ prefix }) => prefix);
   const lists = listsOf(context, network, subject.station, direction).map(({ by, allowed }) =>
-    step(by, isListed(allowed, peer, port, inside)),
+    step(by, isListed(withAzure(allowed, direction), peer, port, inside)),
   );
   const wanted = port === null ? null : { protocol: port.protocol, first: port.number };
   const { closing, allowing } = decide(network.policies ?? [], direction, { subject: subject.station, peer, own }, wanted);
