@@ -3,6 +3,9 @@
 // So a label with the same value as in the image is doubtful (records/doubtful.ts), and so are all if the image can't be inspected.
 //
 // An image may go before its containers, as in `docker compose up --build`. Their labels never change, so the verdict is stored.
+//
+// Compose runs a service's `pre_start` hooks in containers that have the service's aliases, but not its labels. They get those from the
+// service's container, so that policies treat both alike.
 import { COMPOSE_LABELS, ONE_OFF_LABEL, SERVICE_LABEL, serviceNameOf, wantsService } from "../controller/views/domain-labels.ts";
 import { type Exposed, PORT_MAX, parseExposed } from "../net/port-spec.ts";
 import type { Doubtful } from "../records/doubtful.ts";
@@ -14,6 +17,10 @@ export type Labels = Readonly<Record<string, string>>;
 
 /** Compose sets it for each container, and for no image. */
 const COMPOSE_HASH_LABEL = "com.docker.compose.config-hash";
+/** The container of a hook has this one instead. */
+const COMPOSE_HOOK_LABEL = "com.docker.compose.hook";
+/** A hook doesn't serve clients, and isn't a replica. */
+const NOT_FOR_HOOKS = /^(weft|com\.docker)\./;
 
 interface ImageAnswer {
   readonly Architecture?: string;
@@ -33,6 +40,10 @@ export interface LabelledContainer {
   /** For an image with several platforms: the one that the container uses. */
   readonly ImageManifestDescriptor?: { readonly platform?: Platform | null } | null;
   readonly Config: { readonly Labels: Labels | null; readonly ExposedPorts?: Readonly<Record<string, object>> | null };
+}
+
+interface HookContainer extends LabelledContainer {
+  readonly HostConfig?: { readonly VolumesFrom?: readonly string[] | null };
 }
 
 export interface SortedLabels {
@@ -55,12 +66,39 @@ export async function sortLabels(
     given = await givenKeys(api, container);
     if (given !== null) await records.setGivenLabels(id, given);
   }
-  const those = (areGiven: boolean): Labels =>
-    Object.fromEntries(Object.entries(all).filter(([key]) => (given?.includes(key) ?? false) === areGiven));
-  const [labels, others] = [those(true), those(false)];
+  const own = divide(all, given);
+  const ofService = own.labels[COMPOSE_HOOK_LABEL] ? await labelsForHook(api, records, container) : divide({}, null);
+  const labels = { ...ofService.labels, ...own.labels };
+  const others = divide({ ...ofService.others, ...own.others }, Object.keys(labels)).others;
   if (Object.keys(others).length === 0) return { labels };
   const sure = namesBy(container, labels);
   return { labels, doubtful: { labels: others, names: namesBy(container, all).filter((name) => !sure.includes(name)) } };
+}
+
+interface Divided {
+  readonly labels: Labels;
+  readonly others: Labels;
+}
+
+function divide(all: Labels, given: readonly string[] | null): Divided {
+  const those = (areGiven: boolean): Labels =>
+    Object.fromEntries(Object.entries(all).filter(([key]) => (given?.includes(key) ?? false) === areGiven));
+  return { labels: those(true), others: those(false) };
+}
+
+/** The labels of the service's container, whose volumes Compose gives to the hook. */
+async function labelsForHook(api: DockerApi, records: Pick<DockerRecords, "givenLabels">, hook: HookContainer): Promise<Divided> {
+  const [id] = hook.HostConfig?.VolumesFrom ?? [];
+  const service = id === undefined ? null : await api.get<LabelledContainer>(`/containers/${encodeURIComponent(id)}/json`).catch(ifRefused);
+  const all = service?.Config.Labels ?? {};
+  if (service === null || COMPOSE_LABELS.some((key) => all[key] !== hook.Config.Labels?.[key])) return divide({}, null);
+  const shared = Object.fromEntries(Object.entries(all).filter(([key]) => !NOT_FOR_HOOKS.test(key)));
+  return divide(shared, records.givenLabels(id!) ?? (await givenKeys(api, service)));
+}
+
+function ifRefused(error: unknown): null {
+  if (error instanceof DockerRefusal) return null;
+  throw error;
 }
 
 /** Docker lists each port of a range, and other hosts get them all. */
@@ -91,7 +129,8 @@ async function givenKeys(api: DockerApi, container: LabelledContainer): Promise<
   const ofImage = new Map(Object.entries(image.Config?.Labels ?? {}));
   const given = labels.flatMap(([key, value]) => (ofImage.get(key) === value ? [] : key));
   // Compose sets these for each container, and also writes its project and service into the images that it builds.
-  return given.includes(COMPOSE_HASH_LABEL) ? [...new Set([...given, ...COMPOSE_LABELS, ONE_OFF_LABEL])] : given;
+  if (given.includes(COMPOSE_HASH_LABEL)) return [...new Set([...given, ...COMPOSE_LABELS, ONE_OFF_LABEL])];
+  return given.includes(COMPOSE_HOOK_LABEL) ? [...new Set([...given, ...COMPOSE_LABELS])] : given;
 }
 
 async function imageOf(api: DockerApi, { Image, ImageManifestDescriptor }: LabelledContainer): Promise<ImageAnswer | null> {
@@ -105,7 +144,6 @@ async function imageOf(api: DockerApi, { Image, ImageManifestDescriptor }: Label
     const differ = (one?: string, other?: string): boolean => Boolean(one && other) && one !== other;
     return differ(image.Architecture, platform?.architecture) || differ(image.Variant, platform?.variant) ? null : image;
   } catch (error) {
-    if (error instanceof DockerRefusal) return null;
-    throw error;
+    return ifRefused(error);
   }
 }

@@ -91,11 +91,38 @@ describe("labels of a container's image", () => {
 
   it.each([
     ["shop-web", { "com.docker.compose.config-hash": "1" }],
+    ["shop-web", { "com.docker.compose.hook": "pre_start" }],
     ["guest", {}],
   ])("name the service of a Compose file only if Compose has started the container: %s", async (service, more) => {
     const built = { "com.docker.compose.project": "shop", "com.docker.compose.service": "web" };
     await run("guest", { Labels: { ...built, ...more, "weft.domain": "shop.example.com" } }, built);
     await expect.poll(described).toMatchObject({ service });
+  });
+
+  describe("of a Compose service", () => {
+    const built = { "com.docker.compose.project": "shop", "com.docker.compose.service": "web", tier: "gold" };
+    const hook = { "com.docker.compose.hook": "pre_start" };
+    const runHook = async (service: object, image: Record<string, string> = built): Promise<void> => {
+      const Labels = { ...built, "com.docker.compose.config-hash": "1", app: "web", "weft.service": "front", ...service };
+      known["/containers/web-1/json"] = { Name: "/shop-web-1", Image: "sha256:1", Config: { Labels } };
+      await run("guest", { Labels: { ...built, ...hook } }, image, { HostConfig: { VolumesFrom: ["web-1"] } });
+    };
+
+    it("count for its pre_start hooks, apart from Weft's own and the image's", async () => {
+      await runHook({});
+      const { tier: _, ...ofCompose } = built;
+      expect(await described()).toEqual({ labels: { ...ofCompose, ...hook, app: "web" }, aliases: ["www"], service: undefined });
+    });
+
+    it("don't count for the hook of another service", async () => {
+      await runHook({ "com.docker.compose.service": "db" });
+      expect((await described()).labels).not.toHaveProperty("app");
+    });
+
+    it("don't count for a container whose image calls it a hook", async () => {
+      await runHook({}, { ...built, ...hook });
+      expect((await described()).labels).toEqual({});
+    });
   });
 
   it("are those of the container's platform", async () => {
