@@ -16,6 +16,7 @@ import { DockerApi, type DockerEvent, DockerRefusal, isDockerRunning } from "./a
 import type { HealthConfig } from "./early-health.ts";
 import type { StateAnswer } from "./engine-sleeper.ts";
 import { extraHosts } from "./extra-hosts.ts";
+import { GatewayBridge } from "./gateway-bridge.ts";
 import type { DockerHost } from "./host.ts";
 import { exposedPorts, type LabelledContainer, sortLabels } from "./labels.ts";
 import { LanRanges } from "./lan-ranges.ts";
@@ -23,6 +24,7 @@ import { DockerListing, labelsAmong } from "./listing.ts";
 import { DockerNames } from "./names.ts";
 import { notReadyIn } from "./readiness.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
+import type { DockerSettings } from "./settings.ts";
 import { DockerSleeper } from "./sleeper.ts";
 import { serviceNames } from "./swarm.ts";
 import { DockerWarnings } from "./warnings.ts";
@@ -58,6 +60,7 @@ export interface DockerContainersOptions {
   readonly host: DockerHost;
   readonly records: DockerRecords;
   readonly log: Logger;
+  readonly settings: () => DockerSettings;
   /** Called when Docker's networks may have changed, or a placeholder has left one. */
   readonly networksChanged?: () => void;
   /** Removes the containers that have ended while Docker's events weren't followed. */
@@ -72,6 +75,7 @@ export class DockerContainers {
   readonly warnings: DockerWarnings;
   readonly listing: DockerListing;
   readonly lanRanges: LanRanges;
+  readonly gatewayBridge: GatewayBridge;
   readonly #relisting: Caused;
   /** The endpoints whose containers are still being looked for. */
   readonly #awaited = new Set<string>();
@@ -111,6 +115,7 @@ export class DockerContainers {
       learnState: (container) => this.#learnState(container),
     });
     this.names = new DockerNames({ records, ask: (path) => this.ask(path), isFollowing: () => this.#isFollowing });
+    this.gatewayBridge = new GatewayBridge({ host, records, ask: (path) => this.ask(path), settings: options.settings });
     this.warnings = new DockerWarnings({ host, records, networkName: (id) => this.networkName(id) });
     this.lanRanges = new LanRanges({ host, ask: (path) => this.ask(path), networkName: (id) => this.networkName(id) });
     // Unknown ones were just started by Docker.
@@ -245,6 +250,8 @@ export class DockerContainers {
     }
     await Promise.all(Array.from(byNetwork, ([network, endpoints]) => this.#askNetwork(network, endpoints)));
     await this.warnings.checkRoutes().catch(() => {});
+    // Docker creates that bridge for the first container, without an event.
+    void this.gatewayBridge.check();
     this.#isAsking = false;
     this.#plan();
   }
@@ -276,7 +283,7 @@ export class DockerContainers {
     const { Name, Config, HostConfig, NetworkSettings } = answer;
     const sorted = await sortLabels(this.#api, records, container, answer);
     const { labels } = sorted;
-    const hosts = await extraHosts(this.#api, HostConfig?.ExtraHosts ?? []);
+    const hosts = await extraHosts(this.#api, HostConfig?.ExtraHosts ?? [], this.#options.settings);
     // Docker answers as soon as it has started the container, which is earlier than the next search for its interface.
     await host.containers.settle();
     const endpoint = records.endpoint(id);

@@ -132,7 +132,10 @@ export class DockerDriver {
     }
     // Docker repeats a request whose answer was lost.
     const { id, ports } = container.sandbox;
-    if (ports.length === 0) await host.containers.publish(id, wanted.map(portSpec));
+    if (ports.length > 0) return {};
+    const binding = networks.defaultBinding(await networks.find(NetworkID));
+    const specs = wanted.map(portSpec).map((spec) => ({ ...spec, hostAddress: spec.hostAddress ?? binding }));
+    await host.containers.publish(id, specs);
     return {};
   }
 

@@ -3,8 +3,9 @@
 import { bareAddress } from "../net/text.ts";
 import type { ExtraHost } from "../records/records.ts";
 import { type DockerApi, DockerRefusal } from "./api.ts";
+import type { DockerSettings } from "./settings.ts";
 
-/** Docker's word for the host's address on its network `bridge`. */
+/** Docker's word for the host's address on its network `bridge`, or for those in its setting host-gateway-ips. */
 const HOST_GATEWAY = "host-gateway";
 
 interface BridgeAnswer {
@@ -12,18 +13,19 @@ interface BridgeAnswer {
 }
 
 /** `given`: "registry.local:192.0.2.7", as in Docker's API. */
-export async function extraHosts(api: DockerApi, given: readonly string[]): Promise<ExtraHost[]> {
+export async function extraHosts(api: DockerApi, given: readonly string[], settings: () => DockerSettings): Promise<ExtraHost[]> {
   const hosts = given.flatMap((text) => {
     const [, name, address] = /^([^:=]+)[:=]\[?([^\]]+)\]?$/.exec(text) ?? [];
     return name === undefined || address === undefined ? [] : { name, address };
   });
-  const gateways = hosts.some(({ address }) => address === HOST_GATEWAY) ? await bridgeGateways(api) : [];
+  const gateways = hosts.some(({ address }) => address === HOST_GATEWAY) ? await hostGateways(api, settings()) : [];
   return hosts.flatMap(({ name, address }) =>
     address === HOST_GATEWAY ? gateways.map((one) => ({ name, address: one })) : [{ name, address }],
   );
 }
 
-async function bridgeGateways(api: DockerApi): Promise<string[]> {
+async function hostGateways(api: DockerApi, settings: DockerSettings): Promise<readonly string[]> {
+  if (settings.hostGateways.length > 0) return settings.hostGateways;
   try {
     const { IPAM } = await api.get<BridgeAnswer>("/networks/bridge");
     return (IPAM?.Config ?? []).flatMap(({ Gateway }) => (Gateway ? bareAddress(Gateway) : []));

@@ -5,6 +5,9 @@
 //
 // On the latter, Docker itself chooses the addresses, always the lowest free one. So sandboxes get theirs from the other half of its
 // subnets, or on a LAN from the end of the user's range (lan-ranges.ts).
+//
+// Docker's default address for published ports only applies to its own bridge networks, and not to docker_gwbridge. If it has one, Weft is
+// the containers' gateway, and binds their ports to that address.
 
 import { addressInUse, forbidden, invalidArgument, WeftError } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
@@ -23,8 +26,9 @@ import { bridgeChoice, type Choice, defaultChoice, whyBridge } from "./default-d
 import type { DockerHost } from "./host.ts";
 import { ADDRESS_SPACES, findNetwork, HOW_TO_JOIN } from "./ipam.ts";
 import type * as messages from "./messages.ts";
-import { type NetworkOptions, readNetworkOptions, usesDhcp } from "./options.ts";
+import { GATEWAY_OPTION, type NetworkOptions, readNetworkOptions, usesDhcp } from "./options.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
+import { BINDING_OPTION, type DockerSettings } from "./settings.ts";
 import { checkShared, howToConfigure, isOfSwarm, withoutNetwork } from "./swarm.ts";
 
 type CreateNetworkMessage = messages.Message<typeof messages.createNetwork>;
@@ -44,6 +48,8 @@ export interface DockerNetworksOptions {
   readonly log: Logger;
   /** The port that the hosts of Weft's cluster use to talk to each other. */
   readonly clusterPort: number;
+  /** Absent: dockerd has its default settings. */
+  readonly settings?: () => DockerSettings;
 }
 
 export class DockerNetworks {
@@ -99,6 +105,11 @@ export class DockerNetworks {
     if (successor === undefined) throw unknownNetwork(id);
     await records.setNetwork(id, { ...record, network: successor.id });
     return successor;
+  }
+
+  /** Docker's default address for the ports of containers on this network. Null: it has none, or the network has its own. */
+  defaultBinding({ options }: NetworkRecord): string | null {
+    return options[BINDING_OPTION] === undefined ? (this.#options.settings?.().binding ?? null) : null;
   }
 
   /** The driver to try first, with its options. */
@@ -157,17 +168,35 @@ export class DockerNetworks {
       isOwn: false,
       name: network.name,
       isRemoved: false,
-      ...(await this.#gatewayOn(network, options)),
+      ...(await this.#gatewayOn(id, network, options)),
     });
   }
 
   /** Throws if containers can't have the gateway that they need. */
-  async #gatewayOn(network: NetworkRecord, options: NetworkOptions): Promise<Pick<DockerNetwork, "hasGateway" | "leavesByLan">> {
+  async #gatewayOn(
+    id: string,
+    network: NetworkRecord,
+    options: NetworkOptions,
+  ): Promise<Pick<DockerNetwork, "hasGateway" | "leavesByLan">> {
     const hasParent = ["macvlan", "ipvlan"].includes(network.driver);
     // Weft doesn't see packets that leave through Docker's bridge.
     const hasGateway = limitIn(network.options) !== undefined || (options.hasGateway && !hasParent);
     if (hasGateway) await this.#options.host.engines.requireGateway(network);
-    return { hasGateway, leavesByLan: hasParent && !options.wantsDockerBridge };
+    const keepsChoice = hasGateway || options.wantsDockerBridge || hasParent || network.internal || options.internal || isOfSwarm(id);
+    const binding = keepsChoice ? null : this.defaultBinding(network);
+    if (binding !== null) await this.#requireGatewayFor(network, binding);
+    return { hasGateway: hasGateway || binding !== null, leavesByLan: hasParent && !options.wantsDockerBridge };
+  }
+
+  async #requireGatewayFor(network: NetworkRecord, binding: string): Promise<void> {
+    try {
+      await this.#options.host.engines.requireGateway(network);
+    } catch (error) {
+      if (!(error instanceof WeftError)) throw error;
+      throw forbidden(
+        `Docker's default-network-opts have ${BINDING_OPTION}=${binding}, which Weft can only apply as the containers' gateway, but ${error.message.split(": ")[0]}: add \`-o ${GATEWAY_OPTION}=false\`, and specify the address for each port`,
+      );
+    }
   }
 
   async #createOwn(id: string, options: NetworkOptions, pools: readonly Pool[]): Promise<void> {
@@ -176,7 +205,7 @@ export class DockerNetworks {
     // The daemon may have crashed before it stored the record.
     const found = host.networks.list().find(({ labels }) => labels[DOCKER_NETWORK_LABEL] === id);
     const { network, ...why } = found === undefined ? await this.#createOrFallBack(id, options, pools) : { network: found };
-    const gateway = await this.#gatewayOn(network, options).catch(async (error) => {
+    const gateway = await this.#gatewayOn(id, network, options).catch(async (error) => {
       await host.networks.remove(network.id);
       throw error;
     });

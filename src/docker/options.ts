@@ -5,6 +5,7 @@ import { invalidArgument } from "../base/errors.ts";
 import { nearest } from "../base/nearest.ts";
 import { DRIVER_OPTION, LIMIT_OPTIONS, limitIn, NETWORK_OPTION, refuseMisspelt, unknownOption } from "../controller/views/engine-words.ts";
 import { checkSettings, EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
+import { BINDING_OPTION } from "./settings.ts";
 
 /** Whether containers use this host's address on the network as their gateway, instead of Docker's bridge. */
 export const GATEWAY_OPTION = "weft.gateway";
@@ -77,13 +78,16 @@ export function readNetworkOptions(options: DockerOptions): NetworkOptions {
 const TRUE = ["true", "1", "t", "T", "TRUE", "True"];
 export const usesDhcp = (options: Readonly<Record<string, string>>): boolean => TRUE.includes(options["weft.dhcp"] ?? "");
 
-const ON_THAT_BRIDGE =
-  "leave it out, or create docker_gwbridge yourself with this option, using `docker network create`, before containers need it";
+export const ICC_OPTION = "com.docker.network.bridge.enable_icc";
+/** Without the option, the containers of all networks would reach each other on that bridge. */
+export const CREATE_GATEWAY_BRIDGE = `docker network create -o ${ICC_OPTION}=false docker_gwbridge`;
+
+const ON_THAT_BRIDGE = `leave it out, or add it to \`${CREATE_GATEWAY_BRIDGE}\`, and run that before containers need the bridge`;
 
 /** Bridge options that only affect Weft's own published ports and egress. `accepted`: what Docker's bridge does anyway. */
 const OF_GATEWAY_BRIDGE = new Map<string, { readonly accepted: readonly string[]; readonly remedy: string }>(
   Object.entries({
-    "com.docker.network.bridge.host_binding_ipv4": {
+    [BINDING_OPTION]: {
       accepted: ["", "0.0.0.0"],
       remedy: "leave it out, and specify the address for each port, as in `docker run -p 127.0.0.1:8080:80`",
     },

@@ -23,6 +23,7 @@ import * as messages from "./messages.ts";
 import { LEARN_MS } from "./names.ts";
 import { DockerNetworks } from "./networks.ts";
 import { DockerRecords } from "./records.ts";
+import { currentSettings } from "./settings.ts";
 import { SharedNetworks } from "./shared-networks.ts";
 
 export interface DockerPluginOptions {
@@ -151,19 +152,21 @@ export class DockerPlugin {
   async serve(host: DockerHost, store: Store): Promise<void> {
     const { path, api, clusterPort, log, lookMs = LOOK_MS } = this.#options;
     const records = await DockerRecords.open(store);
-    const networks = new DockerNetworks({ host, records, log, clusterPort });
+    const settings = currentSettings;
+    const networks = new DockerNetworks({ host, records, log, clusterPort, settings });
     const failed = (error: Error): void =>
       log.warn({ err: error }, "cannot check Docker's containers and networks: retrying within a minute");
     const reviewNetworks = async (): Promise<void> => {
       await networks.removeLeft();
       await containers.lanRanges.learn();
+      await containers.gatewayBridge.check();
       await shared.compare();
     };
     const review = paced(reviewNetworks, PAUSE_MS, failed);
     this.#review = review;
     const networksChanged = (): void => review.cause();
     const removeEnded = (): Promise<number> => network.removeEnded();
-    const containers = new DockerContainers({ api, host, records, log, networksChanged, removeEnded });
+    const containers = new DockerContainers({ api, host, records, log, settings, networksChanged, removeEnded });
     host.sleep.attach("docker", containers.sleeper);
     const shared: SharedNetworks = new SharedNetworks({
       ...{ api: containers.api, host, records, log, driver: basename(path, ".sock") },
@@ -189,6 +192,7 @@ export class DockerPlugin {
         [...records.networks].find(([id, { isOwn, isRemoved }]) => isOwn && !isRemoved && containers.networkName(id) === name)?.[1].network,
       networkWarning: ({ id }) => shared.warnings.get(id),
       hostWarnings: () => [
+        ...containers.gatewayBridge.warnings(),
         ...containers.warnings.ofNetworks(),
         ...containers.lanRanges.warnings(),
         ...containers.listing.warnings(),
@@ -213,6 +217,7 @@ export class DockerPlugin {
       await addresses.compare();
       await containers.forgetRemoved();
       await containers.warnings.checkRoutes();
+      await containers.gatewayBridge.check();
       await shared.compare();
       if (containers.isDockerRunning) await containers.sleeper.successors.review();
     };

@@ -140,15 +140,15 @@ export interface DockerHosts {
   end(): Promise<void>;
 }
 
-/** Neither daemon is running yet. `settings`: for Weft's daemons, such as "vxlanPort=4790". */
-export async function dockerHosts(count: number, settings: readonly string[] = []): Promise<DockerHosts> {
+/** Neither daemon is running yet. `settings`: for Weft's daemons, such as "vxlanPort=4790". `programs`: another edition of Docker. */
+export async function dockerHosts(count: number, settings: readonly string[] = [], programs = PROGRAMS): Promise<DockerHosts> {
   await dockerPackages();
   if (ENGINE === "moby") await buildMoby();
   const lab = new OracleLab(`weft-t${process.pid}-docker`);
   await lab.claim();
   try {
     const machines = addMachines(lab, count);
-    if (PROGRAMS !== null) for (const machine of machines) machine.use(PROGRAMS);
+    if (programs !== null) for (const machine of machines) machine.use(programs);
     await Promise.all(machines.map((machine) => machine.start()));
     if (count > 1) await connectMachines(lab);
     const hosts = machines.map((machine, at) => new DockerHost(machine, count > 1 ? peerAddress(at) : HOST_ADDRESS, settings));

@@ -1,0 +1,93 @@
+// A real dockerd that has settings of its own, and a docker_gwbridge that its user has created.
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { unpackPartner } from "../support/partners.ts";
+
+/** Debian 12's has no default-network-opts. */
+const DOCKER = await unpackPartner("docker", "newest");
+const PATIENT = { timeout: 20_000 };
+const SHARED = ["-d", "weft", "-o", "weft.gateway=false"];
+
+let world: DockerHosts;
+let host: DockerHost;
+
+beforeAll(async () => {
+  world = await dockerHosts(1, [], DOCKER);
+  host = world.hosts[0]!;
+  await host.startWeft();
+  const binding = "bridge=com.docker.network.bridge.host_binding_ipv4=127.0.0.1";
+  await host.startDocker("--default-network-opt", binding, "--host-gateway-ip", OUTSIDE_ADDRESS);
+}, 120_000);
+afterAll(() => world?.end());
+
+const status = (): Promise<string> => host.weft("status");
+const pings = async (from: string, to: string): Promise<boolean> =>
+  (await host.try("exec", from, "ping", "-c", "1", "-W", "1", to)).code === 0;
+
+/** Starts a web server with a published port, and reports whether another machine reaches that. */
+async function isPublic(name: string, network: string): Promise<boolean> {
+  const get = (address: string): string[] => ["curl", "-s", "-m", "2", `${address}:8080/hostname`];
+  await host.docker("start", name, "--network", network, "--hostname", name, "-p", "8080:80");
+  await host.docker("serve", name, "httpd", "-f", "-h", "/etc");
+  await expect.poll(async () => (await host.machine.do(get("127.0.0.1"))).stdout, PATIENT).toBe(`${name}\n`);
+  return (await host.machine.outside(get(HOST_ADDRESS))).stdout !== "";
+}
+
+/** Runs the commands that `weft status` advises. */
+async function followAdvice(): Promise<void> {
+  for (const [, command = ""] of (await status()).matchAll(/`docker (network [^`]+)`/g)) await host.command(...command.split(" "));
+}
+
+it("keeps published ports on Docker's default address", async () => {
+  await host.docker("network", "create", "-d", "weft", "shop");
+  expect(await isPublic("db", "shop")).toBe(false);
+  await host.docker("remove", "db");
+});
+
+it("lets an allowlist open Docker's own address for host-gateway", async () => {
+  await host.docker("network", "create", "-d", "weft", "-o", "weft.egress=pc.internal", "agents");
+  await host.docker("start", "agent", "--network", "agents", "--add-host", "pc.internal:host-gateway");
+  await expect.poll(() => pings("agent", OUTSIDE_ADDRESS), PATIENT).toBe(true);
+  await host.docker("remove", "agent");
+});
+
+it("warns if docker_gwbridge publishes on all addresses, with a remedy", async () => {
+  await host.docker("network", "create", ...SHARED, "bank");
+  expect(await isPublic("vault", "bank")).toBe(true);
+  await expect.poll(status, PATIENT).toContain("publish theirs on all addresses");
+  await host.docker("remove", "vault");
+  await followAdvice();
+  expect(await isPublic("vault", "bank")).toBe(false);
+  await expect.poll(status, PATIENT).not.toContain("docker_gwbridge");
+  await host.docker("remove", "vault");
+});
+
+it("warns if docker_gwbridge connects all networks, with a remedy", async () => {
+  const areConnected = async (): Promise<boolean> => {
+    await host.docker("start", "vault", "--network", "bank");
+    await host.docker("start", "reader", "--network", "blog");
+    const [, address] = /src (\S+)/.exec(await host.docker("exec", "vault", "ip", "route", "get", OUTSIDE_ADDRESS))!;
+    const isReached = await pings("reader", address!);
+    await host.docker("remove", "vault", "reader");
+    return isReached;
+  };
+  await host.docker("network", "create", ...SHARED, "blog");
+  await host.command("network", "rm", "docker_gwbridge");
+  await host.command("network", "create", "docker_gwbridge");
+  expect(await areConnected()).toBe(true);
+  await expect.poll(status, PATIENT).toContain("lacks com.docker.network.bridge.enable_icc=false");
+  await followAdvice();
+  expect(await areConnected()).toBe(false);
+  await expect.poll(status, PATIENT).not.toContain("docker_gwbridge");
+});
+
+it("advises a docker_gwbridge that isolates containers, for an option that only it can have", async () => {
+  const option = ["-o", `com.docker.network.host_ipv4=${HOST_ADDRESS}`];
+  const { stderr } = await host.try("network", "create", ...SHARED, ...option, "mail");
+  const [, advised = ""] = /`docker (network create [^`]+)`/.exec(stderr) ?? [];
+  await host.command("network", "rm", "docker_gwbridge");
+  await host.command(...advised.split(" "), ...option);
+  const [{ Options }] = JSON.parse(await host.command("network", "inspect", "docker_gwbridge"));
+  expect(Options).toMatchObject({ "com.docker.network.bridge.enable_icc": "false", "com.docker.network.host_ipv4": HOST_ADDRESS });
+});
