@@ -1,6 +1,8 @@
 // Why the daemon's socket on this host doesn't answer, and what to do about it.
 import { statSync } from "node:fs";
+import { userInfo } from "node:os";
 import { unavailable, WeftError } from "../base/errors.ts";
+import { hostGroups } from "../base/groups.ts";
 import { isService, startCommand } from "./start-command.ts";
 
 /** `details`: the message of gRPC or of Node. */
@@ -11,7 +13,7 @@ export function unreachable(socketPath: string, details: string): WeftError {
     );
   const at = `unix://${socketPath}`;
   if (/EACCES|EPERM/.test(details)) {
-    return new WeftError("PERMISSION_DENIED", `no permission to talk to the weft daemon at ${at}: run as root`);
+    return new WeftError("PERMISSION_DENIED", `no permission to talk to the weft daemon at ${at}: ${accessRemedy(socketPath)}`);
   }
   if (/ECONNREFUSED|ENOENT|ENOTDIR/.test(details)) {
     if (isOtherFile(socketPath))
@@ -27,6 +29,24 @@ export function unreachable(socketPath: string, details: string): WeftError {
     );
   }
   return unavailable(`the weft daemon at ${at} exited during the call: its log shows why`);
+}
+
+const AS_ROOT = "run as root";
+const GROUP_WRITES = 0o020;
+
+/** A process gets its groups at the login, so a new member of the socket's group doesn't have it yet. */
+function accessRemedy(socketPath: string): string {
+  try {
+    const { gid, mode } = statSync(socketPath);
+    const group = hostGroups().find((one) => one.gid === gid);
+    if (group === undefined || gid === 0 || (mode & GROUP_WRITES) === 0 || process.getgroups?.().includes(gid)) return AS_ROOT;
+    const { username } = userInfo();
+    if (group.members.includes(username))
+      return `this login is older than your membership in the group ${group.name}: log in again, or run \`newgrp ${group.name}\``;
+    return `${AS_ROOT}, or join the group ${group.name}, which is as powerful: run \`sudo usermod -aG ${group.name} ${username}\`, and log in again`;
+  } catch {
+    return AS_ROOT;
+  }
 }
 
 /** Reports whether the path exists and isn't a socket. */

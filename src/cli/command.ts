@@ -2,6 +2,7 @@
 import { Command } from "commander";
 import { listWords } from "../base/text.ts";
 import { UsageError } from "./errors.ts";
+import type { RootNeed } from "./needs-root.ts";
 import { type RemoteUse, remoteOf, runElsewhere } from "./remote.ts";
 import { type CliRun, CliSession, type GlobalOptions } from "./session.ts";
 
@@ -38,6 +39,8 @@ export interface CommandDefinition<O> {
   readonly isLocal?: boolean;
   /** What the command does with -H. Default: "api", for which test/unit/cli/remote.test.ts has to list it. */
   readonly remote?: RemoteUse;
+  /** Why access to the socket isn't enough for a command that runs "there". */
+  readonly needsRoot?: RootNeed;
   run(session: CliSession, args: readonly string[], options: O): Promise<void>;
 }
 
@@ -69,7 +72,9 @@ export function addCommand<O extends object>(parent: Command, host: CliRun, defi
     const { ApiClient } = isClient ? await import("../api/client.ts") : { ApiClient: undefined };
     const session = new CliSession(host, options, remote, (daemon) => new ApiClient!(daemon));
     try {
-      const code = use === "there" ? await runElsewhere(session, command.opts()) : null;
+      const { needsRoot } = definition;
+      const root = needsRoot && { need: needsRoot, command: fullName(command) };
+      const code = use === "there" ? await runElsewhere(session, command.opts(), host.words, root) : null;
       if (code === null) await definition.run(session, command.args, command.opts() as O);
       else host.exitCode = code;
     } finally {

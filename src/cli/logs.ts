@@ -89,6 +89,7 @@ export function register(program: Command, host: CliRun): void {
     summary: "Show the output of a program started with `run -d`",
     examples: ["weft logs api", "weft logs -f --tail 10 api"],
     remote: "there",
+    needsRoot: "reads",
     run: (session, [reference], flags) => logs(session, reference!, flags),
   })
     .option("-f, --follow", "keep printing new output until the program exits")

@@ -5,6 +5,7 @@ import { noHostError } from "../config/socket.ts";
 import { chosenHost, HOST_VARIABLE, type SshHost } from "../remote/host.ts";
 import type { Streams } from "../remote/run-there.ts";
 import { UsageError } from "./errors.ts";
+import { lacksRoot, needsRootError, type RootNeed } from "./needs-root.ts";
 import type { CliSession, GlobalOptions } from "./session.ts";
 
 /**
@@ -46,22 +47,34 @@ export function requireWholeWeft(): void {
 
 /**
  * For a command that needs the host itself: runs it on the other host, or as root for a laptop's user. Returns its exit code, or null if
- * this process has to do the work.
+ * this process has to do the work. `root`: why the socket isn't enough for the command.
  */
-export async function runElsewhere(session: CliSession, streams: Streams, words = session.host.words): Promise<number | null> {
+export async function runElsewhere(
+  session: CliSession,
+  streams: Streams,
+  words = session.host.words,
+  root?: { readonly need: RootNeed; readonly command: string },
+): Promise<number | null> {
   const { host, remote } = session;
   if (remote !== null) {
     const { runThere } = await import("../remote/run-there.ts");
     return await runThere(remote, words, streams, session.sshOptions);
   }
   requireWholeWeft();
-  if (!session.options.overSsh) return null;
-  const [{ rerunWithSudo }, { followLaptop }, { MARKER }] = await Promise.all([
+  const isLacking = root !== undefined && lacksRoot(root.need, session.socketPath);
+  if (!session.options.overSsh) {
+    if (!isLacking) return null;
+    // With sudo, the user's program would run as root, and without the user's variables. That is for the user to decide.
+    const sudo = root.need === "reads" ? await import("../remote/sudo.ts") : null;
+    if (!sudo?.maySudo()) throw needsRootError(root.need, root.command);
+    return await sudo.rerunAsRoot(session.socketPath, words);
+  }
+  const [{ rerunAsRoot, rerunWithSudo }, { followLaptop }, { MARKER }] = await Promise.all([
     import("../remote/sudo.ts"),
     import("../remote/run-there.ts"),
     import("../remote/marker.ts"),
   ]);
-  const code = await rerunWithSudo(session.socketPath, words);
+  const code = await (isLacking ? rerunAsRoot : rerunWithSudo)(session.socketPath, words);
   if (code !== null) return code;
   followLaptop(streams, host.outputClosed);
   host.stdout.write(MARKER);

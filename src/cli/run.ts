@@ -180,6 +180,7 @@ export function register(program: Command, host: CliRun): void {
         "weft run --rm --egress 'github.com,*.example.com:443' --user agent -- ./agent   # allows only these, and reports what was blocked",
       ],
       remote: "there",
+      needsRoot: "enters",
       async run(session, argv, flags) {
         const logBytes = logSize(flags.logOpt);
         await (flags.detach ? background(session, argv, flags, logBytes) : foreground(session, argv, flags));

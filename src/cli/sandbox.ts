@@ -218,6 +218,7 @@ function registerExec(parent: Command, host: CliRun): void {
       "weft sandbox exec --privileged agent -- tcpdump -ni eth0",
     ],
     remote: "there",
+    needsRoot: "enters",
     async run(session, [reference, ...rest], flags) {
       const argv = rest[0] === "--" ? rest.slice(1) : rest;
       if (argv.length === 0) throw new UsageError("name a program after --");

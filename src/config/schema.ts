@@ -79,6 +79,7 @@ export const schema = z.strictObject({
           `Docker plugin socket, such as ${DOCKER_PLUGIN}; its file name is the driver name; null: only systemd's weft-docker.socket`,
         ),
       api: location.default(DOCKER_API).describe("Docker's API socket, used to look up container names and for sleep"),
+      groupAccess: z.boolean().default(true).describe("let the group docker use the API socket, if Docker already makes that group root"),
       firewall: z.boolean().default(true).describe("maintain an iptables chain that exempts Weft's networks from Docker's DROP policy"),
     })
     .prefault({}),

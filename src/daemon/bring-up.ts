@@ -18,6 +18,7 @@ import { partOf } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import { createCluster, managerPlaces } from "./cluster.ts";
 import { startController, startUpkeep } from "./controller.ts";
+import { followDockerGroup } from "./docker-group.ts";
 import { sandboxesOf } from "./fault-hosts.ts";
 import { startFurther } from "./further.ts";
 import type { OpenNode } from "./kubernetes.ts";
@@ -111,6 +112,9 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
     // Its requests end before the subsystems that they need.
     teardown.push("Docker's requests", () => docker.close());
   }
+  // After the plugin, because Docker may wait for that before it answers.
+  const group = await followDockerGroup(config, log);
+  teardown.push("access of the group docker", () => group.end());
 
   if (config.datapath.trapOnSignal) process.on("SIGUSR2", () => void datapath.trapEngine().catch(() => {}));
   openCni(startup, controller, kubernetes?.node);

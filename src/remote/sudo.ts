@@ -1,6 +1,6 @@
 // On the host: a user who logs in from a laptop, and may not open the daemon's socket, runs the same command again with sudo. No password
 // can be typed there, so sudo must allow it without one.
-import { spawn, spawnSync } from "node:child_process";
+import { type SpawnSyncReturns, spawn, spawnSync } from "node:child_process";
 import { accessSync, constants } from "node:fs";
 import { hostname, constants as os, userInfo } from "node:os";
 import { join, resolve } from "node:path";
@@ -21,15 +21,22 @@ function isClosed(socketPath: string): boolean {
   }
 }
 
+const trySudo = (): SpawnSyncReturns<string> =>
+  spawnSync("sudo", [...SUDO, "--version"], { stdio: ["ignore", "ignore", "pipe"], encoding: "utf8" });
+
+/** Reports whether sudo runs Weft for this user without a password. */
+export const maySudo = (): boolean => trySudo().status === 0;
+
 /** sudo's own refusal has the exit code 1, as many failures of the command have. So it is asked first. */
-function checkSudo(): void {
-  const { status, stderr } = spawnSync("sudo", [...SUDO, "--version"], { stdio: ["ignore", "ignore", "pipe"], encoding: "utf8" });
+function checkSudo(socketPath: string): void {
+  const { status, stderr } = trySudo();
   if (status === 0) return;
   // sudo has its own PATH.
   const noNode = /^weft needs Node [^;\n]*/m.exec(stderr ?? "")?.[0];
   if (noNode !== undefined) throw new SshError("failed", `with sudo, ${noNode}: install Node for all users, or Weft's Debian package`);
   const user = `${userInfo().username}@${hostname()}`;
-  throw new SshError("refused", `${user} may not use the daemon: allow sudo without a password, or ask for a \`weft grant\``);
+  const lack = isClosed(socketPath) ? "may not use the daemon" : "may call the daemon, but this command needs root";
+  throw new SshError("refused", `${user} ${lack}: allow sudo without a password, or ask for a \`weft grant\``);
 }
 
 /**
@@ -43,7 +50,7 @@ export async function rerunWithSudo(socketPath: string, words: readonly string[]
 /** The same for a command that needs root even if this user may open the socket. */
 export async function rerunAsRoot(socketPath: string, words: readonly string[]): Promise<number | null> {
   if (process.getuid?.() === 0) return null;
-  checkSudo();
+  checkSudo(socketPath);
   // sudo drops WEFT_SOCKET.
   const socket = socketPath === DEFAULT_SOCKET ? [] : ["--socket", resolve(socketPath)];
   const child = spawn("sudo", [...SUDO, ...socket, ...words], { stdio: "inherit" });

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
 import { debianPackage, npmPackage } from "../support/debian-package.ts";
-import { SystemdHost } from "../support/systemd-host.ts";
+import { type Outcome, SystemdHost } from "../support/systemd-host.ts";
 
 // A test installs packages several times, each of which takes ten seconds on a busy machine.
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
@@ -58,6 +58,22 @@ describe("the Debian package", () => {
     const machine = JSON.parse(await host.must("weft", "vm", "create", "--network", "lab", "--owner", "65534", "--format", "json", "db"));
     expect(await host.must("stat", "--format=%u", machine.Cards[0].Datagram)).toBe("65534");
     await host.must("weft", "vm", "rm", "db");
+  });
+
+  it("tells a user how to get access to the socket, and which commands need root", async () => {
+    await host.must("sh", "-ec", "useradd --create-home anna; groupadd ops");
+    const asAnna = (line: string, groups = "--init-groups"): Promise<Outcome> =>
+      host.run("setpriv", "--reuid=anna", "--regid=anna", groups, "env", "HOME=/home/anna", "sh", "-c", line);
+    expect((await asAnna("weft ps")).output).toMatch(/no permission .*: run as root$/);
+    await host.must("chgrp", "ops", "/run/weft/weft.sock");
+    expect((await asAnna("weft ps")).output).toContain("`sudo usermod -aG ops anna`");
+    await host.must("usermod", "-aG", "ops", "anna");
+    expect((await asAnna("weft ps", "--clear-groups")).output).toContain("log in again, or run `newgrp ops`");
+    expect(await asAnna("echo weft ps | newgrp ops", "--clear-groups")).toMatchObject({ code: 0 });
+    for (const words of ["run --name never -- true", "exec never true", "logs never"])
+      expect((await asAnna(`weft ${words}`)).output).toMatch(/needs root, because .*: run it with sudo$/);
+    expect(await host.must("weft", "ps", "--all")).not.toContain("never");
+    await host.must("chgrp", "root", "/run/weft/weft.sock");
   });
 
   it("leaves sandboxes' programs and connections alone while it is upgraded", async () => {

@@ -72,7 +72,7 @@ const SETTINGS = {
   underlayAddresses: ["192.0.2.1"],
   vxlanPort: 4789,
   resolvConf: "/etc/resolv.conf",
-  docker: { plugin: null, api: "/run/docker.sock", firewall: true },
+  docker: { plugin: null, api: "/run/docker.sock", groupAccess: true, firewall: true },
 };
 
 const examined = (changed: HostChange = {}, rest: Partial<Examined> = {}): Examined => ({
