@@ -73,14 +73,19 @@ export class DockerListing {
 
 const PROXY = "caddy reverse-proxy --from :80 --to host.docker.internal:PORT --header-up X-Forwarded-Proto:https";
 
+/** `up` alone keeps an existing network, whatever its driver in the file, or recreates it and loses the names of services. */
+const RECREATE = ", then run `docker compose down` and `docker compose up -d`";
+
 /** Compose refuses `networks` beside a `network_mode`. `owner`: the container whose namespace it uses. */
 function whyElsewhere({ HostConfig, Labels }: Listed, owner: Listed | undefined): string {
   if (owner !== undefined) return `it uses the network of container ${nameOf(owner)}: move the labels there`;
   const mode = HostConfig?.NetworkMode ?? "";
+  const isOfCompose = COMPOSE_LABELS.every((key) => Labels?.[key]);
+  const apply = isOfCompose ? RECREATE : "";
   const replace = "replace its network_mode with a network that has `driver: weft`";
   if (mode === "host" && Labels?.[DOMAIN_LABEL])
-    return `it uses the host's network: ${replace}, or move ${DOMAIN_LABEL}, without port=, to a second container on such a network, with the image caddy, \`extra_hosts: ["host.docker.internal:host-gateway"]\` and the command \`${PROXY}\``;
-  if (mode === "host") return `it uses the host's network: ${replace}`;
-  const isByMode = ["bridge", "none"].includes(mode) && COMPOSE_LABELS.every((key) => Labels?.[key]);
-  return `it isn't on a Weft network: ${isByMode ? replace : "set `driver: weft` for one of its networks"}`;
+    return `it uses the host's network: ${replace}, or move ${DOMAIN_LABEL}, without port=, to a second container on such a network, with the image caddy, \`extra_hosts: ["host.docker.internal:host-gateway"]\` and the command \`${PROXY}\`${apply}`;
+  if (mode === "host") return `it uses the host's network: ${replace}${apply}`;
+  const isByMode = ["bridge", "none"].includes(mode) && isOfCompose;
+  return `it isn't on a Weft network: ${isByMode ? replace : "set `driver: weft` for one of its networks"}${apply}`;
 }
