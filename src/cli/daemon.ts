@@ -87,7 +87,7 @@ export function register(program: Command, host: CliRun): void {
     .option("--vxlan-port <port>", "UDP port for VXLAN (default: 4789)")
     .option("--metrics <host:port>", "serve Prometheus metrics at http://HOST:PORT/metrics")
     .option("--log-level <level>", "trace, debug, info, warn, error, fatal or silent (default: info)")
-    .option("--log-format <format>", "json or text (default: text on a terminal)")
+    .option("--log-format <format>", "json or text (default: text on a terminal and in the journal)")
     .option("--set <key=value>", "any other setting, such as datapath.spinUs=0; repeatable", collect)
     .option("--rootless", "run as an ordinary user, in namespaces that this user's other weft commands enter automatically")
     .option("--replace", "replace the running daemon, for an upgrade: stop it as soon as this one is ready to forward packets")

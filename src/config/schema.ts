@@ -146,7 +146,11 @@ export const schema = z.strictObject({
   log: z
     .strictObject({
       level: z.enum(["trace", "debug", "info", "warn", "error", "fatal", "silent"]).default("info").describe("minimum log level"),
-      format: z.enum(["json", "text"]).nullable().default(null).describe("text or json; null: text on a terminal, otherwise json"),
+      format: z
+        .enum(["json", "text"])
+        .nullable()
+        .default(null)
+        .describe("text or json; null: text on a terminal and in the journal, otherwise json"),
     })
     .prefault({}),
   datapath: z

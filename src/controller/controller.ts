@@ -496,8 +496,8 @@ export class CnmController {
   }
 
   /** Called once, before the first request. */
-  restore(): Promise<RestoreReport> {
-    return restore(this.#context);
+  restore(isAfterBoot = false): Promise<RestoreReport> {
+    return restore(this.#context, isAfterBoot);
   }
 
   /** Configures a deleted interface that the data path has recreated. Failures are logged. */

@@ -32,6 +32,7 @@ import { OpenNames } from "../policy/open-names.ts";
 import { native } from "../ports/native.ts";
 import type { Store } from "../store/store.ts";
 import { removeAbandoned, removeOldLogs } from "./abandoned.ts";
+import { noteBoot } from "./boot.ts";
 import { logTo, type Startup } from "./startup.ts";
 import type { HostUnderlay } from "./underlay.ts";
 
@@ -88,7 +89,7 @@ export async function startController({ config, log, teardown }: Startup, subsys
   datapath.onRefused((refused) => controller.limits.noteRefused(refused));
   datapath.onInterfaceRecreated((port) => void controller.interfaceRecreated(port));
   teardown.push("health checks", () => controller.endChecks());
-  await controller.restore();
+  await controller.restore(noteBoot(stateDir));
   const warn = (error: Error): void => log.warn({ err: error }, "cannot update the names in --egress and --ingress allowlists");
   // Separate from the others, because DNS servers may not answer.
   const checks = repeat(() => controller.limits.checkNames(), CLOSING_INTERVAL_MS, warn);

@@ -5,7 +5,7 @@
 // SIGTERM and SIGINT stop the API first, then remove the sandboxes of `run --rm`, and close the store. TAPs remain for the next daemon. If
 // a step of the start fails, the steps before it are undone in the same way. Steps that don't end are abandoned (teardown.ts). A second
 // signal exits immediately, without this cleanup. No state is lost, because it is in the store and interfaces are persistent.
-import { createLogger } from "../base/log.ts";
+import { createLogger, isJournalStream } from "../base/log.ts";
 import { type DaemonFlags, VERSION } from "../config/defaults.ts";
 import type { GvproxyFlags } from "../config/gvproxy.ts";
 import { loadConfig } from "../config/load.ts";
@@ -54,7 +54,12 @@ async function run(flags: DaemonFlags, manager: ServiceManager, addition?: Addit
   requireAddon();
   native().forbidCoreFiles(); // because keys may be added at any time
   const inherited = inheritedSockets(process.env, config);
-  const log = createLogger({ level: config.log.level, format: config.log.format ?? undefined, to: stderrSink() });
+  const log = createLogger({
+    level: config.log.level,
+    format: config.log.format ?? undefined,
+    isJournal: isJournalStream(process.env),
+    to: stderrSink(),
+  });
   captureWarnings(log);
   const signal = firstSignal(log);
   surviveHints(log);

@@ -45,7 +45,8 @@ export interface RestoreReport {
   readonly failures: readonly { readonly what: string; readonly error: Error }[];
 }
 
-export async function restore(context: Context): Promise<RestoreReport> {
+/** `isAfterBoot`: whether the host has booted since the last daemon, so that no namespace can be left. */
+export async function restore(context: Context, isAfterBoot: boolean): Promise<RestoreReport> {
   const { inputs, state } = context;
   const failures = new Failures();
   const deletedNamespaces = await deleteLeftoverNamespaces(context, failures);
@@ -87,7 +88,7 @@ export async function restore(context: Context): Promise<RestoreReport> {
     missing: missing.map(({ name }) => name),
     failures: failures.all,
   };
-  logReport(context, report);
+  logReport(context, report, isAfterBoot);
   for (const text of [...state.setAside.warnings, ...keyWarnings(context)]) context.log("warn", text);
   return report;
 }
@@ -225,11 +226,14 @@ async function configureSandbox(
   throwFirstFailure(configured);
 }
 
-function logReport({ log, state }: Pick<Context, "log" | "state">, report: RestoreReport): void {
+function logReport({ log, state }: Pick<Context, "log" | "state">, report: RestoreReport, isAfterBoot: boolean): void {
   const { networks, sandboxes, endpoints } = report;
   log("info", "restored from the store", { networks, sandboxes, endpoints });
   for (const path of report.deletedNamespaces) log("info", "deleted a namespace that belongs to no sandbox", { path });
-  for (const name of report.recreated) log("warn", "the namespace of a sandbox was missing: created it again, empty", { sandbox: name });
+  for (const sandbox of report.recreated) {
+    if (isAfterBoot) log("info", "created the namespace of a sandbox again after the boot", { sandbox });
+    else log("warn", "the namespace of a sandbox was missing: created it again, empty", { sandbox });
+  }
   for (const name of report.missing) {
     const sandbox = state.sandboxByName(name);
     // Its engine decides whether to restart the container.
