@@ -192,8 +192,6 @@ export async function makeDeb(tarball, architecture, node, output = OUTPUT, comp
 
   write(join(root, "DEBIAN/control"), control(architecture, Math.ceil(sizeOf(root) / 1024), depends(join(installed, "build"))));
   write(join(root, "DEBIAN/conffiles"), "/etc/weft/weft.json\n");
-  const programs = ["/usr/bin/dockerd", "/usr/sbin/dockerd"];
-  write(join(root, "DEBIAN/triggers"), programs.map((path) => `interest-noawait ${path}\n`).join(""));
   for (const name of readdirSync(join(PACKAGING, "debian"))) {
     copyFileSync(join(PACKAGING, "debian", name), join(root, "DEBIAN", name));
     chmodSync(join(root, "DEBIAN", name), 0o755);

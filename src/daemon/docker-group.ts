@@ -12,7 +12,7 @@ import type { Logger } from "../base/log.ts";
 import { paced, type Repeated, repeat } from "../base/repeat.ts";
 import { IS_ROOTLESS } from "../base/rootless.ts";
 import type { Config } from "../config/load.ts";
-import { DockerApi, isDockerRunning } from "../docker/api.ts";
+import { DockerApi } from "../docker/api.ts";
 
 const GROUP = "docker";
 const MEMORY_FILE = "docker-group";
@@ -121,7 +121,14 @@ export async function followDockerGroup(config: Config, log: Logger): Promise<Re
   };
   let group: DockerGroup;
   try {
-    group = new DockerGroup({ config, log, groups: hostGroups, isDockerRunning, askDocker, nowMs: () => systemClock.monotonicMs() });
+    group = new DockerGroup({
+      config,
+      log,
+      groups: hostGroups,
+      isDockerRunning: () => api.isDockerRunning,
+      askDocker,
+      nowMs: () => systemClock.monotonicMs(),
+    });
     if (!group.apply()) await group.review();
   } catch (error) {
     failed(error as Error);

@@ -5,12 +5,13 @@ import type { Config } from "../config/load.ts";
 import type { ContainerRights } from "../controller/state/rights.ts";
 import { DockerCapabilities } from "../docker/capabilities.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
+import { dockerdPid } from "../netns/dockerd.ts";
 import { findNetAdmins } from "../netns/net-admins.ts";
 import { native } from "../ports/native.ts";
 
 /** `kubernetes` undefined: this host isn't a Kubernetes node. */
 export function containerRights(config: Config, kubernetes: Pick<KubernetesNode, "netAdminRisk"> | undefined): ContainerRights {
-  const docker = new DockerCapabilities();
+  const docker = new DockerCapabilities(() => dockerdPid(config.docker.api));
   return {
     areTrusted: config.datapath.trustContainers,
     // podman and other CNI runtimes ask for interfaces before a container has its capabilities, and don't say which it will get.

@@ -1,5 +1,6 @@
 // The daemon as a systemd service: the sockets that systemd opens (sd_listen_fds(3)), the messages that it waits for, and the reason of a
 // failure, which `systemctl status` shows (sd_notify(3)). Without systemd, nothing here has an effect.
+import { closeSync } from "node:fs";
 import { resolve } from "node:path";
 import { ConfigError, DOCKER_PLUGIN } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
@@ -36,6 +37,11 @@ export function inheritedSockets(env: Environment, { socket, docker }: Pick<Conf
   for (let fd = FIRST_FD; fd < FIRST_FD + count; fd++) {
     const path = native().unixSocketPath(fd);
     const use = (["api", "docker"] as const).find((one) => served[one] === path);
+    if (use === undefined && path === DOCKER_PLUGIN) {
+      // The package opens it on every host. With another `docker.plugin`, the daemon creates that socket itself.
+      closeSync(fd);
+      continue;
+    }
     if (use === undefined) {
       throw new ConfigError(
         `systemd opened ${path ?? "a socket that isn't a Unix socket"}, but the setting \`socket\` is ${socket}, and \`docker.plugin\` is ${plugin}: ` +

@@ -1,21 +1,10 @@
 // Docker's own API, which has what Docker doesn't tell its drivers. podman has the same one.
-import { existsSync, readFileSync } from "node:fs";
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import { text } from "node:stream/consumers";
+import { isDockerRunning } from "../netns/dockerd.ts";
 
 const ANSWER_MS = 5000;
 const ACTION_MS = 20_000;
-
-const DOCKER_PID = "/run/docker.pid";
-
-/** Docker is only asked while it is running: if systemd holds its socket, a request would start it. */
-export function isDockerRunning(): boolean {
-  try {
-    return existsSync(`/proc/${readFileSync(DOCKER_PID, "utf8").trim()}`);
-  } catch {
-    return false;
-  }
-}
 
 export interface DockerEvent {
   readonly Type?: string;
@@ -42,6 +31,11 @@ export class DockerApi {
   constructor(socketPath: string, name = "Docker") {
     this.name = name;
     this.#socketPath = socketPath;
+  }
+
+  /** Docker is only asked while it is running: if systemd holds its socket, a request would start it. */
+  get isDockerRunning(): boolean {
+    return isDockerRunning(this.#socketPath);
   }
 
   async get<T>(path: string): Promise<T> {

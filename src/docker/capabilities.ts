@@ -13,7 +13,6 @@ import { z } from "zod";
 import { shortId } from "../base/text.ts";
 import { givesNetAdmin } from "../net/capabilities.ts";
 
-const PID_FILE = "/run/docker.pid";
 /** dockerd opens it before it starts containers, and keeps it open. That shows its data root, however it was configured. */
 const ALWAYS_OPEN = "/volumes/metadata.db";
 const NETWORK_STORE = "network/files/local-kv.db";
@@ -33,13 +32,14 @@ interface Rights {
 }
 
 export class DockerCapabilities {
-  readonly #pidFile: string;
+  readonly #findDockerd: () => number | null;
   #root: string | null = null;
   /** By the containers' ids. They don't change after a container was created. */
   #rights: ReadonlyMap<string, Rights> = new Map();
 
-  constructor(pidFile = PID_FILE) {
-    this.#pidFile = pidFile;
+  /** `findDockerd` returns its pid. */
+  constructor(findDockerd: () => number | null) {
+    this.#findDockerd = findDockerd;
   }
 
   /** Returns why a program in the namespace may have NET_ADMIN. Null: none can. */
@@ -59,7 +59,7 @@ export class DockerCapabilities {
     const known = this.#root === null ? null : containerOf(this.#root, namespace);
     if (known !== null) return { root: this.#root!, id: known };
     // Docker may have been restarted, or have moved the record while the file was read.
-    const root = dataRoot(this.#pidFile);
+    const root = dataRoot(this.#findDockerd());
     this.#root = root;
     const id = containerOf(root, namespace);
     if (id === null) throw new Error(`${NETWORK_STORE} names no container for namespace ${namespace}`);
@@ -88,8 +88,9 @@ export class DockerCapabilities {
 }
 
 /** The path leads through dockerd's own root, because either daemon may have a mount namespace of its own. */
-function dataRoot(pidFile: string): string {
-  const daemon = `/proc/${Number(readFileSync(pidFile, "utf8"))}`;
+function dataRoot(pid: number | null): string {
+  if (pid === null) throw new Error("dockerd's process wasn't found");
+  const daemon = `/proc/${pid}`;
   const files = readdirSync(`${daemon}/fd`).map((fd) => orNull(() => readlinkSync(`${daemon}/fd/${fd}`)) ?? "");
   // During `docker cp`, it also opens files whose names a container has chosen.
   const [file, ...others] = new Set(files.filter((path) => path.endsWith(ALWAYS_OPEN)));

@@ -12,7 +12,7 @@ import { shortId } from "../base/text.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
 import { SERVICE_LABEL, wantsService } from "../controller/views/domain-labels.ts";
 import type { SandboxRecord } from "../records/records.ts";
-import { DockerApi, type DockerEvent, DockerRefusal, isDockerRunning } from "./api.ts";
+import { DockerApi, type DockerEvent, DockerRefusal } from "./api.ts";
 import type { HealthConfig } from "./early-health.ts";
 import type { StateAnswer } from "./engine-sleeper.ts";
 import { extraHosts } from "./extra-hosts.ts";
@@ -33,6 +33,8 @@ const PAUSE_FIRST_MS = 20;
 /** After about a minute, the container is given up until Docker's next request. */
 const PAUSE_LAST_MS = 30_000;
 const SETTLE_PAUSE_LAST_MS = 500;
+/** When the pauses have grown this long, Docker has had enough time to move an interface into a running container. */
+const UNSEEN_PAUSE_MS = 2000;
 const STOP_SIGNAL = "SIGTERM";
 const STATE_PAUSE_MS = 500;
 const LIST_PAUSE_MS = 500;
@@ -81,6 +83,8 @@ export class DockerContainers {
   readonly #awaited = new Set<string>();
   /** The endpoints of containers that couldn't have their names. */
   readonly #unnamed = new Set<string>();
+  /** The names of running containers in whose namespaces no interface was found, by their endpoints. */
+  readonly #unseen = new Map<string, string>();
   /** The sandboxes of containers, by Docker's ids. */
   readonly #sandboxes = new Map<string, string>();
   readonly #locks = new KeyedLocks();
@@ -119,7 +123,7 @@ export class DockerContainers {
     this.warnings = new DockerWarnings({ host, records, networkName: (id) => this.networkName(id) });
     this.lanRanges = new LanRanges({ host, ask: (path) => this.ask(path), networkName: (id) => this.networkName(id) });
     // Unknown ones were just started by Docker.
-    this.learn(isDockerRunning() ? records.joined : records.joined.filter((id) => records.endpoint(id)?.stopSignal === null));
+    this.learn(this.#api.isDockerRunning ? records.joined : records.joined.filter((id) => records.endpoint(id)?.stopSignal === null));
   }
 
   /** Call this when Docker has sent a request, which shows that it is running. From then on, changes to its containers are followed. */
@@ -129,7 +133,7 @@ export class DockerContainers {
 
   /** Call this every few seconds. Docker's events also matter while it sends no requests. */
   listen(): void {
-    if (this.#isFollowing || !isDockerRunning()) return;
+    if (this.#isFollowing || !this.#api.isDockerRunning) return;
     // A starting Docker accepts connections long before it answers.
     this.#api.get("/version").then(
       () => this.#follow(),
@@ -156,12 +160,22 @@ export class DockerContainers {
   }
 
   get isDockerRunning(): boolean {
-    return this.#isFollowing || isDockerRunning();
+    return this.#isFollowing || this.#api.isDockerRunning;
   }
 
   /** The name that users have for one of Docker's networks, or its id. */
   networkName(id: string): string {
     return this.#networkNames.get(id) ?? shortId(id);
+  }
+
+  /** Warns about containers whose namespaces are hidden from this daemon. */
+  unseenWarnings(): string[] {
+    for (const id of this.#unseen.keys()) if (!this.#options.records.endpoint(id)?.joined) this.#unseen.delete(id);
+    return Array.from(
+      new Set(this.#unseen.values()),
+      (name) =>
+        `container ${name} has its network namespace where Weft can't see it, so its name and labels have no effect, and policies block it: run Weft where it sees dockerd's process, set docker.api to dockerd's own socket, and restart the container`,
+    );
   }
 
   /** Call this from time to time. Retries to give containers their names, and to let them join services that didn't exist before. */
@@ -290,8 +304,10 @@ export class DockerContainers {
     const view = host.sandboxes.list().find(({ sandbox }) => isOfDocker(sandbox) && sandbox.namespacePath === endpoint?.joined);
     const network = records.network(endpoint?.networkId ?? "")?.network;
     if (view?.endpoints.some((one) => one.network.id === network && one.endpoint.guest?.isMoved === false)) {
+      if (answer.State?.Running && this.#pauseMs >= UNSEEN_PAUSE_MS) this.#unseen.set(id, bare(Name));
       throw new Error("Docker hasn't started it yet");
     }
+    this.#unseen.delete(id);
     // Otherwise the answer may have the old name.
     if (renames === this.#renames) this.#awaited.delete(id);
     if (endpoint === undefined || view === undefined || network === undefined) return; // it has left again

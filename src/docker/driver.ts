@@ -34,6 +34,8 @@ export interface DockerDriverOptions {
   readonly log: Logger;
   /** Called with the endpoint's id when a container has joined. */
   readonly joined: (endpointId: string) => void;
+  /** Returns the path under which this daemon finds a namespace that Docker names. Default: the same path. */
+  readonly locate?: (sandboxKey: string) => string;
 }
 
 export class DockerDriver {
@@ -73,8 +75,9 @@ export class DockerDriver {
     return { Interface: given === "" ? { MacAddress: mac } : {} };
   }
 
-  async join({ NetworkID: networkId, EndpointID: id, SandboxKey: namespacePath }: messages.Message<typeof messages.join>): Promise<object> {
-    const { host, records, networks, joined } = this.#options;
+  async join({ NetworkID: networkId, EndpointID: id, SandboxKey }: messages.Message<typeof messages.join>): Promise<object> {
+    const { host, records, networks, joined, locate } = this.#options;
+    const namespacePath = locate?.(SandboxKey) ?? SandboxKey;
     const [endpoint, network] = [records.endpoint(id), await networks.find(networkId)];
     if (endpoint === undefined) throw forbidden(`endpoint ${shortId(id)} was removed`);
     // Stored before the interface exists, so a crash leaves nothing unknown behind.

@@ -12,6 +12,7 @@ import { JsonServer, readMessage } from "../base/json-server.ts";
 import type { Logger } from "../base/log.ts";
 import { type Caused, paced, type Repeated, repeat } from "../base/repeat.ts";
 import { inWordsOf } from "../controller/views/engine-words.ts";
+import { namespaceOfDocker } from "../netns/dockerd.ts";
 import type { EngineNames } from "../records/engine-names.ts";
 import type { Store } from "../store/store.ts";
 import { DockerAddresses } from "./addresses.ts";
@@ -178,7 +179,11 @@ export class DockerPlugin {
     };
     // After a burst of more events than Weft keeps, the next search catches up.
     followNetworks().catch(failed);
-    const network: DockerDriver = new DockerDriver({ host, records, networks, log, joined: (endpoint) => containers.joined(endpoint) });
+    const network: DockerDriver = new DockerDriver({
+      ...{ host, records, networks, log },
+      joined: (endpoint) => containers.joined(endpoint),
+      locate: (key) => namespaceOfDocker(api, key),
+    });
     host.engines.holdNetworks(({ id }) => {
       const all = [...records.networks].flatMap(([other, { network, isRemoved }]) => (network === id && !isRemoved ? other : []));
       const leading = all.find((one) => !records.created.has(one));
@@ -196,6 +201,7 @@ export class DockerPlugin {
         ...containers.warnings.ofNetworks(),
         ...containers.lanRanges.warnings(),
         ...containers.listing.warnings(),
+        ...containers.unseenWarnings(),
         ...containers.sleeper.warnings(),
         ...containers.sleeper.successors.warnings(),
         ...shared.warnings.values(),

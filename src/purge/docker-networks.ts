@@ -3,14 +3,14 @@
 import { mkdirSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { JsonServer } from "../base/json-server.ts";
-import { DockerApi, isDockerRunning } from "../docker/api.ts";
+import { DockerApi } from "../docker/api.ts";
 import { CONSTANT_ANSWERS, CONTENT_TYPE } from "../docker/plugin.ts";
 import { CREATED_LABEL, type ListedNetwork } from "../docker/shared-networks.ts";
 
 /** `plugin`: the socket, which nobody serves. `say`: called for each network. Those that containers still use remain. */
 export async function removeDockerNetworks(plugin: string, socket: string, say: (line: string) => void): Promise<void> {
-  if (!isDockerRunning()) return;
   const api = new DockerApi(socket);
+  if (!api.isDockerRunning) return;
   const listed = await api.get<ListedNetwork[]>("/networks").catch(() => []);
   const own = listed.filter(({ Driver, Labels }) => Driver === basename(plugin, ".sock") && Labels?.[CREATED_LABEL] !== undefined);
   if (own.length === 0) return;

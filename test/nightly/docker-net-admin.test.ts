@@ -144,11 +144,12 @@ it("decides the same after a reboot, when Docker starts containers before its AP
 }, 180_000);
 
 it("gives a TAP to a container about which Docker's files say nothing, and says so", async () => {
-  await run("mv", "/run/docker.pid", "/run/other.pid");
+  const volumes = `${(await run("docker", "info", "--format", "{{.DockerRootDir}}")).trim()}/volumes`;
+  await run("mv", `${volumes}/metadata.db`, `${volumes}/other.db`);
   host.killWeft();
   await host.startWeft();
   await start("unknown");
   expect(await exposure("unknown")).toEqual(ONE_TAP);
   await isNamed("unknown");
-  expect(await whyNoFastPath("unknown")).toMatch(/^Weft can't tell from Docker's files whether it has NET_ADMIN \(ENOENT.*docker\.pid/);
+  expect(await whyNoFastPath("unknown")).toMatch(/^Weft can't tell from Docker's files whether it has NET_ADMIN \(dockerd's open files/);
 });

@@ -110,12 +110,8 @@ describe("the Debian package", () => {
     expect(await host.must("weft", "ps", "--format", "{{.Names}}")).toContain("server");
   });
 
-  it("serves Docker where there is one, without a setting", async () => {
+  it("serves Docker without a setting, wherever and whenever that is installed", async () => {
     const activate = ["curl", "-s", "--unix-socket", "/run/docker/plugins/weft.sock", "-d", "", "http://plugin/Plugin.Activate"];
-    expect((await host.run("systemctl", "is-active", "weft-docker.socket")).output).toBe("inactive");
-    // What systemd and dpkg look for.
-    await host.must("install", "-m", "755", "/bin/true", "/usr/local/bin/dockerd");
-    await host.must("systemctl", "restart", "weft.service");
     expect(await host.must(...activate)).toContain("NetworkDriver");
     await host.must("systemctl", "stop", "weft.service");
     expect(await host.must(...activate)).toContain("NetworkDriver");

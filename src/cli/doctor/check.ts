@@ -115,6 +115,8 @@ export interface HostAccess {
   sendProbe(address: string, port: number, datagram: Uint8Array): Promise<string | null>;
   /** Opens a TCP connection and closes it. Returns the errno's name if that fails; null: it is accepted. */
   connect(address: string, port: number): Promise<string | null>;
+  /** Reports whether a dockerd serves this socket, without starting one. */
+  isDockerRunning(socket: string): boolean;
   /** Sends an HTTP request to a Unix socket, and returns the JSON of its answer. */
   askSocket(socket: string, method: "GET" | "POST", path: string): Promise<unknown>;
   /** Rejects if nothing can be sent there. */

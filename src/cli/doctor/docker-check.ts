@@ -19,9 +19,8 @@ interface Container {
 
 export async function docker({ daemon, settings, host }: Examined): Promise<Finding[] | null> {
   // If systemd holds the socket of either, a request would start it.
-  const pid = host.read("/run/docker.pid")?.trim();
-  if (!pid || host.read(`/proc/${pid}/comm`) === null || daemon instanceof WeftError || !host.isRoot) return null;
   const { api, plugin } = settings.docker;
+  if (daemon instanceof WeftError || !host.isRoot || !host.isDockerRunning(api)) return null;
   const ask = <T>(path: string): Promise<T> => host.askSocket(api, "GET", path) as Promise<T>;
   const answers = await Promise.all([
     ask<{ Version: string }>("/version"),

@@ -12,6 +12,7 @@ import { socketExchange } from "../../dns/transport.ts";
 import { Nft } from "../../nat/nft.ts";
 import { shutPort } from "../../nat/shut-port.ts";
 import { isIpv6 } from "../../net/text.ts";
+import { isDockerRunning } from "../../netns/dockerd.ts";
 import { checkPrivileges, checkTun, probes, underlayMtu } from "../../netns/host.ts";
 import type { HostAccess, Space } from "./check.ts";
 
@@ -41,6 +42,7 @@ export const thisHost = (): HostAccess => ({
   askDns,
   sendProbe,
   connect,
+  isDockerRunning,
   askSocket,
   echo: (address, lengths, timeoutMs) => probes().echo(address, lengths, timeoutMs),
 });

@@ -12,6 +12,7 @@ const STORE = "network/files/local-kv.db";
 let root: string;
 let opened: number[];
 let docker: DockerCapabilities;
+let dockerdPid: number | null;
 
 function write(path: string, text: string): string {
   mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -23,7 +24,8 @@ beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-docker-`));
   opened = [openSync(write("volumes/metadata.db", ""), "r")];
   write(STORE, "");
-  docker = new DockerCapabilities(write("docker.pid", String(process.pid)));
+  dockerdPid = process.pid;
+  docker = new DockerCapabilities(() => dockerdPid);
 });
 afterEach(() => {
   for (const fd of opened) closeSync(fd);
@@ -80,7 +82,12 @@ it("doesn't take a user's text in the store for a sandbox", () => {
 });
 
 it.each<[string, () => unknown]>([
-  ["there is no pid file", () => rmSync(join(root, "docker.pid"))],
+  [
+    "dockerd isn't found",
+    () => {
+      dockerdPid = null;
+    },
+  ],
   ["dockerd has no such file open", () => closeSync(opened.pop()!)],
   ["it has two open", () => opened.push(openSync(write("copied/volumes/metadata.db", ""), "r"))],
   ["the store is missing", () => rmSync(join(root, STORE))],

@@ -126,7 +126,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   map: ["api"],
   api: ["controller", "cluster", "trust", "records", "datapath", "keys", "faults", "doors", "remote"],
   // What Docker asks of a driver, over the same controller as the API.
-  docker: ["controller", "records", "store", "nat"],
+  docker: ["controller", "records", "store", "netns", "nat"],
   // The same for the runtimes of CNI and for podman, which has Docker's API.
   cni: ["controller", "records", "dns", "netns", "docker"],
   // What gvproxy's users and their machines ask, over the same controller.

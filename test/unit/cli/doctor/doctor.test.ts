@@ -55,6 +55,7 @@ function host({ files, folders, ...changed }: HostChange = {}): HostAccess {
     askDns: async () => {},
     sendProbe: async () => null,
     connect: async () => null,
+    isDockerRunning: () => Boolean(texts["/run/docker.pid"]),
     askSocket: async () => ({}),
     echo: async (_, lengths) => echoed(lengths),
     ...changed,
@@ -154,7 +155,7 @@ describe("a healthy host", () => {
 });
 
 describe("the check of Docker", () => {
-  const RUNNING = { "/run/docker.pid": "9\n", "/proc/9/comm": "dockerd", "/proc/sys/kernel/osrelease": "6.1.0" };
+  const RUNNING = { "/run/docker.pid": "9\n", "/proc/sys/kernel/osrelease": "6.1.0" };
   const on = (name: string) => ({ Names: [`/other/${name}`, `/${name}`], NetworkSettings: { Networks: { shop: { NetworkID: "n1" } } } });
   const ANSWERS = {
     ...{ "/version": { Version: "28.5.2" }, "/networks": [{ Id: "n1", Driver: "weft" }] },

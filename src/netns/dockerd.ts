@@ -1,0 +1,118 @@
+// Finds dockerd's process, and the way to the namespaces of its containers.
+//
+// Its pid file may be anywhere: Ubuntu's snap has it in /run/snap.docker. Connecting to its socket wouldn't show it either, because systemd
+// may hold that, and would start Docker. So this looks for the dockerd that has the listening socket open.
+//
+// Docker mounts each container's namespace on a file. If dockerd has private mounts, as in the snap, others only see an empty file there,
+// and have to go through /proc/PID/root.
+import { existsSync, readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { systemClock } from "../base/clock.ts";
+
+const PID_FILE = "/run/docker.pid";
+/** A search reads a file of each process, so one that finds nothing isn't repeated at once. */
+const SEARCH_PAUSE_MS = 10_000;
+/** __SO_ACCEPTCON in the flags of /proc/net/unix. */
+const LISTENING = "00010000";
+
+function orNull<T>(read: () => T): T | null {
+  try {
+    return read();
+  } catch {
+    return null;
+  }
+}
+
+/** Resolves the links in the part of the path that exists. Below /proc/PID/root, a link such as /var/run would lead back to our root. */
+function withoutLinks(path: string): string {
+  return orNull(() => realpathSync(path)) ?? (dirname(path) === path ? path : join(withoutLinks(dirname(path)), basename(path)));
+}
+
+const fileId = (path: string): string => {
+  const { dev, ino, ctimeNs } = statSync(path, { bigint: true });
+  return `${dev} ${ino} ${ctimeNs}`;
+};
+
+/** Anybody can give a process this name, and bind this path in another mount namespace. So it must also be root, and see the same file. */
+function isDockerd(pid: number, socket: string): boolean {
+  const folder = `/proc/${pid}`;
+  const check = (): boolean =>
+    readFileSync(`${folder}/comm`, "utf8") === "dockerd\n" &&
+    /^Uid:\t0\t0\t/m.test(readFileSync(`${folder}/status`, "utf8")) &&
+    fileId(`${folder}/root${socket}`) === fileId(socket);
+  return orNull(check) === true;
+}
+
+function findListener(socket: string): number | null {
+  const rows = readFileSync("/proc/net/unix", "utf8").matchAll(new RegExp(`^\\S+ \\S+ \\S+ ${LISTENING} \\S+ \\S+ +(\\d+) (/.*)$`, "gm"));
+  const links = [...rows]
+    .filter(([, , path = ""]) => basename(path) === basename(socket) && withoutLinks(path) === socket)
+    .map(([, inode]) => `socket:[${inode}]`);
+  if (links.length === 0) return null;
+  const holds = (pid: number): boolean =>
+    (orNull(() => readdirSync(`/proc/${pid}/fd`)) ?? []).some((fd) =>
+      links.includes(orNull(() => readlinkSync(`/proc/${pid}/fd/${fd}`)) ?? ""),
+    );
+  const pids = readdirSync("/proc").map(Number).filter(Number.isInteger);
+  return pids.find((pid) => isDockerd(pid, socket) && holds(pid)) ?? null;
+}
+
+function pidInFile(): number | null {
+  const pid = Number(orNull(() => readFileSync(PID_FILE, "utf8")));
+  return pid > 0 && existsSync(`/proc/${pid}`) ? pid : null;
+}
+
+/** The last search for each socket. `file` changes when a new dockerd creates the socket. */
+const searches = new Map<string, { readonly file: string; readonly pid: number | null; readonly atMs: number }>();
+
+function listenerOn(socketPath: string, pauseMs: number): number | null {
+  const socket = withoutLinks(socketPath);
+  const file = orNull(() => fileId(socket));
+  if (file === null) return null;
+  const [last, atMs] = [searches.get(socket), systemClock.monotonicMs()];
+  if (last?.file === file && (last.pid === null ? atMs - last.atMs < pauseMs : isDockerd(last.pid, socket))) return last.pid;
+  const pid = orNull(() => findListener(socket));
+  searches.set(socket, { file, pid, atMs });
+  return pid;
+}
+
+/** Returns the pid of the dockerd with this API socket. If the socket is a proxy's, the usual pid file tells. Null: none was found. */
+export const dockerdPid = (socketPath: string): number | null => listenerOn(socketPath, 0) ?? pidInFile();
+
+/** Reports whether Docker can be asked without starting it. Cheap enough to call every few seconds. */
+export const isDockerRunning = (socketPath: string): boolean => (pidInFile() ?? listenerOn(socketPath, SEARCH_PAUSE_MS)) !== null;
+
+/** The tags of the mount that contains the path, such as "shared:1" (proc_pid_mountinfo(5)). */
+function propagationAt(mountinfo: string, path: string): readonly string[] {
+  const mounts = mountinfo.split("\n").map((line) => line.split(" - ")[0]!.split(" "));
+  const around = mounts.filter(([, , , , point]) => point === "/" || `${path}/`.startsWith(`${point}/`));
+  // Of several on the same folder, the last is on top.
+  return (
+    around
+      .sort((a, b) => a[4]!.length - b[4]!.length)
+      .at(-1)
+      ?.slice(6) ?? []
+  );
+}
+
+/** Reports whether mounts in the folder propagate from one mount namespace to another. The texts are their mountinfo files. */
+export function mountsPropagate(from: string, to: string, folder: string): boolean {
+  const group = propagationAt(from, folder)
+    .find((tag) => tag.startsWith("shared:"))
+    ?.split(":")[1];
+  return group !== undefined && propagationAt(to, folder).some((tag) => tag.endsWith(`:${group}`));
+}
+
+/**
+ * Returns where this process finds a namespace that dockerd has mounted on `path`, or is about to. That is `path` itself wherever possible,
+ * because it stays valid while dockerd restarts.
+ */
+export function namespaceOfDocker(socketPath: string, path: string): string {
+  const pid = dockerdPid(socketPath);
+  if (pid === null) return path;
+  const folder = withoutLinks(dirname(path));
+  const isHidden = (): boolean =>
+    readlinkSync(`/proc/${pid}/ns/mnt`) !== readlinkSync("/proc/self/ns/mnt") &&
+    !mountsPropagate(readFileSync(`/proc/${pid}/mountinfo`, "utf8"), readFileSync("/proc/self/mountinfo", "utf8"), folder);
+  return orNull(isHidden) ? join(`/proc/${pid}/root`, folder, basename(path)) : path;
+}
