@@ -1,5 +1,5 @@
 // weft daemon: passes its options on as settings, which have the same names as in the configuration file. src/config checks them.
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { type DaemonFlags, DEFAULT_CONFIG, hostsConfig } from "../config/defaults.ts";
 import { addCommand, collect } from "./command.ts";
 import { ReportedError, UsageError } from "./errors.ts";
@@ -18,6 +18,7 @@ interface Flags {
   readonly settings?: boolean;
   readonly replace?: boolean;
   readonly purge?: boolean;
+  readonly removal?: DaemonFlags["removal"];
   readonly yes?: boolean;
   readonly rootless?: boolean;
 }
@@ -69,6 +70,10 @@ export function register(program: Command, host: CliRun): void {
         session.reportWarnings(loaded.warnings);
         return session.print(describeSettings(loaded));
       }
+      if (flags.removal !== undefined) {
+        session.host.exitCode = await host.purgeDaemon({ ...daemon, removal: flags.removal }, (line) => session.print(`${line}\n`));
+        return;
+      }
       if (flags.purge) return purge(session, host, daemon, flags.yes);
       session.host.exitCode = await host.runDaemon(flags.replace ? { ...daemon, replace: true } : daemon);
     },
@@ -92,6 +97,7 @@ export function register(program: Command, host: CliRun): void {
     .option("--rootless", "run as an ordinary user, in namespaces that this user's other weft commands enter automatically")
     .option("--replace", "replace the running daemon, for an upgrade: stop it as soon as this one is ready to forward packets")
     .option("--purge", "remove all networks, sandboxes and state from this host, then exit; stop the daemon first")
+    .addOption(new Option("--removal <step>", "for the scripts of packages").choices(["check", "finish"]).hideHelp())
     .option("-y, --yes", "with --purge: don't ask for confirmation")
     .option("--settings", "list all settings with their effective values, then exit");
 }

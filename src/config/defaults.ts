@@ -29,6 +29,8 @@ export function readBuild(): Build {
 
 /** The command line of `weft daemon`. loadConfig interprets and checks the settings. */
 export interface DaemonFlags {
+  /** Instead of a purge, a step of the package's removal (purge/removal.ts). */
+  readonly removal?: "check" | "finish";
   readonly config?: string;
   readonly settings: Readonly<Record<string, unknown>>;
   /** Stops the daemon that uses the state directory, and replaces it. */

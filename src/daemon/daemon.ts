@@ -13,6 +13,7 @@ import { checkPrivileges } from "../netns/host.ts";
 import { native } from "../ports/native.ts";
 import { requireAddon } from "../ports/port.ts";
 import { purge } from "../purge/purge.ts";
+import { checkRemoval, finishRemoval } from "../purge/removal.ts";
 import { type Addition, bringUp } from "./bring-up.ts";
 import { dieOnBugs, firstSignal, surviveHints } from "./signals.ts";
 import { captureWarnings, stderrSink } from "./stderr.ts";
@@ -28,6 +29,8 @@ export async function purgeDaemon(flags: DaemonFlags, say: (line: string) => voi
   const { stateDir, socket, docker } = loadConfig(flags.config, flags.settings, process.env);
   checkPrivileges();
   requireAddon();
+  if (flags.removal === "check") return await checkRemoval({ stateDir, docker }, say);
+  if (flags.removal === "finish") return await finishRemoval({ stateDir, docker }, native(), say);
   return (await purge({ stateDir, socket, dockerSocket: docker.plugin, dockerApi: docker.api, native: native(), say })) ? 0 : 1;
 }
 

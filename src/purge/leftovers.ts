@@ -5,7 +5,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { LinkInfo } from "../ports/native.ts";
-import type { ProgramRecord } from "../records/records.ts";
+import { isDoor } from "../records/doors.ts";
+import type { ProgramRecord, SandboxRecord } from "../records/records.ts";
 import { readStack, type StoredStack } from "../records/stack.ts";
 import { CLUSTER_ROWS_PREFIX, CLUSTER_SELF_KEY, ENDPOINT_PREFIX, NETWORK_PREFIX, SANDBOX_PREFIX } from "../store/keys.ts";
 import { LMDB_OPTIONS, openLmdbStore, STORE_FILE } from "../store/lmdb.ts";
@@ -19,12 +20,18 @@ export interface ForeignStack {
   readonly interfaceNames: readonly string[];
 }
 
+export interface LeftSandbox extends StoredSandbox {
+  readonly name: string;
+  readonly isDoor: boolean;
+  readonly isContainer: boolean;
+}
+
 export interface Leftovers {
   /** Interfaces in the daemon's namespace: those of gateways, and those that no container engine has moved into its container. */
   readonly gateways: ReadonlySet<string>;
   /** Interfaces in users' namespaces. */
   readonly foreign: readonly ForeignStack[];
-  readonly sandboxes: readonly StoredSandbox[];
+  readonly sandboxes: readonly LeftSandbox[];
   /** What other hosts remember about this one, and how to make them forget it; null if it isn't in a cluster with others. */
   readonly membership: string | null;
   /** Why the store couldn't be read; null if it could, or if it doesn't exist. */
@@ -38,9 +45,10 @@ const GATEWAYS = /^\s*set bridges \{[^}]*elements = \{([^}]*)\}/m;
 
 type Loose = Readonly<Record<string, unknown>>;
 
-function stored({ id, namespacePath, program }: Loose): StoredSandbox {
+function stored({ id, name, namespacePath, program, labels, engine }: Loose): LeftSandbox {
   const { process = null, supervisor = null } = (program ?? {}) as Partial<ProgramRecord>;
-  return { id: String(id), namespacePath: String(namespacePath), process, supervisor };
+  const kind = { isDoor: isDoor({ labels: labels ?? {}, engine } as SandboxRecord), isContainer: engine !== undefined };
+  return { id: String(id), name: String(name), namespacePath: String(namespacePath), process, supervisor, ...kind };
 }
 
 /** `rules` is our nftables table as nft lists it. */

@@ -1,0 +1,77 @@
+// What the package does before it is removed. Unlike a purge, this keeps all state, so a later installation continues with it.
+//
+//   check, while the daemon runs ─> the package stops the daemon ─> finish
+//
+// Docker needs the driver even to remove a network, so that has to happen first. A daemon that isn't running can't help with that, and must
+// not block its own removal: the package then skips the check.
+import { basename } from "node:path";
+import { DOCKER_PLUGIN } from "../config/defaults.ts";
+import type { Config } from "../config/load.ts";
+import { DockerApi } from "../docker/api.ts";
+import { CREATED_LABEL, type ListedNetwork } from "../docker/shared-networks.ts";
+import { Programs } from "../netns/programs.ts";
+import type { Native } from "../ports/native.ts";
+import { findLeftovers } from "./leftovers.ts";
+import { endPrograms } from "./programs.ts";
+
+/** EX_TEMPFAIL of sysexits(3). The package only stops for this code, so that no other failure prevents a removal. */
+const EXIT_IN_USE = 75;
+const PROJECT_LABEL = "com.docker.compose.project";
+const NAMES_MAX = 10;
+
+type Settings = Pick<Config, "stateDir"> & { readonly docker: Pick<Config["docker"], "api" | "plugin"> };
+type Say = (line: string) => void;
+
+interface ListedContainer {
+  readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, unknown>> | null } | null;
+}
+
+/** Returns a line for each of Docker's networks that needs Weft. A purge removes those that Weft has created and no container uses. */
+async function networksInUse({ docker }: Settings): Promise<string[]> {
+  const api = new DockerApi(docker.api);
+  if (!api.isDockerRunning) return [];
+  const [networks, containers] = await Promise.all([
+    api.get<ListedNetwork[]>("/networks"),
+    api.get<ListedContainer[]>("/containers/json?all=1"),
+  ]);
+  const used = new Set(containers.flatMap(({ NetworkSettings }) => Object.keys(NetworkSettings?.Networks ?? {})));
+  const driver = basename(docker.plugin ?? DOCKER_PLUGIN, ".sock");
+  return networks
+    .filter(({ Driver, Name, Labels }) => Driver === driver && (Labels?.[CREATED_LABEL] === undefined || used.has(Name)))
+    .map((network) => `  ${network.Name}: ${remedyFor(network)}`)
+    .sort();
+}
+
+function remedyFor({ Name, Labels }: ListedNetwork): string {
+  const project = Labels?.[PROJECT_LABEL];
+  if (project !== undefined) return `run \`docker compose --project-name ${project} down\``;
+  return `remove its containers${Labels?.[CREATED_LABEL] === undefined ? `, and run \`docker network rm ${Name}\`` : ""}`;
+}
+
+/** Returns the exit code, which isn't 0 while Docker needs Weft. */
+export async function checkRemoval(settings: Settings, say: Say): Promise<number> {
+  const networks = await networksInUse(settings);
+  if (networks.length === 0) return 0;
+  say("weft: not removed, because these Docker networks use it, and Docker can't remove them without it:");
+  for (const line of networks) say(line);
+  say("To remove Weft anyway, first run `systemctl stop weft.service weft.socket weft-docker.socket`.");
+  return EXIT_IN_USE;
+}
+
+/** Stops the front door, which outlives a daemon, and names what has lost its network. */
+export async function finishRemoval(settings: Settings, native: Native, say: Say): Promise<number> {
+  const { sandboxes } = await findLeftovers(settings.stateDir, [], "");
+  const programs = new Programs(native, settings.stateDir);
+  const doors = sandboxes.filter(({ isDoor }) => isDoor);
+  if ((await endPrograms(programs, doors, [])).length > 0) say("weft: stopped the front door");
+  const names = sandboxes
+    .filter(({ isDoor, isContainer, process }) => !isDoor && (isContainer || (process !== null && programs.alive(process))))
+    .map(({ name }) => name)
+    .sort();
+  const shown = names.length > NAMES_MAX ? [...names.slice(0, NAMES_MAX), `and ${names.length - NAMES_MAX} more`] : names;
+  if (names.length > 0) say(`weft: these containers and programs have lost their Weft networks: ${shown.join(", ")}`);
+  const networks = await networksInUse(settings);
+  if (networks.length > 0) say("weft: these Docker networks still use Weft. To remove them, install Weft again, and then:");
+  for (const line of networks) say(line);
+  return 0;
+}
