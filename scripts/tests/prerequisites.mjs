@@ -64,7 +64,6 @@ const FIXED = [
   { use: /\bkubernetesPrograms\(/, name: "Kubernetes (Go)", seconds: 1200, make: kubernetesPrograms },
   { use: /\bconformancePrograms\(/, name: "Kubernetes' own tests (Go)", seconds: 600, make: conformancePrograms },
   { use: /\bflannel\(\)/, name: "flannel (Go)", seconds: 240, make: flannel },
-  { use: /\bstockSystem\(/, name: "stock Debian and Ubuntu", seconds: 240, make: () => support("stock-systems.ts", "stockSystems") },
   { use: /\breleaseOf\(/, name: "a release of the last commit", seconds: 600, make: () => support("release.ts", "releaseOf", ROOT) },
   { use: /\bstartArm64\(/, name: "Debian for arm64", seconds: 600, make: () => support("arm64-guest.ts", "arm64Disk") },
 ];
@@ -92,6 +91,15 @@ function partners(text, chosen) {
   });
 }
 
+/** See test/support/stock-systems.ts. @param {string} text @returns {Prerequisite[]} */
+function stockSystems(text) {
+  return [...text.matchAll(/\bstockSystem\("(\w+)"\)/g)].map(([, suite = ""]) => ({
+    name: `a stock system (${suite})`,
+    seconds: 60,
+    make: () => support("stock-systems.ts", "stockSystem", suite),
+  }));
+}
+
 /** Returns the first of each name. @param {readonly Prerequisite[]} all */
 const distinct = (all) => all.filter(({ name }, at) => all.findIndex((other) => other.name === name) === at);
 
@@ -105,7 +113,8 @@ export function prerequisitesOf(file, env) {
   const texts = [...sourcesOf(file)].flatMap(([path, text]) => (path.startsWith("test/") ? [text.replaceAll(/function \w+/g, "")] : []));
   const fixed = FIXED.filter(({ use }) => texts.some((text) => use.test(text)));
   const moby = env.WEFT_TEST_DOCKER === "moby" ? [MOBY] : [];
-  return distinct([...fixed, ...moby, ...texts.flatMap((text) => [...earlierVersions(text), ...partners(text, env.WEFT_PARTNERS)])]);
+  const named = texts.flatMap((text) => [...earlierVersions(text), ...partners(text, env.WEFT_PARTNERS), ...stockSystems(text)]);
+  return distinct([...fixed, ...moby, ...named]);
 }
 
 /**

@@ -1,50 +1,58 @@
-// Debian and Ubuntu as they are after their installation, with no package that Weft needs, as machines for SystemdHost. debootstrap makes them, and
-// build/stock keeps them; remove that folder to get newer ones.
-import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
-import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+// Debian and Ubuntu as they are after their installation, with no package that Weft needs, as root folders for SystemdHost. mmdebstrap
+// makes them, and build/stock keeps them under the hash of their recipe; remove that folder to get newer ones.
+import { createHash } from "node:crypto";
+import { join, resolve } from "node:path";
+import { makeOnce } from "../../scripts/make-once.mjs";
 import { debianPackages } from "../../scripts/setup.mjs";
 import { run } from "../../scripts/steps.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 
-const DEBIAN = { mirror: "http://deb.debian.org/debian", keys: "/usr/share/keyrings/debian-archive-keyring.gpg" };
-/** Debian has no package with Ubuntu's keys. This one is F6EC B376 2474 EDA9 D21B 7022 8719 20D1 991B C93C. */
-const UBUNTU = {
-  mirror: "http://archive.ubuntu.com/ubuntu",
-  keys: fileURLToPath(new URL("../fixtures/ubuntu-archive-2018.gpg", import.meta.url)),
-};
-export const STOCK = { bookworm: DEBIAN, trixie: DEBIAN, jammy: UBUNTU } as const;
-
-/** What installers add to the smallest system, and the programs of README.md's examples. */
-const PACKAGES = ["systemd-sysv", "dbus", "iproute2", "python3", "curl"];
-/** What apt may have to download for Weft. The machines have no network, so it is there already. */
-const WANTED = ["libnftables1", "libstdc++6", "libgcc-s1"];
-
-/** Makes all of them. */
-export async function stockSystems(): Promise<void> {
-  for (const suite of Object.keys(STOCK)) await stockSystem(suite as keyof typeof STOCK);
+interface Recipe {
+  readonly mirror: string;
+  /** Absolute, or below ROOT. */
+  readonly keys: string;
+  readonly installed: readonly string[];
+  /** Packages that wait in apt's cache with their dependencies, because the machines can't reach a mirror. */
+  readonly cached: readonly string[];
 }
 
-/** Returns the root folder. */
-export async function stockSystem(suite: keyof typeof STOCK): Promise<string> {
-  const folder = join(ROOT, "build/stock", suite);
-  if (existsSync(folder)) return folder;
-  await debianPackages({ debootstrap: "debootstrap", gpgv: "gpgv" });
-  const { mirror, keys } = STOCK[suite];
-  const made = `${folder}.${process.pid}`;
-  mkdirSync(made, { recursive: true });
-  try {
-    const options = ["--variant=minbase", `--include=${PACKAGES.join(",")}`, `--keyring=${keys}`, "--force-check-gpg"];
-    // debootstrap mounts file systems of this machine there, which must be gone before anything removes the folder.
-    const alone = ["unshare", "--mount", "--pid", "--fork", "--kill-child"];
-    await run([...alone, "debootstrap", ...options, suite, made, mirror]);
-    // This machine's apt knows how to reach the mirror, which may take a proxy.
-    const apt = ["apt-get", "-q", "-y", "-o", `Dir=${made}`, "-o", `Dir::State::status=${made}/var/lib/dpkg/status`];
-    await run([...apt, "-o", "APT::Sandbox::User=root", "update"]);
-    await run([...apt, "-o", "APT::Sandbox::User=root", "install", "--download-only", "--no-install-recommends", ...WANTED]);
-    renameSync(made, folder);
-  } finally {
-    rmSync(made, { recursive: true, force: true });
-  }
-  return folder;
+/** What installers add to the smallest system, and the programs of README.md's examples. */
+const BASE = ["systemd-sysv", "dbus", "iproute2", "python3", "curl"];
+const FOR_WEFT = ["libnftables1", "libstdc++6", "libgcc-s1"];
+/** What else a server has, for stock-machine.ts. */
+const SERVER = ["systemd-resolved", "libpam-systemd", "login", "sudo", "procps", "iputils-ping", "ca-certificates", "netbase"];
+export const DOCKER = ["docker.io", "docker-cli", "docker-compose"];
+/** What tests and pages may install there. */
+const OPTIONAL = [...DOCKER, "busybox-static", "dnsmasq-base", "nftables", "openssh-server", "passt", "podman", "ufw"];
+
+const DEBIAN = { mirror: "http://deb.debian.org/debian", keys: "/usr/share/keyrings/debian-archive-keyring.gpg" };
+/** Debian has no package with Ubuntu's keys. This one is F6EC B376 2474 EDA9 D21B 7022 8719 20D1 991B C93C. */
+const UBUNTU = { mirror: "http://archive.ubuntu.com/ubuntu", keys: "test/fixtures/ubuntu-archive-2018.gpg" };
+
+const STOCK = {
+  bookworm: { ...DEBIAN, installed: BASE, cached: FOR_WEFT },
+  trixie: { ...DEBIAN, installed: [...BASE, ...SERVER], cached: [...FOR_WEFT, ...OPTIONAL] },
+  jammy: { ...UBUNTU, installed: BASE, cached: FOR_WEFT },
+} as const satisfies Readonly<Record<string, Recipe>>;
+
+export type Suite = keyof typeof STOCK;
+
+async function make(folder: string, suite: Suite): Promise<void> {
+  await debianPackages({ mmdebstrap: "mmdebstrap", gpgv: "gpgv", "debian-archive-keyring": null });
+  const { mirror, keys, installed, cached } = STOCK[suite];
+  const download = `APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -q -y install --download-only --no-install-recommends ${cached.join(" ")}`;
+  await run([
+    // mmdebstrap mounts file systems of this machine there, which must be gone before anything removes the folder.
+    ...["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"],
+    ...["mmdebstrap", "--mode=root", "--variant=minbase", `--include=${installed.join(",")}`, "--skip=cleanup/apt,check/qemu"],
+    ...["--dpkgopt=force-unsafe-io", '--aptopt=Acquire::Languages "none"', '--aptopt=APT::Sandbox::User "root"'],
+    `--customize-hook=${download}`,
+    ...[suite, folder, `deb [signed-by=${resolve(ROOT, keys)}] ${mirror} ${suite} main`],
+  ]);
+}
+
+/** Returns the root folder. Name the suite in quotes, so that scripts/tests/prerequisites.mjs finds it. */
+export function stockSystem(suite: Suite): Promise<string> {
+  const key = createHash("sha256").update(JSON.stringify(STOCK[suite])).digest("hex").slice(0, 8);
+  return makeOnce(join(ROOT, "build/stock", `${suite}-${key}`), (made) => make(made, suite));
 }

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Boots systemd on a copy of this machine: namespaces of its own, and an overlay over its files, which keeps all changes in memory. `systemctl
 # reboot` boots again with these changes. The first argument is the name of new control groups; a folder with that name in /tmp is /share inside.
-# The second one is the folder to copy, which is / for this machine.
+# The second one is the folder to copy, which is / for this machine, or several layers with colons between them, the top one first.
 set -e
 name=$1 system=$2
 share=/tmp/$name
@@ -11,6 +11,13 @@ if [ "${3-}" = boot ]; then
   mount -t overlay overlay -o "lowerdir=$system,upperdir=$share/changes/upper,workdir=$share/changes/work" "$root"
   mkdir -p "$root/share"
   mount --bind "$share/files" "$root/share"
+  # Container engines can't keep their layers on an overlay.
+  if [ "$system" != / ]; then
+    for folder in docker containers; do
+      mkdir -p "$share/changes/$folder" "$root/var/lib/$folder"
+      mount --bind "$share/changes/$folder" "$root/var/lib/$folder"
+    done
+  fi
   mount -t proc proc "$root/proc"
   # systemd leaves alone what it can't write to. This protects everything outside the namespaces.
   mount --bind "$root/proc/sys" "$root/proc/sys"
@@ -42,6 +49,8 @@ if [ "${3-}" = boot ]; then
   pivot_root . outside
   umount -l /outside
   rmdir /outside
+  # systemd does this on a real machine, but not in a container.
+  [ "$system" = / ] || mount --make-rshared /
   # Debian 13's refuses older control groups unless its command line, which is the kernel's elsewhere, allows them.
   exec /lib/systemd/systemd --log-target=null --show-status=no SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1
 fi

@@ -23,15 +23,20 @@ export interface Outcome {
   readonly output: string;
 }
 
+/** Gives a host its interfaces, at each boot, while systemd starts. */
+export type Plug = (network: Host) => Promise<void>;
+
 let hosts = 0;
 
 export class SystemdHost {
   readonly #name = `weft-systemd-${process.pid}-${++hosts}`;
   readonly #folder = join("/tmp", this.#name);
   readonly #process: ChildProcess;
+  readonly #plug: Plug | undefined;
   #ended = false;
 
-  private constructor(files: string | undefined, system: string) {
+  private constructor(files: string | undefined, system: string, plug: Plug | undefined) {
+    this.#plug = plug;
     mkdirSync(this.#folder);
     if (files === undefined) mkdirSync(join(this.#folder, "files"));
     else symlinkSync(files, join(this.#folder, "files"));
@@ -43,10 +48,15 @@ export class SystemdHost {
   }
 
   /** `files`: a folder that becomes /share there; default: a new one. `system`: the root folder of another machine to copy. */
-  static async boot(files?: string, system = "/"): Promise<SystemdHost> {
-    const host = new SystemdHost(files, system);
-    await host.#booted(0);
-    await host.must("sh", "-c", WITHOUT_WEFT);
+  static async boot(files?: string, system = "/", plug?: Plug): Promise<SystemdHost> {
+    const host = new SystemdHost(files, system, plug);
+    try {
+      await host.#booted(0);
+      await host.must("sh", "-c", WITHOUT_WEFT);
+    } catch (error) {
+      await host.end();
+      throw error;
+    }
     return host;
   }
 
@@ -62,19 +72,13 @@ export class SystemdHost {
   }
 
   async #booted(before: number): Promise<void> {
-    await eventually(
-      "systemd has started everything",
-      async () => {
-        const init = this.#init();
-        if (init === 0 || init === before) return false;
-        const { output } = await this.run("systemctl", "is-system-running", "--wait");
-        return /running|degraded/.test(output);
-      },
-      BOOT_MS,
-    );
+    await eventually("systemd runs", () => ![0, before].includes(this.#init()), BOOT_MS);
+    await this.#plug?.(this.network);
+    const state = async (): Promise<string> => (await this.run("systemctl", "is-system-running", "--wait")).output;
+    await eventually("systemd has started everything", async () => /running|degraded/.test(await state()), BOOT_MS);
   }
 
-  /** Its network namespace. After each boot, it only has a loopback. */
+  /** Its network namespace. After each boot, it only has a loopback and what `plug` adds. */
   get network(): Host {
     return new Host(`/proc/${this.#init()}/ns/net`);
   }
@@ -85,12 +89,17 @@ export class SystemdHost {
     await this.#booted(before);
   }
 
+  /** Returns the command line that runs a program on the host, without the test's environment. */
+  argv(argv: readonly string[]): string[] {
+    const enter = ["nsenter", "-t", String(this.#init()), "-m", "-p", "-n", "-u", "-i", "-C", "-r", "-w", "--"];
+    return ["env", "-i", `PATH=${PATH}`, "DEBIAN_FRONTEND=noninteractive", ...enter, ...argv];
+  }
+
   /** Runs a program on the host. */
   run(...argv: readonly string[]): Promise<Outcome> {
-    const enter = ["-t", String(this.#init()), "-m", "-p", "-n", "-u", "-i", "-C", "-r", "-w", "--", ...argv];
-    const env = { PATH, DEBIAN_FRONTEND: "noninteractive" };
+    const [program, ...rest] = this.argv(argv);
     return new Promise((done) => {
-      execFile("nsenter", enter, { env, timeout: BOOT_MS }, (error, stdout, stderr) => {
+      execFile(program!, rest, { timeout: BOOT_MS }, (error, stdout, stderr) => {
         done({ code: error === null ? 0 : Number(error.code ?? -1), output: (stdout + stderr).trim() });
       });
     });

@@ -30,6 +30,12 @@ it("builds only the engine for a test of it, and installs only the programs that
   expect(needsOf(["test/unit/trust/authority.test.ts"]).packages).toEqual({ openssl: "openssl" });
 });
 
+it("makes only the stock systems that a test boots", () => {
+  const systems = (file: string): string[] => made(file).flatMap((name) => /^a stock system \((\w+)\)$/.exec(name)?.[1] ?? []);
+  expect(systems("test/nightly/stock-systems.test.ts")).toEqual(["bookworm", "trixie"]);
+  expect(systems("test/nightly/stock-ubuntu.test.ts")).toEqual(["jammy"]);
+});
+
 it("finds earlier versions and other programs behind the support files", () => {
   expect(made("test/nightly/faults-versions.test.ts")).toContain("Weft 9ff34374");
   expect(made("test/nightly/kubernetes-api.test.ts")).toContain("Kubernetes (Go)");

@@ -1,0 +1,26 @@
+// Stand-ins for the images of a registry, which stock machines can't reach. Each is Debian's busybox with a web server that answers "hello"
+// on the port of the real image.
+
+/** The port of each image. */
+const IMAGES: Readonly<Record<string, number>> = { busybox: 80, nginx: 80, postgres: 5432, redis: 6379, wiki: 3000 };
+
+const FILES = `set -e
+folder=$(mktemp -d)
+cd "$folder"
+mkdir bin etc tmp www
+chmod 755 .
+dpkg-deb --fsys-tarfile /var/cache/apt/archives/busybox-static_*.deb | tar -xO ./usr/bin/busybox > bin/busybox
+chmod +x bin/busybox
+for name in $(bin/busybox --list | grep -vx busybox); do ln -s busybox "bin/$name"; done
+echo hello > www/index.html
+# The first process of a container ignores SIGTERM unless it has a handler.
+printf '#!/bin/sh\\ntrap "exit 0" TERM\\nhttpd -f -h /www -p $1 &\\nwait\\n' > bin/serve
+chmod +x bin/serve`;
+
+/** Returns a script for root that gives the engine all images. */
+export function importImages(engine: "docker" | "podman"): string {
+  const imports = Object.entries(IMAGES).map(
+    ([name, port]) => `tar -c . | ${engine} import -c 'EXPOSE ${port}' -c 'CMD ["/bin/serve", "${port}"]' - docker.io/library/${name}`,
+  );
+  return [FILES, ...imports, 'rm -r "$folder"'].join("\n");
+}
