@@ -23,6 +23,20 @@ Description: Caddy ${CADDY.version} as Weft's reverse proxy
  that have a domain. It installs no systemd service and isn't in PATH.
 `;
 
+/** apt removes this package before Weft's. If that is going to refuse (packaging/debian/prerm), the domains must keep their Caddy. */
+const PRERM = `#!/bin/sh
+set -e
+
+[ "$1" = remove ] || exit 0
+case $(dpkg-query --show --showformat='\${db:Status-Want}' weft) in
+  deinstall | purge)
+    if [ -f /var/lib/weft/lock ] && ! flock --nonblock /var/lib/weft/lock true; then
+      /usr/bin/weft daemon --removal check >&2 || [ $? != 75 ]
+    fi
+    ;;
+esac
+`;
+
 /**
  * Returns the name of the package in `output`.
  * @param {"amd64" | "arm64"} architecture @param {string} caddy the folder of `caddyFor` @param {string} output
@@ -38,6 +52,7 @@ export async function makeCaddyDeb(architecture, caddy, output) {
   const introduction = "Caddy is licensed under the Apache License, Version 2.0. The program contains the following modules.";
   writeFileSync(join(documents, "copyright"), `${introduction}\n\n${readFileSync(join(caddy, "LICENSES"), "utf8")}`);
   writeFileSync(join(root, "DEBIAN/control"), control(architecture, Math.ceil(statSync(program).size / 1024)));
+  writeFileSync(join(root, "DEBIAN/prerm"), PRERM, { mode: 0o755 });
   await run(["chmod", "-R", "u=rwX,go=rX", root]);
   const name = `weft-caddy_${version}_${architecture}.deb`;
   await run(["dpkg-deb", "--root-owner-group", "-Zxz", "-z1", "--build", root, join(output, name)]);
