@@ -1,0 +1,55 @@
+// A process with dockerd's name listens on a socket, and has no pid file.
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, it } from "vitest";
+import { dockerdPid, namespaceOfDocker } from "../../../src/netns/dockerd.ts";
+
+let folder: string;
+let children: ChildProcess[];
+
+const path = (name: string): string => join(folder, name);
+
+async function listener(socket: string, { name = "dockerd", uid = 0, by = [] as readonly string[] } = {}): Promise<number> {
+  const program = `process.title = "${name}";
+    require("net").createServer().listen("${path(socket)}", () => { process.setuid(${uid}); console.log("ready"); });`;
+  const [command, ...argv] = [...by, process.execPath, "-e", program];
+  const child = spawn(command!, argv, { stdio: ["ignore", "pipe", "inherit"] });
+  children.push(child);
+  await once(child.stdout!, "data");
+  return child.pid!;
+}
+
+beforeEach(() => {
+  [folder, children] = [mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`)), []];
+  mkdirSync(path("run/netns"), { recursive: true });
+  // As /var/run.
+  symlinkSync(path("run"), path("link"));
+});
+afterEach(async () => {
+  await Promise.all(children.map((child) => child.kill() && once(child, "exit")));
+  rmSync(folder, { recursive: true });
+});
+
+it("finds each dockerd by its socket, also through a link", async () => {
+  const pids = [await listener("run/a.sock"), await listener("link/b.sock")];
+  expect([dockerdPid(path("link/a.sock")), dockerdPid(path("run/b.sock"))]).toEqual(pids);
+});
+
+it.each([{ name: "systemd" }, { uid: 65534 }])("doesn't take a listener with %j for dockerd", async (differences) => {
+  const pid = await listener("run/a.sock", differences);
+  expect(dockerdPid(path("run/a.sock"))).not.toBe(pid);
+});
+
+it("keeps Docker's path if dockerd has the same mounts", async () => {
+  await listener("run/a.sock");
+  expect(namespaceOfDocker(path("run/a.sock"), path("link/netns/one"))).toBe(path("link/netns/one"));
+});
+
+it("reaches a mount that only dockerd sees", async () => {
+  const mount = `mount -t tmpfs none ${path("run/netns")} && echo hidden > ${path("run/netns/one")} && exec "$@"`;
+  await listener("run/a.sock", { by: ["unshare", "--mount", "sh", "-c", mount, "sh"] });
+  expect(readFileSync(namespaceOfDocker(path("run/a.sock"), path("link/netns/one")), "utf8")).toBe("hidden\n");
+});
