@@ -12,7 +12,7 @@ import { JsonServer, readMessage } from "../base/json-server.ts";
 import type { Logger } from "../base/log.ts";
 import { type Caused, paced, type Repeated, repeat } from "../base/repeat.ts";
 import { inWordsOf } from "../controller/views/engine-words.ts";
-import { namespaceOfDocker } from "../netns/dockerd.ts";
+import { dockerdPid, namespaceOfDocker } from "../netns/dockerd.ts";
 import type { EngineNames } from "../records/engine-names.ts";
 import type { Store } from "../store/store.ts";
 import { DockerAddresses } from "./addresses.ts";
@@ -24,7 +24,7 @@ import * as messages from "./messages.ts";
 import { LEARN_MS } from "./names.ts";
 import { DockerNetworks } from "./networks.ts";
 import { DockerRecords } from "./records.ts";
-import { currentSettings } from "./settings.ts";
+import { type DockerSettings, settingsOf } from "./settings.ts";
 import { SharedNetworks } from "./shared-networks.ts";
 
 export interface DockerPluginOptions {
@@ -153,7 +153,7 @@ export class DockerPlugin {
   async serve(host: DockerHost, store: Store): Promise<void> {
     const { path, api, clusterPort, log, lookMs = LOOK_MS } = this.#options;
     const records = await DockerRecords.open(store);
-    const settings = currentSettings;
+    const settings = (): DockerSettings => settingsOf(dockerdPid(api));
     const networks = new DockerNetworks({ host, records, log, clusterPort, settings });
     const failed = (error: Error): void =>
       log.warn({ err: error }, "cannot check Docker's containers and networks: retrying within a minute");

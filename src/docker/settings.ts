@@ -34,9 +34,6 @@ const configFile = z.object({
   iptables: optional(z.boolean()),
 });
 
-/** The settings of the dockerd that has the usual pid file. */
-export const currentSettings = (): DockerSettings => settingsOf(Number(textOf("/run/docker.pid")) || null);
-
 /** Returns the defaults if dockerd's process is unknown. */
 export function settingsOf(pid: number | null): DockerSettings {
   const folder = `/proc/${pid}`;
