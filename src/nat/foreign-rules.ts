@@ -5,7 +5,7 @@
 // another host (forwarded-packet.ts). A firewall that opens only some ports to these counts as closed. ufw is also asked about each
 // published port (ufw-ports.ts). Nothing is changed here: the warning contains the command that opens the firewall, in the language of the
 // program that configured it.
-import type { Clock } from "../base/clock.ts";
+import { type Clock, systemTimers, type Timers } from "../base/clock.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { difference } from "./change-set.ts";
 import { baseChains, type Chain, follow, type List, linesOf } from "./forwarded-packet.ts";
@@ -22,6 +22,8 @@ type Checked = Pick<NatPlan, "networks" | "near"> & Partial<Pick<NatPlan, "publi
 const CHECK_PAUSE_MS = 500;
 /** A script may request the daemon's state all the time. */
 const FRESH_MS = 1000;
+/** Docker and firewalls load their rules in steps at each boot, and block traffic in between. Only what lasts this long is logged. */
+const LASTING_MS = 10_000;
 /** A warning contains the command for at most this many gateways. */
 const NAMED_MAX = 8;
 /** What blocks networks. The rules are read again only after the kernel's rules or the networks have changed. */
@@ -34,6 +36,7 @@ export class ForeignRules {
   readonly #nft: Pick<Nft, "generation" | "list">;
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #warn: (text: string) => void;
+  readonly #timers: Timers;
   /**
    * A gateway that is created with the first sandbox that needs it. It is included early, so that the firewall has to be opened only once.
    */
@@ -54,7 +57,9 @@ export class ForeignRules {
     clock: Pick<Clock, "monotonicMs">,
     warn: (text: string) => void,
     awaited: string | null = null,
+    timers: Timers = systemTimers,
   ) {
+    this.#timers = timers;
     this.#awaited = awaited;
     this.#nft = nft;
     this.#clock = clock;
@@ -100,7 +105,8 @@ export class ForeignRules {
     this.closedPorts = await closedByUfw(networks, publications, list).catch(failed);
     this.reasons = [...ofNetworks, ...this.closedPorts.map(({ warning }) => warning)];
     this.shut = shut;
-    for (const text of this.reasons) if (!before.includes(text)) this.#warn(text);
+    for (const text of this.reasons)
+      if (!before.includes(text)) this.#timers.after(LASTING_MS, () => this.reasons.includes(text) && this.#warn(text));
   }
 
   readonly #list: List = (what) => {

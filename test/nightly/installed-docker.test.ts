@@ -100,8 +100,7 @@ describe("the journal", () => {
     await host.system.reboot();
     expect(await host.must("weft ps --all")).toContain("job");
     await siteOpens();
-    // A starting Docker does block forwarded traffic for a moment.
-    expect((await warnings()).replace(/^WARN +another firewall blocks .*\n?/gm, "")).toBe("");
+    expect(await warnings()).toBe("");
   });
 
   it("has warnings with their priority", async () => {

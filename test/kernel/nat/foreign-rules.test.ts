@@ -2,6 +2,7 @@
 // commands that can be run here are run.
 import { spawnSync } from "node:child_process";
 import { expect, it } from "vitest";
+import type { Timers } from "../../../src/base/clock.ts";
 import { ForeignRules, foreignBlocks } from "../../../src/nat/foreign-rules.ts";
 import { parseFilter } from "../../../src/nat/iptables.ts";
 import { withLegacy } from "../../../src/nat/legacy-rules.ts";
@@ -209,4 +210,28 @@ it.each([
   );
   const named = expect.stringMatching(/port 8080\/tcp .* `ufw route allow out on br-a to any port 80 proto tcp`$/);
   expect(found.map(({ warning }) => warning)).toEqual(isNamed ? [named] : []);
+});
+
+it("logs a firewall only if it keeps blocking", async () => {
+  const [logged, due]: [string[], (() => void)[]] = [[], []];
+  let generation = 0;
+  const timers: Timers = {
+    after(_, run) {
+      due.push(run);
+      return () => {};
+    },
+  };
+  const rules = { generation: async () => ++generation, list: async (what: string) => nft(`list ${what}`) };
+  const watched = new ForeignRules(rules, { monotonicMs: () => 0 }, (text) => logged.push(text), null, timers);
+  const loggedAfter = async (...changes: string[]): Promise<number> => {
+    for (const change of changes) {
+      nft(change);
+      await watched.check({ networks: [network("br-a")] });
+    }
+    for (const run of due.splice(0)) run();
+    return logged.length;
+  };
+  const blocking = `table inet fw { chain f { ${drops} }; }`;
+  expect(await loggedAfter("flush ruleset", blocking, "flush ruleset")).toBe(0);
+  expect(await loggedAfter(blocking)).toBe(1);
 });
