@@ -1,6 +1,6 @@
 // The surroundings of stock machines (stock-machine.ts): the LAN 192.0.2.0/24, and its router, which leads nowhere. The router is also the
 // internet: it has the visitors, the DNS server, and the ACME authority pebble.
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { eventually } from "./daemon.ts";
@@ -29,6 +29,7 @@ export class StockLan {
     this.folder = mkdtempSync(join(tmpdir(), `${lab.prefix}-stock-`));
     lab.defer(() => rmSync(this.folder, { recursive: true }));
     mkdirSync(this.shared);
+    chmodSync(this.shared, 0o1777);
   }
 
   /** The lab removes the LAN and its machines. */

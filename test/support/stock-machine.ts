@@ -7,7 +7,7 @@
 //   await a.installWeft();
 //   await a.must("docker compose up -d");
 import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { debianPackage } from "./debian-package.ts";
 import { Background } from "./hosts.ts";
 import { caddyPackage } from "./installed-caddy.ts";
@@ -83,11 +83,9 @@ export class StockMachine {
     return this.system.must(...login(command));
   }
 
-  /** Starts a command line of the user that keeps running. It ends with the lab at the latest. */
+  /** Starts a command line of the user that keeps running. Signals don't reach it, but it ends with the machine. */
   background(command: string): Background {
-    const started = new Background(this.system.argv(login(command)));
-    this.lan.lab.defer(() => started.end());
-    return started;
+    return new Background(this.system.argv(login(command)));
   }
 
   /** Writes a file as the user. A relative path starts at the home folder. */
@@ -107,12 +105,12 @@ export class StockMachine {
     await this.system.must("sh", "-c", importImages("docker"));
   }
 
-  /** Puts the packages weft and weft-caddy into a folder below the user's home, and returns their paths there. */
+  /** Puts the packages weft and weft-caddy into a folder of the user, and returns their paths there. */
   async copyPackages(folder = "build/packages"): Promise<readonly [weft: string, caddy: string]> {
     const copy = async (file: string): Promise<string> => {
       const shared = `${this.address}-${basename(file)}`;
       copyFileSync(file, join(this.lan.shared, shared));
-      const path = join("/home", USER, folder, basename(file));
+      const path = resolve("/home", USER, folder, basename(file));
       await this.must(`mkdir -p ${dirname(path)} && ln -sf /share/${shared} ${path}`);
       return path;
     };

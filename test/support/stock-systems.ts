@@ -12,8 +12,11 @@ interface Recipe {
   /** Absolute, or below ROOT. */
   readonly keys: string;
   readonly installed: readonly string[];
-  /** Packages that wait in apt's cache with their dependencies, because the machines can't reach a mirror. */
-  readonly cached: readonly string[];
+  /**
+   * Packages that wait in apt's cache with their dependencies, because the machines can't reach a mirror. Each group is resolved by itself,
+   * because apt chooses between alternatives by what else it installs.
+   */
+  readonly cached: readonly (readonly string[])[];
 }
 
 /** What installers add to the smallest system, and the programs of README.md's examples. */
@@ -23,16 +26,16 @@ const FOR_WEFT = ["libnftables1", "libstdc++6", "libgcc-s1"];
 const SERVER = ["systemd-resolved", "libpam-systemd", "login", "sudo", "procps", "iputils-ping", "ca-certificates", "netbase"];
 export const DOCKER = ["docker.io", "docker-cli", "docker-compose"];
 /** What tests and pages may install there. */
-const OPTIONAL = [...DOCKER, "busybox-static", "dnsmasq-base", "nftables", "openssh-server", "passt", "podman", "ufw"];
+const OPTIONAL = [DOCKER, ["podman"], ["busybox-static", "dnsmasq-base", "nftables", "openssh-server", "passt", "ufw"]];
 
 const DEBIAN = { mirror: "http://deb.debian.org/debian", keys: "/usr/share/keyrings/debian-archive-keyring.gpg" };
 /** Debian has no package with Ubuntu's keys. This one is F6EC B376 2474 EDA9 D21B 7022 8719 20D1 991B C93C. */
 const UBUNTU = { mirror: "http://archive.ubuntu.com/ubuntu", keys: "test/fixtures/ubuntu-archive-2018.gpg" };
 
 const STOCK = {
-  bookworm: { ...DEBIAN, installed: BASE, cached: FOR_WEFT },
-  trixie: { ...DEBIAN, installed: [...BASE, ...SERVER], cached: [...FOR_WEFT, ...OPTIONAL] },
-  jammy: { ...UBUNTU, installed: BASE, cached: FOR_WEFT },
+  bookworm: { ...DEBIAN, installed: BASE, cached: [FOR_WEFT] },
+  trixie: { ...DEBIAN, installed: [...BASE, ...SERVER], cached: [FOR_WEFT, ...OPTIONAL] },
+  jammy: { ...UBUNTU, installed: BASE, cached: [FOR_WEFT] },
 } as const satisfies Readonly<Record<string, Recipe>>;
 
 export type Suite = keyof typeof STOCK;
@@ -40,13 +43,13 @@ export type Suite = keyof typeof STOCK;
 async function make(folder: string, suite: Suite): Promise<void> {
   await debianPackages({ mmdebstrap: "mmdebstrap", gpgv: "gpgv", "debian-archive-keyring": null });
   const { mirror, keys, installed, cached } = STOCK[suite];
-  const download = `APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -q -y install --download-only --no-install-recommends ${cached.join(" ")}`;
+  const download = "APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -q -y install --download-only --no-install-recommends";
   await run([
     // mmdebstrap mounts file systems of this machine there, which must be gone before anything removes the folder.
     ...["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"],
     ...["mmdebstrap", "--mode=root", "--variant=minbase", `--include=${installed.join(",")}`, "--skip=cleanup/apt,check/qemu"],
     ...["--dpkgopt=force-unsafe-io", '--aptopt=Acquire::Languages "none"', '--aptopt=APT::Sandbox::User "root"'],
-    `--customize-hook=${download}`,
+    ...cached.map((group) => `--customize-hook=${download} ${group.join(" ")}`),
     ...[suite, folder, `deb [signed-by=${resolve(ROOT, keys)}] ${mirror} ${suite} main`],
   ]);
 }

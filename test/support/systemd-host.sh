@@ -34,10 +34,12 @@ if [ "${3-}" = boot ]; then
   fi
   for folder in run tmp dev; do mount -t tmpfs tmpfs "$root/$folder"; done
   mkdir "$root"/dev/{pts,net,shm}
-  for device in null zero full random urandom tty net/tun; do
+  for device in null zero full random urandom tty; do
     touch "$root/dev/$device"
     mount --bind "/dev/$device" "$root/dev/$device"
   done
+  # udev gives it this mode, which rootless daemons need.
+  mknod -m 666 "$root/dev/net/tun" c 10 200
   mount -t devpts -o newinstance,ptmxmode=0666,mode=620 devpts "$root/dev/pts"
   ln -s pts/ptmx "$root/dev/ptmx"
   ln -s /proc/self/fd "$root/dev/fd"
