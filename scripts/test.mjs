@@ -129,7 +129,7 @@ async function chosenFiles() {
 
 /**
  * Makes prerequisites in the background. The returned function waits for that, and throws if it has failed.
- * @param {"downloads" | "builds"} kind @param {readonly string[]} files
+ * @param {import("./tests/prerequisites.mjs").Kind} kind @param {readonly string[]} files
  */
 function prepareAside(kind, files) {
   const made = run([process.execPath, "scripts/tests/prepare.mjs", kind, ...files]);
@@ -151,8 +151,15 @@ async function prepareChosen() {
 
 /** The same for all tests, with the lint. Downloads wait for the network, and most of the rest uses one CPU, so they overlap. */
 async function prepareAll() {
-  await setup({ packages: TEST_PACKAGES, privileged: true });
+  // Caddy's build would install Go itself, but only one process at a time can install packages.
+  await setup({ packages: { ...TEST_PACKAGES, ...(onPath("go") ? {} : { "golang-go": "go" }) }, privileged: true });
   const files = await chosenFiles();
+  const longBuilt = prepareAside("long builds", files);
+  await buildAndLint(files).finally(longBuilt);
+}
+
+/** @param {readonly string[]} files */
+async function buildAndLint(files) {
   const downloaded = prepareAside("downloads", files);
   await buildOnly(new Set(["proto"]));
   const linted = lintTypeScriptAside();

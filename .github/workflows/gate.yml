@@ -23,6 +23,11 @@ jobs:
         with:
           fetch-depth: 0 # tests build earlier releases
           persist-credentials: false
+      - name: Keep the package weft-caddy, which takes longest to build
+        uses: actions/cache@v4
+        with:
+          path: build/caddy-packages
+          key: caddy-${{ hashFiles('package.json', 'scripts/package-caddy.mjs', 'scripts/bill-of-materials.mjs', 'scripts/release/caddy.mjs') }}
       - uses: ./.github/actions/in-debian
         with:
           run: .ci/run

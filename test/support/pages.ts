@@ -29,6 +29,9 @@ export interface Step {
 export interface Block {
   /** The heading above it, without "#". */
   readonly section: string;
+  readonly language: string;
+  readonly text: string;
+  /** None for a file or a drawing. */
   readonly steps: readonly Step[];
 }
 
@@ -54,6 +57,24 @@ const lines = (text: string): Step[] =>
     return command === "" ? [] : [{ host: "a", command, shown: null }];
   });
 
+/** Returns all code blocks of the page at `path`. */
+export function codeOf(path: string): Block[] {
+  const blocks: Block[] = [];
+  let section = "";
+  for (const { index, groups } of readFileSync(join(ROOT, path), "utf8").matchAll(HEADING_OR_BLOCK)) {
+    const { heading, indent, language = "", text = "" } = groups!;
+    section = heading ?? section;
+    if (heading !== undefined) continue;
+    const isFile = WITHOUT_COMMANDS.has(language) && !/^ *[a-z]*\$ /m.test(text);
+    const steps = isFile ? [] : language === "console" && indent === "" ? typed(text, index + "```console\n".length) : lines(text);
+    blocks.push({ section, language, text, steps });
+  }
+  return blocks;
+}
+
+/** Reports whether the block is a file for Docker Compose. */
+export const isComposeFile = ({ language, text }: Block): boolean => language === "yaml" && /^services:/m.test(text);
+
 /** Returns the commands on the page at `path`, except for those that can't run. */
 export function blocksOf(path: string): Block[] {
   const notRun = new Set(NOT_RUN.filter(({ page }) => page === path).flatMap(({ commands }) => commands));
@@ -62,18 +83,16 @@ export function blocksOf(path: string): Block[] {
     missing.delete(command);
     return !notRun.has(command);
   };
-  const blocks: Block[] = [];
-  let section = "";
-  for (const { index, groups } of readFileSync(join(ROOT, path), "utf8").matchAll(HEADING_OR_BLOCK)) {
-    const { heading, indent, language = "", text = "" } = groups!;
-    section = heading ?? section;
-    if (heading !== undefined || (WITHOUT_COMMANDS.has(language) && !/^ *[a-z]*\$ /m.test(text))) continue;
-    const all = language === "console" && indent === "" ? typed(text, index + "```console\n".length) : lines(text);
-    const steps = all.filter(isRun);
-    if (steps.length > 0) blocks.push({ section, steps });
-  }
+  const blocks = codeOf(path).map((block) => ({ ...block, steps: block.steps.filter(isRun) }));
   expect([...missing], `these commands aren't on ${path}: take them out of pages-not-run.ts`).toEqual([]);
-  return blocks;
+  return blocks.filter(({ steps }) => steps.length > 0);
+}
+
+/** Returns the first section of a page in docs/ that has commands or a Compose file, or the section with this heading. */
+export function exampleOf(page: string, heading?: string): Block[] {
+  const blocks = codeOf(`docs/${page}`);
+  const wanted = heading ?? blocks.find((block) => block.steps.length > 0 || isComposeFile(block))?.section;
+  return blocks.filter(({ section }) => section === wanted);
 }
 
 const ID = /\b[0-9a-f]{12}\b/g;

@@ -1,4 +1,4 @@
-// When Weft has a chain in Docker's firewall, and what it accepts. e2e/docker.test.ts has the real programs.
+// When Weft has a chain in Docker's firewall, and what it accepts. e2e/journey.test.ts has the real programs.
 import { expect, it } from "vitest";
 import { chainRules } from "../../../src/nat/docker-chain.ts";
 import { parseFilter } from "../../../src/nat/iptables.ts";

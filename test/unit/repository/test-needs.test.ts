@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { sourcesOf } from "../../../scripts/tests/imports.mjs";
 import { needsOf } from "../../../scripts/tests/needs.mjs";
-import { prerequisitesOf } from "../../../scripts/tests/prerequisites.mjs";
+import { kindOf, prerequisitesOf } from "../../../scripts/tests/prerequisites.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 
 const made = (file: string, env: Record<string, string> = {}): string[] => prerequisitesOf(file, env).map(({ name }) => name);
@@ -34,6 +34,15 @@ it("makes only the stock systems that a test boots", () => {
   const systems = (file: string): string[] => made(file).flatMap((name) => /^a stock system \((\w+)\)$/.exec(name)?.[1] ?? []);
   expect(systems("test/nightly/stock-systems.test.ts")).toEqual(["bookworm", "trixie"]);
   expect(systems("test/nightly/stock-ubuntu.test.ts")).toEqual(["jammy"]);
+});
+
+it("builds the journey's Caddy beside the downloads, and needs no other archive than Debian's", () => {
+  expect(Object.fromEntries(prerequisitesOf("test/e2e/journey.test.ts", {}).map((one) => [one.name, kindOf(one)]))).toEqual({
+    "Weft's Debian package": "builds",
+    "the package weft-caddy (Go)": "long builds",
+    "a stock system (trixie)": "downloads",
+    "door (newest)": "downloads",
+  });
 });
 
 it("finds earlier versions and other programs behind the support files", () => {
