@@ -43,9 +43,6 @@ const KEYS = "a$ weft cluster keys new > pair.key\n";
 /** What sections of the pages assume. Weft has nothing else when such a section begins. */
 const ASSUMED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "docs/cli.md": { Output: "$ weft run -d --name web -- sleep 1000\n" },
-  "docs/configuration.md": {
-    "Settings of the daemon": "$ awk '/^```/ { shown = /json/; next } shown' /usr/share/doc/weft/docs/configuration.md > office.json\n",
-  },
   "docs/docker.md": { "Several hosts": CLUSTER, "Swarm services": SWARM },
   "docs/domains.md": {
     "Domains and HTTPS": `${CLUSTER}$ weft network create -d overlay --opt encrypted accounts

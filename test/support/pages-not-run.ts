@@ -65,11 +65,6 @@ export const NOT_RUN: readonly NotRun[] = [
     commands: ["ssh db-1 weft cluster token worker -q | weft cluster join --token-file - db-1"],
   },
   {
-    page: "docs/configuration.md",
-    reason: "the hosts have a daemon, and a second one would go on until it is stopped",
-    commands: ["weft daemon --config office.json --set datapath.spinUs=0"],
-  },
-  {
     page: "docs/desktops.md",
     reason: "test/e2e/forward.test.ts has a laptop, and a host with sshd",
     commands: [
