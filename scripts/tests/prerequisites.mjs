@@ -20,6 +20,7 @@ import { windowsPrograms } from "./windows.mjs";
  * @property {number} seconds roughly what it takes on two cores if nothing is cached
  * @property {() => Promise<unknown>} make
  * @property {boolean} [needsBuild] whether it is made of this checkout's build
+ * @property {boolean} [alone] whether the gate gives it a process of its own, because it takes minutes
  */
 
 /** Calls a function of test/support, which Node 20 can't import by itself. @param {string} file @param {string} name @param {string[]} values */
@@ -54,6 +55,7 @@ const FIXED = [
     use: /\bcaddy(Package|For)\(/,
     name: "the package weft-caddy (Go)",
     seconds: 240,
+    alone: true,
     make: () => support("installed-caddy.ts", "caddyPackage"),
   },
   { use: /\bcniTool\(/, name: "cnitool (Go)", seconds: 20, make: cniTool },
@@ -99,6 +101,14 @@ function stockSystems(text) {
     make: () => support("stock-systems.ts", "stockSystem", suite),
   }));
 }
+
+/**
+ * The gate makes the prerequisites of each kind in one process, beside its own build.
+ * @typedef {"downloads" | "builds" | "long builds"} Kind
+ */
+
+/** @param {Prerequisite} prerequisite @returns {Kind} */
+export const kindOf = ({ needsBuild, alone }) => (needsBuild ? "builds" : alone ? "long builds" : "downloads");
 
 /** Returns the first of each name. @param {readonly Prerequisite[]} all */
 const distinct = (all) => all.filter(({ name }, at) => all.findIndex((other) => other.name === name) === at);

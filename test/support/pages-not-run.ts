@@ -1,5 +1,6 @@
 // The commands of the documentation that no test runs (pages.ts), with the reason. Each is here in full, so that a new or changed one is
-// run until somebody lists it, and one that is on its page no longer has to go.
+// run until somebody lists it, and one that is on its page no longer has to go. At the end are the pages whose first example doesn't run on
+// a stock machine (first-examples.ts).
 
 interface NotRun {
   readonly page: string;
@@ -203,3 +204,17 @@ export const NOT_RUN: readonly NotRun[] = [
     commands: ["apt install ./weft*_0.3.0_amd64.deb"],
   },
 ];
+
+/** The pages of docs/ that have neither a command nor a Compose file. */
+export const WITHOUT_EXAMPLE: readonly string[] = [
+  ...["benchmarks.md", "compare.md", "datapath.md", "differences-from-docker.md", "fast-path.md", "glossary.md", "limits.md"],
+];
+
+/** Why a page's first example can't run on a stock machine, and which test runs it instead. */
+export const CANNOT_RUN: Readonly<Record<string, string>> = {
+  "api.md": "it downloads vitest from npm, and tests the reader's own shop: test/e2e/client-package.test.ts runs it",
+  "desktops.md": "it connects a laptop to the team's existing network: test/e2e/forward.test.ts has both",
+  "gvproxy.md": "its QEMU command is incomplete, and needs the reader's disk image: test/nightly/gvproxy.test.ts boots one",
+  "kubernetes.md": "it needs a Kubernetes cluster and a registry: test/nightly/kubernetes-cluster.test.ts has a cluster",
+  "nat.md": "its hosts are in two clouds and behind a home router: test/e2e/clouds.test.ts runs the page there",
+};
