@@ -46,6 +46,7 @@ const ASSUMED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "docs/docker.md": { "Several hosts": CLUSTER, "Swarm services": SWARM },
   "docs/domains.md": {
     "Domains and HTTPS": `${CLUSTER}$ weft network create -d overlay --opt encrypted accounts
+$ weft network create -d overlay shop
 $ openssl req -x509 -newkey rsa:2048 -nodes -subj /O=Example -addext 'subjectAltName=DNS:*.example.com' -out fullchain.pem -keyout privkey.pem
 $ (umask 077; echo sesame > anna.txt)
 $ weft service create --network accounts login

@@ -91,6 +91,11 @@ export const NOT_RUN: readonly NotRun[] = [
     ],
   },
   {
+    page: "docs/domains.md",
+    reason: "the hosts are a cluster: test/nightly/first-examples.test.ts has a single host",
+    commands: ["weft network create shop"],
+  },
+  {
     page: "docs/gvproxy.md",
     reason: "test/nightly/gvproxy.test.ts and gvproxy-cluster.test.ts start it with QEMU",
     commands: [
