@@ -118,6 +118,7 @@ import {
   attachedHere,
   doorSandboxes,
   doorService,
+  isClustersDoorInUse,
   isDoorInUse,
   isServedByLaptop,
   serviceNamed,
@@ -317,6 +318,7 @@ const FAULTS = { stations: placedStations, follow: settleFaults };
 const DOORS = {
   attach: ({ door }: Context, host: DoorHost): void => void Object.assign(door, { host }),
   isInUse: isDoorInUse,
+  isClustersInUse: isClustersDoorInUse,
   servicesWithDomains,
   serviceNamed,
   addressesOfService,

@@ -53,4 +53,4 @@ export function whyBridge(refusal: WeftError, freeSubnet: string | null): string
 
 /** For `weft status`. `why`: the result of `whyBridge`. */
 export const bridgeWarning = (name: string, why: string): string =>
-  `Docker's network ${name} is a bridge on this host instead of an overlay, so other hosts can't reach its containers, and a cluster can't give them domains: ${why}. To keep the bridge, set \`${DRIVER_OPTION}: bridge\` in its driver_opts`;
+  `Docker's network ${name} is a bridge on this host instead of an overlay, so other hosts can't reach its containers or answer for their domains: ${why}. To keep the bridge, set \`${DRIVER_OPTION}: bridge\` in its driver_opts`;

@@ -1,5 +1,5 @@
-// A host that had domains on its own networks before it entered the cluster keeps its own door, and so doesn't open the cluster's. It notes
-// that in a row, so that the other hosts can say why they refuse visitors.
+// A host that has domains on its own networks runs its own door, and so doesn't open the cluster's. It notes that in a row, so that the
+// other hosts can say why they refuse visitors.
 //
 //   certificate/apart/<id>   the names of the host's services with domains that aren't the cluster's
 import { isDeepStrictEqual } from "node:util";

@@ -57,16 +57,18 @@ export class Doors implements DoorHost {
     const { controller, cluster, whyUnavailable } = this.#options;
     const { reconciler } = this;
     if (whyUnavailable !== null) throw forbidden(whyUnavailable);
-    if (reconciler.isShared && !service.cluster) {
+    // Until the cluster has a door, a host can run its own for its own networks.
+    const isShared = reconciler.isShared && (service.cluster || controller.doors.isClustersInUse());
+    if (isShared && !service.cluster) {
       throw forbidden(
         `service ${service.name} exists only on this host, but the front door belongs to the cluster: use networks of the cluster, as created by \`weft network create -d overlay\``,
       );
     }
     if (service.cluster) cluster.doorRows.checkServing();
     await reconciler.lookForCaddy();
-    const lack = lackOfCaddy(reconciler.hosts());
+    const lack = lackOfCaddy(reconciler.hosts(isShared));
     if (lack !== null) throw forbidden(lack);
-    await controller.doors.checkService(reconciler.isShared, this.#options.config.door).catch((error: Error) => {
+    await controller.doors.checkService(isShared, this.#options.config.door).catch((error: Error) => {
       const isOfPackage = error instanceof WeftError && error.code === "ADDRESS_IN_USE" && existsSync(PACKAGE_SERVICE);
       throw isOfPackage ? new WeftError(error.code, `${error.message}. ${STOP_PACKAGE}`) : error;
     });

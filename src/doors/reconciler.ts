@@ -157,9 +157,9 @@ export class Reconciler {
     return cluster.self !== null && controller.doors.servicesWithDomains().every((service) => service.cluster);
   }
 
-  hosts(): DoorHostView[] {
+  hosts(isShared = this.isShared): DoorHostView[] {
     const { cluster, config } = this.#options;
-    const hosts = this.isShared ? clusterHosts(cluster.nodes(), this.caddy?.version) : [loneHost(config.nodeName, this.caddy?.version)];
+    const hosts = isShared ? clusterHosts(cluster.nodes(), this.caddy?.version) : [loneHost(config.nodeName, this.caddy?.version)];
     return hosts.map((host) => (host.isSelf ? { ...host, caddyError: this.#errors.get("caddy") } : host));
   }
 
@@ -281,14 +281,19 @@ export class Reconciler {
     this.tlsMembers.follow(doors.servicesWithDomains().map((service) => [service, membersOf(service)]));
   }
 
-  /** A host that founds a cluster keeps its certificates, and the authority that browsers already trust. */
+  /**
+   * A manager keeps its certificates, and the authority that browsers already trust, when its door becomes the cluster's or its own again.
+   * Both happen during the redeployment of a project on a bridge.
+   */
   async #shareRows(): Promise<void> {
     const { own, cluster, controller } = this.#options;
     const apart = controller.doors.servicesWithDomains().flatMap((service) => (service.cluster ? [] : service.name));
     if (cluster.self !== null && cluster.isConnected) await noteApart(cluster.doorRows, cluster.self.id, apart);
-    if (own.list(CERTIFICATE_PREFIX).size === 0 || !this.isShared || !cluster.doorRows.mayChange) return;
-    const shared = this.certificates();
-    await shared.commit(shared.adopt(new Certificates(own)));
+    const hasOwn = own.list(CERTIFICATE_PREFIX).size > 0;
+    if (hasOwn !== this.isShared || !cluster.doorRows.mayChange) return;
+    const [shared, local] = [new Certificates(cluster.doorRows), new Certificates(own)];
+    if (!hasOwn) return await local.commit(local.adopt(shared));
+    await shared.commit(shared.adopt(local));
     await own.replace(SECRET_PREFIX, new Map());
     await own.replace(CERTIFICATE_PREFIX, new Map());
   }

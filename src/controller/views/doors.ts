@@ -39,6 +39,12 @@ export function isDoorInUse(context: Records): boolean {
   return servicesWithDomains(context).length > 0 || (network !== undefined && isDoor(network)) || doorSandboxes(context).length > 0;
 }
 
+/** The same for the cluster's door. */
+export function isClustersDoorInUse(context: Records): boolean {
+  const network = context.state.networkByName(DOOR_NETWORK);
+  return servicesWithDomains(context).some(({ cluster }) => cluster) || (network !== undefined && isDoor(network) && network.cluster);
+}
+
 /** The doors that Weft has started on this host, the oldest first. */
 export const doorSandboxes = ({ state, pending }: Records): SandboxRecord[] =>
   [...state.sandboxes.values()]

@@ -1,0 +1,79 @@
+// One stock server with README.md's project becomes two. Each test continues where the last one ended.
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { Lab } from "../support/hosts.ts";
+import { codeOf, isComposeFile } from "../support/pages.ts";
+import { StockLan } from "../support/stock-lan.ts";
+import { StockMachine } from "../support/stock-machine.ts";
+
+vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
+
+const SOON = { timeout: 90_000, interval: 250 };
+const PROJECT = codeOf("README.md").find(isComposeFile)!.text;
+
+const lab = new Lab();
+let lan: StockLan;
+let a: StockMachine;
+let b: StockMachine;
+
+const siteOpens = (name: string): Promise<void> => expect.poll(() => lan.visit(`https://${name}.example.com/`), SOON).toBe("hello 200");
+const kindOf = async (host: StockMachine, project: string): Promise<string> => {
+  const [{ Driver, Options }] = JSON.parse(await host.must(`weft network inspect ${project}_default`));
+  return `${"encrypted" in Options ? "encrypted " : ""}${Driver}`;
+};
+
+/** The front door closes in between, as it does if the user takes a moment. */
+async function redeploy(host: StockMachine, project: string, between: () => Promise<unknown> = async () => {}): Promise<void> {
+  await host.must(`cd ${project} && docker compose down`);
+  await expect.poll(() => host.must("weft network ls"), SOON).not.toContain("doors");
+  await between();
+  await host.must(`cd ${project} && docker compose up -d`);
+}
+
+async function server(name: string, project: string): Promise<StockMachine> {
+  const host = await StockMachine.boot(lan, name);
+  await lan.point(`${project}.example.com`, host.address);
+  await host.installDocker();
+  await host.installWeft();
+  await host.write(`${project}/compose.yaml`, PROJECT.replace("shop.", `${project}.`));
+  return host;
+}
+
+beforeAll(async () => {
+  lan = await StockLan.start(lab);
+  a = await server("a", "shop");
+  b = await server("b", "blog");
+});
+afterAll(() => lab.dispose());
+
+it("keeps its site when it founds a cluster", async () => {
+  await a.must("cd shop && docker compose up -d");
+  await siteOpens("shop");
+  await b.must(/weft cluster join .*/.exec(await a.must("weft cluster init"))![0]);
+  await siteOpens("shop");
+});
+
+it("starts a worker's project with the same subnet, and serves its domain", async () => {
+  await b.must("cd blog && docker compose up -d");
+  await siteOpens("blog");
+  await redeploy(b, "blog");
+  await siteOpens("blog");
+  expect([await kindOf(b, "blog"), lan.orders]).toEqual(["bridge", 2]);
+});
+
+it("keeps the manager's site and its certificate when the worker has its subnet", async () => {
+  await redeploy(a, "shop");
+  await siteOpens("shop");
+  expect([await kindOf(a, "shop"), lan.orders]).toEqual(["bridge", 2]);
+  expect(await a.must("weft status")).toContain("network shop_default is a bridge on this host");
+});
+
+it("makes it an encrypted overlay with the subnet that the status advises", async () => {
+  const [, ipam] = /`(ipam: [^`]+)`/.exec((await a.must("weft status")).replaceAll(/\s+/g, " "))!;
+  await redeploy(a, "shop", async () => {
+    await b.must("cd blog && docker compose down");
+    await a.write("shop/compose.yaml", PROJECT.replace("driver: weft", `driver: weft, ${ipam}`));
+  });
+  await siteOpens("shop");
+  expect([await kindOf(a, "shop"), lan.orders]).toEqual(["encrypted overlay", 2]);
+  await expect.poll(() => a.must("weft status"), SOON).not.toMatch(/^warning/m);
+});
