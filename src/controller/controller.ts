@@ -67,6 +67,7 @@ import { programStarted, removeUnusedTransient, removeWhenEnded, whileHeld } fro
 import { renameSandbox, updateSandbox } from "./changes/sandboxes/update.ts";
 import { createService, removeUserService, updateService } from "./changes/services/change.ts";
 import { checkDoorService, closeDoorService, openDoorService } from "./changes/services/door.ts";
+import { refuseLeftPorts } from "./changes/services/door-wait.ts";
 import { followReturnPaths } from "./changes/services/return-paths.ts";
 import { reviewLentPorts } from "./changes/sleep/lent-ports.ts";
 import {
@@ -335,6 +336,7 @@ const DOORS = {
   visitingWakers,
   whileHeld,
   checkService: checkDoorService,
+  refuseLeftPorts,
   openService: openDoorService,
   closeService: closeDoorService,
 };

@@ -281,6 +281,8 @@ export interface ServiceAddress {
 export interface DoorHost {
   /** Throws if no door could lead to this service. */
   check(service: ServiceRecord): Promise<void>;
+  /** Throws if the labels of a container on these networks can't have the door's ports yet. */
+  checkPorts?(networks: readonly NetworkRecord[]): Promise<void>;
   /** Resolves when doors have left the network, if no domain leads there. */
   release(network: NetworkRecord): Promise<void>;
   /** Runs `work`, whose steps this host's door doesn't follow before all are done. */

@@ -5,6 +5,7 @@
 // SIGTERM and SIGINT stop the API first, then remove the sandboxes of `run --rm`, and close the store. TAPs remain for the next daemon. If
 // a step of the start fails, the steps before it are undone in the same way. Steps that don't end are abandoned (teardown.ts). A second
 // signal exits immediately, without this cleanup. No state is lost, because it is in the store and interfaces are persistent.
+import { writeFileSync } from "node:fs";
 import { createLogger, isJournalStream } from "../base/log.ts";
 import { type DaemonFlags, VERSION } from "../config/defaults.ts";
 import type { GvproxyFlags } from "../config/gvproxy.ts";
@@ -56,6 +57,8 @@ async function run(flags: DaemonFlags, manager: ServiceManager, addition?: Addit
   const config = loadConfig(flags.config, flags.settings, process.env);
   requireAddon();
   native().forbidCoreFiles(); // because keys may be added at any time
+  // `ss` and `top` show this name, which is "node" or "MainThread" otherwise. process.title would replace the whole command line.
+  writeFileSync("/proc/self/comm", "weft");
   const inherited = inheritedSockets(process.env, config);
   const log = createLogger({
     level: config.log.level,

@@ -7,6 +7,8 @@ import { z } from "zod";
 import { someOf } from "../base/text.ts";
 import type { DoorRows } from "../cluster/door-rows.ts";
 import { CERTIFICATE_PREFIX } from "../cluster/rows.ts";
+import type { NetworkRecord } from "../records/records.ts";
+import { isMadeForDocker } from "../records/roles.ts";
 
 const APART = `${CERTIFICATE_PREFIX}apart/`;
 
@@ -21,10 +23,15 @@ export async function noteApart(rows: DoorRows, hostId: string, services: readon
 export const servicesApart = (rows: DoorRows, hostId: string): string[] =>
   z.array(z.string()).safeParse(rows.list(APART).get(APART + hostId)).data ?? [];
 
+const REDEPLOY =
+  "on a manager, `docker compose down` and `docker compose up -d` move a project to an overlay, unless its network has to be a bridge";
+
 /** `host`: null for this one. `networks`: those that the first service has to leave. */
-export function apartText(host: string | null, services: readonly string[], networks: readonly string[] = []): string {
+export function apartText(host: string | null, services: readonly string[], networks: readonly NetworkRecord[] = []): string {
   const reason = `${services.length === 1 ? "service" : "services"} ${someOf(services)} ${services.length === 1 ? "isn't" : "aren't"} cluster-wide`;
   if (host !== null) return `only host ${host} answers for domains, because its ${reason}: \`weft status\` there says how to change that`;
-  const left = networks.map((name) => ` --network-rm ${name}`).join("");
-  return `this host runs a separate front door, which other hosts don't forward to, because its ${reason}: move ${services.length === 1 ? "it" : "them"} to an overlay, as with \`weft service update --network-add OVERLAY${left} ${services[0]}\`, and connect the members to that`;
+  const separate = `this host runs a separate front door, which other hosts don't forward to, because its ${reason}`;
+  if (networks.some(isMadeForDocker)) return `${separate}: ${REDEPLOY}`;
+  const left = networks.map(({ name }) => ` --network-rm ${name}`).join("");
+  return `${separate}: move ${services.length === 1 ? "it" : "them"} to an overlay, as with \`weft service update --network-add OVERLAY${left} ${services[0]}\`, and connect the members to that`;
 }

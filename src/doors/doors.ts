@@ -74,6 +74,11 @@ export class Doors implements DoorHost {
     });
   }
 
+  checkPorts(networks: readonly NetworkRecord[]): Promise<void> {
+    const { controller, config } = this.#options;
+    return controller.doors.refuseLeftPorts(networks, config.door);
+  }
+
   async release(network: NetworkRecord): Promise<void> {
     const { controller, cluster } = this.#options;
     const { doors } = controller;
@@ -131,7 +136,7 @@ export class Doors implements DoorHost {
     if (cluster.self === null || cluster.nodes().length < 2) return null;
     const own = doors.servicesWithDomains().filter((service) => !service.cluster);
     if (own.length > 0) {
-      const networks = doors.addressesOfService(own[0]!.id).flatMap(({ network }) => (network.cluster ? [] : network.name));
+      const networks = doors.addressesOfService(own[0]!.id).flatMap(({ network }) => (network.cluster ? [] : network));
       return apartText(
         null,
         own.map(({ name }) => name),

@@ -53,3 +53,5 @@ export const CLUSTER_ROWS_PREFIX = "cluster/rows/";
 export const DOORS_PREFIX = "doors/";
 /** The ports of the front door that this host leaves to other programs. */
 export const LEFT_PORTS_KEY = "ports/left";
+/** The networks whose containers' domains wait for the front door's ports. */
+export const DOOR_WAIT_KEY = "ports/awaited";

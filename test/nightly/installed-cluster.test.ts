@@ -50,6 +50,7 @@ it("keeps its site when it founds a cluster", async () => {
   await siteOpens("shop");
   await b.must(/weft cluster join .*/.exec(await a.must("weft cluster init"))![0]);
   await siteOpens("shop");
+  await expect.poll(() => a.must("weft status"), SOON).toMatch(/separate front door.*`docker compose down`/s);
 });
 
 it("starts a worker's project with the same subnet, and serves its domain", async () => {

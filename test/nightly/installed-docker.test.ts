@@ -110,6 +110,22 @@ describe("the journal", () => {
   });
 });
 
+it("leaves its ports to a proxy that is redeployed, until the user hands them over", async () => {
+  const status = (): Promise<string> => host.must("weft status | tr -s '\\n ' ' '");
+  await host.must("cd shop && docker compose down");
+  await expect.poll(doors, SOON).toBe("0");
+  await host.write("proxy/compose.yaml", 'services: { proxy: { image: nginx, ports: ["80:80", "443:80"] } }');
+  await host.must("cd proxy && docker compose up -d && cd ../shop && docker compose up -d");
+  await expect.poll(status, SOON).toContain("address already in use");
+  await host.must("cd proxy && docker compose down");
+  await expect.poll(status, SOON).toContain("another program was using it");
+  await host.must("cd proxy && docker compose up -d && docker compose down");
+  await expect.poll(status, SOON).toContain("To take them now");
+  await follow(await status(), "shop");
+  await siteOpens();
+  expect(await host.must("sudo ss -Hlntp sport = :443")).toContain('(("weft",');
+});
+
 describe("a dockerd with private mounts and its pid file elsewhere", () => {
   const LIKE_THE_SNAP = `[Service]
 ExecStart=

@@ -15,6 +15,7 @@ import { featureState } from "../state/features.ts";
 const freeSinceOf = featureState(() => new Map<string, number>());
 
 const MINUTES = 5;
+export const LEFT_MS = MINUTES * 60_000;
 export const LEFT_REASON = `another program was using it, and Weft waits until it has been free for ${MINUTES} minutes`;
 
 const stored = z.object({ service: z.string(), ports: z.array(z.string()) });
@@ -35,7 +36,7 @@ export async function leftPorts(
     if (freed.includes(port)) freeSince.set(textOf(port), Math.min(freeSince.get(textOf(port)) ?? nowMs, nowMs));
     else freeSince.delete(textOf(port));
   }
-  const left = freed.filter((port) => nowMs - freeSince.get(textOf(port))! < MINUTES * 60_000);
+  const left = freed.filter((port) => nowMs - freeSince.get(textOf(port))! < LEFT_MS);
   const after = ports.filter((port) => taken.includes(port) || left.includes(port)).map(textOf);
   if (!isDeepStrictEqual(before, after)) {
     await store

@@ -8,6 +8,7 @@
 
 import { alreadyExists, forbidden, WeftError } from "../../../base/errors.ts";
 import { type Domain, domainSpec, domainText, isSamePlace, parseDomains } from "../../../net/domain.ts";
+import { hasDomains } from "../../../records/domains.ts";
 import { DOOR } from "../../../records/doors.ts";
 import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../../records/records.ts";
 import { type Context, labelWarning } from "../../state/context.ts";
@@ -87,6 +88,7 @@ async function lead(context: Context, sandbox: SandboxRecord, isNew: boolean): P
   if (name === DOOR) throw forbidden(`service ${DOOR} is the front door itself: name another service in the label ${SERVICE_LABEL}`);
   const networks = serviceNetworksOf(context, sandbox);
   const found = joined ?? serviceNamed(context, name);
+  if (sandbox.labels[DOMAIN_LABEL] && (found === null || !hasDomains(found))) await context.door.host?.checkPorts?.(networks);
   const join = async ({ id }: ServiceRecord): Promise<void> => {
     unclaimedSinceOf(context).delete(id);
     if (context.state.sandboxes.get(sandbox.id)?.service?.id !== id) await updateSandbox(context, sandbox.id, { service: id });

@@ -17,7 +17,7 @@ import { type Context, newId } from "../../state/context.ts";
 import { exclusive, networkLock, sandboxLock, shared } from "../../state/locks.ts";
 import type { AttachRequest } from "../../types.ts";
 import { refuseTakenName } from "../../views/sandboxes.ts";
-import { disconnect } from "../endpoints/connections.ts";
+import { disconnect, refreshMember } from "../endpoints/connections.ts";
 import { withHost } from "../endpoints/host.ts";
 import { otherHostsOf } from "../endpoints/meeting.ts";
 import { type ReservedEndpoint, releaseAddresses, reserveEndpoints, storeEndpoints } from "../endpoints/reserve.ts";
@@ -172,6 +172,7 @@ async function settleContainer(context: Context, endpoint: EndpointRecord): Prom
   const interfaceName = await nameInContainer(context, endpoint);
   if (interfaceName === null) return false;
   await context.locks.run([exclusive(sandboxLock({ id: sandboxId }))], () => noteMoved(context, id, interfaceName));
+  await refreshMember(context, sandboxId);
   return true;
 }
 

@@ -63,7 +63,7 @@ function behindOthers({ state }: Pick<Context, "state">, { id, container }: Sand
 }
 
 /** Declares the service of a sandbox again, because the sandbox's endpoints have changed. */
-async function refreshMember(context: Context, id: Id): Promise<void> {
+export async function refreshMember(context: Context, id: Id): Promise<void> {
   const sandbox = context.state.sandboxes.get(id);
   if (sandbox === undefined || sandbox.service === null) return;
   followMember(context, sandbox);

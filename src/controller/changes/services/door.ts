@@ -32,7 +32,7 @@ const portsAt = ({ addresses }: DoorBinding, hostPort: number, port: number, pro
     ...{ protocol, hostAddress, hostPort, port, count: 1 },
   }));
 
-const tcpPorts = (place: DoorBinding): PublishedPort[] => [
+export const tcpPorts = (place: DoorBinding): PublishedPort[] => [
   ...portsAt(place, place.httpPort, HTTP_PORT, "tcp"),
   ...portsAt(place, place.httpsPort, HTTPS_PORT, "tcp"),
 ];

@@ -1,14 +1,16 @@
 // The life of the services and domains that containers ask for with labels. test/nightly/docker-domains.test.ts has a real Docker and
 // a real door.
 import { beforeEach, describe, expect, it } from "vitest";
-import { forbidden } from "../../../../../src/base/errors.ts";
+import { addressInUse, forbidden } from "../../../../../src/base/errors.ts";
 import type { CnmController } from "../../../../../src/controller/controller.ts";
 import { wantsService } from "../../../../../src/controller/views/domain-labels.ts";
 import { domainSpec, parseDomains } from "../../../../../src/net/domain.ts";
 import { type Exposed, parseExposed, parsePortSpec } from "../../../../../src/net/port-spec.ts";
 import { bareAddress } from "../../../../../src/net/text.ts";
+import { USUAL_BINDING } from "../../../../../src/records/doors.ts";
 import { ControlledCluster } from "../../../../support/cluster-controllers.ts";
 import { type Bench, startController } from "../../../../support/controller.ts";
+import { MemoryNat } from "../../../../support/memory-nat.ts";
 
 const SHOP = "shop.example.com";
 const PASSWORD = { ann: `$2b$04$${"a".repeat(53)}` };
@@ -19,18 +21,24 @@ let nowMs: number;
 let reason: string | null;
 /** How many services had domains, each time that the door could look. */
 let seen: number[];
+/** Whether another program has all ports. */
+let isProxyUp: boolean;
 let count = 0;
 /** The ports of the next container's image. */
 let exposed: Exposed[];
 
 async function startDaemon(earlier: Partial<Pick<Bench, "store" | "namespaces">> = {}): Promise<void> {
-  bench = await startController({ ...earlier, options: { clock: { nowIso: () => new Date(nowMs).toISOString() } } });
+  const nat = new MemoryNat();
+  nat.reserve = async () => (isProxyUp ? Promise.reject(addressInUse("address already in use")) : undefined);
+  bench = await startController({ ...earlier, options: { nat, clock: { nowIso: () => new Date(nowMs).toISOString() } } });
   const { doors } = bench.controller;
   await bench.controller.restore();
   doors.attach({
     check: async () => {
       if (reason !== null) throw forbidden(reason);
+      if (isProxyUp) await doors.checkService(false);
     },
+    checkPorts: (networks) => doors.refuseLeftPorts(networks, USUAL_BINDING),
     release: async () => {},
     unchangedDuring: (work) => {
       seen.push(doors.servicesWithDomains().length);
@@ -76,9 +84,50 @@ async function pass(minutes: number): Promise<void> {
 }
 
 beforeEach(async () => {
-  [nowMs, reason, seen, exposed] = [0, null, [], []];
+  [nowMs, reason, seen, exposed, isProxyUp] = [0, null, [], [], false];
   await startDaemon();
   for (const name of ["shop", "back"]) await bench.controller.networks.create({ name });
+});
+
+describe("a domain that has found the door's ports in use", () => {
+  beforeEach(async () => {
+    isProxyUp = true;
+    await site("web");
+    isProxyUp = false;
+  });
+
+  it("waits until they have been free for five minutes, also after a restart", async () => {
+    await pass(4);
+    expect(bench.controller.warnings()).toEqual([expect.stringContaining("Weft waits until it has been free for 5 minutes")]);
+    isProxyUp = true;
+    await pass(2);
+    isProxyUp = false;
+    await startDaemon({ store: bench.store, namespaces: bench.namespaces });
+    await pass(4);
+    expect(await services()).toEqual([]);
+    await pass(2);
+    expect(await services()).toEqual([`web on shop: ${SHOP} > web`]);
+  });
+
+  it("gets them at once on a new network", async () => {
+    await end(bench.controller.sandboxes.inspect("web").sandbox.id);
+    await site("web", SHOP, {}, ["back"]);
+    expect(await services()).toEqual([`web on back: ${SHOP} > web`]);
+  });
+});
+
+it("lets a container serve as soon as it joins the network to which its service has moved", async () => {
+  const { containers, engines, sandboxes, services: all } = bench.controller;
+  const { namespacePath } = sandboxes.inspect(await site("web")).sandbox;
+  const states = async (): Promise<string[]> => (await all.inspect("web")).members.map(({ state }) => state);
+  await all.update("web", { networkAdd: [{ network: "back" }], networkRemove: ["shop"] });
+  expect(await states()).toEqual(["unhealthy"]);
+  const attach = { network: "back", ipv4: bareAddress(await engines.leaseAddress("back", "ipv4", null)) };
+  const hostName = await containers.attach({ engine: "docker", namespacePath, name: "web", attach });
+  const { endpoint } = sandboxes.inspect("web").endpoints.find(({ network }) => network.name === "back")!;
+  bench.namespaces.moveHostLink(hostName, namespacePath, "eth1", endpoint.mac!);
+  await containers.settle();
+  expect(await states()).toEqual(["serving"]);
 });
 
 describe("the labels for options", () => {
