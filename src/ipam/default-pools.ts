@@ -27,25 +27,29 @@ interface DefaultPool {
 
 const pool = (base: string, length: number): DefaultPool => ({ base: parsePrefix(base), length });
 
+const DOCKER_POOLS: readonly DefaultPool[] = [
+  pool("172.17.0.0/16", 16),
+  pool("172.18.0.0/16", 16),
+  pool("172.19.0.0/16", 16),
+  pool("172.20.0.0/14", 16),
+  pool("172.24.0.0/14", 16),
+  pool("172.28.0.0/14", 16),
+  pool("192.168.0.0/16", 20),
+];
+
 const IPV4_POOLS: Readonly<Record<AddressSpace, readonly DefaultPool[]>> = {
-  local: [
-    pool("10.56.0.0/14", 20),
-    pool("10.52.0.0/14", 20),
-    pool("172.16.128.0/17", 20),
-    pool("172.17.0.0/16", 16),
-    pool("172.18.0.0/16", 16),
-    pool("172.19.0.0/16", 16),
-    pool("172.20.0.0/14", 16),
-    pool("172.24.0.0/14", 16),
-    pool("172.28.0.0/14", 16),
-    pool("192.168.0.0/16", 20),
-  ],
+  local: [pool("10.56.0.0/14", 20), pool("10.52.0.0/14", 20), pool("172.16.128.0/17", 20), ...DOCKER_POOLS],
   global: [pool("10.60.0.0/14", 24), pool("10.0.0.0/8", 24)],
 };
 
+const isOf = (pools: readonly DefaultPool[], subnet: Prefix): boolean =>
+  pools.some(({ base, length }) => subnet.length === length && prefixesOverlap(base, subnet));
+
 /** Reports whether a network of this host could have got the subnet without `--subnet`, from Weft or from Docker. */
-export const isDefaultSubnet = (subnet: Prefix): boolean =>
-  IPV4_POOLS.local.some(({ base, length }) => subnet.length === length && prefixesOverlap(base, subnet));
+export const isDefaultSubnet = (subnet: Prefix): boolean => isOf(IPV4_POOLS.local, subnet);
+
+/** The same for Docker alone, with its default pools. */
+export const isDockersSubnet = (subnet: Prefix): boolean => isOf(DOCKER_POOLS, subnet);
 
 const ULA_SUBNET_LENGTH = 64;
 

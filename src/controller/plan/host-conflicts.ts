@@ -1,5 +1,6 @@
 // Compares the subnets of networks with the addresses and routes that the host itself needs. New networks avoid them.
 
+import { isDockersSubnet } from "../../ipam/default-pools.ts";
 import { NULL_IPAM } from "../../ipam/ipam.ts";
 import {
   type Diversion,
@@ -7,6 +8,7 @@ import {
   describeRoute,
   diversionOf,
   type HostNeeds,
+  type HostRoute,
   MAIN_TABLE,
   type ReservedPrefix,
   reservedPrefixes,
@@ -167,9 +169,27 @@ export function describeConflicts(records: Records, networks: readonly NetworkRe
   for (const { network, prefix } of hostSubnets(records, networks)) {
     const diversion = conflicts.has(network.id) ? null : diversionOf(prefix, { rules: needs.rules, routes: needs.elsewhere });
     if (diversion !== null) conflicts.set(network.id, describeDiversion(network, prefix, diversion));
+    const hidden = conflicts.has(network.id) ? undefined : routeHiddenByDocker(network, prefix, needs);
+    if (hidden === undefined) continue;
+    const chosen = `Docker chose the subnet ${formatPrefix(prefix)} for network ${network.name}`;
+    conflicts.set(network.id, `${chosen}, so this host can't reach that part of the route ${describeRoute(hidden)}: ${remedyFor(network)}`);
   }
   for (const [id, text] of hiddenSubnets(records, networks)) if (!conflicts.has(id)) conflicts.set(id, text);
   return conflicts;
+}
+
+/** Shorter prefixes stand for the whole internet, as the two halves of a VPN for all traffic do. */
+const SITE_LENGTH_MIN = 8;
+
+/** Docker's own choice ignores routes through a router. A subnet that the user has named may lie within one, as in Weft's own networks. */
+function routeHiddenByDocker(network: NetworkRecord, subnet: Prefix, { elsewhere }: HostNeeds): HostRoute | undefined {
+  if (!isMadeForDocker(network) || !isDockersSubnet(subnet)) return undefined;
+  return elsewhere.find(({ destination, kind, table }) => {
+    const prefix = tryParsePrefix(destination);
+    return (
+      kind === "unicast" && table === MAIN_TABLE && prefix !== null && prefix.length >= SITE_LENGTH_MIN && containsPrefix(prefix, subnet)
+    );
+  });
 }
 
 function describeDiversion(network: NetworkRecord, subnet: Prefix, { rule, route, isPart }: Diversion): string {
@@ -210,7 +230,8 @@ export async function hidesSubnet(
   return network.ipam.some(({ subnet }) => attached.overlapping(parsePrefix(subnet)) !== undefined);
 }
 
-function remedyFor({ options }: NetworkRecord): string {
+function remedyFor({ options, labels }: NetworkRecord): string {
+  if (isMadeForDocker({ labels })) return "recreate Docker's network with another subnet, which a Compose file sets in `ipam.config`";
   return options["com.docker.network.bridge.default_bridge"] === "true"
     ? "set another subnet with bridge.ipv4 or bridge.ipv6"
     : "remove the network and create it with another --subnet";

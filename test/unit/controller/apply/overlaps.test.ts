@@ -1,6 +1,7 @@
 // Networks whose subnets contain name servers or peers of the host.
 import { expect, it } from "vitest";
 import { schema } from "../../../../src/config/schema.ts";
+import { DOCKER_NETWORK_LABEL } from "../../../../src/records/roles.ts";
 import { type Bench, startController } from "../../../support/controller.ts";
 
 const SERVER = "10.56.0.53";
@@ -126,4 +127,17 @@ it("if all default subnets are taken, the message names what takes them and the 
   await controller.sandboxes.create({ name: "b", networks: [{ network: "far" }] });
   expect(controller.warnings().at(-1)).toContain("create it with a free subnet: `weft network create --subnet 10.9.0.0/24 weft_gwbridge`");
   await expect(controller.networks.create({ name: "web" })).rejects.toThrow(`taken by ${taken}; choose a free subnet with --subnet`);
+});
+
+it("warns if Docker's choice hides part of a route, but not of the user's choice or a VPN for everything", async () => {
+  const { controller, namespaces } = await start([]);
+  const route = { gateway: "192.0.2.254", interfaceIndex: 7, metric: null, table: 254, kind: "unicast", source: null, own: false };
+  namespaces.routing.routes = ["192.168.0.0/16", "128.0.0.0/1"].map((destination) => ({ ...route, destination }));
+  for (const [at, subnet] of ["192.168.80.0/20", "192.168.7.0/24", "172.18.0.0/16"].entries())
+    await controller.networks.create({ name: `n${at}`, ipam: [{ subnet }], labels: { [DOCKER_NETWORK_LABEL]: `${at}` } });
+  expect(controller.warnings()).toEqual([
+    expect.stringMatching(
+      /^Docker chose the subnet 192.168.80.0.20 for network n0, .* the route 192.168.0.0.16 via 192.0.2.254.*`ipam.config`$/,
+    ),
+  ]);
 });
