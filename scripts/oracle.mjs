@@ -27,6 +27,9 @@ import { OracleLab } from "./oracle/world.mjs";
 import { setup, TEST_PACKAGES } from "./setup.mjs";
 import { bold, report as explain, green, red, StepError, step } from "./steps.mjs";
 
+/** Weft's first pool, so that both sides choose the same subnets. */
+const SAME_POOL = ["--default-address-pool", "base=10.56.0.0/14,size=20"];
+
 const { values } = parseArgs({
   options: {
     engine: { type: "string" },
@@ -71,7 +74,7 @@ async function main() {
     const [dockerMachine, weftMachine] = /** @type {[Machine, Machine]} */ (lab.machines);
     const sides = { docker: new DockerSide(dockerMachine, engine(chosen)), weft: new WeftSide(weftMachine) };
     await step("namespaces", () => Promise.all(lab.machines.map((machine) => machine.start())).then(() => undefined));
-    const docker = await step("dockerd", () => sides.docker.start());
+    const docker = await step("dockerd", () => sides.docker.start(SAME_POOL));
     const weft = await step("weft daemon", () => sides.weft.start());
     for (const [name, area] of areas) {
       const pair = new Pair(sides, report, name);

@@ -31,7 +31,7 @@ beforeAll(async () => {
     "route add 10.0.0.0/8 dev vpn0",
     `route add ${SERVER} via 192.0.2.2`,
     "route add 10.60.0.0/16 dev eth0",
-    "route add blackhole 10.58.0.0/15",
+    "route add blackhole 10.59.0.0/16",
     "-6 route add unreachable fc00::/7",
     // Routes and rules as Tailscale sets them.
     "rule add priority 5270 lookup 52",
@@ -56,7 +56,7 @@ afterAll(() => lab.dispose());
 
 test("the host keeps its name server, and the network bridge is where routes lead nowhere else", async () => {
   const [{ IPAM }] = await daemon.json("network", "inspect", "bridge");
-  expect(IPAM.Config.map(({ Subnet }: { Subnet: string }) => Subnet)).toEqual(["10.58.0.0/20", expect.stringMatching(/^fd/)]);
+  expect(IPAM.Config.map(({ Subnet }: { Subnet: string }) => Subnet)).toEqual(["10.59.0.0/20", expect.stringMatching(/^fd/)]);
   expect(await host.reaches(SERVER)).toBe(true);
   expect(JSON.parse(await daemon.must("status", "--format", "json")).Warnings).toEqual([]);
 });

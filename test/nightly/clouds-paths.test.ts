@@ -79,7 +79,7 @@ it.each([
 
 it("connects a plain network within each private network, and not between them", async () => {
   const members = ["aws-1", "aws-2", "gcp-1", "gcp-2"].map(named);
-  const { stderr } = await members[0]!.daemon.cli(["network", "create", "-d", "overlay", "plain"]);
+  const { stderr } = await members[0]!.daemon.cli(["network", "create", "-d", "overlay", "--opt", "encrypted=false", "plain"]);
   expect(stderr).toMatch(/gcp-1.*encrypted/s);
   await inhabit("plain", ...members);
   const capture = await (await clouds.site("gcp")).capture();

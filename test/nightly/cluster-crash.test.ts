@@ -18,9 +18,9 @@ const [MANAGER, WORKER] = [0, 1];
 beforeAll(async () => {
   lab = new Lab();
   const env = (host: number) => ({ WEFT_NATIVE: path(ROOT, "test", "support", "fatal-store.cjs"), WEFT_TEST_FATE: fateOf(host) });
-  cluster = await clusterHosts(lab, 4, [], true, env);
+  cluster = await clusterHosts(lab, 4, [], env);
   await join(cluster);
-  await cluster.daemons[MANAGER]!.must("network", "create", "-d", "overlay", "calm");
+  await cluster.daemons[MANAGER]!.must("network", "create", "-d", "overlay", "--subnet", "10.81.0.0/24", "calm");
   for (const host of [2, 3]) await cluster.daemons[host]!.must("sandbox", "create", "--network", "calm", `calm${host}`);
 });
 afterAll(async () => {
@@ -52,7 +52,7 @@ const PROMOTION: Change = {
 };
 
 const SERVICE: Change = {
-  command: ["service", "create", "--network", "calm,ip=10.0.0.200", "new"],
+  command: ["service", "create", "--network", "calm,ip=10.81.0.200", "new"],
   undo: ["service", "rm", "new"],
   isDone: async (daemon) => (await daemon.json("service", "ls")).some(({ Name }: { Name: string }) => Name === "new"),
 };

@@ -259,6 +259,6 @@ it("refuses a network whose subnet is made up because it uses DHCP", async () =>
 it("has `weft doctor` say what a container gets", async () => {
   const { stdout } = await host.machine.do([join(ROOT, "bin/weft"), "doctor", "--format", "{{.Level}} {{.Check}} {{.Finding}}"]);
   expect(stdout).toMatch(
-    /^note Docker with `driver: weft`, a container of Docker \S+ gets an overlay on this host, Docker's and Weft's names/m,
+    /^note Docker with `driver: weft`, a container of Docker \S+ gets a bridge on this host, Docker's and Weft's names/m,
   );
 });

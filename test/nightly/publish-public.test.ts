@@ -109,13 +109,18 @@ it("tells the public address for a domain that leads elsewhere", async () => {
   );
 });
 
-it("warns of a plain network between routable addresses, and encrypts ingress there", async () => {
+it("warns of an older plain network between routable addresses, and encrypts new ones and ingress there", async () => {
   // These addresses have to count as routable. Only the lab's own internet has them.
   const [one, two] = [await clouds.server("one", "100.0.0.1"), await clouds.server("two", "100.0.0.2")];
+  // An overlay that the host had for static peers stays plain.
+  await one.daemon.sigterm();
+  await one.daemon.start(["--underlay-address", one.address]);
+  await one.daemon.must("network", "create", "-d", "overlay", "front");
   await one.daemon.must("cluster", "init");
   await joinAt(two, one, one.address);
   const warning = "network front isn't encrypted, and reaches two over public addresses";
-  expect((await one.daemon.cli(["network", "create", "-d", "overlay", "front"])).stderr).toContain(warning);
+  expect((await one.daemon.cli(["network", "create", "-d", "overlay", "new"])).stderr).toBe("");
+  expect((await one.daemon.json("network", "inspect", "new"))[0].Options).toHaveProperty("encrypted");
   expect((await one.daemon.cli(["network", "create", "-d", "overlay", "--opt", "encrypted=false", "chosen"])).stderr).toBe("");
   await one.daemon.must("service", "create", "--network", "chosen", "-p", "8000:80", "web");
   expect((await one.daemon.json("network", "inspect", "ingress"))[0].Options).toHaveProperty("encrypted");
