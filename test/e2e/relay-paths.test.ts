@@ -63,7 +63,7 @@ it("are told which packets fit when the manager's link gets narrower", async () 
   const ping = async (bytes: number): Promise<string> =>
     (await one.sandbox.execute(["ping", "-n", "-c", "2", "-i", "0.2", "-W", "1", "-M", "do", "-s", String(bytes - 28), two.address]))
       .stdout;
-  const most = Number(await one.sandbox.must(["cat", "/sys/class/net/eth0/mtu"]));
+  const { mtu: most } = await one.sandbox.link("eth0");
   expect(await ping(most)).toContain("2 received");
   await host.ip(`link set up0 mtu ${mtu - 100}`);
   const [, fits] = await eventually("the sender is told", async () => /mtu ?= ?(\d+)/.exec(await ping(most)));

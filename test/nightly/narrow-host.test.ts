@@ -48,7 +48,7 @@ describe.each(NETWORKS)("network %s", (name) => {
       };
       /** The sandbox's kernel remembers for ten minutes what it was told. */
       const forget = (): Promise<string> => sender.must(["ip", `-${family}`, "route", "flush", "cache"]);
-      const most = Number(await sender.must(["cat", "/sys/class/net/eth0/mtu"]));
+      const { mtu: most } = await sender.link("eth0");
       await eventually("the longest packets pass", async () => (await ping(most)).includes("2 received"));
       await widen(-LESS);
       try {
