@@ -44,7 +44,7 @@ async function makeCluster() {
   heading("Three hosts form a cluster");
   for (const host of HOSTS) startDaemon(host);
   await Promise.all(HOSTS.map(serves));
-  const invitation = await weft(A, "cluster", "init");
+  const invitation = await weft(A, "cluster", "init", "--advertise-address", A.address);
   const join = /weft (cluster join .*)/.exec(invitation)?.[1]?.split(" ");
   if (join === undefined) throw new StepError("`weft cluster init` printed no command for other hosts", invitation);
   for (const host of [B, C]) await weft(host, ...join);

@@ -58,7 +58,7 @@ export async function makeHosts() {
 /** Prints the command that starts a host's daemon, and runs it. @param {Host} host */
 export function startDaemon(host) {
   mkdirSync(join(lab.folder, host.name), { recursive: true });
-  const argv = ["daemon", "--underlay-address", host.address];
+  const argv = ["daemon"];
   type(host, ["weft", ...argv], " &");
   argv.push("--socket", socketOf(host), "--state-dir", join(lab.folder, host.name, "state"), "--node-name", host.name);
   host.pid = lab.start(lab.namespacePath(host.name), [WEFT, ...argv], { log: logOf(host) });

@@ -11,7 +11,8 @@ let daemon: Daemon;
 beforeAll(async () => {
   host = await lab.host("h");
   await lab.wire([host, "up0", "10.82.0.1/24"], [await lab.host("p"), "up0", "10.82.0.2/24"]);
-  daemon = await Daemon.start(lab, host, { underlayAddress: "10.82.0.1", nodeName: "a" });
+  await host.ip("route add default via 10.82.0.2");
+  daemon = await Daemon.start(lab, host, { nodeName: "a" });
 });
 afterAll(() => lab.dispose());
 

@@ -106,10 +106,11 @@ test("Weft comes and goes, and nothing else changes", async () => {
   await furnish(lab, host);
   await expectTraffic("without Weft");
   const before = await picture();
-  daemon = await Daemon.start(lab, host, { underlayAddress: "192.0.2.1" });
+  daemon = await Daemon.start(lab, host);
   await expectTraffic("started");
   await echo(lab, others.get("g2")!, 7000);
   expect(await ask(others.get("g1")!, "172.17.5.2", 7000)).toBe("172.17.5.1");
+  await daemon.must("cluster", "init", "--advertise-address", "192.0.2.1");
   const networks = [
     ["--subnet", "10.82.0.0/24", "--subnet", "fd82::/64", "bridged"],
     ["-d", "overlay", "--subnet", "10.83.0.0/24", "tunnelled"],

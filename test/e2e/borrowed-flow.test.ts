@@ -17,7 +17,7 @@ s = socket.socket(2, 2); s.bind(("${WEB}", 40000)); s.sendto(sys.argv[1].encode(
 test.each([true, false])("a sandbox with --ingress gets nothing from it (datapath.kernel=%s)", async (kernel) => {
   const lab = new Lab();
   onTestFinished(() => lab.dispose());
-  const daemon = await Daemon.start(lab, await lab.host("h"), { args: ["--set", `datapath.kernel=${kernel}`] });
+  const daemon = await Daemon.start(lab, await lab.host("h"), { args: kernel ? [] : ["--set", "datapath.kernel=false"] });
   await daemon.must("network", "create", "--subnet", "10.63.0.0/24", "shop");
   await daemon.must("sandbox", "create", "--network", `shop,ip=${WEB}`, "web");
   await daemon.must("sandbox", "create", "--network", `shop,ip=${DB},mac=${DB_MAC}`, "--ingress", "web", "db");

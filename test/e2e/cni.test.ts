@@ -22,7 +22,7 @@ beforeAll(async () => {
   [host, web, client] = (await Promise.all(["weft", "web", "client"].map((name) => lab.host(name)))) as [Host, Host, Host];
   const outside = await lab.host("out");
   await lab.wire([host, "eth0", "192.0.2.1/24"], [outside, "eth0", "192.0.2.2/24"]);
-  daemon = await Daemon.start(lab, host, { underlayAddress: "192.0.2.1" });
+  daemon = await Daemon.start(lab, host);
   runtime = new CniRuntime(daemon.socket);
 });
 afterEach(() => daemon.law());
@@ -146,6 +146,7 @@ test("leaves the default route to the interface of another plugin", async () => 
   // podman's own networks have the metric 100.
   await call.container.must(["ip", "route", "add", "default", "via", "10.244.0.1", "metric", "100"]);
   await call.container.must(["ip", "-6", "route", "add", "default", "via", "fd44::1"]);
+  await daemon.must("cluster", "init", "--advertise-address", "192.0.2.1");
   for (const config of [SHOP, { name: "far", driver: "overlay", subnets: ["10.34.0.0/24"] }]) {
     expect(await runtime.add({ ...call, config })).toMatchObject({ interfaces: [{ name: "net1" }], routes: [] });
     expect(await routes()).toEqual(["eth0", "eth0"]);

@@ -1,6 +1,6 @@
 // A host of the latest release and a host of this version in one cluster. The slow suite has older releases, upgrades and downgrades.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { addressOf, clusterHosts, hostOnLink, join } from "../support/cluster-hosts.ts";
+import { clusterHosts, hostOnLink, join } from "../support/cluster-hosts.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { earlierWeft } from "../support/earlier.ts";
 import { type Host, Lab } from "../support/hosts.ts";
@@ -22,9 +22,7 @@ describe.each([
   beforeAll(async () => {
     const { link } = await clusterHosts(lab, 0);
     const hosts = [await hostOnLink(lab, link, 0, "a"), await hostOnLink(lab, link, 1, "b")];
-    daemons = await Promise.all(
-      hosts.map((host, at) => Daemon.start(lab, host, { nodeName: "ab"[at]!, underlayAddress: addressOf(at), weft: programs[at]! })),
-    );
+    daemons = await Promise.all(hosts.map((host, at) => Daemon.start(lab, host, { nodeName: "ab"[at]!, weft: programs[at]! })));
     await join({ link, hosts, daemons });
     await daemons[0]!.must("network", "create", "-d", "overlay", "--opt", "encrypted", "shop");
     await daemons[0]!.must("service", "create", "--network", "shop", "web");

@@ -13,7 +13,7 @@ let addresses: Record<Name, readonly string[]>;
 
 beforeAll(async () => {
   host = await lab.host("h");
-  daemon = await Daemon.start(lab, host, { args: [...TRAPS, "--set", "bridge.enabled=false"] });
+  daemon = await Daemon.start(lab, host, { args: TRAPS });
   await daemon.must("network", "create", "--subnet", "10.86.0.0/24", "--ipv6", "--subnet", "fd86::/64", "lab");
   for (const name of NAMES) await daemon.must("sandbox", "create", "--network", "lab", "--label", `app=${name}`, name);
   await look();

@@ -17,8 +17,8 @@ let daemon: Daemon;
 beforeAll(async () => {
   const host = await lab.host("h");
   await lab.wire([host, "eth0", "192.0.2.1/24"], [await lab.host("o"), "eth0", "192.0.2.2/24"]);
-  daemon = await Daemon.start(lab, host, { underlayAddress: "192.0.2.1", args: ["--set", "datapath.kernel=true"] });
-  await daemon.must("cluster", "init");
+  daemon = await Daemon.start(lab, host);
+  await daemon.must("cluster", "init", "--advertise-address", "192.0.2.1");
   const create = (flags: string): Promise<string> => daemon.must("network", "create", ...flags.split(" "));
   await create("-d overlay --opt encrypted secret");
   await create("-d overlay -o com.docker.network.container_iface_prefix=overlay prefixed");

@@ -16,7 +16,7 @@ const lab = new Lab();
 let hosts: TwoHosts;
 
 beforeAll(async () => {
-  hosts = await twoHosts(lab, ["--set", "datapath.kernel=true"]);
+  hosts = await twoHosts(lab);
 });
 afterAll(() => lab.dispose());
 

@@ -10,7 +10,9 @@ afterAll(() => lab.dispose());
 test("no route of others changes while containers come and go and the daemon is killed", async () => {
   const [host, outside, ...containers] = await Promise.all(["weft", "out", "c1", "c2"].map((name) => lab.host(name)));
   await lab.wire([host!, "eth0", "192.0.2.1/24", "2001:db8::1/64"], [outside!, "eth0", "192.0.2.2/24"]);
+  // On a cluster's overlay with IPv6, the host would have an address instead of these routes.
   const daemon = await Daemon.start(lab, host!, { underlayAddress: "192.0.2.1" });
+  await daemon.must("peer", "add", "192.0.2.2");
   const runtime = new CniRuntime(daemon.socket);
   const [one, two] = containers.map((container, at) => ({
     ...{ id: `c${at}`, container: container! },

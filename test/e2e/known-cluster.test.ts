@@ -35,7 +35,7 @@ let a: Daemon;
 let b: Daemon;
 
 beforeAll(async () => {
-  cluster = await joined(lab, 2, ["--set", "datapath.kernel=true", "--set", "faults.allowed=true"]);
+  cluster = await joined(lab, 2, ["--set", "faults.allowed=true"]);
   [a, b] = cluster.daemons as [Daemon, Daemon];
 });
 afterEach(async () => {

@@ -17,7 +17,7 @@ beforeAll(async () => {
   const host = await lab.host("h");
   const outside = await lab.host("o");
   await lab.wire([host, "eth0", "192.0.2.1/24"], [outside, "eth0", "192.0.2.2/24"]);
-  daemon = await Daemon.start(lab, host, { args: ["--set", "datapath.kernel=true"] });
+  daemon = await Daemon.start(lab, host);
   await daemon.must("network", "create", "--subnet", "10.84.0.0/24", "lab");
   await daemon.must("sandbox", "create", "--network", "lab,ip=10.84.0.11", "-p", `${PUBLISHED}:${PUBLISHED}/udp`, "a");
   const a = await daemon.enter("a");

@@ -1,9 +1,5 @@
-// With datapath.kernel, the kernel forwards connections between two sandboxes after the engine has judged them. Whatever observes, counts
-// or forbids packets works as without it.
-import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { ROOT } from "../../src/base/paths.ts";
-import { Daemon, eventually } from "../support/daemon.ts";
+import { Daemon, eventually, WITHOUT_BPF } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { sequence, servers, TCP_PORT, transfer, UDP_PORT } from "../support/traffic.ts";
 
@@ -37,7 +33,7 @@ let a: Host;
 let b: Host;
 
 beforeAll(async () => {
-  daemon = await Daemon.start(lab, await lab.host("h"), { args: ["--set", "datapath.kernel=true"] });
+  daemon = await Daemon.start(lab, await lab.host("h"));
   await daemon.must("network", "create", "--subnet", "10.84.0.0/24", "--ipv6", "--subnet", "fd84::/64", "lab");
   for (const [name, [ip, ip6]] of Object.entries(ADDRESSES)) {
     await daemon.must("sandbox", "create", "--network", `lab,ip=${ip},ip6=${ip6}`, name);
@@ -193,8 +189,7 @@ test("sandboxes keep their network when the setting is switched off", async () =
 });
 
 test("the engine forwards everything if the kernel has no BPF, and `weft info` says why", async () => {
-  const by = ["python3", "-IS", join(ROOT, "test/support/without.py"), "bpf"];
-  const plain = await Daemon.start(lab, await lab.host("plain"), { by, args: ["--set", "datapath.kernel=true"] });
+  const plain = await Daemon.start(lab, await lab.host("plain"), { by: WITHOUT_BPF });
   expect(await plain.must("info")).toMatch(/^known flows +by the engine: .*bpf/im);
   await plain.must("sandbox", "create", "one");
   expect(await (await plain.enter("one")).reaches("10.56.0.1")).toBe(true);

@@ -17,7 +17,7 @@ let [a, b]: Daemon[] = [];
 let [client, server]: Host[] = [];
 
 beforeAll(async () => {
-  cluster = await joined(lab, 2, ["--set", "datapath.kernel=true"]);
+  cluster = await joined(lab, 2);
   [a, b] = cluster.daemons;
   await a!.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", "--ipv6", "--subnet", "fd84::/64", "lab");
   const network = (name: "a" | "b"): string => `lab,ip=${ADDRESSES[name][0]},ip6=${ADDRESSES[name][1]}`;

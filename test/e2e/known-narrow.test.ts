@@ -54,11 +54,7 @@ describe.each([
     [a, b] = await Promise.all(
       [hostA, hostB].map(async (host, i) => {
         await host.ip(`route add default via 10.9.${i}.254`);
-        return await Daemon.start(lab, host, {
-          underlayAddress: `10.9.${i}.1`,
-          nodeName: `n${i}`,
-          args: ["--set", "datapath.kernel=true"],
-        });
+        return await Daemon.start(lab, host, { nodeName: `n${i}` });
       }),
     );
     await a!.must("cluster", "init");

@@ -11,7 +11,6 @@ import { world } from "../support/worlds/choice.ts";
 const [OWN, PEER] = [addressOf(0), addressOf(1)];
 const IS_IPV6 = world().underlay === "ipv6";
 const SERVER = "10.84.0.12";
-const KERNEL = ["--set", "datapath.kernel=true"];
 /** Sends copies of 50 datagrams to the other host by the second link. */
 const COPY = `
 import socket, sys
@@ -30,7 +29,7 @@ const lab = new Lab();
 let [a, b]: Daemon[] = [];
 
 beforeAll(async () => {
-  [a, b] = (await joined(lab, 2, KERNEL)).daemons;
+  [a, b] = (await joined(lab, 2)).daemons;
   await a!.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", "lab");
   await a!.must("sandbox", "create", "--network", "lab,ip=10.84.0.11", "client");
   await eventually("the other host knows the network", async () => (await b!.cli(["network", "inspect", "lab"])).code === 0);
@@ -137,7 +136,7 @@ describe.skipIf(IS_IPV6)("the kernel's datagrams", () => {
 test("`weft info` names hosts that are reached over IPv6", async () => {
   const host = await lab.host("v6");
   await lab.wire([host, "up0", "fd98::1/64"], [await lab.host("peer"), "up0", "fd98::2/64"]);
-  const daemon = await Daemon.start(lab, host, { underlayAddress: "fd98::1", args: KERNEL });
+  const daemon = await Daemon.start(lab, host, { underlayAddress: "fd98::1" });
   await daemon.must("peer", "add", "fd98::2");
   await daemon.must(
     "network",

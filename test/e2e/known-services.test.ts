@@ -18,7 +18,7 @@ let [a, b]: Daemon[] = [];
 let client: Host;
 
 beforeAll(async () => {
-  cluster = await joined(lab, 2, ["--set", "datapath.kernel=true"]);
+  cluster = await joined(lab, 2);
   [a, b] = cluster.daemons;
   await a!.must("network", "create", "-d", "overlay", "--ipv6", "lab");
   await a!.must("sandbox", "create", "--network", "lab", "client");

@@ -8,7 +8,6 @@ import { type Host, Lab } from "../support/hosts.ts";
 import { sequence, servers } from "../support/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
 
-const KERNEL = ["--set", "datapath.kernel=true"];
 const SERVER = "10.84.0.12";
 const OURS = /weft-uplink/;
 /** Matches everything, ends the search for filters, and counts. */
@@ -23,9 +22,8 @@ const tc = (command: string): Promise<string> => uplink.must(["tc", ...command.s
 const filters = (): Promise<string> => tc("-s filter show dev up0 ingress");
 
 beforeAll(async () => {
-  // The daemons learn from the commands by which address other hosts reach them.
-  cluster = await clusterHosts(lab, 2, KERNEL, false);
-  await join(cluster, "--advertise-address", addressOf(0));
+  cluster = await clusterHosts(lab, 2);
+  await join(cluster);
   [a, b] = cluster.daemons;
   uplink = cluster.hosts[1]!;
   await a!.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", "lab");
@@ -94,7 +92,7 @@ describe.skipIf(world().underlay === "ipv6")("on an uplink", () => {
   });
 
   test("another daemon of the host leaves them alone, and says so", async () => {
-    const other = await Daemon.start(lab, uplink, { underlayAddress: addressOf(1), vxlanPort: 4790, args: KERNEL });
+    const other = await Daemon.start(lab, uplink, { underlayAddress: addressOf(1), vxlanPort: 4790 });
     expect(await other.must("info")).toMatch(/^known flows +in the kernel, but not between hosts: another daemon of this host does that$/m);
     await known();
     await other.sigterm();

@@ -13,7 +13,7 @@ import { eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { KubernetesApi } from "../support/kubernetes-api.ts";
 import { exposureOf, ONE_TAP, ONE_VETH } from "../support/net-admin.ts";
-import { haveKnownFlows } from "../support/worlds/choice.ts";
+import { hasBpf } from "../support/worlds/choice.ts";
 
 const PORT = 16443;
 const SUBNETS = ["10.244.0.0/16", "fd44::/56"];
@@ -47,21 +47,16 @@ beforeAll(async () => {
   lab.defer(() => void door.close());
   for (const name of ["default", "shop"]) api.put("namespaces", { metadata: { name, labels: { "kubernetes.io/metadata.name": name } } });
   const config = api.kubeconfig();
-  cluster = await clusterHosts(
-    lab,
-    NAMES.length,
-    (index) => {
-      for (const name of ["lists", "plugins"]) mkdirSync(join(folder, NAMES[index]!, name), { recursive: true });
-      const settings = {
-        config,
-        podCidrs: JSON.stringify(SUBNETS),
-        cniLists: join(folder, NAMES[index]!, "lists"),
-        cniPlugins: join(folder, NAMES[index]!, "plugins"),
-      };
-      return Object.entries(settings).flatMap(([name, value]) => ["--set", `kubernetes.${name}=${value}`]);
-    },
-    false,
-  );
+  cluster = await clusterHosts(lab, NAMES.length, (index) => {
+    for (const name of ["lists", "plugins"]) mkdirSync(join(folder, NAMES[index]!, name), { recursive: true });
+    const settings = {
+      config,
+      podCidrs: JSON.stringify(SUBNETS),
+      cniLists: join(folder, NAMES[index]!, "lists"),
+      cniPlugins: join(folder, NAMES[index]!, "plugins"),
+    };
+    return Object.entries(settings).flatMap(([name, value]) => ["--set", `kubernetes.${name}=${value}`]);
+  });
   for (const host of cluster.hosts)
     await lab.background(host, ["python3", join(ROOT, "test/support/to-socket.py"), `127.0.0.1:${PORT}`, path]).until(/ready/);
 });
@@ -143,7 +138,7 @@ it.each([
   const runtime = new CniRuntime(cluster.daemons[0]!.socket);
   const call = { id: name, container, args: `K8S_POD_NAMESPACE=default;K8S_POD_NAME=${name};K8S_POD_UID=${uid}` };
   await runtime.add({ ...call, config: { name: "pods", network: "pods" } });
-  expect(await exposureOf((argv) => container.must(argv))).toEqual(isSafe && haveKnownFlows() ? ONE_VETH : ONE_TAP);
+  expect(await exposureOf((argv) => container.must(argv))).toEqual(isSafe && hasBpf() ? ONE_VETH : ONE_TAP);
   await runtime.silent("DEL", call);
   api.delete("pods", `default/${name}`);
 });

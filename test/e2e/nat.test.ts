@@ -1,9 +1,21 @@
 // The host as a router for bridge networks, with the real kernel: egress of sandboxes, and which networks are separated.
 import { describe, expect, it } from "vitest";
 import type { Host } from "../support/hosts.ts";
-import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, useRoutedHost } from "../support/routed-host.ts";
+import {
+  allowPeers,
+  ask,
+  askBriefly,
+  dual,
+  echo,
+  HOST4,
+  HOST6,
+  OUTSIDE4,
+  OUTSIDE6,
+  PYTHON,
+  useRoutedHost,
+} from "../support/routed-host.ts";
 
-const routed = useRoutedHost("file", { args: ["--underlay-address", HOST4, "--underlay-address", HOST6] });
+const routed = useRoutedHost("file");
 
 /** Prints port and sender of each datagram. */
 const ARRIVALS = `
@@ -88,6 +100,7 @@ describe("egress", () => {
 
   it("sends no VXLAN of others to peers, and nothing with a foreign source", async () => {
     const { lab, host, outside, daemon } = routed;
+    await allowPeers(daemon, HOST4, HOST6);
     const [foreign4, foreign6] = ["198.51.100.7", "2001:db8:7::7"];
     await daemon.must("network", "create", ...dual(1), "web");
     await daemon.must("sandbox", "create", "--network", "web,ip=10.80.1.9,ip6=fd00:80:1::9", "a");

@@ -14,7 +14,7 @@ let agent: Host;
 let old: Host;
 
 beforeAll(async () => {
-  daemon = await Daemon.start(lab, await lab.host("h"), { args: ["--set", "datapath.kernel=true"] });
+  daemon = await Daemon.start(lab, await lab.host("h"));
   await daemon.api.call("network", "Create", { name: "jail", ipam: [{ subnet: "10.86.0.0/24" }] });
   await daemon.api.call("network", "Create", { name: "vault", ipam: [{ subnet: "10.87.0.0/24" }] });
   await daemon.api.call("sandbox", "Create", { name: "db", attachments: [{ network: "vault" }] });

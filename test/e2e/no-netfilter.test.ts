@@ -21,7 +21,7 @@ beforeAll(async () => {
   await host.ip(`address add ${UNDERLAY}/32 dev lo`);
   await furnish(lab, host);
   linksBefore = await links();
-  daemon = await Daemon.start(lab, host, { by: WITHOUT, underlayAddress: UNDERLAY });
+  daemon = await Daemon.start(lab, host, { by: WITHOUT });
 });
 afterAll(() => lab.dispose());
 
@@ -49,6 +49,7 @@ test("the daemon serves, says it once, and shows it", async () => {
 test("sandboxes of every driver reach each other by name, IPv4 and IPv6", async () => {
   await daemon.must("network", "create", "--ipv6", "dual");
   await daemon.must("network", "create", "--internal", "inner");
+  await daemon.must("cluster", "init", "--advertise-address", UNDERLAY);
   await daemon.must("network", "create", "-d", "overlay", "over");
   await daemon.must("network", "create", "-d", "macvlan", "mac");
   for (const network of ["dual", "inner", "over", "mac"]) {

@@ -17,8 +17,8 @@ afterAll(() => lab.dispose());
 test("sandboxes reach the host, each other and another host, and their interfaces count it", { timeout: SLOW_MS }, async () => {
   const { host, run, weft, startDaemon, sandbox } = await oldestHost(lab);
   const started = startDaemon();
-  const newer = await Daemon.start(lab, host, { nodeName: "new", underlayAddress: "10.97.0.1", args: ["--set", "datapath.kernel=true"] });
-  await newer.must("cluster", "init");
+  const newer = await Daemon.start(lab, host, { nodeName: "new" });
+  await newer.must("cluster", "init", "--advertise-address", "10.97.0.1");
   await newer.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", "lab");
   await newer.must("sandbox", "create", "--network", "lab,ip=10.84.0.13", "far");
   const far = await newer.enter("far");

@@ -104,7 +104,7 @@ test("leaves the rules and forwarding to another daemon that runs", async () => 
   const first = await Daemon.start(lab, host);
   await first.must("sandbox", "create", "-p", "8080:80", "a");
   const before = await picture(host);
-  const second = await Daemon.start(lab, host, { args: ["--set", "bridge.enabled=false"] });
+  const second = await Daemon.start(lab, host);
   expect(await second.must("status")).toMatch(/the daemon \S+ \(pid \d+\) has this host's rules: stop it/);
   expect(await second.sigterm()).toBe(0);
   const { code, stdout } = await purge(second, "-y");

@@ -31,7 +31,7 @@ describe.runIf(BY_KERNEL)("the second port", () => {
   let [client, server]: Host[] = [];
 
   beforeAll(async () => {
-    cluster = await joined(lab, 2, ["--set", "datapath.kernel=true"]);
+    cluster = await joined(lab, 2);
     [a, b] = cluster.daemons;
     const cuts = {
       tso: "off",
@@ -150,7 +150,7 @@ describe.runIf(BY_KERNEL)("the second port", () => {
 
   test("isn't taken or used with datapath.secondPort=false", async () => {
     await b!.sigterm();
-    await b!.start(["--set", "datapath.kernel=true", "--set", "datapath.secondPort=false"]);
+    await b!.start(["--set", "datapath.secondPort=false"]);
     await eventually("the host is silent", async () => !(await isMerged()) && (await unanswered()).length > 0);
     expect(await cluster.hosts[1]!.must(["ss", "-Hlun", "sport = :14789"])).toBe("");
   });

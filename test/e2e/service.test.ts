@@ -3,9 +3,21 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import type { Host } from "../support/hosts.ts";
 import { answering } from "../support/members.ts";
-import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, useRoutedHost } from "../support/routed-host.ts";
+import {
+  allowPeers,
+  ask,
+  askBriefly,
+  dual,
+  echo,
+  HOST4,
+  HOST6,
+  OUTSIDE4,
+  OUTSIDE6,
+  PYTHON,
+  useRoutedHost,
+} from "../support/routed-host.ts";
 
-const world = useRoutedHost("file", { args: ["--underlay-address", HOST4] });
+const world = useRoutedHost("file");
 
 const STREAM = ["/usr/bin/python3", fileURLToPath(new URL("../support/stream.py", import.meta.url))];
 
@@ -137,6 +149,7 @@ describe("a service", () => {
 
   it("publishes the ports of members on an overlay, which see the client too", async () => {
     const { daemon, outside } = world;
+    await allowPeers(daemon, HOST4);
     await daemon.must("network", "create", "-d", "overlay", ...dual(3), "wide");
     await daemon.must("service", "create", "--network", "wide", "-p", `${HOST4}:8000:${NAME}`, "-p", `8001:${CLIENT}`, "web");
     await members(["web1", "web2"], "--service", "web");

@@ -9,7 +9,7 @@ import type { Host } from "../support/hosts.ts";
 import { askBriefly, dual, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, useRoutedHost } from "../support/routed-host.ts";
 import { answersLike, call, fallenAsleep, membersOf, PORT, startMember } from "../support/sleepers.ts";
 
-const world = useRoutedHost("file", { args: ["--underlay-address", HOST4] });
+const world = useRoutedHost("file");
 const [VIP4, VIP6] = ["10.80.1.100", "fd00:80:1::100"];
 
 /** Each test's member has its own name, by which its lines in the log are found. */

@@ -9,7 +9,6 @@ import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab, must } from "../support/hosts.ts";
 import { servers, transfer } from "../support/traffic.ts";
 
-const OPTIONS = { underlayAddress: "192.0.2.1", args: ["--set", "datapath.kernel=true"] };
 const lab = new Lab();
 let host: Host;
 let daemon: Daemon;
@@ -17,11 +16,12 @@ let daemon: Daemon;
 beforeAll(async () => {
   host = await lab.host("h");
   await lab.wire([host, "eth0", "192.0.2.1/24"], [await lab.host("o"), "eth0", "192.0.2.2/24"]);
-  const first = await Daemon.start(lab, host, OPTIONS);
+  const first = await Daemon.start(lab, host);
+  await first.must("cluster", "init", "--advertise-address", "192.0.2.1");
   await first.must("network", "create", "--subnet", "10.84.0.0/24", "-o", "com.docker.network.bridge.name=lab0", "lab");
   await first.must("sandbox", "create", "--network", "lab,ip=10.84.0.11", "box");
   await first.sigterm();
-  daemon = new Daemon(lab, host, OPTIONS);
+  daemon = new Daemon(lab, host);
   await must(["sh", "-ec", `tar -C ${first.stateDir} --exclude=./netns --exclude=./cables -c . | tar -C ${daemon.stateDir} -x`]);
   await daemon.start();
 });

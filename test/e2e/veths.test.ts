@@ -16,7 +16,7 @@ let veths: Host;
 let gateway = "";
 
 beforeAll(async () => {
-  const args = ["--set", "datapath.kernel=true", "--set", "datapath.trustContainers=true"];
+  const args = ["--set", "datapath.trustContainers=true"];
   daemon = await Daemon.start(lab, await lab.host("h"), { args });
   veths = new Host(vethsPath(daemon.stateDir));
   await daemon.must("network", "create", "--subnet", "10.84.0.0/24", "lab");

@@ -31,7 +31,7 @@ beforeAll(async () => {
   peerHost = await lab.host("p");
   await lab.wire([weftHost, "up0", `${ours}/24`], [peerHost, "up0", `${theirs}/24`, `${stranger}/24`]);
   // There are no other stations, because packets that their kernels send by themselves would be counted as drops.
-  const alone = ["--set", "bridge.enabled=false", "--set", "egress=false"];
+  const alone = ["--set", "egress=false"];
   daemon = await Daemon.start(lab, weftHost, { underlayAddress: ours, args: alone });
   await daemon.must(
     ...["network", "create", "-d", "overlay", "--subnet", "10.42.0.0/24", "--ipv6", "--subnet", "fd42::/64"],

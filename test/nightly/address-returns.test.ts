@@ -11,7 +11,7 @@ let cluster: ClusterHosts;
 let [a, b]: Daemon[] = [];
 
 beforeAll(async () => {
-  cluster = await clusterHosts(lab, 2, [], false);
+  cluster = await clusterHosts(lab, 2);
   for (const host of cluster.hosts) {
     await host.ip("link add card type veth peer name behind\nlink set behind up\nlink set card up");
     for (const [address, gateway] of Object.values(SECOND)) {
@@ -19,7 +19,7 @@ beforeAll(async () => {
     }
   }
   [a, b] = cluster.daemons;
-  await join(cluster, "--advertise-address", addressOf(0));
+  await join(cluster);
   await a!.must("network", "create", "-d", "overlay", "shop");
   for (const [n, daemon] of cluster.daemons.entries()) await daemon.must("sandbox", "create", "--network", "shop", `s${n}`);
   await reaches(b!, "s1", "s0");

@@ -34,6 +34,9 @@ const reaches = async (daemon: Daemon, from: string, name: string): Promise<void
 };
 
 it("is made with the overlays that the host has, and refuses what can't work", async () => {
+  // As for static peers: only such a host has overlays before it has a cluster.
+  await a!.sigterm();
+  await a!.start(["--underlay-address", addressOf(0)]);
   const wrong = await a!.cli(["cluster", "init", ...store.with(-1, "/none.key")]);
   expect(wrong.stderr).toMatch(/cannot read a file for etcd .*\/none\.key/);
   expect((await statusOf(a!)).State).toBe("alone");

@@ -5,6 +5,9 @@ import { type Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { ask, echo } from "../support/routed-host.ts";
 
+/** The first host has overlays before it has a cluster, as with static peers. */
+const withUnderlay = (index: number): string[] => (index === 0 ? ["--underlay-address", addressOf(0)] : []);
+
 let lab: Lab;
 beforeEach(() => {
   lab = new Lab();
@@ -12,7 +15,7 @@ beforeEach(() => {
 afterEach(() => lab.dispose());
 
 it("gives the addresses of sandboxes that are there to no other host, and answers their names", async () => {
-  const [a, b] = (await clusterHosts(lab, 2)).daemons as [Daemon, Daemon];
+  const [a, b] = (await clusterHosts(lab, 2, withUnderlay)).daemons as [Daemon, Daemon];
   await a.must("network", "create", "-d", "overlay", "--ipv6", "shop");
   await a.must("sandbox", "create", "--network", "shop", "old");
   const token = await a.must("cluster", "init", "-q");
@@ -29,7 +32,7 @@ it("gives the addresses of sandboxes that are there to no other host, and answer
 });
 
 it("shares a service that is there, with its published ports", async () => {
-  const { daemons, hosts } = await clusterHosts(lab, 2);
+  const { daemons, hosts } = await clusterHosts(lab, 2, withUnderlay);
   const [a, b] = daemons as [Daemon, Daemon];
   await a.must("network", "create", "-d", "overlay", "shop");
   await a.must("service", "create", "--network", "shop", "-p", "8000:5000", "web");

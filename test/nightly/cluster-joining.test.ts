@@ -10,7 +10,7 @@ let [manager, joiner]: Daemon[] = [];
 
 beforeAll(async () => {
   lab = new Lab();
-  const cluster = await clusterHosts(lab, 2, [], false);
+  const cluster = await clusterHosts(lab, 2);
   ({ hosts } = cluster);
   [manager, joiner] = cluster.daemons;
 });

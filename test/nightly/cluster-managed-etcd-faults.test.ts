@@ -17,7 +17,7 @@ beforeAll(async () => {
   lab.defer(() => endEtcd([a, b, c]));
   const programs = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-etcd-`));
   lab.defer(() => rmSync(programs, { recursive: true }));
-  const cluster = await clusterHosts(lab, 3, [], false, () => withSmallEtcd(programs, FULL_BYTES));
+  const cluster = await clusterHosts(lab, 3, [], () => withSmallEtcd(programs, FULL_BYTES));
   ({ hosts } = cluster);
   [a, b, c] = cluster.daemons;
   await a!.must("cluster", "init", "--store", "managed-etcd", "--advertise-address", addressOf(0));

@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { addressOf, clusterHosts } from "../support/cluster-hosts.ts";
+import { addressOf, clusterHosts, init } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { cutPower, endEtcd, voters, withEtcd } from "../support/managed-etcd.ts";
@@ -12,7 +12,7 @@ let [a, b, c]: Daemon[] = [];
 beforeAll(async () => {
   lab = new Lab();
   lab.defer(() => endEtcd([a, b, c]));
-  const { daemons } = await clusterHosts(lab, 3, [], true, withEtcd);
+  const { daemons } = await clusterHosts(lab, 3, [], withEtcd);
   [a, b, c] = daemons;
 });
 afterAll(() => lab.dispose());
@@ -21,7 +21,7 @@ const hasNetwork = (daemon: Daemon, name: string) =>
   eventually(`${name} is known`, async () => (await daemon.json("network", "ls")).some((one: { Name: string }) => one.Name === name));
 
 it("begins with one member, and gets three by two promotions", async () => {
-  await a!.must("cluster", "init", "--store", "managed-etcd");
+  await init(a!, "--store", "managed-etcd");
   expect(await a!.json("cluster", "status")).toMatchObject({ State: "following", Role: "manager", Follows: "a" });
   const token = await a!.must("cluster", "token", "worker", "-q");
   await Promise.all([b!, c!].map((daemon) => daemon.must("cluster", "join", "--token", token, addressOf(0))));

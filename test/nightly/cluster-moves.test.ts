@@ -10,7 +10,7 @@ let [a, b, c]: Daemon[] = [];
 
 beforeAll(async () => {
   lab = new Lab();
-  const cluster = await clusterHosts(lab, 3, [], false);
+  const cluster = await clusterHosts(lab, 3);
   ({ hosts } = cluster);
   [a, b, c] = cluster.daemons;
   await a!.must("cluster", "init", "--advertise-address", addressOf(0));

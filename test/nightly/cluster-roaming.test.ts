@@ -5,7 +5,6 @@ import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { LAPTOP_ADDRESS, Laptop } from "../support/laptops.ts";
 
-const KEEPALIVE = ["--set", "keys.keepaliveS=1"];
 const STATUS = "{{.Hostname}} {{.Status}}";
 
 const lab = new Lab();
@@ -47,12 +46,12 @@ const bothDirections = async (): Promise<void> => {
 };
 
 beforeAll(async () => {
-  cluster = await joined(lab, 2, KEEPALIVE);
+  cluster = await joined(lab, 2);
   [a, b] = cluster.daemons as [Daemon, Daemon];
   await a.must("network", "create", "-d", "overlay", "--opt", "encrypted", "safe");
   await a.must("network", "create", "-d", "overlay", "plain");
   laptop = await Laptop.on(lab, cluster, "laptop", addressOf(20));
-  daemon = await Daemon.start(lab, laptop.host, { nodeName: "laptop", args: KEEPALIVE });
+  daemon = await Daemon.start(lab, laptop.host, { nodeName: "laptop" });
 });
 afterEach(async () => {
   for (const one of [a, b, daemon]) await one?.law();
@@ -159,7 +158,7 @@ describe("a laptop behind a NAT", () => {
 describe("a second laptop, behind another NAT and with the same address", () => {
   it("reaches the servers, and the first one by a manager, which both say", async () => {
     const second = await Laptop.on(lab, cluster, "second", addressOf(21));
-    const other = await Daemon.start(lab, second.host, { nodeName: "second", args: KEEPALIVE });
+    const other = await Daemon.start(lab, second.host, { nodeName: "second" });
     expect((await join(other)).code).toBe(0);
     await sandbox(other, "far");
     await reaches("far", "on-a");

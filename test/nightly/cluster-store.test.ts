@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type EtcdHosts, hostsWithEtcd } from "../support/cluster-etcd.ts";
-import { addressOf } from "../support/cluster-hosts.ts";
+import { addressOf, init } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import type { EtcdServer } from "../support/etcd.ts";
 import { Lab } from "../support/hosts.ts";
@@ -25,7 +25,7 @@ beforeAll(async () => {
   [a, b, c] = hosts.daemons;
   etcd = hosts.etcd;
   toEtcd = [etcd.url, ...hosts.files];
-  await a!.must("cluster", "init");
+  await init(a!);
   const [manager, worker] = await Promise.all(["manager", "worker"].map((role) => a!.must("cluster", "token", role, "-q")));
   await b!.must("cluster", "join", "--token", manager!.trim(), addressOf(0));
   await c!.must("cluster", "join", "--token", worker!.trim(), addressOf(0));
@@ -119,12 +119,11 @@ it("makes the cluster again on a new host when all managers are lost", async () 
   const host = await lab.host("fresh");
   await lab.wire([host, "up0", `${address}/24`], [hosts.link, "port8"]);
   await hosts.link.ip("link set port8 master br0");
-  const fresh = await Daemon.start(lab, host, { underlayAddress: address, nodeName: "fresh" });
-  expect((await fresh.cli(["cluster", "store", "restore", path])).stderr).toMatch(
-    /a manager of this cluster answers at 10\.79\.0\.\d:7946/,
-  );
+  const fresh = await Daemon.start(lab, host, { nodeName: "fresh" });
+  const restore = ["cluster", "store", "restore", "--advertise-address", address, path];
+  expect((await fresh.cli(restore)).stderr).toMatch(/a manager of this cluster answers at 10\.79\.0\.\d:7946/);
   await Promise.all([a!.kill9(), b!.kill9()]);
-  expect(await fresh.must("cluster", "store", "restore", path)).toMatch(/^Restored networks: .*shop/);
+  expect(await fresh.must(...restore)).toMatch(/^Restored networks: .*shop/);
   await eventually("host c follows it", async () => (await c!.json("cluster", "status")).Follows === "fresh");
   await fresh.must("sandbox", "create", "--network", "shop", "new0");
   await reaches(c!, created[0]!, "new0");

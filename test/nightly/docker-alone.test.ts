@@ -9,7 +9,7 @@ beforeAll(async () => {
   world = await dockerHosts(2);
   [a, b] = world.hosts;
   await Promise.all(world.hosts.map((host) => host.startWeft()));
-  await a!.weft("cluster", "init");
+  await a!.weft("cluster", "init", "--advertise-address", a!.address);
   await b!.weft("cluster", "join", "--token", await a!.weft("cluster", "token", "worker", "-q"), a!.address);
   await a!.startDocker();
 }, 180_000);

@@ -17,6 +17,7 @@ beforeAll(async () => {
   world = await dockerHosts(1);
   host = world.hosts[0]!;
   await host.startWeft();
+  await host.weft("cluster", "init");
   await host.weft("network", "create", "-d", "overlay", "--subnet", "10.81.0.0/24", "shop");
   await host.weft("service", "create", "--network", "shop", "web");
   await host.startDocker();

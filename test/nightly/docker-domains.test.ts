@@ -155,7 +155,7 @@ networks:
 
 it("gives a worker's container its domains after the commands that `weft status` names", async () => {
   await b.startWeft();
-  await a.weft("cluster", "init");
+  await a.weft("cluster", "init", "--advertise-address", a.address);
   await b.weft("cluster", "join", "--token", await a.weft("cluster", "token", "worker", "-q"), a.address);
   await a.weft("network", "create", "-d", "overlay", "shop");
   await b.startDocker();

@@ -17,6 +17,7 @@ beforeAll(async () => {
   world = await dockerHosts(1);
   host = world.hosts[0]!;
   await host.startWeft();
+  await host.weft("cluster", "init");
   // Few addresses are free, so those of containers that have ended are needed again.
   await host.weft("network", "create", "-d", "overlay", "--subnet", "10.81.0.0/27", "shop");
   await host.startDocker();

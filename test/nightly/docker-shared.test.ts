@@ -30,13 +30,18 @@ const curl = async (from: DockerHost, to: string): Promise<string> =>
 it("keeps a host's own overlay and its service's port when the host starts a cluster", async () => {
   const text =
     "services:\n  web: { image: server, hostname: early, labels: { weft.publish: '8000:80' } }\nnetworks:\n  default: { driver: weft }";
+  // Only a host with static peers has overlays before it has a cluster.
+  a.killWeft();
+  await a.startWeft("--underlay-address", a.address);
   const early = new ComposeProject(a, "early", text);
   await early.run("up", "-d");
   await expect.poll(() => curl(b, `${a.address}:8000`), SOON).toBe("early");
-  await a.weft("cluster", "init");
+  await a.weft("cluster", "init", "--advertise-address", a.address);
   await expect.poll(() => a.weft("service", "inspect", "-f", "{{.Cluster}}", "early-web"), SOON).toBe("true");
   await expect.poll(() => curl(b, `${a.address}:8000`), SOON).toBe("early");
   await early.run("down");
+  a.killWeft();
+  await a.startWeft();
 }, 120_000);
 
 it("creates the network in Docker at once, and on a host that joins later", async () => {
@@ -139,14 +144,7 @@ it("leaves another network with the name alone, and says so", async () => {
 it("removes its networks from Docker with a purge", async () => {
   await Promise.all([onA.run("down"), onB.run("down")]);
   b.killWeft();
-  const places = [
-    "--state-dir",
-    join(b.disk, "weft"),
-    "--set",
-    "docker.plugin=/run/docker/plugins/weft.sock",
-    "--set",
-    "docker.api=/run/docker.sock",
-  ];
+  const places = ["--state-dir", join(b.disk, "weft"), "--set", "docker.plugin=/run/docker/plugins/weft.sock"];
   const purge = async (): Promise<string> => (await b.machine.do([join(ROOT, "bin/weft"), "daemon", "--purge", "--yes", ...places])).stdout;
   await expect.poll(purge, SOON).toContain("removed Docker's network shop");
   expect(await networks(b)).toBe("");

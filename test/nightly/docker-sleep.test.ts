@@ -38,6 +38,7 @@ beforeAll(async () => {
   host = world.hosts[0]!;
   await host.startWeft();
   await host.startDocker();
+  await host.weft("cluster", "init");
   await host.weft("network", "create", "-d", "overlay", "--docker", "shop");
   await host.weft("service", "create", "--network", "shop", "--sleep", "10m", "-p", "8080:80", "wiki");
   mkdirSync(join(host.disk, "wiki/disk"), { recursive: true });

@@ -15,7 +15,7 @@ beforeAll(async () => {
   world = await dockerHosts(2, ["cluster.port=7956", "vxlanPort=4790"]);
   [a, b] = world.hosts;
   await Promise.all(world.hosts.map((host) => host.startWeft()));
-  await a!.weft("cluster", "init");
+  await a!.weft("cluster", "init", "--advertise-address", a!.address);
   await b!.weft("cluster", "join", "--token", await a!.weft("cluster", "token", "worker", "-q"), `${a!.address}:7956`);
   await a!.weft("network", "create", "-d", "overlay", "--opt", "encrypted", "--subnet", "10.81.0.0/24", "shop");
   await Promise.all(

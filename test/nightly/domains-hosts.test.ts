@@ -161,7 +161,7 @@ describe("a host alone", () => {
 describe("in a cluster", () => {
   it("the founder keeps its certificates and its authority", async () => {
     const orders = doors.orders;
-    await a.must("cluster", "init");
+    await a.must("cluster", "init", "--advertise-address", A);
     await b.must("cluster", "join", "--token", await a.must("cluster", "token", "worker", "-q"), A);
     expect((await doors.opened(B, WIKI, "--cacert", root)).member).toBe("web-1");
     expect((await doors.visit("fd79::2", SHOP)).headers["x-forwarded-for"]).toBe("fd79::100");

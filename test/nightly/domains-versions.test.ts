@@ -19,11 +19,11 @@ afterEach(() => lab.dispose());
 async function beside(weft: string): Promise<{ doors: DoorHosts; a: Daemon; old: Daemon }> {
   const doors = await DoorHosts.start(lab, 1);
   const host = await hostOnLink(lab, doors.cluster.link, 1, "old");
-  return { doors, a: doors.daemons[0]!, old: await Daemon.start(lab, host, { nodeName: "old", underlayAddress: addressOf(1), weft }) };
+  return { doors, a: doors.daemons[0]!, old: await Daemon.start(lab, host, { nodeName: "old", weft }) };
 }
 
 async function join(manager: Daemon, at: number, other: Daemon): Promise<void> {
-  await manager.must("cluster", "init");
+  await manager.must("cluster", "init", "--advertise-address", addressOf(at));
   await other.must("cluster", "join", "--token", await manager.must("cluster", "token", "manager", "-q"), addressOf(at));
   await manager.must("network", "create", "-d", "overlay", "shop");
   await eventually("both have the network", async () => (await other.must("network", "ls")).includes("shop"));

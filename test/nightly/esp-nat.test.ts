@@ -12,6 +12,8 @@ import { servers, transfer } from "../support/traffic.ts";
 import { espFields } from "../support/tshark-esp.ts";
 
 const PORT = 61001;
+/** The default of keys.keepaliveS. */
+const KEEPALIVE_MS = 20_000;
 const INNER = { sa: ADDRESSES.sa[0], sb: ADDRESSES.sb[0] };
 
 describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
@@ -35,7 +37,8 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
   const remote = async (): Promise<string> => (await hosts.b.json("peer", "ls"))[0].Remote;
   const isAnswered = (from: "sa" | "sb", count = 3): Promise<boolean> =>
     hosts[from].reaches(INNER[from === "sa" ? "sb" : "sa"], ["-i", "0.02"], count);
-  const works = async (from: "sa" | "sb"): Promise<void> => void (await eventually(`${from} is answered`, () => isAnswered(from, 1), 8000));
+  const works = async (from: "sa" | "sb", afterMs = 0): Promise<void> =>
+    void (await eventually(`${from} is answered`, () => isAnswered(from, 1), afterMs + 8000));
 
   /** Returns the datagrams that b received from a, each without its UDP header. */
   async function caught(whileDoing: () => Promise<unknown>): Promise<{ file: string; datagrams: Buffer[] }> {
@@ -107,7 +110,7 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
 
   test("another address and port while nobody inside speaks: the pair's own datagrams tell", async () => {
     await hosts.bind(PORT + 2, second);
-    await works("sb");
+    await works("sb", KEEPALIVE_MS);
     expect(await remote()).toBe(at(second, PORT + 2));
     await transfer(hosts.sb, INNER.sa, 2);
     expect((await hosts.b.json("cluster", "keys", "ls"))[0]).toMatchObject({ Remote: at(second, PORT + 2), Heard: true });

@@ -12,7 +12,7 @@ let address = "";
 
 beforeAll(async () => {
   host = await lab.host("h");
-  daemon = await Daemon.start(lab, host, { args: ["--set", "bridge.enabled=false"] });
+  daemon = await Daemon.start(lab, host);
   await daemon.must("network", "create", "--subnet", "10.87.0.0/24", "lab");
   for (const name of ["a", "b"]) await daemon.must("sandbox", "create", "--network", "lab", name);
   await look();

@@ -11,8 +11,8 @@ let a: Daemon;
 let one: Host;
 
 beforeAll(async () => {
-  cluster = await clusterHosts(lab, 2, [], false);
-  await join(cluster, "--advertise-address", addressOf(0));
+  cluster = await clusterHosts(lab, 2);
+  await join(cluster);
   const [manager, worker] = cluster.daemons as [Daemon, Daemon];
   a = manager;
   await a.must("network", "create", "-d", "overlay", "--subnet", "10.80.0.0/24", "shop");

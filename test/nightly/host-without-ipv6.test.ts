@@ -16,9 +16,9 @@ it.each(["manager", "worker"])("opens the ports of services as a %s, has network
   const { link, daemons } = await clusterHosts(lab, 1);
   const host = await hostOnLink(lab, link, 1, "four");
   await host.must(["sysctl", ...SETTINGS.map((name) => `${name}=1`)]);
-  const [other, four] = [daemons[0]!, await Daemon.start(lab, host, { nodeName: "four", underlayAddress: addressOf(1) })];
+  const [other, four] = [daemons[0]!, await Daemon.start(lab, host, { nodeName: "four" })];
   const [manager, worker] = role === "manager" ? [four, other] : [other, four];
-  await manager.must("cluster", "init");
+  await manager.must("cluster", "init", "--advertise-address", addressOf(role === "manager" ? 1 : 0));
   await worker.must(
     "cluster",
     "join",

@@ -8,7 +8,7 @@ import { GUEST_DEVICE, type KernelVtepOptions, kernelVtep, replaceVxlanDevice } 
 import { expertWarnings, fieldsOf, LinkCapture } from "../support/link-capture.ts";
 import { Scapy } from "../support/scapy.ts";
 import { datagramSizes, servers, transfer } from "../support/traffic.ts";
-import { haveKnownFlows } from "../support/worlds/choice.ts";
+import { hasBpf } from "../support/worlds/choice.ts";
 
 const VNI = 4242;
 const GUEST = "10.40.0.200";
@@ -45,7 +45,7 @@ function linkLocal(mac: string): string {
 describe.each(UNDERLAYS)("over an $family underlay", ({ family, ours, theirs, prefix, mtu, checksums }) => {
   const lab = new Lab();
   /** Between hosts that reach each other by IPv6, the engine forwards everything. */
-  const isKnown = haveKnownFlows() && family === "IPv4";
+  const isKnown = hasBpf() && family === "IPv4";
   let weftHost: Host;
   let kernelHost: Host;
   let daemon: Daemon;

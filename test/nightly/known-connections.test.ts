@@ -27,7 +27,7 @@ let a: Host;
 let b: Host;
 
 beforeAll(async () => {
-  daemon = await Daemon.start(lab, await lab.host("h"), { args: ["--set", "datapath.kernel=true"] });
+  daemon = await Daemon.start(lab, await lab.host("h"));
   await daemon.must("network", "create", "--subnet", "10.84.0.0/24", "--ipv6", "--subnet", "fd84::/64", "lab");
   await daemon.must("sandbox", "create", "--network", "lab", "a");
   await daemon.must("sandbox", "create", "--network", `lab,ip=${ADDRESSES[4]},ip6=${ADDRESSES[6]}`, "b");

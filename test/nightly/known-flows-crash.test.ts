@@ -18,7 +18,7 @@ let daemon: Daemon;
 let hosts: Readonly<Record<"host" | "a" | "b", Host>>;
 
 beforeAll(async () => {
-  daemon = await Daemon.start(lab, await lab.host("h"), { args: ["--set", "datapath.kernel=true", ...TRAPS] });
+  daemon = await Daemon.start(lab, await lab.host("h"), { args: TRAPS });
   await daemon.must("network", "create", "--subnet", "10.84.0.0/24", "--ipv6", "--subnet", "fd84::/64", "lab");
   for (const [name, n] of [
     ["a", 11],

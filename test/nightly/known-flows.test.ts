@@ -14,7 +14,7 @@ let a: Host;
 let b: Host;
 
 beforeAll(async () => {
-  daemon = await Daemon.start(lab, await lab.host("h"), { args: ["--set", "datapath.kernel=true"] });
+  daemon = await Daemon.start(lab, await lab.host("h"));
   await daemon.must("network", "create", "--subnet", "10.84.0.0/24", "lab");
   for (const [name, ip] of Object.entries(ADDRESSES)) await daemon.must("sandbox", "create", "--network", `lab,ip=${ip}`, name);
   [a, b] = (await daemon.enterAll("a", "b")) as [Host, Host];

@@ -2,7 +2,7 @@
 // sandboxes keep their veths.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { byKernel } from "../support/arrivals.ts";
-import { addressOf, hostOnLink } from "../support/cluster-hosts.ts";
+import { addressOf, hostOnLink, init } from "../support/cluster-hosts.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { earlierWeft } from "../support/earlier.ts";
 import { type Host, Lab } from "../support/hosts.ts";
@@ -24,7 +24,7 @@ beforeAll(async () => {
   await link.ip("link add br0 type bridge forward_delay 0\nlink set br0 up");
   for (const [i, nodeName] of ["a", "b"].entries()) {
     const options = {
-      ...{ nodeName, underlayAddress: addressOf(i), args: ["--set", "datapath.kernel=true"] },
+      nodeName,
       get weft() {
         return programs[i]!;
       },
@@ -32,7 +32,7 @@ beforeAll(async () => {
     daemons.push(await Daemon.start(lab, await hostOnLink(lab, link, i, nodeName), options));
   }
   const [a, b] = daemons as [Daemon, Daemon];
-  await a.must("cluster", "init");
+  await init(a);
   await b.must("cluster", "join", "--token", (await a.must("cluster", "token", "worker", "-q")).trim(), addressOf(0));
   await a.must("network", "create", "-d", "overlay", "--subnet", `${NETWORKS.plain}.0/24`, "plain");
   await a.must("network", "create", "-d", "overlay", "--opt", "encrypted", "--subnet", `${NETWORKS.secret}.0/24`, "secret");

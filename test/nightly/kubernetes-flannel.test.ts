@@ -18,7 +18,6 @@ const startWeft = (node: KubernetesNode, encapsulate: string): Promise<void> =>
     `kubernetes.podCidrs=${JSON.stringify(PODS)}`,
     `kubernetes.encapsulate=${encapsulate}`,
     `vxlanPort=${FLANNEL_PORT}`,
-    `underlayAddresses=${JSON.stringify(node.addresses)}`,
   );
 
 /** As flannel's manifest does, with CNI's plugin that flannel's own one calls. */

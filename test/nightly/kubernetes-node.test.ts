@@ -23,7 +23,7 @@ beforeAll(async () => {
   await Promise.all(world.hosts.map((host) => host.boot(CONFLIST)));
   await world.connect();
   await Promise.all(world.hosts.map((host) => host.startWeft()));
-  await a!.weft("cluster", "init");
+  await a!.weft("cluster", "init", "--advertise-address", a!.address);
   await b!.weft("cluster", "join", "--token", await a!.weft("cluster", "token", "worker", "-q"), a!.address);
   const subnets = ["--subnet", "10.81.0.0/20", "--ipv6", "--subnet", "fd81::/64"];
   await a!.weft("network", "create", "-d", "overlay", "--opt", "encrypted", ...subnets, "pods");

@@ -36,7 +36,7 @@ beforeAll(async () => {
   await admitOnly((await host.link("eth0")).address);
   await servers(lab, router);
   // Then only ipvlan needs rules on the host.
-  daemon = await Daemon.start(lab, host, { args: ["--set", "bridge.enabled=false"] });
+  daemon = await Daemon.start(lab, host);
 });
 afterEach(() => daemon?.law());
 afterAll(() => lab.dispose());

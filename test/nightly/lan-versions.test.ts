@@ -1,6 +1,6 @@
 // Hosts of the released versions don't snoop. Their members must get their groups from a host that does, on encrypted networks too.
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { addressOf, clusterHosts, hostOnLink } from "../support/cluster-hosts.ts";
+import { addressOf, clusterHosts, hostOnLink, init } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { earlierWeft } from "../support/earlier.ts";
 import { Stations } from "../support/groups.ts";
@@ -19,8 +19,8 @@ afterEach(() => lab.dispose());
 it.each(RELEASED)("multicast reaches members on a host of %s, and from there", async (_commit, weft) => {
   const { link, daemons } = await clusterHosts(lab, 1);
   const fresh = daemons[0]!;
-  const old = await Daemon.start(lab, await hostOnLink(lab, link, 1, "old"), { nodeName: "old", underlayAddress: addressOf(1), weft });
-  await fresh.must("cluster", "init");
+  const old = await Daemon.start(lab, await hostOnLink(lab, link, 1, "old"), { nodeName: "old", weft });
+  await init(fresh);
   await old.must("cluster", "join", "--token", await fresh.must("cluster", "token", "worker", "-q"), addressOf(0));
   await fresh.must("network", "create", "-d", "overlay", "--opt", "encrypted", "--ipv6", "shop");
   await eventually("both have the network", async () => (await old.must("network", "ls")).includes("shop"));

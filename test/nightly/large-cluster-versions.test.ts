@@ -7,7 +7,7 @@ import { CLUSTER_KEY, NODE_PREFIX, nodeKey, readCluster, readNode } from "../../
 import { openLmdbStore, STORE_FILE } from "../../src/store/lmdb.ts";
 import { partOf } from "../../src/store/part.ts";
 import type { Json } from "../../src/store/store.ts";
-import { addressOf, clusterHosts, hostOnLink } from "../support/cluster-hosts.ts";
+import { addressOf, clusterHosts, hostOnLink, init } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { earlierWeft } from "../support/earlier.ts";
 import { Lab } from "../support/hosts.ts";
@@ -41,8 +41,8 @@ async function addAbsentHosts({ stateDir }: Daemon): Promise<void> {
 it.each(RELEASED)("a host of %s gets all hosts, and then one that joins later", async (_commit, weft) => {
   const { link, daemons } = await clusterHosts(lab, 2);
   const [manager, late] = [daemons[0]!, daemons[1]!];
-  const old = await Daemon.start(lab, await hostOnLink(lab, link, 2, "old"), { nodeName: "old", underlayAddress: addressOf(2), weft });
-  await manager.must("cluster", "init");
+  const old = await Daemon.start(lab, await hostOnLink(lab, link, 2, "old"), { nodeName: "old", weft });
+  await init(manager);
   await manager.must("network", "create", "-d", "overlay", "shop");
   await manager.sigterm();
   await addAbsentHosts(manager);

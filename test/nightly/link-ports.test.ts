@@ -9,7 +9,7 @@ import { Daemon, eventually, TRAPS } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { datagramSizes, servers, transfer } from "../support/traffic.ts";
 
-const SETTINGS = ["bridge.ipv4=10.93.0.1/24", "bridge.ipv6=fd93::1/64", "bridge.icc=false", "datapath.kernel=true"];
+const SETTINGS = ["bridge.ipv4=10.93.0.1/24", "bridge.ipv6=fd93::1/64", "bridge.icc=false"];
 const EXPOSED = ["5001", "5011", "5002/udp", "5012/udp", "5003/sctp", "5099/udp"];
 
 const lab = new Lab();

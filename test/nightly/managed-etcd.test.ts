@@ -12,7 +12,7 @@ let [a, b, c]: Daemon[] = [];
 beforeAll(async () => {
   lab = new Lab();
   lab.defer(() => endEtcd([a, b, c]));
-  [a, b, c] = (await clusterHosts(lab, 3, [], false, withEtcd)).daemons;
+  [a, b, c] = (await clusterHosts(lab, 3, [], withEtcd)).daemons;
   await a!.must("cluster", "init", "--store", "managed-etcd", "--advertise-address", addressOf(0));
   const token = await a!.must("cluster", "token", "manager", "-q");
   for (const daemon of [b!, c!]) await daemon.must("cluster", "join", "--token", token, addressOf(0));

@@ -65,10 +65,10 @@ test("trains of datagrams that the kernel refuses go singly, in their order, by 
 test("the kernel forwards known flows, between its sandboxes and to another host", { timeout: 2 * SLOW_MS }, async () => {
   const SOCKET = "/run/weft/api.sock";
   const weft = (command: string): Promise<string> => guest.run(`WEFT_SOCKET=${SOCKET} ${WEFT} ${command}`, SLOW_MS);
-  const daemon = `${WEFT} daemon --state-dir /run/weft --socket ${SOCKET} --node-name old --underlay-address 10.97.0.2`;
-  await guest.run(`mkdir -p /run/weft; ${daemon} --set datapath.kernel=true >/run/log 2>&1 &`);
-  const newer = await Daemon.start(lab, host, { nodeName: "new", underlayAddress: "10.97.0.1", args: ["--set", "datapath.kernel=true"] });
-  await newer.must("cluster", "init");
+  const daemon = `${WEFT} daemon --state-dir /run/weft --socket ${SOCKET} --node-name old`;
+  await guest.run(`mkdir -p /run/weft; ${daemon} >/run/log 2>&1 &`);
+  const newer = await Daemon.start(lab, host, { nodeName: "new" });
+  await newer.must("cluster", "init", "--advertise-address", "10.97.0.1");
   await newer.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", "lab");
   await newer.must("sandbox", "create", "--network", "lab,ip=10.84.0.13", "far");
   const far = await newer.enter("far");

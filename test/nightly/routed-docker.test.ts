@@ -12,7 +12,7 @@ beforeAll(async () => {
   [a, b] = world.hosts;
   await b!.startDocker();
   await Promise.all(world.hosts.map((host) => host.startWeft()));
-  await a!.weft("cluster", "init");
+  await a!.weft("cluster", "init", "--advertise-address", a!.address);
   await b!.weft("cluster", "join", "--token", await a!.weft("cluster", "token", "worker", "-q"), a!.address);
   await a!.weft("network", "create", "-d", "routed", "--subnet", "10.244.0.0/16", "pods");
   await eventually("the network is there", async () => (await b!.weft("network", "ls")).includes("pods"));

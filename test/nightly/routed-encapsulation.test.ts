@@ -1,7 +1,7 @@
 // How packets of routed networks travel between hosts: directly where plain ones arrive, and otherwise inside VXLAN. The kernels of the first two
 // hosts drop what comes by another interface than the answer would take, which a direct route would be at first.
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { addressOf, type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
+import { type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
@@ -15,9 +15,9 @@ const setSourceCheck = (host: Host, value: 0 | 1): Promise<string> =>
   host.must(["sh", "-c", `for name in all up0; do echo ${value} > /proc/sys/net/ipv4/conf/$name/rp_filter; done`]);
 
 beforeAll(async () => {
-  cluster = await clusterHosts(lab, 3, [], false);
+  cluster = await clusterHosts(lab, 3);
   for (const host of cluster.hosts.slice(0, 2)) await setSourceCheck(host, 1);
-  await join(cluster, "--advertise-address", addressOf(0));
+  await join(cluster);
   pods = await RoutedBoxes.create(cluster.daemons);
 });
 afterAll(() => lab.dispose());

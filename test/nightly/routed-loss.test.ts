@@ -1,7 +1,7 @@
 // How long sandboxes of two hosts are without a connection, where hosts or their link drop plain packets. Each pair of hosts has its own
 // trouble. WEFT_LOSS_S sets the duration: ten minutes in `npm run nightly`.
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { addressOf, type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
+import { type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { RoutedBoxes } from "../support/routed-boxes.ts";
@@ -24,12 +24,12 @@ const filter = (name: string, ...rules: readonly string[]): Promise<string> =>
   });
 
 beforeAll(async () => {
-  cluster = await clusterHosts(lab, 6, [], false);
+  cluster = await clusterHosts(lab, 6);
   for (const host of cluster.hosts.slice(0, 3))
     await host.must(["sh", "-c", "for name in all up0; do echo 1 > /proc/sys/net/ipv4/conf/$name/rp_filter; done"]);
   const pings = `${FOREIGN} icmp type echo-request`;
   await filter("trouble", drop(0, 2, pings), drop(3, 5, pings), drop(3, 4, FOREIGN), drop(4, 3, FOREIGN));
-  await join(cluster, "--advertise-address", addressOf(0));
+  await join(cluster);
   pods = await RoutedBoxes.create(cluster.daemons);
 }, 120_000);
 afterAll(() => lab.dispose());

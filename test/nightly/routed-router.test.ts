@@ -1,6 +1,6 @@
 // Routed networks on four hosts: three on one link, and one behind a router.
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { addressOf, type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
+import { type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { RoutedBoxes, SUBNETS, watchRoutes } from "../support/routed-boxes.ts";
@@ -24,9 +24,9 @@ async function distantHost(): Promise<Daemon> {
 }
 
 beforeAll(async () => {
-  cluster = await clusterHosts(lab, DISTANT, [], false);
+  cluster = await clusterHosts(lab, DISTANT);
   const all = { ...cluster, daemons: [...cluster.daemons, await distantHost()] };
-  await join(all, "--advertise-address", addressOf(0));
+  await join(all);
   pods = await RoutedBoxes.create(all.daemons);
 });
 afterAll(() => lab.dispose());

@@ -1,6 +1,6 @@
 // Routed networks over many restarts, without a manager, and beside hosts whose version knows no direct routes.
 import { afterAll, expect, it } from "vitest";
-import { addressOf, clusterHosts, join, joined } from "../support/cluster-hosts.ts";
+import { clusterHosts, join, joined } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { earlierWeft } from "../support/earlier.ts";
 import { Lab } from "../support/hosts.ts";
@@ -21,8 +21,8 @@ const newLab = (): Lab => {
 
 it(`lose no route by ${RESTARTS} kills and as many replacements`, { timeout: 60_000 + RESTARTS * 15_000 }, async () => {
   const lab = newLab();
-  const cluster = await clusterHosts(lab, 2, [], false);
-  await join(cluster, "--advertise-address", addressOf(0));
+  const cluster = await clusterHosts(lab, 2);
+  await join(cluster);
   const pods = await RoutedBoxes.create(cluster.daemons);
   const [a] = cluster.daemons;
   await eventually("the route is direct", async () => (await pods.routes(0, 1)) === "up0 up0");
@@ -55,12 +55,12 @@ it("start a hundred sandboxes while no manager answers", async () => {
 
 it("use VXLAN to hosts of a version that refuses plain packets", async () => {
   const lab = newLab();
-  const cluster = await clusterHosts(lab, 2, [], false);
+  const cluster = await clusterHosts(lab, 2);
   const host = await lab.host("c");
   await lab.wire([host, "up0", "10.79.0.3/24", "fd79::3/64"], [cluster.link, "port2"]);
   await cluster.link.ip("link set port2 master br0");
   const daemons = [...cluster.daemons, await Daemon.start(lab, host, { nodeName: "c", weft: earlier })];
-  await join({ ...cluster, daemons }, "--advertise-address", addressOf(0));
+  await join({ ...cluster, daemons });
   const pods = await RoutedBoxes.create(daemons);
   const PAIRS = [0, 1, 2].flatMap((from) => [0, 1, 2].flatMap((to) => (from === to ? [] : [[from, to] as const])));
   const reachAll = async (): Promise<void> => {
@@ -77,7 +77,7 @@ it("use VXLAN to hosts of a version that refuses plain packets", async () => {
 
 it("go by the hosts' routers with --encapsulate never", async () => {
   const lab = newLab();
-  const cluster = await clusterHosts(lab, 2, [], false);
+  const cluster = await clusterHosts(lab, 2);
   const [router, distant] = [await lab.host("router"), await lab.host("c")];
   await lab.wire([router, "near0", "10.79.0.254/24"], [cluster.link, "port9"], 1500);
   await cluster.link.ip("link set port9 master br0");
@@ -86,7 +86,7 @@ it("go by the hosts' routers with --encapsulate never", async () => {
   await distant.ip("route add default via 10.80.0.254");
   for (const near of cluster.hosts) await near.ip("route add default via 10.79.0.254");
   const daemons = [...cluster.daemons, await Daemon.start(lab, distant, { nodeName: "c" })];
-  await join({ ...cluster, daemons }, "--advertise-address", addressOf(0));
+  await join({ ...cluster, daemons });
   const pods = await RoutedBoxes.create(daemons, "--encapsulate", "never");
   await pods.reaches(0, 1);
   expect(await pods.routes(0, 1)).toBe("up0 up0");

@@ -38,7 +38,8 @@ const networksOf = (index: number) => [Math.floor(index / 2) % NETWORKS, (Math.f
 beforeAll(async () => {
   host = await lab.host("h");
   await lab.wire([host, "up0", "10.79.0.1/24"], [await lab.host("p"), "up0", "10.79.0.2/24"]);
-  daemon = await Daemon.start(lab, host, { underlayAddress: "10.79.0.1" });
+  daemon = await Daemon.start(lab, host);
+  await daemon.must("cluster", "init", "--advertise-address", "10.79.0.1");
   // Creates one of each first, because some descriptors are opened once and stay open.
   await daemon.must("network", "create", "first");
   await daemon.must("run", "--rm", "--network", "first", "--", "true");

@@ -18,11 +18,12 @@ it.each(RELEASED.flatMap(([commit, weft]) => (["leads", "follows"] as const).map
   async (_commit, role, weft) => {
     const { link, daemons } = await clusterHosts(lab, 1);
     const fresh = daemons[0]!;
-    const old = await Daemon.start(lab, await hostOnLink(lab, link, 1, "old"), { nodeName: "old", underlayAddress: addressOf(1), weft });
+    const old = await Daemon.start(lab, await hostOnLink(lab, link, 1, "old"), { nodeName: "old", weft });
     const [first, second] = role === "leads" ? [old, fresh] : [fresh, old];
-    await first.must("cluster", "init");
+    const address = addressOf(role === "leads" ? 1 : 0);
+    await first.must("cluster", "init", "--advertise-address", address);
     const token = await first.must("cluster", "token", "manager", "-q");
-    await second.must("cluster", "join", "--token", token, addressOf(role === "leads" ? 1 : 0));
+    await second.must("cluster", "join", "--token", token, address);
     await first.must("network", "create", "-d", "overlay", "shop");
     await eventually("both have the network", async () => (await second.must("network", "ls")).includes("shop"));
     expect((await fresh.cli(["service", "create", "--network", "shop", "--sleep", "10m", "wiki"])).stderr).toMatch(/\bold\b.*version/);

@@ -1,6 +1,6 @@
 // Hosts with the first released version of clusters beside hosts with this one: what they share, what they are kept out of, and the way back.
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { addressOf, onLink } from "../support/cluster-hosts.ts";
+import { addressOf, init, onLink } from "../support/cluster-hosts.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { earlierWeft } from "../support/earlier.ts";
 import { type Host, Lab } from "../support/hosts.ts";
@@ -26,7 +26,7 @@ class Versioned {
     await link.ip(`link set port${index} master br0`);
     const version = (): string => this.weft;
     this.daemon = await Daemon.start(lab, host, {
-      ...{ underlayAddress: addressOf(index), nodeName: name },
+      nodeName: name,
       get weft() {
         return version();
       },
@@ -51,7 +51,7 @@ beforeAll(async () => {
   await link.ip("link add br0 type bridge forward_delay 0\nlink set br0 up");
   c.weft = earlier;
   for (const [index, host] of [a, b, c].entries()) await host.start(index);
-  await a.daemon.must("cluster", "init");
+  await init(a.daemon);
   for (const { daemon } of [b, c]) await join(daemon);
   await a.daemon.must("network", "create", "-d", "overlay", "shop");
   for (const [index, { daemon }] of [a, b, c].entries()) {

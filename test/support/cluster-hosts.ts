@@ -28,12 +28,11 @@ export async function hostOnLink(lab: Lab, link: Host, index: number, name: stri
   return host;
 }
 
-/** The hosts are named a, b, c, ... `isAddressSet`: their settings name the underlay's address. Otherwise, they detect it. */
+/** The hosts are named a, b, c, ... */
 export async function clusterHosts(
   lab: Lab,
   count: number,
   args: readonly string[] | ((index: number) => readonly string[]) = [],
-  isAddressSet = true,
   env: (index: number) => Readonly<Record<string, string>> = () => ({}),
 ): Promise<ClusterHosts> {
   const link = await lab.host("link");
@@ -47,7 +46,6 @@ export async function clusterHosts(
   const daemons = await Promise.all(
     hosts.map((host, index) =>
       Daemon.start(lab, host, {
-        ...(isAddressSet ? { underlayAddress: addressOf(index) } : {}),
         nodeName: names[index]!,
         args: typeof args === "function" ? args(index) : args,
         env: env(index),
@@ -57,10 +55,13 @@ export async function clusterHosts(
   return { hosts, daemons, link };
 }
 
+/** Makes the first host a manager, and returns a worker's token. It has to name its address, because the link has no default route. */
+export const init = (first: Daemon, ...flags: readonly string[]): Promise<string> =>
+  first.must("cluster", "init", "-q", "--advertise-address", addressOf(0), ...flags);
+
 /** Makes the first host a manager and joins the others to it. `flags`: of `weft cluster init`. */
 export async function join({ daemons: [first, ...others] }: ClusterHosts, ...flags: readonly string[]): Promise<void> {
-  await first!.must("cluster", "init", ...flags);
-  const token = (await first!.must("cluster", "token", "worker", "-q")).trim();
+  const token = await init(first!, ...flags);
   await Promise.all(others.map((daemon) => daemon.must("cluster", "join", "--token", token, addressOf(0))));
 }
 
@@ -92,7 +93,8 @@ export async function deafen(host: Host, ...others: readonly number[]): Promise<
   const rule = [
     "add table inet cut",
     "add chain inet cut input { type filter hook input priority -300; }",
-    `add rule inet cut input ${IPV6 ? "ip6" : "ip"} saddr { ${others.map(addressOf).join(", ")} } drop\n`,
+    `add rule inet cut input ip saddr { ${others.map((index) => `10.79.0.${index + 1}`).join(", ")} } drop`,
+    `add rule inet cut input ip6 saddr { ${others.map((index) => `fd79::${index + 1}`).join(", ")} } drop\n`,
   ].join("\n");
   await host.must(["nft", "-f", "-"], { input: rule });
   return () => host.must(["nft", "delete", "table", "inet", "cut"]);

@@ -141,9 +141,8 @@ export class ContainerdHost {
 
   /** `settings`: "datapath.spinUs=0". */
   async startWeft(...settings: readonly string[]): Promise<void> {
-    const names = ["--node-name", this.name, "--underlay-address", this.address];
     const further = settings.flatMap((one) => ["--set", one]);
-    this.start("weft", [WEFT, "daemon", ...names, "--log-format", "text", ...further]);
+    this.start("weft", [WEFT, "daemon", "--node-name", this.name, "--log-format", "text", ...further]);
     await this.weft("status", "--wait", "20s");
   }
 

@@ -13,18 +13,21 @@ import { ROOT } from "../../src/base/paths.ts";
 import { cli } from "./cli.ts";
 import { atExit, type Background, type ExecuteOptions, execute, Host, type Lab, namespaceMounts, type Outcome } from "./hosts.ts";
 import { WORKERS } from "./workers.ts";
-import { furnish, haveKnownFlows, world } from "./worlds/choice.ts";
+import { furnish, hasBpf, world } from "./worlds/choice.ts";
 
 export const WEFT = join(ROOT, "bin", "weft");
 
 /** The machine's own may name a search domain, or a server on loopback. Worlds and tests can set another. */
 const RESOLV_CONF = join(ROOT, "test/support/resolv.conf");
 
+/** Runs a program as on a kernel without BPF, where the engine forwards every packet. */
+export const WITHOUT_BPF: readonly string[] = ["/usr/bin/python3", "-IS", join(ROOT, "test/support/without.py"), "bpf"];
+
 /** Arguments that let a test crash the daemon's engine. */
 export const TRAPS = ["--set", "datapath.trapOnSignal=true"];
 
 export interface DaemonOptions {
-  /** The addresses of the daemon's underlay. Without any, there are only local bridges. */
+  /** For static peers. Hosts of a cluster get their address from `weft cluster init` or `join`. */
   readonly underlayAddress?: string;
   readonly vxlanPort?: number;
   readonly nodeName?: string;
@@ -131,8 +134,11 @@ export class Daemon {
     if (nodeName !== undefined) argv.push("--node-name", nodeName);
     if (underlayAddress !== undefined) argv.push("--underlay-address", underlayAddress);
     if (vxlanPort !== undefined) argv.push("--vxlan-port", String(vxlanPort));
-    const kernel = weft === WEFT && !haveKnownFlows() ? ["--set", "datapath.kernel=false"] : [];
-    return [...argv, "--set", `datapath.workers=${WORKERS}`, "--set", `resolvConf=${RESOLV_CONF}`, ...kernel, ...this.#worldly, ...args];
+    return [...argv, "--set", `datapath.workers=${WORKERS}`, "--set", `resolvConf=${RESOLV_CONF}`, ...this.#worldly, ...args];
+  }
+
+  #spawn(args: readonly string[]): Background {
+    return this.host.background([...(hasBpf() ? [] : WITHOUT_BPF), ...this.argv(), ...args], this.#env);
   }
 
   get #env(): Readonly<Record<string, string>> {
@@ -155,14 +161,14 @@ export class Daemon {
   /** Starts the daemon, and waits until it is serving. `args`: more arguments for this run. */
   async start(args: readonly string[] = []): Promise<void> {
     this.#worldly = await furnish(this.#lab, this.host);
-    this.#process = this.host.background([...this.argv(), ...args], this.#env);
+    this.#process = this.#spawn(args);
     await this.#serves();
   }
 
   /** Replaces the daemon with another one, and returns the exit code of the old one. */
   async replace(): Promise<number> {
     const before = this.#process!;
-    this.#process = this.host.background([...this.argv(), "--replace"], this.#env);
+    this.#process = this.#spawn(["--replace"]);
     const code = await before.ended;
     await this.#serves();
     return code;

@@ -58,8 +58,9 @@ export class DockerHost {
     killServed(this.#docker.daemon);
   }
 
-  async startWeft(): Promise<void> {
-    this.#serveWeft([], ["--set", `docker.plugin=${PLUGIN}`]);
+  /** `options`: more arguments for this run. */
+  async startWeft(...options: readonly string[]): Promise<void> {
+    this.#serveWeft([], ["--set", `docker.plugin=${PLUGIN}`, ...options]);
     await this.weft("status", "--wait", "20s");
   }
 
@@ -71,18 +72,7 @@ export class DockerHost {
   #serveWeft(by: readonly string[], options: readonly string[]): void {
     const { machine } = this;
     const places = ["--socket", SOCKET, "--state-dir", join(this.disk, "weft"), "--node-name", machine.short];
-    const argv = [
-      ...by,
-      join(ROOT, "bin/weft"),
-      "daemon",
-      ...places,
-      ...options,
-      ...this.#settings,
-      "--set",
-      "docker.api=/run/docker.sock",
-      "--log-format",
-      "text",
-    ];
+    const argv = [...by, join(ROOT, "bin/weft"), "daemon", ...places, ...options, ...this.#settings, "--log-format", "text"];
     this.#daemon = machine.serve(argv, `weft-${machine.short}`);
   }
 

@@ -90,7 +90,7 @@ export class DoorHosts {
     };
     const flags = [...Object.entries(settings).flatMap(([name, value]) => ["--set", `${name}=${value}`]), ...args];
     const env = (index: number) => ({ PATH: `${doors.pathOf(index)}:${withEtcd().PATH}`, no_proxy: internet });
-    doors.cluster = await clusterHosts(lab, count, flags, true, env);
+    doors.cluster = await clusterHosts(lab, count, flags, env);
     const addresses = new Set([onLink(INTERNET), `fd79::${INTERNET + 1}/64`]);
     await doors.cluster.link.ip(Array.from(addresses, (one) => `address add ${one} dev br0${isIpv6(one) ? " nodad" : ""}`).join("\n"));
     await doors.#startAuthority(root, key, validityS);

@@ -37,7 +37,7 @@ export class ForbiddenWorld {
 
   static async create(lab: Lab, args: readonly string[]): Promise<ForbiddenWorld> {
     const daemon = await Daemon.start(lab, await lab.host("h"), {
-      args: ["--set", "datapath.kernel=true", "--set", "datapath.trustContainers=true", ...args],
+      args: ["--set", "datapath.trustContainers=true", ...args],
     });
     await daemon.must("network", "create", "--subnet", "10.84.0.0/24", "lab");
     for (const name of ["a", "b"] as const) await daemon.must("sandbox", "create", "--network", `lab,ip=${ADDRESSES[name]}`, name);

@@ -239,7 +239,7 @@ export function hostEventTests(role: "worker" | "manager", fastPath: boolean): v
     failing(paths!, "new connection", ({ name, from, address, port }) => patiently(() => talker.talk(name, from, address, port)));
 
   beforeAll(async () => {
-    all = await site(lab, role, ["--set", `datapath.kernel=${fastPath}`]);
+    all = await site(lab, role, fastPath ? [] : ["--set", "datapath.kernel=false"]);
     for (const [row, kind] of KINDS.entries()) await create(all, kind, row);
     await all.here.daemon.must("network", "create", "--ipv6", "strangers");
     await all.here.daemon.must("sandbox", "create", "--network", "strangers", "stranger");

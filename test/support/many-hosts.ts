@@ -1,6 +1,6 @@
 // A cluster of dozens of hosts on one link, named h1, h2, ... The first is the manager. Daemons start and join a few at a time, because all
 // at once would take longer on a small machine than each may wait.
-import { addressOf, type ClusterHosts, hostOnLink } from "./cluster-hosts.ts";
+import { addressOf, type ClusterHosts, hostOnLink, init } from "./cluster-hosts.ts";
 import { Daemon } from "./daemon.ts";
 import type { Host, Lab } from "./hosts.ts";
 
@@ -29,7 +29,7 @@ export async function manyHosts(lab: Lab, count: number): Promise<ClusterHosts> 
   await link.ip(["br0", "br1"].map((bridge) => `link add ${bridge} type bridge forward_delay 0\nlink set ${bridge} up`).join("\n"));
   const hosts: Host[] = [];
   for (let index = 0; index < count; index++) hosts.push(await hostOnLink(lab, link, index, nameOf(index)));
-  const daemons = hosts.map((host, index) => new Daemon(lab, host, { underlayAddress: addressOf(index), nodeName: nameOf(index) }));
+  const daemons = hosts.map((host, index) => new Daemon(lab, host, { nodeName: nameOf(index) }));
   return { hosts, daemons, link };
 }
 
@@ -37,8 +37,7 @@ export async function manyHosts(lab: Lab, count: number): Promise<ClusterHosts> 
 export async function startAndJoin({ daemons }: ClusterHosts): Promise<void> {
   const [manager, ...workers] = daemons;
   await inLanes(daemons, (daemon) => daemon.start());
-  await manager!.must("cluster", "init");
-  const token = await manager!.must("cluster", "token", "worker", "-q");
+  const token = await init(manager!);
   await inLanes(workers, (daemon) => daemon.must("cluster", "join", "--token", token, addressOf(0)));
 }
 

@@ -81,10 +81,9 @@ export async function natHosts(lab: Lab, family: keyof typeof NAT_UNDERLAYS, por
     await forgetConnections(router);
   };
   await bind(port);
-  const settings = { args: ["--set", "keys.keepaliveS=1"] };
   const [a, b] = await Promise.all([
-    Daemon.start(lab, hostA, { underlayAddress: addressA, nodeName: "a", ...settings }),
-    Daemon.start(lab, hostB, { underlayAddress: addressB, nodeName: "b", ...settings }),
+    Daemon.start(lab, hostA, { underlayAddress: addressA, nodeName: "a" }),
+    Daemon.start(lab, hostB, { underlayAddress: addressB, nodeName: "b" }),
   ]);
   const seed = await a.must("cluster", "keys", "new");
   const keyFile = join(a.stateDir, "pair.key");

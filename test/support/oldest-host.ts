@@ -52,7 +52,7 @@ export async function oldestHost(lab: Lab): Promise<OldestHost> {
   }
 
   async function startDaemon(): Promise<void> {
-    const daemon = `${WEFT} daemon --state-dir /run/weft --socket ${SOCKET} --node-name old --underlay-address 10.97.0.2`;
+    const daemon = `${WEFT} daemon --state-dir /run/weft --socket ${SOCKET} --node-name old`;
     await run(`${daemon} >/run/log 2>&1 & echo $! >/run/pid`);
     await run(`read pid </run/pid; until [ -S ${SOCKET} ]; do kill -0 $pid || { cat /run/log; exit 1; }; sleep 2; done`);
     await weft("status --wait 5m");

@@ -68,8 +68,8 @@ export class PodmanHost {
   }
 
   async startWeft(): Promise<void> {
-    const { machine, address } = this;
-    const places = ["--node-name", machine.short, "--underlay-address", address, "--log-format", "text"];
+    const { machine } = this;
+    const places = ["--node-name", machine.short, "--log-format", "text"];
     this.#daemon = machine.serve([join(ROOT, "bin/weft"), "daemon", ...places], `weft-${machine.short}`);
     await this.weft("status", "--wait", "20s");
   }

@@ -25,7 +25,7 @@ export function podmanSteps(edition: Edition): { readonly a: PodmanHost; readonl
     world = await podmanHosts(edition);
     const { a, b } = hosts;
     await Promise.all(world.hosts.map((host) => host.startWeft()));
-    await a.weft("cluster", "init");
+    await a.weft("cluster", "init", "--advertise-address", a.address);
     await b.weft("cluster", "join", "--token", await a.weft("cluster", "token", "worker", "-q"), a.address);
     await a.weft("network", "create", "-d", "overlay", "--opt", "encrypted", "--subnet", "10.81.0.0/24", "shop");
     for (const host of world.hosts) {

@@ -2,7 +2,7 @@
 //
 //   out (192.0.2.2, 2001:db8::2) ── eth0 (192.0.2.1, 2001:db8::1) weft: daemon, sandboxes
 
-import { afterAll, afterEach, beforeAll, beforeEach } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, onTestFinished } from "vitest";
 import { ordered } from "../../src/nat/nft.ts";
 import { Daemon, type DaemonOptions } from "./daemon.ts";
 import { type Background, type Host, Lab } from "./hosts.ts";
@@ -38,13 +38,21 @@ export async function routedHost(options: Pick<DaemonOptions, "env" | "args"> = 
     const rules = async (): Promise<string> => ordered(await host.must(["nft", "-s", "list", "ruleset"]));
     await furnish(lab, host); // may add rules
     const before = await rules();
-    // Without the predefined bridge, rules and forwarding disappear with the last network.
-    const args = [...(options.args ?? []), "--set", "bridge.enabled=false"];
-    return { lab, host, outside, before, rules, daemon: await Daemon.start(lab, host, { ...options, args }) };
+    return { lab, host, outside, before, rules, daemon: await Daemon.start(lab, host, options) };
   } catch (error) {
     await lab.dispose();
     throw error;
   }
+}
+
+/** Restarts the daemon with underlay addresses, as docs/peers.md says, for the rest of the current test. */
+export async function allowPeers(daemon: Daemon, ...addresses: readonly string[]): Promise<void> {
+  const restart = async (args: readonly string[]): Promise<void> => {
+    await daemon.sigterm();
+    await daemon.start(args);
+  };
+  await restart(addresses.flatMap((address) => ["--underlay-address", address]));
+  onTestFinished(() => restart([]));
 }
 
 /**

@@ -2,13 +2,13 @@
 //
 //   WEFT_WORLD=NAME       this world for all files
 //   WEFT_WORLD_SEED=N     other worlds than usual; `npm run nightly` draws and prints a seed
-//   WEFT_TEST_KERNEL=1    the kernel forwards known flows in all files; 0: in none. Otherwise in every second one
+//   WEFT_TEST_KERNEL=1    the kernel has BPF in all files; 0: only in those about the fast path. Otherwise also in every second other one
 import { createHash } from "node:crypto";
 import { basename, relative } from "node:path";
 import { expect } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import type { Host, Lab } from "../hosts.ts";
-import { EXCEPTIONS, UNTRIED } from "./exceptions.ts";
+import { EXCEPTIONS, NEED_BPF, UNTRIED } from "./exceptions.ts";
 import { WORLDS, type World, type WorldName } from "./worlds.ts";
 
 const NAMES = Object.keys(WORLDS) as WorldName[];
@@ -33,10 +33,11 @@ export function worldName(): WorldName {
   return (wanted as WorldName | undefined) ?? worldsOf(relative(ROOT, expect.getState().testPath ?? ""), seed)[0]!;
 }
 
-/** Reports whether daemons of the current test file let the kernel forward known flows. */
-export function haveKnownFlows(): boolean {
-  if (kernel !== undefined) return kernel === "1";
+/** Reports whether the kernel has BPF for the daemons of the current test file. Without it, they have no fast path. */
+export function hasBpf(): boolean {
   const file = basename(expect.getState().testPath ?? "");
+  if (NEED_BPF.test(basename(file, ".test.ts"))) return true;
+  if (kernel !== undefined) return kernel === "1";
   return (
     (createHash("sha256")
       .update(`${seed ?? ""}\nkernel\n${file}`)

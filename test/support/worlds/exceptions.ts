@@ -14,6 +14,10 @@ interface Exception {
  */
 export const UNTRIED: readonly string[] = ["relay-change", "relay-clouds", "relay-faults", "relay-guards", "relay-kinds"];
 
+/** Files about the fast path, or about the setting that turns it off. Their hosts always have BPF. */
+export const NEED_BPF =
+  /^(known-.*|borrowed-flow|first-interface|forbidden(-hosts)?|host-events(-manager)?|link-ports|net-admin|old(est)?-kernel|second-port|state-moved|veths)$/;
+
 export const EXCEPTIONS: readonly Exception[] = [
   {
     files: [

@@ -1,7 +1,7 @@
 // Runs in each file of host tests before its tests. If one fails, it prints the file's world.
 import { appendFileSync } from "node:fs";
 import { afterAll, type RunnerTask } from "vitest";
-import { haveKnownFlows, worldName } from "./choice.ts";
+import { hasBpf, worldName } from "./choice.ts";
 import { WORLDS } from "./worlds.ts";
 
 // The slow suite finds what a test left behind by this pid (scripts/tests/sweep.mjs).
@@ -14,6 +14,6 @@ afterAll(({}, file) => {
   const name = worldName();
   if (failed(file))
     console.error(
-      `${file.name} ran in the world ${name}, on a machine ${WORLDS[name].of}. WEFT_WORLD=${name} WEFT_TEST_KERNEL=${Number(haveKnownFlows())} repeats that`,
+      `${file.name} ran in the world ${name}, on a machine ${WORLDS[name].of}. WEFT_WORLD=${name} WEFT_TEST_KERNEL=${Number(hasBpf())} repeats that`,
     );
 });
