@@ -35,9 +35,9 @@ it.each(["README.md", "docs/recipes.md"])(
   async (path) => {
     const hosts = [await lab.host(`a${path.length}`), await lab.host(`b${path.length}`)] as const;
     await lab.wire([hosts[0], "up0", "192.0.2.1/24"], [hosts[1], "up0", "192.0.2.2/24"]);
-    const [a, b] = await Promise.all(
-      hosts.map((host, n) => Daemon.start(lab, host, { underlayAddress: `192.0.2.${n + 1}`, nodeName: "ab"[n]! })),
-    );
+    // `weft cluster init` takes the address of the default route.
+    for (const host of hosts) await host.ip("route add default via 192.0.2.254");
+    const [a, b] = await Promise.all(hosts.map((host, n) => Daemon.start(lab, host, { nodeName: "ab"[n]! })));
     const steps = blocksOf(path).flatMap((block) => block.steps);
     expect(steps.length).toBeGreaterThan(5);
     await expectShown(path, await run(steps, { a: pageHost(a!), b: pageHost(b!) }));
