@@ -1,6 +1,7 @@
 # Containers on two networks of Weft: `shop`, which other projects and hosts share, and `own`, which only this project uses. Before the
-# first `docker compose up`, create the shared network:
+# first `docker compose up`, create the shared network. Skip the first command if this host is already a cluster's manager:
 #
+#   weft cluster init
 #   weft network create -d overlay --opt encrypted --docker shop
 #   weft service create --network shop -p 8000:80 web
 version: "3.7"
