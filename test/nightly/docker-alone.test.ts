@@ -40,8 +40,14 @@ it("advises what Docker's command can do", async () => {
   await a!.docker("network", "rm", "app");
   const own = subnet.replace(/0\.0\//, "0.1/");
   await b!.machine.do(["sh", "-c", `ip link add blog type bridge && ip addr add ${own} dev blog && ip link set blog up`]);
+  // Without weft.driver, the network starts anyway.
+  expect(await create("--subnet", subnet)).toMatchObject({ code: 0 });
+  await a!.docker("start", "first", "--network", "app");
+  await expect.poll(() => a!.weft("status")).toContain("Docker's network app is a bridge on this host instead of an overlay");
+  await a!.docker("remove", "first");
+  await a!.docker("network", "rm", "app");
   for (const [options, refused, advice] of [
-    [[], ["--subnet", subnet], /as in `(--subnet \S+)`/],
+    [["-o", "weft.driver=overlay"], ["--subnet", subnet], /as in `(--subnet \S+)`/],
     [["--subnet", "10.78.0.0/24"], ["-o", "macvlan_mode=bridge"], /add (-o weft\.driver=macvlan), or leave it out/],
     [
       ["--subnet", "10.78.0.0/24", "-o", "weft.driver=bridge"],
