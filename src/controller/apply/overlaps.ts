@@ -27,7 +27,9 @@ export function forgetOverlaps({ warnings }: Pick<ApplyContext, "warnings">, id:
 export async function auditOverlaps(context: ApplyContext): Promise<void> {
   await followAddresses(context);
   context.cluster?.hostChanged();
-  warnOfOverlaps(context, [...context.state.networks.values()], await hostNeeds(context));
+  // The networks are listed afterwards. Nothing would withdraw the warning of one that was removed in the meantime.
+  const needs = await hostNeeds(context);
+  warnOfOverlaps(context, [...context.state.networks.values()], needs);
 }
 
 /** Notes the host's addresses, subnets and MACs, which declarations depend on. */

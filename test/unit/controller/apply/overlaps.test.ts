@@ -1,5 +1,5 @@
 // Networks whose subnets contain name servers or peers of the host.
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { schema } from "../../../../src/config/schema.ts";
 import { DOCKER_NETWORK_LABEL } from "../../../../src/records/roles.ts";
 import { type Bench, startController } from "../../../support/controller.ts";
@@ -70,6 +70,26 @@ it("an address that is added in a network's subnet later is a warning while it e
   expect(await told()).toEqual([expect.stringContaining("10.1.0.9, an address of this host, is in subnet 10.1.0.0/24")]);
   await controller.sandboxes.remove("a", true);
   await controller.networks.remove(web.id);
+  expect(controller.warnings()).toEqual([]);
+});
+
+it("a network that is removed during an audit leaves no warning", async () => {
+  const servers: string[] = [];
+  const { controller, namespaces } = await start(servers);
+  const web = await controller.networks.create({ name: "web", ipam: [{ subnet: "10.1.0.0/24" }] });
+  servers.push("10.1.0.53");
+  const read = namespaces.hostRouting.bind(namespaces);
+  const reads = vi.spyOn(namespaces, "hostRouting");
+  await controller.auditHost();
+  expect(controller.warnings()).toHaveLength(1);
+  // The audit's last read is the one for the conflicts.
+  for (let left = reads.mock.calls.length; left > 1; left--) reads.mockImplementationOnce(read);
+  reads.mockImplementationOnce(async () => {
+    await controller.networks.remove(web.id);
+    return await read();
+  });
+  await controller.auditHost();
+  expect(controller.networks.list().map(({ name }) => name)).not.toContain("web");
   expect(controller.warnings()).toEqual([]);
 });
 
