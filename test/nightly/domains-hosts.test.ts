@@ -24,7 +24,8 @@ let [a, b] = [] as unknown as [Daemon, Daemon];
 let root = "";
 
 beforeAll(async () => {
-  doors = await DoorHosts.start(lab, 2, { withCaddy: [] });
+  // The first host has an overlay before it has a cluster, as with static peers.
+  doors = await DoorHosts.start(lab, 2, { withCaddy: [], args: (index) => (index === 0 ? ["--underlay-address", A] : []) });
   [a, b] = doors.daemons as [Daemon, Daemon];
   root = join(doors.folder, "weft.crt");
   await a.must("network", "create", "-d", "overlay", "shop");
@@ -161,7 +162,7 @@ describe("a host alone", () => {
 describe("in a cluster", () => {
   it("the founder keeps its certificates and its authority", async () => {
     const orders = doors.orders;
-    await a.must("cluster", "init", "--advertise-address", A);
+    await a.must("cluster", "init");
     await b.must("cluster", "join", "--token", await a.must("cluster", "token", "worker", "-q"), A);
     expect((await doors.opened(B, WIKI, "--cacert", root)).member).toBe("web-1");
     expect((await doors.visit("fd79::2", SHOP)).headers["x-forwarded-for"]).toBe("fd79::100");

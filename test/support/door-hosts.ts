@@ -45,8 +45,8 @@ export interface DomainRow {
 export interface DoorOptions {
   /** The indexes of the hosts that have Caddy. Default: all. */
   readonly withCaddy?: readonly number[];
-  /** More arguments for each daemon. */
-  readonly args?: readonly string[];
+  /** More arguments for the daemon of the host with this index. */
+  readonly args?: (index: number) => readonly string[];
   /** How long pebble's certificates last. Default: 90 days. */
   readonly validityS?: number;
 }
@@ -76,7 +76,11 @@ export class DoorHosts {
   }
 
   /** The hosts aren't in a cluster yet. */
-  static async start(lab: Lab, count: number, { withCaddy, args = [], validityS = 90 * 86_400 }: DoorOptions = {}): Promise<DoorHosts> {
+  static async start(
+    lab: Lab,
+    count: number,
+    { withCaddy, args = () => [], validityS = 90 * 86_400 }: DoorOptions = {},
+  ): Promise<DoorHosts> {
     const doors = new DoorHosts(lab, join(await unpackPartner("door", "newest"), "bin"));
     const { folder } = doors;
     const internet = addressOf(INTERNET);
@@ -88,9 +92,9 @@ export class DoorHosts {
       "acme.root": root,
       resolvConf: join(folder, "resolv.conf"),
     };
-    const flags = [...Object.entries(settings).flatMap(([name, value]) => ["--set", `${name}=${value}`]), ...args];
+    const flags = Object.entries(settings).flatMap(([name, value]) => ["--set", `${name}=${value}`]);
     const env = (index: number) => ({ PATH: `${doors.pathOf(index)}:${withEtcd().PATH}`, no_proxy: internet });
-    doors.cluster = await clusterHosts(lab, count, flags, env);
+    doors.cluster = await clusterHosts(lab, count, (index) => [...flags, ...args(index)], env);
     const addresses = new Set([onLink(INTERNET), `fd79::${INTERNET + 1}/64`]);
     await doors.cluster.link.ip(Array.from(addresses, (one) => `address add ${one} dev br0${isIpv6(one) ? " nodad" : ""}`).join("\n"));
     await doors.#startAuthority(root, key, validityS);

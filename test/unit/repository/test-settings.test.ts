@@ -39,6 +39,7 @@ const WITH_UNDERLAY: Readonly<Record<string, string>> = {
   "nightly/cluster-etcd": "a host with overlays starts a cluster",
   "nightly/cluster-founding": "a host with overlays starts a cluster",
   "nightly/docker-shared": "a host with overlays starts a cluster",
+  "nightly/domains-hosts": "a host with overlays starts a cluster",
   "nightly/publish-public": "a host with overlays starts a cluster",
   "nightly/cluster-families": "the setting limits a host to one family",
   "nightly/cluster-managed-etcd-faults": "the setting renumbers a manager",
