@@ -87,6 +87,7 @@ import { refuseOtherOptions } from "./checks/same-options.ts";
 import { brokenWarnings } from "./plan/broken.ts";
 import { placedStations } from "./plan/faults.ts";
 import { holderOf } from "./plan/holders.ts";
+import { hiddenRoute } from "./plan/host-conflicts.ts";
 import { nameRecords } from "./plan/name-records.ts";
 import { keyWarnings, listPeers } from "./plan/peers.ts";
 import { asleepSince, programState } from "./plan/programs.ts";
@@ -100,6 +101,7 @@ import type { CreateNetworkRequest, DoorHost, Sizes, Sleeper, StopRequest, Updat
 import { followBandwidths } from "./upkeep/bandwidth.ts";
 import { ControllerHost } from "./upkeep/cluster/host.ts";
 import { yieldsToOthers } from "./upkeep/cluster/host-drain.ts";
+import { leaveClustersDoor } from "./upkeep/cluster/own-door.ts";
 import { renewLeases } from "./upkeep/dhcp.ts";
 import { discardNetwork, discardPeer, discardSandbox, discardService, storedSandboxIds } from "./upkeep/discard.ts";
 import { EventLog } from "./upkeep/events.ts";
@@ -337,6 +339,7 @@ const DOORS = {
   whileHeld,
   checkService: checkDoorService,
   refuseLeftPorts,
+  leaveClusters: leaveClustersDoor,
   openService: openDoorService,
   closeService: closeDoorService,
 };
@@ -402,8 +405,10 @@ const ENGINES = {
   /** Throws if the driver doesn't accept these options. */
   checkOptions: ({ drivers }: Context, driver: string, options: NetworkRecord["options"]): void =>
     void drivers.get(driver).readOptions(options),
-  /** Overlays need an underlay, and a worker can't create networks for the cluster. */
-  mayCreateOverlays: ({ cluster, host }: Context): boolean => host.underlay.addresses.length > 0 && cluster?.self?.isManager !== false,
+  /** Overlays need an underlay, and a worker can't create networks for the cluster. A failed join leaves an address that doesn't count. */
+  mayCreateOverlays: ({ cluster, host: { underlay } }: Context): boolean =>
+    underlay.addresses.length > 0 && (cluster?.self?.isManager ?? !underlay.isAutomatic),
+  hiddenRoute,
   holderOf,
   refuseOtherOptions,
   requireGateway,

@@ -73,6 +73,10 @@ export class HostUnderlay extends TrackedUnderlay {
     this.#timers = all.timers;
   }
 
+  get isAutomatic(): boolean {
+    return !this.#isSet;
+  }
+
   /**
    * Restores the addresses that this host has in its cluster, before the cluster is opened. If the host has none of them, `adapt` decides.
    */

@@ -7,7 +7,7 @@ import type { DockerNetwork, DockerRecords } from "./records.ts";
 import { BINDING_OPTION, DEFAULT_SETTINGS, type DockerSettings, isFalse } from "./settings.ts";
 
 export interface GatewayBridgeOptions {
-  readonly host: Pick<DockerHost, "networks">;
+  readonly host: Pick<DockerHost, "networks" | "engines">;
   readonly records: DockerRecords;
   /** Null: Docker doesn't answer, or has no such object. */
   ask<T>(path: string): Promise<T | null>;
@@ -16,10 +16,13 @@ export interface GatewayBridgeOptions {
 
 interface BridgeAnswer {
   readonly Options?: Readonly<Record<string, string>> | null;
+  readonly IPAM?: { readonly Config?: readonly { readonly Subnet?: string }[] | null };
 }
 
 const USE_GATEWAY = `recreate Docker's Weft networks with -o ${GATEWAY_OPTION}=true`;
-const REMEDY = `stop the containers on it, and run \`docker network rm docker_gwbridge\` and \`${CREATE_GATEWAY_BRIDGE}\`, or ${USE_GATEWAY}`;
+const recreate = (flags: string): string =>
+  `stop the containers on it, and run \`docker network rm docker_gwbridge\` and \`${CREATE_GATEWAY_BRIDGE}${flags}\``;
+const REMEDY = `${recreate("")}, or ${USE_GATEWAY}`;
 const SHARED = "so containers of different networks reach each other there, whatever Weft's policies say";
 
 export class GatewayBridge {
@@ -27,6 +30,7 @@ export class GatewayBridge {
   /** Null: there is no such bridge, as far as is known. */
   #bridge: BridgeAnswer | null = null;
   #settings = DEFAULT_SETTINGS;
+  #routeWarning: string | null = null;
 
   constructor(options: GatewayBridgeOptions) {
     this.#options = options;
@@ -36,6 +40,18 @@ export class GatewayBridge {
   async check(): Promise<void> {
     this.#bridge = this.#users().length === 0 ? null : await this.#options.ask<BridgeAnswer>("/networks/docker_gwbridge");
     if (this.#bridge !== null) this.#settings = this.#options.settings();
+    // The next check tries again.
+    this.#routeWarning = await this.#checkRoutes().catch(() => this.#routeWarning);
+  }
+
+  /** Docker creates the bridge for Weft's containers, and chooses its subnet without regard to routes through a router. */
+  async #checkRoutes(): Promise<string | null> {
+    const { engines } = this.#options.host;
+    const subnet = this.#bridge?.IPAM?.Config?.[0]?.Subnet;
+    const route = subnet === undefined ? null : await engines.hiddenRoute(subnet);
+    if (route === null) return null;
+    const remedy = recreate(` --subnet ${await engines.freeSubnet("bridge", 4)}`);
+    return `Docker chose the subnet ${subnet} for docker_gwbridge, so this host can't reach that part of the route ${route}: ${remedy}`;
   }
 
   warnings(): string[] {
@@ -43,7 +59,7 @@ export class GatewayBridge {
     if (users.length === 0) return [];
     const { binding, hasFirewall } = this.#settings;
     const options = this.#bridge?.Options ?? {};
-    const warnings: string[] = [];
+    const warnings = this.#routeWarning === null ? [] : [this.#routeWarning];
     if (!hasFirewall) warnings.push(`Docker has the setting iptables=false and doesn't filter docker_gwbridge, ${SHARED}: ${USE_GATEWAY}`);
     else if (!isFalse(options[ICC_OPTION]))
       warnings.push(`Docker's network docker_gwbridge lacks ${ICC_OPTION}=false, ${SHARED}: ${REMEDY}`);

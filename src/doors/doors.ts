@@ -57,11 +57,12 @@ export class Doors implements DoorHost {
     const { controller, cluster, whyUnavailable } = this.#options;
     const { reconciler } = this;
     if (whyUnavailable !== null) throw forbidden(whyUnavailable);
-    // Until the cluster has a door, a host can run its own for its own networks.
-    const isShared = reconciler.isShared && (service.cluster || controller.doors.isClustersInUse());
+    // A host runs its own door for its own networks, unless the cluster's door needs this host.
+    const isNeeded = controller.doors.isClustersInUse() && !reconciler.mayLeaveClustersDoor;
+    const isShared = reconciler.isShared && (service.cluster || isNeeded);
     if (isShared && !service.cluster) {
       throw forbidden(
-        `service ${service.name} exists only on this host, but the front door belongs to the cluster: use networks of the cluster, as created by \`weft network create -d overlay\``,
+        `service ${service.name} exists only on this host, but the front door belongs to the cluster: use networks of the cluster, as created by \`weft network create -d overlay\`, with --docker for containers`,
       );
     }
     if (service.cluster) cluster.doorRows.checkServing();
@@ -117,7 +118,7 @@ export class Doors implements DoorHost {
     return viewDomains({
       ...{
         services,
-        whyUnanswered: controller.doors.whyUnanswered,
+        whyUnanswered: (service, port) => reconciler.whyNotJoined(service) ?? controller.doors.whyUnanswered(service, port),
         whyUnchecked: (service, port) => reconciler.reports.whyUnchecked(service, port),
         certificates: reconciler.certificates(),
         nowMs: Date.now(),
@@ -222,11 +223,14 @@ export class Doors implements DoorHost {
     const lack =
       lackOfCaddy(hosts) ?? (isAsked && !isUsable(reconciler.caddy?.version) ? installCaddy(hosts, ({ isSelf }) => isSelf) : null);
     const isBesidePackage = existsSync(PACKAGE_SERVICE) && controller.warnings().some((text) => text.includes(`of service ${DOOR} can't`));
+    // A worker with its own door is as it should be, and the cluster's doors answer for the cluster's domains.
+    const isBeside = !reconciler.isShared && reconciler.mayLeaveClustersDoor;
+    const own = domains.filter(({ service }) => !isBeside || !controller.doors.serviceNamed(service)?.cluster);
     return [
       ...[...reconciler.errors, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : [])],
-      ...[this.#whyApart() ?? []].flat(),
+      ...(isBeside ? [] : [this.#whyApart() ?? []].flat()),
       ...(trustsLoopback(this.#options.config.door.trust) && controller.doors.attached().atDoor === null ? [RELAYED] : []),
-      ...domainWarnings(domains),
+      ...domainWarnings(own),
     ];
   }
 

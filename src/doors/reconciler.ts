@@ -19,7 +19,7 @@ import type { ControllerEvent } from "../controller/types.ts";
 import type { Connector } from "../netns/health-probe.ts";
 import type { ProgramHost } from "../netns/programs.ts";
 import { HTTP_PORT, HTTPS_PORT, hasDomains } from "../records/domains.ts";
-import { isDoor } from "../records/doors.ts";
+import { isDoor, mayBeDoor } from "../records/doors.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { order } from "./acme.ts";
 import { noteApart } from "./apart.ts";
@@ -155,6 +155,21 @@ export class Reconciler {
   get isShared(): boolean {
     const { cluster, controller } = this.#options;
     return cluster.self !== null && controller.doors.servicesWithDomains().every((service) => service.cluster);
+  }
+
+  /** Whether this is a worker that only passes visitors on. The cluster's domains depend on managers, and on hosts with its doors. */
+  get mayLeaveClustersDoor(): boolean {
+    const { cluster } = this.#options;
+    return cluster.self?.isManager === false && cluster.nodes().some(({ isSelf, node }) => isSelf && !mayBeDoor(node));
+  }
+
+  /** Why this host's door isn't on any network of the service. Null: it is, or no reason is known. */
+  whyNotJoined({ id }: ServiceRecord): string | null {
+    const { doors } = this.#options.controller;
+    const error = this.#errors.get("door");
+    if (error === undefined || doors.sandboxes().length === 0) return null;
+    const { joined } = this.#door;
+    return doors.addressesOfService(id).some(({ network }) => joined.has(network.id)) ? null : error;
   }
 
   hosts(isShared = this.isShared): DoorHostView[] {
@@ -310,6 +325,7 @@ export class Reconciler {
       }
       await doors.closeService(false);
     }
+    if (!isShared && this.mayLeaveClustersDoor) await doors.leaveClusters();
     if (isShared && !(cluster.isConnected && serviceManagerOf(this.hosts())?.isSelf)) return;
     // A host that comes back takes the cluster's services one by one, and may have the door before any domain.
     const isWantedElsewhere = isShared && (cluster.services()?.some(({ service }) => hasDomains(service)) ?? true);

@@ -23,6 +23,8 @@ export type DriverState = Readonly<Record<string, unknown>>;
 
 /** The underlay that overlay networks use. */
 export interface Underlay {
+  /** Whether the addresses were chosen for a cluster, and don't come from the settings. */
+  readonly isAutomatic?: boolean;
   /** The addresses of this host that VXLAN uses. Empty: the host can't have overlays. */
   readonly addresses: readonly AddressText[];
   readonly mtuBytes: number;

@@ -91,3 +91,15 @@ it("advises a docker_gwbridge that isolates containers, for an option that only 
   const [{ Options }] = JSON.parse(await host.command("network", "inspect", "docker_gwbridge"));
   expect(Options).toMatchObject({ "com.docker.network.bridge.enable_icc": "false", "com.docker.network.host_ipv4": HOST_ADDRESS });
 });
+
+it("warns if docker_gwbridge hides part of a route, with a remedy", async () => {
+  const subnet = await host.command("network", "inspect", "--format", "{{(index .IPAM.Config 0).Subnet}}", "docker_gwbridge");
+  const way = async (): Promise<string> => (await host.machine.do(["ip", "route", "get", subnet.replace(/0\/\d+\s*$/, "9")])).stdout;
+  await host.machine.do(["ip", "route", "add", "172.16.0.0/12", "via", OUTSIDE_ADDRESS]);
+  await host.docker("network", "create", ...SHARED, "--subnet", "10.99.3.0/24", "office");
+  await expect.poll(status, PATIENT).toContain("for docker_gwbridge, so this host can't reach that part of the route 172.16.0.0/12");
+  expect(await way()).not.toContain(OUTSIDE_ADDRESS);
+  await followAdvice();
+  expect(await way()).toContain(OUTSIDE_ADDRESS);
+  await expect.poll(status, PATIENT).not.toContain("for docker_gwbridge");
+});

@@ -22,10 +22,9 @@ const kindOf = async (host: StockMachine, project: string): Promise<string> => {
 };
 
 /** The front door closes in between, as it does if the user takes a moment. */
-async function redeploy(host: StockMachine, project: string, between: () => Promise<unknown> = async () => {}): Promise<void> {
+async function redeploy(host: StockMachine, project: string): Promise<void> {
   await host.must(`cd ${project} && docker compose down`);
   await expect.poll(() => host.must("weft network ls"), SOON).not.toContain("doors");
-  await between();
   await host.must(`cd ${project} && docker compose up -d`);
 }
 
@@ -70,11 +69,33 @@ it("keeps the manager's site and its certificate when the worker has its subnet"
 
 it("makes it an encrypted overlay with the subnet that the status advises", async () => {
   const [, ipam] = /`(ipam: [^`]+)`/.exec((await a.must("weft status")).replaceAll(/\s+/g, " "))!;
-  await redeploy(a, "shop", async () => {
-    await b.must("cd blog && docker compose down");
-    await a.write("shop/compose.yaml", PROJECT.replace("driver: weft", `driver: weft, ${ipam}`));
-  });
+  await a.write("shop/compose.yaml", PROJECT.replace("driver: weft", `driver: weft, ${ipam}`));
+  await redeploy(a, "shop");
   await siteOpens("shop");
   expect([await kindOf(a, "shop"), lan.orders]).toEqual(["encrypted overlay", 2]);
   await expect.poll(() => a.must("weft status"), SOON).not.toMatch(/^warning/m);
+});
+
+it("keeps the worker's own site beside the cluster's door, which it has whenever it has no site", async () => {
+  const shopAtWorker = (): Promise<string> => lan.visit(`http://${b.address}/`, "--header", "Host: shop.example.com");
+  await siteOpens("blog");
+  await expect.poll(() => b.must("weft status"), SOON).not.toMatch(/^warning/m);
+  await b.must("cd blog && docker compose down");
+  await expect.poll(() => b.must("weft network ls"), SOON).toMatch(/doors +overlay/);
+  await expect.poll(shopAtWorker, SOON).toMatch(/30[18]$/);
+  await b.must("cd blog && docker compose up -d");
+  await siteOpens("blog");
+  await siteOpens("shop");
+  for (const host of [a, b]) await expect.poll(() => host.must("weft status"), SOON).not.toMatch(/^warning/m);
+  expect(lan.orders).toBe(2);
+});
+
+it("doesn't call a domain open while the front door can't join its network", async () => {
+  const services = "services: { web: { image: nginx, labels: { weft.domain: tiny.internal } } }";
+  await b.write("tiny/compose.yaml", `${services}\nnetworks: { default: { driver: weft, ipam: { config: [{ subnet: 10.99.0.0/29 }] } } }`);
+  await b.must("cd tiny && docker compose up --no-start");
+  const id = await b.must("docker network inspect --format '{{.Id}}' tiny_default");
+  for (const name of ["one", "two"]) await b.must(`weft sandbox create --network docker-${id.slice(0, 12)} ${name}`);
+  await b.must("cd tiny && docker compose up -d");
+  await expect.poll(() => b.must("weft domain ls"), SOON).toMatch(/can't\s+join\s+network/);
 });

@@ -169,7 +169,7 @@ export function describeConflicts(records: Records, networks: readonly NetworkRe
   for (const { network, prefix } of hostSubnets(records, networks)) {
     const diversion = conflicts.has(network.id) ? null : diversionOf(prefix, { rules: needs.rules, routes: needs.elsewhere });
     if (diversion !== null) conflicts.set(network.id, describeDiversion(network, prefix, diversion));
-    const hidden = conflicts.has(network.id) ? undefined : routeHiddenByDocker(network, prefix, needs);
+    const hidden = conflicts.has(network.id) || !isMadeForDocker(network) ? undefined : routeHiddenByDocker(prefix, needs);
     if (hidden === undefined) continue;
     const chosen = `Docker chose the subnet ${formatPrefix(prefix)} for network ${network.name}`;
     conflicts.set(network.id, `${chosen}, so this host can't reach that part of the route ${describeRoute(hidden)}: ${remedyFor(network)}`);
@@ -182,14 +182,23 @@ export function describeConflicts(records: Records, networks: readonly NetworkRe
 const SITE_LENGTH_MIN = 8;
 
 /** Docker's own choice ignores routes through a router. A subnet that the user has named may lie within one, as in Weft's own networks. */
-function routeHiddenByDocker(network: NetworkRecord, subnet: Prefix, { elsewhere }: HostNeeds): HostRoute | undefined {
-  if (!isMadeForDocker(network) || !isDockersSubnet(subnet)) return undefined;
+function routeHiddenByDocker(subnet: Prefix, { elsewhere }: HostNeeds): HostRoute | undefined {
+  if (!isDockersSubnet(subnet)) return undefined;
   return elsewhere.find(({ destination, kind, table }) => {
     const prefix = tryParsePrefix(destination);
     return (
       kind === "unicast" && table === MAIN_TABLE && prefix !== null && prefix.length >= SITE_LENGTH_MIN && containsPrefix(prefix, subnet)
     );
   });
+}
+
+/** The same for a subnet of one of Docker's own bridges, as text. Null: there is no such route. */
+export async function hiddenRoute(context: Parameters<typeof hostNeeds>[0], subnet: string): Promise<string | null> {
+  const prefix = parsePrefix(subnet);
+  const needs = await hostNeeds(context);
+  const elsewhere = needs.elsewhere.filter(({ destination }) => destination !== formatPrefix(prefix));
+  const route = routeHiddenByDocker(prefix, { ...needs, elsewhere });
+  return route === undefined ? null : describeRoute(route);
 }
 
 function describeDiversion(network: NetworkRecord, subnet: Prefix, { rule, route, isPart }: Diversion): string {

@@ -49,6 +49,11 @@ describe("a single host", () => {
     expect([kindOf(await docker.up(options)), await docker.warnings()]).toEqual(["bridge", []]);
   });
 
+  it("gets a bridge after a failed join, which has chosen an underlay address", async () => {
+    const underlay = { addresses: ["192.0.2.1"], mtuBytes: 1500, vxlanPort: 4789, isAutomatic: true };
+    expect(kindOf(await (await dockerOf(await startController({ options: { underlay } }))).up())).toBe("bridge");
+  });
+
   it("refuses what every host refuses, and an overlay that the user names", async () => {
     const docker = await stock();
     await expect(docker.up({ encrypted: "perhaps" })).rejects.toThrow(/perhaps.*encrypted/);

@@ -1,12 +1,13 @@
 import { notFound, type WeftError } from "../../../base/errors.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
-import type { Id } from "../../../records/records.ts";
+import type { Id, NetworkRecord, ServiceRecord } from "../../../records/records.ts";
 import { retryPorts } from "../../apply/service-ports.ts";
 import { moveDisplacedHost } from "../../changes/endpoints/displaced.ts";
 import { takeNetwork } from "../../changes/networks/take.ts";
 import { shareService } from "../../changes/services/change.ts";
 import type { Context } from "../../state/context.ts";
 import type { Due } from "./due.ts";
+import { isReplacedByOwnDoor } from "./own-door.ts";
 import { dropNetwork, dropService } from "./removal.ts";
 import { takeService } from "./services.ts";
 
@@ -36,6 +37,11 @@ export async function followRecords(context: Context, cluster: ClusterView, due:
   if (networks === null || services === null) return;
   // Each change is a reason to try again what has failed.
   const isDue = (id: Id): boolean => due.all || due.networks.has(id) || due.services.has(id) || warnings.has(WARNING_KEY + id);
+  const skips = (record: NetworkRecord | ServiceRecord): boolean => {
+    const isReplaced = isReplacedByOwnDoor(context, record);
+    if (isReplaced) warnings.delete(WARNING_KEY + record.id);
+    return isReplaced;
+  };
   const wanted = new Set([...networks, ...services.map(({ service }) => service)].map(({ id }) => id));
   for (const key of warnings.keys()) {
     const id = key.slice(WARNING_KEY.length);
@@ -55,7 +61,7 @@ export async function followRecords(context: Context, cluster: ClusterView, due:
       await dropNetwork(context, id);
     });
   }
-  for (const network of networks.filter(({ id }) => isDue(id))) {
+  for (const network of networks.filter((one) => isDue(one.id) && !skips(one))) {
     const isNew = !state.networks.has(network.id);
     due.networks.add(network.id);
     await guard(context, network.id, async () => {
@@ -65,6 +71,7 @@ export async function followRecords(context: Context, cluster: ClusterView, due:
     if (isNew) added(network.id);
   }
   for (const row of services) {
+    if (skips(row.service)) continue;
     if (isDue(row.service.id) || row.vips.some(({ networkId }) => due.networks.has(networkId)))
       await guard(context, row.service.id, () => takeService(context, row));
   }
