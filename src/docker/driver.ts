@@ -172,7 +172,10 @@ export class DockerDriver {
       return "give the container another address, or recreate the Docker network with a larger ip_range (--ip-range)";
     const [, sandbox] = /^sandbox (\S+)$/.exec(holder) ?? [];
     if (sandbox === undefined) return "remove the Docker network with `docker network rm`, and create it again";
-    const { engines } = this.#options.host;
+    const { engines, doors } = this.#options.host;
+    // The door would come back at once.
+    if (doors.sandboxes().some((one) => one.name === sandbox))
+      return "give the container an address in the lower half of the subnet, because the front door and services get theirs from the upper half";
     const [family, flag] = isIpv6(address) ? (["ipv6", "--ip6"] as const) : (["ipv4", "--ip"] as const);
     // A sandbox that comes back without requesting an address gets its old one.
     const free = await engines.leaseAddress(id, family, null);

@@ -7,6 +7,7 @@ import { DockerIpam } from "../../../src/docker/ipam.ts";
 import { DockerNetworks } from "../../../src/docker/networks.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
 import { ReleasedAddresses } from "../../../src/docker/released.ts";
+import { DOOR_LABELS } from "../../../src/records/doors.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { type Bench, startController } from "../../support/controller.ts";
 
@@ -278,6 +279,9 @@ describe("addresses", () => {
     await controller.sandboxes.connect("desk", { network, ipv4: "10.2.0.129" });
     await join("ac", "/c", { Address: "10.2.0.3/24" });
     expect(stations(network).sort()).toEqual(["10.2.0.128/24 null", "10.2.0.129/24 null", "10.2.0.2/24 null", "10.2.0.3/24 null"]);
+    await controller.sandboxes.create({ name: "door-a", labels: DOOR_LABELS, networks: [{ network }] });
+    await expect(join("ad", "/d", { Address: "10.2.0.130/24" })).rejects.toThrow("an address in the lower half of the subnet");
+    await join("ad", "/d", { Address: "10.2.0.127/24" });
     await expect(controller.sandboxes.create({ name: "x", networks: [{ network: "shop", ipv4: "10.1.0.1" }] })).rejects.toThrow(
       "Address already in use: 10.1.0.1 on network shop is taken by the network's gateway; choose another",
     );
