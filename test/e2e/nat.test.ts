@@ -137,6 +137,7 @@ describe("egress", () => {
 
   it("takes no VXLAN with a peer's address from another program's bridge", async () => {
     const { lab, host, daemon } = routed;
+    await allowPeers(daemon, HOST4, HOST6);
     const guest = await lab.host("guest");
     await lab.wire([host, "port0"], [guest, "eth0", "10.77.0.2/24", "fd77::2/64", `${OUTSIDE4}/32`, `${OUTSIDE6}/128`]);
     await host.ip(`link add guests0 type bridge\nlink set port0 master guests0\nlink set guests0 up
