@@ -24,7 +24,7 @@ export const servicesApart = (rows: DoorRows, hostId: string): string[] =>
   z.array(z.string()).safeParse(rows.list(APART).get(APART + hostId)).data ?? [];
 
 const REDEPLOY =
-  "on a manager, `docker compose down` and `docker compose up -d` move a project to an overlay, unless its network has to be a bridge. With ufw or firewalld, check the status afterwards, because visitors then use another interface";
+  "on a manager, `docker compose down` and `docker compose up -d` move a project to an overlay, unless its network has to be a bridge. Remove and recreate an external network yourself. With ufw or firewalld, check the status afterwards, because visitors then use another interface";
 
 /** `host`: null for this one. `networks`: those that the first service has to leave. */
 export function apartText(host: string | null, services: readonly string[], networks: readonly NetworkRecord[] = []): string {
@@ -35,3 +35,7 @@ export function apartText(host: string | null, services: readonly string[], netw
   const left = networks.map(({ name }) => ` --network-rm ${name}`).join("");
   return `${separate}: move ${services.length === 1 ? "it" : "them"} to an overlay, as with \`weft service update --network-add OVERLAY${left} ${services[0]}\`, and connect the members to that`;
 }
+
+/** For a worker that has left the cluster's door. `names`: the cluster's domains that its own door doesn't serve. */
+export const notForwardedText = (names: readonly string[]): string =>
+  `this host has domains on its own networks, so it runs its own front door, and doesn't pass on visitors of ${someOf(names)}: point DNS for the cluster's domains to other hosts only. \`weft domain ls\` on a manager shows their state`;

@@ -15,7 +15,7 @@ import { isPrivateName } from "../net/domain.ts";
 import { DOOR, DOOR_LABEL, isDoor, mayBeDoor } from "../records/doors.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
 import { permits } from "../trust/site-authority.ts";
-import { apartText, servicesApart } from "./apart.ts";
+import { apartText, notForwardedText, servicesApart } from "./apart.ts";
 import { INITIAL_CONFIG, isUsable, objection } from "./caddy.ts";
 import type { Held, Pair } from "./certificates.ts";
 import { clusterHosts, installCaddy, issuerOf, lackOfCaddy, serviceManagerOf } from "./hosts.ts";
@@ -115,7 +115,7 @@ export class Doors implements DoorHost {
     const isServed = summaries.some(({ service }) => isDoor(service));
     const lack = lackOfCaddy(hosts);
     const hasIssuer = issuerOf(hosts) !== undefined && (!reconciler.isShared || cluster.isConnected);
-    return viewDomains({
+    const views = viewDomains({
       ...{
         services,
         whyUnanswered: (service, port) => reconciler.whyNotJoined(service) ?? controller.doors.whyUnanswered(service, port),
@@ -128,6 +128,20 @@ export class Doors implements DoorHost {
         : (lack ?? reconciler.errors[0] ?? this.#whyApart() ?? `no front door is serving yet: see \`weft service ps ${DOOR}\``),
       whyNoIssuer: hasIssuer ? null : (lack ?? "no manager with Caddy can change the cluster: see `weft cluster status`"),
     });
+    const elsewhere = this.#servedElsewhere(views);
+    const problem = notForwardedText([...new Set(elsewhere.map(({ domain }) => domain.name))]);
+    return views.map((view) => (elsewhere.includes(view) ? { ...view, problem, needsAttention: false } : view));
+  }
+
+  /** Whether this is a worker that runs its own door instead of the cluster's. */
+  get #isBeside(): boolean {
+    return !this.reconciler.isShared && this.reconciler.mayLeaveClustersDoor;
+  }
+
+  /** The cluster's domains for which such a worker has no certificate, because DNS leads their visitors to other hosts. */
+  #servedElsewhere(views: readonly DomainView[]): DomainView[] {
+    const { doors } = this.#options.controller;
+    return this.#isBeside ? views.filter(({ service, certificate }) => certificate === null && doors.serviceNamed(service)?.cluster) : [];
   }
 
   /** Why only one host of the cluster answers for domains. Null: that isn't so. */
@@ -223,14 +237,12 @@ export class Doors implements DoorHost {
     const lack =
       lackOfCaddy(hosts) ?? (isAsked && !isUsable(reconciler.caddy?.version) ? installCaddy(hosts, ({ isSelf }) => isSelf) : null);
     const isBesidePackage = existsSync(PACKAGE_SERVICE) && controller.warnings().some((text) => text.includes(`of service ${DOOR} can't`));
-    // A worker with its own door is as it should be, and the cluster's doors answer for the cluster's domains.
-    const isBeside = !reconciler.isShared && reconciler.mayLeaveClustersDoor;
-    const own = domains.filter(({ service }) => !isBeside || !controller.doors.serviceNamed(service)?.cluster);
+    const apart = this.#isBeside ? this.#servedElsewhere(domains)[0]?.problem : this.#whyApart();
     return [
       ...[...reconciler.errors, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : [])],
-      ...(isBeside ? [] : [this.#whyApart() ?? []].flat()),
+      ...(apart ? [apart] : []),
       ...(trustsLoopback(this.#options.config.door.trust) && controller.doors.attached().atDoor === null ? [RELAYED] : []),
-      ...domainWarnings(own),
+      ...domainWarnings(domains),
     ];
   }
 

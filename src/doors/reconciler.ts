@@ -45,7 +45,7 @@ const RETRY_MS = 1000;
 
 export interface ReconcilerOptions {
   readonly config: Pick<Config, "stateDir" | "socket" | "nodeName" | "door" | "acme">;
-  readonly controller: Pick<CnmController, "doors" | "sandboxes" | "services" | "events" | "warnings">;
+  readonly controller: Pick<CnmController, "doors" | "sandboxes" | "services" | "events" | "warnings" | "clusterHost">;
   readonly cluster: Pick<
     Cluster,
     "self" | "nodes" | "doorRows" | "hostChanged" | "membersChanged" | "endpointsOf" | "services" | "isConnected"
@@ -319,11 +319,14 @@ export class Reconciler {
     const { isShared } = this;
     const isWanted = this.names().size > 0;
     if (isShared || !isWanted) {
-      if (doors.service()?.cluster === false) {
+      const hadOwn = doors.service()?.cluster === false;
+      if (hadOwn) {
         await doors.closeService(false);
         await this.#door.keep(null);
       }
       await doors.closeService(false);
+      // This host takes the cluster's door now, if there is one. That may wait for this round.
+      if (hadOwn && cluster.self !== null) void controller.clusterHost.follow();
     }
     if (!isShared && this.mayLeaveClustersDoor) await doors.leaveClusters();
     if (isShared && !(cluster.isConnected && serviceManagerOf(this.hosts())?.isSelf)) return;

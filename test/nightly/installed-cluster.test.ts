@@ -78,15 +78,18 @@ it("makes it an encrypted overlay with the subnet that the status advises", asyn
 
 it("keeps the worker's own site beside the cluster's door, which it has whenever it has no site", async () => {
   const shopAtWorker = (): Promise<string> => lan.visit(`http://${b.address}/`, "--header", "Host: shop.example.com");
+  const warnings = async (host: StockMachine): Promise<string[]> => JSON.parse(await host.must("weft status --format json")).Warnings;
+  const notPassedOn = [expect.stringContaining("doesn't pass on visitors of shop.example.com")];
   await siteOpens("blog");
-  await expect.poll(() => b.must("weft status"), SOON).not.toMatch(/^warning/m);
+  await expect.poll(() => warnings(b), SOON).toEqual(notPassedOn);
+  expect(await b.must("weft domain ls")).not.toContain("point it to");
   await b.must("cd blog && docker compose down");
   await expect.poll(() => b.must("weft network ls"), SOON).toMatch(/doors +overlay/);
   await expect.poll(shopAtWorker, SOON).toMatch(/30[18]$/);
   await b.must("cd blog && docker compose up -d");
   await siteOpens("blog");
   await siteOpens("shop");
-  for (const host of [a, b]) await expect.poll(() => host.must("weft status"), SOON).not.toMatch(/^warning/m);
+  await expect.poll(() => Promise.all([a, b].map(warnings)), SOON).toEqual([[], notPassedOn]);
   expect(lan.orders).toBe(2);
 });
 

@@ -14,12 +14,13 @@ import type { Context } from "../../state/context.ts";
 import { featureState } from "../../state/features.ts";
 import { doorService } from "../../views/doors.ts";
 import { refusalsByHost } from "./agreed-ports.ts";
-import { tcpPorts } from "./door.ts";
+import { placeText, tcpPorts } from "./door.ts";
 
 /** Since when the ports are free, in milliseconds since 1970. Null: they weren't at the last look. */
 const freeOf = featureState((): { sinceMs: number | null } => ({ sinceMs: null }));
 
-const stored = z.array(z.string());
+/** `place`: the ports that were in use. Others in the settings have had no such owner. */
+const stored = z.object({ place: z.string(), networks: z.array(z.string()) });
 
 /** Throws if the door's ports are free on this host, but a container on these networks still has to leave them to their former owner. */
 export async function refuseLeftPorts(context: Context, networks: readonly NetworkRecord[], place: DoorBinding): Promise<void> {
@@ -28,11 +29,13 @@ export async function refuseLeftPorts(context: Context, networks: readonly Netwo
   const [here] = await refusalsByHost(context, tcpPorts(place), false);
   const [free, nowMs] = [freeOf(context), Date.parse(clock.nowIso())];
   free.sinceMs = here!.refused.length > 0 ? null : Math.min(free.sinceMs ?? nowMs, nowMs);
-  const before = stored.safeParse((await store.get(DOOR_WAIT_KEY))?.value).data ?? [];
+  const known = stored.safeParse((await store.get(DOOR_WAIT_KEY))?.value).data;
+  const before = known?.place === placeText(place) ? known.networks : [];
   const ids = networks.map(({ id }) => id);
   const kept = before.filter((id) => state.networks.has(id));
   const waiting = free.sinceMs === null ? [...new Set([...kept, ...ids])] : nowMs - free.sinceMs < LEFT_MS ? kept : [];
-  if (!isDeepStrictEqual(before, waiting)) await store.commit({ puts: [{ key: DOOR_WAIT_KEY, value: waiting }] });
+  if (!isDeepStrictEqual(before, waiting))
+    await store.commit({ puts: [{ key: DOOR_WAIT_KEY, value: { place: placeText(place), networks: waiting } }] });
   if (free.sinceMs === null || !ids.some((id) => waiting.includes(id))) return;
   throw addressInUse(
     `domains need ports ${place.httpPort} and ${place.httpsPort}: ${LEFT_REASON}. To take them now, run \`docker compose down\` and \`docker compose up -d\` in the container's project`,

@@ -23,7 +23,7 @@ import { createService, removeService, updateService } from "./change.ts";
 /** On the service, unless its place is the usual one. Its ports only move when the settings differ from this. */
 const PLACE_LABEL = "weft.door.place";
 
-const placeText = ({ addresses, httpPort, httpsPort }: DoorBinding): string => [...addresses, httpPort, httpsPort].join(" ");
+export const placeText = ({ addresses, httpPort, httpsPort }: DoorBinding): string => [...addresses, httpPort, httpsPort].join(" ");
 const placeLabel = (place: DoorBinding): Record<string, string> =>
   placeText(place) === placeText(USUAL_BINDING) ? {} : { [PLACE_LABEL]: placeText(place) };
 

@@ -1,5 +1,5 @@
 // A host has one front door. While it runs its own, for domains on its own networks, it has no copy of the cluster's, whose service and
-// network have the same names. It takes them again with the next comparison after its last such domain.
+// network have the same names. It takes them again after its last such domain.
 import { DOOR_NETWORK, isDoor } from "../../../records/doors.ts";
 import type { NetworkRecord, ServiceRecord } from "../../../records/records.ts";
 import type { Context } from "../../state/context.ts";

@@ -23,6 +23,7 @@ let reason: string | null;
 let seen: number[];
 /** Whether another program has all ports. */
 let isProxyUp: boolean;
+let httpPort: number;
 let count = 0;
 /** The ports of the next container's image. */
 let exposed: Exposed[];
@@ -38,7 +39,7 @@ async function startDaemon(earlier: Partial<Pick<Bench, "store" | "namespaces">>
       if (reason !== null) throw forbidden(reason);
       if (isProxyUp) await doors.checkService(false);
     },
-    checkPorts: (networks) => doors.refuseLeftPorts(networks, USUAL_BINDING),
+    checkPorts: (networks) => doors.refuseLeftPorts(networks, { ...USUAL_BINDING, httpPort }),
     release: async () => {},
     unchangedDuring: (work) => {
       seen.push(doors.servicesWithDomains().length);
@@ -84,7 +85,7 @@ async function pass(minutes: number): Promise<void> {
 }
 
 beforeEach(async () => {
-  [nowMs, reason, seen, exposed, isProxyUp] = [0, null, [], [], false];
+  [nowMs, reason, seen, exposed, isProxyUp, httpPort] = [0, null, [], [], false, 80];
   await startDaemon();
   for (const name of ["shop", "back"]) await bench.controller.networks.create({ name });
 });
@@ -106,6 +107,12 @@ describe("a domain that has found the door's ports in use", () => {
     await pass(4);
     expect(await services()).toEqual([]);
     await pass(2);
+    expect(await services()).toEqual([`web on shop: ${SHOP} > web`]);
+  });
+
+  it("doesn't wait for other ports in the settings", async () => {
+    httpPort = 5080;
+    await pass(0);
     expect(await services()).toEqual([`web on shop: ${SHOP} > web`]);
   });
 
