@@ -74,7 +74,8 @@ $ systemctl stop weft.socket weft
   "docs/metrics.md": { Metrics: `$ echo '{ "metrics": "127.0.0.1:9469" }' > /etc/weft/weft.json\n` },
   "docs/networks.md": { Networks: "$ weft cluster init\n" },
   "docs/operations.md": {
-    "Is this host healthy?": `${CLUSTER}$ nft 'table ip filter { chain FORWARD { type filter hook forward priority 0; policy drop; }; }'\n`,
+    "Is this host healthy?": `${CLUSTER}$ weft sandbox create web
+$ nft 'table ip filter { chain FORWARD { type filter hook forward priority 0; policy drop; }; }'\n`,
     "Replacing a dead host": `${WORKERS}$ printf '#!/bin/sh\\nexec python3 -m http.server 5000\\n' > server; chmod +x server
 $ weft network create -d overlay shop
 $ weft service create --network shop web
