@@ -130,6 +130,9 @@ export function sandboxLogPath(stateDir: string, sandboxId: string): string {
 /** The longest time that a worker polls before it sleeps. A request and its answer through two busy hosts take 50 to 150 us. */
 export const SPIN_US_DEFAULT = 200;
 export const SPIN_US_MAX = 1000;
+/** Long enough for an upgrade or a restart by hand. Changes from the cluster, such as new policies, don't reach the host in that time. */
+export const OUTAGE_S_DEFAULT = 600;
+export const OUTAGE_S_MAX = 30 * 86_400;
 
 export const WORKERS_MAX = 32;
 /** Sandboxes need CPUs too. */

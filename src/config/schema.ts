@@ -16,6 +16,8 @@ import {
   ETCD_CLIENT_PORT,
   ETCD_PEER_PORT,
   FAULTS_MIB,
+  OUTAGE_S_DEFAULT,
+  OUTAGE_S_MAX,
   PODMAN_API,
   RELAY_MBIT_MANAGER,
   RELAY_MBIT_MAX,
@@ -184,6 +186,12 @@ export const schema = z.strictObject({
         .boolean()
         .default(true)
         .describe("also use UDP port `vxlanPort` + 10000 between cluster hosts, for higher TCP throughput"),
+      outageS: z
+        .int()
+        .min(0)
+        .max(OUTAGE_S_MAX)
+        .default(OUTAGE_S_DEFAULT)
+        .describe("seconds for which traffic and DNS continue while the daemon is down or hung; 0: they stop with the daemon"),
       trustContainers: z
         .boolean()
         .default(false)
