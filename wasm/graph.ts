@@ -45,7 +45,7 @@ import { closeAggregates } from "./offload/aggregates";
 import { releaseAll } from "./offload/rejoin";
 import * as floods from "./state/flood";
 import * as held from "./state/held";
-import * as known from "./state/known";
+import * as fastPath from "./state/fast-path";
 import { look as noteConnections } from "./state/watched";
 import * as ports from "./tables/port";
 import { espDecrypt, forget as forgetOpened } from "./nodes/esp-decrypt";
@@ -90,7 +90,7 @@ let suspended = false; // a flood waits for room
 /** Processes a batch of `count` receive descriptors. Returns how many transmit descriptors it filled. */
 export function run(count: u32): u32 {
   add(COUNTER_BATCHES, 1);
-  known.startBatch();
+  fastPath.startBatch();
   cursor.start(count);
   return resume();
 }
@@ -151,7 +151,7 @@ export function flood(): u32 {
  */
 export function release(): u32 {
   beginAlone();
-  known.startBatch();
+  fastPath.startBatch();
   trace.enter(NODE_LB);
   for (let left = RELEASED; left != 0; left--) {
     const packet = held.next();

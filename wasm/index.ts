@@ -31,7 +31,7 @@ import * as faultCounts from "./state/fault-count";
 import * as floods from "./state/flood";
 import * as flows from "./state/flow";
 import * as fragments from "./state/fragment";
-import * as known from "./state/known";
+import * as fastPath from "./state/fast-path";
 import * as members from "./tables/member";
 import * as neighbors from "./tables/neighbor";
 import * as path from "./tables/path";
@@ -105,7 +105,7 @@ export function reset(fdbSlots: u32): void {
   flows.reset();
   fragments.reset();
   groups.reset();
-  known.reset();
+  fastPath.reset();
   syns.reset();
   fdb.reset(fdbSlots);
   news.clear();

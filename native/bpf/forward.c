@@ -1,4 +1,4 @@
-// Forwards known flows in the kernel: programs for tc that the addon loads (src/kernel). A veth connects a sandbox with the namespace of
+// Forwards known flows in the kernel: programs for tc that the addon loads (src/fast_path). A veth connects a sandbox with the namespace of
 // all veths, where each has a TAP that the engine reads:
 //
 //   eth0 of a sandbox ───── veth (index i) ── `cable` ┬─ known flow ──> eth0 of another sandbox, or the veth of a gateway
@@ -77,7 +77,7 @@ static long (*const replace_l3)(struct __sk_buff *skb, __u32 at, __u64 from, __u
 static long (*const replace_l4)(struct __sk_buff *skb, __u32 at, __u64 from, __u64 to, __u64 flags) = (void *)BPF_FUNC_l4_csum_replace;
 static long (*const copy)(const struct __sk_buff *skb, __u32 at, void *to, __u32 bytes) = (void *)BPF_FUNC_skb_load_bytes;
 
-// The addon creates the maps from these definitions (src/kernel/object.rs), and src/kernel/tables.rs has the same structures.
+// The addon creates the maps from these definitions (src/fast_path/object.rs), and src/fast_path/tables.rs has the same structures.
 struct map {
   __u32 type, key_bytes, value_bytes, entries, flags;
 };
@@ -225,7 +225,7 @@ INLINE __u32 read_flow(struct __sk_buff *skb, __u32 at, struct key *key) {
   return tcp->doff < 5 || tcp->doff * 4 > left ? 0 : headers + tcp->doff * 4;
 }
 
-/** Continues a checksum over words of 8 bytes. src/kernel/tables.rs computes the same. */
+/** Continues a checksum over words of 8 bytes. src/fast_path/tables.rs computes the same. */
 INLINE __u64 add_words(__u64 sum, const void *from, __u32 bytes) {
   const __u64 __attribute__((may_alias)) *words = from;
 #pragma unroll
@@ -347,7 +347,7 @@ INLINE int find_known(struct __sk_buff *skb, struct key *key, struct verdict *ve
 
 /**
  * Hands a frame to the other end of a veth. That is fastest without transmitting it, but before Linux 6.7 the receiving interface doesn't
- * count such frames. The addon finds out which applies (src/kernel/self_test.rs).
+ * count such frames. The addon finds out which applies (src/fast_path/self_test.rs).
  */
 INLINE int deliver(struct __sk_buff *skb, __u32 veth) {
   __u32 first = 0;

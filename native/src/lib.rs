@@ -20,8 +20,8 @@
 
 mod aead;
 mod daemon;
+mod fast_path;
 mod fault;
-mod kernel;
 mod netlink;
 mod network;
 mod node;

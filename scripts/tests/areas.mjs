@@ -4,7 +4,7 @@ import { basename } from "node:path";
 /** @type {Readonly<Record<string, RegExp>>} */
 export const AREAS = {
   cluster: /cluster|etcd|^clouds|^(address-returns|closed-ports|host-moves|keys|underlays)$/,
-  datapath: /^(known|flow|path|link)-|^(connections|kernel-vxlan|narrow-host|old-kernel|overlay-gateway|whole-frames)/,
+  datapath: /^(flow|path|link)-|^(fast-path|connections|kernel-vxlan|narrow-host|old-kernel|overlay-gateway|whole-frames)/,
   dns: /dns|-names$/,
   docker: /docker|^lan-containers$/,
   domains: /domains|^door-/,

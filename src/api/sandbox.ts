@@ -111,7 +111,7 @@ export function sandboxHandlers(
     async Inspect(request) {
       const view = controller.sandboxes.inspect(request.sandbox);
       const sandbox = message(view);
-      const mayHaveOne = view.sandbox.stack.kind === "given" && datapath.info().knownFlows.by === "kernel";
+      const mayHaveOne = view.sandbox.stack.kind === "given" && datapath.info().fastPath.by === "kernel";
       const reason = mayHaveOne ? await controller.sandboxes.whyNoFastPath(view.sandbox) : null;
       return { sandbox: reason === null ? sandbox : { ...sandbox, fastPathObstacle: reason } };
     },

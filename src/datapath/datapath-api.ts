@@ -301,14 +301,14 @@ export interface WatchedChanges {
 }
 
 /** Who forwards flows between sandboxes of this host that the engine has judged. */
-export interface KnownFlowsInfo {
+export interface FastPathInfo {
   readonly by: "kernel" | "engine";
   /** Why it is the engine, or for the kernel, why it forwards no flows between hosts. Empty: it forwards these, too. */
   readonly reason: string;
 }
 
 /** Flows that stay with the engine, although the kernel forwards others. */
-export interface KnownFlowsException {
+export interface FastPathException {
   /** "host 192.0.2.2", or "gateway weft0". */
   readonly to: string;
   readonly reason: string;
@@ -329,8 +329,8 @@ export interface DatapathInfo {
   readonly missing: readonly string[];
   readonly engineBytes: number;
   readonly cipher: CipherInfo;
-  readonly knownFlows: KnownFlowsInfo;
-  readonly knownFlowsExceptions: readonly KnownFlowsException[];
+  readonly fastPath: FastPathInfo;
+  readonly fastPathExceptions: readonly FastPathException[];
   /** Hosts that don't answer on their second port. */
   readonly secondPortUnanswered: readonly string[];
 }

@@ -6,8 +6,8 @@ import type { UnderlaySockets } from "../ports/underlay.ts";
 import type { DatapathLog, DatapathOptions } from "./datapath-api.ts";
 import type { Delta } from "./desired/delta.ts";
 import { DesiredState } from "./desired/desired-state.ts";
-import type { KernelPath } from "./kernel-path.ts";
-import { KnownFlows } from "./known-flows.ts";
+import { FastPath } from "./fast-path/fast-path.ts";
+import type { LoadedFastPath } from "./fast-path/load.ts";
 import { ParentFilters } from "./macvlan-parents.ts";
 import type { PortHandover } from "./messages.ts";
 import { handoverOf, LOST, type OpenPort, OpenPorts } from "./open-ports.ts";
@@ -33,7 +33,7 @@ export interface Settings {
   readonly fdbSlots: number;
   readonly spinUs: number;
   readonly workers: number;
-  readonly kernelPath: KernelPath;
+  readonly fastPath: LoadedFastPath;
   readonly startedAt: string;
 }
 
@@ -63,7 +63,7 @@ export class DatapathState {
   underlays: readonly UnderlaySockets[] = [];
   readonly openPorts = new OpenPorts();
   readonly rows = new EngineRows(this.openPorts.placement);
-  readonly knownFlows = new KnownFlows(this);
+  readonly fastPath = new FastPath(this);
   readonly names: EngineNames = {
     port: (index) => this.rows.indexes.of(PORT_INDEXES).nameOf(index),
     domain: (index) => this.rows.indexes.of(DOMAIN_INDEXES).nameOf(index),
@@ -80,8 +80,8 @@ export class DatapathState {
 
   /** Starts something that observes packets. The engines get all packets from then on, even those that the kernel forwarded before. */
   async observe<Result>(start: () => Promise<Result>): Promise<Result> {
-    if (this.knownFlows.kernel === null) return await start();
-    return await this.serially(() => this.knownFlows.judgeAnew(null, start));
+    if (this.fastPath.kernel === null) return await start();
+    return await this.serially(() => this.fastPath.judgeAnew(null, start));
   }
 
   /** Throws unless the data path is running. */

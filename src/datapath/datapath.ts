@@ -23,7 +23,7 @@ import { secondPortOf } from "../net/second-port.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { AdoptedTaps } from "../ports/adopted-taps.ts";
-import { haveVeths, removeUnusedVeths, uplinks } from "../ports/known-flows.ts";
+import { haveVeths, removeUnusedVeths, uplinks } from "../ports/fast-path.ts";
 import { closeFds, requireAddon } from "../ports/port.ts";
 import { prepareVeths } from "../ports/veths.ts";
 import { addressBytes } from "./address-codec.ts";
@@ -56,8 +56,8 @@ import { DatapathState, type Settings, type ShardHandle } from "./datapath-state
 import type { Declaration, DeclareOptions } from "./declarations.ts";
 import { dumpAssociations, dumpBackends, dumpFdb, dumpNeighbors, dumpRelays, listVteps } from "./dumps.ts";
 import { Esp } from "./esp.ts";
-import { openKernelPath } from "./kernel-path.ts";
-import { knownFlowsExceptions } from "./known-flows-exceptions.ts";
+import { fastPathExceptions } from "./fast-path/exceptions.ts";
+import { loadFastPath } from "./fast-path/load.ts";
 import { missingText } from "./macvlan-parents.ts";
 import type { Notice } from "./messages.ts";
 import { compileEngine } from "./module.ts";
@@ -139,11 +139,11 @@ export class WeftDatapath implements DatapathService {
     const workers = options.workers ?? 1;
     checkOptions(addresses, vxlanPort, fdbSlots, spinUs, workers);
     requireAddon();
-    const [module, kernelPath] = await Promise.all([
+    const [module, fastPath] = await Promise.all([
       compileEngine(ENGINE_RELEASE_PATH, COMPILED_ENGINE_PATH),
-      openKernelPath(options, this.#state.log),
+      loadFastPath(options, this.#state.log),
     ]);
-    const settings = { module, options, addresses, vxlanPort, fdbSlots, spinUs, workers, kernelPath };
+    const settings = { module, options, addresses, vxlanPort, fdbSlots, spinUs, workers, fastPath };
     return { settings, clients: await this.#supervisor.startClients(settings) };
   }
 
@@ -167,14 +167,14 @@ export class WeftDatapath implements DatapathService {
     const { settings: prepared, clients } = await (this.#prepared ?? this.#prepare(options));
     this.#prepared = null;
     const settings = { ...prepared, addresses: options.underlayAddresses ?? prepared.addresses, startedAt: new Date().toISOString() };
-    state.knownFlows.kernel = settings.kernelPath.flows;
-    state.openPorts.veths = settings.kernelPath.veths;
+    state.fastPath.kernel = settings.fastPath.flows;
+    state.openPorts.veths = settings.fastPath.veths;
     try {
       await restoreVeths(settings);
       await this.#supervisor.start(settings, clients);
     } catch (error) {
       state.rows.clear();
-      await settings.kernelPath.discard().catch((failure: Error) => state.log("warn", failure.message));
+      await settings.fastPath.discard().catch((failure: Error) => state.log("warn", failure.message));
       throw error;
     }
     state.settings = settings;
@@ -188,7 +188,7 @@ export class WeftDatapath implements DatapathService {
 
   /** If that fails, the engine forwards all traffic with other hosts. */
   async #connectUplinks(settings: Settings): Promise<void> {
-    const { veths } = settings.kernelPath;
+    const { veths } = settings.fastPath;
     if (veths === null) return;
     const second = settings.options.secondPort === true ? secondPortOf(settings.vxlanPort) : null;
     const failure = await uplinks.connect(veths.namespacePath, usesUplinks(settings), second).catch((error: Error) => error.message);
@@ -239,7 +239,7 @@ export class WeftDatapath implements DatapathService {
         const prepared = await this.#prepared?.catch(() => null);
         this.#prepared = null;
         await Promise.all(prepared?.clients.map((client) => client.stop()) ?? []);
-        await prepared?.settings.kernelPath.discard();
+        await prepared?.settings.fastPath.discard();
         return;
       }
       const { veths } = state.openPorts;
@@ -248,7 +248,7 @@ export class WeftDatapath implements DatapathService {
       this.#repair.watchParents(false);
       this.#captures.endAll();
       this.#snooping.end();
-      state.knownFlows.end();
+      state.fastPath.end();
       if (veths !== null) await uplinks.release().catch((error: Error) => state.log("warn", error.message));
       await this.#supervisor.stop();
       this.waiting.close();
@@ -339,7 +339,7 @@ export class WeftDatapath implements DatapathService {
 
   info(): DatapathInfo {
     const { desired, rows, openPorts, firstShard, underlays } = this.#state;
-    const { vxlanPort, fdbSlots, spinUs, workers, kernelPath, startedAt } = this.#state.requireSettings();
+    const { vxlanPort, fdbSlots, spinUs, workers, fastPath, startedAt } = this.#state.requireSettings();
     return {
       abiVersion: ABI_VERSION,
       underlay: underlays.map(({ address, port, sourcePorts }) => ({ address, port, sourcePorts })),
@@ -354,9 +354,9 @@ export class WeftDatapath implements DatapathService {
       missing: openPorts.lost.map(({ port }) => missingText(port)),
       engineBytes: MEMORY_LENGTH,
       cipher: firstShard.client.cipher,
-      knownFlows: kernelPath.flows === null ? kernelPath.info : { by: "kernel", reason: this.#uplinkError },
-      secondPortUnanswered: kernelPath.flows?.unansweredPaths() ?? [],
-      knownFlowsExceptions: knownFlowsExceptions(this.#state, this.#uplinkError === ""),
+      fastPath: fastPath.flows === null ? fastPath.info : { by: "kernel", reason: this.#uplinkError },
+      secondPortUnanswered: fastPath.flows?.unansweredPaths() ?? [],
+      fastPathExceptions: fastPathExceptions(this.#state, this.#uplinkError === ""),
     };
   }
 
@@ -482,13 +482,13 @@ export class WeftDatapath implements DatapathService {
 }
 
 /** A daemon without sandboxes removes the namespace of all veths when it ends, perhaps after this one has prepared to replace it. */
-async function restoreVeths({ kernelPath: { veths } }: Settings): Promise<void> {
+async function restoreVeths({ fastPath: { veths } }: Settings): Promise<void> {
   if (veths !== null && !haveVeths(veths.namespacePath)) await prepareVeths(veths.namespacePath);
 }
 
 /** Reports whether the kernel should forward flows to and from other hosts. */
-const usesUplinks = ({ kernelPath, addresses, options }: Settings): boolean =>
-  kernelPath.flows !== null && options.underlayNamespacePath === undefined && addresses.some((address) => !isIpv6(address));
+const usesUplinks = ({ fastPath, addresses, options }: Settings): boolean =>
+  fastPath.flows !== null && options.underlayNamespacePath === undefined && addresses.some((address) => !isIpv6(address));
 
 function checkOptions(addresses: readonly string[], vxlanPort: number, fdbSlots: number, spinUs: number, workers: number): void {
   for (const ipv6 of [false, true]) {

@@ -5,7 +5,7 @@ import { compareText } from "../base/text.ts";
 import { addressText, macText } from "./address-codec.ts";
 import type { AssociationEntry, AssociationFigures, BackendEntry, FdbEntry, NeighborEntry, RelayEntry, VtepEntry } from "./datapath-api.ts";
 import type { DatapathState } from "./datapath-state.ts";
-import { KERNEL_COUNTERS } from "./known-flows.ts";
+import { KERNEL_COUNTERS } from "./fast-path/fast-path.ts";
 import { dump, readRegions } from "./sync/read-back.ts";
 import { ASSOCIATION_INDEXES, ASSOCIATION_REGION, associations } from "./tables/associations.ts";
 import { BACKEND_INDEXES, BACKEND_REGION, backends } from "./tables/backends.ts";
@@ -81,12 +81,12 @@ export async function dumpRelays({ firstShard, rows, desired }: DatapathState): 
 }
 
 /** The declared members of VIPs, with what the engine and the kernel count for each. */
-export async function dumpBackends({ firstShard, rows, desired, knownFlows }: DatapathState): Promise<BackendEntry[]> {
+export async function dumpBackends({ firstShard, rows, desired, fastPath }: DatapathState): Promise<BackendEntry[]> {
   const { views } = await readRegions(firstShard.client, rows.indexes, [BACKEND_REGION]);
   const entries = views[0]!;
   const declared = [...desired.all(backends)];
   const members = declared.map((backend) => rows.indexes.of(BACKEND_INDEXES).indexOf(backends.key(backend)) ?? 0);
-  const byKernel = knownFlows.memberCounts(members);
+  const byKernel = fastPath.memberCounts(members);
   return declared.flatMap((backend, i): BackendEntry[] => {
     const at = members[i]! * abi.BACKEND_LENGTH;
     if (at === 0 || at >= entries.byteLength) return []; // it was declared in the meantime

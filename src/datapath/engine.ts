@@ -137,8 +137,8 @@ export interface EngineExports extends TableCalls {
   learnedHear(count: number): void;
 
   // ── flows that the kernel forwards (native/bpf/forward.c) ──
-  /** Whether the engine writes records of such flows to KNOWN_LOG, which native reads with each flush. It doesn't after `reset`. */
-  knownFlowsSet(on: number, bySecondPort?: number): void;
+  /** Whether the engine writes records of such flows to FAST_LOG, which native reads with each flush. It doesn't after `reset`. */
+  fastPathSet(on: number, bySecondPort?: number): void;
   /** Sets the generation of a bridge domain. It is 0 at first, and `domainSet` doesn't change it. */
   domainGenerationSet(domain: number, generation: number): number;
 

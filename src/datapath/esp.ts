@@ -154,7 +154,7 @@ export class Esp {
     if (kind === abi.ESP_EVENT_PATH_SUSPECTED) {
       // Otherwise the fast path would keep sending oversized packets until its flows expire.
       this.#state
-        .serially(() => this.#state.knownFlows.judgeAnew(null, async () => {}))
+        .serially(() => this.#state.fastPath.judgeAnew(null, async () => {}))
         .catch((error: Error) => log("debug", `cannot take back the flows of the fast path: ${error.message}`));
       return null;
     }

@@ -6,8 +6,8 @@ import {
   ARGUMENTS,
   ARGUMENTS_LENGTH,
   COUNTERS,
+  FAST_LOG,
   IOVECS,
-  KNOWN_LOG,
   POLLED_MS,
   RX_ARENA,
   RX_ARENA_LENGTH,
@@ -68,7 +68,7 @@ export const POLLER_LAYOUT: PollerLayout = {
   perUnderlay: RX_PER_UNDERLAY,
   batchBytes: RX_BATCH_BYTES,
   polledMs: POLLED_MS,
-  known: KNOWN_LOG,
+  known: FAST_LOG,
 };
 
 /** Address of receive descriptor `i`. */

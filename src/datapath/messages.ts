@@ -225,7 +225,7 @@ export interface WorkerStart {
   readonly delayedBytes: number;
   readonly wholeFrames: boolean;
   /** Whether the engine hands over known flows to the kernel. */
-  readonly knownFlows: boolean;
+  readonly fastPath: boolean;
   readonly secondPort: boolean;
   readonly relayMbit: number;
   readonly crypto: CryptoChoice;

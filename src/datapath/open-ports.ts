@@ -5,7 +5,7 @@
 // A packet socket's interface belongs to the host: it is neither configured nor deleted, and while it is missing, the port waits.
 
 import type { AdoptedTaps } from "../ports/adopted-taps.ts";
-import { areGatewaysConnected } from "../ports/known-flows.ts";
+import { areGatewaysConnected } from "../ports/fast-path.ts";
 import { closeMachinePort, openMachinePort } from "../ports/machine.ts";
 import { openPacketPort } from "../ports/packet.ts";
 import { closeFds, settleAll } from "../ports/port.ts";

@@ -70,7 +70,7 @@ export class Repair {
   }
 
   async #reopen(ports: readonly OpenPort[]): Promise<void> {
-    const { openPorts, log, rows, knownFlows } = this.#state;
+    const { openPorts, log, rows, fastPath } = this.#state;
     const indexes = rows.indexes.of(PORT_INDEXES);
     const opened = await openPorts.reopen(ports, log);
     const failed = ports.filter(({ fd }) => fd !== LOST);
@@ -79,7 +79,7 @@ export class Repair {
       const attach = opened.map((port) => handoverOf(port, indexes));
       // The kernel still sends known flows to the former interface.
       const concerned = ports.flatMap(({ port }) => domainOf(port) ?? []);
-      await knownFlows.judgeAnew(concerned, () => this.#state.apply(new Map(), { release, attach }));
+      await fastPath.judgeAnew(concerned, () => this.#state.apply(new Map(), { release, attach }));
     } catch (error) {
       await closeFds(descriptorsOf(opened));
       throw error;

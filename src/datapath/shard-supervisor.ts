@@ -78,7 +78,7 @@ export class ShardSupervisor {
       spinUs: settings.spinUs,
       delayedBytes: Math.floor((delayedMib * 2 ** 20) / settings.workers),
       wholeFrames,
-      knownFlows: settings.kernelPath.flows !== null,
+      fastPath: settings.fastPath.flows !== null,
       secondPort: settings.options.secondPort === true,
       relayMbit,
       crypto,
@@ -143,7 +143,7 @@ export class ShardSupervisor {
     const clients = await this.startClients(settings);
     const restart = async (next: Settings): Promise<void> => await this.start(next, await this.startClients(next));
     // Known flows to other hosts have the former address as their source.
-    await this.#state.knownFlows.judgeAnew(null, async () => {
+    await this.#state.fastPath.judgeAnew(null, async () => {
       await this.stop();
       await closeFds(this.#loseKeys());
       try {

@@ -3,7 +3,7 @@ import { COUNTER_CLONED, COUNTER_HANDED_OVER, COUNTER_ORIGINATED, COUNTER_RX, CO
 import { COUNTER_NAMES, DROP_NAMES, DROP_TEXTS } from "../../wasm/shared/names.ts";
 import type { CounterStats, DatapathStats, DropStats, PollerFigures, PortStats } from "./datapath-api.ts";
 import type { DatapathState } from "./datapath-state.ts";
-import { KERNEL_COUNTERS } from "./known-flows.ts";
+import { KERNEL_COUNTERS } from "./fast-path/fast-path.ts";
 import { interfaceOf } from "./macvlan-parents.ts";
 import { PORT_COUNTERS } from "./shard/shard-counters.ts";
 import { domainOf, ports } from "./tables/ports.ts";
@@ -48,7 +48,7 @@ export async function readStats(state: DatapathState): Promise<Omit<DatapathStat
   const replies = await Promise.all(state.shards.map(({ client }) => client.request({ kind: "stats", ports: indexes })));
   const counters = withoutHandovers(sum(replies.map((reply) => reply.counters)));
   const portCounters = sum(replies.map((reply) => reply.ports));
-  const byKernel = state.knownFlows.counts(indexes);
+  const byKernel = state.fastPath.counts(indexes);
   return {
     counters: [...counterStats(counters), { name: KERNEL_COUNTER.name, value: byKernel.packets }],
     drops: dropStats(counters),

@@ -167,7 +167,7 @@ interface Known {
 
 /** Parsed texts: a host's routes hardly change between two calls. */
 const known = new Map<string, Known>();
-const KNOWN_MAX = 50_000;
+const FAST_MAX = 50_000;
 /** Unspecified, loopback, link-local and multicast addresses. */
 const APART = ["0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "::/127", "fe80::/10", "ff00::/8"].map((text) =>
   parsePrefix(text),
@@ -181,7 +181,7 @@ function read(text: string): Known {
     const prefix = address === null ? tryParsePrefix(text) : { ...address, length: addressBits(address.family) };
     const isShared = prefix !== null && prefix.length > 0 && !APART.some((apart) => containsAddress(apart, prefix));
     found = { prefix, isShared };
-    if (known.size >= KNOWN_MAX) known.clear();
+    if (known.size >= FAST_MAX) known.clear();
     known.set(text, found);
   }
   return found;

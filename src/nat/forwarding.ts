@@ -26,7 +26,7 @@ const IPV4_ALL = "ipv4/ip_forward";
 const REDIRECTS = "ipv4/conf/all/accept_redirects";
 const OURS = "2";
 const FAMILIES = ["ipv4", "ipv6"] as const;
-/** The host's ends of veths (native/src/kernel). */
+/** The host's ends of veths (native/src/fast_path). */
 const VETH = /^wf(cable\d+|trunk)$/;
 
 type Family = (typeof FAMILIES)[number];

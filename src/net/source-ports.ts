@@ -1,5 +1,5 @@
 // The UDP ports from which Weft sends VXLAN, and the probes that imitate it. Tunnels use high ports, one for each flow (RFC 7348 section
-// 5). Receivers accept any. The fast path chooses its own from the same ports (native/src/kernel/tables.rs).
+// 5). Receivers accept any. The fast path chooses its own from the same ports (native/src/fast_path/tables.rs).
 import { randomInt } from "node:crypto";
 import { ENTROPY_PORT_MIN } from "../../wasm/shared/protocol.ts";
 

@@ -294,7 +294,7 @@ export interface Native {
    * Loads the programs that forward known flows in the kernel, and sends frames through them. Their interfaces are in the namespace
    * `veths`, which must exist. Rejects with the kernel's reason.
    */
-  loadKernelPath(veths: string): Promise<void>;
+  loadFastPath(veths: string): Promise<void>;
   /**
    * Lets the kernel forward known flows between the host and a network whose gateway is the TAP `name`. Null: it has no veth, and `create`
    * is false. Returns the veth's index.
@@ -334,7 +334,7 @@ export interface Native {
    * What the kernel forwarded of known flows since the last call, as records of watched connections up to WATCHED_BEGAN (abi.ts). The first
    * call returns older traffic, too.
    */
-  knownFlowFigures(): Promise<Uint8Array>;
+  fastPathFigures(): Promise<Uint8Array>;
   /** Runs the kernel's program with a frame, as if veth 1 had received it. Returns its verdict (TC_ACT_*), for tests. */
   runKernelProgram(frame: Uint8Array): { readonly verdict: number; readonly frame: Uint8Array };
   /** Duplicates the descriptors of all TAPs that another process has open. Rejects with EPERM if tracing that process isn't allowed. */

@@ -65,7 +65,7 @@ function open(namespace: string | null, address: string, port: number, receives:
   });
 }
 
-/** The kernel only forwards to hosts to which the engine's datagrams leave unchanged (native/src/kernel/paths.rs). */
+/** The kernel only forwards to hosts to which the engine's datagrams leave unchanged (native/src/fast_path/paths.rs). */
 function tryDepartures(address: string, senders: readonly number[], warn: (message: string) => void): void {
   try {
     for (const fd of senders) native().reportDepartures(fd);

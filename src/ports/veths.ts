@@ -1,4 +1,4 @@
-// Veths connect sandboxes with the engine, so that the kernel can forward flows that the engine has judged (native/src/kernel). eth0 of a
+// Veths connect sandboxes with the engine, so that the kernel can forward flows that the engine has judged (native/src/fast_path). eth0 of a
 // sandbox is one end. The other end and the TAP that the engine reads are in a namespace of their own, where neither the sandbox nor the
 // host's programs see them.
 //
@@ -39,7 +39,7 @@ export async function prepareVeths(namespacePath: string): Promise<void> {
     mkdirSync(dirname(namespacePath), { recursive: true });
     await native().createNamespace(namespacePath, SYSCTLS);
   }
-  await native().loadKernelPath(namespacePath);
+  await native().loadFastPath(namespacePath);
 }
 
 const optionsOf = ({ namespacePath, areWanted }: Veths, { options, isUseful, mayReplace }: VethRequest, open: boolean): VethOptions => ({

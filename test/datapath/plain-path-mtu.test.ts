@@ -133,7 +133,7 @@ describe.each(BUILDS)("path MTU in the clear (%s)", (build) => {
     });
 
     it.each([4789, 14789])("asks once for the fast path's flows, after an error about a datagram to port %i", (destination) => {
-      engine.exports.knownFlowsSet(1, 1);
+      engine.exports.fastPathSet(1, 1);
       engine.exports.espEventsClear();
       const error = tooBig(family, onWire(family, wire.subarray(outer(family)), { destination }), 1400);
       for (const _ of [1, 2]) hear(engine, family, error);
@@ -144,7 +144,7 @@ describe.each(BUILDS)("path MTU in the clear (%s)", (build) => {
 
     it("asks for them again after an error with a smaller MTU than the one that was proved", () => {
       hear(engine, family, tooBig(family, doubted(), 1400));
-      engine.exports.knownFlowsSet(1, 1);
+      engine.exports.fastPathSet(1, 1);
       const eventBytesAfter = (mtuBytes: number): number => {
         engine.exports.espEventsClear();
         const before = engine.view.getUint32(ESP_EVENTS, true);

@@ -1,7 +1,7 @@
 // The second port: when an engine asks, what it answers, and which flows it sends there. The test plays the receiver's nftables rule.
 import { describe, expect, it } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";
-import { takeKnown } from "../support/known.ts";
+import { takeKnown } from "../support/fast-path.ts";
 import { ACK, ethernet, ipv4, type L4, pattern, tcp, udp, vxlan } from "../support/packet-builder.ts";
 import { BUILDS, type Build, Engine, type Sent } from "../support/wasm.ts";
 
@@ -16,7 +16,7 @@ const frameOf = (payload: L4): Uint8Array =>
 function host(build: Build, side: 0 | 1, isOn = true): Engine {
   const engine = new Engine(build);
   engine.exports.wholeFramesSet(0, side, 2, 3, 4);
-  engine.exports.knownFlowsSet(1, isOn ? 1 : 0);
+  engine.exports.fastPathSet(1, isOn ? 1 : 0);
   engine.domain(DOMAIN, { vni: VNI });
   engine.underlay(UNDERLAY);
   engine.tap(TAP, DOMAIN);
@@ -58,7 +58,7 @@ describe.each(BUILDS)("the second port (%s)", (build) => {
       if (isOpen && question !== undefined) receive(a, 1, answerTo(b, question));
       return cookies[0];
     });
-    expect(cookies).toEqual([0, COOKIE, COOKIE, abi.KNOWN_UNANSWERED, abi.KNOWN_UNANSWERED, abi.KNOWN_UNANSWERED]);
+    expect(cookies).toEqual([0, COOKIE, COOKIE, abi.FAST_UNANSWERED, abi.FAST_UNANSWERED, abi.FAST_UNANSWERED]);
     expect(send(a, 5100).cookies).toEqual([COOKIE]);
   });
 

@@ -92,8 +92,8 @@ export class FakeDatapath extends MemoryDatapath implements DatapathService {
       missing: [],
       engineBytes: 100663296,
       cipher: { by: "native", reason: "self-test passed" },
-      knownFlows: { by: "engine", reason: "switched off by datapath.kernel" },
-      knownFlowsExceptions: [],
+      fastPath: { by: "engine", reason: "switched off by datapath.kernel" },
+      fastPathExceptions: [],
       secondPortUnanswered: [],
     };
   }

@@ -37,7 +37,7 @@ static long store_bytes(struct __sk_buff *skb, __u32 at, const void *from, __u32
   return 0;
 }
 
-// Checksums, by RFC 1624. The kernel's own functions do the same, and known.test.ts runs them, too.
+// Checksums, by RFC 1624. The kernel's own functions do the same, and fast-path.test.ts runs them, too.
 static __u16 folded(__u64 sum) {
   while (sum >> 16) sum = (sum & 0xffff) + (sum >> 16);
   return (__u16)sum;

@@ -4,9 +4,9 @@
 // An object file of clang is a module that lacks only what a linker would arrange: memory, a stack, and the table of functions.
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { KNOWN_AS_IT_IS, KNOWN_TAKEN_BACK, VNET_FLAG_NEEDS_CHECKSUM } from "../../wasm/shared/abi.ts";
-import { type KnownFlow, takeKnown } from "./known.ts";
-import type { Forwarded, Kernel } from "./known-hosts.ts";
+import { FAST_AS_IT_IS, FAST_TAKEN_BACK, VNET_FLAG_NEEDS_CHECKSUM } from "../../wasm/shared/abi.ts";
+import { type FastFlow, takeKnown } from "./fast-path.ts";
+import type { Forwarded, Kernel } from "./fast-path-hosts.ts";
 import type { Engine, TapInput } from "./wasm.ts";
 
 const SOURCE = fileURLToPath(new URL("kernel-programs.c", import.meta.url));
@@ -49,7 +49,7 @@ function compiled(): WebAssembly.Module {
   return module;
 }
 
-function verdictOf(flow: KnownFlow): Buffer {
+function verdictOf(flow: FastFlow): Buffer {
   const verdict = Buffer.alloc(VERDICT_LENGTH);
   verdict.writeUInt32LE(flow.toPort, 0);
   verdict.writeUInt32LE(flow.generation, 4);
@@ -133,7 +133,7 @@ export class KernelPrograms implements Kernel {
       key.writeUInt32LE(flow.protocol, 40);
       key.writeUInt32LE(flow.isIpv6 ? 1 : 0, 44);
       const text = key.toString("latin1");
-      if (flow.change === KNOWN_TAKEN_BACK) {
+      if (flow.change === FAST_TAKEN_BACK) {
         const known = this.#flows.get(text);
         if (known !== undefined) this.#view.setBigUint64(known + UNTIL_NS, 0n, true);
         continue;
@@ -145,7 +145,7 @@ export class KernelPrograms implements Kernel {
       if (this.isRemote) verdict.writeUInt32BE(0xc0000202, 32);
       this.#bytes.set(verdict, at);
       this.#view.setBigUint64(at + VERDICT_LENGTH, checksumOf(Buffer.concat([key, verdict])), true);
-      const leaseNs = flow.change === KNOWN_AS_IT_IS ? LEASE_NS : SERVICE_LEASE_NS;
+      const leaseNs = flow.change === FAST_AS_IT_IS ? LEASE_NS : SERVICE_LEASE_NS;
       this.#view.setBigUint64(at + RENEW_NS, this.#nowNs + leaseNs, true);
       this.#view.setBigUint64(at + UNTIL_NS, this.#nowNs + 2n * leaseNs, true);
     }

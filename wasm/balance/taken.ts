@@ -1,4 +1,4 @@
-// Takes back flows that the kernel may know (state/known), before node lb treats their packets differently. This is about flows to
+// Takes back flows that the kernel may know (state/fast-path), before node lb treats their packets differently. This is about flows to
 // services, which begin, move and end with packets. Before tables change, the control plane takes flows back.
 //
 // All functions report false if there is no room, which the next flush makes.
@@ -6,7 +6,7 @@
 import { IP_PROTOCOL_UDP } from "../shared/protocol";
 import { swapped } from "../core/rewrite";
 import * as flows from "../state/flow";
-import * as known from "../state/known";
+import * as fastPath from "../state/fast-path";
 import * as backends from "../tables/backend";
 import * as vips from "../tables/vip";
 
@@ -21,9 +21,9 @@ export function takeBackDirect(backend: u32, clientLow: u64, clientHigh: u64, po
   const low = member.addressLow;
   const high = member.addressHigh;
   return (
-    known.takeBack(domain, low, high, clientLow, clientHigh, swapped(ports), protocol) &&
+    fastPath.takeBack(domain, low, high, clientLow, clientHigh, swapped(ports), protocol) &&
     // A client's datagrams decide whether the member's answers are translated.
-    (protocol != <u32>IP_PROTOCOL_UDP || known.takeBack(domain, clientLow, clientHigh, low, high, ports, protocol))
+    (protocol != <u32>IP_PROTOCOL_UDP || fastPath.takeBack(domain, clientLow, clientHigh, low, high, ports, protocol))
   );
 }
 
@@ -36,11 +36,11 @@ export function takeBackFlow(flow: flows.Flow): bool {
   const ports = flow.ports;
   const protocol: u32 = flow.protocol;
   const gateway = flow.host == 0 ? vip.entrance : vips.gatewayOf(flow.host);
-  if (!known.takeBackAt(gateway, vip.domain, low, high, vip.addressLow, vip.addressHigh, ports, protocol)) return false;
-  if (flow.host == 0 && !known.takeBack(vip.domain, low, high, vip.addressLow, vip.addressHigh, ports, protocol)) return false;
+  if (!fastPath.takeBackAt(gateway, vip.domain, low, high, vip.addressLow, vip.addressHigh, ports, protocol)) return false;
+  if (flow.host == 0 && !fastPath.takeBack(vip.domain, low, high, vip.addressLow, vip.addressHigh, ports, protocol)) return false;
   return backends.isHost(member)
-    ? known.takeBackAt(member.mac, vip.domain, vip.addressLow, vip.addressHigh, low, high, swapped(ports), protocol)
-    : known.takeBack(backends.domainOf(member), member.addressLow, member.addressHigh, low, high, swapped(ports), protocol);
+    ? fastPath.takeBackAt(member.mac, vip.domain, vip.addressLow, vip.addressHigh, low, high, swapped(ports), protocol)
+    : fastPath.takeBack(backends.domainOf(member), member.addressLow, member.addressHigh, low, high, swapped(ports), protocol);
 }
 
 /**

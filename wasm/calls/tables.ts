@@ -17,7 +17,7 @@ import * as fdb from "../tables/fdb";
 import * as floods from "../state/flood";
 import * as groups from "../state/group";
 import * as held from "../state/held";
-import * as known from "../state/known";
+import * as fastPath from "../state/fast-path";
 import * as members from "../tables/member";
 import * as neighbors from "../tables/neighbor";
 import * as path from "../tables/path";
@@ -227,8 +227,8 @@ export function neighborDelete(domain: u32): void {
 }
 
 /** Sets whether flows are handed over to the kernel. */
-export function knownFlowsSet(on: u32, bySecondPort: u32): void {
-  known.enable(on != 0);
+export function fastPathSet(on: u32, bySecondPort: u32): void {
+  fastPath.enable(on != 0);
   secondPort.enable(on != 0 && bySecondPort != 0);
 }
 

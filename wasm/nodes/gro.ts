@@ -23,12 +23,12 @@ import * as faults from "../tables/fault";
 import * as ports from "../tables/port";
 import { restore } from "../balance/translate";
 import * as suffer from "../faults/suffer";
-import * as known from "../state/known";
+import * as fastPath from "../state/fast-path";
 
 export function gro(): void {
   const n = waiting(NODE_GRO);
   const capturing = capture.armed();
-  if (known.areWanted()) handOver(n);
+  if (fastPath.areWanted()) handOver(n);
   if (faults.armed()) {
     outputWithFaults(n, capturing);
   } else {
@@ -42,9 +42,9 @@ function handOver(n: u32): void {
   const failing = faults.armed();
   for (let i: u32 = 0; i < n; i++) {
     const packet = packetAt(NODE_GRO, i);
-    if (!known.isNew(packet) || (failing && suffer.areBetween(packet))) continue;
-    if (known.mayLeave(packet)) known.note(packet, 0, packet.toPort, 0);
-    else if (known.mayEnter(packet)) known.note(packet, packet.vtep, packet.toPort, ports.at(packet.port).udpPort);
+    if (!fastPath.isNew(packet) || (failing && suffer.areBetween(packet))) continue;
+    if (fastPath.mayLeave(packet)) fastPath.note(packet, 0, packet.toPort, 0);
+    else if (fastPath.mayEnter(packet)) fastPath.note(packet, packet.vtep, packet.toPort, ports.at(packet.port).udpPort);
   }
 }
 

@@ -48,7 +48,7 @@ import * as espEvent from "../esp/event";
 import * as domains from "../tables/bridge-domain";
 import * as members from "../tables/member";
 import * as path from "../tables/path";
-import * as known from "../state/known";
+import * as fastPath from "../state/fast-path";
 import * as pathProof from "../state/path-proof";
 import * as ports from "../tables/port";
 import * as sad from "../tables/sad";
@@ -141,7 +141,7 @@ function judgePlain(packet: Packet, destination: usize, p: usize, length: u32, t
     const wasInDoubt = vteps.isInDoubt(vtep);
     pathProof.suspect(vtep, bytes);
     // A path in doubt gets no flows, so they are taken back once.
-    if (known.areWanted() && !wasInDoubt && vteps.isInDoubt(vtep)) espEvent.add(ESP_EVENT_PATH_SUSPECTED, vtep, 0, 0, 0, 0);
+    if (fastPath.areWanted() && !wasInDoubt && vteps.isInDoubt(vtep)) espEvent.add(ESP_EVENT_PATH_SUSPECTED, vtep, 0, 0, 0, 0);
     return DROP_PATH_MTU_UNPROVEN;
   }
   vteps.narrowPlain(vtep, bytes, clock.seconds() + PATH_MTU_AGE_S);

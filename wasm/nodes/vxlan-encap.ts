@@ -30,7 +30,7 @@ import { deservesError, sendTooBig } from "../core/icmp-error";
 import * as trace from "../core/trace";
 import { clear, packetAt, room, send, waiting } from "../core/vector";
 import { isPlain } from "../esp/marks";
-import * as known from "../state/known";
+import * as fastPath from "../state/fast-path";
 import * as domains from "../tables/bridge-domain";
 import { isTunnelEnd4, isTunnelEnd6 } from "../tables/nested";
 import { frameMax } from "../tables/path";
@@ -85,13 +85,13 @@ function mayStayUnfinished(packet: Packet): bool {
 function handOver(packet: Packet, vtep: vteps.Vtep): void {
   const isMerged = packet.protocol == IP_PROTOCOL_TCP && ethernet.source(packet.offset) != vips.MAC;
   const cookie = isMerged ? secondPort.cookieOf(packet.toVtep, vtep.port, changetype<usize>(vtep), vtep.udpPort) : 0;
-  if (cookie != secondPort.EXPECTED) known.note(packet, packet.toVtep, vtep.port, vtep.udpPort, cookie);
+  if (cookie != secondPort.EXPECTED) fastPath.note(packet, packet.toVtep, vtep.port, vtep.udpPort, cookie);
 }
 
 export function vxlanEncap(): void {
   const n = waiting(NODE_VXLAN_ENCAP);
   const capturing = capture.armed();
-  const knows = known.areWanted();
+  const knows = fastPath.areWanted();
   for (let i: u32 = 0; i < n; i++) {
     const packet = packetAt(NODE_VXLAN_ENCAP, i);
     if (!vteps.isSet(packet.toVtep)) {
@@ -116,7 +116,7 @@ export function vxlanEncap(): void {
     }
     const encrypted = (domain.flags & DOMAIN_FLAG_ENCRYPTED) != 0;
     if (vteps.pathBytes(packet.toVtep, encrypted) != 0 && exceedsPath(packet, encrypted)) continue;
-    if (knows && !encrypted && known.isNew(packet) && known.mayGoOut(packet)) handOver(packet, vtep);
+    if (knows && !encrypted && fastPath.isNew(packet) && fastPath.mayGoOut(packet)) handOver(packet, vtep);
     if (capturing && ports.captured(port, packet.domain)) capture.copy(packet, port, DIRECTION_TX);
     trace.mark(packet, EVENT_TO_VTEP, packet.toVtep, vni, 0);
     packet.ecn = <u8>outerEcn(packet);

@@ -525,7 +525,7 @@ export const DROP_RECORD_PROTOCOL = 46; // u8 each
 export const DROP_RECORD_REASON = 47;
 export const DROP_RECORD_IS_ANSWER = 48;
 
-// ── Flows that the kernel may forward from then on, in KNOWN_LOG: engine -> native -> native/bpf/forward.c ────────────
+// ── Flows that the kernel may forward from then on, in FAST_LOG: engine -> native -> native/bpf/forward.c ────────────
 //   0      2         4        6     8            12         16      20     32       48            64       80    84         88
 //   ┌──────┬─────────┬────────┬─────┬────────────┬──────────┬───────┬──────┬────────┬─────────────┬────────┬─────┬──────────┐
 //   │ port │ to port │ domain │ MTU │ generation │ protocol │ ports │ MACs │ source │ destination │ remote │ VNI │ UDP port │
@@ -537,42 +537,42 @@ export const DROP_RECORD_IS_ANSWER = 48;
 // Headers are those of the packet as it came. change: what the engine has replaced in it. A flow of the routing mesh is in two domains:
 // its member's and the VIP's. For other flows, both are the same.
 // An IPv4 address has its 4 bytes as in the packet, and 12 zeros.
-// The region begins with the number of records (u32), padded to KNOWN_HEADER_LENGTH. The engine appends, and native sets the number to 0
+// The region begins with the number of records (u32), padded to FAST_HEADER_LENGTH. The engine appends, and native sets the number to 0
 // after it has read them.
-export const KNOWN_HEADER_LENGTH = 16;
-export const KNOWN_LENGTH = 144;
-export const KNOWN_PORT = 0; // u16 each: the port that received the packet
-export const KNOWN_TO_PORT = 2;
-export const KNOWN_DOMAIN = 4;
-export const KNOWN_MTU = 6; // the longest IP packet that may pass, 0: any
-export const KNOWN_GENERATION = 8; // u32 each: the domain's
-export const KNOWN_PROTOCOL = 12; // for pings, the next two bytes are ICMP's type and code
-export const KNOWN_TRANSPORT_PORTS = 16; // as in the packet; for pings, the identifier twice
-export const KNOWN_MACS = 20; // the frame's first 12 bytes
-export const KNOWN_SOURCE = 32; // 16 B each
-export const KNOWN_DESTINATION = 48;
-export const KNOWN_REMOTE = 64; // 16 B: the other host's VTEP; 0: both sandboxes are here
-export const KNOWN_VNI = 80; // u32
-export const KNOWN_UDP_PORT = 84; // u16: where the receiving host listens
-export const KNOWN_IS_IPV6 = 86; // u16: 1 or 0
-export const KNOWN_CHANGE = 88; // u32 each
-export const KNOWN_BACKEND = 92; // of the VIP's members, 0: none
-export const KNOWN_NEW_ADDRESS = 96; // 16 B
-export const KNOWN_NEW_MACS = 112; // 12 B
-export const KNOWN_VIP_DOMAIN = 124; // u16
-export const KNOWN_VIP_GENERATION = 128; // u32 each
-export const KNOWN_COOKIE = 132; // 1 to KNOWN_COOKIE_MAX: the flow goes to the other host's second port (tables/second-port)
-export const KNOWN_COOKIE_MAX = 0xffffff;
+export const FAST_HEADER_LENGTH = 16;
+export const FAST_LENGTH = 144;
+export const FAST_PORT = 0; // u16 each: the port that received the packet
+export const FAST_TO_PORT = 2;
+export const FAST_DOMAIN = 4;
+export const FAST_MTU = 6; // the longest IP packet that may pass, 0: any
+export const FAST_GENERATION = 8; // u32 each: the domain's
+export const FAST_PROTOCOL = 12; // for pings, the next two bytes are ICMP's type and code
+export const FAST_TRANSPORT_PORTS = 16; // as in the packet; for pings, the identifier twice
+export const FAST_MACS = 20; // the frame's first 12 bytes
+export const FAST_SOURCE = 32; // 16 B each
+export const FAST_DESTINATION = 48;
+export const FAST_REMOTE = 64; // 16 B: the other host's VTEP; 0: both sandboxes are here
+export const FAST_VNI = 80; // u32
+export const FAST_UDP_PORT = 84; // u16: where the receiving host listens
+export const FAST_IS_IPV6 = 86; // u16: 1 or 0
+export const FAST_CHANGE = 88; // u32 each
+export const FAST_BACKEND = 92; // of the VIP's members, 0: none
+export const FAST_NEW_ADDRESS = 96; // 16 B
+export const FAST_NEW_MACS = 112; // 12 B
+export const FAST_VIP_DOMAIN = 124; // u16
+export const FAST_VIP_GENERATION = 128; // u32 each
+export const FAST_COOKIE = 132; // 1 to FAST_COOKIE_MAX: the flow goes to the other host's second port (tables/second-port)
+export const FAST_COOKIE_MAX = 0xffffff;
 /** Replaces the cookie if the other host doesn't answer on that port. */
-export const KNOWN_UNANSWERED = 0x1000000;
-/** Values of KNOWN_CHANGE. The packet leaves as it came. */
-export const KNOWN_AS_IT_IS = 0;
+export const FAST_UNANSWERED = 0x1000000;
+/** Values of FAST_CHANGE. The packet leaves as it came. */
+export const FAST_AS_IT_IS = 0;
 /** It gets another destination address, and the new MACs. */
-export const KNOWN_TO_MEMBER = 1;
+export const FAST_TO_MEMBER = 1;
 /** It gets another source address, and the new MACs. */
-export const KNOWN_FROM_MEMBER = 2;
+export const FAST_FROM_MEMBER = 2;
 /** The kernel has to forget the flow before the batch is sent. The record only has the port, the VNI and the headers. */
-export const KNOWN_TAKEN_BACK = 3;
+export const FAST_TAKEN_BACK = 3;
 
 // ── Security associations: entries of SAD that the host reads (picture: esp/sa.ts) ──────────────────────────────────
 export const SA_LENGTH = 128;

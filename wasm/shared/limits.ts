@@ -32,9 +32,9 @@ export const FLOOD_COPIES = 128;
 export const TX_RING_MAX = 4096;
 export const IOVEC_MAX = 65536;
 /** Flows that the engine hands over to the kernel between two flushes. Others follow with their next packets. */
-export const KNOWN_MAX = 255;
+export const FAST_MAX = 255;
 /** The same with those that it takes back: up to seven for each packet of a batch. */
-export const KNOWN_LOG_MAX = 2048;
+export const FAST_LOG_MAX = 2048;
 
 export const ENTROPY_SOCKETS = 16; // transmit sockets of an underlay port, each with a source port of its own
 export const RUN_SEGMENTS_MAX = 64; // UDP_MAX_SEGMENTS of older kernels
@@ -75,7 +75,7 @@ export const GROUP_MAX = 16384;
 /** Connections of sandboxes with rules that the engine remembers. */
 export const CONNECTION_MAX = 65536;
 /**
- * How long a silent connection is remembered: TCP, other protocols, and closed TCP connections. If the kernel forwards it (state/known),
+ * How long a silent connection is remembered: TCP, other protocols, and closed TCP connections. If the kernel forwards it (state/fast-path),
  * the engine only sees a packet each minute, and may refuse none for two minutes: the kernel would let others pass.
  */
 export const CONNECTION_TCP_S = 8100;

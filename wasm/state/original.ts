@@ -1,4 +1,4 @@
-// How a packet came, for a record of its flow (state/known). Node lb may have translated it: to a member of a service, or from one.
+// How a packet came, for a record of its flow (state/fast-path). Node lb may have translated it: to a member of a service, or from one.
 //
 //   client ─> VIP      │ TO_MEMBER     the VIP was the destination, by the MAC of all VIPs
 //   member ─> client   │ FROM_MEMBER   the member was the source
@@ -19,7 +19,7 @@
 //   - a member's flows to its own service, and everything in the routing mesh but TCP
 //
 // @ts-nocheck: AssemblyScript's decorators
-import { KNOWN_AS_IT_IS, KNOWN_FROM_MEMBER, KNOWN_TO_MEMBER, PORT_FLAG_HOST } from "../shared/abi";
+import { FAST_AS_IT_IS, FAST_FROM_MEMBER, FAST_TO_MEMBER, PORT_FLAG_HOST } from "../shared/abi";
 import { RECEIVERS, RECEIVERS_LENGTH } from "../shared/layout";
 import { IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
@@ -34,8 +34,8 @@ import * as vips from "../tables/vip";
 import * as flows from "./flow";
 
 // What `read` has found.
-/** KNOWN_* */
-export let change: u32 = KNOWN_AS_IT_IS;
+/** FAST_* */
+export let change: u32 = FAST_AS_IT_IS;
 /** The address that was replaced. */
 export let addressLow: u64 = 0;
 export let addressHigh: u64 = 0;
@@ -86,7 +86,7 @@ function readReceiver(packet: Packet): bool {
 /** Reads plain TCP or UDP, or a ping. Reports false if the engine has to get the flow's next packets, too. */
 export function read(packet: Packet): bool {
   const frame: usize = packet.offset;
-  change = KNOWN_AS_IT_IS;
+  change = FAST_AS_IT_IS;
   backend = 0;
   receiver = ethernet.destination(frame);
   station = sender = ethernet.source(frame);
@@ -134,7 +134,7 @@ function isCall(flow: flows.Flow): bool {
   // The answer to a member that calls its own service looks like a call.
   if (!isSteady(flow) || backends.find(flow.vip, sourceLow, sourceHigh) != 0) return false;
   const vip = vips.at(flow.vip);
-  change = KNOWN_TO_MEMBER;
+  change = FAST_TO_MEMBER;
   backend = flow.backend;
   addressLow = vip.addressLow;
   addressHigh = vip.addressHigh;
@@ -162,7 +162,7 @@ function readMeshAnswer(packet: Packet): bool {
   const member = backends.at(flow.backend);
   const came = packet.flags & (BALANCED | CROSSED | FROM_UNDERLAY);
   if (!backends.isHost(member)) return came == CROSSED && readReceiver(packet) && isAnswer(flow);
-  change = KNOWN_FROM_MEMBER;
+  change = FAST_FROM_MEMBER;
   backend = flow.backend;
   addressLow = sourceLow;
   addressHigh = sourceHigh;
@@ -192,7 +192,7 @@ function isAnswer(flow: flows.Flow): bool {
   if (flows.ofMember(memberDomain, member.addressLow, member.addressHigh) !== flow) return false;
   if (!isOwn(member.addressLow, member.addressHigh, member.mac)) return false;
   if (protocol != <u32>IP_PROTOCOL_TCP && hasService(member.addressLow, member.addressHigh)) return false;
-  change = KNOWN_FROM_MEMBER;
+  change = FAST_FROM_MEMBER;
   backend = flow.backend;
   addressLow = member.addressLow;
   addressHigh = member.addressHigh;

@@ -10,7 +10,7 @@
 //   └──────┴────────┴───────────┴────────┴──────┴─────────┴─────────┴────────────┘
 //
 // The control plane raises the generation with changes of tables. Flows that the kernel knows from before go through the engine again
-// (state/known).
+// (state/fast-path).
 //
 // VNI_INDEX leads from a VNI to its domain. Its keys are VNI + 1, since 0 is a valid VNI.
 //

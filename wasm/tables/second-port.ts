@@ -12,7 +12,7 @@
 // The kernel returns each flow to the engine once a second. That is when questions are sent, so idle hosts send none.
 //
 // @ts-nocheck: AssemblyScript's decorators
-import { KNOWN_COOKIE_MAX, KNOWN_UNANSWERED, SECOND_PORT_DISTANCE } from "../shared/abi";
+import { FAST_COOKIE_MAX, FAST_UNANSWERED, SECOND_PORT_DISTANCE } from "../shared/abi";
 import { SECOND_PORTS, SECOND_PORTS_LENGTH } from "../shared/layout";
 import { VTEP_MAX } from "../shared/limits";
 import * as piece from "../wire/piece";
@@ -58,7 +58,7 @@ export function enable(on: bool): void {
 }
 
 /**
- * Returns the value of KNOWN_COOKIE for a flow to the VTEP, or EXPECTED. Asks the VTEP if that is due. `port`, `address` and `udpPort`: how
+ * Returns the value of FAST_COOKIE for a flow to the VTEP, or EXPECTED. Asks the VTEP if that is due. `port`, `address` and `udpPort`: how
  * it is reached.
  */
 export function cookieOf(vtep: u32, port: u32, address: usize, udpPort: u32): u32 {
@@ -77,19 +77,19 @@ export function cookieOf(vtep: u32, port: u32, address: usize, udpPort: u32): u3
   }
   if (now < entry.until) return entry.cookie;
   if (entry.cookie != 0 && entry.misses == 1 && now < entry.askedAt + PATIENCE) return EXPECTED;
-  return entry.misses > 1 ? KNOWN_UNANSWERED : 0;
+  return entry.misses > 1 ? FAST_UNANSWERED : 0;
 }
 
 /** Answers the question at `p`, which has passed this host's firewall. Reports whether it did. */
 export function answer(run: runs.Run, p: usize): bool {
-  return enabled && post(run, piece.ANSWERS, piece.questionOf(p) ^ <u64>(piece.cookieOf(p) & KNOWN_COOKIE_MAX));
+  return enabled && post(run, piece.ANSWERS, piece.questionOf(p) ^ <u64>(piece.cookieOf(p) & FAST_COOKIE_MAX));
 }
 
 /** Reports whether the number answers the last question to the VTEP. */
 export function accept(vtep: u32, number: u64): bool {
   const entry = at(vtep);
   const cookie = number ^ entry.question;
-  if (entry.question == 0 || cookie == 0 || cookie > <u64>KNOWN_COOKIE_MAX) return false;
+  if (entry.question == 0 || cookie == 0 || cookie > <u64>FAST_COOKIE_MAX) return false;
   entry.question = 0;
   entry.cookie = <u32>cookie;
   entry.misses = 0;

@@ -11,7 +11,7 @@ use nix::errno::Errno;
 
 use super::machine::Machine;
 use super::receive::MessageLength;
-use crate::kernel::Attachment;
+use crate::fast_path::Attachment;
 use crate::sockets;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

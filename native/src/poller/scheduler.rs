@@ -25,7 +25,7 @@ use super::ready::Ready;
 use super::receive::{MessageLength, Receiver, Turn};
 use super::stats::Stats;
 use super::transmit::Transmitter;
-use crate::kernel;
+use crate::fast_path;
 use crate::node::descriptor::{duplicate, set_nonblocking};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::memory::Memory;
@@ -195,9 +195,9 @@ impl Scheduler {
     pub fn flush(&mut self, env: &Env, count: u32) -> SystemResult<u32> {
         let (memory, layout) = attached(&mut self.batch, "flush", env)?;
         let attachment_of = |port| self.ports.get(port)?.attachment();
-        let taken = kernel::take_back(memory, layout.known, attachment_of);
+        let taken = fast_path::take_back(memory, layout.known, attachment_of);
         let forbidden = self.stats.send_errors.of(Errno::EPERM);
-        let check = kernel::due_check(memory, layout.known, attachment_of);
+        let check = fast_path::due_check(memory, layout.known, attachment_of);
         self.transmitter.observed = check.as_ref().map(|check| check.remote());
         let refused = self.transmitter.flush(count, &self.ports, memory, layout, &mut self.stats);
         self.transmitter.observed = None;
@@ -206,8 +206,9 @@ impl Scheduler {
         }
         // The kernel's way to other hosts passes the firewall's rules for outgoing packets only here.
         let may_leave = self.stats.send_errors.of(Errno::EPERM) == forbidden;
-        kernel::remember(memory, layout.known, &taken, |port| {
-            attachment_of(port).filter(|attachment| may_leave || !matches!(attachment, kernel::Attachment::Underlay(_)))
+        fast_path::remember(memory, layout.known, &taken, |port| {
+            attachment_of(port)
+                .filter(|attachment| may_leave || !matches!(attachment, fast_path::Attachment::Underlay(_)))
         });
         self.watch_stalled();
         // The kernel often wakes the receiver of a single frame on this processor, where it would have to wait until the worker sleeps.

@@ -61,7 +61,7 @@ export class Captures {
         if (state.settings === null) return;
         const { all, snapLength } = this.#hub.wanted;
         // An engine copies only what it gets.
-        await state.knownFlows.judgeAnew(snapLength === 0 ? [] : null, async () => {
+        await state.fastPath.judgeAnew(snapLength === 0 ? [] : null, async () => {
           await state.apply(state.rows.hostPatch(state.desired, this.selection));
           await Promise.all(state.shards.map(({ client }) => client.request({ kind: "capture", all, snapLength })));
         });

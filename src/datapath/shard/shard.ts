@@ -64,7 +64,7 @@ export interface ShardOptions {
   readonly fdbSlots: number;
   readonly wholeFrames?: boolean;
   readonly secondPort?: boolean;
-  readonly knownFlows?: boolean;
+  readonly fastPath?: boolean;
   readonly relayMbit?: number;
   readonly trapsFolder: string;
   readonly flowsPath: string | null;
@@ -140,11 +140,11 @@ export class Shard {
 
   /** Instantiates an engine without tables. */
   #begin(): EngineExports {
-    const { module, memory, fdbSlots, wholeFrames, knownFlows, relayMbit = 0, workers, instantiate = instantiateEngine } = this.#options;
+    const { module, memory, fdbSlots, wholeFrames, fastPath, relayMbit = 0, workers, instantiate = instantiateEngine } = this.#options;
     const engine = instantiate(module, memory);
     engine.reset(fdbSlots);
     engine.wholeFramesSet(wholeFrames ? 1 : 0, ...crypto.getRandomValues(new Uint32Array(4)));
-    if (knownFlows) engine.knownFlowsSet(1, this.#options.secondPort ? 1 : 0);
+    if (fastPath) engine.fastPathSet(1, this.#options.secondPort ? 1 : 0);
     engine.relayLimitSet(relayMbit * BYTES_PER_MS);
     if (workers !== undefined) engine.workerSet(workers.number, workers.count);
     return engine;

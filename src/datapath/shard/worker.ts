@@ -48,7 +48,7 @@ const shard = new Shard({
   },
   fdbSlots: start.fdbSlots,
   wholeFrames: start.wholeFrames,
-  knownFlows: start.knownFlows,
+  fastPath: start.fastPath,
   secondPort: start.secondPort,
   relayMbit: start.relayMbit,
   trapsFolder: start.trapsFolder,

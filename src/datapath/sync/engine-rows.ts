@@ -14,7 +14,7 @@ import { IndexTables } from "./indexes.ts";
 export class EngineRows {
   readonly indexes = new IndexTables();
   readonly hostPorts = new UnderlayPorts();
-  /** The generations of bridge domains that engines know. Written by known-flows.ts. */
+  /** The generations of bridge domains that engines know. Written by fast-path/fast-path.ts. */
   readonly generations = new Map<string, number>();
   readonly #placement: Placement;
 

@@ -43,7 +43,7 @@ export interface DomainCalls {
   domainSet(domain: number, vni: number, flags: number, mtuBytes: number, fdbLimit: number, fdbAgeS: number): number;
   /** Also deletes the domain's ports, members, FDB entries (even static ones) and neighbours. */
   domainDelete(domain: number): void;
-  /** Sets the number that flows get when the kernel takes them over (known-flows.ts). `domainSet` keeps it. */
+  /** Sets the number that flows get when the kernel takes them over (fast-path/fast-path.ts). `domainSet` keeps it. */
   domainGenerationSet(domain: number, generation: number): number;
 }
 

@@ -78,7 +78,7 @@ export interface RowContext {
   readonly captured: CaptureSelection;
   /** Bridge domains that only the first worker can handle (placement.ts). */
   readonly firstWorkerOnly: ReadonlySet<string>;
-  /** The generations of bridge domains that engines know (known-flows.ts). */
+  /** The generations of bridge domains that engines know (fast-path/fast-path.ts). */
   readonly generations: ReadonlyMap<string, number>;
 }
 

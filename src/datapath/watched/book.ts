@@ -8,7 +8,7 @@
 // A record has the engine's totals, so losing one does no harm. After a trap, or when the engine needed its slot, a connection starts from
 // zero there. Then its former totals are kept, and the new ones added.
 //
-// The kernel only reports what known flows have added since the last reading (known-flows.ts). Where a connection begins and ends is known
+// The kernel only reports what known flows have added since the last reading (fast-path/fast-path.ts). Where a connection begins and ends is known
 // from the engines, which get the first packets of each flow, and all that open or close TCP connections.
 import * as abi from "../../../wasm/shared/abi.ts";
 import { WATCHED_DOMAINS_LENGTH } from "../../../wasm/shared/layout.ts";
@@ -45,7 +45,7 @@ interface Part {
 const COUNTS = [abi.WATCHED_FIRST_BYTES, abi.WATCHED_SECOND_BYTES, abi.WATCHED_FIRST_PACKETS, abi.WATCHED_SECOND_PACKETS] as const;
 const NOTHING: readonly number[] = [0, 0, 0, 0];
 /** The kernel's records have the same fields as the engines', up to the counts. */
-const KNOWN_RECORD_LENGTH = abi.WATCHED_BEGAN;
+const FAST_RECORD_LENGTH = abi.WATCHED_BEGAN;
 const countsAt = (view: DataView, at: number): number[] => COUNTS.map((field) => Number(view.getBigUint64(at + field, true)));
 const added = (a: readonly number[], b: readonly number[]): number[] => a.map((value, i) => value + b[i]!);
 
@@ -246,7 +246,7 @@ export class Book {
   takeKnown(records: Uint8Array, domains: Uint8Array, nowMs: number): boolean {
     const bytes = Buffer.from(records.buffer, records.byteOffset, records.byteLength);
     const view = new DataView(records.buffer, records.byteOffset, records.byteLength);
-    for (let at = 0; at < records.length; at += KNOWN_RECORD_LENGTH) {
+    for (let at = 0; at < records.length; at += FAST_RECORD_LENGTH) {
       const domain = view.getUint16(at + abi.WATCHED_DOMAIN, true);
       if ((this.#counted[domain >> 3]! & (1 << (domain & 7))) === 0) continue;
       const key = bytes.toString("latin1", at, at + abi.WATCHED_STATE);

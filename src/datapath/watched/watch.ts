@@ -4,7 +4,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { WATCHED_DOMAINS_LENGTH } from "../../../wasm/shared/layout.ts";
 import { WATCHED_DATAGRAM_S } from "../../../wasm/shared/limits.ts";
 import { threadsMs } from "../../base/clock.ts";
-import type { KernelFlows } from "../../ports/known-flows.ts";
+import type { Programs } from "../../ports/fast-path.ts";
 import type { UnnamedTraffic, WatchedChanges, WatchedDrop } from "../datapath-api.ts";
 import type { DatapathState, ShardHandle } from "../datapath-state.ts";
 import { DOMAIN_INDEXES } from "../tables/domains.ts";
@@ -146,12 +146,12 @@ export class ConnectionWatch {
 
   /** Reads what all workers and the kernel have. Returns what each worker missed. */
   async #readAll(book: Book, domains: Uint8Array, first: boolean): Promise<Missed[]> {
-    const { shards, knownFlows } = this.#state;
+    const { shards, fastPath } = this.#state;
     const read = async (): Promise<Missed[]> => {
       for (const shard of this.#state.shards) this.#asked.add(shard);
       const missed = await Promise.all(this.#state.shards.map((shard) => this.#read(book, shard, domains, first)));
       // After the engines, so that a connection that has ended there is complete.
-      if (knownFlows.kernel !== null) await this.#readKernel(book, knownFlows.kernel, domains);
+      if (fastPath.kernel !== null) await this.#readKernel(book, fastPath.kernel, domains);
       return missed;
     };
     // An engine begins to watch a domain with the first reading that asks for it. It has to see all flows that have begun before.
@@ -162,9 +162,9 @@ export class ConnectionWatch {
     return mustSee ? await this.#state.observe(read) : await read();
   }
 
-  async #readKernel(book: Book, kernel: KernelFlows, domains: Uint8Array): Promise<void> {
+  async #readKernel(book: Book, kernel: Programs, domains: Uint8Array): Promise<void> {
     try {
-      this.#isWanting = book.takeKnown(await kernel.knownFlowFigures(), domains, threadsMs());
+      this.#isWanting = book.takeKnown(await kernel.fastPathFigures(), domains, threadsMs());
       this.#hasFailed = false;
     } catch (error) {
       const level = this.#hasFailed ? "debug" : "warn";

@@ -119,25 +119,25 @@ describe("a known flow", () => {
     return { veth: made!.index, fd: made!.fd!, socket };
   }
 
-  /** Writes what the engine would, with a record for each of `changes` (KNOWN_*). The next flush reads it. */
+  /** Writes what the engine would, with a record for each of `changes` (FAST_*). The next flush reads it. */
   function write(rig: PollerRig, generation: number, ...changes: number[]): void {
     changes.forEach((change, i) => {
-      const at = RIG_LAYOUT.known + abi.KNOWN_HEADER_LENGTH + i * abi.KNOWN_LENGTH;
-      rig.memory.fill(0, at, at + abi.KNOWN_LENGTH);
-      rig.view.setUint16(at + abi.KNOWN_PORT, PORT_A, true);
-      rig.view.setUint16(at + abi.KNOWN_TO_PORT, PORT_B, true);
-      rig.view.setUint16(at + abi.KNOWN_DOMAIN, DOMAIN, true);
-      rig.view.setUint16(at + abi.KNOWN_MTU, 1000, true);
-      rig.view.setUint32(at + abi.KNOWN_GENERATION, generation, true);
-      rig.view.setUint16(at + abi.KNOWN_VIP_DOMAIN, DOMAIN, true);
-      rig.view.setUint32(at + abi.KNOWN_VIP_GENERATION, generation, true);
-      rig.view.setUint32(at + abi.KNOWN_PROTOCOL, 17, true);
-      rig.view.setUint16(at + abi.KNOWN_TRANSPORT_PORTS, 4000);
-      rig.view.setUint16(at + abi.KNOWN_TRANSPORT_PORTS + 2, 4000);
-      rig.view.setUint32(at + abi.KNOWN_CHANGE, change, true);
-      rig.memory.set(Buffer.from(`${MACS.b}${MACS.a}`.replaceAll(":", ""), "hex"), at + abi.KNOWN_MACS);
-      rig.memory.set(bytesOf(ADDRESSES.a), at + abi.KNOWN_SOURCE);
-      rig.memory.set(bytesOf(ADDRESSES.b), at + abi.KNOWN_DESTINATION);
+      const at = RIG_LAYOUT.known + abi.FAST_HEADER_LENGTH + i * abi.FAST_LENGTH;
+      rig.memory.fill(0, at, at + abi.FAST_LENGTH);
+      rig.view.setUint16(at + abi.FAST_PORT, PORT_A, true);
+      rig.view.setUint16(at + abi.FAST_TO_PORT, PORT_B, true);
+      rig.view.setUint16(at + abi.FAST_DOMAIN, DOMAIN, true);
+      rig.view.setUint16(at + abi.FAST_MTU, 1000, true);
+      rig.view.setUint32(at + abi.FAST_GENERATION, generation, true);
+      rig.view.setUint16(at + abi.FAST_VIP_DOMAIN, DOMAIN, true);
+      rig.view.setUint32(at + abi.FAST_VIP_GENERATION, generation, true);
+      rig.view.setUint32(at + abi.FAST_PROTOCOL, 17, true);
+      rig.view.setUint16(at + abi.FAST_TRANSPORT_PORTS, 4000);
+      rig.view.setUint16(at + abi.FAST_TRANSPORT_PORTS + 2, 4000);
+      rig.view.setUint32(at + abi.FAST_CHANGE, change, true);
+      rig.memory.set(Buffer.from(`${MACS.b}${MACS.a}`.replaceAll(":", ""), "hex"), at + abi.FAST_MACS);
+      rig.memory.set(bytesOf(ADDRESSES.a), at + abi.FAST_SOURCE);
+      rig.memory.set(bytesOf(ADDRESSES.b), at + abi.FAST_DESTINATION);
     });
     rig.view.setUint32(RIG_LAYOUT.known, changes.length, true);
   }
@@ -166,9 +166,9 @@ describe("a known flow", () => {
 
     expect(arrival("unknown")).toBe(PORT_A);
     const [generation] = native().raiseGenerations([DOMAIN]);
-    record(rig, generation! - 1, abi.KNOWN_AS_IT_IS);
+    record(rig, generation! - 1, abi.FAST_AS_IT_IS);
     expect(arrival("judged by old tables")).toBe(PORT_A);
-    record(rig, generation!, abi.KNOWN_AS_IT_IS);
+    record(rig, generation!, abi.FAST_AS_IT_IS);
     expect(arrival("known")).toBe(SERVER);
     expect(arrival("x".repeat(1000))).toBe(PORT_A);
     execFileSync("ip", ["-n", basename(namespaces.path("a")), "neigh", "replace", ADDRESSES.b, "lladdr", MACS.a, "dev", "eth0"]);
@@ -179,13 +179,13 @@ describe("a known flow", () => {
     expect([...native().kernelCounts([PORT_A, PORT_B])].map(Number)).toEqual([2, bytes, 0, 0, 0, 0, 2, bytes]);
 
     // The frames of the batch that takes a flow back already pass the engine.
-    write(rig, generation!, abi.KNOWN_TAKEN_BACK);
+    write(rig, generation!, abi.FAST_TAKEN_BACK);
     expect(arrival("in the same batch")).toBe(PORT_A);
-    record(rig, generation!, abi.KNOWN_TAKEN_BACK, abi.KNOWN_AS_IT_IS);
+    record(rig, generation!, abi.FAST_TAKEN_BACK, abi.FAST_AS_IT_IS);
     expect(arrival("known again")).toBe(SERVER);
-    record(rig, generation!, abi.KNOWN_AS_IT_IS, abi.KNOWN_TAKEN_BACK);
+    record(rig, generation!, abi.FAST_AS_IT_IS, abi.FAST_TAKEN_BACK);
     expect(arrival("taken back at last")).toBe(PORT_A);
-    record(rig, generation!, abi.KNOWN_AS_IT_IS);
+    record(rig, generation!, abi.FAST_AS_IT_IS);
     native().raiseGenerations([DOMAIN]);
     expect(arrival("of an earlier generation")).toBe(PORT_A);
   });

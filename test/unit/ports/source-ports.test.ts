@@ -1,4 +1,4 @@
-// Azure drops UDP from port 65330. native/src/kernel/tables.rs tests the fast path's ports.
+// Azure drops UDP from port 65330. native/src/fast_path/tables.rs tests the fast path's ports.
 import crypto from "node:crypto";
 import { afterEach, expect, it, vi } from "vitest";
 import { heardFrom, type OverlayProbing } from "../../../src/api/hosts/overlay-probe.ts";

@@ -45,7 +45,7 @@ const WITH_UNDERLAY: Readonly<Record<string, string>> = {
   "nightly/cluster-managed-etcd-faults": "the setting renumbers a manager",
   "nightly/cluster-moves": "the setting renumbers a host",
   "e2e/daemon-process": "a wrong address is refused",
-  "e2e/known-uplinks": "a second daemon on the host competes for the uplink",
+  "e2e/fast-path-uplinks": "a second daemon on the host competes for the uplink",
   "nightly/pages": "docs/peers.md describes this step in prose",
   "e2e/old-state": "the state has a static peer",
 };

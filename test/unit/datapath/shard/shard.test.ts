@@ -166,8 +166,8 @@ describe("a shard whose engine traps within a batch", () => {
 
   it("hands over known flows again after a trap", () => {
     const told: number[] = [];
-    const wrap = (engine: EngineExports): EngineExports => ({ ...engine, knownFlowsSet: (on) => told.push(on) });
-    new TestShard("release", wrap, { knownFlows: true }).execute({ kind: "trap" });
+    const wrap = (engine: EngineExports): EngineExports => ({ ...engine, fastPathSet: (on) => told.push(on) });
+    new TestShard("release", wrap, { fastPath: true }).execute({ kind: "trap" });
     new TestShard("release", wrap);
     expect(told).toEqual([1, 1]);
   });

@@ -121,14 +121,14 @@ it("engines judge all flows when a domain is watched for the first time, and not
     log.push("judge");
     return await start();
   };
-  state.knownFlows.kernel = {
+  state.fastPath.kernel = {
     raiseGenerations: () => [],
     kernelCounts: () => new BigUint64Array(),
     forgetKernelCounts: () => {},
     setPlainDomains: () => {},
     refusedPaths: () => [],
     unansweredPaths: () => [],
-    knownFlowFigures: async () => {
+    fastPathFigures: async () => {
       log.push("kernel");
       return NONE;
     },

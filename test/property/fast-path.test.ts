@@ -1,4 +1,4 @@
-// The kernel forwards flows that it knows from the engine (wasm/state/known.ts, native/bpf/forward.c), and nobody may notice: whatever frames
+// The kernel forwards flows that it knows from the engine (wasm/state/fast-path.ts, native/bpf/forward.c), and nobody may notice: whatever frames
 // come, and whatever the tables become between them, all frames leave as if the engine had seen each.
 import fc from "fast-check";
 import { afterAll, describe, expect, it } from "vitest";
@@ -6,9 +6,9 @@ import { POLLER_LAYOUT } from "../../src/datapath/memory.ts";
 import { native } from "../../src/ports/native.ts";
 import { prepareVeths } from "../../src/ports/veths.ts";
 import { PORT_MAX } from "../../wasm/shared/limits.ts";
+import { type Forwarded, Hosts, type Kernel } from "../support/fast-path-hosts.ts";
+import { type Flow, type Frame, inputOf, meshStories, PORTS, prepare, serviceStories, stories } from "../support/fast-path-stories.ts";
 import { KernelPrograms } from "../support/kernel-programs.ts";
-import { type Forwarded, Hosts, type Kernel } from "../support/known-hosts.ts";
-import { type Flow, type Frame, inputOf, meshStories, PORTS, prepare, serviceStories, stories } from "../support/known-stories.ts";
 import { testNamespaces } from "../support/namespaces.ts";
 import { ethernet, ipv6, pattern, udp } from "../support/packet-builder.ts";
 import { BUILDS, Engine, type TapInput } from "../support/wasm.ts";
@@ -71,7 +71,7 @@ function teach(kernel: Kernel, ...inputs: readonly TapInput[]): void {
   const engine = new Engine("release");
   prepare(engine, [2]);
   for (const domain of [0, 1]) engine.exports.domainGenerationSet(domain, kernel.raise(domain));
-  engine.exports.knownFlowsSet(1);
+  engine.exports.fastPathSet(1);
   for (const input of inputs) {
     engine.run([input]);
     kernel.learn(engine);

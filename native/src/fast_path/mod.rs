@@ -95,7 +95,7 @@ fn loaded() -> SystemResult<&'static Kernel> {
 
 /// Loads and tries the programs. `veths`: the path of the namespace for veths, which has to exist.
 #[napi(catch_unwind)]
-pub fn load_kernel_path(env: &Env, veths: String) -> napi::Result<Object<'_>> {
+pub fn load_fast_path(env: &Env, veths: String) -> napi::Result<Object<'_>> {
     alone_in_namespace(env, None, move |_| {
         if KERNEL.get().is_none() {
             let _ = KERNEL.set(load()?);

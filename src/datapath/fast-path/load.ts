@@ -1,25 +1,25 @@
-// Whether the kernel forwards known flows (known-flows.ts), or why it can't.
+// Whether the kernel forwards known flows (fast-path/fast-path.ts), or why it can't.
 //
 // Sandboxes keep their veths when the setting is switched off. The kernel's programs then only connect them with the engine.
-import { isInUserNamespace } from "../base/user-namespace.ts";
-import { vethsPath } from "../config/defaults.ts";
-import { haveVeths, type KernelFlows, loadKernelFlows, removeVeths } from "../ports/known-flows.ts";
-import type { Veths } from "../ports/veths.ts";
-import type { DatapathLog, DatapathOptions, KnownFlowsInfo } from "./datapath-api.ts";
+import { isInUserNamespace } from "../../base/user-namespace.ts";
+import { vethsPath } from "../../config/defaults.ts";
+import { haveVeths, loadPrograms, type Programs, removeVeths } from "../../ports/fast-path.ts";
+import type { Veths } from "../../ports/veths.ts";
+import type { DatapathLog, DatapathOptions, FastPathInfo } from "../datapath-api.ts";
 
-export interface KernelPath {
+export interface LoadedFastPath {
   /** Null: the engine forwards everything. */
-  readonly flows: KernelFlows | null;
+  readonly flows: Programs | null;
   /** Null: no sandbox has a veth. */
   readonly veths: Veths | null;
-  readonly info: KnownFlowsInfo;
+  readonly info: FastPathInfo;
   /** Removes what was created on the host, if the daemon doesn't start after all. */
   discard(): Promise<void>;
 }
 
 /** What tests replace. */
 export interface KernelAccess {
-  readonly load: typeof loadKernelFlows;
+  readonly load: typeof loadPrograms;
   readonly haveVeths: typeof haveVeths;
   readonly removeVeths: typeof removeVeths;
   readonly isRootless: boolean;
@@ -36,26 +36,31 @@ const REMEDY = "this needs Linux 5.10 or newer, with the modules veth, sch_ingre
 const IN_USER_NAMESPACE = "only the host's root can load BPF programs, and the daemon runs in an unprivileged container";
 
 const HOST: KernelAccess = {
-  load: loadKernelFlows,
+  load: loadPrograms,
   haveVeths,
   removeVeths,
   isRootless: process.env.WEFT_ROOTLESS !== undefined,
   isInUserNamespace,
 };
 
-const byEngine = (reason: string): KernelPath => ({ flows: null, veths: null, info: { by: "engine", reason }, discard: async () => {} });
+const byEngine = (reason: string): LoadedFastPath => ({
+  flows: null,
+  veths: null,
+  info: { by: "engine", reason },
+  discard: async () => {},
+});
 
 /** Loads the kernel's programs if the user wants that, or if sandboxes need them. */
-export async function openKernelPath(
+export async function loadFastPath(
   { kernel: isWanted = false, stateDir }: Pick<DatapathOptions, "kernel" | "stateDir">,
   log: DatapathLog,
   access = HOST,
-): Promise<KernelPath> {
+): Promise<LoadedFastPath> {
   const namespacePath = vethsPath(stateDir);
   const hadVeths = access.haveVeths(namespacePath);
   const off = byEngine("switched off by datapath.kernel");
   if (!isWanted && !hadVeths) return off;
-  const refused = (reason: string): KernelPath => {
+  const refused = (reason: string): LoadedFastPath => {
     if (hadVeths) log("error", `sandboxes that were created with datapath.kernel have no network: ${reason}`);
     return isWanted ? byEngine(reason) : off;
   };

@@ -1,12 +1,12 @@
 // Where the engine forwards although the kernel forwards known flows, and why, for `weft info`.
-import { isIpv6 } from "../net/text.ts";
-import type { KnownFlowsException } from "./datapath-api.ts";
-import type { DatapathState } from "./datapath-state.ts";
-import { listVteps } from "./dumps.ts";
+import { isIpv6 } from "../../net/text.ts";
+import type { FastPathException } from "../datapath-api.ts";
+import type { DatapathState } from "../datapath-state.ts";
+import { listVteps } from "../dumps.ts";
 
 /** `hasUplinks`: whether the kernel forwards between hosts at all. */
-export function knownFlowsExceptions(state: DatapathState, hasUplinks: boolean): KnownFlowsException[] {
-  const { kernel } = state.knownFlows;
+export function fastPathExceptions(state: DatapathState, hasUplinks: boolean): FastPathException[] {
+  const { kernel } = state.fastPath;
   if (kernel === null) return [];
   const gateways = state.openPorts.all.flatMap(({ port, whyNoVeth }) =>
     port.kind === "tap" && whyNoVeth !== undefined ? [{ to: `gateway ${port.interfaceName}`, reason: whyNoVeth }] : [],

@@ -18,7 +18,7 @@ function connected(): { readonly programs: KernelPrograms; readonly send: Send }
     engine.tap(port, 0);
     engine.pin(0, MACS[port]!, { port });
   }
-  engine.exports.knownFlowsSet(1);
+  engine.exports.fastPathSet(1);
   const programs = new KernelPrograms();
   const inputOf = (payload: L4): TapInput => ({
     port: 1,

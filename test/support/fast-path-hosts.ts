@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";
 import { BACKENDS } from "../../wasm/shared/layout.ts";
 import { CONNECTION_DATAGRAM_S, CONNECTION_ENDED_S } from "../../wasm/shared/limits.ts";
-import { type Change, DOMAINS, type Flow, type Frame, inputOf, MEMBERS, prepare, type Story } from "./known-stories.ts";
+import { type Change, DOMAINS, type Flow, type Frame, inputOf, MEMBERS, prepare, type Story } from "./fast-path-stories.ts";
 import { type Build, Engine, type Sent, type TapInput } from "./wasm.ts";
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
@@ -73,7 +73,7 @@ export class Hosts {
     this.kernel.forgetMembers(MEMBERS);
     for (const engine of [this.model, this.engine]) prepare(engine, members, meshMembers);
     this.#raiseAll();
-    this.engine.exports.knownFlowsSet(1);
+    this.engine.exports.fastPathSet(1);
     for (const step of steps) {
       if ("frame" in step) this.#receive(flows, step.frame);
       else if ("change" in step) this.#change(flows, step.change, step.between);

@@ -1,21 +1,21 @@
 // Generations of bridge domains: raised in the kernel before a change of tables, and told to all engines after it. Doubles of the kernel and
 // the workers write down what happens.
 import { expect, it } from "vitest";
-import { Captures } from "../../../src/datapath/capture/captures.ts";
-import { Changes } from "../../../src/datapath/changes.ts";
-import { DatapathState, type Settings } from "../../../src/datapath/datapath-state.ts";
-import type { Declaration } from "../../../src/datapath/declarations.ts";
-import { Delta } from "../../../src/datapath/desired/delta.ts";
-import { REFUSED_FULL } from "../../../src/datapath/engine.ts";
-import { Esp } from "../../../src/datapath/esp.ts";
-import type { ApplyReply, ApplyRequest, Request } from "../../../src/datapath/messages.ts";
-import type { ShardClient } from "../../../src/datapath/shard-client.ts";
-import { applyRow, type Image } from "../../../src/datapath/sync/image.ts";
-import { TableSync } from "../../../src/datapath/sync/table-sync.ts";
-import { generationRow } from "../../../src/datapath/tables/domains.ts";
-import { PORT_INDEXES, ports } from "../../../src/datapath/tables/ports.ts";
-import { ROW_WORDS, type Row } from "../../../src/datapath/tables/row.ts";
-import { ConnectionWatch } from "../../../src/datapath/watched/watch.ts";
+import { Captures } from "../../../../src/datapath/capture/captures.ts";
+import { Changes } from "../../../../src/datapath/changes.ts";
+import { DatapathState, type Settings } from "../../../../src/datapath/datapath-state.ts";
+import type { Declaration } from "../../../../src/datapath/declarations.ts";
+import { Delta } from "../../../../src/datapath/desired/delta.ts";
+import { REFUSED_FULL } from "../../../../src/datapath/engine.ts";
+import { Esp } from "../../../../src/datapath/esp.ts";
+import type { ApplyReply, ApplyRequest, Request } from "../../../../src/datapath/messages.ts";
+import type { ShardClient } from "../../../../src/datapath/shard-client.ts";
+import { applyRow, type Image } from "../../../../src/datapath/sync/image.ts";
+import { TableSync } from "../../../../src/datapath/sync/table-sync.ts";
+import { generationRow } from "../../../../src/datapath/tables/domains.ts";
+import { PORT_INDEXES, ports } from "../../../../src/datapath/tables/ports.ts";
+import { ROW_WORDS, type Row } from "../../../../src/datapath/tables/row.ts";
+import { ConnectionWatch } from "../../../../src/datapath/watched/watch.ts";
 
 const [GENERATION] = generationRow(0, 0);
 
@@ -84,7 +84,7 @@ function rig(workers = 2, isOn = true) {
   const counts = new Map<number, bigint>();
   const plain = new Set<number>();
   if (isOn) {
-    state.knownFlows.kernel = {
+    state.fastPath.kernel = {
       raiseGenerations,
       kernelCounts: (ports) => BigUint64Array.from(ports.flatMap((port) => [counts.get(port) ?? 0n, 0n, 0n, 0n])),
       forgetKernelCounts: (ports) => {
@@ -95,7 +95,7 @@ function rig(workers = 2, isOn = true) {
       },
       refusedPaths: () => [],
       unansweredPaths: () => [],
-      knownFlowFigures: async () => new Uint8Array(),
+      fastPathFigures: async () => new Uint8Array(),
     };
   }
   const captures = new Captures(state);
@@ -227,19 +227,19 @@ it("does nothing while the engine forwards everything", async () => {
 
 it("a port's counters begin at 0, and its packets count even after its removal", async () => {
   const { state, counts } = rig(1);
-  const { knownFlows, rows } = state;
+  const { fastPath, rows } = state;
   const number = rows.indexes.of(PORT_INDEXES).ensure("p");
   const port = { kind: "packet", id: "p", interfaceName: "eth0" };
   const change = async (before: object | undefined, after: object | undefined): Promise<void> => {
     const delta = new Delta();
     delta.add(ports, "p", { before, after });
-    await knownFlows.change(delta, async () => {});
+    await fastPath.change(delta, async () => {});
   };
   counts.set(number, 9n); // of an earlier port with this number
   await change(undefined, port);
-  expect(knownFlows.counts([number]).packets).toBe(0n);
+  expect(fastPath.counts([number]).packets).toBe(0n);
   counts.set(number, 70n);
-  expect(knownFlows.counts([number])).toEqual({ ports: BigUint64Array.of(70n, 0n, 0n, 0n), packets: 70n });
+  expect(fastPath.counts([number])).toEqual({ ports: BigUint64Array.of(70n, 0n, 0n, 0n), packets: 70n });
   await change(port, undefined);
-  expect(knownFlows.counts([]).packets).toBe(70n);
+  expect(fastPath.counts([]).packets).toBe(70n);
 });

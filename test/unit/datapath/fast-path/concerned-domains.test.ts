@@ -1,15 +1,15 @@
 // For each table, whose known flows a change takes back.
 import { expect, it } from "vitest";
-import { concernedDomains } from "../../../src/datapath/concerned-domains.ts";
-import type { Declaration, DomainDeclaration, TapPortDeclaration } from "../../../src/datapath/declarations.ts";
-import { Delta } from "../../../src/datapath/desired/delta.ts";
-import { KeyMaterial } from "../../../src/datapath/key-material.ts";
-import { TABLES } from "../../../src/datapath/tables/all.ts";
-import type { FaultDeclaration } from "../../../src/datapath/tables/faults.ts";
-import { paths } from "../../../src/datapath/tables/paths.ts";
-import { linkRule } from "../../../src/policy/rules.ts";
-import { RULE_LIST_UNREACHABLE } from "../../../wasm/shared/abi.ts";
-import { desiredState } from "../../support/shard.ts";
+import type { Declaration, DomainDeclaration, TapPortDeclaration } from "../../../../src/datapath/declarations.ts";
+import { Delta } from "../../../../src/datapath/desired/delta.ts";
+import { concernedDomains } from "../../../../src/datapath/fast-path/concerned-domains.ts";
+import { KeyMaterial } from "../../../../src/datapath/key-material.ts";
+import { TABLES } from "../../../../src/datapath/tables/all.ts";
+import type { FaultDeclaration } from "../../../../src/datapath/tables/faults.ts";
+import { paths } from "../../../../src/datapath/tables/paths.ts";
+import { linkRule } from "../../../../src/policy/rules.ts";
+import { RULE_LIST_UNREACHABLE } from "../../../../wasm/shared/abi.ts";
+import { desiredState } from "../../../support/shard.ts";
 
 const mac = (last: string): string => `02:42:0a:00:00:${last}`;
 

@@ -18,10 +18,10 @@ use super::bpf::{delete, lookup, update};
 use super::paths::{Path, Uplink};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::layout::{
-    KNOWN_BACKEND, KNOWN_CHANGE, KNOWN_COOKIE, KNOWN_COOKIE_MAX, KNOWN_DESTINATION, KNOWN_DOMAIN, KNOWN_GENERATION,
-    KNOWN_HEADER_LENGTH, KNOWN_IS_IPV6, KNOWN_LENGTH, KNOWN_MACS, KNOWN_MTU, KNOWN_NEW_ADDRESS, KNOWN_NEW_MACS,
-    KNOWN_PORT, KNOWN_PROTOCOL, KNOWN_REMOTE, KNOWN_SOURCE, KNOWN_TAKEN_BACK, KNOWN_TO_PORT, KNOWN_TRANSPORT_PORTS,
-    KNOWN_UDP_PORT, KNOWN_UNANSWERED, KNOWN_VIP_DOMAIN, KNOWN_VIP_GENERATION, KNOWN_VNI,
+    FAST_BACKEND, FAST_CHANGE, FAST_COOKIE, FAST_COOKIE_MAX, FAST_DESTINATION, FAST_DOMAIN, FAST_GENERATION,
+    FAST_HEADER_LENGTH, FAST_IS_IPV6, FAST_LENGTH, FAST_MACS, FAST_MTU, FAST_NEW_ADDRESS, FAST_NEW_MACS, FAST_PORT,
+    FAST_PROTOCOL, FAST_REMOTE, FAST_SOURCE, FAST_TAKEN_BACK, FAST_TO_PORT, FAST_TRANSPORT_PORTS, FAST_UDP_PORT,
+    FAST_UNANSWERED, FAST_VIP_DOMAIN, FAST_VIP_GENERATION, FAST_VNI,
 };
 use crate::node::memory::{Integer, Region};
 
@@ -282,9 +282,9 @@ pub fn outgoing_paths(
     attachment_of: impl Fn(u16) -> Option<Attachment>,
 ) -> impl Iterator<Item = (Path, u16)> {
     records(memory, log).filter(|(_, record)| !record.is_taken_back()).filter_map(move |(_, record)| {
-        let Attachment::Veth(_) = attachment_of(record.field(KNOWN_PORT)?)? else { return None };
-        let Attachment::Underlay(local) = attachment_of(record.field(KNOWN_TO_PORT)?)? else { return None };
-        Some((record.path(local)?, record.field(KNOWN_UDP_PORT)?))
+        let Attachment::Veth(_) = attachment_of(record.field(FAST_PORT)?)? else { return None };
+        let Attachment::Underlay(local) = attachment_of(record.field(FAST_TO_PORT)?)? else { return None };
+        Some((record.path(local)?, record.field(FAST_UDP_PORT)?))
     })
 }
 
@@ -295,21 +295,20 @@ pub fn second_ports(
     attachment_of: impl Fn(u16) -> Option<Attachment>,
 ) -> impl Iterator<Item = (Path, bool)> {
     records(memory, log).filter_map(move |(_, record)| {
-        let cookie = record.field::<u32>(KNOWN_COOKIE).filter(|cookie| *cookie != 0)?;
-        let Attachment::Underlay(local) = attachment_of(record.field(KNOWN_TO_PORT)?)? else { return None };
-        Some((record.path(local)?, cookie != KNOWN_UNANSWERED as u32))
+        let cookie = record.field::<u32>(FAST_COOKIE).filter(|cookie| *cookie != 0)?;
+        let Attachment::Underlay(local) = attachment_of(record.field(FAST_TO_PORT)?)? else { return None };
+        Some((record.path(local)?, cookie != FAST_UNANSWERED as u32))
     })
 }
 
 /// The records in the engine's log.
 fn records(memory: &Region, log: u32) -> impl Iterator<Item = (u32, Record<'_>)> {
     let count = memory.read::<u32>(log).unwrap_or(0);
-    (0..count).map(move |index| {
-        (index, Record { memory, at: log + KNOWN_HEADER_LENGTH as u32 + index * KNOWN_LENGTH as u32 })
-    })
+    (0..count)
+        .map(move |index| (index, Record { memory, at: log + FAST_HEADER_LENGTH as u32 + index * FAST_LENGTH as u32 }))
 }
 
-/// A record of the engine, see KNOWN_LOG in wasm/shared/abi.ts.
+/// A record of the engine, see FAST_LOG in wasm/shared/abi.ts.
 struct Record<'a> {
     memory: &'a Region,
     at: u32,
@@ -321,27 +320,27 @@ impl Record<'_> {
     }
 
     fn is_taken_back(&self) -> bool {
-        self.field(KNOWN_CHANGE) == Some(KNOWN_TAKEN_BACK as u32)
+        self.field(FAST_CHANGE) == Some(FAST_TAKEN_BACK as u32)
     }
 
     fn key(&self, attachment_of: &impl Fn(u16) -> Option<Attachment>) -> Option<Key> {
-        let veth = match attachment_of(self.field(KNOWN_PORT)?)? {
+        let veth = match attachment_of(self.field(FAST_PORT)?)? {
             Attachment::Veth(sender) => sender,
-            Attachment::Underlay(_) => FROM_VNI | self.field::<u32>(KNOWN_VNI)?,
+            Attachment::Underlay(_) => FROM_VNI | self.field::<u32>(FAST_VNI)?,
         };
         Some(Key {
             veth,
-            ports: self.field(KNOWN_TRANSPORT_PORTS)?,
-            source: self.field(KNOWN_SOURCE)?,
-            destination: self.field(KNOWN_DESTINATION)?,
-            protocol: self.field(KNOWN_PROTOCOL)?,
-            is_ipv6: self.field::<u16>(KNOWN_IS_IPV6)?.into(),
+            ports: self.field(FAST_TRANSPORT_PORTS)?,
+            source: self.field(FAST_SOURCE)?,
+            destination: self.field(FAST_DESTINATION)?,
+            protocol: self.field(FAST_PROTOCOL)?,
+            is_ipv6: self.field::<u16>(FAST_IS_IPV6)?.into(),
         })
     }
 
     fn remote(&self) -> Option<[u8; 4]> {
         // ::ffff:a.b.c.d
-        let [.., a, b, c, d] = self.field::<[u8; 16]>(KNOWN_REMOTE)?;
+        let [.., a, b, c, d] = self.field::<[u8; 16]>(FAST_REMOTE)?;
         Some([a, b, c, d])
     }
 
@@ -355,7 +354,7 @@ impl Record<'_> {
         attachment_of: &impl Fn(u16) -> Option<Attachment>,
         uplink_of: &impl Fn(&Path) -> Option<Uplink>,
     ) -> Option<(Key, Flow)> {
-        let (from, to) = (self.field(KNOWN_PORT)?, self.field(KNOWN_TO_PORT)?);
+        let (from, to) = (self.field(FAST_PORT)?, self.field(FAST_TO_PORT)?);
         let uplink = |local| uplink_of(&self.path(local)?);
         let (receiver, local, uplink) = match (attachment_of(from)?, attachment_of(to)?) {
             (Attachment::Veth(_), Attachment::Veth(receiver)) => (receiver, Ipv4Addr::UNSPECIFIED, Uplink::default()),
@@ -364,7 +363,7 @@ impl Record<'_> {
             (Attachment::Underlay(_), Attachment::Underlay(_)) => return None,
         };
         let key = self.key(attachment_of)?;
-        let change = self.field::<u32>(KNOWN_CHANGE)? as u16;
+        let change = self.field::<u32>(FAST_CHANGE)? as u16;
         let lease = match (uplink.index, change) {
             (0, 0) => LEASE,
             (0, _) => SERVICE_LEASE,
@@ -372,31 +371,31 @@ impl Record<'_> {
         };
         // Only TCP comes to this host's second port.
         let cookie = match receiver {
-            0 => self.field::<u32>(KNOWN_COOKIE)? & KNOWN_COOKIE_MAX as u32,
+            0 => self.field::<u32>(FAST_COOKIE)? & FAST_COOKIE_MAX as u32,
             _ if key.protocol == libc::IPPROTO_TCP as u32 => uplink.cookie,
             _ => 0,
         };
         let macs = |at: i32| Some([self.field(at)?, self.field(at + 4)?, self.field(at + 8)?]);
         let verdict = Verdict {
             veth: receiver,
-            generation: self.field(KNOWN_GENERATION)?,
-            macs: macs(KNOWN_MACS)?,
-            network: self.field(KNOWN_DOMAIN)?,
-            mtu: self.field(KNOWN_MTU)?,
+            generation: self.field(FAST_GENERATION)?,
+            macs: macs(FAST_MACS)?,
+            network: self.field(FAST_DOMAIN)?,
+            mtu: self.field(FAST_MTU)?,
             from,
             to,
             source_port: source_port(&key).to_be_bytes(),
-            udp_port: self.field::<u16>(KNOWN_UDP_PORT)?.to_be_bytes(),
+            udp_port: self.field::<u16>(FAST_UDP_PORT)?.to_be_bytes(),
             remote: self.remote()?,
             local: local.octets(),
-            vni: self.field(KNOWN_VNI)?,
+            vni: self.field(FAST_VNI)?,
             uplink: uplink.index,
-            address: self.field(KNOWN_NEW_ADDRESS)?,
-            new_macs: macs(KNOWN_NEW_MACS)?,
+            address: self.field(FAST_NEW_ADDRESS)?,
+            new_macs: macs(FAST_NEW_MACS)?,
             change,
-            vip_network: self.field(KNOWN_VIP_DOMAIN)?,
-            vip_generation: self.field(KNOWN_VIP_GENERATION)?,
-            member: self.field(KNOWN_BACKEND)?,
+            vip_network: self.field(FAST_VIP_DOMAIN)?,
+            vip_generation: self.field(FAST_VIP_GENERATION)?,
+            member: self.field(FAST_BACKEND)?,
             ttl: uplink.ttl.into(),
             cookie,
         };

@@ -2,7 +2,7 @@
 // packet for the flow's next ones, and leave to the engine whatever they can't know.
 //
 //   gro ──────────> mayLeave ─┐
-//   gro ──────────> mayEnter ─┼─> KNOWN_LOG ─ flush ─> the kernel's table of flows
+//   gro ──────────> mayEnter ─┼─> FAST_LOG ─ flush ─> the kernel's table of flows
 //   vxlan-encap ──> mayGoOut ─┘
 //
 // These functions name what may leave, and not what stays, so a new feature of the engine stays until somebody has thought about it. A flow
@@ -38,14 +38,14 @@
 //
 // @ts-nocheck: AssemblyScript's decorators
 import {
-  DOMAIN_FLAG_ENCRYPTED, DOMAIN_FLAG_HAS_VNI, DOMAIN_FLAG_OWN_SOURCES, FDB_FLAG_STATIC, KNOWN_AS_IT_IS, KNOWN_BACKEND, KNOWN_CHANGE,
-  KNOWN_COOKIE, KNOWN_DESTINATION, KNOWN_DOMAIN, KNOWN_FROM_MEMBER, KNOWN_GENERATION, KNOWN_HEADER_LENGTH, KNOWN_IS_IPV6, KNOWN_LENGTH,
-  KNOWN_MACS, KNOWN_MTU, KNOWN_NEW_ADDRESS, KNOWN_NEW_MACS, KNOWN_PORT, KNOWN_PROTOCOL, KNOWN_REMOTE, KNOWN_SOURCE, KNOWN_TAKEN_BACK,
-  KNOWN_TO_PORT, KNOWN_TRANSPORT_PORTS, KNOWN_UDP_PORT, KNOWN_VIP_DOMAIN, KNOWN_VIP_GENERATION, KNOWN_VNI, PORT_FLAG_CAPTURE,
+  DOMAIN_FLAG_ENCRYPTED, DOMAIN_FLAG_HAS_VNI, DOMAIN_FLAG_OWN_SOURCES, FDB_FLAG_STATIC, FAST_AS_IT_IS, FAST_BACKEND, FAST_CHANGE,
+  FAST_COOKIE, FAST_DESTINATION, FAST_DOMAIN, FAST_FROM_MEMBER, FAST_GENERATION, FAST_HEADER_LENGTH, FAST_IS_IPV6, FAST_LENGTH,
+  FAST_MACS, FAST_MTU, FAST_NEW_ADDRESS, FAST_NEW_MACS, FAST_PORT, FAST_PROTOCOL, FAST_REMOTE, FAST_SOURCE, FAST_TAKEN_BACK,
+  FAST_TO_PORT, FAST_TRANSPORT_PORTS, FAST_UDP_PORT, FAST_VIP_DOMAIN, FAST_VIP_GENERATION, FAST_VNI, PORT_FLAG_CAPTURE,
   PORT_FLAG_HOST, PORT_FLAG_ISOLATED, PORT_FLAG_NO_FLOOD, PORT_FLAG_NO_UDP_GSO, PORT_TAP, PORT_UNDERLAY,
 } from "../shared/abi";
-import { KNOWN_FLOWS, KNOWN_FLOWS_LENGTH, KNOWN_LOG, KNOWN_LOG_LENGTH } from "../shared/layout";
-import { KNOWN_LOG_MAX, KNOWN_MAX } from "../shared/limits";
+import { FAST_FLOWS, FAST_FLOWS_LENGTH, FAST_LOG, FAST_LOG_LENGTH } from "../shared/layout";
+import { FAST_LOG_MAX, FAST_MAX } from "../shared/limits";
 import { ETHERTYPE_IPV4, IP_PROTOCOL_ICMP, IP_PROTOCOL_ICMPV6, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
 import * as icmp from "../wire/icmp";
@@ -66,19 +66,19 @@ import * as ports from "../tables/port";
 import * as vteps from "../tables/vtep";
 import * as original from "./original";
 
-if (KNOWN_HEADER_LENGTH + KNOWN_LOG_MAX * KNOWN_LENGTH > KNOWN_LOG_LENGTH) ERROR("KNOWN_LOG outgrows its region");
+if (FAST_HEADER_LENGTH + FAST_LOG_MAX * FAST_LENGTH > FAST_LOG_LENGTH) ERROR("FAST_LOG outgrows its region");
 
 /** Checksums may be unfinished: the frame keeps its description in the kernel. state/original decides about lb's flags. */
 const PACKET_FLAGS: u32 = NEEDS_CHECKSUM | CHECKSUM_GOOD | BALANCED | CROSSED;
 /** Isolated ports may exchange what links allow, and these go by protocol and ports. */
 const PORT_FLAGS: u32 = PORT_FLAG_HOST | PORT_FLAG_ISOLATED | PORT_FLAG_CAPTURE | PORT_FLAG_NO_FLOOD | PORT_FLAG_NO_UDP_GSO;
-const SLOTS: u32 = KNOWN_FLOWS_LENGTH / 4;
+const SLOTS: u32 = FAST_FLOWS_LENGTH / 4;
 
 let enabled = false;
 
 export function enable(on: bool): void {
   enabled = on;
-  if (!on) store<u32>(KNOWN_LOG, 0);
+  if (!on) store<u32>(FAST_LOG, 0);
 }
 
 /** Reports whether flows are handed over. */
@@ -87,7 +87,7 @@ export function enable(on: bool): void {
 }
 
 @inline function slotOf(packet: Packet): usize {
-  return <usize>KNOWN_FLOWS + <usize>((packet.flow >> 8 & (SLOTS - 1)) << 2);
+  return <usize>FAST_FLOWS + <usize>((packet.flow >> 8 & (SLOTS - 1)) << 2);
 }
 
 /** Never 0, which marks a free slot. */
@@ -101,7 +101,7 @@ export function enable(on: bool): void {
 }
 
 export function startBatch(): void {
-  if (enabled) memory.fill(KNOWN_FLOWS, 0, KNOWN_FLOWS_LENGTH);
+  if (enabled) memory.fill(FAST_FLOWS, 0, FAST_FLOWS_LENGTH);
 }
 
 /** Reports whether the kernel may forward the packet's flow to `packet.toPort`, where gro is about to send it. */
@@ -215,60 +215,60 @@ function isCapturedAt(port: u32): bool {
  * host listens. `cookie`: for its second port, or 0.
  */
 export function note(packet: Packet, vtep: u32, toPort: u32, udpPort: u32, cookie: u32 = 0): void {
-  const count = load<u32>(KNOWN_LOG);
-  if (count >= <u32>KNOWN_MAX) return;
+  const count = load<u32>(FAST_LOG);
+  if (count >= <u32>FAST_MAX) return;
   const domain = domains.at(original.memberDomain);
   const vipDomain = domains.at(original.vipDomain);
   const frame: usize = packet.offset;
-  const record = <usize>KNOWN_LOG + KNOWN_HEADER_LENGTH + <usize>(count * KNOWN_LENGTH);
-  store<u16>(record, packet.port, KNOWN_PORT);
-  store<u16>(record, <u16>toPort, KNOWN_TO_PORT);
-  store<u16>(record, <u16>original.memberDomain, KNOWN_DOMAIN);
-  store<u32>(record, domain.generation, KNOWN_GENERATION);
-  store<u16>(record, <u16>original.vipDomain, KNOWN_VIP_DOMAIN);
-  store<u32>(record, vipDomain.generation, KNOWN_VIP_GENERATION);
-  store<u16>(record, <u16>min(min(mtuOf(domain), mtuOf(vipDomain)), mtuTo(vtep)), KNOWN_MTU);
+  const record = <usize>FAST_LOG + FAST_HEADER_LENGTH + <usize>(count * FAST_LENGTH);
+  store<u16>(record, packet.port, FAST_PORT);
+  store<u16>(record, <u16>toPort, FAST_TO_PORT);
+  store<u16>(record, <u16>original.memberDomain, FAST_DOMAIN);
+  store<u32>(record, domain.generation, FAST_GENERATION);
+  store<u16>(record, <u16>original.vipDomain, FAST_VIP_DOMAIN);
+  store<u32>(record, vipDomain.generation, FAST_VIP_GENERATION);
+  store<u16>(record, <u16>min(min(mtuOf(domain), mtuOf(vipDomain)), mtuTo(vtep)), FAST_MTU);
   writeTransport(record, packet.protocol, frame + packet.l4);
-  ethernet.setDestination(record + KNOWN_MACS, original.receiver);
-  ethernet.setSource(record + KNOWN_MACS, original.sender);
-  store<u64>(record, load<u64>(frame), KNOWN_NEW_MACS);
-  store<u32>(record, load<u32>(frame, 8), KNOWN_NEW_MACS + 8);
+  ethernet.setDestination(record + FAST_MACS, original.receiver);
+  ethernet.setSource(record + FAST_MACS, original.sender);
+  store<u64>(record, load<u64>(frame), FAST_NEW_MACS);
+  store<u32>(record, load<u32>(frame, 8), FAST_NEW_MACS + 8);
   const ip = frame + packet.l3;
   const isIpv4 = <u32>packet.ethertype == <u32>ETHERTYPE_IPV4;
-  store<u16>(record, isIpv4 ? 0 : 1, KNOWN_IS_IPV6);
+  store<u16>(record, isIpv4 ? 0 : 1, FAST_IS_IPV6);
   if (isIpv4) {
-    v128.store(record, i64x2.splat(0), KNOWN_SOURCE);
-    v128.store(record, i64x2.splat(0), KNOWN_DESTINATION);
-    store<u32>(record, ipv4.source(ip), KNOWN_SOURCE);
-    store<u32>(record, ipv4.destination(ip), KNOWN_DESTINATION);
+    v128.store(record, i64x2.splat(0), FAST_SOURCE);
+    v128.store(record, i64x2.splat(0), FAST_DESTINATION);
+    store<u32>(record, ipv4.source(ip), FAST_SOURCE);
+    store<u32>(record, ipv4.destination(ip), FAST_DESTINATION);
   } else {
-    v128.store(record, v128.load(ipv6.source(ip)), KNOWN_SOURCE);
-    v128.store(record, v128.load(ipv6.destination(ip)), KNOWN_DESTINATION);
+    v128.store(record, v128.load(ipv6.source(ip)), FAST_SOURCE);
+    v128.store(record, v128.load(ipv6.destination(ip)), FAST_DESTINATION);
   }
-  store<u32>(record, original.change, KNOWN_CHANGE);
-  store<u32>(record, original.backend, KNOWN_BACKEND);
-  if (original.change != KNOWN_AS_IT_IS) writeChange(record);
-  else v128.store(record, i64x2.splat(0), KNOWN_NEW_ADDRESS);
+  store<u32>(record, original.change, FAST_CHANGE);
+  store<u32>(record, original.backend, FAST_BACKEND);
+  if (original.change != FAST_AS_IT_IS) writeChange(record);
+  else v128.store(record, i64x2.splat(0), FAST_NEW_ADDRESS);
   // Entry 0 of the VTEPs is empty.
-  v128.store(record, v128.load(changetype<usize>(vteps.at(vtep))), KNOWN_REMOTE);
+  v128.store(record, v128.load(changetype<usize>(vteps.at(vtep))), FAST_REMOTE);
   // Between hosts, the routing mesh is in the VIP's domain.
-  store<u32>(record, vipDomain.vni, KNOWN_VNI);
-  store<u32>(record, cookie, KNOWN_COOKIE);
-  store<u16>(record, <u16>udpPort, KNOWN_UDP_PORT);
-  store<u32>(KNOWN_LOG, count + 1);
+  store<u32>(record, vipDomain.vni, FAST_VNI);
+  store<u32>(record, cookie, FAST_COOKIE);
+  store<u16>(record, <u16>udpPort, FAST_UDP_PORT);
+  store<u32>(FAST_LOG, count + 1);
   store<u32>(slotOf(packet), keyOf(packet));
 }
 
 @inline function writeTransport(record: usize, protocol: u32, header: usize): void {
   const isPing = protocol != <u32>IP_PROTOCOL_TCP && protocol != <u32>IP_PROTOCOL_UDP;
-  store<u32>(record, isPing ? protocol | <u32>load<u16>(header) << 8 : protocol, KNOWN_PROTOCOL);
-  store<u32>(record, isPing ? <u32>load<u16>(header, icmp.IDENTIFIER) * 0x10001 : load<u32>(header), KNOWN_TRANSPORT_PORTS);
+  store<u32>(record, isPing ? protocol | <u32>load<u16>(header) << 8 : protocol, FAST_PROTOCOL);
+  store<u32>(record, isPing ? <u32>load<u16>(header, icmp.IDENTIFIER) * 0x10001 : load<u32>(header), FAST_TRANSPORT_PORTS);
 }
 
 /** Turns a record with the addresses of the packet as it leaves into one with those as it came, and what was changed. */
 function writeChange(record: usize): void {
-  const address = record + (original.change == KNOWN_FROM_MEMBER ? KNOWN_SOURCE : KNOWN_DESTINATION);
-  v128.store(record, v128.load(address), KNOWN_NEW_ADDRESS);
+  const address = record + (original.change == FAST_FROM_MEMBER ? FAST_SOURCE : FAST_DESTINATION);
+  v128.store(record, v128.load(address), FAST_NEW_ADDRESS);
   writeAddress(address, original.addressLow, original.addressHigh);
 }
 
@@ -285,19 +285,19 @@ export function takeBackAt(mac: u64, domain: u32, low: u64, high: u64, toLow: u6
   if (!enabled || (protocol != <u32>IP_PROTOCOL_TCP && protocol != <u32>IP_PROTOCOL_UDP)) return true;
   const place = fdb.find(fdb.keyOf(domain, mac));
   if (place === null) return true;
-  const count = load<u32>(KNOWN_LOG);
-  if (count >= <u32>KNOWN_LOG_MAX) return false;
-  const record = <usize>KNOWN_LOG + KNOWN_HEADER_LENGTH + <usize>(count * KNOWN_LENGTH);
-  memory.fill(record, 0, KNOWN_LENGTH);
-  store<u32>(record, KNOWN_TAKEN_BACK, KNOWN_CHANGE);
-  store<u16>(record, place.vtep == 0 ? place.port : vteps.at(place.vtep).port, KNOWN_PORT);
-  store<u32>(record, domains.at(domain).vni, KNOWN_VNI);
-  store<u32>(record, protocol, KNOWN_PROTOCOL);
-  store<u16>(record, mapped.isIpv4(low, high) ? 0 : 1, KNOWN_IS_IPV6);
-  store<u32>(record, bothPorts, KNOWN_TRANSPORT_PORTS);
-  writeAddress(record + KNOWN_SOURCE, low, high);
-  writeAddress(record + KNOWN_DESTINATION, toLow, toHigh);
-  store<u32>(KNOWN_LOG, count + 1);
+  const count = load<u32>(FAST_LOG);
+  if (count >= <u32>FAST_LOG_MAX) return false;
+  const record = <usize>FAST_LOG + FAST_HEADER_LENGTH + <usize>(count * FAST_LENGTH);
+  memory.fill(record, 0, FAST_LENGTH);
+  store<u32>(record, FAST_TAKEN_BACK, FAST_CHANGE);
+  store<u16>(record, place.vtep == 0 ? place.port : vteps.at(place.vtep).port, FAST_PORT);
+  store<u32>(record, domains.at(domain).vni, FAST_VNI);
+  store<u32>(record, protocol, FAST_PROTOCOL);
+  store<u16>(record, mapped.isIpv4(low, high) ? 0 : 1, FAST_IS_IPV6);
+  store<u32>(record, bothPorts, FAST_TRANSPORT_PORTS);
+  writeAddress(record + FAST_SOURCE, low, high);
+  writeAddress(record + FAST_DESTINATION, toLow, toHigh);
+  store<u32>(FAST_LOG, count + 1);
   return true;
 }
 

@@ -9,18 +9,18 @@
 // them last, as rows of its tables. Like all rows, they survive an engine that traps and a worker that dies.
 //
 // The kernel also knows which domains are plain. It exchanges no packet of any other domain with other hosts, whatever an engine says.
-import { PORT_MAX } from "../../wasm/shared/limits.ts";
-import type { KernelFlows } from "../ports/known-flows.ts";
+import { PORT_MAX } from "../../../wasm/shared/limits.ts";
+import type { Programs } from "../../ports/fast-path.ts";
+import type { DatapathLog } from "../datapath-api.ts";
+import type { Delta } from "../desired/delta.ts";
+import type { DesiredState } from "../desired/desired-state.ts";
+import type { EngineRows } from "../sync/engine-rows.ts";
+import { imageOf } from "../sync/image.ts";
+import type { TableSync } from "../sync/table-sync.ts";
+import { BACKEND_INDEXES, backends } from "../tables/backends.ts";
+import { DOMAIN_INDEXES, type DomainDeclaration, domains, generationRow } from "../tables/domains.ts";
+import { PORT_INDEXES, ports } from "../tables/ports.ts";
 import { concernedDomains } from "./concerned-domains.ts";
-import type { DatapathLog } from "./datapath-api.ts";
-import type { Delta } from "./desired/delta.ts";
-import type { DesiredState } from "./desired/desired-state.ts";
-import type { EngineRows } from "./sync/engine-rows.ts";
-import { imageOf } from "./sync/image.ts";
-import type { TableSync } from "./sync/table-sync.ts";
-import { BACKEND_INDEXES, backends } from "./tables/backends.ts";
-import { DOMAIN_INDEXES, type DomainDeclaration, domains, generationRow } from "./tables/domains.ts";
-import { PORT_INDEXES, ports } from "./tables/ports.ts";
 
 /** The part of DatapathState that this file needs. */
 interface Tables {
@@ -35,9 +35,9 @@ export const KERNEL_COUNTERS = 4;
 /** The kernel has counters of services' members behind those of ports. */
 const MEMBER_COUNTS = PORT_MAX;
 
-export class KnownFlows {
+export class FastPath {
   /** Null: the engine forwards everything. Written by datapath.ts. */
-  kernel: KernelFlows | null = null;
+  kernel: Programs | null = null;
   readonly #tables: Tables;
   /** Packets that the kernel forwarded from ports that were removed. */
   #fromRemoved = 0n;
@@ -98,7 +98,7 @@ export class KnownFlows {
     return [...this.#tables.desired.all(domains)].map(({ id }) => id);
   }
 
-  #raise(kernel: KernelFlows, names: readonly string[]): readonly number[] {
+  #raise(kernel: Programs, names: readonly string[]): readonly number[] {
     const indexes = this.#tables.rows.indexes.of(DOMAIN_INDEXES);
     return kernel.raiseGenerations(names.map((name) => indexes.ensure(name)));
   }

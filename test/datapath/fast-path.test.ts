@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import { VIP_MAC } from "../../src/datapath/declarations.ts";
 import * as abi from "../../wasm/shared/abi.ts";
 import { DOMAINS, WATCHED_DOMAINS_LENGTH } from "../../wasm/shared/layout.ts";
-import { CONNECTION_DATAGRAM_S, CONNECTION_ENDED_S, KNOWN_LOG_MAX, KNOWN_MAX } from "../../wasm/shared/limits.ts";
-import { type KnownFlow, takeKnown } from "../support/known.ts";
+import { CONNECTION_DATAGRAM_S, CONNECTION_ENDED_S, FAST_LOG_MAX, FAST_MAX } from "../../wasm/shared/limits.ts";
+import { type FastFlow, takeKnown } from "../support/fast-path.ts";
 import {
   ACK,
   BROADCAST,
@@ -57,7 +57,7 @@ function network(build: "debug" | "release"): Engine {
     engine.tap(port, 0, abi.PORT_FLAG_NO_FLOOD);
     engine.pin(0, MACS[port]!, { port });
   }
-  engine.exports.knownFlowsSet(1);
+  engine.exports.fastPathSet(1);
   return engine;
 }
 
@@ -122,7 +122,7 @@ const STAYS: readonly (readonly [what: string, input: TapInput, change?: (engine
   ["a capture of the receiver", from1(v4(datagram)), (engine) => capture(engine, 2)],
   ["a fault between the two", from1(v4(datagram)), (engine) => addFault(engine, 2)],
   ["a fault of somebody behind the host", from1(v4(datagram)), addFaultBehindHost],
-  ["nothing if the kernel forwards no flows", from1(v4(datagram)), (engine) => engine.exports.knownFlowsSet(0)],
+  ["nothing if the kernel forwards no flows", from1(v4(datagram)), (engine) => engine.exports.fastPathSet(0)],
 ];
 
 /** The MAC is then learned from a frame of its sandbox. */
@@ -172,7 +172,7 @@ function addFaultBehindHost(engine: Engine): void {
   expect(engine.exports.faultRemoteSet(abi.FAULT_REMOTE_OUTSIDE, 0, 0, 2, 0, 1)).toBe(0);
 }
 
-const isHandedOver = ({ change }: KnownFlow): boolean => change !== abi.KNOWN_TAKEN_BACK;
+const isHandedOver = ({ change }: FastFlow): boolean => change !== abi.FAST_TAKEN_BACK;
 
 describe.each(BUILDS)("known flows in the %s build", (build) => {
   it.each(LEAVES)("hands over %s", (_, payload) => {
@@ -200,7 +200,7 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
       mtuBytes: 0,
       generation: 0,
       macs: "020000000002020000000001",
-      change: abi.KNOWN_AS_IT_IS,
+      change: abi.FAST_AS_IT_IS,
     };
     expect(takeKnown(engine)).toMatchObject([
       { ...common, protocol: 6, ports: "9c400050", source: "0a000001".padEnd(32, "0"), destination: "0a000002".padEnd(32, "0") },
@@ -272,7 +272,7 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     const engine = network(build);
     const frames = Array.from({ length: 400 }, (_, i) => from1(v4(udp({ source: 1000 + i, destination: 53 }, pattern(4)))));
     expect(engine.run(frames)).toHaveLength(400);
-    expect(takeKnown(engine)).toHaveLength(KNOWN_MAX);
+    expect(takeKnown(engine)).toHaveLength(FAST_MAX);
   });
 
   it("hands over flows of isolated sandboxes that a link allows", () => {
@@ -359,10 +359,10 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     expect(engine.run([answer, { port: 2, frame: call }])).toHaveLength(2);
     const { port, ports, source, destination, protocol } = known!;
     const taken = takeKnown(engine);
-    expect(taken).toMatchObject([{ change: abi.KNOWN_TAKEN_BACK, port, ports, source, destination, protocol }]);
+    expect(taken).toMatchObject([{ change: abi.FAST_TAKEN_BACK, port, ports, source, destination, protocol }]);
     engine.run([answer]);
     expect(takeKnown(engine)).toMatchObject([
-      { change: abi.KNOWN_FROM_MEMBER, port, ports, source, destination, newMacs: "0200000000020a5745465400" },
+      { change: abi.FAST_FROM_MEMBER, port, ports, source, destination, newMacs: "0200000000020a5745465400" },
     ]);
   });
 
@@ -375,7 +375,7 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     const common = { protocol: 6, member: 1 };
     expect(takeKnown(engine).filter(isHandedOver)).toEqual([
       expect.objectContaining({
-        ...{ ...common, port: 1, toPort: 2, change: abi.KNOWN_TO_MEMBER, macs: "0a5745465400020000000001", source: address("01") },
+        ...{ ...common, port: 1, toPort: 2, change: abi.FAST_TO_MEMBER, macs: "0a5745465400020000000001", source: address("01") },
         ...{ destination: address("64"), newAddress: address("02"), newMacs: "020000000002020000000001" },
       }),
     ]);
@@ -386,7 +386,7 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     engine.run([{ port: 2, frame: ethernet({ source: MACS[2]!, destination: MACS[1]! }, answer) }]);
     expect(takeKnown(engine)).toEqual([
       expect.objectContaining({
-        ...{ ...common, port: 2, toPort: 1, change: abi.KNOWN_FROM_MEMBER, macs: "020000000001020000000002", source: address("02") },
+        ...{ ...common, port: 2, toPort: 1, change: abi.FAST_FROM_MEMBER, macs: "020000000001020000000002", source: address("02") },
         ...{ destination: address("01"), newAddress: address("64"), newMacs: "0200000000010a5745465400" },
       }),
     ]);
@@ -403,10 +403,10 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
       [2, v4(refusal, { source: "10.0.0.2", destination: "10.0.0.1" })],
     ] as const) {
       engine.run([call(datagram)]);
-      expect(takeKnown(engine).filter(isHandedOver)).toMatchObject([{ change: abi.KNOWN_TO_MEMBER }]);
+      expect(takeKnown(engine).filter(isHandedOver)).toMatchObject([{ change: abi.FAST_TO_MEMBER }]);
       engine.run([{ port, frame: ethernet({ source: MACS[port]!, destination: MACS[3 - port]! }, payload) }]);
       const taken = takeKnown(engine);
-      expect(taken.map(({ change }) => change)).toEqual([abi.KNOWN_TAKEN_BACK, abi.KNOWN_TAKEN_BACK]);
+      expect(taken.map(({ change }) => change)).toEqual([abi.FAST_TAKEN_BACK, abi.FAST_TAKEN_BACK]);
       expect(taken.map(({ destination }) => destination.slice(0, 8))).toEqual([service, client]);
     }
   });
@@ -423,9 +423,9 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
       };
     };
     const calls = (first: number): number => engine.run(Array.from({ length: 256 }, (_, i) => call(first + i))).length;
-    const times = KNOWN_LOG_MAX / 256;
+    const times = FAST_LOG_MAX / 256;
     expect(Array.from({ length: times + 1 }, (_, i) => calls(1000 * i))).toEqual([...Array(times).fill(256), 0]);
-    expect(takeKnown(engine)).toHaveLength(KNOWN_LOG_MAX);
+    expect(takeKnown(engine)).toHaveLength(FAST_LOG_MAX);
     expect(calls(5000)).toBe(256);
     expect(engine.lawDifference()).toBe(0);
   });

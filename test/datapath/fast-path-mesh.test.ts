@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { gatewayMac, VIP_MAC } from "../../src/datapath/declarations.ts";
 import * as abi from "../../wasm/shared/abi.ts";
-import { type KnownFlow, takeKnown } from "../support/known.ts";
+import { type FastFlow, takeKnown } from "../support/fast-path.ts";
 import { CLIENT, type Family, G, GATEWAY, hex, I, Mesh, MTU, memberAddress, memberMac, VIP } from "../support/mesh.ts";
 import { ACK, type L4, mappedAddress, pattern, SYN, tcp, udp } from "../support/packet-builder.ts";
 import { BUILDS, type Build } from "../support/wasm.ts";
@@ -20,17 +20,17 @@ function start(build: Build, members: Readonly<Record<number, readonly number[]>
     for (const family of [4, 6] as const)
       for (const port of members[host]!) engine.neighbor(G, memberAddress(family, port), memberMac(port));
     for (const domain of [G, I]) engine.exports.domainGenerationSet(domain, 100 + domain);
-    engine.exports.knownFlowsSet(1);
+    engine.exports.fastPathSet(1);
   }
   return mesh;
 }
 
-const isTakenBack = ({ change }: KnownFlow): boolean => change === abi.KNOWN_TAKEN_BACK;
-const handedOver = (mesh: Mesh, host: number): KnownFlow[] => takeKnown(mesh.engine(host)).filter((one) => !isTakenBack(one));
-const keyOf = ({ port, ports, source, destination }: KnownFlow): string => [port, ports, source, destination].join();
+const isTakenBack = ({ change }: FastFlow): boolean => change === abi.FAST_TAKEN_BACK;
+const handedOver = (mesh: Mesh, host: number): FastFlow[] => takeKnown(mesh.engine(host)).filter((one) => !isTakenBack(one));
+const keyOf = ({ port, ports, source, destination }: FastFlow): string => [port, ports, source, destination].join();
 
 /** Returns the records of the hosts 1 and 2. */
-function connect(mesh: Mesh, family: Family): KnownFlow[][] {
+function connect(mesh: Mesh, family: Family): FastFlow[][] {
   mesh.fromClient(1, family, call(SYN));
   mesh.fromMember(2, MEMBER, family, answer(SYN | ACK));
   return [handedOver(mesh, 1), handedOver(mesh, 2)];
@@ -46,8 +46,8 @@ describe.each(BUILDS)("known flows of the routing mesh (%s)", (build) => {
     const toHost = { ...common, domain: I, generation: 100 + I, member: mesh.backendOf(family, 102), newAddress: vip };
     const toMember = { ...common, domain: G, generation: 100 + G, member: mesh.backendOf(family, MEMBER) };
     const [calls, answers] = [
-      { change: abi.KNOWN_TO_MEMBER, source: client },
-      { change: abi.KNOWN_FROM_MEMBER, destination: client },
+      { change: abi.FAST_TO_MEMBER, source: client },
+      { change: abi.FAST_FROM_MEMBER, destination: client },
     ];
     expect(near).toMatchObject([
       { ...toHost, ...calls, port: GATEWAY, toPort: UNDERLAY, destination: vip, macs: macs(VIP_MAC, first), newMacs: macs(second, first) },

@@ -1,17 +1,17 @@
-// Known flows in the kernel (native/src/kernel), for the data path.
+// Known flows in the kernel (native/src/fast_path), for the data path.
 
 import type { SecondPort } from "../net/second-port.ts";
 import { type Native, native } from "./native.ts";
 import { prepareVeths } from "./veths.ts";
 
 /** Ports and bridge domains have the engine's numbers. */
-export type KernelFlows = Pick<
+export type Programs = Pick<
   Native,
-  "raiseGenerations" | "setPlainDomains" | "kernelCounts" | "forgetKernelCounts" | "knownFlowFigures" | "refusedPaths" | "unansweredPaths"
+  "raiseGenerations" | "setPlainDomains" | "kernelCounts" | "forgetKernelCounts" | "fastPathFigures" | "refusedPaths" | "unansweredPaths"
 >;
 
 /** Loads the kernel's programs, and creates the namespace of all veths unless it exists. Rejects with the kernel's reason. */
-export async function loadKernelFlows(veths: string): Promise<KernelFlows> {
+export async function loadPrograms(veths: string): Promise<Programs> {
   await prepareVeths(veths);
   return native();
 }
@@ -28,7 +28,7 @@ export interface Uplinks {
   release(): Promise<void>;
 }
 
-/** Of the veth's end on the host (native/src/kernel/uplinks.rs). */
+/** Of the veth's end on the host (native/src/fast_path/uplinks.rs). */
 const TRUNK = "wftrunk";
 
 export const uplinks: Uplinks = {

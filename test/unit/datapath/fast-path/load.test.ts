@@ -1,16 +1,16 @@
 // Who forwards known flows, and the reason that `weft info` shows if it is the engine.
 import { expect, it } from "vitest";
-import { type KernelAccess, type KernelPath, openKernelPath } from "../../../src/datapath/kernel-path.ts";
-import type { KernelFlows } from "../../../src/ports/known-flows.ts";
+import { type KernelAccess, type LoadedFastPath, loadFastPath } from "../../../../src/datapath/fast-path/load.ts";
+import type { Programs } from "../../../../src/ports/fast-path.ts";
 
-const FLOWS = {} as KernelFlows;
+const FLOWS = {} as Programs;
 const namespacePath = "/s/cables";
 
 const refusal = (code: string, message: string) => async () => {
   throw Object.assign(new Error(message), { code });
 };
 
-interface Opened extends Omit<KernelPath, "discard"> {
+interface Opened extends Omit<LoadedFastPath, "discard"> {
   readonly logged: readonly string[];
   /** Namespaces that were deleted, even if the daemon doesn't start. */
   readonly removed: readonly string[];
@@ -27,7 +27,7 @@ async function opened(kernel: boolean, access: Partial<KernelAccess>): Promise<O
     isInUserNamespace: () => false,
     ...access,
   };
-  const { discard, ...rest } = await openKernelPath({ kernel, stateDir: "/s" }, (_, line) => logged.push(line), all);
+  const { discard, ...rest } = await loadFastPath({ kernel, stateDir: "/s" }, (_, line) => logged.push(line), all);
   await discard();
   return { ...rest, logged, removed };
 }

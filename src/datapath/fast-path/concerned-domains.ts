@@ -1,30 +1,30 @@
-// Which bridge domains a change of tables concerns. Their known flows (known-flows.ts) have to pass the engine again, because it may judge
+// Which bridge domains a change of tables concerns. Their known flows (fast-path/fast-path.ts) have to pass the engine again, because it may judge
 // them differently.
 //
 // A new sandbox comes with a port, a pinned MAC, neighbours and links. If that concerned its bridge domain, each new container would send
 // all flows of its network to the engine. So what only adds stations or allows something concerns nothing. Whatever is removed, changed or
 // may forbid something does.
-import { RULE_LIST_UNREACHABLE } from "../../wasm/shared/abi.ts";
-import type { Change, Delta } from "./desired/delta.ts";
-import type { DesiredState } from "./desired/desired-state.ts";
-import { isSame } from "./desired/owned-entries.ts";
-import { associations } from "./tables/associations.ts";
-import { backends } from "./tables/backends.ts";
-import { domains } from "./tables/domains.ts";
-import { faultRemotes } from "./tables/fault-remotes.ts";
-import { faultSides, faults } from "./tables/faults.ts";
-import { fdb } from "./tables/fdb.ts";
-import { groups } from "./tables/groups.ts";
-import { hosts } from "./tables/hosts.ts";
-import { limits } from "./tables/limits.ts";
-import { neighbors } from "./tables/neighbors.ts";
-import { paths } from "./tables/paths.ts";
-import { domainOf, type PortDeclaration, ports } from "./tables/ports.ts";
-import { relays } from "./tables/relays.ts";
-import { rules } from "./tables/rules.ts";
-import type { Table } from "./tables/table.ts";
-import { vips } from "./tables/vips.ts";
-import { vteps } from "./tables/vteps.ts";
+import { RULE_LIST_UNREACHABLE } from "../../../wasm/shared/abi.ts";
+import type { Change, Delta } from "../desired/delta.ts";
+import type { DesiredState } from "../desired/desired-state.ts";
+import { isSame } from "../desired/owned-entries.ts";
+import { associations } from "../tables/associations.ts";
+import { backends } from "../tables/backends.ts";
+import { domains } from "../tables/domains.ts";
+import { faultRemotes } from "../tables/fault-remotes.ts";
+import { faultSides, faults } from "../tables/faults.ts";
+import { fdb } from "../tables/fdb.ts";
+import { groups } from "../tables/groups.ts";
+import { hosts } from "../tables/hosts.ts";
+import { limits } from "../tables/limits.ts";
+import { neighbors } from "../tables/neighbors.ts";
+import { paths } from "../tables/paths.ts";
+import { domainOf, type PortDeclaration, ports } from "../tables/ports.ts";
+import { relays } from "../tables/relays.ts";
+import { rules } from "../tables/rules.ts";
+import type { Table } from "../tables/table.ts";
+import { vips } from "../tables/vips.ts";
+import { vteps } from "../tables/vteps.ts";
 
 const ALL = "all";
 

@@ -213,14 +213,14 @@ fn compare(mut seen: HashMap<Key, Seen>, replaced: &Entries, present: &Entries) 
 
 /// What the kernel has forwarded of known flows since the last call. The first call returns older traffic, too.
 #[napi(catch_unwind)]
-pub fn known_flow_figures(env: &Env) -> napi::Result<Object<'_>> {
+pub fn fast_path_figures(env: &Env) -> napi::Result<Object<'_>> {
     on_thread(env, || loaded()?.figures.read().map(Buffer::from))
 }
 
 #[cfg(test)]
 mod tests {
     use super::{Entries, Flow, HashMap, Key, RECORD_BYTES, compare};
-    use crate::kernel::tables::Verdict;
+    use crate::fast_path::tables::Verdict;
 
     fn entry(until_ns: u64, packets: u64) -> (Key, Flow) {
         let mut key = Key { ports: 0x5000_409c, protocol: 17, ..Key::default() };
