@@ -11,6 +11,7 @@ import type {
   UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import type { Logger } from "../base/log.ts";
+import { linkedController } from "../base/waiting.ts";
 import type { MethodsOf, RequestOutOf, ResponseOf } from "./proto.ts";
 import { toStatus } from "./status.ts";
 
@@ -63,9 +64,9 @@ function unary(method: string, handler: AnyHandler, calls: Calls): handleUnaryCa
 
 function streaming(method: string, handler: AnyHandler, calls: Calls): handleServerStreamingCall<unknown, unknown> {
   return (call) => {
-    const cancelled = new AbortController();
-    call.on("cancelled", () => cancelled.abort());
-    const signal = AbortSignal.any([cancelled.signal, calls.closing]);
+    const over = linkedController(calls.closing);
+    call.on("cancelled", () => over.abort());
+    const { signal } = over;
     const pump = async (): Promise<void> => {
       for await (const response of handler(call.request, { signal, connection: call }) as AsyncIterable<unknown>) {
         if (signal.aborted) break;
@@ -79,7 +80,10 @@ function streaming(method: string, handler: AnyHandler, calls: Calls): handleSer
         else call.emit("error", toStatus(error, method, calls.log));
       },
     );
-    track(calls, work);
+    track(
+      calls,
+      work.finally(() => over.abort()),
+    );
   };
 }
 

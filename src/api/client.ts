@@ -5,6 +5,7 @@
 // another host, that time starts after the login. All calls share one ssh, and the first call after its end starts another.
 import { Client, connectivityState, credentials, type ServiceError, status } from "@grpc/grpc-js";
 import { invalidArgument, unavailable, WeftError } from "../base/errors.ts";
+import { onAbort, unlessAborted } from "../base/waiting.ts";
 import type { SshHost } from "../remote/host.ts";
 import type { SshOptions } from "../remote/ssh.ts";
 import type { Tunnel } from "../remote/tunnel.ts";
@@ -57,17 +58,6 @@ const grpcClient = (path: string): Client =>
     "grpc.max_reconnect_backoff_ms": RECONNECT_MS,
   });
 
-/** Rejects with the signal's reason if it aborts first. */
-function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return work;
-  return new Promise((done, fail) => {
-    const aborted = (): void => fail(signal.reason);
-    signal.addEventListener("abort", aborted, { once: true });
-    if (signal.aborted) aborted();
-    void work.then(done, fail).finally(() => signal.removeEventListener("abort", aborted));
-  });
-}
-
 export class ApiClient {
   readonly #daemon: string | RemoteDaemon;
   readonly #greetingMs: number;
@@ -92,18 +82,18 @@ export class ApiClient {
     signal?.throwIfAborted();
     const { path, requestSerialize, responseDeserialize } = this.#definition(service, method);
     const channel = this.#current() ?? (await unlessAborted(this.#loggedIn(), signal));
+    if (channel === null) throw signal?.reason;
     return await new Promise((done, fail) => {
       const call = channel.client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request as unknown, (error, response) => {
         const late = greeting();
-        signal?.removeEventListener("abort", cancel);
+        detach();
         if (!error) done(response as ResponseOutOf<Methods<S>[M]>);
         else if (signal?.aborted) fail(signal.reason);
         else if (late !== undefined) fail(late);
         else void this.#explain(error, channel).then(fail);
       });
       const greeting = this.#watch(channel, call, greetingMs);
-      const cancel = (): void => call.cancel();
-      signal?.addEventListener("abort", cancel, { once: true });
+      const detach = onAbort(signal, () => call.cancel());
     });
   }
 
@@ -117,18 +107,17 @@ export class ApiClient {
     const { path, requestSerialize, responseDeserialize } = this.#definition(service, method);
     const isAborted = (): boolean => signal?.aborted === true;
     if (isAborted()) return;
-    let channel: Channel;
+    let channel: Channel | null;
     try {
       channel = this.#current() ?? (await unlessAborted(this.#loggedIn(), signal));
     } catch (error) {
       if (isAborted()) return;
       throw error;
     }
+    if (channel === null) return;
     const call = channel.client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request as unknown);
     const greeting = this.#watch(channel, call, this.#greetingMs);
-    const cancel = (): void => call.cancel();
-    signal?.addEventListener("abort", cancel, { once: true });
-    if (isAborted()) cancel();
+    const detach = onAbort(signal, () => call.cancel());
     try {
       for await (const response of call) yield response as ResponseOutOf<Methods<S>[M]>;
     } catch (error) {
@@ -137,7 +126,7 @@ export class ApiClient {
       if (!isAborted()) throw reason;
     } finally {
       greeting();
-      signal?.removeEventListener("abort", cancel);
+      detach();
       call.cancel();
     }
   }

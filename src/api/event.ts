@@ -1,6 +1,7 @@
 // EventService.
 
 import { invalidArgument } from "../base/errors.ts";
+import { linkedController } from "../base/waiting.ts";
 import type { Controller } from "../controller/controller.ts";
 import { type ControllerEvent, EVENT_ACTIONS, type EventAction, type EventBatch } from "../controller/types.ts";
 import type { Event } from "./generated/weft/v1/Event.ts";
@@ -64,7 +65,7 @@ export function eventHandlers(controller: Controller): AllHandlers["event"] {
       const isIn = ({ at }: ControllerEvent): boolean =>
         Date.parse(at) >= (sinceMs ?? 0) && Date.parse(at) <= (untilMs ?? Number.POSITIVE_INFINITY);
 
-      const ended = new AbortController();
+      const ended = linkedController(signal);
       const timer = untilMs === null ? undefined : setTimeout(() => ended.abort(), Math.min(Math.max(untilMs - nowMs, 0), TIMER_MS_MAX));
       try {
         let position = after === undefined ? undefined : Number(after);
@@ -74,7 +75,7 @@ export function eventHandlers(controller: Controller): AllHandlers["event"] {
           position = sequence;
         }
         if (untilMs !== null && untilMs <= nowMs) return;
-        for await (const { events, sequence } of controller.events.follow(position, AbortSignal.any([signal, ended.signal]))) {
+        for await (const { events, sequence } of controller.events.follow(position, ended.signal)) {
           const batch = select({ events: events.filter(isIn), sequence });
           // The first response is always sent.
           if (batch.events.length > 0 || position === undefined) yield batch;
@@ -82,6 +83,7 @@ export function eventHandlers(controller: Controller): AllHandlers["event"] {
         }
       } finally {
         clearTimeout(timer);
+        ended.abort();
       }
     },
   };

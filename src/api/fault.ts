@@ -1,6 +1,6 @@
 // FaultService: starts faults, and ends those whose call ends.
-import { once } from "node:events";
 import { WeftError } from "../base/errors.ts";
+import { untilAborted } from "../base/waiting.ts";
 import type { Fault, Faults } from "../faults/faults.ts";
 import { ANY_PORTS } from "../faults/request.ts";
 import { faultRequestOf } from "./fault-request.ts";
@@ -101,8 +101,7 @@ export const faultHandlers = (faults: Faults): AllHandlers["fault"] => ({
     const ended = faults.ended(fault.id);
     try {
       yield { fault: messageOf(fault) };
-      const over = AbortSignal.any([signal, ended]);
-      if (!over.aborted) await once(over, "abort");
+      await untilAborted(signal, ended);
     } finally {
       if (!ended.aborted) await faults.remove([fault.id], "its call ended");
     }

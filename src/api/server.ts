@@ -12,6 +12,7 @@ import { Server, ServerCredentials } from "@grpc/grpc-js";
 import { WeftError } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { makeFolders } from "../base/paths.ts";
+import { race } from "../base/waiting.ts";
 import { type AnyHandler, type Calls, type Handlers, implementation } from "./calls.ts";
 import { addLateServices } from "./late-services.ts";
 import { SERVICES, type Services } from "./proto.ts";
@@ -102,8 +103,8 @@ export async function startApi(options: ApiOptions): Promise<ApiServer> {
       closing.abort();
       stopListening();
       const drained = new Promise<void>((done) => server.tryShutdown(() => done()));
-      await Promise.race([Promise.all(calls.active), wait(CLOSE_GRACE_MS, undefined, { ref: false })]);
-      await Promise.race([drained, wait(FLUSH_MS)]);
+      await race([Promise.all(calls.active), wait(CLOSE_GRACE_MS, undefined, { ref: false })]);
+      await race([drained, wait(FLUSH_MS)]);
       // Only clients that watch health or use reflection are left, and these would never end.
       server.forceShutdown();
       await drained;

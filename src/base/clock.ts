@@ -1,5 +1,6 @@
 // Time as a parameter. Code that decides by time takes a Clock, so tests can advance it. Code that only measures a duration for a message
 // may read performance.now().
+import { onAbort, race } from "./waiting.ts";
 
 export interface Clock {
   /** Wall clock, for records that people read: "2026-01-31T12:00:00.000Z". */
@@ -28,11 +29,11 @@ export function pause(timers: Timers, ms: number, signal?: AbortSignal): Promise
   return new Promise((resolve) => {
     const done = (): void => {
       cancel();
-      signal?.removeEventListener("abort", done);
+      detach();
       resolve();
     };
     const cancel = timers.after(ms, done);
-    signal?.addEventListener("abort", done);
+    const detach = onAbort(signal, done);
   });
 }
 
@@ -81,7 +82,7 @@ export const systemClock: Clock = {
 export async function within<T>(timers: Timers, ms: number, work: Promise<T>): Promise<T | null> {
   const over = new AbortController();
   try {
-    return await Promise.race([work, pause(timers, ms, over.signal).then(() => null)]);
+    return await race([work, pause(timers, ms, over.signal).then(() => null)]);
   } finally {
     over.abort();
   }

@@ -7,6 +7,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import type { z } from "zod";
 import { addressInUse, cannotWrite, invalidArgument } from "./errors.ts";
 import { makeFolders } from "./paths.ts";
+import { race } from "./waiting.ts";
 
 const BODY_MAX_BYTES = 1_000_000;
 const FOLDER_MODE = 0o755;
@@ -90,7 +91,7 @@ export class JsonServer {
   /** Accepts no more requests, and lets those in progress finish if they do so soon. */
   async close(): Promise<void> {
     const closed = new Promise<void>((done) => this.#server.close(() => done()));
-    await Promise.race([Promise.all(this.#active), wait(CLOSE_GRACE_MS, undefined, { ref: false })]);
+    await race([Promise.all(this.#active), wait(CLOSE_GRACE_MS, undefined, { ref: false })]);
     this.#server.closeAllConnections();
     await closed;
   }

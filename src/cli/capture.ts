@@ -4,6 +4,7 @@ import { type FileHandle, open } from "node:fs/promises";
 import type { Writable } from "node:stream";
 import type { Command } from "commander";
 import { WeftError } from "../base/errors.ts";
+import { linkedController, onAbort } from "../base/waiting.ts";
 import { addCommand, integer } from "./command.ts";
 import { UsageError } from "./errors.ts";
 import type { CliRun, CliSession } from "./session.ts";
@@ -54,7 +55,7 @@ function afterLastFrame(session: CliSession, end: AbortSignal): AbortSignal {
     setImmediate(() => controller.abort());
   };
   if (end.aborted) controller.abort();
-  end.addEventListener("abort", () => void finish(), { once: true });
+  else void onAbort(end, () => void finish());
   return controller.signal;
 }
 
@@ -66,7 +67,7 @@ async function capture(session: CliSession, name: string, flags: Flags): Promise
   const ends = [session.host.interrupted()];
   if (flags.duration !== undefined) ends.push(AbortSignal.timeout(durationMs(flags.duration)));
   const request = { ...target(name, flags), snapLength: flags.snaplen ?? 0, decrypt: flags.decrypt ?? false };
-  const stream = session.client.stream("diagnostics", "Capture", request, afterLastFrame(session, AbortSignal.any(ends)));
+  const stream = session.client.stream("diagnostics", "Capture", request, afterLastFrame(session, linkedController(...ends).signal));
 
   // The file is created with the first data, so a refused capture doesn't leave a file behind.
   let file: FileHandle | undefined;

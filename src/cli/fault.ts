@@ -9,6 +9,7 @@ import type { AddFaultRequest } from "../api/generated/weft/v1/AddFaultRequest.t
 import type { Fault__Output } from "../api/generated/weft/v1/Fault.ts";
 import type { PolicySelector } from "../api/generated/weft/v1/PolicySelector.ts";
 import { unavailable } from "../base/errors.ts";
+import { linkedController, onAbort } from "../base/waiting.ts";
 import { addCommand, addGroup, collectList } from "./command.ts";
 import { UsageError } from "./errors.ts";
 import { delayNote, type EffectFlags, effectOf, onePort, portsOf, selectorOf } from "./fault-words.ts";
@@ -37,15 +38,14 @@ async function hold(session: CliSession, flags: CommonFlags, request: AddFaultRe
     throw new UsageError(
       "standard input is closed, which would end the fault immediately: leave it open, redirect it with </dev/null, or set a time with --for 30s",
     );
-  const over = closed === null ? interrupted : AbortSignal.any([interrupted, closed]);
+  const over = closed === null ? interrupted : linkedController(interrupted, closed).signal;
   const end = new AbortController();
   let [id, full] = ["", 0];
   const finish = async (): Promise<void> => {
     if (id !== "" && wanted.delayMs) full = await fullOf(client, id).catch(() => 0);
     end.abort();
   };
-  over.addEventListener("abort", () => void finish(), { once: true });
-  if (over.aborted) end.abort();
+  void onAbort(over, () => void finish());
   for await (const { fault } of client.stream("fault", "Add", wanted, end.signal)) {
     id = fault!.id;
     session.print(`${id}\n`);

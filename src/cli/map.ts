@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { Command } from "commander";
 import { WeftError } from "../base/errors.ts";
 import { MAP_PAGE_PATH } from "../base/paths.ts";
+import { untilAborted } from "../base/waiting.ts";
 import { browserOf } from "../map/browser.ts";
 import type { MapDomain, MapLine } from "../map/line.ts";
 import { serveMap } from "../map/serve.ts";
@@ -70,17 +71,14 @@ export function register(program: Command, host: CliRun): void {
       const { nodeName } = await session.client.call("node", "Status", {});
       if (cluster) await checkManager(session);
       // Without a terminal, ssh closes the input when it ends, and sends no signal.
-      const over = AbortSignal.any([session.host.interrupted(), session.host.inputClosed()]);
+      const over = untilAborted(session.host.interrupted(), session.host.inputClosed());
       const page = readFileSync(MAP_PAGE_PATH, "utf8");
       const server = await serveMap({ port, page, lines: (signal) => lines(session, nodeName, cluster, signal) });
       session.printObject({ URL: server.url }, () => `${server.url}\n`);
       if (!session.quiet) session.report("anyone with this address can see the map until you press ctrl-c");
       const browser = open && session.host.stdoutIsTerminal ? browserOf(session.host.env) : undefined;
       const forget = browser?.open(server);
-      await new Promise((done) => {
-        if (over.aborted) done(undefined);
-        over.addEventListener("abort", done, { once: true });
-      });
+      await over;
       forget?.();
       await server.close();
     },

@@ -2,6 +2,7 @@
 // this command.
 import type { ClusterNode__Output } from "../api/generated/weft/v1/ClusterNode.ts";
 import type { NodeDrain__Output } from "../api/generated/weft/v1/NodeDrain.ts";
+import { linkedController } from "../base/waiting.ts";
 import type { CliSession } from "./session.ts";
 
 const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? "" : "s"}`;
@@ -53,7 +54,7 @@ export async function awaitDrain(session: CliSession, reference: string): Promis
   try {
     const { id } = (await session.client.call("cluster", "InspectNode", { node: reference })).node!;
     // The first response comes immediately, so no change is missed between two looks.
-    const changes = session.client.stream("event", "Watch", { filters: [`node=${id}`] }, AbortSignal.any([interrupted, late.signal]));
+    const changes = session.client.stream("event", "Watch", { filters: [`node=${id}`] }, linkedController(interrupted, late.signal).signal);
     for await (const _ of changes) {
       const node = await look();
       if (node !== null) return await reportEnd(session, node);

@@ -2,6 +2,7 @@
 
 import { pause, waitUntil } from "../base/clock.ts";
 import { forbidden, invalidArgument, unavailable, WeftError } from "../base/errors.ts";
+import { race } from "../base/waiting.ts";
 import { canonicalAddress, tryParseAddress } from "../net/address.ts";
 import { partOf } from "../store/part.ts";
 import type { Json, Store } from "../store/store.ts";
@@ -180,7 +181,7 @@ export class Joining {
         () => [place],
         (error: unknown) => (error instanceof WeftError && error.code === "PERMISSION_DENIED" ? [place] : []),
       );
-      return await Promise.race([answer ?? [], pause(timers, ANSWER_MS).then(() => [])]);
+      return await race([answer ?? [], pause(timers, ANSWER_MS).then(() => [])]);
     };
     const [living] = force ? [] : (await Promise.all(managers.flatMap((node) => placesOf(node)).map(answers))).flat();
     if (living !== undefined) {

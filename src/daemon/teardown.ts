@@ -1,6 +1,7 @@
 // How to stop everything that the daemon has started so far.
 import { systemClock } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
+import { race } from "../base/waiting.ts";
 
 /** How long a step may take. */
 const STEP_MS = 10_000;
@@ -14,7 +15,7 @@ async function endsWithin(limitMs: number, stop: () => unknown): Promise<boolean
     timer = setTimeout(resolve, limitMs, false);
   });
   try {
-    return await Promise.race([Promise.resolve(stop()).then(() => true), late]);
+    return await race([Promise.resolve(stop()).then(() => true), late]);
   } finally {
     clearTimeout(timer);
   }

@@ -4,6 +4,7 @@
 // since programs may have chosen the same. Only programs in the container could forge an answer, and only they get it.
 import { createSocket, type Socket } from "node:dgram";
 import { once } from "node:events";
+import { linkedController } from "../base/waiting.ts";
 import type { Native } from "../ports/native.ts";
 import { HEADER_BYTES } from "./message.ts";
 import { admitted, QueryLimit } from "./query-limits.ts";
@@ -54,7 +55,8 @@ export class DockerResolver {
 
   async #overTcp(query: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     const fd = await this.#native.connectLoopback(this.#namespace, CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS, DNS_PORT);
-    return await exchangeTcp(RESOLVER_ADDRESS, fd, query, timeoutMs, () => true, AbortSignal.any([this.#closing.signal]));
+    const over = linkedController(this.#closing.signal);
+    return await exchangeTcp(RESOLVER_ADDRESS, fd, query, timeoutMs, () => true, over.signal).finally(() => over.abort());
   }
 
   #overUdp(query: Uint8Array, timeoutMs: number): Promise<Outcome> {

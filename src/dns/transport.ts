@@ -5,6 +5,7 @@
 import { createSocket } from "node:dgram";
 import { connect, isIPv6, Socket } from "node:net";
 import { networkInterfaces } from "node:os";
+import { onAbort } from "../base/waiting.ts";
 import type { Native } from "../ports/native.ts";
 import { LengthReader, lengthFramed } from "./message.ts";
 import type { Exchange } from "./upstream.ts";
@@ -43,8 +44,7 @@ function withNamedZone(address: string): string {
 /** Calls `failed` after the timeout, or when another server has answered. */
 function limit(address: string, timeoutMs: number, over: AbortSignal, failed: (error: Error) => void): NodeJS.Timeout {
   const stop = (): void => failed(new Error("another server has answered"));
-  if (over.aborted) stop();
-  over.addEventListener("abort", stop, { once: true });
+  void onAbort(over, stop);
   return setTimeout(() => failed(new Error(`${address} did not answer within ${timeoutMs} ms`)), timeoutMs);
 }
 

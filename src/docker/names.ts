@@ -3,6 +3,7 @@
 // Docker is only asked when the container has a query, and an event has come since the last time. So the first query of a program finds a
 // neighbour that has just started, and a host where nothing changes asks nothing.
 import { setTimeout as wait } from "node:timers/promises";
+import { race } from "../base/waiting.ts";
 import type { EngineNames, EngineNetwork, EngineView, Neighbour } from "../records/engine-names.ts";
 import type { Id, SandboxRecord } from "../records/records.ts";
 import type { DockerRecords } from "./records.ts";
@@ -114,7 +115,7 @@ export class DockerNames implements EngineNames {
       const { joined = null, networkId = "" } = records.endpoint(id) ?? {};
       return joined !== null && joined !== namespacePath && own.includes(networkId) ? done : [];
     });
-    return others.length === 0 ? null : Promise.race([Promise.all(others).then(() => {}), wait(LEARN_MS, undefined, { ref: false })]);
+    return others.length === 0 ? null : race([Promise.all(others).then(() => {}), wait(LEARN_MS, undefined, { ref: false })]);
   }
 
   forgetOthers(sandboxes: ReadonlySet<Id>): void {
@@ -132,7 +133,7 @@ export class DockerNames implements EngineNames {
       const asked = this.#askUntilCurrent(sandbox, known).finally(() => {
         known.asking = null;
       });
-      known.asking = Promise.race([asked, wait(LEARN_MS, undefined, { ref: false })]);
+      known.asking = race([asked, wait(LEARN_MS, undefined, { ref: false })]);
     }
     // While Docker is in trouble, its last answer will do.
     return known.isFailing && known.view !== undefined ? null : known.asking;

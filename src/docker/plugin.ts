@@ -11,6 +11,7 @@ import { unavailable, WeftError } from "../base/errors.ts";
 import { JsonServer, readMessage } from "../base/json-server.ts";
 import type { Logger } from "../base/log.ts";
 import { type Caused, paced, type Repeated, repeat } from "../base/repeat.ts";
+import { race } from "../base/waiting.ts";
 import { inWordsOf } from "../controller/views/engine-words.ts";
 import { dockerdPid, namespaceOfDocker } from "../netns/dockerd.ts";
 import type { EngineNames } from "../records/engine-names.ts";
@@ -121,7 +122,7 @@ export class DockerPlugin {
     learn: (sandbox) => {
       if (this.#containers !== null) return this.#containers.names.learn(sandbox);
       const learnt = this.#serving.then(async () => void (await this.names.learn(sandbox)));
-      return Promise.race([learnt, wait(LEARN_MS, undefined, { ref: false })]);
+      return race([learnt, wait(LEARN_MS, undefined, { ref: false })]);
     },
   };
 
@@ -249,7 +250,7 @@ export class DockerPlugin {
 
   async #started(): Promise<Drivers> {
     const { patienceMs = PATIENCE_MS } = this.#options;
-    const drivers = await Promise.race([this.#serving, wait(patienceMs, null, { ref: false })]);
+    const drivers = await race([this.#serving, wait(patienceMs, null, { ref: false })]);
     if (drivers !== null) return drivers;
     throw unavailable(
       `Weft has been starting for ${patienceMs / 1000} s: try again when \`weft status\` answers; Weft's log shows what it is waiting for`,

@@ -9,6 +9,7 @@ import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { linkedController, onAbort } from "../base/waiting.ts";
 import { type Caddy, ENVIRONMENT, FOLDER, furnish, RUN, STORAGE, type User } from "./caddy.ts";
 import type { Pair } from "./certificates.ts";
 
@@ -111,8 +112,8 @@ export async function order(names: readonly string[], options: AcmeOptions, take
   const ended = once(child, "close").catch((error: Error) => error);
   const open = new Set(names);
   const timeout = AbortSignal.timeout(ORDER_MS);
-  const end = (): void => void child.stdin.destroy();
-  for (const one of [signal, timeout]) one.addEventListener("abort", end);
+  const over = linkedController(signal, timeout);
+  void onAbort(over.signal, () => child.stdin.destroy());
   let lastWords = "";
   try {
     for await (const line of createInterface({ input: child.stderr })) {
@@ -123,8 +124,7 @@ export async function order(names: readonly string[], options: AcmeOptions, take
       if (open.size === 0 || signal.aborted) break;
     }
   } finally {
-    signal.removeEventListener("abort", end);
-    end();
+    over.abort();
     child.stderr.resume();
     await ended;
     rmSync(folder, { recursive: true, force: true });

@@ -6,6 +6,7 @@ import { readFile } from "node:fs/promises";
 import type { IncomingMessage } from "node:http";
 import { get } from "node:https";
 import { z } from "zod";
+import { linkedController } from "../base/waiting.ts";
 import type { RenewalWindow } from "./advice.ts";
 
 const ANSWER_MS = 5000;
@@ -45,20 +46,20 @@ export function certificateId(certificate: string): string | null {
 }
 
 async function getJson(url: string, ca: string | undefined, signal: AbortSignal): Promise<{ body: unknown; retryAfter: string }> {
-  const options = {
-    ca,
-    agent: false,
-    headers: { "User-Agent": "weft" },
-    signal: AbortSignal.any([signal, AbortSignal.timeout(ANSWER_MS)]),
-  };
-  const answer = await new Promise<IncomingMessage>((resolve, reject) => get(url, options, resolve).on("error", reject));
-  let text = "";
-  for await (const part of answer) {
-    text += part;
-    if (text.length > BODY_MAX) throw new Error(`the answer of ${url} is too long`);
+  const over = linkedController(signal, AbortSignal.timeout(ANSWER_MS));
+  const options = { ca, agent: false, headers: { "User-Agent": "weft" }, signal: over.signal };
+  try {
+    const answer = await new Promise<IncomingMessage>((resolve, reject) => get(url, options, resolve).on("error", reject));
+    let text = "";
+    for await (const part of answer) {
+      text += part;
+      if (text.length > BODY_MAX) throw new Error(`the answer of ${url} is too long`);
+    }
+    if (answer.statusCode !== 200) throw new Error(`${url} answers with status ${answer.statusCode}`);
+    return { body: JSON.parse(text), retryAfter: answer.headers["retry-after"] ?? "" };
+  } finally {
+    over.abort();
   }
-  if (answer.statusCode !== 200) throw new Error(`${url} answers with status ${answer.statusCode}`);
-  return { body: JSON.parse(text), retryAfter: answer.headers["retry-after"] ?? "" };
 }
 
 const directoryAnswer = z.object({ renewalInfo: z.string().optional() });

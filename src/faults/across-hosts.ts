@@ -10,6 +10,7 @@
 // minute to report a cut link, and a failed test shouldn't leave a broken network behind.
 import { pause, systemTimers } from "../base/clock.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
+import { race } from "../base/waiting.ts";
 import type { Selector } from "../records/policies.ts";
 import type { Found } from "./labels.ts";
 import type { FaultRequest } from "./request.ts";
@@ -181,7 +182,7 @@ export class FaultElsewhere {
   /** How many delayed packets these hosts have dropped for lack of room. */
   async full(): Promise<bigint> {
     const asked = this.#hosts.map((host) => this.#ask(host, () => {}));
-    await Promise.race([Promise.all(asked), pause(systemTimers, FAREWELL_MS)]);
+    await race([Promise.all(asked), pause(systemTimers, FAREWELL_MS)]);
     return this.#hosts.reduce((sum, { full }) => sum + full, 0n);
   }
 
@@ -189,7 +190,7 @@ export class FaultElsewhere {
   async end(): Promise<void> {
     clearInterval(this.#timer);
     const ended = this.#hosts.map(({ link }) => link.end(this.#id).catch(() => {}));
-    await Promise.race([Promise.all(ended), pause(systemTimers, FAREWELL_MS)]);
+    await race([Promise.all(ended), pause(systemTimers, FAREWELL_MS)]);
     for (const { link } of this.#hosts) link.close();
   }
 }

@@ -5,6 +5,7 @@
 // Here, a watch is replaced if it is silent for longer than the server ever is.
 import { pause, type Timers } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
+import { onAbort } from "../base/waiting.ts";
 import type { Store } from "../store/store.ts";
 import type { Access } from "./access.ts";
 import { ApiRefusal, KubernetesClient, type WatchEvent } from "./client.ts";
@@ -184,10 +185,9 @@ export class KubernetesWatch {
 
   async #watch(kind: Kind, version: string, heard: (version: string) => void): Promise<void> {
     const { timers } = this.#options;
-    const { signal } = this.#ending;
     const ending = new AbortController();
     const end = (): void => ending.abort();
-    signal.addEventListener("abort", end);
+    const detach = onAbort(this.#ending.signal, end);
     let cancel = (): void => {};
     const listen = (): void => {
       cancel();
@@ -219,7 +219,7 @@ export class KubernetesWatch {
       });
     } finally {
       cancel();
-      signal.removeEventListener("abort", end);
+      detach();
     }
   }
 

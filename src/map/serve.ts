@@ -10,6 +10,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from "node:net";
 import { addressInUse, forbidden } from "../base/errors.ts";
 import { listenOnLoopback } from "../base/loopback.ts";
+import { linkedController } from "../base/waiting.ts";
 import { isOfUser } from "./browser.ts";
 import type { MapLine } from "./line.ts";
 
@@ -106,9 +107,9 @@ export async function serveMap({ port, page, lines }: MapServerOptions): Promise
   const links = new Map<string, number>();
 
   const send = async (response: ServerResponse): Promise<void> => {
-    const gone = new AbortController();
+    const gone = linkedController(closing.signal);
     response.on("close", () => gone.abort());
-    const signal = AbortSignal.any([gone.signal, closing.signal]);
+    const { signal } = gone;
     response.writeHead(200, { ...headers, "Content-Type": "application/x-ndjson" });
     const write = async (line: MapLine): Promise<void> => {
       if (!response.write(`${JSON.stringify(line)}\n`)) await once(response, "drain", { signal });

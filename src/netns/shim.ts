@@ -6,6 +6,7 @@ import type { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { unavailable } from "../base/errors.ts";
 import { makeFolders, SHIM_PATH } from "../base/paths.ts";
+import { race } from "../base/waiting.ts";
 import type { ProcessOptions } from "./process.ts";
 
 export interface ShimOrder
@@ -40,7 +41,7 @@ export async function startShim(order: ShimOrder): Promise<Detached | ShimFailur
   const failed = new Promise<never>((_, reject) =>
     shim.once("error", (error) => reject(unavailable(`${SHIM_PATH} can't be run (${error.message}): build it with \`npm run build\``))),
   );
-  const report = await Promise.race([text(shim.stdio[3] as Readable), failed]);
+  const report = await race([text(shim.stdio[3] as Readable), failed]);
   shim.unref();
   const [, pid] = /^pid (\d+)\n/.exec(report) ?? [];
   if (pid !== undefined) return { pid: Number(pid), shimPid: shim.pid! };

@@ -7,6 +7,7 @@ import type { Socket } from "node:net";
 import { constants } from "node:os";
 import { createInterface } from "node:readline";
 import { isatty } from "node:tty";
+import { onAbort } from "../base/waiting.ts";
 import { EXIT_SSH, lostError } from "./errors.ts";
 import type { SshHost } from "./host.ts";
 import { openWeft, type SshOptions } from "./ssh.ts";
@@ -67,7 +68,7 @@ export function followLaptop({ interactive }: Streams, outputClosed: () => Abort
   if (isatty(0)) return;
   const raise = (signal: string): void => void process.kill(process.pid, signal);
   if (interactive) {
-    outputClosed().addEventListener("abort", () => raise("SIGTERM"));
+    void onAbort(outputClosed(), () => raise("SIGTERM"));
     return;
   }
   createInterface({ input: process.stdin })

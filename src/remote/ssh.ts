@@ -6,6 +6,7 @@ import type { Socket } from "node:net";
 import { delimiter, isAbsolute, join } from "node:path";
 import type { Readable } from "node:stream";
 import { StringDecoder } from "node:string_decoder";
+import { onAbort } from "../base/waiting.ts";
 import { SshError, startError, WEFTS_LINE } from "./errors.ts";
 import type { SshHost } from "./host.ts";
 import { skipToMarker } from "./marker.ts";
@@ -138,11 +139,10 @@ export async function whenReady(
     for (const stream of [child.stdout, child.stderr]) stream.destroy();
   };
   const forgetInterrupt = options.outlivesInterrupt && !IS_WINDOWS ? endAtInterrupt(end) : undefined;
-  signal?.addEventListener("abort", end, { once: true });
-  if (signal?.aborted) end();
+  const detach = onAbort(signal, end);
   const skipped = await skipToMarker(child.stdout);
   forgetInterrupt?.();
-  signal?.removeEventListener("abort", end);
+  detach();
   if (skipped === null) {
     stderr.ready();
     const release = (): void => {

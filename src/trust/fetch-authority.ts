@@ -3,6 +3,7 @@
 import { createHash, type X509Certificate } from "node:crypto";
 import { connect, type TLSSocket } from "node:tls";
 import { invalidArgument, unavailable, type WeftError } from "../base/errors.ts";
+import { onAbort } from "../base/waiting.ts";
 import { bracketed } from "../net/text.ts";
 import { PEER_NAMES } from "./authority.ts";
 
@@ -52,13 +53,13 @@ function secured(socket: TLSSocket, signal: AbortSignal, manager: string): Promi
   let isConnected = false;
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(ended(signal, manager, isConnected));
-    signal.addEventListener("abort", abort, { once: true });
+    const detach = onAbort(signal, abort);
     socket.once("connect", () => {
       isConnected = true;
     });
     socket.once("secureConnect", resolve);
     socket.on("error", (error) => reject(failure(error, manager, isConnected)));
-    socket.once("close", () => signal.removeEventListener("abort", abort));
+    socket.once("close", detach);
   });
 }
 

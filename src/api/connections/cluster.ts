@@ -7,6 +7,7 @@
 import { threadsMs } from "../../base/clock.ts";
 import { notFound } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
+import { onAbort } from "../../base/waiting.ts";
 import { type CalledHost, type ClusterAdmin, notInCluster } from "../../cluster/admin.ts";
 import type { FollowConnectionsResponse__Output } from "../generated/weft/v1/FollowConnectionsResponse.ts";
 import type { MissingHost__Output } from "../generated/weft/v1/MissingHost.ts";
@@ -69,7 +70,6 @@ export async function* watchCluster(
   const followers = new Map<string, Follower>();
   let wake = (): void => {};
   const heard = (): void => wake();
-  signal.addEventListener("abort", heard, { once: true });
 
   /** Follows new and moved hosts, and stops following those that have left. */
   const adjust = (): void => {
@@ -103,6 +103,7 @@ export async function* watchCluster(
     }
   };
 
+  const detach = onAbort(signal, heard);
   try {
     for (let isFirst = true; ; isFirst = false) {
       adjust();
@@ -118,6 +119,7 @@ export async function* watchCluster(
       yield* await list;
     }
   } finally {
+    detach();
     for (const follower of followers.values()) follower.stop();
   }
 }

@@ -2,6 +2,7 @@
 // refer to them by number.
 
 import { setImmediate as turn } from "node:timers/promises";
+import { linkedController } from "../../base/waiting.ts";
 import type { Controller } from "../../controller/controller.ts";
 import type { Call, Party } from "../../controller/views/diagnosis.ts";
 import type { EndView } from "../../controller/views/ends.ts";
@@ -240,9 +241,9 @@ async function* reportsOf(
 ): AsyncGenerator<WatchConnectionsResponse> {
   const reporter = new Reporter(controller, isSelected);
   const readings = withSilent(datapath.watchConnections({ signal, ...domains }), controller);
-  const end = new AbortController();
+  const end = linkedController(signal);
   // It ends early if there are too many events at the same time. Then the next reading finds the sandboxes.
-  reporter.followSandboxes(AbortSignal.any([signal, end.signal])).catch(() => {});
+  reporter.followSandboxes(end.signal).catch(() => {});
   try {
     for await (const changes of readings) yield* reporter.report(changes);
   } finally {

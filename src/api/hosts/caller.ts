@@ -1,6 +1,7 @@
 import { Client, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { callWithin } from "../../base/grpc-time-limit.ts";
+import { onAbort } from "../../base/waiting.ts";
 import { ConnectionLost } from "../../cluster/protocol.ts";
 import type { PeerRole } from "../../trust/authority.ts";
 import { channelCredentials, type ExactPeer, type Trust } from "../../trust/credentials.ts";
@@ -82,16 +83,14 @@ export class Caller {
     this.refuseClosed();
     const { path, requestSerialize, responseDeserialize } = definitionOf(service, method);
     const call = this.#client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request as unknown, this.#metadata);
-    const cancel = (): void => call.cancel();
-    signal.addEventListener("abort", cancel, { once: true });
-    if (signal.aborted) cancel();
+    const detach = onAbort(signal, () => call.cancel());
     try {
       for await (const response of call) yield response as ResponseOutOf<Methods<S>[M]>;
       if (!signal.aborted) throw unavailable(`${this.#peer} is stopping and closed the connection: use another host`);
     } catch (error) {
       if (!signal.aborted) throw error instanceof WeftError ? error : this.#explain(error as ServiceError);
     } finally {
-      signal.removeEventListener("abort", cancel);
+      detach();
       call.cancel();
     }
   }

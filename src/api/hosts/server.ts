@@ -6,6 +6,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { Server } from "@grpc/grpc-js";
 import { addressInUse, unavailable } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
+import { race } from "../../base/waiting.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
 import { type Identity, serverCredentials } from "../../trust/credentials.ts";
 import { type AnyHandler, type Calls, type Handlers, implementation } from "../calls.ts";
@@ -98,7 +99,7 @@ export async function listenBetween(options: ListenOptions, log: Logger): Promis
     async close() {
       closing.abort();
       stopListening();
-      await Promise.race([Promise.all(calls.active), wait(CLOSE_GRACE_MS, undefined, { ref: false })]);
+      await race([Promise.all(calls.active), wait(CLOSE_GRACE_MS, undefined, { ref: false })]);
       injector.destroy();
       server.forceShutdown();
     },

@@ -5,6 +5,7 @@
 import type { InfoResponse__Output } from "../../api/generated/weft/v1/InfoResponse.ts";
 import type { KeyedPeer__Output } from "../../api/generated/weft/v1/KeyedPeer.ts";
 import type { WeftError } from "../../base/errors.ts";
+import { race } from "../../base/waiting.ts";
 import type { Config } from "../../config/load.ts";
 import type { Datagram, ShutPort } from "../../nat/shut-port.ts";
 import type { EchoOutcome } from "../../ports/native.ts";
@@ -203,7 +204,7 @@ async function limited({ name, run }: Check, examined: Examined, limitMs: number
     timer = setTimeout(() => done([finding]), limitMs);
   });
   try {
-    const findings = await Promise.race([run(examined), late]);
+    const findings = await race([run(examined), late]);
     return findings === null ? null : { name, findings };
   } catch (error) {
     return { name, findings: [note(`this check failed: ${(error as Error).message}`, "run `weft doctor` as root")] };

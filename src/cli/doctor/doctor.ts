@@ -6,6 +6,7 @@ import type { InfoResponse__Output } from "../../api/generated/weft/v1/InfoRespo
 import type { InspectNetworkResponse__Output } from "../../api/generated/weft/v1/InspectNetworkResponse.ts";
 import { pause, systemTimers } from "../../base/clock.ts";
 import { unavailable, WeftError } from "../../base/errors.ts";
+import { race } from "../../base/waiting.ts";
 import { DEFAULT_CONFIG, hostsConfig } from "../../config/defaults.ts";
 import { loadConfig } from "../../config/load.ts";
 import { isIpv6 } from "../../net/text.ts";
@@ -77,7 +78,7 @@ async function examine(session: CliSession, flags: Flags): Promise<Examined> {
 async function testPorts(client: ApiClient): Promise<void> {
   const late = pause(systemTimers, CHECK_MS);
   // Without a daemon, or with an older one, there is nothing to wait for.
-  await Promise.race([client.call("cluster", "TestPorts", {}).catch(() => {}), late]);
+  await race([client.call("cluster", "TestPorts", {}).catch(() => {}), late]);
 }
 
 function settingsOf(file: string | undefined, { options, host }: CliSession): { settings: Settings; settingsError: string | null } {
@@ -103,7 +104,7 @@ async function ask(client: ApiClient, socket: string): Promise<Answers | WeftErr
     if (error instanceof WeftError) return error;
     throw error;
   });
-  return await Promise.race([answers, late]).finally(() => clearTimeout(timer));
+  return await race([answers, late]).finally(() => clearTimeout(timer));
 }
 
 /** Asks the daemon for everything that the checks need. */

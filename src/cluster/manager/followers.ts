@@ -2,6 +2,8 @@
 // memory: it gets several commits in one batch, or all rows if it falls far behind.
 //
 // A stream sleeps until a change concerns its host (concerns.ts), or a heartbeat is due.
+
+import { onAbort } from "../../base/waiting.ts";
 import type { Id } from "../../records/records.ts";
 import { type Batch, BEAT_MS, type FollowRequest, newsMs } from "../protocol.ts";
 import { type NodeId, type NodeRow, networkIn, RING_KEY } from "../rows.ts";
@@ -81,7 +83,7 @@ export class Followers {
       list(this.#byNetwork, had ?? [ALL], stream, false);
     };
     // A reader that has given up may never ask for the next batch.
-    signal.addEventListener("abort", end, { once: true });
+    const detach = onAbort(signal, end);
     try {
       for (let isFirst = true; !signal.aborted; isFirst = false) {
         const node = member();
@@ -110,6 +112,7 @@ export class Followers {
         await stream.sleep();
       }
     } finally {
+      detach();
       end();
     }
   }

@@ -4,6 +4,7 @@ import { type Clock, pause, type Timers } from "../../base/clock.ts";
 import { forbidden, unavailable, WeftError } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { type Repeated, repeat } from "../../base/repeat.ts";
+import { linkedController, race } from "../../base/waiting.ts";
 import type { Store } from "../../store/store.ts";
 import type { Successor } from "../../trust/authority.ts";
 import type { Holder } from "../../trust/credentials.ts";
@@ -234,7 +235,7 @@ export class Manager {
     signal: AbortSignal,
   ): ReturnType<ManagerLink["follow"]> {
     const warn = (error: Error): void => this.#options.log.warn({ err: error, node: id }, "cannot correct the host's row");
-    const ended = session === null ? signal : AbortSignal.any([signal, await this.#begin(id, session, request.starts)]);
+    const ended = linkedController(signal, session === null ? undefined : await this.#begin(id, session, request.starts));
     const over = new AbortController();
     try {
       member();
@@ -247,8 +248,9 @@ export class Manager {
       if (disputed.length > 0) void this.#prove(id, request, disputed, over.signal).catch(warn);
       const lack = refuseLacking(`host ${member().name}`, this.#ledger.replica.needs, request.features ?? []);
       if (lack !== null) throw lack;
-      yield* this.#followers.follow(request, member, ended);
+      yield* this.#followers.follow(request, member, ended.signal);
     } finally {
+      ended.abort();
       over.abort();
       if (session !== null) this.#sessions.end(id, session);
     }
@@ -348,7 +350,7 @@ export class Manager {
     if (answersAt === undefined || (host.isRoaming && places.length === 0) || this.isFollowedBy(host.id)) return false;
     const answers = places.map((place) => answersAt(place, host.id));
     const late = pause(timers, AWAY_MS).then(() => [false]);
-    return !(await Promise.race([Promise.all(answers), late])).includes(true);
+    return !(await race([Promise.all(answers), late])).includes(true);
   }
 
   /** Why a client with this certificate, which belongs to no member, is refused. */

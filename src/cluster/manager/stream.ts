@@ -1,5 +1,6 @@
 // One host's stream of changes (followers.ts): when it continues, and which networks it still gets.
 import type { Clock, Timers } from "../../base/clock.ts";
+import { onAbort } from "../../base/waiting.ts";
 import type { Id } from "../../records/records.ts";
 import { BEAT_MS } from "../protocol.ts";
 import { isSamePart, type Part } from "./parts.ts";
@@ -32,7 +33,7 @@ export class Stream {
     this.#time = time;
     this.#signal = signal;
     this.#neededMs = new Map(Array.from(part ?? [], (id) => [id, time.clock.monotonicMs()]));
-    signal.addEventListener("abort", () => this.#wake?.(), { once: true });
+    void onAbort(signal, () => this.#wake?.());
   }
 
   /** The part with the networks that the host has needed a moment ago. Returns `had` itself if nothing has changed. */

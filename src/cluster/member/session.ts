@@ -4,6 +4,7 @@
 //   joining ─ first batch ─> following ⇄ cut-off        a manager says that the host was removed ─> removed
 import { pause, type Timers } from "../../base/clock.ts";
 import { unavailable, WeftError } from "../../base/errors.ts";
+import { linkedController, onAbort, race, unlessAborted } from "../../base/waiting.ts";
 import { type Batch, type FollowRequest, type ManagerLink, SILENCE_MS } from "../protocol.ts";
 import type { Replica, ReplicaChanges } from "../replica.ts";
 import type { Connection } from "../wire.ts";
@@ -110,7 +111,7 @@ export class Session {
   }
 
   async #lastAnswers(): Promise<void> {
-    if (this.#calls.size > 0) await Promise.race([Promise.allSettled(this.#calls.keys()), pause(this.#options.timers, LAST_ANSWERS_MS)]);
+    if (this.#calls.size > 0) await race([Promise.allSettled(this.#calls.keys()), pause(this.#options.timers, LAST_ANSWERS_MS)]);
   }
 
   /** Makes a request to the manager. Rejects with UNAVAILABLE if none can be reached. */
@@ -181,10 +182,11 @@ export class Session {
           this.follows = "";
         }
       }
-      const over = AbortSignal.any([signal, this.#hurry.signal]);
-      if (!over.aborted) await Promise.race([this.#options.lost(), new Promise((done) => over.addEventListener("abort", done))]);
+      const over = linkedController(signal, this.#hurry.signal);
+      if (!over.signal.aborted) await unlessAborted(this.#options.lost(), over.signal);
       // Hosts that lost a manager don't all return at the same time.
-      await this.#rest(retryMs * (0.5 + random()), over);
+      await this.#rest(retryMs * (0.5 + random()), over.signal);
+      over.abort();
       if (this.#hurry.signal.aborted) this.#hurry = new AbortController();
       retryMs = Math.min(2 * retryMs, retryLastMs(this.#options.replica.nodes.size));
     }
@@ -228,6 +230,7 @@ export class Session {
     this.#following = over;
     this.#tried = manager;
     const connection = await connect(manager);
+    const detach = onAbort(this.#ended.signal, () => over.abort());
     try {
       const { store, revision } = isFromStart ? { store: "", revision: 0 } : replica;
       const part = replica.part && [...replica.part];
@@ -240,7 +243,7 @@ export class Session {
         missing: this.#lost.map(({ key }) => key),
         ...describe(),
       };
-      const batches = connection.follow(request, AbortSignal.any([over.signal, this.#ended.signal]))[Symbol.asyncIterator]();
+      const batches = connection.follow(request, over.signal)[Symbol.asyncIterator]();
       for (;;) {
         const next = await beforeSilence(batches.next(), manager, timers);
         if (next.done) throw unavailable(`${manager} closed the connection`);
@@ -267,6 +270,7 @@ export class Session {
       const isOlder = this.#lost.length > 0 && error instanceof WeftError && error.code === "DATA_LOSS";
       throw isOlder ? olderList(manager, this.#lost) : error;
     } finally {
+      detach();
       over.abort();
       connection.close();
     }
@@ -282,7 +286,7 @@ async function beforeSilence<T>(next: Promise<T>, manager: string, timers: Timer
     cancel = timers.after(SILENCE_MS, () => reject(unavailable(`${manager} has been silent for ${SILENCE_MS / 1000} s`)));
   });
   try {
-    return await Promise.race([next, silence]);
+    return await race([next, silence]);
   } finally {
     cancel();
     next.catch(() => {}); // it may still fail when the connection is closed

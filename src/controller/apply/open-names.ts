@@ -1,5 +1,6 @@
 import { setTimeout as wait } from "node:timers/promises";
 import { exhausted, type WeftError } from "../../base/errors.ts";
+import { race } from "../../base/waiting.ts";
 import type { NameQuestion } from "../../policy/name-checks.ts";
 import { NameChecks } from "../../policy/name-checks.ts";
 import type { LookedUp, OpenAddress } from "../../policy/open-names.ts";
@@ -82,7 +83,7 @@ export async function openListed(
   const looked = names
     .lookUp(id, listed)
     .catch((error: Error) => log("warn", `cannot look up the names in the new allowlist of sandbox ${sandbox}: ${error.message}`));
-  await Promise.race([looked, wait(LOOKUP_MS, undefined, { ref: false })]);
+  await race([looked, wait(LOOKUP_MS, undefined, { ref: false })]);
   for (const owner of held) inputs.held.delete(owner);
 }
 

@@ -11,6 +11,7 @@
 // encrypted domains at the underlay, without the ESP that carried them.
 import { DIRECTION_RX } from "../../../wasm/shared/abi.ts";
 import { IP_PROTOCOL_ESP } from "../../../wasm/shared/protocol.ts";
+import { onAbort } from "../../base/waiting.ts";
 import { addressBytes } from "../address-codec.ts";
 import type { CaptureOptions } from "../datapath-api.ts";
 import type { CaptureSelection } from "../tables/table.ts";
@@ -228,7 +229,7 @@ export class CaptureHub {
       return subscriber;
     }
     this.#subscribers.add(subscriber);
-    options.signal?.addEventListener("abort", () => this.#leave(subscriber), { once: true });
+    void onAbort(options.signal, () => this.#leave(subscriber));
     this.#changed().then(
       () => subscriber.begin(),
       () => this.#leave(subscriber),

@@ -4,6 +4,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { WATCHED_DOMAINS_LENGTH } from "../../../wasm/shared/layout.ts";
 import { WATCHED_DATAGRAM_S } from "../../../wasm/shared/limits.ts";
 import { threadsMs } from "../../base/clock.ts";
+import { unlessAborted } from "../../base/waiting.ts";
 import type { Programs } from "../../ports/fast-path.ts";
 import type { UnnamedTraffic, WatchedChanges, WatchedDrop } from "../datapath-api.ts";
 import type { DatapathState, ShardHandle } from "../datapath-state.ts";
@@ -70,12 +71,11 @@ export class ConnectionWatch {
       missedDrops: 0,
     };
     this.#watchers.add(watcher);
-    const aborted = new Promise<void>((done) => signal?.addEventListener("abort", () => done(), { once: true }));
     try {
       if (this.#isNew) await this.#next();
       while (signal?.aborted !== true && this.#state.settings !== null) {
         yield this.#take(watcher);
-        await Promise.race([this.#next(), aborted]);
+        await unlessAborted(this.#next(), signal);
       }
     } finally {
       this.#watchers.delete(watcher);

@@ -5,6 +5,7 @@
 import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
+import { race } from "../../base/waiting.ts";
 import type { ToLaptop } from "../protocol.ts";
 import { reset, splice } from "../splice.ts";
 import type { Ask } from "./supervisor.ts";
@@ -59,7 +60,7 @@ export class Calls {
     if (!this.#isWanted) return;
     this.#isWanted = false;
     this.#change(async () => {
-      const isDrained = await Promise.race([this.#options.ask("drain").then((failure) => failure === null), pause(DRAIN_MS, false)]);
+      const isDrained = await race([this.#options.ask("drain").then((failure) => failure === null), pause(DRAIN_MS, false)]);
       if (isDrained) {
         this.#handOn();
         await pause(GRACE_MS);

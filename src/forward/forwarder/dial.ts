@@ -3,6 +3,7 @@
 import { Resolver } from "node:dns/promises";
 import { once } from "node:events";
 import { BlockList, connect, isIP, isIPv6, type Socket } from "node:net";
+import { onAbort } from "../../base/waiting.ts";
 import type { Failure } from "../protocol.ts";
 
 /** Policies drop connections without an answer, but a sleeping service may take 30 s. */
@@ -50,7 +51,7 @@ export async function dial(lookup: Lookup, host: string, port: number, cancelled
   const waiting = new AbortController();
   const giveUp = (): void => waiting.abort();
   const timer = setTimeout(giveUp, CONNECT_MS);
-  cancelled?.addEventListener("abort", giveUp, { once: true });
+  const detach = onAbort(cancelled, giveUp);
   try {
     let failure: Failure = "unreachable";
     for (const address of isIP(host) ? [host] : await lookup(host)) {
@@ -67,5 +68,6 @@ export async function dial(lookup: Lookup, host: string, port: number, cancelled
     throw new DialError(waiting.signal.aborted ? "timeout" : failure);
   } finally {
     clearTimeout(timer);
+    detach();
   }
 }

@@ -3,6 +3,7 @@
 import { isIP } from "node:net";
 import type { Readable, Writable } from "node:stream";
 import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promises";
+import { onAbort, race } from "../../base/waiting.ts";
 import { type FromLaptop, type Hello, PING_MS, type ToLaptop, withoutNetwork } from "../protocol.ts";
 import { splice } from "../splice.ts";
 import { isGranted } from "../targets.ts";
@@ -111,11 +112,11 @@ export async function runForwarder(input: Readable, output: Writable, options: F
     if (silentMs >= PATIENCE_MS) forwarder.calls.pause(`the host has heard nothing from this computer for ${PATIENCE_MS / 1000} s`);
     if (silentMs >= GONE_MS) wire.close();
   }, TICK_MS);
-  options.signal.addEventListener("abort", () => wire.close(), { once: true });
-  if (options.signal.aborted) wire.close();
+  const detach = onAbort(options.signal, () => wire.close());
   await closed;
+  detach();
   for (const timer of [pings, ticks]) clearInterval(timer);
-  await Promise.race([forwarder.calls.stop(), pause(STOP_MS, null, { ref: false })]);
+  await race([forwarder.calls.stop(), pause(STOP_MS, null, { ref: false })]);
   // The sockets are reset when their channels have closed.
   await nextTurn();
 }

@@ -1,6 +1,6 @@
 // The program in a laptop's sandbox. Its standard input and output are those of ssh, and descriptor 3 leads to `weft ssh-session`.
-import { once } from "node:events";
 import { Socket } from "node:net";
+import { unlessAborted } from "../../base/waiting.ts";
 import { EXIT_REFUSED } from "../../remote/errors.ts";
 import { MARKER } from "../../remote/marker.ts";
 import { END_SIGNAL } from "../protocol.ts";
@@ -24,7 +24,7 @@ async function main(): Promise<void> {
   // Not process.stdout, whose writes block.
   const [input, output] = [new Socket({ fd: 0, writable: false }), new Socket({ fd: 1, readable: false })];
   const ask = supervisorAt(control);
-  const hello = await Promise.race([ask("hello"), once(stopped.signal, "abort").then(() => null)]);
+  const hello = await unlessAborted(ask("hello"), stopped.signal);
   if (hello === null) process.exit();
   output.write(MARKER);
   await runForwarder(input, output, { hello, ask, signal: stopped.signal });

@@ -2,6 +2,7 @@
 import { EventEmitter } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 import { unavailable } from "../../base/errors.ts";
+import { onAbort, race } from "../../base/waiting.ts";
 import { EXIT_REFUSED, SshError } from "../../remote/errors.ts";
 import type { RemoteWeft } from "../../remote/ssh.ts";
 import type { Hello, Name, ToLaptop } from "../protocol.ts";
@@ -65,7 +66,7 @@ export class Link extends EventEmitter<{ session: [LaptopSession]; names: [] }> 
   async keep(): Promise<void> {
     const { signal, say } = this.#options;
     const close = (): void => this.#opened?.session.close();
-    signal.addEventListener("abort", close, { once: true });
+    void onAbort(signal, close);
     while (!signal.aborted) {
       this.emit("session", this.#opened!.session);
       const refusal = await this.#opened!.over;
@@ -137,14 +138,14 @@ export class Link extends EventEmitter<{ session: [LaptopSession]; names: [] }> 
     const over = closed.then(async () => {
       child.stdin.end();
       const late = new AbortController();
-      const code = await Promise.race([ended, pause(END_MS, undefined, { signal: late.signal })]);
+      const code = await race([ended, pause(END_MS, undefined, { signal: late.signal })]);
       late.abort();
       if (code === undefined) child.kill();
       release();
       return code === EXIT_REFUSED ? (lastError() ?? `${this.host} has ended the session`) : null;
     });
     const greeted = new Promise<boolean>((done) => session.on("message", (message) => this.#note(message) && done(true)));
-    if (await Promise.race([greeted, over.then(() => false)])) return { session, over };
+    if (await race([greeted, over.then(() => false)])) return { session, over };
     throw new SshError("failed", `${this.host}: ${lastError() ?? `the session ended at once: ${errors.trim() || "try again"}`}`);
   }
 

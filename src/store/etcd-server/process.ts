@@ -9,6 +9,7 @@ import { unavailable } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { documentPath } from "../../base/paths.ts";
 import { findProgram } from "../../base/programs.ts";
+import { race } from "../../base/waiting.ts";
 import { numbersOf, wrongStep } from "../etcd/version.ts";
 import { isAboutData, lastWords } from "./last-words.ts";
 
@@ -199,7 +200,7 @@ export class EtcdProcess {
     child.kill("SIGTERM");
     const done = new AbortController();
     const isLate = pause(timers, END_MS, done.signal).then(() => !done.signal.aborted);
-    if (await Promise.race([this.#ended.then(() => false), isLate])) child.kill("SIGKILL");
+    if (await race([this.#ended.then(() => false), isLate])) child.kill("SIGKILL");
     done.abort();
     await this.#ended;
   }

@@ -16,6 +16,7 @@ import { type INamespace, Root } from "protobufjs/light.js";
 import { systemTimers } from "../../base/clock.ts";
 import { invalidArgument } from "../../base/errors.ts";
 import { callWithin } from "../../base/grpc-time-limit.ts";
+import { onAbort } from "../../base/waiting.ts";
 import { withoutPort } from "../../net/text.ts";
 import { EtcdFailure, EtcdSilence, etcdFailure } from "./failures.ts";
 import type { KeyValue__Output } from "./generated/etcdserverpb/KeyValue.ts";
@@ -222,9 +223,7 @@ export class EtcdClient {
     const metadata = new Metadata();
     metadata.set("hasleader", "true");
     const call = this.#client.makeBidiStreamRequest(WATCH.path, WATCH.encode, WATCH.decode, metadata);
-    const cancel = (): void => call.cancel();
-    signal.addEventListener("abort", cancel, { once: true });
-    if (signal.aborted) cancel();
+    const detach = onAbort(signal, () => call.cancel());
     try {
       call.write({ createRequest: { key: Buffer.from(prefix), rangeEnd: endOf(prefix), startRevision, fragment: true } });
       for await (const response of call) yield response as WatchResponse__Output;
@@ -233,7 +232,7 @@ export class EtcdClient {
       if (!signal.aborted)
         throw error instanceof EtcdFailure ? error : etcdFailure(server, error as ServiceError, 0, this.#access.isManaged);
     } finally {
-      signal.removeEventListener("abort", cancel);
+      detach();
       call.cancel();
     }
   }
@@ -244,10 +243,11 @@ export class EtcdClient {
       const start = (answered: requestCallback<R>): ClientUnaryCall =>
         this.#client.makeUnaryRequest(path, encode, decode, request, answered);
       const call = callWithin(answerMs, start, (error, response) => {
+        detach();
         if (error) reject(etcdFailure(server, error, answerMs, this.#access.isManaged));
         else resolve(response!);
       });
-      signal?.addEventListener("abort", () => call.cancel(), { once: true });
+      const detach = onAbort(signal, () => call.cancel());
     });
   }
 

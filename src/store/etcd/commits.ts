@@ -7,6 +7,7 @@
 import { randomBytes } from "node:crypto";
 import { pause, type Timers } from "../../base/clock.ts";
 import { exhausted, forbidden, unavailable, WeftError } from "../../base/errors.ts";
+import { race } from "../../base/waiting.ts";
 import type { Check, CommitResult, Transaction } from "../store.ts";
 import { type EtcdClient, endOf } from "./client.ts";
 import { EtcdFailure, EtcdSilence } from "./failures.ts";
@@ -99,7 +100,7 @@ export class Commits {
   async end(): Promise<void> {
     this.#isEnding = true;
     const given = new AbortController();
-    await Promise.race([Promise.allSettled(this.#working), pause(this.#options.timers, END_MS, given.signal)]);
+    await race([Promise.allSettled(this.#working), pause(this.#options.timers, END_MS, given.signal)]);
     given.abort();
   }
 
