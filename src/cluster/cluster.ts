@@ -6,6 +6,7 @@
 
 import { pause } from "../base/clock.ts";
 import { alreadyExists, forbidden, unavailable, WeftError } from "../base/errors.ts";
+import { nextGeneration } from "../base/generation.ts";
 import { type Repeated, repeat } from "../base/repeat.ts";
 import type { NetworkPools } from "../ipam/ipam.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
@@ -207,7 +208,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     const agent = await Agent.open(this.#options, membership, this.#events);
     // A member that restarts, for example at a new address, still knows when it last heard from a manager.
     if (agent.session !== null) agent.session.currentAt = this.#agent?.session?.currentAt ?? "";
-    this.#formerGeneration = this.generation + 1;
+    this.#formerGeneration = nextGeneration(this.generation);
     this.#agent = agent;
     return agent;
   }
@@ -434,7 +435,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
         await agent.stop();
         await deleteMembership(this.#options.store);
         await deleteRows(partOf(this.#options.store, ROWS));
-        this.#formerGeneration = this.generation + 1;
+        this.#formerGeneration = nextGeneration(this.generation);
         this.#agent = null;
         await this.#options.etcd?.remove();
       } finally {

@@ -2,8 +2,10 @@
 // batches.
 //
 // A batch is applied as a whole. A row that can't be read is set aside and reported, so one bad row doesn't stop the others.
+
 import { isDeepStrictEqual } from "node:util";
 import type { Timers } from "../base/clock.ts";
+import { nextGeneration } from "../base/generation.ts";
 import { differOnlyInPolicies, type Id, type NetworkRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
 import type { Needs } from "./features.ts";
@@ -229,7 +231,8 @@ export class Replica {
     if (part !== undefined || complete) this.part = part ? new Set(part) : null;
     if (rows.length === 0 && !complete && part === undefined) return changes;
     const { nodes, networks, policies, services, endpoints } = changes;
-    if (nodes.size + networks.size + policies.size + services.size + endpoints.length > 0) this.generation++;
+    if (nodes.size + networks.size + policies.size + services.size + endpoints.length > 0)
+      this.generation = nextGeneration(this.generation);
     for (const listener of [...this.#listeners]) listener(changes);
     return changes;
   }

@@ -7,6 +7,7 @@ import { DOCKER_PLUGIN } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
 import type { EmbeddedDns } from "../dns/dns.ts";
+import { announceSuccessor } from "../dns/helper/processes.ts";
 import type { DockerPlugin } from "../docker/plugin.ts";
 import type { Doors } from "../doors/doors.ts";
 import { Faults } from "../faults/faults.ts";
@@ -49,6 +50,7 @@ export type Addition = (
 export async function bringUp(startup: Startup, addition?: Addition): Promise<Running> {
   const { config, log, teardown, stopping, inherited } = startup;
   const startedAt = systemClock.nowIso();
+  announceSuccessor(config.stateDir);
   const mtuBytes = await checkHost(startup);
   const { datapath, options, ahead } = await lock(startup);
   const docker = await listenForDocker(startup);
@@ -112,6 +114,8 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
     // Its requests end before the subsystems that they need.
     teardown.push("Docker's requests", () => docker.close());
   }
+  names.resume().catch((error: Error) => log.error({ err: error }, "cannot take over from the previous DNS helper"));
+  teardown.push("answers to DNS queries", () => names.leave());
   // After the plugin, because Docker may wait for that before it answers.
   const group = await followDockerGroup(config, log);
   teardown.push("access of the group docker", () => group.end());

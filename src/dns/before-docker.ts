@@ -9,7 +9,7 @@ import type { DockerResolver } from "./docker-resolver.ts";
 import { CLASS, isBad, parseQuery, type Query, RCODE, rcodeOf, UDP_BYTES_MIN } from "./message.ts";
 import type { Resolver } from "./resolver.ts";
 import type { Answering } from "./server.ts";
-import { findAddress, type NetworkNames } from "./zone.ts";
+import { findAddress, type Host, type NetworkNames } from "./zone.ts";
 
 /** Docker answers its own names at once, and asks other servers for the rest. */
 const OWN_NAME_MS = 500;
@@ -65,5 +65,9 @@ export const afterNeighbours = (resolver: Answering, awaitNeighbours: () => Prom
 function isOfDocker(networks: readonly NetworkNames[], name: string): boolean {
   const hosts = networks.flatMap((one) => one.hosts.get(name) ?? []);
   if (hosts.length === 0) return findAddress(networks, name)?.dockerNames !== undefined;
-  return hosts.every(({ members }) => members === undefined) && hosts.some(({ dockerNames }) => dockerNames?.includes(name));
+  return areOfDocker(hosts, name);
 }
+
+/** Reports whether Docker's resolver answers for the hosts that have this name. */
+export const areOfDocker = (hosts: readonly Host[], name: string): boolean =>
+  hosts.every(({ members }) => members === undefined) && hosts.some(({ dockerNames }) => dockerNames?.includes(name));

@@ -4,7 +4,7 @@ import { WeftError } from "../base/errors.ts";
 import type { Repeated } from "../base/repeat.ts";
 import type { ChangingHost } from "../host/host-watch.ts";
 import { isIpv6 } from "../net/text.ts";
-import type { Native } from "../ports/native.ts";
+import type { LoopbackService, Native } from "../ports/native.ts";
 import { isNetfilterError } from "../ports/port.ts";
 import type { EngineNames, EngineView } from "../records/engine-names.ts";
 import { ipv6Of } from "../records/ipv6.ts";
@@ -15,13 +15,16 @@ import type { DockerResolver } from "./docker-resolver.ts";
 import { hostResolvConf, plainResolvConf, resolvedHosts, SandboxFiles, sandboxHosts, sandboxResolvConf } from "./files.ts";
 import { Forwarder } from "./forwarder.ts";
 import { type FrontKind, type FrontNative, Fronts } from "./fronts.ts";
+import { DnsHelper, type DnsHelperOptions } from "./helper/helper.ts";
+import { namesBeyondDocker } from "./helper/snapshot.ts";
 import { addressText } from "./limited.ts";
 import { DNS_TABLE, Listeners, type Service, SILENT } from "./listeners.ts";
 import { TYPE } from "./message.ts";
 import { HOST_GATEWAY, type LookupLimits, type NameRecords, type NameService, type WhereTo } from "./names.ts";
 import { HostConf } from "./resolv-conf.ts";
+import { LOCAL_TTL_S } from "./resolver.ts";
 import { ownAddresses, Resolvers } from "./resolvers.ts";
-import type { Answering } from "./server.ts";
+import type { Answering, Serving } from "./server.ts";
 import { type Connect, type SocketSource, socketExchange } from "./transport.ts";
 import { answerTo, whereTo } from "./where-to.ts";
 import { addressesOf, findHosts, type NetworkNames } from "./zone.ts";
@@ -30,15 +33,20 @@ import { addressesOf, findHosts, type NetworkNames } from "./zone.ts";
 const ANYWHERE = ["203.0.113.1", "2001:db8::1"];
 /** After writing the files of this many sandboxes, other work gets a turn. */
 const SANDBOXES_AT_ONCE = 20;
+/** How long the DNS helper repeats an answer that only depends on records, unless they change. */
+const REPEATED_S = 3600;
 
 export interface EmbeddedDnsOptions {
   readonly native: SocketSource &
     FrontNative &
+    DnsHelperOptions["native"] &
     Pick<Native, "addresses" | "filesContain" | "openLoopbackService" | "openLoopbackServices" | "removeLoopbackService" | "nextHops">;
   readonly stateDir: string;
   /** The host's file, with the servers for names that no sandbox has. */
   readonly resolvConfPath: string;
   readonly clock: Clock;
+  /** For how long names are resolved while the daemon is down or hung. Default: 0. */
+  readonly outageS?: number;
   /**
    * For a daemon in its own namespaces: how it connects from the host's, and the address at which it answers for the host's servers
    * (forwarder.ts).
@@ -62,6 +70,7 @@ export class EmbeddedDns implements NameService {
   readonly #hostConf: HostConf;
   readonly #forwarder: Forwarder | null;
   readonly #fronts: Fronts;
+  readonly #helper: DnsHelper;
   #engine: EngineNames | null = null;
   #limits: (id: Id) => LookupLimits | null = () => null;
   /** Warnings about containers in which the kernel has refused the rules of fronts.ts. */
@@ -92,20 +101,61 @@ export class EmbeddedDns implements NameService {
       limits: (id) => this.#limits(id),
       engineView: (id) => this.#engineView(id),
     });
+    this.#helper = new DnsHelper({ native, warn, stateDir: options.stateDir, outageS: options.outageS ?? 0 });
     this.#listeners = new Listeners({
       native,
       warn,
       resolverOf: (id) => this.#resolvers.of(id),
+      helped: (sandbox, sockets) => this.#serve(sandbox, sockets, this.#resolvers.of(sandbox.id), false),
       attachments: (id) => this.#followed.attachments(id),
     });
-    this.#fronts = new Fronts(options.native, (id, docker) =>
-      afterNeighbours(docker === null ? this.#frontResolver(id) : this.#beforeDocker(id, docker), () => {
+    this.#fronts = new Fronts(options.native, (container, sockets, docker) => {
+      const { id } = container;
+      const answering = afterNeighbours(docker === null ? this.#frontResolver(id) : this.#beforeDocker(id, docker), () => {
         const sandbox = this.#followed.sandbox(id);
         return (sandbox && this.#engine?.awaitNeighbours(sandbox)) ?? null;
-      }),
-    );
+      });
+      return this.#serve(container, sockets, answering, docker !== null);
+    });
     const open = (address: string) => this.#listeners.openHere(address);
     this.#forwarder = outside === null ? null : new Forwarder({ resolver: this.#resolvers.ofHost(), open, address: outside.forwarder });
+  }
+
+  #serve({ id, namespacePath }: SandboxRecord, sockets: LoopbackService, answering: Answering, isBeforeDocker: boolean): Serving {
+    const isLimited = (): boolean => this.#limits(id) !== null;
+    const local = this.#resolvers.local(id);
+    return this.#helper.serve({
+      ...{ namespacePath, sockets, answering, isLimited },
+      lifetimeS: (query, isPrompt) => {
+        if (this.#followed.sandbox(id) === undefined || isLimited()) return 0;
+        // Docker's events may be late or missing.
+        if (isBeforeDocker) return local.answerLocally(query, false) === null ? 0 : LOCAL_TTL_S;
+        return isPrompt ? REPEATED_S : 0;
+      },
+      outlook: () => {
+        const sandbox = this.#followed.sandbox(id);
+        return sandbox === undefined ? null : this.#resolvers.outlook(id, isBeforeDocker ? { engine: this.#engine?.known(sandbox) } : null);
+      },
+      learn: () => this.#learnForHelper(id),
+    });
+  }
+
+  /** Docker's other networks only matter to the helper if one of their names could hide one of Weft's. */
+  #learnForHelper(id: Id): Promise<void> | null {
+    const sandbox = this.#followed.sandbox(id);
+    if (sandbox === undefined || !isServedByEngine(sandbox)) return null;
+    const mayHide = [...this.#resolvers.zones(id).values()].some((zone) => namesBeyondDocker(zone).size > 0);
+    return mayHide ? (this.#engine?.learn(sandbox) ?? null) : null;
+  }
+
+  /** Takes over from the previous daemon's DNS helper. Call this when the cluster's names are known, and Docker can be asked. */
+  async resume(): Promise<void> {
+    await this.#helper.resume(() => [...this.#followed.sandboxes()].flatMap(({ id }) => this.#learnForHelper(id) ?? []));
+  }
+
+  /** Leaves all queries to the DNS helper. Call this first when the daemon stops, while it still knows all names. */
+  async leave(): Promise<void> {
+    await this.#helper.stop();
   }
 
   /** Call this before the first `open`. */
@@ -184,6 +234,7 @@ export class EmbeddedDns implements NameService {
   /** Clears the cache of answers, and returns how many there were. */
   flush(): number {
     const count = this.#resolvers.flush();
+    this.#helper.changed();
     this.#onFlush();
     return count;
   }
@@ -221,6 +272,13 @@ export class EmbeddedDns implements NameService {
   }
 
   async #followFront(sandbox: SandboxRecord): Promise<void> {
+    // A second table would take the queries from the previous helper.
+    const isPassing = isServedByEngine(sandbox) && this.#limits(sandbox.id) === null && this.#fronts.kindOf(sandbox.id) === undefined;
+    const later = async (): Promise<void> => {
+      const still = this.#followed.sandbox(sandbox.id);
+      if (still !== undefined && this.#files.has(still.id)) await this.#followFront(still).catch(() => {});
+    };
+    if (isPassing && this.#helper.postpone(later)) return;
     await this.#withFront(sandbox, (kind) => this.#fronts.open(sandbox, kind));
     void this.#learn(sandbox.id);
   }
@@ -295,6 +353,7 @@ export class EmbeddedDns implements NameService {
   }
 
   async prepare(sandboxes: readonly SandboxRecord[]): Promise<void> {
+    await this.#helper.adopt();
     await this.#listeners.prepare(sandboxes.filter((sandbox) => sandbox.machine === undefined && this.#answersFor(sandbox)));
   }
 
@@ -399,6 +458,7 @@ export class EmbeddedDns implements NameService {
   /** Stops all resolvers with the daemon. Files and rules remain for the next daemon. */
   stop(): void {
     for (const checks of this.#checks) void checks.end();
+    void this.#helper.stop();
     this.#listeners.stop();
     this.#fronts.stop();
     this.#forwarder?.close();

@@ -1,10 +1,10 @@
 // Answers in front of Docker's resolver: a table in the container leads 127.0.0.11:53 to sockets of the daemon. There are two kinds.
 //
-//   passing     Weft adds its own names, and passes all else on (before-docker.ts). The kernel removes the table with the daemon, and then
-//               Docker answers again.
+//   passing     Weft adds its own names, and passes all else on (before-docker.ts). The kernel removes the table when both the daemon and the
+//               DNS helper have ended, and then Docker answers again.
 //   exclusive   For containers with an allowlist. If the host's resolver is on loopback, as systemd's is, Docker asks it from the host's
 //               namespace, for any name. So the table also closes all other ports of 127.0.0.11, where Docker's resolver really listens. It
-//               outlives the daemon, so without a daemon the container has no DNS.
+//               outlives the daemon and the helper, so without them the container has no DNS.
 //
 // The table has to be there before the container's program starts. Docker 28 has the namespace when the container joins a network, and
 // waits for the answer. Earlier versions mount it later and tell nobody, so a thread waits for the mount.
@@ -12,7 +12,7 @@ import { close } from "node:fs";
 import type { LoopbackOptions, LoopbackService, Native } from "../ports/native.ts";
 import type { Id, SandboxRecord } from "../records/records.ts";
 import { DockerResolver, type DockerResolverNative } from "./docker-resolver.ts";
-import { type Answering, ResolverServer } from "./server.ts";
+import type { Serving } from "./server.ts";
 import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "./upstream.ts";
 
 /** The nftables table of an exclusive front. */
@@ -23,8 +23,8 @@ const MOUNT_MS = 60_000;
 export type FrontKind = "passing" | "exclusive";
 export type FrontNative = DockerResolverNative &
   Pick<Native, "awaitLoopbackService" | "namespaceInode" | "openLoopbackService" | "removeLoopbackService">;
-/** `docker` null: the front is exclusive. */
-type ResolverOf = (id: Id, docker: DockerResolver | null) => Answering;
+/** Serves a container's resolver, and takes ownership of the UDP and TCP sockets. `docker` null: the front is exclusive. */
+type Serve = (sandbox: SandboxRecord, sockets: LoopbackService, docker: DockerResolver | null) => Serving;
 
 interface Front {
   readonly kind: FrontKind;
@@ -37,13 +37,13 @@ const closeOwner = (fd: number | undefined): Promise<void> => new Promise((done)
 
 export class Fronts {
   readonly #native: FrontNative;
-  readonly #resolverOf: ResolverOf;
+  readonly #serve: Serve;
   readonly #fronts = new Map<Id, Front>();
   #tables = 0;
 
-  constructor(native: FrontNative, resolverOf: ResolverOf) {
+  constructor(native: FrontNative, serve: Serve) {
     this.#native = native;
-    this.#resolverOf = resolverOf;
+    this.#serve = serve;
   }
 
   kindOf(id: Id): FrontKind | undefined {
@@ -80,16 +80,14 @@ export class Fronts {
     return { ...place, table: `weft_names_${process.pid}_${this.#tables++}`, passing: CONTAINER_RESOLVER_ADDRESS };
   }
 
-  #start({ id, namespacePath }: SandboxRecord, kind: FrontKind, opening: Promise<LoopbackService>): Promise<void> {
+  #start(sandbox: SandboxRecord, kind: FrontKind, opening: Promise<LoopbackService>): Promise<void> {
+    const { id, namespacePath } = sandbox;
     const front: Front = { kind, ready: Promise.resolve(), end: async () => {} };
     const isWanted = (): boolean => this.#fronts.get(id) === front;
     const serve = async (): Promise<void> => {
       const service = await opening;
       const docker = kind === "passing" ? new DockerResolver(this.#native, namespacePath) : null;
-      const server = await ResolverServer.start(this.#resolverOf(id, docker), service).catch(async (error) => {
-        await closeOwner(service.owner);
-        throw error;
-      });
+      const server = this.#serve(sandbox, service, docker);
       front.end = () => {
         server.close();
         docker?.close();

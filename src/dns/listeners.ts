@@ -7,7 +7,7 @@ import { isNetfilterError } from "../ports/port.ts";
 import { type Id, isServedByEngine, type SandboxRecord } from "../records/records.ts";
 import type { NameRecords } from "./names.ts";
 import type { Resolver } from "./resolver.ts";
-import { ResolverServer } from "./server.ts";
+import { ResolverServer, type Serving } from "./server.ts";
 import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "./upstream.ts";
 
 const DNS_PORT = 53;
@@ -33,13 +33,15 @@ export const SILENT: Service = { answers: false, ipv6: null };
 export interface ListenersOptions {
   readonly native: Pick<Native, "openLoopbackService" | "openLoopbackServices" | "removeLoopbackService">;
   readonly resolverOf: (id: Id) => Resolver;
+  /** Serves the sandbox's resolver together with the DNS helper, and takes ownership of the sockets. */
+  readonly helped: (sandbox: SandboxRecord, sockets: LoopbackService) => Serving;
   readonly attachments: NameRecords["attachments"];
   readonly warn: ((message: string, fields: Readonly<Record<string, unknown>>) => void) | undefined;
 }
 
 export class Listeners {
   readonly #options: ListenersOptions;
-  readonly #servers = new Map<Id, readonly ResolverServer[]>();
+  readonly #servers = new Map<Id, readonly Serving[]>();
   /** The sockets that `prepare` opened, until `serve` uses them. */
   readonly #prepared = new Map<Id, LoopbackService>();
   /** Resolvers at other addresses, by the sandbox that they answer for. */
@@ -102,9 +104,8 @@ export class Listeners {
 
   /** Returns what it found out about IPv6, as in Service. */
   async #listen(sandbox: SandboxRecord, direct: boolean): Promise<boolean | null> {
-    const resolver = this.#options.resolverOf(sandbox.id);
     let ipv6: boolean | null = null;
-    const servers: ResolverServer[] = [];
+    const servers: Serving[] = [];
     // The port can't be bound twice.
     if (sandbox.machine !== undefined) this.#stopServing(sandbox.id);
     try {
@@ -113,7 +114,9 @@ export class Listeners {
         const service = this.#prepared.get(sandbox.id) ?? (await this.#options.native.openLoopbackService(options));
         this.#prepared.delete(sandbox.id);
         ipv6 = service.ipv6;
-        servers.push(await ResolverServer.start(resolver, service, isIpv6(address) ? 6 : 4));
+        // A helper that had port 53 itself would keep a daemon of an earlier release from binding it.
+        if (!options.direct) servers.push(this.#options.helped(sandbox, service));
+        else servers.push(await ResolverServer.start(this.#options.resolverOf(sandbox.id), service, isIpv6(address) ? 6 : 4));
       }
     } catch (error) {
       for (const server of servers) server.close();

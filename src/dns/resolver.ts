@@ -75,6 +75,8 @@ const isWholeName = (networks: readonly NetworkNames[], name: string): boolean =
 /** Types that lead to addresses. HTTPS and SVCB also contain some, or keys of the server there (RFC 9460). */
 const OF_ADDRESSES: readonly number[] = [TYPE.A, TYPE.AAAA, TYPE.ANY, TYPE.SVCB, TYPE.HTTPS];
 
+export const hasNdots = ({ dns }: View["sandbox"]): boolean => dns.options.some((option) => option.startsWith("ndots:"));
+
 const OF_KEYS: readonly number[] = [TYPE.DS, TYPE.DNSKEY];
 
 const SERVICE = /^_([^.]+)\._(tcp|udp|sctp)\.(.+)$/;
@@ -168,7 +170,7 @@ export class Resolver {
 
     // A sandbox with ndots completes single labels from its search list, and doesn't want them looked up as they are.
     const single = (type === TYPE.A || type === TYPE.AAAA) && !name.includes(".");
-    if (single && sandbox.dns.options.some((option) => option.startsWith("ndots:"))) return say([]);
+    if (single && hasNdots(sandbox)) return say([]);
     return null;
   }
 

@@ -2,24 +2,26 @@
 //
 // Answers are computed from records when a query arrives. The names of a network are cached until any record changes, so the commit that
 // removes a sandbox also removes its names.
+
 import { randomInt } from "node:crypto";
 import type { Clock } from "../base/clock.ts";
 import { descriptorLimit } from "../config/defaults.ts";
 import { bareAddress } from "../net/text.ts";
 import type { EngineView } from "../records/engine-names.ts";
 import { ipv6Of } from "../records/ipv6.ts";
-import type { EndpointRecord, Id, SandboxRecord } from "../records/records.ts";
+import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../records/records.ts";
 import { AnswerCache } from "./cache.ts";
 import { withEngineDns, withEngineNames } from "./engine-view.ts";
+import type { Outlook } from "./helper/snapshot.ts";
 import { LookedUpNames } from "./looked-up.ts";
-import type { LookupLimits, NameRecords } from "./names.ts";
+import type { LookupLimits, NamedAttachment, NameRecords } from "./names.ts";
 import { SharedLimit } from "./query-limits.ts";
 import { type HostConf, patienceMs } from "./resolv-conf.ts";
-import { Resolver, type ResolverOptions, type View } from "./resolver.ts";
+import { hasNdots, Resolver, type ResolverOptions, type View } from "./resolver.ts";
 import type { socketExchange } from "./transport.ts";
 import { type Server, upstreamServers } from "./upstream.ts";
 import { IO_TIMEOUT_MS, UpstreamQueries } from "./upstream-queries.ts";
-import { type NetworkNames, networkNames, seenFrom, withLinks } from "./zone.ts";
+import { type NetworkNames, networkNames, seenFrom, withLinks, type Zone } from "./zone.ts";
 
 export interface ResolversOptions {
   readonly exchange: ReturnType<typeof socketExchange>;
@@ -45,7 +47,7 @@ export class Resolvers {
   readonly #upstream: UpstreamQueries;
   /** A query in progress needs one socket, or up to three if servers are silent. */
   readonly #upstreamLimit = new SharedLimit(Math.floor(descriptorLimit() / 4), IO_TIMEOUT_MS);
-  readonly #zones = new Map<Id, NetworkNames>();
+  readonly #zones = new Map<Id, Zone>();
   #zonesGeneration = -1;
   /** Names visible to all sandboxes, looked up before those of their networks. */
   readonly #added: NetworkNames[] = [];
@@ -98,21 +100,47 @@ export class Resolvers {
     return { upstream: this.#upstream, cache: this.#cache, lookedUp: this.lookedUp, shared: this.#upstreamLimit.of(id), random };
   }
 
-  view(id: Id, engine = this.#options.engineView(id)): View {
+  #zoneOf(network: NetworkRecord): Zone {
     const records = this.#options.records();
     if (this.#zonesGeneration !== records.generation) {
       this.#zones.clear();
       this.#zonesGeneration = records.generation;
     }
-    const named = records.attachments(id).filter((attachment) => attachment.named);
-    const networks = named.map(({ network, endpoint }) => {
-      let names = this.#zones.get(network.id);
-      if (names === undefined) {
-        names = networkNames(network, records.members(network.id), records.services?.(network.id));
-        this.#zones.set(network.id, names);
-      }
-      return withLinks(seenFrom(names, endpoint), endpoint.links);
-    });
+    let zone = this.#zones.get(network.id);
+    if (zone === undefined) {
+      zone = networkNames(network, records.members(network.id), records.services?.(network.id));
+      this.#zones.set(network.id, zone);
+    }
+    return zone;
+  }
+
+  #named(id: Id): NamedAttachment[] {
+    return this.#options
+      .records()
+      .attachments(id)
+      .filter(({ named }) => named);
+  }
+
+  /** The names of the sandbox's networks, by their ids. */
+  zones(id: Id): Map<Id, Zone> {
+    return new Map(this.#named(id).map(({ network }) => [network.id, this.#zoneOf(network)]));
+  }
+
+  /** What the DNS helper needs to answer for the sandbox. `inFront`: its resolver is in front of Docker's, which has this view. */
+  outlook(id: Id, inFront: { readonly engine: EngineView | undefined } | null): Outlook {
+    const engine = inFront === null ? this.#options.engineView(id) : inFront.engine;
+    const { networks, sandbox } = this.view(id, engine);
+    return {
+      ...{ zones: this.zones(id), networks, engine, isBeforeDocker: inFront !== null },
+      linkAliases: this.#named(id).flatMap(({ endpoint }) => endpoint.links.map(({ alias }) => alias)),
+      isLimited: this.#options.limits(id) !== null,
+      hasNdots: hasNdots(sandbox),
+      servers: this.upstreamServers(id),
+    };
+  }
+
+  view(id: Id, engine = this.#options.engineView(id)): View {
+    const networks = this.#named(id).map(({ network, endpoint }) => withLinks(seenFrom(this.#zoneOf(network), endpoint), endpoint.links));
     return {
       sandbox: this.#sandbox(id),
       networks: withEngineNames(engine, [...this.#added, ...networks]),

@@ -14,7 +14,11 @@ export interface Answering {
   answer(bytes: Uint8Array, overTcp: boolean): Uint8Array | null | Promise<Uint8Array | null>;
 }
 
-export class ResolverServer {
+export interface Serving {
+  close(): void;
+}
+
+export class ResolverServer implements Serving {
   readonly #resolver: Answering;
   readonly #datagrams: Datagrams;
   readonly #listener: Listener;
@@ -36,14 +40,17 @@ export class ResolverServer {
     this.#listener.on("error", ignore);
   }
 
-  /** Takes ownership of both descriptors. */
-  static async start(resolver: Answering, { udp, tcp }: Pick<LoopbackService, "udp" | "tcp">, family: 4 | 6 = 4): Promise<ResolverServer> {
+  /** Takes ownership of the descriptors. */
+  static async start(resolver: Answering, { udp, tcp }: Partial<LoopbackService>, family: 4 | 6 = 4): Promise<ResolverServer> {
     const server = new ResolverServer(resolver, family);
-    const listening = Promise.all([once(server.#datagrams, "listening"), once(server.#listener, "listening")]);
+    const listening = Promise.all([
+      udp !== undefined && once(server.#datagrams, "listening"),
+      tcp !== undefined && once(server.#listener, "listening"),
+    ]);
     listening.catch(ignore); // the caller gets the first failure from `await` below
     try {
-      server.#datagrams.bind({ fd: udp });
-      server.#listener.listen({ fd: tcp });
+      if (udp !== undefined) server.#datagrams.bind({ fd: udp });
+      if (tcp !== undefined) server.#listener.listen({ fd: tcp });
       await listening;
       return server;
     } catch (error) {

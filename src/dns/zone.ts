@@ -70,7 +70,12 @@ export interface NetworkNames {
   readonly addresses: ReadonlyMap<string, Host>;
 }
 
-const SHORT_ID_DIGITS = 12;
+/** All names of a network, before a member's own view changes any. */
+export interface Zone extends NetworkNames {
+  readonly hosts: ReadonlyMap<string, readonly Host[]>;
+}
+
+export const SHORT_ID_DIGITS = 12;
 
 /** All names of a member on its network, in the order in which Docker lists them. */
 function memberNames({ endpoint, sandbox }: Member): string[] {
@@ -90,7 +95,7 @@ export function networkNames(
   network: Pick<NetworkRecord, "name">,
   members: readonly Member[],
   services: readonly NamedService[] = [],
-): NetworkNames {
+): Zone {
   const hosts = new Map<string, Host[]>();
   const addresses = new Map<string, Host>();
   const bySandbox = new Map<string, Listed>();

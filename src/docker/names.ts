@@ -2,7 +2,9 @@
 //
 // Docker is only asked when the container has a query, and an event has come since the last time. So the first query of a program finds a
 // neighbour that has just started, and a host where nothing changes asks nothing.
+
 import { setTimeout as wait } from "node:timers/promises";
+import { announceChange, nextGeneration } from "../base/generation.ts";
 import { race } from "../base/waiting.ts";
 import type { EngineNames, EngineNetwork, EngineView, Neighbour } from "../records/engine-names.ts";
 import type { Id, SandboxRecord } from "../records/records.ts";
@@ -88,7 +90,7 @@ export class DockerNames implements EngineNames {
 
   /** Call this when a container may have got or lost a name or a network. */
   changed(): void {
-    this.#changes++;
+    this.#changes = nextGeneration(this.#changes);
   }
 
   /** Call this when a container has joined a network, and `described` when it has its names and its service. */
@@ -99,12 +101,13 @@ export class DockerNames implements EngineNames {
     const done = new Promise<void>((resolve) => {
       end = resolve;
     });
+    announceChange();
     this.#starting.set(endpoint, { done: done.then(() => clearTimeout(timer)), end });
   }
 
   described(endpoint: string): void {
     this.#starting.get(endpoint)?.end();
-    this.#starting.delete(endpoint);
+    if (this.#starting.delete(endpoint)) announceChange();
   }
 
   awaitNeighbours({ namespacePath }: SandboxRecord): Promise<void> | null {

@@ -1,6 +1,8 @@
 // The nodes and pods of Kubernetes as the cluster that the controller sees. Only the API server changes them, so nothing here writes.
+
 import { isDeepStrictEqual } from "node:util";
 import { exhausted, forbidden, unavailable, type WeftError } from "../base/errors.ts";
+import { nextGeneration } from "../base/generation.ts";
 import { memo } from "../base/memo.ts";
 import type { ReplicaChanges } from "../cluster/replica.ts";
 import type { EndpointRow, NodeId, NodeRow, RangeRow } from "../cluster/rows.ts";
@@ -99,7 +101,7 @@ export class KubernetesView implements ClusterView {
       ...{ services: new Set(), addresses: new Set(), doorRows: new Set() },
       endpoints: differences(this.#endpoints, endpoints).map(([, change]) => change),
     };
-    if (changes.nodes.size + changes.networks.size + changes.endpoints.length > 0) this.generation++;
+    if (changes.nodes.size + changes.networks.size + changes.endpoints.length > 0) this.generation = nextGeneration(this.generation);
     [this.#nodes, this.#ranges, this.#endpoints] = [nodes, ranges, endpoints];
     return changes;
   }

@@ -339,6 +339,14 @@ export interface Native {
   runKernelProgram(frame: Uint8Array): { readonly verdict: number; readonly frame: Uint8Array };
   /** Duplicates the descriptors of all TAPs that another process has open. Rejects with EPERM if tracing that process isn't allowed. */
   adoptTaps(pid: number): Promise<AdoptedTap[]>;
+  /** The same for the sockets of a DNS helper, which `openLoopbackService` then uses if the rules lead to them. */
+  adoptLoopbackSockets(pid: number): Promise<void>;
+  /** Closes those that weren't used. */
+  dropAdoptedSockets(): void;
+  /** Returns both ends of a channel for `sendDescriptors`, the sender's first. */
+  openDescriptorChannel(): [number, number];
+  /** Sends a message with duplicates of up to four descriptors. Throws if the channel stays full for two seconds. */
+  sendDescriptors(channel: number, message: Uint8Array, fds: number[]): void;
   /** Deletes an interface. A missing interface isn't an error. */
   deleteLink(namespace: string | null, name: string): Promise<void>;
   openUdp(options: UdpOptions): Promise<number>;

@@ -7,6 +7,7 @@
 //
 // The state directory is removed last, so a failed purge can be repeated. Programs in sandboxes that Weft didn't start aren't ended: they
 // are named, and lose their interfaces.
+
 import { existsSync, lstatSync, readdirSync, readFileSync, rmdirSync, rmSync, unlinkSync } from "node:fs";
 import { connect } from "node:net";
 import { dirname, join, resolve } from "node:path";
@@ -22,6 +23,7 @@ import {
   waitingPath,
 } from "../config/defaults.ts";
 import { FRONT_TABLE } from "../dns/fronts.ts";
+import { endHelpers } from "../dns/helper/processes.ts";
 import { DNS_TABLE } from "../dns/listeners.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { CHAIN, removeDockerChains } from "../nat/docker-chain.ts";
@@ -90,6 +92,7 @@ async function purgeLocked({ stateDir, socket, dockerSocket, dockerApi, native, 
   if (damage !== null) say(`cannot read the store (${damage}): removing what the kernel shows`);
 
   await step("the cluster's etcd on this host", () => endLeftMember(stateDir));
+  await step("the DNS helper", () => endHelpers(stateDir));
   const folder = join(stateDir, "netns");
   const ended = await endPrograms(new Programs(native, stateDir), sandboxes, namespacesIn(folder));
   if (ended.length > 0) say(`ended the programs of sandboxes: ${ended.join(", ")}`);

@@ -4,9 +4,11 @@
 //
 // Docker needs the driver even to remove a network, so that has to happen first. A daemon that isn't running can't help with that, and must
 // not block its own removal: the package then skips the check.
+
 import { basename } from "node:path";
 import { DOCKER_PLUGIN } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
+import { endHelpers } from "../dns/helper/processes.ts";
 import { DockerApi } from "../docker/api.ts";
 import { CREATED_LABEL, type ListedNetwork } from "../docker/shared-networks.ts";
 import { Programs } from "../netns/programs.ts";
@@ -58,8 +60,9 @@ export async function checkRemoval(settings: Settings, say: Say): Promise<number
   return EXIT_IN_USE;
 }
 
-/** Stops the front door, which outlives a daemon, and names what has lost its network. */
+/** Stops the front door and the DNS helper, which outlive a daemon, and names what has lost its network. */
 export async function finishRemoval(settings: Settings, native: Native, say: Say): Promise<number> {
+  await endHelpers(settings.stateDir).catch((error: Error) => say(`weft: cannot stop the DNS helper: ${error.message}`));
   const { sandboxes } = await findLeftovers(settings.stateDir, [], "");
   const programs = new Programs(native, settings.stateDir);
   const doors = sandboxes.filter(({ isDoor }) => isDoor);

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
+import { endHelpers, findHelpers } from "../../src/dns/helper/processes.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
 
@@ -180,14 +181,35 @@ test("a container keeps its --dns, and all names if another network leads outsid
   await driver("DeleteEndpoint", place);
 });
 
-test("a container without a list gets Docker's answers through Weft, and directly while the daemon is dead", async () => {
+test("a container without a list gets Docker's answers and Weft's names, also while the daemon is hung or dead", async () => {
   const container = await withDockersResolver(await lab.host("four"));
-  const { place } = await joinNetwork(OPEN, container.path);
-  expect(await container.must(["nft", "list", "tables"])).toContain("weft_names");
+  const { place, name } = await joinNetwork(OPEN, container.path);
+  await host.ip(`link set ${name} netns ${container.path}`);
+  await container.ip(`link set ${name} name eth0`);
+  const network = (await daemon.must("network", "ls", "--format", "{{.Name}}")).match(/^docker-b+$/m)![0];
+  await daemon.must("sandbox", "create", "--network", `${network},ip=10.75.0.200`, "box");
+  const both = async (): Promise<string[]> => [await ask(container, "other.test"), await ask(container, "box")];
+  const tables = async (): Promise<number> => (await container.must(["nft", "list", "tables"])).match(/weft_names/g)?.length ?? 0;
+  const expected = ["docker docker", "10.75.0.200 10.75.0.200"];
   expect(await ask(container, "other.test")).toBe("docker docker");
+  process.kill(daemon.pid, "SIGSTOP");
+  try {
+    expect(await both()).toEqual(expected);
+  } finally {
+    await daemon.kill9();
+  }
+  expect(await both()).toEqual(expected);
+
+  const [previous] = findHelpers(daemon.stateDir);
+  await daemon.start();
+  await eventually("the previous table is gone", async () => !findHelpers(daemon.stateDir).includes(previous!) && (await tables()) === 1);
   await daemon.kill9();
-  expect(await container.must(["nft", "list", "tables"])).not.toContain("weft_names");
-  expect(await ask(container, "other.test")).toBe("docker docker");
+  expect(await both()).toEqual(expected);
+
+  // As after `systemctl kill weft`.
+  await endHelpers(daemon.stateDir);
+  await eventually("no table is left", async () => (await tables()) === 0);
+  expect(await both()).toEqual(["docker docker", "docker docker"]);
   await daemon.start();
   await driver("DeleteEndpoint", place);
 });

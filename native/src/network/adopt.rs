@@ -58,7 +58,7 @@ pub fn adopt_taps(env: &Env, pid: i32) -> napi::Result<Object<'_>> {
     })
 }
 
-fn open_process(pid: i32) -> SystemResult<OwnedFd> {
+pub(super) fn open_process(pid: i32) -> SystemResult<OwnedFd> {
     // SAFETY: no pointers.
     let raw = unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) } as libc::c_int;
     check(raw, "pidfd_open", &format!("process {pid}"))?;
@@ -66,7 +66,7 @@ fn open_process(pid: i32) -> SystemResult<OwnedFd> {
     Ok(unsafe { OwnedFd::from_raw_fd(raw) })
 }
 
-fn duplicate_from(process: &OwnedFd, theirs: RawFd) -> SystemResult<OwnedFd> {
+pub(super) fn duplicate_from(process: &OwnedFd, theirs: RawFd) -> SystemResult<OwnedFd> {
     // SAFETY: no pointers.
     let raw = unsafe { libc::syscall(libc::SYS_pidfd_getfd, process.as_raw_fd(), theirs, 0) } as libc::c_int;
     check(raw, "pidfd_getfd", &format!("descriptor {theirs}"))?;

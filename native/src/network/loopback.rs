@@ -3,7 +3,7 @@
 //
 // In Linux two sockets share a port only if both have set SO_REUSEADDR or SO_REUSEPORT, and programs usually don't. So the service's
 // sockets are bound to ports that the kernel chooses, and nftables redirects the service's port to them. The rules outlive the daemon, and the next
-// one binds the same ports.
+// one binds the same ports, or takes the sockets over from the DNS helper.
 
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -14,6 +14,7 @@ use napi::bindgen_prelude::Object;
 use napi_derive::napi;
 use nix::errno::Errno;
 
+use super::dns_helper::adopted;
 use crate::netlink;
 use crate::netlink::nftables::{self, Ports, Present, Redirection};
 use crate::node::descriptor::hand_out;
@@ -90,7 +91,7 @@ fn open_service(place: &Netns, options: &LoopbackOptions) -> SystemResult<Loopba
     }
     let present = nftables::present(&redirection(ANY))?;
     if let Present::Redirection(ports) = present
-        && let Ok((sockets, _)) = open(address, ports, &object)
+        && let Some(sockets) = adopted(address, ports).or_else(|| Some(open(address, ports, &object).ok()?.0))
     {
         return Ok(service(sockets));
     }

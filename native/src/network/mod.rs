@@ -5,6 +5,7 @@
 //   sysctl        /proc/sys in a namespace              announce     tells neighbours the MAC of addresses
 //   libnftables   rules in nft's own language           loopback     services at a loopback address
 //   adopt         TAPs of the daemon that this one replaces
+//   dns_helper    passes sockets to the DNS helper, and takes over those of an earlier one
 //   anchor        a table of rules that survives `nft flush ruleset`
 //   translation   gives a virtual machine the address of an interface
 //   rate_limit    limits what a namespace receives and sends
@@ -16,6 +17,7 @@ mod adopt;
 mod anchor;
 mod announce;
 mod clients;
+mod dns_helper;
 mod libnftables;
 mod loopback;
 mod machine_tap;

@@ -57,7 +57,7 @@ impl Privileges {
 }
 
 /// From then on, root's programs and those whose files have capabilities don't get any either (prctl(2), PR_SET_NO_NEW_PRIVS).
-fn give_up_capabilities() -> io::Result<()> {
+pub fn give_up_capabilities() -> io::Result<()> {
     let header = [CAPABILITY_VERSION_3, 0];
     let none = [0u32; 6];
     // SAFETY: the kernel reads both arrays, which have the lengths of version 3; the other calls have no pointers.

@@ -7,9 +7,8 @@
 use std::env;
 use std::ffi::OsString;
 use std::io::Write;
-use std::mem::{size_of, zeroed};
 use std::net::SocketAddr;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
@@ -21,9 +20,9 @@ use nix::errno::Errno;
 use crate::node::descriptor::hand_out;
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::visit::in_namespace;
+use crate::sockets::passing;
 
 const PATIENCE: Duration = Duration::from_secs(2);
-const CONTROL_BYTES: usize = 32;
 
 /// Opens a socket of the host. None: this process is itself in the host's namespace.
 pub fn open(protocol: &str, local: SocketAddr, object: &str) -> Option<SystemResult<OwnedFd>> {
@@ -54,35 +53,10 @@ fn ask(path: &OsString, request: &str) -> Result<OwnedFd, Errno> {
     let mut other = UnixStream::connect(path).map_err(failed)?;
     other.set_read_timeout(Some(PATIENCE)).map_err(failed)?;
     writeln!(other, "{request}").map_err(failed)?;
-    let (line, socket) = receive(&other)?;
+    // The answer arrives in one piece.
+    let mut text = [0; 64];
+    let (length, mut sockets) = passing::receive(other.as_raw_fd(), &mut text, 0).map_err(failed)?;
+    let (line, socket) = (String::from_utf8_lossy(&text[..length]), sockets.pop());
     let errno = || line.strip_prefix("errno ")?.trim_end().parse().ok();
     socket.ok_or_else(|| errno().map_or(Errno::EPROTO, Errno::from_raw))
-}
-
-#[repr(C, align(8))]
-struct Control([u8; CONTROL_BYTES]);
-
-/// Returns the answer, which arrives in one piece, and the descriptor with it.
-fn receive(other: &UnixStream) -> Result<(String, Option<OwnedFd>), Errno> {
-    let mut text = [0; 64];
-    let mut control = Control([0; CONTROL_BYTES]);
-    let mut part = libc::iovec { iov_base: text.as_mut_ptr().cast(), iov_len: text.len() };
-    // SAFETY: integers and pointers; all zero is valid.
-    let mut message: libc::msghdr = unsafe { zeroed() };
-    message.msg_iov = &raw mut part;
-    message.msg_iovlen = 1;
-    message.msg_control = control.0.as_mut_ptr().cast();
-    message.msg_controllen = size_of::<Control>();
-    // SAFETY: everything that the message points to outlives the call, with the lengths it gives.
-    let got = unsafe { libc::recvmsg(other.as_raw_fd(), &raw mut message, libc::MSG_CMSG_CLOEXEC) };
-    let length = usize::try_from(got).map_err(|_| Errno::last())?;
-    // SAFETY: the kernel has filled the control buffer, and the macros keep within the length that the message gives. A descriptor in it is
-    // new, and nothing else has it.
-    let socket = unsafe {
-        let first = libc::CMSG_FIRSTHDR(&message);
-        let has_one =
-            !first.is_null() && (*first).cmsg_level == libc::SOL_SOCKET && (*first).cmsg_type == libc::SCM_RIGHTS;
-        has_one.then(|| OwnedFd::from_raw_fd(libc::CMSG_DATA(first).cast::<libc::c_int>().read_unaligned()))
-    };
-    Ok((String::from_utf8_lossy(&text[..length]).into_owned(), socket))
 }

@@ -9,6 +9,7 @@
 //   requests  what virtual machines ask for their addresses
 //   discovery mDNS and SSDP on one interface
 //   workers   what the workers of the data path share
+//   passing   descriptors for another process
 //   departures  how a datagram has left the host
 
 pub mod address;
@@ -19,6 +20,7 @@ pub mod ethtool;
 pub mod filter;
 pub mod machine;
 pub mod packet;
+pub mod passing;
 mod path_mtu;
 mod pings;
 mod raw;

@@ -4,6 +4,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { Clock, Timers } from "../../base/clock.ts";
+import { nextGeneration } from "../../base/generation.ts";
 import type { Logger } from "../../base/log.ts";
 import { Gossip, type MemberView } from "../../gossip/gossip.ts";
 import type { GossipMember } from "../../gossip/members.ts";
@@ -94,14 +95,14 @@ export class Liveness {
         ),
       sync: (member, states) => this.#ask(member, (place, node) => wire.sync(place, identity, node, states)),
       onChange: ({ number, state, was }) => {
-        this.generation++;
+        this.generation = nextGeneration(this.generation);
         const node = this.#byNumber.get(number);
         if (node === undefined) return;
         if (state === "dead" || was === "dead") log[state === "dead" ? "warn" : "info"]({ node: node.name }, `host is ${STATES[state]}`);
         changed(node, STATES[state]);
       },
       onRoute: (number) => {
-        this.generation++;
+        this.generation = nextGeneration(this.generation);
         const node = this.#byNumber.get(number);
         const member = this.#gossip?.members().find((one) => one.number === number);
         if (node === undefined || member === undefined) return;
@@ -167,7 +168,7 @@ export class Liveness {
     const before = this.#reached;
     this.#reached = new Set(far.flatMap((member) => (this.#stateOf(member, paths) === "ready" ? member.number : [])));
     const changed = far.filter(({ number }) => before.has(number) !== this.#reached.has(number));
-    this.generation++;
+    this.generation = nextGeneration(this.generation);
     for (const { number } of changed) this.#report(this.#byNumber.get(number)!, this.#reached.has(number) ? "ready" : "unreachable");
   }
 

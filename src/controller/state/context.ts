@@ -2,6 +2,7 @@
 // "state">. State that only one feature needs doesn't belong here, but in that feature's files (features.ts).
 
 import type { Clock } from "../../base/clock.ts";
+import { nextGeneration } from "../../base/generation.ts";
 import { TrackedMap } from "../../base/tracked.ts";
 import type { ClusterView } from "../../cluster/view.ts";
 import type { DatapathService } from "../../datapath/datapath-api.ts";
@@ -129,7 +130,7 @@ class PendingIds extends Set<Id> {
   onApplied: (id: Id) => void = () => {};
 
   override delete(id: Id): boolean {
-    this.generation++;
+    this.generation = nextGeneration(this.generation);
     const deleted = super.delete(id);
     this.onApplied(id);
     return deleted;
@@ -161,7 +162,7 @@ class RunningPrograms extends Map<Id, ProgramRecord> {
   }
 
   #note(): void {
-    this.generation++;
+    this.generation = nextGeneration(this.generation);
     this.#changed();
   }
 }

@@ -15,6 +15,7 @@
 // members keep serving until that check has failed as often as the service allows.
 
 import { isDeepStrictEqual } from "node:util";
+import { nextGeneration } from "../../base/generation.ts";
 import { KeyedInputs } from "../../base/tracked.ts";
 import type { HealthProbe } from "../../netns/health-probe.ts";
 import type { MemberCheck } from "../../records/domains.ts";
@@ -95,7 +96,7 @@ export class MemberWatch {
   }
 
   #touch(id: Id): void {
-    this.generation++;
+    this.generation = nextGeneration(this.generation);
     this.#inputs.changed(id);
     this.onChange();
   }

@@ -2,6 +2,7 @@
 //
 // Only the store changes them: it is read once on start, and then reports each commit before the commit's promise resolves. Records that
 // can't be read or contradict others are set aside (set-aside.ts).
+import { nextGeneration } from "../../base/generation.ts";
 import type { Drivers } from "../../drivers/driver.ts";
 import { parseRecordAhead, type RecordKind, readBy, readRecord, storedForm } from "../../records/read.ts";
 import type { EndpointRecord, Id, NetworkRecord, PeerRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
@@ -179,7 +180,7 @@ export class State {
     const slash = key.indexOf("/") + 1;
     const id = key.slice(slash);
     const prefix = key.slice(0, slash);
-    if (GENERATIONS.includes(prefix)) this.generation++;
+    if (GENERATIONS.includes(prefix)) this.generation = nextGeneration(this.generation);
     switch (prefix) {
       case NETWORK_PREFIX: {
         const before = this.networks.get(id);

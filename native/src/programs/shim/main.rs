@@ -19,11 +19,17 @@
 //   weft-shim outside FOLDER PID
 //
 // opens sockets of the host for a process in other namespaces (outside.rs).
+//
+//   weft-shim dns STATE_DIR OUTAGE_S
+//
+// answers the DNS queries of sandboxes, with the daemon or without it (dns/mod.rs).
 
 #[path = "../../fault.rs"]
 mod fault;
 #[path = "../../process/isolation.rs"]
 mod isolation;
+#[path = "../../sockets/passing.rs"]
+mod passing;
 #[path = "../../process/privileges.rs"]
 mod privileges;
 #[path = "../../process/sysfs.rs"]
@@ -34,6 +40,7 @@ mod terminal;
 #[path = "../../process/view.rs"]
 mod view;
 
+mod dns;
 mod guard;
 mod log;
 mod outside;
@@ -87,6 +94,10 @@ fn main() -> ExitCode {
     if words.first().is_some_and(|word| word == "outside") {
         close_inherited(libc::STDERR_FILENO + 1);
         return outside::run(&words[1..]).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
+    if words.first().is_some_and(|word| word == "dns") {
+        close_inherited(dns::SOCKETS_FD + 1);
+        return dns::run(&words[1..]).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
     let Some(order) = read_order(words) else {
         eprintln!("weft-shim: only `weft run -d` and `weft exec -d` start this program");

@@ -32,8 +32,6 @@ const BACKLOG: libc::c_int = 511;
 const PATIENCE: Duration = Duration::from_secs(2);
 /// asm-generic/socket.h, which libc lacks for some targets.
 const SO_BINDTOIFINDEX: libc::c_int = 62;
-/// Room for one descriptor and its header.
-const CONTROL_BYTES: usize = 32;
 
 /// Returns when the process has ended; None if it or the folder doesn't exist.
 pub fn run(words: &[String]) -> Option<()> {
@@ -223,30 +221,8 @@ fn with_name<T>(address: SocketAddr, use_name: impl FnOnce(*const libc::sockaddr
     }
 }
 
-#[repr(C, align(8))]
-struct Control([u8; CONTROL_BYTES]);
-
 fn hand_over(client: &UnixStream, socket: &OwnedFd) -> std::io::Result<()> {
-    let mut control = Control([0; CONTROL_BYTES]);
-    let mut text = *b"ok\n";
-    let mut part = libc::iovec { iov_base: text.as_mut_ptr().cast(), iov_len: text.len() };
-    let length = size_of::<libc::c_int>() as libc::c_uint;
-    // SAFETY: integers and pointers, for which all zero is valid. CONTROL_BYTES hold one descriptor and its header; everything that the
-    // message points to outlives the call.
-    let sent = unsafe {
-        let mut message: libc::msghdr = zeroed();
-        message.msg_iov = &raw mut part;
-        message.msg_iovlen = 1;
-        message.msg_control = control.0.as_mut_ptr().cast();
-        message.msg_controllen = libc::CMSG_SPACE(length) as usize;
-        let first = libc::CMSG_FIRSTHDR(&message);
-        (*first).cmsg_level = libc::SOL_SOCKET;
-        (*first).cmsg_type = libc::SCM_RIGHTS;
-        (*first).cmsg_len = libc::CMSG_LEN(length) as usize;
-        libc::CMSG_DATA(first).cast::<libc::c_int>().write_unaligned(socket.as_raw_fd());
-        libc::sendmsg(client.as_raw_fd(), &raw const message, libc::MSG_NOSIGNAL)
-    };
-    if sent < 0 { Err(std::io::Error::last_os_error()) } else { Ok(()) }
+    crate::passing::send(client.as_raw_fd(), b"ok\n", &[socket.as_raw_fd()])
 }
 
 struct Pasta<'a> {
