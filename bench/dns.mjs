@@ -1,6 +1,7 @@
 // How many questions per second does the embedded DNS server answer? A sandbox asks for one name, with 64 questions under way. The network
-// has either one other member, or a thousand names. The figure is answers per second of the daemon's CPU time, because the client
-// uses the other core and may be the slower one.
+// has either one other member, or a thousand names. The figure is answers per second of the CPU time of the daemon and its DNS
+// helper, because the client uses the other core and may be the slower one.
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../scripts/steps.mjs";
 import { ask } from "./child.mjs";
@@ -11,7 +12,7 @@ export const subjects = ["2 names", "1000 names"];
 
 export const metrics = {
   perSecond: { title: "local names, asked from one sandbox", unit: "answers/s", digits: 0 },
-  perCore: { title: "per second of the daemon's CPU time", unit: "answers/s of a core", digits: 0 },
+  perCore: { title: "per second of Weft's CPU time", unit: "answers/s of a core", digits: 0 },
 };
 
 const SECONDS = 2;
@@ -49,7 +50,10 @@ export async function measure(subject) {
   prepared.set(subject, { daemon, asker });
   const argv = [process.execPath, join(ROOT, "bench/dns-client.mjs"), "127.0.0.11", "asked", String(SECONDS)];
   await ask(asker, argv); // until V8 has compiled both sides
-  const before = processSeconds(daemon);
+  // The helper is the daemon's only child here.
+  const helper = Number(readFileSync(`/proc/${daemon}/task/${daemon}/children`, "utf8"));
+  const used = () => processSeconds(daemon) + processSeconds(helper);
+  const before = used();
   const { answers, seconds } = await ask(asker, argv);
-  return { perSecond: answers / seconds, perCore: answers / (processSeconds(daemon) - before) };
+  return { perSecond: answers / seconds, perCore: answers / (used() - before) };
 }

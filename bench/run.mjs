@@ -16,6 +16,7 @@ import * as cni from "./cni.mjs";
 import * as command from "./command.mjs";
 import * as create from "./create.mjs";
 import * as dns from "./dns.mjs";
+import * as dnsDocker from "./dns-docker.mjs";
 import * as docker from "./docker.mjs";
 import * as encrypted from "./encrypted.mjs";
 import * as fastPath from "./fast-path.mjs";
@@ -64,6 +65,7 @@ const OWN_QUESTIONS = {
   start,
   restart,
   dns,
+  dnsDocker,
   names,
   create,
   cni,
