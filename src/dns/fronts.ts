@@ -1,7 +1,7 @@
 // Answers in front of Docker's resolver: a table in the container leads 127.0.0.11:53 to sockets of the daemon. There are two kinds.
 //
-//   passing     Weft adds its own names, and passes all else on (before-docker.ts). The kernel removes the table when both the daemon and the
-//               DNS helper have ended, and then Docker answers again.
+//   passing     Weft adds its own names, and passes all else on (before-docker.ts). The kernel removes the table when both the daemon and
+//               the DNS helper have ended, and then Docker answers again.
 //   exclusive   For containers with an allowlist. If the host's resolver is on loopback, as systemd's is, Docker asks it from the host's
 //               namespace, for any name. So the table also closes all other ports of 127.0.0.11, where Docker's resolver really listens. It
 //               outlives the daemon and the helper, so without them the container has no DNS.

@@ -1,5 +1,5 @@
-// Keeps DNS working while the daemon is killed, hung or replaced. A small process, the DNS helper (native/src/programs/shim/dns), shares the
-// sockets of the sandboxes' resolvers, and outlives the daemon.
+// Keeps DNS working while the daemon is killed, hung or replaced. A small process, the DNS helper (native/src/programs/shim/dns), shares
+// the sockets of the sandboxes' resolvers, and outlives the daemon.
 //
 // It reads all datagrams, and relays them to the daemon. Only the daemon decides on answers: the helper repeats local ones until any record
 // changes, which makes it fast without a second resolver to keep equal. If the daemon is away, it uses a snapshot of the names.
@@ -88,7 +88,7 @@ export class DnsHelper {
     return this.#phase === "waiting";
   }
 
-  /** Replaces the previous helper. Call this when the daemon knows all names. `learn` asks for what should be known, if it is quick. */
+  /** Replaces the previous helper. Call this when the daemon knows all names. `learn` asks for more, and gets a moment. */
   async resume(learn: () => Promise<void>[] = () => []): Promise<void> {
     const first = this.#phase === "waiting" ? learn() : [];
     if (first.length > 0) await race([Promise.all(first), wait(FIRST_LEARN_MS, undefined, { ref: false })]);

@@ -1,8 +1,8 @@
 // Starts, finds and ends the processes of DNS helpers. These files in the state directory are all that two releases must agree on:
 //
 //   dns-helpers/PID         is empty, and exists for each helper. A helper without a daemon ends when its file is gone
-//   dns-helpers/successor   has the pid of the last daemon that started, as the file `lock` has it. If another process takes the lock, it is
-//                           of a release without a helper, which can't end this one. So the helper ends by itself
+//   dns-helpers/successor   has the pid of the last daemon that started, as the file `lock` has it. If another process takes the lock, it
+//                           is of a release without a helper, which can't end this one. So the helper ends by itself
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import type { Socket } from "node:net";
