@@ -31,6 +31,7 @@ import * as machines from "./machines.mjs";
 import * as managers from "./managers.mjs";
 import * as mesh from "./mesh.mjs";
 import * as names from "./names.mjs";
+import * as outage from "./outage.mjs";
 import * as policies from "./policies.mjs";
 import * as policyChanges from "./policy-changes.mjs";
 import * as ports from "./ports.mjs";
@@ -64,6 +65,7 @@ const OWN_QUESTIONS = {
   command,
   start,
   restart,
+  outage,
   dns,
   dnsDocker,
   names,

@@ -11,6 +11,7 @@ import { composePackages, dockerPackages } from "../oracle/packages.mjs";
 import { ROOT, report, step } from "../steps.mjs";
 import { cniTool, oldestCaddy, policyOracle } from "./go-programs.mjs";
 import { sourcesOf } from "./imports.mjs";
+import { importSupport } from "./import-support.mjs";
 import { sshServer } from "./ssh-server.mjs";
 import { windowsPrograms } from "./windows.mjs";
 
@@ -23,16 +24,10 @@ import { windowsPrograms } from "./windows.mjs";
  * @property {boolean} [alone] whether the gate gives it a process of its own, because it takes minutes
  */
 
-/** Calls a function of test/support, which Node 20 can't import by itself. @param {string} file @param {string} name @param {string[]} values */
+/** Calls a function of test/support. @param {string} file @param {string} name @param {string[]} values */
 async function support(file, name, ...values) {
-  const { createViteServer } = await import("vitest/node");
-  const server = { middlewareMode: true, ws: /** @type {const} */ (false), watch: null };
-  const vite = await createViteServer({ root: ROOT, configFile: false, logLevel: "silent", server, optimizeDeps: { noDiscovery: true } });
-  try {
-    await (await vite.ssrLoadModule(`/test/support/${file}`))[name](...values);
-  } finally {
-    await vite.close();
-  }
+  const [module] = await importSupport(file);
+  await module?.[name](...values);
 }
 
 /** Each with the text that shows its use. @type {readonly (Prerequisite & { use: RegExp })[]} */

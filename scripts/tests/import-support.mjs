@@ -1,0 +1,16 @@
+// Loads modules of test/support for scripts and benchmarks. They are TypeScript, which Node 20 can't import by itself.
+import { ROOT } from "../steps.mjs";
+
+/** Returns the modules in the order of their file names. They share what they import. @param {string[]} files */
+export async function importSupport(...files) {
+  const { createViteServer } = await import("vitest/node");
+  const server = { middlewareMode: true, ws: /** @type {const} */ (false), watch: null };
+  const vite = await createViteServer({ root: ROOT, configFile: false, logLevel: "silent", server, optimizeDeps: { noDiscovery: true } });
+  try {
+    const modules = [];
+    for (const file of files) modules.push(await vite.ssrLoadModule(`/test/support/${file}`));
+    return modules;
+  } finally {
+    await vite.close();
+  }
+}
