@@ -139,7 +139,7 @@ export class ProbeSchedule {
     return true;
   }
 
-  /** A path works. */
+  /** A path works, or is about to. */
   settle(): void {
     this.#tag = null;
   }

@@ -126,6 +126,9 @@ export class PathSearch {
     const places = JSON.stringify(ability.places ?? []);
     if (this.#places !== places) for (const place of ability.places ?? []) paths.heardOf(place);
     this.#places = places;
+    // A peer that was hung continues from the same place, perhaps long after the search has stopped pinging it.
+    const isBack = session.isHeard && unheard === 0 && paths.chosen === null;
+    if (isBack && !isNowhere(session.remote) && !this.isOfRelay(session.remote)) paths.heardOf(session.remote);
     const own = host.ownPlaces();
     const text = JSON.stringify(own);
     if (this.#own !== text) paths.searchAgain();

@@ -74,6 +74,8 @@ export interface Peer {
   lose(): void;
   /** Starts a new session: stores its state first, then declares the associations. */
   renew(): Promise<void>;
+  /** Shows the peer a new session without waiting for traffic. Absent: the keys are the same in every session. */
+  announce?(): Promise<void>;
   /** When the association was built, on the monotonic clock; null if it isn't this peer's. */
   sinceMs(association: string): number | null;
   /** Reports whether the peer's datagrams may come from unknown addresses. */

@@ -1,6 +1,7 @@
 // A peer with a seed. It stores and declares the states of its key ring (key-ring.ts), and advances them on events and over time. It sends
 // dummies to the peer:
 //
+//   when the daemon starts                           to agree on keys while its networks are still being restored
 //   while the peer is silent, or is behind a NAT     at the times of ProbeSchedule
 //   after a rotation                                 to make the peer follow
 //   when the peer is behind                          a few per second at most; if it stays behind, from another session (StuckPeerDetector)
@@ -29,6 +30,8 @@ const CONTEND_MS = 10_000;
 const IN_FLIGHT_MS = 1000;
 /** Datagrams with unknown keys that are tested per second, and answered if the peer is behind. */
 const TESTS_PER_SECOND = 10;
+/** How long an SPI isn't tested again after it turned out to belong to a key of the peer that can't be accepted. */
+const OUTDATED_MS = 250;
 
 /** What events have asked for and isn't stored yet. */
 interface Pending {
@@ -61,6 +64,8 @@ export class SeededPeer implements Peer {
   readonly #probes = new ProbeSchedule();
   #contendedMs = Number.NEGATIVE_INFINITY;
   readonly #tests = new RateLimit(TESTS_PER_SECOND);
+  /** When each such SPI was last tested. */
+  readonly #outdated = new Map<number, number>();
   /** The tags already used in this epoch. */
   readonly #tags = new Set<number>();
   readonly #stuck: StuckPeerDetector;
@@ -152,6 +157,10 @@ export class SeededPeer implements Peer {
     await this.#enter(state, this.#storedRemote);
   }
 
+  async announce(): Promise<void> {
+    await this.#sendDummy();
+  }
+
   #freshTag(): number {
     let tag = this.#host.randomTag();
     while (this.#tags.has(tag)) tag = (tag + 1) % 2 ** TAG_BITS;
@@ -175,6 +184,8 @@ export class SeededPeer implements Peer {
     const before = this.#state;
     await this.#store(next, remote);
     this.#state = next;
+    // A peer that has moved to another key is awake, and only contends once in CONTEND_MS. Another tag now would cut the pair off so long.
+    if (next.peerIndex > (before?.peerIndex ?? 0)) this.#probes.settle();
     if (!isSameRemote(remote, this.#remote))
       this.#host.log("info", "ESP for the peer now goes to another address", { peer: this.address, ...remote });
     this.#remote = remote;
@@ -250,12 +261,16 @@ export class SeededPeer implements Peer {
     // peer's next new key.
     if (ring.keysInUse(state).some((key) => key.direction === "in" && key.spi === spi)) return true;
     const now = this.#now();
+    // The same goes for a stream under an old key, and for what has piled up while this daemon was hung.
+    for (const [one, atMs] of this.#outdated) if (now - atMs >= OUTDATED_MS) this.#outdated.delete(one);
+    if (this.#outdated.has(spi)) return true;
     if (!this.#tests.take(now)) return false;
     const whose = `${this.address} ${source.address} ${spi}`;
     const mayTry = (nth: number): boolean => this.#host.tests.allows(nth, whose, now);
     const from = this.#withSource((keySource) => ring.recognize(state, keySource, spi, datagram, mayTry));
     if (from === null) return false;
     const verdict = ring.judge(state, from);
+    if (verdict.kind !== "accept") this.#outdated.set(spi, now);
     const follows = this.#isUdp && this.#search?.takesOver(source) !== true;
     const remote = follows ? followed(this.#remote, source, this.roams) : this.#remote;
     if (verdict.kind === "accept") {

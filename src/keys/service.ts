@@ -142,6 +142,7 @@ export class Keys implements KeyService {
     this.#options.datapath.onEspEvent((event) => this.#event(event));
     await this.#queue.run(async () => {
       await this.#renewStale();
+      for (const { peer } of this.#held.values()) if (!peer.isStale) await this.#failures.run(peer, async () => await peer.announce?.());
       await this.#relaying.start(this.#options.clock.monotonicMs()).catch((error: Error) => {
         this.#options.log("error", `cannot continue to relay traffic between other hosts: ${error.message}`);
       });

@@ -284,6 +284,58 @@ describe("two servers that don't reach each other", () => {
   });
 });
 
+describe("two servers with a stream in each direction", () => {
+  const STEP_MS = 100;
+
+  async function pair(): Promise<[Cluster, Member, Member]> {
+    const cluster = new Cluster(6);
+    const [a, b] = [await cluster.server(), await cluster.server(false)];
+    await cluster.meet();
+    await cluster.pass(5, [a, b]);
+    return [cluster, a, b];
+  }
+
+  /** Returns the start of the last step within 15 s in which a datagram was lost, or -1. */
+  async function lastLossMs(cluster: Cluster, a: Member, b: Member): Promise<number> {
+    const { world } = cluster;
+    let lastMs = -1;
+    for (let ms = 0; ms < 15_000; ms += STEP_MS) {
+      const before = a.host.received.length + b.host.received.length;
+      a.host.send(cluster.nameOf(b));
+      b.host.send(cluster.nameOf(a));
+      await world.exchange();
+      if (a.host.received.length + b.host.received.length < before + 2) lastMs = ms;
+      world.nowMs += STEP_MS;
+      if (ms % 1000 === 500) for (const { host } of [a, b]) await host.keys!.tick();
+    }
+    return lastMs;
+  }
+
+  // The peer gives its keys another tag after about 8, 18 and 38 s of silence.
+  const hangs = [2, 10, 17, 18, 19, 32, 38].flatMap((seconds) => [20, 5000].map((room) => [seconds, room]));
+  it.each(hangs)("go on at once after one was hung for %i s, with room for %i datagrams", async (seconds, room) => {
+    const [cluster, a, b] = await pair();
+    a.host.hang(room);
+    for (let second = 0; second < seconds; second++) {
+      for (let i = 0; i < 20; i++) b.host.send(cluster.nameOf(a));
+      await cluster.world.second();
+    }
+    await a.host.resume();
+    expect(await lastLossMs(cluster, a, b)).toBeLessThanOrEqual(STEP_MS);
+    expect([cluster.pathOf(a, b).kind, cluster.pathOf(b, a).kind]).toEqual(["direct", "direct"]);
+    expect(cluster.world.violations).toEqual([]);
+  });
+
+  it("have agreed on keys before the first packet after a restart", async () => {
+    const [cluster, a, b] = await pair();
+    a.host.crash();
+    await cluster.start(a);
+    await cluster.world.exchange();
+    expect(await lastLossMs(cluster, a, b)).toBe(-1);
+    expect(cluster.world.violations).toEqual([]);
+  });
+});
+
 describe("three servers that all relay", () => {
   it("keep the path between two of them while the third one is dead", async () => {
     const cluster = new Cluster(6);

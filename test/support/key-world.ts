@@ -111,7 +111,12 @@ export class World {
   /** Advances all hosts by a second, and delivers everything that is in transit. */
   async second(): Promise<void> {
     this.nowMs += 1000;
-    for (const host of this.hosts.values()) await host.keys?.tick();
+    for (const host of this.hosts.values()) if (!host.isHung) await host.keys?.tick();
+    await this.exchange();
+  }
+
+  /** Delivers what is in transit, and the answers. */
+  async exchange(): Promise<void> {
     for (let round = 0; round < 6; round++) {
       await this.settle();
       for (const sent of this.wire.splice(0)) this.deliver(sent);
@@ -146,6 +151,8 @@ export class SimHost {
   /** Whether ESP's port is open. The first association opens it. */
   #hears = false;
   #counter = 0;
+  /** What waits in the socket of a hung daemon, and how much fits. Null: it runs. */
+  #backlog: { readonly waiting: Sent[]; readonly room: number } | null = null;
 
   constructor(world: World, address: string) {
     this.world = world;
@@ -197,6 +204,26 @@ export class SimHost {
     this.#owners.clear();
     this.#relays.clear();
     this.#listener = () => {};
+  }
+
+  get isHung(): boolean {
+    return this.#backlog !== null;
+  }
+
+  /** SIGSTOP. The socket has room for this many datagrams. */
+  hang(room: number): void {
+    this.#backlog = { waiting: [], room };
+  }
+
+  /** SIGCONT. The engine reads the socket in batches, and the key service runs in between. */
+  async resume(): Promise<void> {
+    const { waiting } = this.#backlog!;
+    this.#backlog = null;
+    await this.keys!.tick();
+    while (waiting.length > 0) {
+      for (const sent of waiting.splice(0, 64)) this.arrive(sent);
+      await this.world.settle();
+    }
   }
 
   loseWorker(): void {
@@ -324,6 +351,10 @@ export class SimHost {
   arrive(sent: Sent): void {
     const { from, fromPort, bytes, payload, text } = sent;
     if (this.keys === null || !this.#hears) return;
+    if (this.#backlog !== null) {
+      if (this.#backlog.waiting.length < this.#backlog.room) this.#backlog.waiting.push(sent);
+      return;
+    }
     const spi = bytes.readUInt32BE(0);
     const found = this.standing().find(({ declared }) => declared.direction === "in" && declared.spi === spi);
     if (found === undefined) {
