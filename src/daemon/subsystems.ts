@@ -50,7 +50,8 @@ export function openNames({ config, log, teardown }: Startup): EmbeddedDns {
   return names;
 }
 
-export async function openNat({ config, log, teardown }: Startup): Promise<KernelNat> {
+/** `keepsForwarding` reports whether sandboxes will have traffic when this daemon has stopped. */
+export async function openNat({ config, log, teardown }: Startup, keepsForwarding: () => boolean): Promise<KernelNat> {
   const claim = new HostClaim(native(), config.nodeName);
   const awaitedGateway = config.egress ? EGRESS_NETWORK : null;
   const { WEFT_ROOTLESS: outer, WEFT_HELPER: helper = "" } = process.env;
@@ -65,7 +66,7 @@ export async function openNat({ config, log, teardown }: Startup): Promise<Kerne
     portsAreOutside: process.env.WEFT_OUTSIDE !== undefined,
     iptables: { programs: hostIptables, opensDocker: config.docker.firewall },
   });
-  teardown.push("held ports", () => nat.close());
+  teardown.push("held ports", () => nat.close(keepsForwarding()));
   await nat.open();
   return nat;
 }

@@ -7,8 +7,8 @@
 // connections going and networks closed (anchor.ts).
 //
 // Rules are set before interfaces are opened (forwarding.ts), and removed after these are closed, so the host never forwards without them.
-// A daemon that stops closes the interfaces: otherwise, if anyone flushed the rules, the host would remain an open router. Tracked
-// connections are cut last (flows.ts), because later ones start under the new rules.
+// A daemon that stops closes the interfaces, unless sandboxes have traffic without it: if anyone flushed the rules, the host would remain
+// an open router. Tracked connections are cut last (flows.ts), because later ones start under the new rules.
 //
 // If the kernel accepts no rules (no nf_tables, no permission, no libnftables), sandboxes reach only each other and the host. Forwarding
 // remains as it is, ports are refused with the reason, and every change and audit tries again. If the record of opened interfaces can't be
@@ -255,15 +255,16 @@ export class KernelNat implements HostNat {
     }
   }
 
-  /** Releases held ports and closes the host's interfaces. The rules remain for the next daemon. */
-  async close(): Promise<void> {
+  /** Releases held ports, and closes the host's interfaces unless it `keepsForwarding`. The rules remain for the next daemon. */
+  async close(keepsForwarding = false): Promise<void> {
     this.#foreign.close();
     await this.#legacyChecks?.end();
     if (this.#retryTimer !== null) clearTimeout(this.#retryTimer);
     this.#ports.close();
     await this.#queue
       .run(async () => {
-        if (this.#otherOwner() === null) await this.#closeInterfaces(); // otherwise they are open for the other daemon
+        // If another daemon has the rules, the interfaces are open for that one.
+        if (!keepsForwarding && this.#otherOwner() === null) await this.#closeInterfaces();
         await this.#anchor.release();
       })
       .finally(() => this.#claim?.release());

@@ -11,6 +11,8 @@ import type { Config } from "../config/load.ts";
 import { endHelpers } from "../dns/helper/processes.ts";
 import { DockerApi } from "../docker/api.ts";
 import { CREATED_LABEL, type ListedNetwork } from "../docker/shared-networks.ts";
+import { HostClaim } from "../nat/claim.ts";
+import { Forwarding } from "../nat/forwarding.ts";
 import { Programs } from "../netns/programs.ts";
 import type { Native } from "../ports/native.ts";
 import { findLeftovers } from "./leftovers.ts";
@@ -60,13 +62,25 @@ export async function checkRemoval(settings: Settings, say: Say): Promise<number
   return EXIT_IN_USE;
 }
 
-/** Stops the front door and the DNS helper, which outlive a daemon, and names what has lost its network. */
+/** A daemon leaves the host's interfaces open for the next one. */
+async function closeForwarding(stateDir: string, native: Native): Promise<void> {
+  const claim = new HostClaim(native, "weft daemon --removal");
+  if (claim.take() !== null) return;
+  try {
+    new Forwarding(stateDir).restore(await native.links(null));
+  } finally {
+    claim.release();
+  }
+}
+
+/** Stops the front door, the DNS helper and forwarding, which outlive a daemon, and names what has lost its network. */
 export async function finishRemoval(settings: Settings, native: Native, say: Say): Promise<number> {
   await endHelpers(settings.stateDir).catch((error: Error) => say(`weft: cannot stop the DNS helper: ${error.message}`));
   const { sandboxes } = await findLeftovers(settings.stateDir, [], "");
   const programs = new Programs(native, settings.stateDir);
   const doors = sandboxes.filter(({ isDoor }) => isDoor);
   if ((await endPrograms(programs, doors, [])).length > 0) say("weft: stopped the front door");
+  await closeForwarding(settings.stateDir, native).catch((error: Error) => say(`weft: cannot switch forwarding off: ${error.message}`));
   const names = sandboxes
     .filter(({ isDoor, isContainer, process }) => !isDoor && (isContainer || (process !== null && programs.alive(process))))
     .map(({ name }) => name)

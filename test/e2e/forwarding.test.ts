@@ -12,6 +12,8 @@ import { type Host, Lab } from "../support/hosts.ts";
 const OLD_KERNEL = { NODE_OPTIONS: `--require ${fileURLToPath(new URL("../support/linux-6.16.cjs", import.meta.url))}` };
 const FAR = ["198.51.100.2", "2001:db8:1::2"] as const;
 const ON = "1";
+/** Otherwise the host goes on forwarding for the fast path (fast-path-host-side.test.ts). */
+const ENDS_WITH_DAEMON = ["--set", "datapath.outageS=0"];
 
 const labs: Lab[] = [];
 afterEach(async () => {
@@ -38,7 +40,7 @@ async function worldOf(): Promise<World> {
 
 /** Starts a daemon with a network of both families and a sandbox on it. */
 async function start({ lab, host }: World, options: DaemonOptions = {}): Promise<{ daemon: Daemon; sandbox: Host }> {
-  const args = ["--set", "datapath.auditIntervalS=0"]; // so that only events are tested
+  const args = ["--set", "datapath.auditIntervalS=0", ...(options.args ?? [])]; // so that only events are tested
   const daemon = await Daemon.start(lab, host, { ...options, args });
   await daemon.must("network", "create", "--subnet", "10.80.1.0/24", "--subnet", "fd00:80:1::/64", "web");
   await daemon.must("sandbox", "create", "--network", "web", "a");
@@ -60,7 +62,7 @@ it("serves sandboxes by uplinks of before and of later, and opens the host for n
   const world = await worldOf();
   const { lab, host, out } = world;
   await set(host, "net.ipv6.conf.eth0.accept_ra=1");
-  const { daemon, sandbox } = await start(world);
+  const { daemon, sandbox } = await start(world, { args: ENDS_WITH_DAEMON });
   await soonReaches(sandbox, FAR);
   expect(await reaches(out, FAR)).toEqual([false, false]);
   const late = await lab.host("late");
@@ -131,7 +133,7 @@ it("gives back what the one IPv6 switch of older kernels overwrites", async () =
   );
   await set(host, "net.ipv6.conf.eth0.accept_ra=1", "net.ipv6.conf.eth1.forwarding=1");
   const before = await get(host, ...names);
-  const { daemon, sandbox } = await start(world, { env: OLD_KERNEL });
+  const { daemon, sandbox } = await start(world, { env: OLD_KERNEL, args: ENDS_WITH_DAEMON });
   expect(await get(host, ...names)).toEqual(["2", "2", "2", "2", "2"]);
   await soonReaches(sandbox, FAR);
   expect(await reaches(out, FAR)).toEqual([false, false]);
