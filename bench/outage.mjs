@@ -37,8 +37,7 @@ const EVENTS = {
       await sh(scene, `kill -CONT ${PID}`);
     }, AFTER_MS),
   "systemctl restart": (scene) => scene.during(() => sh(scene, "systemctl restart weft"), AFTER_MS),
-  "apt install": (scene) =>
-    scene.during(() => sh(scene, "apt-get install --yes --reinstall /home/me/build/packages/weft_*.deb"), AFTER_MS),
+  "apt install": (scene) => scene.during(() => sh(scene, "apt-get install --yes --reinstall /home/me/build/packages/weft_*.deb"), AFTER_MS),
   async "--replace"(scene) {
     await untilNext(scene, `systemctl stop ${UNITS}; ${BY_HAND}`);
     const noticed = await scene.during(() => untilNext(scene, BY_HAND), AFTER_MS);

@@ -10,8 +10,8 @@ import { buildMoby } from "../oracle/engines.mjs";
 import { composePackages, dockerPackages } from "../oracle/packages.mjs";
 import { ROOT, report, step } from "../steps.mjs";
 import { cniTool, oldestCaddy, policyOracle } from "./go-programs.mjs";
-import { sourcesOf } from "./imports.mjs";
 import { importSupport } from "./import-support.mjs";
+import { sourcesOf } from "./imports.mjs";
 import { sshServer } from "./ssh-server.mjs";
 import { windowsPrograms } from "./windows.mjs";
 

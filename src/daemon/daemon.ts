@@ -16,6 +16,7 @@ import { requireAddon } from "../ports/port.ts";
 import { purge } from "../purge/purge.ts";
 import { checkRemoval, finishRemoval } from "../purge/removal.ts";
 import { type Addition, bringUp } from "./bring-up.ts";
+import { Handover, waitingDaemon } from "./handover.ts";
 import { dieOnBugs, firstSignal, surviveHints } from "./signals.ts";
 import { captureWarnings, stderrSink } from "./stderr.ts";
 import { inheritedSockets, type ServiceManager, serviceManager } from "./systemd.ts";
@@ -71,15 +72,18 @@ async function run(flags: DaemonFlags, manager: ServiceManager, addition?: Addit
   surviveHints(log);
   dieOnBugs(log);
   const teardown = new Teardown(log);
+  const handover = manager.handoverPath === null ? null : new Handover(manager.handoverPath, log, teardown);
   log.info({ version: VERSION, node: config.nodeName, stateDir: config.stateDir, pid: process.pid }, "weft daemon starts");
   try {
     if (process.env.WEFT_HELPER !== undefined) {
       const { connectRootless } = await import("./rootless.ts");
       teardown.push("watch over pasta", await connectRootless(process.env.WEFT_HELPER, log));
     }
-    const replace = flags.replace ?? false;
-    const startup = { config, replace, inherited, log, teardown, stopping: signal.seen };
+    const predecessor = waitingDaemon(manager.handoverPath);
+    const replace = (flags.replace ?? false) || predecessor !== null;
+    const startup = { config, replace, predecessor, inherited, log, teardown, stopping: signal.seen };
     const { api, datapath } = await bringUp(startup, addition);
+    handover?.offer(manager, signal.seen);
     manager.ready(() => datapath.stats());
     log.info({ api: api.address, underlay: config.underlayAddresses, vxlanPort: config.vxlanPort }, "ready");
   } catch (error) {

@@ -11,6 +11,8 @@ export interface Startup {
   readonly teardown: Teardown;
   /** Whether the daemon replaces a running one. */
   readonly replace: boolean;
+  /** The pid of a daemon that systemd has left running for this one to replace (handover.ts), or null. */
+  readonly predecessor: number | null;
   readonly inherited: InheritedSockets;
   /** Reports whether a signal has arrived. */
   readonly stopping: () => boolean;

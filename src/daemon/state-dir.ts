@@ -7,6 +7,7 @@ import { systemClock } from "../base/clock.ts";
 import { cannotWrite, forbidden, unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { makeFolders } from "../base/paths.ts";
+import { processOf } from "../netns/process.ts";
 import { native } from "../ports/native.ts";
 import { STOP_MS } from "./teardown.ts";
 
@@ -91,26 +92,41 @@ function isOwnerEnding(stateDir: string): boolean {
 
 /**
  * Like `lockStateDir`, but stops the daemon that has the lock, and waits until it has ended. `prepare` is called with that daemon's pid
- * while it is still running.
+ * while it is still running. `predecessor`: a daemon that systemd has left running, which ends even if it has another state directory.
  */
-export async function takeStateDir(stateDir: string, log: Logger, prepare: (pid: number) => Promise<unknown>): Promise<number> {
+export async function takeStateDir(
+  stateDir: string,
+  log: Logger,
+  predecessor: number | null,
+  prepare: (pid: number) => Promise<unknown>,
+): Promise<number> {
   let fd = tryLock(stateDir);
-  if (fd !== null) return sign(fd, stateDir, log);
+  if (fd !== null) {
+    if (predecessor !== null) await stopDaemon(predecessor, log, () => processOf(predecessor) === null);
+    return sign(fd, stateDir, log);
+  }
   const pid = ownerOf(stateDir);
-  if (hasInheritedSocket(pid)) {
+  if (pid !== predecessor && hasInheritedSocket(pid)) {
     throw forbidden(
       `the running daemon (pid ${pid}) is a systemd service, and systemd holds its socket: replace it with \`systemctl restart weft\``,
     );
   }
   await prepare(pid);
+  await stopDaemon(pid, log, () => {
+    fd = tryLock(stateDir);
+    return fd !== null;
+  });
+  return sign(fd!, stateDir, log);
+}
+
+async function stopDaemon(pid: number, log: Logger, hasEnded: () => boolean): Promise<void> {
+  if (hasEnded()) return;
   log.info({ pid }, "stopping the running daemon");
   process.kill(pid, "SIGTERM");
-  for (const deadline = systemClock.monotonicMs() + END_MS; fd === null; fd = tryLock(stateDir)) {
+  for (const deadline = systemClock.monotonicMs() + END_MS; !hasEnded(); await wait(CHECK_MS)) {
     if (systemClock.monotonicMs() > deadline)
       throw unavailable(`the running daemon (pid ${pid}) didn't end within ${END_MS / 1000} s: \`kill -9 ${pid}\``);
-    await wait(CHECK_MS);
   }
-  return sign(fd, stateDir, log);
 }
 
 /** Reports whether systemd opened the process's sockets (sd_listen_fds(3)). */

@@ -55,8 +55,12 @@ export function inheritedSockets(env: Environment, { socket, docker }: Pick<Conf
 }
 
 export interface ServiceManager {
+  /** The file by which a daemon that is being restarted and its successor find each other (handover.ts). Null: the unit names none. */
+  readonly handoverPath: string | null;
   /** `check` resolves as long as the datapath's thread answers. */
   ready(check: () => Promise<unknown>): void;
+  /** Makes another process the service's main one. systemd accepts no more messages from the daemon after that. */
+  resign(pid: number): void;
   stopping(): void;
   failed(error: Error): void;
 }
@@ -66,8 +70,10 @@ export interface ServiceManager {
  */
 export function serviceManager(env: Environment): ServiceManager {
   const { NOTIFY_SOCKET, WATCHDOG_USEC, WATCHDOG_PID } = take(env, "NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID");
+  const { WEFT_HANDOVER } = take(env, "WEFT_HANDOVER");
+  let hasResigned = false;
   const notify = (message: string): void => {
-    if (NOTIFY_SOCKET === undefined) return;
+    if (NOTIFY_SOCKET === undefined || hasResigned) return;
     try {
       native().notifyManager(NOTIFY_SOCKET, message);
     } catch (error) {
@@ -76,6 +82,7 @@ export function serviceManager(env: Environment): ServiceManager {
   };
   const isWatched = Number(WATCHDOG_USEC) > 0 && (WATCHDOG_PID === undefined || Number(WATCHDOG_PID) === process.pid);
   return {
+    handoverPath: WEFT_HANDOVER || null,
     ready(check) {
       notify("READY=1");
       // A dead worker is replaced, and then answers again.
@@ -86,6 +93,10 @@ export function serviceManager(env: Environment): ServiceManager {
         );
       // sd_watchdog_enabled(3) recommends half of the time.
       if (isWatched) setInterval(report, Number(WATCHDOG_USEC) / 2000).unref();
+    },
+    resign(pid) {
+      notify(`MAINPID=${pid}`);
+      hasResigned = true;
     },
     stopping: () => notify("STOPPING=1"),
     failed: ({ message }) => notify(`STATUS=${message.replaceAll(/\s*\n\s*/g, " ").slice(0, STATUS_MAX)}`),

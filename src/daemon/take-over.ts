@@ -37,7 +37,7 @@ interface Locked {
  * Locks the state directory, and prepares the data path. Sandboxes have no traffic from the moment when a replaced daemon releases the
  * lock, so everything possible is done before that.
  */
-export async function lock({ config, log, teardown, replace, inherited }: Startup): Promise<Locked> {
+export async function lock({ config, log, teardown, replace, predecessor, inherited }: Startup): Promise<Locked> {
   const { stateDir, underlayAddresses, vxlanPort } = config;
   const { fdbSlots, spinUs, workers, wholeFrames, kernel, secondPort, crypto, auditIntervalS } = config.datapath;
   makeStateDir(stateDir);
@@ -72,7 +72,7 @@ export async function lock({ config, log, teardown, replace, inherited }: Startu
   await Promise.all([datapath.prepare(options), lateModules()]);
   let ahead: StoreAhead | null = null;
   let isReplacing = false;
-  const fd = await takeStateDir(stateDir, log, async (pid) => {
+  const fd = await takeStateDir(stateDir, log, predecessor, async (pid) => {
     isReplacing = true;
     ahead = await readAhead(join(stateDir, STORE_FILE));
     for (const { key, value } of ahead?.survey.entries ?? []) parseEntryAhead(key, value);

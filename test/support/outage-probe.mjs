@@ -119,7 +119,9 @@ function startClient(line) {
 
 /** @param {number} port @param {(bytes: Buffer) => string | Buffer} answer */
 function serve(port, answer) {
-  const server = createServer({ noDelay: true }, (socket) => socket.on("error", () => {}).on("data", (bytes) => socket.write(answer(bytes))));
+  const server = createServer({ noDelay: true }, (socket) =>
+    socket.on("error", () => {}).on("data", (bytes) => socket.write(answer(bytes))),
+  );
   return new Promise((listens) => server.listen(port, () => listens(null)));
 }
 

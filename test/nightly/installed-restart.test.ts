@@ -1,0 +1,98 @@
+// Restarts, upgrades and stops under systemd, while containers have traffic of every kind (outage-scene.ts). `npm run bench -- --only
+// outage` times the same. Each test continues where the last one ended.
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { Lab } from "../support/hosts.ts";
+import { type Noticed, OutageScene } from "../support/outage-scene.ts";
+
+vi.setConfig({ testTimeout: 300_000, hookTimeout: 600_000 });
+
+const SOON = { timeout: 60_000, interval: 250 };
+const SETTINGS = "/etc/weft/weft.json";
+
+const lab = new Lab();
+let scene: OutageScene;
+
+beforeAll(async () => {
+  scene = await OutageScene.start(lab);
+});
+afterAll(() => lab.dispose());
+
+const sh = (script: string): Promise<string> => scene.a.system.must("sh", "-ec", script);
+const show = (property: string): Promise<string> => sh(`systemctl show --value --property=${property} weft.service`);
+/** The processes that are a daemon, or stand in for one. */
+const daemons = (): Promise<string> => sh("pgrep --exact 'weft|flock' || true");
+const door = (): Promise<string> => sh("pgrep --full '^/usr/lib/weft/bin/caddy run'");
+
+/** Returns a function that returns the daemon's log since this call. */
+async function logFromNow(machine = scene.a): Promise<() => Promise<string>> {
+  const journal = (...args: string[]): Promise<string> => machine.system.must("journalctl", "--identifier=weft", "--output=cat", ...args);
+  const cursor = /cursor: (\S+)/.exec(await journal("--lines=1", "--show-cursor"))![1];
+  return () => journal(`--after-cursor=${cursor}`);
+}
+
+/** Clients may have to wait or to try again, but get no error, and nothing passes an allowlist. */
+const mistakes = (all: readonly Noticed[]): string[] =>
+  all.flatMap(({ traffic, label, outcomes }) =>
+    Object.keys(outcomes)
+      .filter((outcome) => (traffic === "forbidden" ? outcome === "ok" : outcome !== "ok" && outcome !== "timeout"))
+      .map((outcome) => `${label}: ${outcome}`),
+  );
+
+it.each([
+  ["a restart", "systemctl restart weft"],
+  ["an upgrade", "apt-get install --yes --reinstall /home/me/build/packages/weft_*.deb"],
+])("forwards with the old daemon until the new one takes over in %s", async (_, command) => {
+  const [old, caddy, log, logOfB] = [await show("MainPID"), await door(), await logFromNow(), await logFromNow(scene.b)];
+  expect(mistakes(await scene.during(() => sh(command)))).toEqual([]);
+  expect(await log()).toMatch(
+    new RegExp(`forwarding until the next daemon.*daemon starts.*running daemon pid=${old}.*stopped.*ready`, "s"),
+  );
+  expect(await daemons()).toBe(await show("MainPID"));
+  expect([await show("Result"), await show("NRestarts"), await door()]).toEqual(["success", "0", caddy]);
+  expect((await log()) + (await logOfB())).not.toMatch(/ERROR|unhealthy|host is down/);
+});
+
+it("refuses to be replaced by hand after a handover", async () => {
+  expect((await scene.a.system.run("weft", "daemon", "--replace")).output).toContain("`systemctl restart weft`");
+});
+
+it("has no daemon left when a stop returns", async () => {
+  const log = await logFromNow();
+  await sh("systemctl stop weft.service weft.socket weft-docker.socket");
+  expect([await daemons(), await show("ActiveState")]).toEqual(["", "inactive"]);
+  expect(await log()).not.toContain("forwarding until");
+  await sh("systemctl start weft");
+});
+
+it("stops the old daemon if the new one can't start", async () => {
+  const log = await logFromNow();
+  await sh(`cp ${SETTINGS} /root/weft.json; echo '{ "vxlanPort": "none" }' >${SETTINGS}`);
+  expect((await scene.a.system.run("systemctl", "restart", "weft")).code).toBe(1);
+  expect([await daemons(), await show("ActiveState")]).toEqual(["", "failed"]);
+  await expect.poll(log, SOON).toMatch(/forwarding until the next daemon.*vxlanPort.*stopped/s);
+  await sh(`cp /root/weft.json ${SETTINGS}; systemctl restart weft`);
+});
+
+it("starts again by itself if a restart is cancelled after the daemon was asked to stay", async () => {
+  const [old, log] = [await show("MainPID"), await logFromNow()];
+  await sh(`kill -s URG ${old}`);
+  await expect.poll(log, SOON).toMatch(/forwarding until the next daemon.*stopped.*ready/s);
+  expect(await daemons()).toBe(await show("MainPID"));
+  expect(await show("MainPID")).not.toBe(old);
+});
+
+it("restarts a daemon that is hung", async () => {
+  const old = await show("MainPID");
+  await sh(`kill -s STOP ${old}; systemctl restart weft`);
+  expect(await daemons()).toBe(await show("MainPID"));
+  expect(await show("MainPID")).not.toBe(old);
+});
+
+it("hands over again after a crash", async () => {
+  const log = await logFromNow();
+  await sh(`kill -s KILL ${await show("MainPID")}`);
+  await expect.poll(log, SOON).toContain("ready");
+  await expect.poll(() => sh("systemctl show --value --property=ActiveState weft-handover.service"), SOON).toBe("active");
+  expect(mistakes(await scene.during(() => sh("systemctl restart weft")))).toEqual([]);
+  expect(await log()).toContain("forwarding until the next daemon");
+});
