@@ -11,7 +11,7 @@ fn main() {
 /// headers define the same structures and numbers for them. So either's headers will do, also when compiling for the other.
 fn compile_kernel_programs() {
     const SOURCE: &str = "bpf/forward.c";
-    println!("cargo::rerun-if-changed={SOURCE}");
+    println!("cargo::rerun-if-changed=bpf");
     let object = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR")).join("forward.o");
     // Newer versions of clang have other defaults for -mcpu. -fno-ident leaves out clang's version.
     let status = Command::new("clang")

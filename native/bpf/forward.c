@@ -1,4 +1,4 @@
-// Forwards known flows in the kernel: programs for tc that the addon loads (src/fast_path). A veth connects a sandbox with the namespace of
+// The fast path: programs for tc that the addon loads (src/fast_path). A veth connects a sandbox with the namespace of
 // all veths, where each has a TAP that the engine reads:
 //
 //   eth0 of a sandbox ───── veth (index i) ── `cable` ┬─ known flow ──> eth0 of another sandbox, or the veth of a gateway
@@ -38,61 +38,10 @@
 // another host unless the control plane has marked its networks as plain.
 //
 // A flow is judged again if its network's generation has changed, and each minute (services: every four seconds, other hosts: each second).
-// That keeps alive what the engine has learned. It ends flows one or two minutes after their daemon has died, or sooner.
-#include <linux/bpf.h>
-#include <linux/if_ether.h>
-#include <linux/if_packet.h>
-#include <linux/in.h>
-#include <linux/ip.h>
-#include <linux/ipv6.h>
-#include <linux/pkt_cls.h>
-#include <linux/tcp.h>
-#include <linux/udp.h>
+// That keeps alive what the engine has learned. outage.h says what happens while the engine doesn't run.
+#include "outage.h"
+#include "shared.h"
 
-#define offsetof(type, member) __builtin_offsetof(type, member)
-#define SECTION(name) __attribute__((section(name), used))
-#define INLINE static inline __attribute__((always_inline))
-#if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
-#define NETWORK16(x) __builtin_bswap16(x)
-#define NETWORK32(x) __builtin_bswap32(x)
-#else
-#define NETWORK16(x) (x)
-#define NETWORK32(x) (x)
-#endif
-
-// Helpers of the kernel, by their numbers in linux/bpf.h.
-static void *(*const lookup)(const void *map, const void *key) = (void *)BPF_FUNC_map_lookup_elem;
-static __u64 (*const now_ns)(void) = (void *)BPF_FUNC_ktime_get_ns;
-static long (*const pull)(struct __sk_buff *skb, __u32 length) = (void *)BPF_FUNC_skb_pull_data;
-static long (*const send_out)(__u32 interface, __u64 flags) = (void *)BPF_FUNC_redirect;
-static long (*const send_in)(__u32 veth, __u64 flags) = (void *)BPF_FUNC_redirect_peer;
-static long (*const send_routed)(__u32 interface, void *next, int bytes, __u64 flags) = (void *)BPF_FUNC_redirect_neigh;
-static long (*const make_room)(struct __sk_buff *skb, __s32 bytes, __u32 mode, __u64 flags) = (void *)BPF_FUNC_skb_adjust_room;
-static long (*const change_protocol)(struct __sk_buff *skb, __u16 protocol, __u64 flags) = (void *)BPF_FUNC_skb_change_proto;
-static long (*const change_type)(struct __sk_buff *skb, __u32 type) = (void *)BPF_FUNC_skb_change_type;
-static long (*const write)(struct __sk_buff *skb, __u32 at, const void *from, __u32 bytes, __u64 flags) = (void *)BPF_FUNC_skb_store_bytes;
-static __s64 (*const difference)(const void *from, __u32 from_bytes, const void *to, __u32 to_bytes,
-                                 __u32 seed) = (void *)BPF_FUNC_csum_diff;
-static long (*const replace_l3)(struct __sk_buff *skb, __u32 at, __u64 from, __u64 to, __u64 flags) = (void *)BPF_FUNC_l3_csum_replace;
-static long (*const replace_l4)(struct __sk_buff *skb, __u32 at, __u64 from, __u64 to, __u64 flags) = (void *)BPF_FUNC_l4_csum_replace;
-static long (*const copy)(const struct __sk_buff *skb, __u32 at, void *to, __u32 bytes) = (void *)BPF_FUNC_skb_load_bytes;
-
-// The addon creates the maps from these definitions (src/fast_path/object.rs), and src/fast_path/tables.rs has the same structures.
-struct map {
-  __u32 type, key_bytes, value_bytes, entries, flags;
-};
-
-// Interfaces that belong together have indexes with these differences, so no table has to connect them.
-#define TAPS 0x40000000
-#define GATEWAYS 0x20000000
-/** The trunk's end in the namespace of all veths, and in that of the host. */
-#define TRUNK 0x3fffffff
-#define TRUNK_ON_HOST 0x3ffffffe
-/** Flows from other hosts have their VNI with this bit in place of a veth. */
-#define FROM_VNI 0x80000000
-/** What the engine does with packets to a service and with the answers: another destination, or another source. */
-#define TO_MEMBER 1
-#define FROM_MEMBER 2
 /** The engine may have lost the last packet. */
 #define ASK_AGAIN_NS 200000000
 /**
@@ -103,128 +52,6 @@ struct map {
 #define BURST_NS 10000000
 #define BUSY_NS 10000000000
 
-struct key {
-  __u32 veth;
-  __u32 ports;  // source and destination, as in the packet. A ping has its identifier twice
-  __u32 source[4], destination[4];  // an IPv4 address is the first word, and the others are 0
-  __u32 protocol;  // ICMP has its type and code in the next two bytes
-  __u32 is_ipv6;  // otherwise a.b.c.d would equal aabb:ccdd::
-} __attribute__((aligned(8)));
-
-/** What the engine has done with a packet of a flow. */
-struct verdict {
-  __u32 veth;  // of the receiver
-  __u32 generation;
-  __u32 macs[3];  // destination and source, as in the frame
-  __u16 network, mtu;  // the engine's number of the bridge domain; the longest IP packet, or 0
-  __u16 from, to;  // the engine's numbers of both ports
-  __u16 source_port, udp_port;  // of datagrams to another host, as in the packet; udp_port also of datagrams from there
-  __u32 remote, local;  // the other host's address, and this host's. 0: both sandboxes are here
-  __u32 vni, uplink;  // for flows to and from another host
-  __u32 address[4];  // for services: what replaces the destination or the source
-  __u32 new_macs[3];
-  __u16 change;  // TO_MEMBER, FROM_MEMBER, or 0
-  __u16 vip_network;  // differs from `network` for the routing mesh
-  __u32 vip_generation;
-  __u32 member;  // the engine's number of the member
-  __u32 ttl;  // of datagrams to another host
-  __u32 cookie;  // of the receiving host, if its second port can be used; otherwise 0
-} __attribute__((aligned(8)));
-
-struct flow {
-  struct verdict verdict;
-  __u64 checksum;  // of the key and the verdict
-  __u64 renew_ns, until_ns;  // when the engine should judge the flow again, and when it has to
-  __u64 asked_ns;  // when the engine last got a packet for that
-  __u64 packets, bytes;  // payload only
-  __u64 burst_ns, burst_packets;  // datagrams since then
-  __u64 burst_answers;  // the receiver's packets until then
-  __u64 busy_ns;  // until then, the engine forwards the flow's datagrams
-};
-
-struct network {
-  __u32 generation;
-  __u32 is_plain;
-};
-
-struct count {
-  __u64 rx_packets, rx_bytes, tx_packets, tx_bytes;
-};
-
-SECTION("maps") struct map flows = {BPF_MAP_TYPE_LRU_HASH, sizeof(struct key), sizeof(struct flow), 65536, 0};
-SECTION("maps") struct map networks = {BPF_MAP_TYPE_ARRAY, 4, sizeof(struct network), 4096, BPF_F_MMAPABLE};
-SECTION("maps") struct map counts = {BPF_MAP_TYPE_PERCPU_ARRAY, 4, sizeof(struct count), 4096, 0};
-/** What services' members received and sent. */
-SECTION("maps") struct map members = {BPF_MAP_TYPE_ARRAY, 4, sizeof(struct count), 8192, 0};
-/** One number, which isn't 0 if `deliver` has to transmit frames. */
-SECTION("maps") struct map transmits = {BPF_MAP_TYPE_ARRAY, 4, 4, 1, 0};
-
-/** The ports of underlays count what their sockets send and receive. */
-#define VXLAN_LENGTH 8
-#define IPV4_TRANSPORT (ETH_HLEN + sizeof(struct iphdr))
-#define IPV6_TRANSPORT (ETH_HLEN + sizeof(struct ipv6hdr))
-#define IPV4_HEADERS (IPV4_TRANSPORT + sizeof(struct tcphdr))
-#define IPV6_HEADERS (IPV6_TRANSPORT + sizeof(struct tcphdr))
-
-/** The header of echo requests and replies, in both versions of ICMP. */
-struct icmp {
-  __u8 type, code;
-  __u16 checksum, identifier, sequence;
-};
-
-/**
- * Reads the flow of the frame that begins at byte `at` of the packet. Returns the length of its headers without Ethernet's, or 0 if the
- * engine has to see the frame.
- */
-INLINE __u32 read_flow(struct __sk_buff *skb, __u32 at, struct key *key) {
-  // The kernel copies the beginning of the packet if it has to make more of it readable.
-  __u32 wanted = at + (at == 0 && skb->protocol == NETWORK16(ETH_P_IP) ? IPV4_HEADERS : IPV6_HEADERS);
-  if (wanted > skb->len) wanted = skb->len;
-  if (skb->data_end - skb->data < wanted) pull(skb, wanted);
-  void *data = (void *)(long)skb->data + at, *end = (void *)(long)skb->data_end;
-  struct ethhdr *eth = data;
-  if (data + ETH_HLEN + sizeof(struct iphdr) > end || skb->vlan_present) return 0;
-  __u32 headers, length;
-  if (eth->h_proto == NETWORK16(ETH_P_IP)) {
-    struct iphdr *ip = data + ETH_HLEN;
-    if (ip->version != 4 || ip->ihl != 5 || (ip->frag_off & NETWORK16(0x3fff))) return 0;
-    length = NETWORK16(ip->tot_len);
-    key->source[0] = ip->saddr;
-    key->destination[0] = ip->daddr;
-    key->protocol = ip->protocol;
-    headers = sizeof(struct iphdr);
-  } else if (eth->h_proto == NETWORK16(ETH_P_IPV6)) {
-    struct ipv6hdr *ip = data + ETH_HLEN;
-    if ((void *)(ip + 1) > end || ip->version != 6) return 0;
-    length = NETWORK16(ip->payload_len) + sizeof(struct ipv6hdr);
-    __builtin_memcpy(key->source, &ip->saddr, 16);
-    __builtin_memcpy(key->destination, &ip->daddr, 16);
-    key->protocol = ip->nexthdr;
-    key->is_ipv6 = 1;
-    headers = sizeof(struct ipv6hdr);
-  } else {
-    return 0;
-  }
-  if (length < headers || length > skb->len - at - ETH_HLEN) return 0;
-  void *transport = data + ETH_HLEN + headers;
-  if (transport + 8 > end) return 0;
-  key->ports = *(__u32 *)transport;
-  __u32 left = length - headers;
-  if (key->protocol == IPPROTO_UDP) {
-    __u32 datagram = NETWORK16(((struct udphdr *)transport)->len);
-    return datagram < sizeof(struct udphdr) || datagram > left ? 0 : headers + sizeof(struct udphdr);
-  }
-  if (key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6) {
-    const struct icmp *icmp = transport;
-    key->protocol |= icmp->type << 8 | icmp->code << 16;
-    key->ports = (__u32)icmp->identifier << 16 | icmp->identifier;
-    return left < sizeof(*icmp) ? 0 : headers + sizeof(*icmp);
-  }
-  struct tcphdr *tcp = transport;
-  if (key->protocol != IPPROTO_TCP || (void *)(tcp + 1) > end || tcp->syn || tcp->fin || tcp->rst) return 0;
-  return tcp->doff < 5 || tcp->doff * 4 > left ? 0 : headers + tcp->doff * 4;
-}
-
 /** Continues a checksum over words of 8 bytes. src/fast_path/tables.rs computes the same. */
 INLINE __u64 add_words(__u64 sum, const void *from, __u32 bytes) {
   const __u64 __attribute__((may_alias)) *words = from;
@@ -234,11 +61,6 @@ INLINE __u64 add_words(__u64 sum, const void *from, __u32 bytes) {
     sum ^= sum >> 32;
   }
   return sum;
-}
-
-INLINE int is_plain(__u32 number) {
-  const struct network *network = lookup(&networks, &number);
-  return network && network->is_plain;
 }
 
 INLINE int has_generation(__u32 number, __u32 generation) {
@@ -260,10 +82,21 @@ INLINE struct flow *find(const struct key *key, struct verdict *verdict) {
   return !verdict->remote || (is_plain(verdict->network) && is_plain(verdict->vip_network)) ? flow : 0;
 }
 
-/** Reports whether the engine would still decide as it did. Now and then, it gets a packet to confirm that, while the others pass. */
-INLINE int is_current(struct flow *flow, const struct verdict *verdict) {
-  if (!has_generation(verdict->network, verdict->generation) || !has_generation(verdict->vip_network, verdict->vip_generation)) return 0;
-  __u64 now = now_ns();
+INLINE int has_generations(const struct verdict *verdict) {
+  return has_generation(verdict->network, verdict->generation) && has_generation(verdict->vip_network, verdict->vip_generation);
+}
+
+/**
+ * Reports whether the engine would still decide as it did. Now and then, it gets a packet to confirm that, while the others pass. `flags`:
+ * of TCP.
+ */
+INLINE int is_current(struct flow *flow, const struct verdict *verdict, __u32 flags) {
+  if ((flags & SYN) || !has_generations(verdict)) return 0;
+  __u64 now = now_ns(), seen_ns = 0;
+  enum engine engine = engine_at(now, &seen_ns);
+  if (engine == GIVEN_UP || ((flags & (FIN | RST)) && engine != AWAY)) return 0;
+  // Leases stand still with the engine.
+  if (engine != PRESENT) return seen_ns <= flow->until_ns;
   if (now > flow->until_ns) return 0;
   if (now < flow->renew_ns || now < flow->asked_ns + ASK_AGAIN_NS) return 1;
   flow->asked_ns = now;
@@ -304,18 +137,19 @@ INLINE int has_macs(const __u32 *frame, const struct verdict *verdict) {
   return frame[0] == verdict->macs[0] && frame[1] == verdict->macs[1] && frame[2] == verdict->macs[2];
 }
 
-/** Reports whether the kernel may forward the frame as the engine forwarded others of its flow. */
-INLINE int is_known(struct __sk_buff *skb, struct flow *flow, const struct verdict *verdict, __u32 headers) {
-  void *data = (void *)(long)skb->data, *end = (void *)(long)skb->data_end;
-  if (data + ETH_HLEN > end || !has_macs(data, verdict)) return 0;
-  __u32 length = skb->gso_size ? headers + skb->gso_size : skb->len - ETH_HLEN;
-  return (verdict->mtu == 0 || length <= verdict->mtu) && is_current(flow, verdict);
+INLINE int fits(const struct __sk_buff *skb, const struct verdict *verdict, __u32 headers) {
+  return verdict->mtu == 0 || (skb->gso_size ? headers + skb->gso_size : skb->len - ETH_HLEN) <= verdict->mtu;
 }
 
-/** `bytes`: of the sandbox's frame. `payload`: behind all of its headers. */
-INLINE void count(struct flow *flow, const struct verdict *verdict, __u32 bytes, __u32 payload) {
-  __sync_fetch_and_add(&flow->packets, 1);
-  __sync_fetch_and_add(&flow->bytes, payload);
+/** Reports whether the kernel may forward the frame as the engine forwarded others of its flow. */
+INLINE int is_known(struct __sk_buff *skb, struct flow *flow, const struct verdict *verdict, __u32 headers, __u32 flags) {
+  void *data = (void *)(long)skb->data, *end = (void *)(long)skb->data_end;
+  if (data + ETH_HLEN > end || !has_macs(data, verdict)) return 0;
+  return fits(skb, verdict, headers) && is_current(flow, verdict, flags);
+}
+
+/** `bytes`: of the sandbox's frame. */
+INLINE void count_ports(const struct verdict *verdict, __u32 bytes) {
   __u32 from = verdict->from, to = verdict->to;
   struct count *sender = lookup(&counts, &from), *receiver = lookup(&counts, &to);
   if (sender) {
@@ -326,6 +160,13 @@ INLINE void count(struct flow *flow, const struct verdict *verdict, __u32 bytes,
     receiver->tx_packets++;
     receiver->tx_bytes += bytes + (verdict->remote && !verdict->veth ? VXLAN_LENGTH : 0);
   }
+}
+
+/** `payload`: the bytes behind all of the frame's headers. */
+INLINE void count(struct flow *flow, const struct verdict *verdict, __u32 bytes, __u32 payload) {
+  __sync_fetch_and_add(&flow->packets, 1);
+  __sync_fetch_and_add(&flow->bytes, payload);
+  count_ports(verdict, bytes);
   if (!verdict->change) return;
   __u32 number = verdict->member;
   struct count *member = lookup(&members, &number);
@@ -335,14 +176,29 @@ INLINE void count(struct flow *flow, const struct verdict *verdict, __u32 bytes,
   __sync_fetch_and_add(is_answer ? &member->tx_bytes : &member->rx_bytes, bytes);
 }
 
-/** Reports whether the kernel knows the frame's flow. `key` has the veth by which the frame came, and gets the rest. */
-INLINE int find_known(struct __sk_buff *skb, struct key *key, struct verdict *verdict) {
-  __u32 headers = read_flow(skb, 0, key);
-  struct flow *flow = headers ? find(key, verdict) : 0;
-  if (!flow || !is_known(skb, flow, verdict, headers)) return 0;
-  if (key->protocol == IPPROTO_UDP && !skb->gso_size && is_busy(key, flow, verdict)) return 0;
-  count(flow, verdict, skb->len, skb->len - ETH_HLEN - headers);
+/** Reports whether the kernel may forward a frame from this host. `key` has the veth by which the frame came, and gets the rest. */
+INLINE int decide(struct __sk_buff *skb, struct key *key, struct verdict *verdict) {
+  __u32 flags = 0, headers = read_flow(skb, 0, key, &flags);
+  if (!headers) return 0;
+  struct flow *flow = find(key, verdict);
+  if (flow && is_known(skb, flow, verdict, headers, flags) &&
+      !(key->protocol == IPPROTO_UDP && !skb->gso_size && is_busy(key, flow, verdict) && !may_overtake(key))) {
+    count(flow, verdict, skb->len, skb->len - ETH_HLEN - headers);
+    return 1;
+  }
+  if (!may_overtake(key) || !bridge(skb, 0, key, flags, verdict) || !fits(skb, verdict, headers)) return 0;
+  note_bridged(key, verdict);
+  count_ports(verdict, skb->len);
   return 1;
+}
+
+/**
+ * Finds the verdict again for a frame that a program in the host's namespace has accepted, and sent here. `is_known`: `verdict` is that of
+ * the table of flows. Its generation may have changed since, but the frame was sent before. Or the entry was out of date by then, and the
+ * frame is bridged.
+ */
+INLINE int decide_again(struct __sk_buff *skb, __u32 at, const struct key *key, __u32 flags, int is_known, struct verdict *verdict) {
+  return (is_known && has_generations(verdict)) || bridge(skb, at, key, flags, verdict) || is_known;
 }
 
 /**
@@ -456,7 +312,7 @@ INLINE int send_local(struct __sk_buff *skb, const struct key *key, const struct
 SECTION("tc/cable") int cable(struct __sk_buff *skb) {
   struct key key = {.veth = skb->ifindex};
   struct verdict verdict;
-  if (!find_known(skb, &key, &verdict)) return send_out(skb->ifindex + TAPS, 0);
+  if (!decide(skb, &key, &verdict)) return send_out(skb->ifindex + (answer_neighbor(skb, key.veth) ? 0 : TAPS), 0);
   if (!verdict.remote) return send_local(skb, &key, &verdict);
   int failure = encapsulate(skb, &key, &verdict);
   if (failure) return failure == REFUSED ? send_out(skb->ifindex + TAPS, 0) : TC_ACT_SHOT;
@@ -472,7 +328,7 @@ SECTION("tc/engine") int engine(struct __sk_buff *skb) {
 SECTION("tc/gateway") int gateway(struct __sk_buff *skb) {
   struct key key = {.veth = skb->ifindex + GATEWAYS};
   struct verdict verdict;
-  if (!find_known(skb, &key, &verdict)) return TC_ACT_UNSPEC;
+  if (!decide(skb, &key, &verdict)) return answer_neighbor(skb, key.veth) ? send_out(skb->ifindex, BPF_F_INGRESS) : TC_ACT_UNSPEC;
   if (!verdict.remote) return send_out(skb->ifindex + TAPS, 0);
   int failure = encapsulate(skb, &key, &verdict);
   if (failure) return failure == REFUSED ? TC_ACT_UNSPEC : TC_ACT_SHOT;
@@ -482,11 +338,14 @@ SECTION("tc/gateway") int gateway(struct __sk_buff *skb) {
   return send_routed(verdict.uplink, 0, 0, 0);
 }
 
-/** For those of them that are known and stay on this host: the generation may have changed since, but the frame was sent before. */
+/** For those of them that the kernel forwards, and that stay on this host. */
 SECTION("tc/onward") int onward(struct __sk_buff *skb) {
   struct key key = {.veth = skb->ifindex};
   struct verdict verdict;
-  return read_flow(skb, 0, &key) && find(&key, &verdict) && !verdict.remote ? send_local(skb, &key, &verdict) : TC_ACT_SHOT;
+  __u32 flags = 0, macs[3];
+  if (!read_flow(skb, 0, &key, &flags) || copy(skb, 0, macs, sizeof(macs))) return TC_ACT_SHOT;
+  int is_known = find(&key, &verdict) && has_macs(macs, &verdict);
+  return decide_again(skb, 0, &key, flags, is_known, &verdict) && !verdict.remote ? send_local(skb, &key, &verdict) : TC_ACT_SHOT;
 }
 
 /** For known frames that a sandbox sends to the host. */
@@ -511,12 +370,12 @@ SECTION("tc/outward") int outward(struct __sk_buff *skb) {
 }
 
 /**
- * Returns the flow of a VXLAN datagram from another host. The kernel may have joined several datagrams, for the engine's socket. They stay
- * together, and the engine gets them.
+ * Reads the flow of a VXLAN datagram from another host, like `read_flow`. The kernel may have joined several datagrams, for the engine's
+ * socket. They stay together, and the engine gets them.
  */
-INLINE struct flow *find_remote(struct __sk_buff *skb, struct key *key, struct verdict *verdict, __u32 *headers) {
-  *headers = read_flow(skb, sizeof(struct outer), key);
-  if (!*headers) return 0;
+INLINE __u32 read_remote(struct __sk_buff *skb, struct key *key, __u32 *flags) {
+  __u32 headers = read_flow(skb, sizeof(struct outer), key, flags);
+  if (!headers) return 0;
   void *data = (void *)(long)skb->data, *end = (void *)(long)skb->data_end;
   struct outer *outer = data;
   struct iphdr *ip = (void *)(outer + 1) + ETH_HLEN;
@@ -527,13 +386,18 @@ INLINE struct flow *find_remote(struct __sk_buff *skb, struct key *key, struct v
   struct ethhdr *eth = (void *)(outer + 1);
   __u32 length = eth->h_proto == NETWORK16(ETH_P_IP) ? NETWORK16(ip->tot_len)
                                                      : NETWORK16(((struct ipv6hdr *)ip)->payload_len) + sizeof(struct ipv6hdr);
-  if (length + ETH_HLEN + sizeof(struct outer) != skb->len) return 0;
   key->veth = FROM_VNI | NETWORK32(outer->vxlan[1]) >> 8;
-  struct flow *flow = find(key, verdict);
-  if (!flow || !has_macs((void *)eth, verdict)) return 0;
+  return length + ETH_HLEN + sizeof(struct outer) == skb->len ? headers : 0;
+}
+
+/** Reports whether the datagram has the MACs, addresses and UDP port for which the verdict was made. */
+INLINE int has_headers(const struct __sk_buff *skb, const struct verdict *verdict) {
+  void *data = (void *)(long)skb->data, *end = (void *)(long)skb->data_end;
+  const struct outer *outer = data;
+  if ((void *)(outer + 1) + ETH_HLEN > end || !has_macs((const void *)(outer + 1), verdict)) return 0;
   if (verdict->remote != outer->ip.saddr || verdict->local != outer->ip.daddr) return 0;
-  if (outer->vxlan[0] == HAS_VNI) return outer->udp.dest == verdict->udp_port ? flow : 0;
-  return outer->vxlan[0] == (HAS_VNI | NETWORK32(verdict->cookie)) && outer->udp.dest == second_port(verdict) ? flow : 0;
+  if (outer->vxlan[0] == HAS_VNI) return outer->udp.dest == verdict->udp_port;
+  return outer->vxlan[0] == (HAS_VNI | NETWORK32(verdict->cookie)) && outer->udp.dest == second_port(verdict);
 }
 
 /** Reports whether a packet may be VXLAN. Costs the host's other packets as little as possible. */
@@ -557,17 +421,35 @@ INLINE long decapsulate(struct __sk_buff *skb) {
   return make_room(skb, -bytes, BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO) || write(skb, 0, &eth, ETH_HLEN, BPF_F_INVALIDATE_HASH);
 }
 
+/** Reports whether the kernel may forward a datagram from another host. */
+INLINE int decide_remote(struct __sk_buff *skb, struct key *key, struct verdict *verdict) {
+  __u32 flags = 0, headers = read_remote(skb, key, &flags), bytes = skb->len - sizeof(struct outer);
+  if (!headers) return 0;
+  struct flow *flow = find(key, verdict);
+  // On other interfaces, the host's firewall and rp_filter may refuse the other host's address.
+  if (flow && has_headers(skb, verdict) && verdict->uplink == skb->ifindex && is_current(flow, verdict, flags)) {
+    if (has_successor(skb, verdict)) return 0;
+    count(flow, verdict, bytes, bytes - ETH_HLEN - headers);
+    return 1;
+  }
+  if (!bridge(skb, sizeof(struct outer), key, flags, verdict) || !has_headers(skb, verdict) || verdict->uplink != skb->ifindex) return 0;
+  if (!may_overtake(key)) {
+    // The engine records no flow for the end of a connection.
+    if (!(flags & (FIN | RST))) doubt_peer(verdict->remote);
+    return 0;
+  }
+  if (has_successor(skb, verdict)) return 0;
+  note_bridged(key, verdict);
+  count_ports(verdict, bytes);
+  return 1;
+}
+
 /** For frames that an uplink receives. */
 SECTION("tc/uplink") int uplink(struct __sk_buff *skb) {
   if (!may_be_vxlan(skb) || skb->pkt_type != PACKET_HOST) return TC_ACT_UNSPEC;
   struct key key = {};
   struct verdict verdict;
-  __u32 headers;
-  struct flow *flow = find_remote(skb, &key, &verdict, &headers);
-  // On other interfaces, the host's firewall and rp_filter may refuse the other host's address.
-  if (!flow || verdict.uplink != skb->ifindex || !is_current(flow, &verdict)) return TC_ACT_UNSPEC;
-  __u32 bytes = skb->len - sizeof(struct outer);
-  count(flow, &verdict, bytes, bytes - ETH_HLEN - headers);
+  if (!decide_remote(skb, &key, &verdict)) return TC_ACT_UNSPEC;
   if (verdict.veth < GATEWAYS) return send_in(TRUNK_ON_HOST, 0);
   if (decapsulate(skb) || (verdict.change && translate(skb, 0, &key, &verdict))) return TC_ACT_SHOT;
   // The host's firewall must see the frame as if the engine had sent it.
@@ -579,6 +461,9 @@ SECTION("tc/uplink") int uplink(struct __sk_buff *skb) {
 SECTION("tc/inward") int inward(struct __sk_buff *skb) {
   struct key key = {};
   struct verdict verdict;
-  __u32 headers;
-  return find_remote(skb, &key, &verdict, &headers) && !decapsulate(skb) ? send_local(skb, &key, &verdict) : TC_ACT_SHOT;
+  __u32 flags = 0;
+  if (!read_remote(skb, &key, &flags)) return TC_ACT_SHOT;
+  int is_known = find(&key, &verdict) && has_headers(skb, &verdict);
+  if (!decide_again(skb, sizeof(struct outer), &key, flags, is_known, &verdict) || decapsulate(skb)) return TC_ACT_SHOT;
+  return send_local(skb, &key, &verdict);
 }

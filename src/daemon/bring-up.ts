@@ -62,9 +62,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   teardown.push("datapath", () => datapath.stop({ keepInterfaces: true }));
   const names = openNames(startup);
   if (docker !== null) names.askEngine(docker.names);
-  // A start that fails before the sandboxes are known leaves the host as it has found it.
-  let hasSandboxes = (): boolean => true;
-  const nat = await openNat(startup, () => config.datapath.outageS > 0 && datapath.info().fastPath.by === "kernel" && hasSandboxes());
+  const nat = await openNat(startup, () => datapath.outlastsDaemon);
   const mayFail = (): boolean => config.faults.allowed ?? (cluster.self === null && kubernetes === null);
   const faults = new Faults(datapath, mayFail, logTo(log));
   let doors: Doors | undefined;
@@ -83,9 +81,8 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   const view = kubernetes?.view ?? cluster;
   const rights = containerRights(config, kubernetes?.node);
   const controller = await startController(startup, { host, store, datapath, faults, names, nat, keys, cluster: view, underlay, rights });
-  hasSandboxes = () => controller.sandboxIds.size > 0;
   faults.follow(sandboxesOf(controller, cluster, () => config.nodeName));
-  await startUpkeep(startup, controller, nat, host);
+  await startUpkeep(startup, controller, nat, host, datapath);
   teardown.push("sleeping services", startSleep(config.stateDir, log, store, controller, datapath));
   teardown.push("leases, discovery and bandwidths", startLan(log, store, host, controller));
   teardown.push("further MACs and addresses", startFurther(log, store, controller));

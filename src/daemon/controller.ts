@@ -90,6 +90,7 @@ export async function startController({ config, log, teardown }: Startup, subsys
   datapath.onInterfaceRecreated((port) => void controller.interfaceRecreated(port));
   teardown.push("health checks", () => controller.endChecks());
   await controller.restore(noteBoot(stateDir));
+  await datapath.takeOver();
   const warn = (error: Error): void => log.warn({ err: error }, "cannot update the names in --egress and --ingress allowlists");
   // Separate from the others, because DNS servers may not answer.
   const checks = repeat(() => controller.limits.checkNames(), CLOSING_INTERVAL_MS, warn);
@@ -119,9 +120,11 @@ export async function startUpkeep(
   controller: CnmController,
   nat: KernelNat,
   host: HostWatch,
+  datapath: WeftDatapath,
 ): Promise<void> {
   const { auditIntervalS } = config.datapath;
-  teardown.push("audit of the host's rules", auditRules(nat, { native: native(), intervalS: auditIntervalS, log: logTo(log) }));
+  const onOthers = (): void => datapath.firewallChanged();
+  teardown.push("audit of the host's rules", auditRules(nat, { native: native(), intervalS: auditIntervalS, log: logTo(log), onOthers }));
   const uplinks = host.follow(["links"], "the host's interfaces", () => nat.linksChanged());
   teardown.push("forwarding of the host's interfaces", () => uplinks.end());
   await controller.ensurePredefined();

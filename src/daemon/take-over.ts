@@ -39,7 +39,7 @@ interface Locked {
  */
 export async function lock({ config, log, teardown, replace, predecessor, inherited }: Startup): Promise<Locked> {
   const { stateDir, underlayAddresses, vxlanPort } = config;
-  const { fdbSlots, spinUs, workers, wholeFrames, kernel, secondPort, crypto, auditIntervalS } = config.datapath;
+  const { fdbSlots, spinUs, workers, wholeFrames, kernel, secondPort, outageS, crypto, auditIntervalS } = config.datapath;
   makeStateDir(stateDir);
   makeFolders(dirname(resolve(config.socket)), SOCKET_FOLDER_MODE);
   const flows = flowsPath(resolve(config.socket));
@@ -53,6 +53,8 @@ export async function lock({ config, log, teardown, replace, predecessor, inheri
     wholeFrames,
     kernel,
     secondPort,
+    outageS,
+    keepsPrograms: true,
     crypto,
     auditIntervalS,
     // The key service decides whether anything is relayed at all, because the role may change.

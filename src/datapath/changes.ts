@@ -147,7 +147,7 @@ export class Changes {
         const patch = rows.patch(delta, this.#captures.selection);
         for (const [key, row] of gathered.rows) patch.set(key, row);
         const descriptors = openPorts.descriptors(plan, fresh, rows.indexes.of(PORT_INDEXES));
-        await state.fastPath.change(delta, async () => {
+        await state.fastPath.change(delta, descriptors, async () => {
           await state.apply(patch, { ...descriptors, keys: this.#esp.keys(delta) });
           if (!desired.isCurrent(proposal)) throw unavailable("the datapath worker died during the change; try again");
           desired.commit(proposal);

@@ -30,6 +30,10 @@ export interface DatapathOptions {
   readonly wholeFrames?: boolean;
   /** Whether the kernel forwards known flows between sandboxes of this host, if it can; the default is false. */
   readonly kernel?: boolean;
+  /** For how many seconds the kernel goes on forwarding without the engine, also after `stop`; the default is 0. */
+  readonly outageS?: number;
+  /** Whether an earlier daemon's programs go on forwarding in the kernel until `takeOver`; the default is false. */
+  readonly keepsPrograms?: boolean;
   /** Whether known TCP between hosts can use a second UDP port (wasm/tables/second-port.ts); the default is false. */
   readonly secondPort?: boolean;
   /** How many Mbit/s of ESP this host relays for others, shared equally among those that are busy. 0 or absent: none. */

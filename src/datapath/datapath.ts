@@ -23,8 +23,9 @@ import { secondPortOf } from "../net/second-port.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { AdoptedTaps } from "../ports/adopted-taps.ts";
-import { haveVeths, removeUnusedVeths, uplinks } from "../ports/fast-path.ts";
+import { haveVeths, keepPrograms, removeUnusedVeths, replacePrograms, uplinks } from "../ports/fast-path.ts";
 import { closeFds, requireAddon } from "../ports/port.ts";
+import { isOfHost } from "../ports/tap.ts";
 import { prepareVeths } from "../ports/veths.ts";
 import { addressBytes } from "./address-codec.ts";
 import { Calls } from "./calls.ts";
@@ -63,7 +64,7 @@ import type { Notice } from "./messages.ts";
 import { compileEngine } from "./module.ts";
 import { joinedOf } from "./multicast/joined.ts";
 import { Snooping } from "./multicast/snooping.ts";
-import { closePorts } from "./open-ports.ts";
+import { closePorts, type OpenPort } from "./open-ports.ts";
 import { readRefusals } from "./refusals.ts";
 import { Repair } from "./repair.ts";
 import type { ShardClient } from "./shard-client.ts";
@@ -167,8 +168,10 @@ export class WeftDatapath implements DatapathService {
     const { settings: prepared, clients } = await (this.#prepared ?? this.#prepare(options));
     this.#prepared = null;
     const settings = { ...prepared, addresses: options.underlayAddresses ?? prepared.addresses, startedAt: new Date().toISOString() };
-    state.fastPath.kernel = settings.fastPath.flows;
+    state.fastPath.start(settings.fastPath.flows, options.outageS ?? 0);
     state.openPorts.veths = settings.fastPath.veths;
+    const keepsPrograms = options.keepsPrograms === true && settings.fastPath.veths !== null;
+    if (keepsPrograms) keepPrograms();
     try {
       await restoreVeths(settings);
       await this.#supervisor.start(settings, clients);
@@ -178,9 +181,36 @@ export class WeftDatapath implements DatapathService {
       throw error;
     }
     state.settings = settings;
+    this.#keepsPrograms = keepsPrograms;
     await this.#connectUplinks(settings);
     this.#startAudits(options.auditIntervalS ?? AUDIT_INTERVAL_S_DEFAULT);
     this.#repair.watchParents(true);
+  }
+
+  /** Whether an earlier daemon's programs may still be forwarding. */
+  #keepsPrograms = false;
+
+  /** Replaces them, once everything is declared. Until then, they don't know of any change. */
+  async takeOver(): Promise<void> {
+    await this.#state.serially(async () => {
+      if (!this.#keepsPrograms) return;
+      const settings = this.#state.requireSettings();
+      await replacePrograms(settings.fastPath.veths!.namespacePath);
+      this.#keepsPrograms = false;
+      await this.#connectUplinks(settings);
+    });
+  }
+
+  /** Whether sandboxes may still have traffic after `stop`. Until `takeOver`, not all of them may be known. */
+  get outlastsDaemon(): boolean {
+    const { fastPath, openPorts } = this.#state;
+    const isSandbox = ({ port, veth }: OpenPort): boolean => veth !== 0 && port.kind === "tap" && !isOfHost(port);
+    return fastPath.outlastsEngine && (this.#keepsPrograms || openPorts.all.some(isSandbox));
+  }
+
+  /** Call this when other programs have changed the host's firewall, which may now refuse other hosts. */
+  firewallChanged(): void {
+    this.#state.fastPath.kernel?.forgetPeers();
   }
 
   /** Why the kernel forwards no flows between hosts; empty: it does. */
@@ -189,7 +219,7 @@ export class WeftDatapath implements DatapathService {
   /** If that fails, the engine forwards all traffic with other hosts. */
   async #connectUplinks(settings: Settings): Promise<void> {
     const { veths } = settings.fastPath;
-    if (veths === null) return;
+    if (veths === null || this.#keepsPrograms) return;
     const second = settings.options.secondPort === true ? secondPortOf(settings.vxlanPort) : null;
     const failure = await uplinks.connect(veths.namespacePath, usesUplinks(settings), second).catch((error: Error) => error.message);
     if (!["", this.#uplinkError].includes(failure)) this.#state.log("warn", `the fast path is off between hosts: ${failure}`);
@@ -248,14 +278,13 @@ export class WeftDatapath implements DatapathService {
       this.#repair.watchParents(false);
       this.#captures.endAll();
       this.#snooping.end();
-      state.fastPath.end();
-      if (veths !== null) await uplinks.release().catch((error: Error) => state.log("warn", error.message));
+      const goesOn = state.fastPath.stop(keepInterfaces);
       await this.#supervisor.stop();
       this.waiting.close();
       await closeFds(this.#esp.forgetPorts());
       await closePorts(state.openPorts.clear(), keepInterfaces, state.log);
       await state.openPorts.closed();
-      if (veths !== null) await removeUnusedVeths(veths.namespacePath).catch((error: Error) => state.log("warn", error.message));
+      if (veths !== null) await leaveKernel(veths.namespacePath, goesOn).catch((error: Error) => state.log("warn", error.message));
       this.#changes.reset();
       state.rows.clear();
     });
@@ -467,6 +496,7 @@ export class WeftDatapath implements DatapathService {
     await this.#repair.retry();
     await this.#reconnectUplinks();
     this.#state.requireSettings();
+    this.#state.fastPath.logBridged();
     let checked = 0;
     let mended = 0;
     for (const { sync } of this.#state.shards) {
@@ -479,6 +509,12 @@ export class WeftDatapath implements DatapathService {
     if (mended > 0) this.#state.log("warn", "the audit repaired engine tables", { checked, mended });
     return { checked, mended };
   }
+}
+
+/** Leaves the programs on the uplinks only if they can still forward for a sandbox. */
+async function leaveKernel(veths: string, goesOn: boolean): Promise<void> {
+  const isUnused = await removeUnusedVeths(veths);
+  await (goesOn && !isUnused ? uplinks.leave() : uplinks.release());
 }
 
 /** A daemon without sandboxes removes the namespace of all veths when it ends, perhaps after this one has prepared to replace it. */

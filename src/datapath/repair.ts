@@ -77,9 +77,8 @@ export class Repair {
     try {
       const release = failed.map(({ port }) => indexes.ensure(port.id));
       const attach = opened.map((port) => handoverOf(port, indexes));
-      // The kernel still sends known flows to the former interface.
       const concerned = ports.flatMap(({ port }) => domainOf(port) ?? []);
-      await fastPath.judgeAnew(concerned, () => this.#state.apply(new Map(), { release, attach }));
+      await fastPath.reconnect(concerned, { release, attach }, () => this.#state.apply(new Map(), { release, attach }));
     } catch (error) {
       await closeFds(descriptorsOf(opened));
       throw error;

@@ -8,10 +8,14 @@ import { interfaceOf } from "./macvlan-parents.ts";
 import { PORT_COUNTERS } from "./shard/shard-counters.ts";
 import { domainOf, ports } from "./tables/ports.ts";
 
-/** The only counter that isn't the engine's. */
+/** The counters that aren't the engine's. */
 export const KERNEL_COUNTER = {
   name: "kernel-forwarded",
   text: "packets that the kernel forwarded without the engine (`datapath.kernel`). `rx` and `tx` don't include them, but those of ports do",
+} as const;
+export const BRIDGED_COUNTER = {
+  name: "kernel-bridged",
+  text: "connections that the kernel forwarded while the engine was stalled. `weft connections` and the map may not have shown them",
 } as const;
 
 export function counterStats(counters: BigUint64Array): CounterStats[] {
@@ -50,7 +54,11 @@ export async function readStats(state: DatapathState): Promise<Omit<DatapathStat
   const portCounters = sum(replies.map((reply) => reply.ports));
   const byKernel = state.fastPath.counts(indexes);
   return {
-    counters: [...counterStats(counters), { name: KERNEL_COUNTER.name, value: byKernel.packets }],
+    counters: [
+      ...counterStats(counters),
+      { name: KERNEL_COUNTER.name, value: byKernel.packets },
+      { name: BRIDGED_COUNTER.name, value: BigInt(state.fastPath.bridged) },
+    ],
     drops: dropStats(counters),
     ports: named.map((port, i): PortStats => {
       const byEngine = (field: number): bigint => portCounters[i * PORT_COUNTERS + field]!;

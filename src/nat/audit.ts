@@ -29,15 +29,20 @@ export interface AuditOptions {
   readonly intervalS: number;
   readonly log: (level: "info" | "error", message: string, fields?: Readonly<Record<string, unknown>>) => void;
   readonly pauseMs?: number;
+  /** Called at once when other programs change their own rules. */
+  readonly onOthers?: () => void;
 }
 
 /** Returns a function that stops the audits. */
-export function auditRules(nat: Audited, { native, intervalS, log, pauseMs = PAUSE_MS }: AuditOptions): () => Promise<void> {
+export function auditRules(nat: Audited, { native, intervalS, log, pauseMs = PAUSE_MS, onOthers }: AuditOptions): () => Promise<void> {
   const failed = (error: Error): void => log("error", "cannot audit the nftables table inet weft", { error: error.message });
   const audits = paced(() => nat.audit(), pauseMs, failed);
   const others = paced(() => nat.othersChanged(), OTHERS_PAUSE_MS, failed);
   try {
-    native.watchNftables(TABLE.slice(TABLE.indexOf(" ") + 1), (isTable) => (isTable ? audits : others).cause());
+    native.watchNftables(TABLE.slice(TABLE.indexOf(" ") + 1), (isTable) => {
+      if (!isTable) onOthers?.();
+      (isTable ? audits : others).cause();
+    });
   } catch (error) {
     log("info", "the kernel doesn't report changes to the host's rules: only periodic audits find them", {
       error: (error as Error).message,

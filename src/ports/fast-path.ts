@@ -1,4 +1,4 @@
-// Known flows in the kernel (native/src/fast_path), for the data path.
+// The fast path (native/src/fast_path), for the data path.
 
 import type { SecondPort } from "../net/second-port.ts";
 import { type Native, native } from "./native.ts";
@@ -7,7 +7,19 @@ import { prepareVeths } from "./veths.ts";
 /** Ports and bridge domains have the engine's numbers. */
 export type Programs = Pick<
   Native,
-  "raiseGenerations" | "setPlainDomains" | "kernelCounts" | "forgetKernelCounts" | "fastPathFigures" | "refusedPaths" | "unansweredPaths"
+  | "allowOutages"
+  | "beginOutage"
+  | "bridgedConnections"
+  | "completeDomain"
+  | "forgetPeers"
+  | "writeStationTable"
+  | "raiseGenerations"
+  | "setPlainDomains"
+  | "kernelCounts"
+  | "forgetKernelCounts"
+  | "fastPathFigures"
+  | "refusedPaths"
+  | "unansweredPaths"
 >;
 
 /** Loads the kernel's programs, and creates the namespace of all veths unless it exists. Rejects with the kernel's reason. */
@@ -15,6 +27,11 @@ export async function loadPrograms(veths: string): Promise<Programs> {
   await prepareVeths(veths);
   return native();
 }
+
+/** Leaves an earlier daemon's programs on existing veths until `replacePrograms`. */
+export const keepPrograms = (): void => native().keepPrograms();
+
+export const replacePrograms = (veths: string): Promise<void> => native().replacePrograms(veths);
 
 /** The kernel's way to other hosts. */
 export interface Uplinks {
@@ -26,6 +43,8 @@ export interface Uplinks {
   /** Reports whether the veth for these flows exists and is up. */
   areConnected(): Promise<boolean>;
   release(): Promise<void>;
+  /** Ends this daemon's use of it, and lets the kernel go on forwarding. */
+  leave(): Promise<void>;
 }
 
 /** Of the veth's end on the host (native/src/fast_path/uplinks.rs). */
@@ -39,6 +58,7 @@ export const uplinks: Uplinks = {
   },
   areConnected: async () => (await native().links(null)).some(({ name, up }) => name === TRUNK && up),
   release: () => native().releaseUplinks(),
+  leave: () => native().leaveUplinks(),
 };
 
 /** From the index of a gateway's veth to that of its end on the host (native/bpf/forward.c). */
@@ -58,10 +78,11 @@ export const removeVeths = (veths: string): Promise<void> => native().deleteName
 /** From the index of a sandbox's veth to that of its TAP. */
 const TAPS = 0x40000000;
 
-/** Deletes the namespace if no sandbox has a veth. */
-export async function removeUnusedVeths(veths: string): Promise<void> {
-  const links = await native().links(veths);
-  if (links.every(({ index }) => index < TAPS)) await removeVeths(veths);
+/** Deletes the namespace if no sandbox has a veth, and reports whether it did. */
+export async function removeUnusedVeths(veths: string): Promise<boolean> {
+  const isUnused = (await native().links(veths)).every(({ index }) => index < TAPS);
+  if (isUnused) await removeVeths(veths);
+  return isUnused;
 }
 
 /** Reports whether an earlier daemon has used veths, which sandboxes may still have. */

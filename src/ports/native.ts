@@ -292,9 +292,25 @@ export interface Native {
   openTaps(taps: { options: TapOptions; settings: LinkSettings }[]): Promise<(number | null)[]>;
   /**
    * Loads the programs that forward known flows in the kernel, and sends frames through them. Their interfaces are in the namespace
-   * `veths`, which must exist. Rejects with the kernel's reason.
+   * `veths`, which must exist. `flows`: the size of their table. Rejects with the kernel's reason.
    */
-  loadFastPath(veths: string): Promise<void>;
+  loadFastPath(veths: string, flows: number): Promise<void>;
+  /** Leaves an earlier daemon's programs on the veths that exist already. */
+  keepPrograms(): void;
+  /** Ends that, and replaces them on all veths. */
+  replacePrograms(veths: string): Promise<void>;
+  /** Lets the programs forward for this long after the engine's last heartbeat (native/bpf/outage.h). 0: they don't watch the engine. */
+  allowOutages(seconds: number): void;
+  /** Tells the programs that the engine is about to stop. */
+  beginOutage(): void;
+  /** How many connections they have forwarded that the engine hasn't seen. */
+  bridgedConnections(): number;
+  /** Sets or removes an entry of the tables by which they do that. Throws if there is no room. */
+  writeStationTable(table: "senders" | "stations" | "neighbors", key: Uint8Array, value: Uint8Array | null): void;
+  /** Says that those tables are complete for a bridge domain in this generation. `mtuBytes`: 0 if there is no limit. */
+  completeDomain(domain: number, generation: number, vni: number, mtuBytes: number): void;
+  /** No other host counts as reachable during an outage until the engine has exchanged a flow with it again. */
+  forgetPeers(): void;
   /**
    * Lets the kernel forward known flows between the host and a network whose gateway is the TAP `name`. Null: it has no veth, and `create`
    * is false. Returns the veth's index.
@@ -313,6 +329,8 @@ export interface Native {
   reportDepartures(fd: number): void;
   /** Ends that, and leaves the host's interfaces as they were. */
   releaseUplinks(): Promise<void>;
+  /** Frees the second port, and leaves the programs in place. */
+  leaveUplinks(): Promise<void>;
   /** Reports whether netlink requests in a namespace can name one of the others. Those that don't exist are skipped. */
   hasNamespaceId(namespace: string, others: string[]): Promise<boolean>;
   /** Connects a sandbox's interface by a veth. Null: it is a TAP, or missing and `create` is false. */

@@ -1,10 +1,11 @@
-// Veths connect sandboxes with the engine, so that the kernel can forward flows that the engine has judged (native/src/fast_path). eth0 of a
-// sandbox is one end. The other end and the TAP that the engine reads are in a namespace of their own, where neither the sandbox nor the
+// Veths connect sandboxes with the engine, so that the kernel can forward flows that the engine has judged (native/src/fast_path). eth0 of
+// a sandbox is one end. The other end and the TAP that the engine reads are in a namespace of their own, where neither the sandbox nor the
 // host's programs see them.
 //
 // Nothing is stored about them: the kernel says where the other end of an interface is. So a daemon handles both kinds of sandboxes: those
 // with veths, and those with a TAP inside, whatever its own settings are.
 import { mkdirSync, writeFileSync } from "node:fs";
+import { totalmem } from "node:os";
 import { dirname } from "node:path";
 import { type LinkSettings, native, type VethOptions } from "./native.ts";
 
@@ -33,13 +34,23 @@ export interface VethRequest {
 /** IPv6 would send packets by itself. */
 const SYSCTLS = { "net.ipv6.conf.default.disable_ipv6": "1", "net.ipv6.conf.all.disable_ipv6": "1" };
 
+const [FLOWS_MIN, FLOWS_MAX] = [8192, 65_536];
+const MEMORY_FOR_FLOW = 512 << 10;
+
+/**
+ * How many flows the kernel can know on a host with this much memory: a power of two. Each takes 280 bytes from the start, and twice that
+ * during a restart. Flows that don't fit pass the engine again.
+ */
+export const flowTableSize = (memoryBytes: number): number =>
+  Math.min(Math.max(2 ** Math.floor(Math.log2(memoryBytes / MEMORY_FOR_FLOW)), FLOWS_MIN), FLOWS_MAX);
+
 /** Creates the namespace unless it exists, and loads the kernel's programs. Throws if the kernel refuses them. */
 export async function prepareVeths(namespacePath: string): Promise<void> {
   if (native().namespaceInode(namespacePath) === null) {
     mkdirSync(dirname(namespacePath), { recursive: true });
     await native().createNamespace(namespacePath, SYSCTLS);
   }
-  await native().loadFastPath(namespacePath);
+  await native().loadFastPath(namespacePath, flowTableSize(Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)));
 }
 
 const optionsOf = ({ namespacePath, areWanted }: Veths, { options, isUseful, mayReplace }: VethRequest, open: boolean): VethOptions => ({

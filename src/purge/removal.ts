@@ -4,9 +4,9 @@
 //
 // Docker needs the driver even to remove a network, so that has to happen first. A daemon that isn't running can't help with that, and must
 // not block its own removal: the package then skips the check.
-
+import { existsSync } from "node:fs";
 import { basename } from "node:path";
-import { DOCKER_PLUGIN } from "../config/defaults.ts";
+import { DOCKER_PLUGIN, vethsPath } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import { endHelpers } from "../dns/helper/processes.ts";
 import { DockerApi } from "../docker/api.ts";
@@ -62,8 +62,9 @@ export async function checkRemoval(settings: Settings, say: Say): Promise<number
   return EXIT_IN_USE;
 }
 
-/** A daemon leaves the host's interfaces open for the next one. */
+/** A daemon leaves the host's interfaces open for the next one, and the fast path's program on the uplinks. */
 async function closeForwarding(stateDir: string, native: Native): Promise<void> {
+  if (existsSync(vethsPath(stateDir))) await native.releaseUplinks();
   const claim = new HostClaim(native, "weft daemon --removal");
   if (claim.take() !== null) return;
   try {

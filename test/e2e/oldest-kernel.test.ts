@@ -55,4 +55,12 @@ test("sandboxes reach the host, each other and another host, and their interface
     await send();
     expect((await byKernel()) - before, path).toBeGreaterThan(30);
   }
+
+  // New connections work while the daemon hangs, and after it is killed. Nobody knows a neighbour's MAC.
+  for (const signal of ["STOP", "KILL"]) {
+    await run(`kill -${signal} $(cat /run/pid) && ip neighbor flush all && ${one} ip neighbor flush all`);
+    await run(`${one} ${STREAM} send 10.84.0.12 ${TCP_PORT} ${BYTES}`);
+    await run(`${beside} ping -q -c 1 -w 20 10.85.0.11`);
+    await transfer(host, "10.97.0.2", 3);
+  }
 });

@@ -4,6 +4,7 @@
 // Call `law` after each scenario: rx + cloned + originated = tx + drops must hold for all packets that the engine received.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -184,6 +185,21 @@ export class Daemon {
   /** Kills the daemon as a crash would. */
   async kill9(): Promise<void> {
     await this.#process!.end("SIGKILL");
+  }
+
+  /** Stops all of its threads. They run until one of them has received the signal. */
+  async hang(): Promise<void> {
+    process.kill(this.pid, "SIGSTOP");
+    const tasks = `/proc/${this.pid}/task`;
+    // A thread may end after it was listed.
+    const stateOf = (task: string): Promise<string> => readFile(`${tasks}/${task}/status`, "utf8").catch(() => "");
+    await eventually("the daemon hangs", async () =>
+      (await Promise.all(readdirSync(tasks).map(stateOf))).every((text) => /^State:\s+T/m.test(text)),
+    );
+  }
+
+  resume(): void {
+    process.kill(this.pid, "SIGCONT");
   }
 
   /** Stops the daemon with SIGTERM, and returns its exit code. */

@@ -44,11 +44,11 @@ const [BY_4, BY_5, MESH] = [14, 15, 19];
 const isEntry = (sandbox: number): boolean => sandbox === BY_4 || sandbox === BY_5;
 
 const portOf = (sandbox: number): number => (sandbox === OUTSIDE ? GATEWAY : sandbox % 10);
-function macOf(sandbox: number): string {
+export function macOf(sandbox: number): string {
   if (isEntry(sandbox)) return gatewayMac(portOf(sandbox));
   return sandbox === SERVICE || sandbox === MESH ? VIP_MAC : `02:00:00:00:00:0${portOf(sandbox)}`;
 }
-const addressOf = (family: 4 | 6, sandbox: number): string =>
+export const addressOf = (family: 4 | 6, sandbox: number): string =>
   `${family === 4 ? "10.0.0." : "fd00::"}${isEntry(sandbox) ? OUTSIDE : sandbox}`;
 
 // ── frames ──
@@ -61,7 +61,7 @@ export interface Flow {
 }
 
 /** Flows of one sandbox, most of them with its neighbours or their service. */
-const flows = fc
+export const flows = fc
   .record({ from: fc.constantFrom(1, 2, 4), family: fc.constantFrom<4 | 6>(4, 4, 6), protocol: fc.constantFrom(TCP, TCP, UDP, UDP, PING) })
   .chain(({ from, ...common }) => {
     const neighbours = PORTS.filter((to) => to !== from && domainOf(to) === domainOf(from));
@@ -72,7 +72,7 @@ const flows = fc
     return fc.array(one, { minLength: 2, maxLength: 5 });
   });
 
-const ODDITIES = [
+export const ODDITIES = [
   ...["flags", "options", "extension", "first fragment", "later fragment", "tag", "padding", "cut", "long", "total length"],
   ...["transport length", "destination", "source", "source", "address", "bytes", "super-frame"],
 ] as const;
@@ -90,7 +90,7 @@ export interface Frame {
   readonly isFinished: boolean;
 }
 
-const frames = (oddities: readonly Oddity[]): fc.Arbitrary<Frame> =>
+export const frames = (oddities: readonly Oddity[]): fc.Arbitrary<Frame> =>
   fc.record({
     flow: fc.nat(4),
     backwards: fc.boolean(),

@@ -5,6 +5,8 @@
 //   - new connections work
 //   - nothing has arrived, at any moment, from a sandbox that has no access
 //
+// While the daemon is killed, hung or stopped, the fast path keeps the paths going that the kind lists.
+//
 // A new kind is a row in KINDS, and a new event a row in EVENTS.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { eventually } from "./daemon.ts";
@@ -17,6 +19,8 @@ type End = "here" | "beside" | "there" | "neighbor";
 /** Where a client connects to: an end's own address, the service's VIP, or a port that the host here publishes. */
 type Target = End | "vip" | "port";
 
+type Route = `${End} > ${Target}`;
+
 interface Kind {
   readonly name: string;
   /** Of `weft network create`. Default subnets follow from the row's number. */
@@ -27,36 +31,55 @@ interface Kind {
   readonly service?: string;
   /** The port that is published. */
   readonly port?: number;
-  readonly paths: readonly `${End} > ${Target}`[];
+  readonly paths: readonly Route[];
+  /** With the fast path, while the daemon here doesn't work: the paths whose open connections go on, and those with new ones, too. */
+  readonly inOutage: Readonly<Partial<Record<Route, "open" | "new">>>;
 }
 
 const onLan = (parent: string, range: number): string =>
   `-o parent=${parent} --subnet 10.${LAN}.${range}.0/24 --subnet fd${LAN}:${range}::/64 --gateway 10.${LAN}.${range}.1 --gateway fd${LAN}:${range}::1`;
-const ACROSS = { sandboxes: { here: "", there: "" }, paths: ["here > there", "there > here"] } as const;
-const ON_LAN = { sandboxes: { here: "", beside: "" }, paths: ["here > beside", "here > neighbor", "neighbor > here"] } as const;
+const ACROSS = {
+  sandboxes: { here: "", there: "" },
+  paths: ["here > there", "there > here"],
+  inOutage: { "here > there": "new", "there > here": "new" },
+} as const;
+const ON_LAN = {
+  sandboxes: { here: "", beside: "" },
+  paths: ["here > beside", "here > neighbor", "neighbor > here"],
+  inOutage: {},
+} as const;
 
 const KINDS: readonly Kind[] = [
   {
     ...{ name: "bridged", network: "-d bridge", sandboxes: { here: "-p 8001:5432", beside: "" }, port: 8001 },
     paths: ["here > beside", "here > neighbor", "neighbor > port"],
+    inOutage: { "here > beside": "new", "here > neighbor": "new", "neighbor > port": "new" },
   },
-  { name: "overlay", network: "-d overlay", ...ACROSS, paths: [...ACROSS.paths, "here > neighbor"] },
+  {
+    ...{ name: "overlay", network: "-d overlay", ...ACROSS, paths: [...ACROSS.paths, "here > neighbor"] },
+    inOutage: { ...ACROSS.inOutage, "here > neighbor": "new" },
+  },
   {
     name: "encrypted",
     network: "-d overlay --opt encrypted",
     sandboxes: { ...ACROSS.sandboxes, beside: "" },
     paths: [...ACROSS.paths, "here > beside"],
+    inOutage: { "here > beside": "new" },
   },
   { name: "routed", network: "-d routed", ...ACROSS },
   { name: "routed-in-vxlan", network: "-d routed --encapsulate always", ...ACROSS },
-  { name: "routed-encrypted", network: "-d routed --opt encrypted", ...ACROSS },
+  { name: "routed-encrypted", network: "-d routed --opt encrypted", ...ACROSS, inOutage: {} },
   { name: "macvlan", network: `-d macvlan ${onLan("lan0", 1)}`, ...ON_LAN },
   { name: "ipvlan", network: `-d ipvlan ${onLan("lan1", 2)}`, ...ON_LAN },
   {
     ...{ name: "service", network: "-d overlay", service: "-p 8002:5432", sandboxes: { here: "", there: "--service service" }, port: 8002 },
     paths: ["here > vip", "neighbor > port"],
+    inOutage: { "here > vip": "open", "neighbor > port": "open" },
   },
-  { name: "limited", network: "-d overlay", sandboxes: { here: "--egress 10.0.0.0/8,fd00::/8", there: "" }, paths: ACROSS.paths },
+  {
+    ...{ name: "limited", network: "-d overlay", sandboxes: { here: "--egress 10.0.0.0/8,fd00::/8", there: "" }, paths: ACROSS.paths },
+    inOutage: { "here > there": "open", "there > here": "open" },
+  },
 ];
 
 interface HostEvent {
@@ -67,6 +90,8 @@ interface HostEvent {
   readonly endsPrograms?: true;
   /** The paths whose open connections can't survive it. */
   readonly ends?: RegExp;
+  /** For an event during which the daemon doesn't work: starts that time, which `happen` ends. */
+  begin?(site: Site): unknown;
 }
 
 /** Resolves when the daemon has logged the text once more after the action. */
@@ -104,7 +129,16 @@ const EVENTS: readonly HostEvent[] = [
     // As after an outage between them, which would have to last up to a minute.
     happen: ({ here, there }) => Promise.all([here.failNextHops(), there.failNextHops()]),
   },
-  { name: "the daemon is killed", happen: ({ here: { daemon } }) => daemon.kill9().then(() => daemon.start()) },
+  { name: "the daemon is killed", begin: ({ here }) => here.daemon.kill9(), happen: ({ here }) => here.daemon.start() },
+  {
+    name: "the daemon hangs",
+    begin: ({ here }) => here.daemon.hang(),
+    async happen({ here: { daemon } }) {
+      daemon.resume();
+      await daemon.must("info");
+    },
+  },
+  { name: "the daemon is restarted", begin: ({ here }) => here.daemon.sigterm(), happen: ({ here }) => here.daemon.start() },
   { name: "the daemon is replaced", happen: ({ here }) => here.daemon.replace() },
   {
     name: "the workers crash",
@@ -175,6 +209,7 @@ interface Path {
   readonly from: Host;
   readonly address: string;
   readonly port: number;
+  readonly inOutage?: "open" | "new" | undefined;
 }
 
 async function pathsOf(all: Site, kind: Kind): Promise<Path[]> {
@@ -182,7 +217,7 @@ async function pathsOf(all: Site, kind: Kind): Promise<Path[]> {
     FAMILIES.map(async (family): Promise<Path> => {
       const [from, to] = path.split(" > ") as [End, Target];
       return {
-        ...{ name: `${kind.name}: ${path}, IPv${family}`, port: to === "port" ? kind.port! : TALKER_PORT },
+        ...{ name: `${kind.name}: ${path}, IPv${family}`, port: to === "port" ? kind.port! : TALKER_PORT, inOutage: kind.inOutage[path] },
         ...{ from: await hostOf(all, kind, from), address: await addressOf(all, kind, to, family) },
       };
     }),
@@ -238,6 +273,24 @@ export function hostEventTests(role: "worker" | "manager", fastPath: boolean): v
   const connect = (): Promise<string[]> =>
     failing(paths!, "new connection", ({ name, from, address, port }) => patiently(() => talker.talk(name, from, address, port)));
 
+  /** Checks the time in which the daemon doesn't work. No path may do more than its row says, as the engine judges the rest. */
+  async function duringOutage(): Promise<string[]> {
+    const isKernels = ({ inOutage }: Path): boolean => fastPath && inOutage !== undefined;
+    const isOpen = (path: Path): boolean => isKernels(path) && path.inOutage === "new";
+    const call = ({ from, address, port }: Path): Promise<Failure> => talker.call(from, address, port);
+    const refused = await failing(paths!.filter(isOpen), "new connection in the outage", (path) => patiently(() => call(path)));
+    const accepted = await failing(
+      paths!.filter((path) => !isOpen(path)),
+      "new connection in the outage",
+      async (path) => ((await call(path)) === null ? "it works" : null),
+    );
+    // By now, and after two more rounds, flows to other hosts have outlasted their leases.
+    const stalled = await failing(paths!.filter(isKernels), "open connection in the outage", ({ name }) =>
+      patiently(async () => (await talker.goesOn(name)) ?? (await talker.goesOn(name))),
+    );
+    return [...refused, ...accepted, ...stalled];
+  }
+
   beforeAll(async () => {
     all = await site(lab, role, fastPath ? [] : ["--set", "datapath.kernel=false"]);
     for (const [row, kind] of KINDS.entries()) await create(all, kind, row);
@@ -254,15 +307,17 @@ export function hostEventTests(role: "worker" | "manager", fastPath: boolean): v
     else expect(await isUsed()).toBe(false);
   });
 
-  test.each(EVENTS.map((event) => [event.name, event] as const))("%s", async (_, { happen, endsPrograms, ends }) => {
+  test.each(EVENTS.map((event) => [event.name, event] as const))("%s", async (_, { begin, happen, endsPrograms, ends }) => {
     if (endsPrograms) await talker.end();
+    await begin?.(all);
+    const inOutage = begin === undefined ? [] : await duringOutage();
     await happen(all);
     if (endsPrograms) await startPrograms();
     const surviving = endsPrograms ? [] : paths!.filter(({ name }) => !ends?.test(name));
     const broken = await failing(surviving, "open connection", ({ name }) => patiently(() => talker.goesOn(name)));
     const refused = await connect();
     const leaks = await failing(closed!, "isolation", ({ name }) => talker.isUnheard(name));
-    const errors = [...broken, ...refused, ...leaks];
+    const errors = [...inOutage, ...broken, ...refused, ...leaks];
     if (errors.length > 0) for (const { name, daemon } of [all.here, all.there]) console.error(name, daemon.log.slice(-LOG_BYTES));
     expect(errors).toEqual([]);
   });

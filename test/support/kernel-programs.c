@@ -3,6 +3,7 @@
 
 // Functions of the test.
 extern long map_lookup(const void *map, const void *key);
+extern long map_update(const void *map, const void *key, const void *value, __u64 flags);
 extern __u64 time_ns(void);
 extern long redirect(__u32 interface, __u64 flags);
 extern long redirect_peer(__u32 veth, __u64 flags);
@@ -23,6 +24,10 @@ static long adjust_room(struct __sk_buff *skb, __s32 bytes, __u32 mode, __u64 fl
 static long change_proto(struct __sk_buff *skb, __u16 protocol, __u64 flags) {
   return (long)(skb->len + protocol + flags);
 }
+
+// Only the program for uplinks calls these.
+#define BPF_FUNC_sk_lookup_udp 0
+#define BPF_FUNC_sk_release 0
 
 static long change_packet_type(struct __sk_buff *skb, __u32 type) {
   skb->pkt_type = type;
@@ -79,6 +84,7 @@ static long load_bytes(const struct __sk_buff *skb, __u32 at, void *to, __u32 by
 #define BPF_FUNC_l3_csum_replace l3_csum_replace
 #define BPF_FUNC_l4_csum_replace l4_csum_replace
 #define BPF_FUNC_map_lookup_elem map_lookup
+#define BPF_FUNC_map_update_elem map_update
 #define BPF_FUNC_ktime_get_ns time_ns
 #define BPF_FUNC_skb_pull_data pull_data
 #define BPF_FUNC_redirect redirect

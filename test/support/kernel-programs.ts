@@ -4,6 +4,7 @@
 // An object file of clang is a module that lacks only what a linker would arrange: memory, a stack, and the table of functions.
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
+import type { StationPrograms } from "../../src/datapath/fast-path/stations.ts";
 import { FAST_AS_IT_IS, FAST_TAKEN_BACK, VNET_FLAG_NEEDS_CHECKSUM } from "../../wasm/shared/abi.ts";
 import { type FastFlow, takeKnown } from "./fast-path.ts";
 import type { Forwarded, Kernel } from "./fast-path-hosts.ts";
@@ -12,10 +13,13 @@ import type { Engine, TapInput } from "./wasm.ts";
 const SOURCE = fileURLToPath(new URL("kernel-programs.c", import.meta.url));
 const HEADERS = ["/usr/include", "/usr/include/x86_64-linux-gnu", "/usr/include/aarch64-linux-gnu"];
 
-const PAGES = 8; // of 64 KiB
+const PAGES = 12; // of 64 KiB
 const STACK_END = 0x10000;
 const FRAME = 0x10000;
 const NETWORKS = 0x28000;
+const NETWORK_LENGTH = 24;
+const PRESENCE = 0x2b000;
+const PRESENCE_LENGTH = 40;
 const COUNT = 0x2c000; // one for all ports
 const MEMBERS = 0x2d000;
 const COUNT_LENGTH = 32;
@@ -26,13 +30,23 @@ const RENEW_NS = 104;
 const UNTIL_NS = 112;
 const FLOW_LENGTH = 176;
 const FLOWS_MAX = 1800;
+/** The slots of waiting datagrams, and behind them the entries of all other hash maps. */
+const WAITING = 0x80000;
+const ENTRIES = 0x84000;
+const ENTRY_LENGTH = 32;
 
-const MAP_LRU_HASH = 9;
 const MAP_ARRAY = 2;
+const MAP_PERCPU_ARRAY = 6;
 const TAPS = 0x40000000;
 const LEASE_NS = 60_000_000_000n;
 const SERVICE_LEASE_NS = 4_000_000_000n;
 const ETHERNET_LENGTH = 14;
+const ARRAYS: Readonly<Record<number, number>> = {
+  [COUNT_LENGTH]: MEMBERS,
+  [NETWORK_LENGTH]: NETWORKS,
+  [PRESENCE_LENGTH]: PRESENCE,
+  8: WAITING,
+};
 const TAG_TYPES = [0x8100, 0x88a8];
 
 type Run = (
@@ -72,19 +86,22 @@ function checksumOf(words: Buffer): bigint {
   return sum;
 }
 
-export class KernelPrograms implements Kernel {
+export class KernelPrograms implements Kernel, StationPrograms {
   /** Runs while a program is between its lookup of a flow and its decision. */
   interrupt: () => void = () => {};
   /** Whether flows are learned as if their receivers were on another host. */
   isRemote = false;
   /** The last frame that the program has left to the engine. */
   forEngine: Uint8Array | null = null;
-  #nowNs = 1n;
+  #nowNs = 1_000_000_000n;
   readonly #memory = new WebAssembly.Memory({ initial: PAGES });
   readonly #bytes = new Uint8Array(this.#memory.buffer);
   readonly #view = new DataView(this.#memory.buffer);
   /** Where the flows are, by their keys. */
   readonly #flows = new Map<string, number>();
+  /** Where the entries of the other hash maps are. Their keys have different lengths. */
+  readonly #entries = new Map<string, number>();
+  #entriesEnd = ENTRIES;
   readonly #run: Run;
   #sentTo: number | null = null;
 
@@ -103,11 +120,15 @@ export class KernelPrograms implements Kernel {
         return to;
       },
       map_lookup: (map: number, key: number): number => this.#lookup(map, key),
+      map_update: (map: number, key: number, value: number): number => {
+        this.#set(this.#keyAt(map, key), this.#bytes.slice(value, value + this.#view.getUint32(map + 8, true)));
+        return 0;
+      },
       time_ns: (): bigint => {
         this.interrupt();
         return this.#nowNs;
       },
-      redirect: (index: number): number => this.#send(index - TAPS, false),
+      redirect: (index: number): number => this.#send(index, index < TAPS),
       redirect_peer: (veth: number): number => this.#send(veth, true),
     };
     new WebAssembly.Instance(compiled(), { env });
@@ -115,13 +136,37 @@ export class KernelPrograms implements Kernel {
   }
 
   raise(domain: number): number {
-    const at = NETWORKS + 8 * domain;
+    const at = NETWORKS + NETWORK_LENGTH * domain;
     this.#view.setUint32(at, this.#view.getUint32(at, true) + 1, true);
     return this.#view.getUint32(at, true);
   }
 
   setPlain(domain: number, isPlain: boolean): void {
-    this.#view.setUint32(NETWORKS + 8 * domain + 4, isPlain ? 1 : 0, true);
+    this.#view.setUint32(NETWORKS + NETWORK_LENGTH * domain + 4, isPlain ? 1 : 0, true);
+  }
+
+  completeDomain(domain: number, generation: number, vni: number, mtuBytes: number): void {
+    for (const [i, word] of [generation + 1, vni, mtuBytes].entries())
+      this.#view.setUint32(NETWORKS + NETWORK_LENGTH * domain + 8 + 4 * i, word, true);
+  }
+
+  writeStationTable(_table: string, key: Uint8Array, value: Uint8Array | null): void {
+    this.#set(Buffer.from(key).toString("latin1"), value);
+  }
+
+  /** Writes a heartbeat of the engine. */
+  beat(outageS: number): void {
+    this.#view.setBigUint64(PRESENCE, this.#nowNs, true);
+    this.#view.setBigUint64(PRESENCE + 8, BigInt(outageS) * 1_000_000_000n, true);
+  }
+
+  /** Does what the kernel does when the daemon's process ends. */
+  endDaemon(): void {
+    this.#view.setUint32(PRESENCE + 32, 0x40000000, true);
+  }
+
+  get bridged(): number {
+    return Number(this.#view.getBigUint64(PRESENCE + 16, true));
   }
 
   /** Each port has a veth of the same number. */
@@ -190,13 +235,25 @@ export class KernelPrograms implements Kernel {
     return 7;
   }
 
+  #keyAt(map: number, key: number): string {
+    return Buffer.from(this.#bytes.subarray(key, key + this.#view.getUint32(map + 4, true))).toString("latin1");
+  }
+
+  #set(key: string, value: Uint8Array | null): void {
+    this.#entries.delete(key);
+    if (value === null) return;
+    this.#entries.set(key, this.#entriesEnd);
+    this.#bytes.set(value, this.#entriesEnd);
+    this.#entriesEnd += ENTRY_LENGTH;
+  }
+
+  /** Maps are told apart by their kinds, and by the lengths of their values. */
   #lookup(map: number, key: number): number {
-    const type = this.#view.getUint32(map, true);
-    if (type === MAP_LRU_HASH) return this.#flows.get(Buffer.from(this.#bytes.subarray(key, key + KEY_LENGTH)).toString("latin1")) ?? 0;
-    if (type !== MAP_ARRAY) return COUNT;
-    // The map with one entry: frames are handed to a veth's other end, which is how `forward` tells known ones.
-    if (this.#view.getUint32(map + 12, true) === 1) return 0;
-    const index = this.#view.getUint32(key, true);
-    return this.#view.getUint32(map + 8, true) === COUNT_LENGTH ? MEMBERS + COUNT_LENGTH * index : NETWORKS + 8 * index;
+    const [type, valueLength] = [this.#view.getUint32(map, true), this.#view.getUint32(map + 8, true)];
+    if (type === MAP_PERCPU_ARRAY) return COUNT;
+    if (type !== MAP_ARRAY) return (valueLength === FLOW_LENGTH ? this.#flows : this.#entries).get(this.#keyAt(map, key)) ?? 0;
+    // Without an entry of `transmits`, frames are handed to a veth's other end.
+    const start = ARRAYS[valueLength];
+    return start === undefined ? 0 : start + valueLength * this.#view.getUint32(key, true);
   }
 }

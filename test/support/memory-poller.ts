@@ -64,6 +64,7 @@ export class MemoryPoller implements Poller {
   }
 
   setVeth(): void {}
+  writeHeartbeats(): void {}
 
   addPacket(port: number, fd: number): void {
     this.#fds.set(port, [fd]);

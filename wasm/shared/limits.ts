@@ -75,8 +75,8 @@ export const GROUP_MAX = 16384;
 /** Connections of sandboxes with rules that the engine remembers. */
 export const CONNECTION_MAX = 65536;
 /**
- * How long a silent connection is remembered: TCP, other protocols, and closed TCP connections. If the kernel forwards it (state/fast-path),
- * the engine only sees a packet each minute, and may refuse none for two minutes: the kernel would let others pass.
+ * How long a silent connection is remembered: TCP, other protocols, and closed TCP connections. If the kernel forwards it
+ * (state/fast-path), the engine only sees a packet each minute, and may refuse none for two minutes: the kernel would let others pass.
  */
 export const CONNECTION_TCP_S = 8100;
 export const CONNECTION_DATAGRAM_S = 240;

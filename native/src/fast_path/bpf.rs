@@ -13,8 +13,14 @@ const MAP_LOOKUP: libc::c_long = 1;
 const MAP_UPDATE: libc::c_long = 2;
 const MAP_DELETE: libc::c_long = 3;
 const PROGRAM_LOAD: libc::c_long = 5;
+const PROGRAM_ATTACH: libc::c_long = 8;
+const PROGRAM_DETACH: libc::c_long = 9;
 const TEST_RUN: libc::c_long = 10;
-const LINK_CREATE: libc::c_long = 28;
+const PROGRAM_BY_ID: libc::c_long = 13;
+const OBJECT_INFO: libc::c_long = 15;
+const PROGRAM_QUERY: libc::c_long = 16;
+/// BPF_MPROG_MAX
+const ATTACHED_MAX: usize = 64;
 /// BPF_TCX_INGRESS
 const FRAMES_RECEIVED: u32 = 46;
 const PROGRAM_FOR_TC: u32 = 3;
@@ -82,16 +88,45 @@ struct TestRequest {
 }
 
 #[repr(C)]
-#[derive(Default)]
-struct LinkRequest {
-    program: u32,
+struct AttachRequest {
     interface: u32,
+    program: u32,
     attachment: u32,
     flags: u32,
-    /// To place the program among others. All 0: behind them.
-    relative: u32,
+}
+
+impl AttachRequest {
+    fn of(program: &OwnedFd, interface: u32) -> Self {
+        Self { interface, program: program.as_raw_fd() as u32, attachment: FRAMES_RECEIVED, flags: 0 }
+    }
+}
+
+#[repr(C)]
+#[derive(Default)]
+struct QueryRequest {
+    interface: u32,
+    attachment: u32,
+    flags: [u32; 2],
+    ids: u64,
+    count: u32,
     padding: u32,
-    revision: u64,
+    /// The kernel writes the last of these, whatever size the request has.
+    unused: [u64; 4],
+}
+
+#[repr(C)]
+struct InfoRequest {
+    object: u32,
+    bytes: u32,
+    info: u64,
+}
+
+/// The beginning of `struct bpf_prog_info`.
+#[repr(C)]
+#[derive(Default)]
+struct ProgramInfo {
+    unused: [u64; 8],
+    name: [u8; NAME_BYTES],
 }
 
 fn bpf<T>(command: libc::c_long, request: &mut T) -> Result<libc::c_int, Errno> {
@@ -174,12 +209,37 @@ pub fn run(program: &OwnedFd, frame: &[u8]) -> SystemResult<(u32, Vec<u8>)> {
     Ok((request.verdict, result))
 }
 
-/// Runs a program for the frames that an interface of the calling thread's namespace receives, until the descriptor is closed. Fails before
-/// Linux 6.6.
-pub fn attach(program: &OwnedFd, interface: u32) -> SystemResult<OwnedFd> {
-    let program = program.as_raw_fd() as u32;
-    let mut request = LinkRequest { program, interface, attachment: FRAMES_RECEIVED, ..LinkRequest::default() };
-    bpf(LINK_CREATE, &mut request).map(owned).map_err(|errno| SystemError::new("BPF_LINK_CREATE", "", errno))
+/// Runs a program for the frames that an interface of the calling thread's namespace receives, behind those of others (tcx). Unlike a link,
+/// that outlasts the process. Fails before Linux 6.6.
+pub fn attach(program: &OwnedFd, interface: u32) -> Result<(), Errno> {
+    match bpf(PROGRAM_ATTACH, &mut AttachRequest::of(program, interface)) {
+        Err(Errno::EEXIST) => Ok(()),
+        outcome => outcome.map(drop),
+    }
+}
+
+/// Undoes `attach` for all programs with this name, whichever process has loaded them.
+pub fn detach(name: &str, interface: u32) -> Result<(), Errno> {
+    let mut ids = [0_u32; ATTACHED_MAX];
+    let (at, count) = (ids.as_mut_ptr() as u64, ATTACHED_MAX as u32);
+    let mut query = QueryRequest { interface, attachment: FRAMES_RECEIVED, ids: at, count, ..QueryRequest::default() };
+    // Without the kernel's support or the permission for this, there is no such program either.
+    if bpf(PROGRAM_QUERY, &mut query).is_err() {
+        return Ok(());
+    }
+    for id in &ids[..query.count as usize] {
+        let Ok(program) = bpf(PROGRAM_BY_ID, &mut [*id, 0, 0]).map(owned) else { continue };
+        let mut info = ProgramInfo::default();
+        let (object, bytes) = (program.as_raw_fd() as u32, size_of::<ProgramInfo>() as u32);
+        bpf(OBJECT_INFO, &mut InfoRequest { object, bytes, info: &raw mut info as u64 })?;
+        if info.name == name_bytes(name) {
+            match bpf(PROGRAM_DETACH, &mut AttachRequest::of(&program, interface)) {
+                Ok(_) | Err(Errno::ENOENT | Errno::ENODEV) => {}
+                Err(errno) => return Err(errno),
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Sets an entry. The key has the size of the map's definition, and so has the value, or each of its parts if the map has one for each

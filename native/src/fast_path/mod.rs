@@ -1,25 +1,31 @@
-// Known flows: the kernel forwards what the engine has judged (native/bpf/forward.c).
+// The fast path: the kernel forwards what the engine has judged (native/bpf/forward.c).
 //
 //   object       the compiled programs, and how they find their maps
 //   bpf          bpf(2)
 //   self_test    whether the programs work on this kernel
 //   tables       flows, generations and counts
 //   figures      what each flow has forwarded
+//   presence     whether the engine runs
+//   stations     whom the programs connect while it doesn't
+//   peers        and which other hosts
 //   veths        connects sandboxes
 //   uplinks      connects other hosts
 //   second_port  lets the kernel merge their segments
 //   paths        to which of them the programs send as the engine does
 //   this file    the functions as JavaScript sees them
 //
-// A daemon loads programs and maps of its own, and replaces those of an earlier daemon on each interface that it opens. So versions never
-// have to agree on what maps contain, and until then the earlier programs forward what they know.
+// A daemon loads programs and maps of its own, and replaces those of an earlier daemon once its engine has all tables. So versions never
+// have to agree on what maps contain, and until then the earlier programs keep forwarding.
 
 mod bpf;
 mod figures;
 mod object;
 pub mod paths;
+mod peers;
+pub mod presence;
 mod second_port;
 mod self_test;
+mod stations;
 mod tables;
 mod uplinks;
 mod veths;
@@ -36,7 +42,10 @@ use nix::errno::Errno;
 
 use self::figures::Figures;
 use self::paths::Check;
-use self::tables::{Flow, Key, Tables};
+use self::peers::Peers;
+use self::presence::Presence;
+use self::stations::Stations;
+use self::tables::{Flow, Key, Tables, Verdict};
 use self::veths::Wanted;
 use crate::netlink::LinkSettings;
 use crate::node::descriptor::hand_out;
@@ -57,6 +66,9 @@ pub struct Kernel {
     closed: OwnedFd,
     tables: Tables,
     figures: Figures,
+    presence: &'static Presence,
+    stations: Stations,
+    peers: Peers,
     /// Whether the programs can add the headers for other hosts.
     can_encapsulate: bool,
 }
@@ -64,12 +76,12 @@ pub struct Kernel {
 static KERNEL: OnceLock<Kernel> = OnceLock::new();
 
 /// Leaves the calling thread in another network namespace.
-fn load() -> SystemResult<Kernel> {
-    let object::Loaded { maps, mut programs } = object::load()?;
+fn load(flows: u32) -> SystemResult<Kernel> {
+    let object::Loaded { mut maps, mut programs } = object::load(flows)?;
     let mut take = |name: &str| {
         programs.remove(name).ok_or_else(|| SystemError::new("load", format!("program {name}"), Errno::ENOENT))
     };
-    let tables = Tables::new(maps)?;
+    let tables = Tables::new(&mut maps)?;
     let mut kernel = Kernel {
         cable: take("cable")?,
         engine: take("engine")?,
@@ -82,6 +94,9 @@ fn load() -> SystemResult<Kernel> {
         closed: take("closed")?,
         figures: Figures::of(&tables.flows)?,
         tables,
+        presence: Presence::of(&take_map(&mut maps, "presence")?)?,
+        stations: Stations::take(&mut maps)?,
+        peers: Peers::new(take_map(&mut maps, "peers")?),
         can_encapsulate: false,
     };
     self_test::pass_frames(&kernel)?;
@@ -89,20 +104,36 @@ fn load() -> SystemResult<Kernel> {
     Ok(kernel)
 }
 
+fn take_map(maps: &mut HashMap<String, OwnedFd>, name: &str) -> SystemResult<OwnedFd> {
+    maps.remove(name).ok_or_else(|| SystemError::new("load", format!("map {name}"), Errno::ENOENT))
+}
+
 fn loaded() -> SystemResult<&'static Kernel> {
     KERNEL.get().ok_or_else(|| SystemError::new("load", "the kernel's programs", Errno::ENOSYS))
 }
 
-/// Loads and tries the programs. `veths`: the path of the namespace for veths, which has to exist.
+/// Loads and tries the programs. `veths`: the path of the namespace for veths, which has to exist. `flows`: how many the kernel can know.
 #[napi(catch_unwind)]
-pub fn load_fast_path(env: &Env, veths: String) -> napi::Result<Object<'_>> {
+pub fn load_fast_path(env: &Env, veths: String, flows: u32) -> napi::Result<Object<'_>> {
     alone_in_namespace(env, None, move |_| {
         if KERNEL.get().is_none() {
-            let _ = KERNEL.set(load()?);
+            let _ = KERNEL.set(load(flows)?);
         }
         enter(&veths)?;
         veths::watch()
     })
+}
+
+/// Leaves an earlier daemon's programs on the veths that exist already, until `replace_programs`.
+#[napi(catch_unwind)]
+pub fn keep_programs() {
+    veths::keep_programs();
+}
+
+/// Replaces them on all veths, also on those that this daemon hasn't opened. `veths`: as above.
+#[napi(catch_unwind)]
+pub fn replace_programs(env: &Env, veths: String) -> napi::Result<Object<'_>> {
+    in_namespace(env, None, move |_| veths::replace_programs(loaded()?, &veths))
 }
 
 /// Lets the kernel forward known flows between the host and a network whose gateway is this TAP. `veths`: as above. Returns the veth's
@@ -128,6 +159,15 @@ pub fn connect_uplinks(env: &Env, veths: String, second_port: u16, cookie: u32) 
 #[napi(catch_unwind)]
 pub fn release_uplinks(env: &Env) -> napi::Result<Object<'_>> {
     in_namespace(env, None, |_| uplinks::release())
+}
+
+/// Frees the second port, and leaves the programs on the uplinks for the time without a daemon.
+#[napi(catch_unwind)]
+pub fn leave_uplinks(env: &Env) -> napi::Result<Object<'_>> {
+    in_namespace(env, None, |_| {
+        uplinks::leave();
+        Ok(())
+    })
 }
 
 #[napi(object, use_nullable = true)]
@@ -254,13 +294,24 @@ pub fn due_check(memory: &Region, log: u32, attachment_of: impl Fn(u16) -> Optio
     tables::outgoing_paths(memory, log, attachment_of).find_map(|(path, port)| Check::begin(path, port))
 }
 
-/// Adds the flows that the engine has recorded there.
-pub fn remember(memory: &Region, log: u32, taken: &Taken, attachment_of: impl Fn(u16) -> Option<Attachment>) {
-    if let Some(kernel) = KERNEL.get() {
+/// Adds the flows that the engine has recorded there. `may_leave`: the host's firewall has refused none of the batch's datagrams.
+pub fn remember(
+    memory: &Region,
+    log: u32,
+    taken: &Taken,
+    may_leave: bool,
+    attachment_of: impl Fn(u16) -> Option<Attachment>,
+) {
+    let Some(Kernel { tables, figures, peers, .. }) = KERNEL.get() else { return };
+    let uplink_of = |path: &paths::Path| paths::uplink_of(path).filter(|_| may_leave);
+    for (path, _) in tables::outgoing_paths(memory, log, &attachment_of).filter(|(path, _)| uplink_of(path).is_none()) {
+        peers.forget(Some(path.remote));
+    }
+    if may_leave {
         tables::second_ports(memory, log, &attachment_of)
             .for_each(|(path, answers)| paths::note_answer(&path, answers));
-        kernel
-            .tables
-            .remember(memory, log, taken, attachment_of, paths::uplink_of, |key, flow| kernel.figures.keep(key, flow));
     }
+    let keep = |key: &Key, flow: &Flow| figures.keep(key, flow);
+    let confirm = |verdict: &Verdict, cookie, now| peers.confirm(verdict, cookie, now);
+    tables.remember(memory, log, taken, attachment_of, uplink_of, (keep, confirm));
 }

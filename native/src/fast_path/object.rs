@@ -26,10 +26,10 @@ fn broken(what: &str) -> SystemError {
     SystemError::new("load", format!("the kernel's programs: {what}"), Errno::ENOEXEC)
 }
 
-/// Creates all maps and loads all programs.
-pub fn load() -> SystemResult<Loaded> {
+/// Creates all maps and loads all programs. `flows`: how many entries the table of flows gets, whose definition has none.
+pub fn load(flows: u32) -> SystemResult<Loaded> {
     let file = File::parse(OBJECT).map_err(|error| broken(&error.to_string()))?;
-    let maps = create_maps(&file)?;
+    let maps = create_maps(&file, flows)?;
     let mut programs = HashMap::new();
     for section in file.sections() {
         let Some(name) = section.name().ok().and_then(|name| name.strip_prefix("tc/")) else { continue };
@@ -44,12 +44,12 @@ pub fn load() -> SystemResult<Loaded> {
             let instruction = instruction.ok_or_else(|| broken("a relocation behind the program"))?;
             *instruction = *instruction & 0xffff_ffff | NAMES_MAP | (map.as_raw_fd() as u64) << 32;
         }
-        programs.insert(name.to_owned(), load_program(name, &instructions)?);
+        programs.insert(name.to_owned(), load_program(&format!("weft_{name}"), &instructions)?);
     }
     Ok(Loaded { maps, programs })
 }
 
-fn create_maps(file: &File) -> SystemResult<HashMap<String, OwnedFd>> {
+fn create_maps(file: &File, flows: u32) -> SystemResult<HashMap<String, OwnedFd>> {
     let section = file.section_by_name(MAPS).ok_or_else(|| broken("no maps"))?;
     let bytes = section.data().map_err(|error| broken(&error.to_string()))?;
     let mut maps = HashMap::new();
@@ -58,8 +58,9 @@ fn create_maps(file: &File) -> SystemResult<HashMap<String, OwnedFd>> {
         let words = bytes.get(symbol.address() as usize..).and_then(|rest| rest.get(..size_of::<MapDefinition>()));
         let (Some(words), false) = (words, name.is_empty()) else { continue };
         let word = |index: usize| u32::from_le_bytes(words[index * 4..][..4].try_into().unwrap_or_default());
+        let entries = if word(3) == 0 { flows } else { word(3) };
         let definition =
-            MapDefinition { kind: word(0), key_bytes: word(1), value_bytes: word(2), entries: word(3), flags: word(4) };
+            MapDefinition { kind: word(0), key_bytes: word(1), value_bytes: word(2), entries, flags: word(4) };
         maps.insert(name.to_owned(), create_map(name, definition)?);
     }
     Ok(maps)

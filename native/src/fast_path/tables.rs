@@ -1,5 +1,5 @@
-// What the programs of native/bpf/forward.c read and write: known flows, the generations of networks, and counts. The structures are those
-// of that file.
+// What the programs of native/bpf read and write: known flows, the generations of networks, and counts. The structures are those of
+// shared.h.
 
 use std::collections::HashMap;
 use std::fs::read_to_string;
@@ -13,9 +13,9 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::time::{ClockId, clock_gettime};
 
-use super::Attachment;
 use super::bpf::{delete, lookup, update};
 use super::paths::{Path, Uplink};
+use super::{Attachment, take_map};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::layout::{
     FAST_BACKEND, FAST_CHANGE, FAST_COOKIE, FAST_COOKIE_MAX, FAST_DESTINATION, FAST_DOMAIN, FAST_GENERATION,
@@ -36,7 +36,7 @@ const LEASE: Duration = Duration::from_secs(60);
 const REMOTE_LEASE: Duration = Duration::from_secs(1);
 /// The same for flows to and from services. The engine forgets some of them after 10 s of silence (FLOW_ENDED_S in wasm/shared/limits.ts).
 const SERVICE_LEASE: Duration = Duration::from_secs(4);
-/// As in forward.c.
+/// As in shared.h.
 const FROM_VNI: u32 = 0x8000_0000;
 pub const TO_MEMBER: u16 = 1;
 /// Up to 65535.
@@ -88,6 +88,10 @@ pub struct Verdict {
 struct Network {
     generation: AtomicU32,
     is_plain: AtomicU32,
+    complete: AtomicU32,
+    vni: AtomicU32,
+    mtu: AtomicU32,
+    unused: u32,
 }
 
 #[repr(C)]
@@ -149,13 +153,16 @@ unsafe impl Send for Tables {}
 unsafe impl Sync for Tables {}
 
 impl Tables {
-    pub fn new(mut maps: HashMap<String, OwnedFd>) -> SystemResult<Self> {
-        let mut take = |name: &str| {
-            maps.remove(name).ok_or_else(|| SystemError::new("load", format!("map {name}"), Errno::ENOENT))
-        };
-        let networks = map_memory(&take("networks")?)?;
-        let [flows, counts, members] = [take("flows")?, take("counts")?, take("members")?];
-        Ok(Self { flows, counts, members, transmits: take("transmits")?, networks, processors: processors() })
+    pub fn new(maps: &mut HashMap<String, OwnedFd>) -> SystemResult<Self> {
+        let mut take = |name: &str| take_map(maps, name);
+        Ok(Self {
+            flows: take("flows")?,
+            counts: take("counts")?,
+            members: take("members")?,
+            transmits: take("transmits")?,
+            networks: map_memory(&take("networks")?, NETWORKS)?,
+            processors: processors(),
+        })
     }
 
     /// Makes the programs transmit frames on veths from now on, instead of handing them to the other end.
@@ -188,6 +195,14 @@ impl Tables {
         self.network(network).is_plain.store(is_plain.into(), Ordering::SeqCst);
     }
 
+    /// Lets the programs bridge a network during an outage, for as long as it has this generation.
+    pub fn complete(&self, network: u32, generation: u32, vni: u32, mtu_bytes: u32) {
+        let network = self.network(network);
+        network.vni.store(vni, Ordering::SeqCst);
+        network.mtu.store(mtu_bytes, Ordering::SeqCst);
+        network.complete.store(generation.wrapping_add(1), Ordering::SeqCst);
+    }
+
     /// Removes the flows that the engine takes back in its log. Has to happen before the frames of the same batch are sent: their answers
     /// may already need the engine. `replace` is called before an entry is removed. Returns the last record of each flow.
     pub fn take_back(
@@ -210,8 +225,8 @@ impl Tables {
     }
 
     /// Adds the flows that the engine has recorded in its memory at `log`, and empties the log. `taken`: what `take_back` has returned.
-    /// `uplink_of`: how the kernel may send on a path to another host. `replace` is called before an entry is
-    /// replaced.
+    /// `uplink_of`: how the kernel may send on a path to another host. `replace` is called before an entry is replaced, and `confirm`
+    /// for each flow to or from another host, with the cookie of this host's second port and the time.
     pub fn remember(
         &self,
         memory: &Region,
@@ -219,14 +234,17 @@ impl Tables {
         taken: &HashMap<Key, u32>,
         attachment_of: impl Fn(u16) -> Option<Attachment>,
         uplink_of: impl Fn(&Path) -> Option<Uplink>,
-        replace: impl Fn(&Key, &Flow),
+        (replace, confirm): (impl Fn(&Key, &Flow), impl Fn(&Verdict, u32, Duration)),
     ) {
         let now = monotonic();
         for (index, record) in records(memory, log).filter(|(_, record)| !record.is_taken_back()) {
             // A flow that the kernel can't take stays with the engine. So does one for which it has no memory.
-            if let Some((key, mut flow)) = record.read(now, &attachment_of, &uplink_of)
+            if let Some((key, mut flow, uplink)) = record.read(now, &attachment_of, &uplink_of)
                 && taken.get(&key).is_none_or(|last| *last < index)
             {
+                if uplink.index != 0 {
+                    confirm(&flow.verdict, uplink.cookie, now);
+                }
                 if let Some(former) = self.flow(&key) {
                     if former.is_like(&flow, now) {
                         continue;
@@ -353,7 +371,7 @@ impl Record<'_> {
         now: Duration,
         attachment_of: &impl Fn(u16) -> Option<Attachment>,
         uplink_of: &impl Fn(&Path) -> Option<Uplink>,
-    ) -> Option<(Key, Flow)> {
+    ) -> Option<(Key, Flow, Uplink)> {
         let (from, to) = (self.field(FAST_PORT)?, self.field(FAST_TO_PORT)?);
         let uplink = |local| uplink_of(&self.path(local)?);
         let (receiver, local, uplink) = match (attachment_of(from)?, attachment_of(to)?) {
@@ -399,7 +417,7 @@ impl Record<'_> {
             ttl: uplink.ttl.into(),
             cookie,
         };
-        Some((key, Flow::new(key, verdict, now, lease)))
+        Some((key, Flow::new(key, verdict, now, lease), uplink))
     }
 }
 
@@ -418,15 +436,16 @@ fn monotonic() -> Duration {
     clock_gettime(ClockId::CLOCK_MONOTONIC).map_or(Duration::ZERO, Duration::from)
 }
 
-fn map_memory(map: &OwnedFd) -> SystemResult<NonNull<Network>> {
+/// Maps an array with `count` values for as long as the process lasts.
+pub fn map_memory<T>(map: &OwnedFd, count: usize) -> SystemResult<NonNull<T>> {
     let raw: RawFd = map.as_raw_fd();
-    let (bytes, access) = (NETWORKS * size_of::<Network>(), libc::PROT_READ | libc::PROT_WRITE);
+    let (bytes, access) = (count * size_of::<T>(), libc::PROT_READ | libc::PROT_WRITE);
     // SAFETY: the kernel chooses the address; the map has this many bytes. The mapping keeps the map alive.
     let address = unsafe { libc::mmap(null_mut(), bytes, access, libc::MAP_SHARED, raw, 0) };
     if address == libc::MAP_FAILED {
-        return Err(SystemError::last("mmap", "networks"));
+        return Err(SystemError::last("mmap", "a BPF map"));
     }
-    NonNull::new(address.cast()).ok_or_else(|| SystemError::new("mmap", "networks", Errno::EFAULT))
+    NonNull::new(address.cast()).ok_or_else(|| SystemError::new("mmap", "a BPF map", Errno::EFAULT))
 }
 
 /// How many processors the kernel could have: maps with a value for each have this many.

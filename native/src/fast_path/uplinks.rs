@@ -5,10 +5,10 @@
 //
 //   others have filters of tc    the program is a filter behind them, so they see all packets
 //   none has                     it needs no qdisc, so others can still add whichever they want. Before Linux 6.6, it is a filter, too
+//
+// Either way it outlasts the daemon, for the flows that go on during an outage.
 
-use std::collections::HashMap;
 use std::fs::File;
-use std::os::fd::OwnedFd;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::{Mutex, MutexGuard};
@@ -24,26 +24,20 @@ use crate::network::sysctl::disable_ipv6;
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::visit::enter;
 
-/// As in forward.c.
+/// As in shared.h.
 const TRUNK: u32 = 0x3fff_ffff;
 const TRUNK_ON_HOST: u32 = 0x3fff_fffe;
 const NAME: &str = "wftrunk";
+/// As object.rs names it.
+const PROGRAM: &str = "weft_uplink";
 const OBJECT: &str = "the trunk to other hosts";
 
 struct Uplinks {
-    /// How the program is connected with each interface.
-    hooks: HashMap<u32, Hook>,
     /// An abstract socket with the trunk's name, which tells other daemons of the host that the trunk is in use.
     _claim: Option<UnixDatagram>,
     second_port: Option<Device>,
     /// Of datagrams to the second port; 0: none.
     cookie: u32,
-}
-
-enum Hook {
-    Filter,
-    /// The program stays as long as this is open.
-    Link(OwnedFd),
 }
 
 /// None until there is a trunk.
@@ -67,7 +61,8 @@ pub fn cookie() -> Option<u32> {
 /// "". Has to run in the host's namespace, and leaves the thread in that of all veths.
 pub fn connect(namespace: &str, second_port: u16, cookie: u32) -> SystemResult<&'static str> {
     let kernel = loaded()?;
-    *uplinks() = None;
+    leave();
+    kernel.peers.forget(None);
     let claim = SocketAddr::from_abstract_name(NAME).and_then(|name| UnixDatagram::bind_addr(&name)).ok();
     let veths = File::open(namespace).map_err(|error| SystemError::io("open", namespace, &error))?;
     let netlink = &mut Netlink::open()?;
@@ -94,45 +89,49 @@ pub fn connect(namespace: &str, second_port: u16, cookie: u32) -> SystemResult<&
     veths::set_up(&mut inner, TRUNK, OBJECT)?;
     // The kernel may have no module for VXLAN.
     let second_port = Device::prepare(kernel, netlink, inner, &veths, second_port).ok().flatten();
-    *uplinks() = Some(Uplinks { hooks: HashMap::new(), _claim: claim, second_port, cookie });
+    *uplinks() = Some(Uplinks { _claim: claim, second_port, cookie });
     Ok("")
 }
 
 /// Removes the programs from all uplinks, also those of earlier daemons. Has to run in the host's namespace.
 pub fn release() -> SystemResult<()> {
-    *uplinks() = None;
+    leave();
     let netlink = &mut Netlink::open()?;
     // Gateways and their veths have larger indexes, or programs for frames that they send.
     for index in veths::indexes(netlink, OBJECT)?.into_iter().filter(|index| *index < TRUNK_ON_HOST) {
         detach(netlink, index, Frames::Received, OBJECT)?;
+        detach_direct(index)?;
     }
     Ok(())
+}
+
+/// Ends this daemon's use of the trunk and the second port. The programs stay.
+pub fn leave() {
+    *uplinks() = None;
 }
 
 /// Makes sure that the program runs for what an interface receives, in the place that suits others' filters. Has to run in the host's
 /// namespace.
 pub fn hook(netlink: &mut Netlink, index: u32) -> SystemResult<()> {
     let mut all = uplinks();
-    let Uplinks { hooks, second_port, .. } =
-        all.as_mut().ok_or_else(|| SystemError::new("open", OBJECT, Errno::ENODEV))?;
-    let hook = connect_uplink(loaded()?, netlink, index, hooks.remove(&index))?;
-    hooks.insert(index, hook);
+    let Uplinks { second_port, .. } = all.as_mut().ok_or_else(|| SystemError::new("open", OBJECT, Errno::ENODEV))?;
+    connect_uplink(loaded()?, netlink, index)?;
     second_port.iter_mut().for_each(Device::listen);
     Ok(())
 }
 
-fn connect_uplink(kernel: &Kernel, netlink: &mut Netlink, index: u32, former: Option<Hook>) -> SystemResult<Hook> {
-    if !has_others(netlink, index, Frames::Received, OBJECT)? {
-        if let Some(Hook::Link(link)) = former {
-            return Ok(Hook::Link(link));
-        }
-        if let Ok(link) = bpf::attach(&kernel.uplink, index) {
-            detach(netlink, index, Frames::Received, OBJECT)?;
-            return Ok(Hook::Link(link));
-        }
+fn connect_uplink(kernel: &Kernel, netlink: &mut Netlink, index: u32) -> SystemResult<()> {
+    if !has_others(netlink, index, Frames::Received, OBJECT)? && bpf::attach(&kernel.uplink, index).is_ok() {
+        return detach(netlink, index, Frames::Received, OBJECT);
     }
     if !is_attached(netlink, index, Frames::Received, OBJECT)? {
         attach(netlink, index, Frames::Received, &kernel.uplink, "weft-uplink", OBJECT)?;
+        detach_direct(index)?;
     }
-    Ok(Hook::Filter)
+    Ok(())
+}
+
+/// Removes the program that needs no qdisc.
+fn detach_direct(index: u32) -> SystemResult<()> {
+    bpf::detach(PROGRAM, index).map_err(|errno| SystemError::new("BPF_PROG_DETACH", OBJECT, errno))
 }

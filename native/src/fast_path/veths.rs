@@ -7,8 +7,10 @@
 // If a sandbox's end is deleted, alone or with its namespace, the kernel deletes the other end, and this file the TAP. The poller then
 // reports the port, as it does for a TAP in a sandbox. The veth of a deleted gateway is deleted in the same way.
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::os::fd::OwnedFd;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::errno::Errno;
 
@@ -22,13 +24,16 @@ use crate::network::tap::{TapOptions, open_numbered};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::visit::{Netns, enter};
 
-/// As in forward.c.
+/// As in shared.h.
 const TAPS: u32 = 0x4000_0000;
 const GATEWAYS: u32 = 0x2000_0000;
 /// How the veths of gateways are named on the host, followed by the gateway's index.
 const GATEWAY_PREFIX: &str = "wfcable";
 /// The most that the kernel accepts for a TAP. The sandbox's end has the MTU that counts.
 const MTU_BYTES: u32 = 65521;
+
+/// Whether existing veths keep the programs of an earlier daemon that decide where frames go.
+static KEEPS_PROGRAMS: AtomicBool = AtomicBool::new(false);
 
 pub struct Wanted<'a> {
     pub name: &'a str,
@@ -63,6 +68,7 @@ pub fn plug(
     {
         end = End::Missing;
     }
+    let keeps_programs = KEEPS_PROGRAMS.load(Ordering::SeqCst) && matches!(end, End::Veth(_));
     let veth = match end {
         End::Veth(index) => index,
         End::Missing if wanted.create => {
@@ -89,7 +95,9 @@ pub fn plug(
         None
     };
     attach(netlink, veth + TAPS, Frames::Received, &kernel.engine, "weft-engine", &object)?;
-    attach(netlink, veth, Frames::Received, &kernel.cable, "weft-cable", &object)?;
+    if !keeps_programs {
+        attach(netlink, veth, Frames::Received, &kernel.cable, "weft-cable", &object)?;
+    }
     veths::set_up(netlink, veth + TAPS, &object)?;
     veths::set_up(netlink, veth, &object)?;
     Ok(Some(Plugged { veth, tap }))
@@ -102,7 +110,8 @@ pub fn plug_gateway(kernel: &Kernel, namespace: &str, name: &str, create: bool) 
     let netlink = &mut Netlink::open()?;
     let Some(gateway) = veths::tap_index(netlink, name, name)? else { return Ok(None) };
     let (here, there) = (gateway + TAPS, gateway + GATEWAYS);
-    if !matches!(veths::find_numbered(netlink, here, &veths, name)?, End::Veth(_)) {
+    let exists = matches!(veths::find_numbered(netlink, here, &veths, name)?, End::Veth(_));
+    if !exists {
         // A veth that leads elsewhere is from a daemon with another state directory, whose gateway is ours now.
         veths::delete(netlink, here, name)?;
         if !create {
@@ -116,12 +125,58 @@ pub fn plug_gateway(kernel: &Kernel, namespace: &str, name: &str, create: bool) 
     attach(netlink, here, Frames::Received, &kernel.host, "weft-host", name)?;
     veths::describe(netlink, here, &format!("fast path of {name}"), name)?;
     veths::set_up(netlink, here, name)?;
-    attach(netlink, gateway, Frames::Sent, &kernel.gateway, "weft-gateway", name)?;
     enter(namespace)?;
-    let netlink = &mut Netlink::open()?;
-    attach(netlink, there, Frames::Received, &kernel.onward, "weft-onward", name)?;
-    veths::set_up(netlink, there, name)?;
+    let inner = &mut Netlink::open()?;
+    if !(exists && KEEPS_PROGRAMS.load(Ordering::SeqCst)) {
+        attach_gateway(kernel, netlink, inner, gateway, name)?;
+    }
+    veths::set_up(inner, there, name)?;
     Ok(Some(there))
+}
+
+/// `host` and `inner` are in the host's namespace and in that of all veths.
+fn attach_gateway(
+    kernel: &Kernel,
+    host: &mut Netlink,
+    inner: &mut Netlink,
+    gateway: u32,
+    name: &str,
+) -> SystemResult<()> {
+    attach(host, gateway, Frames::Sent, &kernel.gateway, "weft-gateway", name)?;
+    attach(inner, gateway + GATEWAYS, Frames::Received, &kernel.onward, "weft-onward", name)
+}
+
+pub fn keep_programs() {
+    KEEPS_PROGRAMS.store(true, Ordering::SeqCst);
+}
+
+/// Gives all veths this daemon's programs. An earlier daemon's would go on bridging by rules that no longer hold, so that includes veths
+/// whose sandboxes couldn't be restored. Has to run in the host's namespace, and leaves the thread in that of all veths.
+pub fn replace_programs(kernel: &Kernel, namespace: &str) -> SystemResult<()> {
+    const OBJECT: &str = "the programs of an earlier daemon";
+    KEEPS_PROGRAMS.store(false, Ordering::SeqCst);
+    let host = &mut Netlink::open()?;
+    enter(namespace)?;
+    let inner = &mut Netlink::open()?;
+    let all: HashSet<u32> = veths::indexes(inner, OBJECT)?.into_iter().collect();
+    for &index in all.iter().filter(|index| **index < TAPS) {
+        let replaced = if all.contains(&(index + TAPS)) {
+            attach(inner, index, Frames::Received, &kernel.cable, "weft-cable", OBJECT)
+        } else if index > GATEWAYS && is_gateway_veth(host, index - GATEWAYS + TAPS)? {
+            attach_gateway(kernel, host, inner, index - GATEWAYS, OBJECT)
+        } else {
+            Ok(())
+        };
+        // Its sandbox may have ended just now.
+        if replaced.is_err() && veths::name_of(inner, index, OBJECT)?.is_some() {
+            return replaced;
+        }
+    }
+    Ok(())
+}
+
+fn is_gateway_veth(host: &mut Netlink, index: u32) -> SystemResult<bool> {
+    Ok(veths::name_of(host, index, "")?.is_some_and(|name| name.starts_with(GATEWAY_PREFIX)))
 }
 
 /// Deletes TAPs whose veths are gone: those left from earlier, and from then on each one with its veth. Has to run in the namespace of
@@ -132,10 +187,7 @@ pub fn watch() -> SystemResult<()> {
 
 /// The same for veths whose gateways are gone. Has to run in the daemon's own namespace.
 pub fn watch_gateways() -> SystemResult<()> {
-    watch_for("the cables of gateways", |netlink, index| {
-        let name = veths::name_of(netlink, index, "")?;
-        Ok(name.is_some_and(|name| name.starts_with(GATEWAY_PREFIX)))
-    })
+    watch_for("the cables of gateways", is_gateway_veth)
 }
 
 /// Deletes interfaces that belong to a missing one: those with its index plus TAPS.

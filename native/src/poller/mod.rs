@@ -109,6 +109,12 @@ impl Poller {
         self.scheduler.borrow_mut().set_veth(port, veth);
     }
 
+    /// Makes this poller tell the fast path that the engine runs.
+    #[napi(catch_unwind)]
+    pub fn write_heartbeats(&self) {
+        self.scheduler.borrow_mut().beats = true;
+    }
+
     /// Receives this packet socket's frames as `port`. `sender`: from `open_siblings`.
     #[napi(catch_unwind)]
     pub fn add_packet(&self, env: &Env, port: u32, fd: i32, sender: Option<i32>) -> napi::Result<()> {

@@ -25,7 +25,7 @@ use super::ready::Ready;
 use super::receive::{MessageLength, Receiver, Turn};
 use super::stats::Stats;
 use super::transmit::Transmitter;
-use crate::fast_path;
+use crate::fast_path::{self, presence};
 use crate::node::descriptor::{duplicate, set_nonblocking};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::memory::Memory;
@@ -53,6 +53,9 @@ pub struct Scheduler {
     /// The two ports with the most recent frames. A request and its response arrive on different ports.
     latest: [u16; 2],
     pub pace: Pace,
+    /// Whether this poller writes the heartbeats for the fast path, and whether a port has had a veth, whose programs read them.
+    pub beats: bool,
+    has_veths: bool,
 }
 
 impl Scheduler {
@@ -69,6 +72,8 @@ impl Scheduler {
             busy: Vec::new(),
             latest: [u16::MAX; 2],
             pace: Pace::default(),
+            beats: false,
+            has_veths: false,
         })
     }
 
@@ -126,6 +131,7 @@ impl Scheduler {
     pub fn set_veth(&mut self, port: u32, veth: u32) {
         if let Ok(number) = u16::try_from(port) {
             self.ports.set_veth(number, veth);
+            self.has_veths = true;
         }
     }
 
@@ -180,13 +186,17 @@ impl Scheduler {
             self.stats.sleeps += 1;
             let is_long = !self.resting.is_empty() && !(0..=REST_TICK_MS).contains(&timeout_ms);
             self.ready.wake_at(self.transmitter.delayed.next_due());
-            self.wait(if is_long { REST_TICK_MS } else { timeout_ms });
+            self.sleep(if is_long { REST_TICK_MS } else { timeout_ms });
             self.send_due();
             self.serve_waiting();
             self.note_traffic();
         }
+        let now = coarse_now();
+        if self.beats {
+            presence::beat(now);
+        }
         if let Some((memory, layout)) = &self.batch {
-            memory.write(layout.polled_ms, coarse_ms().to_bits());
+            memory.write(layout.polled_ms, (now.as_secs_f64() * 1e3).to_bits());
         }
         Ok(self.receiver.count())
     }
@@ -206,10 +216,7 @@ impl Scheduler {
         }
         // The kernel's way to other hosts passes the firewall's rules for outgoing packets only here.
         let may_leave = self.stats.send_errors.of(Errno::EPERM) == forbidden;
-        fast_path::remember(memory, layout.known, &taken, |port| {
-            attachment_of(port)
-                .filter(|attachment| may_leave || !matches!(attachment, fast_path::Attachment::Underlay(_)))
-        });
+        fast_path::remember(memory, layout.known, &taken, may_leave, attachment_of);
         self.watch_stalled();
         // The kernel often wakes the receiver of a single frame on this processor, where it would have to wait until the worker sleeps.
         if self.receiver.is_content() {
@@ -342,6 +349,23 @@ impl Scheduler {
         }
     }
 
+    /// The same, with heartbeats in between. They don't return to JavaScript, which would cost an idle daemon more CPU time.
+    fn sleep(&mut self, mut timeout_ms: i32) {
+        if !(self.beats && self.has_veths && presence::is_watched()) {
+            return self.wait(timeout_ms);
+        }
+        loop {
+            let slice_ms = if timeout_ms < 0 { presence::BEAT_MS } else { timeout_ms.min(presence::BEAT_MS) };
+            self.wait(slice_ms);
+            let has_work = !self.ready.is_empty() || self.ready.is_woken() || !self.transmitter.delayed.is_empty();
+            if has_work || slice_ms == timeout_ms {
+                return;
+            }
+            presence::beat(coarse_now());
+            timeout_ms = (timeout_ms - slice_ms).max(-1);
+        }
+    }
+
     /// Reads one port. Reports whether the batch is full.
     fn serve(&mut self, number: u16, is_error: bool) -> bool {
         let Some((memory, layout)) = &self.batch else { return true };
@@ -425,9 +449,9 @@ impl Scheduler {
     }
 }
 
-/// Monotonic milliseconds, as of the kernel's last tick.
-fn coarse_ms() -> f64 {
-    clock_gettime(ClockId::CLOCK_MONOTONIC_COARSE).map_or(0.0, |time| Duration::from(time).as_secs_f64() * 1e3)
+/// The monotonic clock, as of the kernel's last tick.
+fn coarse_now() -> Duration {
+    clock_gettime(ClockId::CLOCK_MONOTONIC_COARSE).map_or(Duration::ZERO, Duration::from)
 }
 
 /// The engine's memory, with its current address.

@@ -40,7 +40,7 @@ async function watch(session: CliSession, request: Request, shown: Shown): Promi
 }
 
 function reportMissing(session: CliSession, { connections, drops }: { readonly connections: number; readonly drops: number }): void {
-  if (connections > 0) session.report(`${connections} connections aren't listed, because there were too many`);
+  if (connections > 0) session.report(`${connections} connections aren't listed, because there were too many or the engine stalled`);
   if (drops > 0) session.report(`${drops} dropped packets aren't listed, because there were too many`);
 }
 

@@ -1,4 +1,4 @@
-// Which bridge domains a change of tables concerns. Their known flows (fast-path/fast-path.ts) have to pass the engine again, because it may judge
+// Which bridge domains a change of tables concerns. Their known flows (fast-path.ts) have to pass the engine again, because it may judge
 // them differently.
 //
 // A new sandbox comes with a port, a pinned MAC, neighbours and links. If that concerned its bridge domain, each new container would send

@@ -1,4 +1,4 @@
-// Whether the kernel forwards known flows (fast-path/fast-path.ts), or why it can't.
+// Loads the fast path, or says why that is impossible.
 //
 // Sandboxes keep their veths when the setting is switched off. The kernel's programs then only connect them with the engine.
 import { isInUserNamespace } from "../../base/user-namespace.ts";

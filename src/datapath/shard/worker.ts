@@ -34,6 +34,8 @@ function notify(notice: Notice, transfer?: readonly ArrayBuffer[]): void {
   post(notice, transfer);
 }
 
+if (start.number === 0) poller.writeHeartbeats();
+
 let cipher: CipherInfo = { by: "none", reason: "" };
 const memory = createMemory();
 const polledMs = new Float64Array(memory.buffer, POLLED_MS, 1);

@@ -8,7 +8,7 @@
 // A record has the engine's totals, so losing one does no harm. After a trap, or when the engine needed its slot, a connection starts from
 // zero there. Then its former totals are kept, and the new ones added.
 //
-// The kernel only reports what known flows have added since the last reading (fast-path/fast-path.ts). Where a connection begins and ends is known
+// The kernel only reports what known flows have added since the last reading. Where a connection begins and ends is known
 // from the engines, which get the first packets of each flow, and all that open or close TCP connections.
 import * as abi from "../../../wasm/shared/abi.ts";
 import { WATCHED_DOMAINS_LENGTH } from "../../../wasm/shared/layout.ts";

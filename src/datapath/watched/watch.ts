@@ -52,6 +52,8 @@ export class ConnectionWatch {
   /** The engines' clock at the first reading. */
   #sinceMs = 0;
   #readMs = 0;
+  /** How many connections the kernel had bridged without the engine at the last reading. */
+  #bridged = 0;
   #reading: Promise<void> | null = null;
 
   constructor(state: DatapathState) {
@@ -129,6 +131,9 @@ export class ConnectionWatch {
     if (all) this.#sinceMs = this.#readMs;
     const domains = this.#wanted();
     const missed = await this.#readAll(book, domains, all);
+    const { bridged } = this.#state.fastPath;
+    if (!all) missed.push({ connections: bridged - this.#bridged, drops: 0 });
+    this.#bridged = bridged;
     const { connections, drops, goneDrops, unnamed } = book.settle(threadsMs());
     // The engines still have connections from earlier watches, which may be over.
     const news = all ? [...connections].filter(({ endedMs }) => endedMs === 0) : connections;

@@ -29,7 +29,7 @@ function notes({ traffic }: Shown): HTMLElement[] {
   const texts = [
     ...missingHosts.map(({ name, reason }) => `Host ${name} is missing: ${reason}.`),
     drops > 0 && `${plural(drops, "more packet")} dropped, too many to list.`,
-    connections > 0 && `${plural(connections, "connection")} missing because the engine's table was full.`,
+    connections > 0 && `${plural(connections, "connection")} missing because the engine's table was full, or the engine stalled.`,
   ];
   return texts.flatMap((text) => (text === false ? [] : [make("p", { class: "soft" }, text)]));
 }

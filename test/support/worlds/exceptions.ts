@@ -39,6 +39,11 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason: "they are about address translation, which IPv4 has",
   },
   {
+    files: ["fast-path-outage"],
+    worlds: ["ipv6-alone"],
+    reason: "between hosts that reach each other by IPv6, the engine forwards everything",
+  },
+  {
     files: ["encrypted-rotation", "machines-overlay"],
     worlds: ["jumbo", "narrow"],
     reason: "they look at sizes that follow from 1500 bytes",

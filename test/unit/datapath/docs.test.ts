@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
-import { KERNEL_COUNTER } from "../../../src/datapath/stats.ts";
+import { BRIDGED_COUNTER, KERNEL_COUNTER } from "../../../src/datapath/stats.ts";
 import { COUNTER_ROWS, DROP_ROWS, NODE_NAMES, NODE_ROWS } from "../../../wasm/shared/names.ts";
 import { code, expectSections, table } from "../../support/made-sections.ts";
 
@@ -46,7 +46,7 @@ it("lists the drop reasons for users", () => {
 });
 
 it("has the graph and counters of the engine", () => {
-  const rows = [...COUNTER_ROWS, KERNEL_COUNTER].map(({ name, text }) => [code(name), text]);
+  const rows = [...COUNTER_ROWS, KERNEL_COUNTER, BRIDGED_COUNTER].map(({ name, text }) => [code(name), text]);
   return expectSections(INTERNALS, SOURCE, TEST, { graph: picture(), counters: table(["counter", "counts"], rows) });
 });
 

@@ -137,7 +137,7 @@ web     db                                      5432/tcp     3  16.0 kbit    16.
     busy();
     api.datapath.readings = api.datapath.readings.map((one) => ({ ...one, missedConnections: 5, missedDrops: 1 }));
     expect((await weft("connections")).stderr).toBe(
-      "weft: 15 connections aren't listed, because there were too many\nweft: 3 dropped packets aren't listed, because there were too many\n",
+      "weft: 15 connections aren't listed, because there were too many or the engine stalled\nweft: 3 dropped packets aren't listed, because there were too many\n",
     );
   });
 

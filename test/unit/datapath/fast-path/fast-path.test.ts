@@ -16,6 +16,7 @@ import { generationRow } from "../../../../src/datapath/tables/domains.ts";
 import { PORT_INDEXES, ports } from "../../../../src/datapath/tables/ports.ts";
 import { ROW_WORDS, type Row } from "../../../../src/datapath/tables/row.ts";
 import { ConnectionWatch } from "../../../../src/datapath/watched/watch.ts";
+import { IDLE_PROGRAMS } from "../../../support/idle-programs.ts";
 
 const [GENERATION] = generationRow(0, 0);
 
@@ -85,6 +86,7 @@ function rig(workers = 2, isOn = true) {
   const plain = new Set<number>();
   if (isOn) {
     state.fastPath.kernel = {
+      ...IDLE_PROGRAMS,
       raiseGenerations,
       kernelCounts: (ports) => BigUint64Array.from(ports.flatMap((port) => [counts.get(port) ?? 0n, 0n, 0n, 0n])),
       forgetKernelCounts: (ports) => {
@@ -93,9 +95,6 @@ function rig(workers = 2, isOn = true) {
       setPlainDomains: (domains, arePlain) => {
         for (const domain of domains) plain[arePlain ? "add" : "delete"](domain);
       },
-      refusedPaths: () => [],
-      unansweredPaths: () => [],
-      fastPathFigures: async () => new Uint8Array(),
     };
   }
   const captures = new Captures(state);
@@ -233,7 +232,7 @@ it("a port's counters begin at 0, and its packets count even after its removal",
   const change = async (before: object | undefined, after: object | undefined): Promise<void> => {
     const delta = new Delta();
     delta.add(ports, "p", { before, after });
-    await fastPath.change(delta, async () => {});
+    await fastPath.change(delta, { release: [], attach: [] }, async () => {});
   };
   counts.set(number, 9n); // of an earlier port with this number
   await change(undefined, port);

@@ -1,4 +1,5 @@
 // Connections that the kernel forwards while somebody watches: records of an engine and of the kernel, put together.
+
 import { describe, expect, it } from "vitest";
 import { DatapathState, type Settings } from "../../../../src/datapath/datapath-state.ts";
 import type { ShardClient } from "../../../../src/datapath/shard-client.ts";
@@ -8,6 +9,7 @@ import { Book } from "../../../../src/datapath/watched/book.ts";
 import { ConnectionWatch } from "../../../../src/datapath/watched/watch.ts";
 import * as abi from "../../../../wasm/shared/abi.ts";
 import { WATCHED_DOMAINS_LENGTH } from "../../../../wasm/shared/layout.ts";
+import { IDLE_PROGRAMS } from "../../../support/idle-programs.ts";
 
 const [TCP, UDP] = [6, 17];
 const FINISHED = abi.WATCHED_FIRST_FINISHED | abi.WATCHED_SECOND_FINISHED;
@@ -122,12 +124,7 @@ it("engines judge all flows when a domain is watched for the first time, and not
     return await start();
   };
   state.fastPath.kernel = {
-    raiseGenerations: () => [],
-    kernelCounts: () => new BigUint64Array(),
-    forgetKernelCounts: () => {},
-    setPlainDomains: () => {},
-    refusedPaths: () => [],
-    unansweredPaths: () => [],
+    ...IDLE_PROGRAMS,
     fastPathFigures: async () => {
       log.push("kernel");
       return NONE;
