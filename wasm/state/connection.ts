@@ -29,6 +29,7 @@ import { CONNECTION_DATAGRAM_S, CONNECTION_ENDED_S, CONNECTION_MAX, CONNECTION_T
 import { IP_PROTOCOL_TCP } from "../shared/protocol";
 import * as tcp from "../wire/tcp";
 import * as clock from "../core/clock";
+import { clear } from "../core/memory";
 import { mix64 } from "../core/mix";
 import * as portTable from "../tables/port";
 
@@ -311,7 +312,7 @@ export function forgetPort(gone: u32): void {
 /** Empties the table before its first use. An engine without limited ports never touches its memory. */
 export function prepare(): void {
   if (cleared) return;
-  memory.fill(CONNECTIONS, 0, CONNECTIONS_LENGTH);
+  clear(CONNECTIONS, CONNECTIONS_LENGTH);
   cleared = true;
 }
 

@@ -33,6 +33,7 @@ import { IP_PROTOCOL_TCP } from "../shared/protocol";
 import * as tcp from "../wire/tcp";
 import * as clock from "../core/clock";
 import { add } from "../core/counters";
+import { clear } from "../core/memory";
 import { mix64 } from "../core/mix";
 import * as backends from "../tables/backend";
 import * as vips from "../tables/vip";
@@ -398,7 +399,7 @@ export function dumped(): u32 {
 /** Empties the table before its first use. An engine without VIPs never touches its memory. */
 export function prepare(): void {
   if (cleared) return;
-  memory.fill(FLOWS, 0, FLOWS_LENGTH);
+  clear(FLOWS, FLOWS_LENGTH);
   cleared = true;
 }
 

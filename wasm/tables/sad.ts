@@ -71,5 +71,5 @@ export function removeVtep(vtep: u32): void {
 /** Removes all associations, but remembers how far each was used. */
 export function reset(): void {
   memory.fill(SPI_INDEX, 0, SPI_INDEX_LENGTH);
-  for (let sa: u32 = 0; sa < <u32>SA_MAX; sa++) at(sa).used = 0;
+  for (let sa: u32 = 0; sa < <u32>SA_MAX; sa++) if (at(sa).used) at(sa).used = 0;
 }
