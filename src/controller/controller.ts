@@ -140,7 +140,7 @@ import { routeNotes, routeWarnings } from "./views/range-routes.ts";
 import { listRanges, listRoutes } from "./views/routes.ts";
 import { sandboxWarnings } from "./views/sandbox-warnings.ts";
 import { addressElsewhere, countObjects, findShownSandbox, inspectSandbox, listSandboxes, stackOwner } from "./views/sandboxes.ts";
-import { inspectService, listServices, summarizeServices, viewWithoutTraffic } from "./views/services.ts";
+import { inspectService, listServices, summarizeServices, viewMembers, viewWithoutTraffic } from "./views/services.ts";
 import { clientName, maySleep, mayWake, memberState, sleepyMembers, sleepyServiceAt, visitingWakers, wakeTarget } from "./views/sleep.ts";
 import { vethWarnings, whyNoFastPath } from "./views/veths.ts";
 
@@ -237,6 +237,7 @@ const SERVICES = {
     discardService(context, reference) ?? removeUserService(context, reference),
   list: listServices,
   withoutTraffic: viewWithoutTraffic,
+  members: viewMembers,
   summarize: summarizeServices,
   inspect: inspectService,
   followReturnPaths,

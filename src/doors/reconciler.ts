@@ -175,7 +175,8 @@ export class Reconciler {
   hosts(isShared = this.isShared): DoorHostView[] {
     const { cluster, config } = this.#options;
     const hosts = isShared ? clusterHosts(cluster.nodes(), this.caddy?.version) : [loneHost(config.nodeName, this.caddy?.version)];
-    return hosts.map((host) => (host.isSelf ? { ...host, caddyError: this.#errors.get("caddy") } : host));
+    // A copy would read a lone host's addresses.
+    return hosts.map((host) => (host.isSelf ? Object.assign(host, { caddyError: this.#errors.get("caddy") }) : host));
   }
 
   certificates(): Certificates {
@@ -269,7 +270,7 @@ export class Reconciler {
   }
 
   #noteSleep(service: ServiceRecord | null, isNew: boolean): void {
-    const members = service === null ? [] : this.#options.controller.services.withoutTraffic(service).members;
+    const members = service === null ? [] : this.#options.controller.services.members(service);
     if (members.some(({ state }) => state === "asleep") && !members.some(({ state }) => state === "serving"))
       this.#visits.asleep(service!.name, Date.now(), isNew);
   }
@@ -287,8 +288,8 @@ export class Reconciler {
     const { doors, services, sandboxes } = this.#options.controller;
     const membersOf = (service: ServiceRecord): Asked[] =>
       services
-        .withoutTraffic(service)
-        .members.filter(({ isHere, laptop }) => isHere && laptop === undefined)
+        .members(service)
+        .filter(({ isHere, laptop }) => isHere && laptop === undefined)
         .map(({ sandbox: { id, name }, state, addresses: [first = ""] }) => ({
           ...{ id, name, namespacePath: sandboxes.inspect(id).sandbox.namespacePath, isServing: state === "serving" },
           address: state === "asleep" || state === "ended" ? "" : first,

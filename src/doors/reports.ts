@@ -67,7 +67,7 @@ export class Reports {
   }
 
   #membersOf(service: ServiceRecord): readonly ServiceMemberView[] {
-    return this.#controller.services.withoutTraffic(service).members;
+    return this.#controller.services.members(service);
   }
 
   #reached(service: ServiceRecord): ServiceMemberView[] {

@@ -134,10 +134,7 @@ export function viewService(context: ViewContext, service: ServiceRecord, figure
     service,
     networks: viewNetworks(context, vips),
     portPlaces: entrancePlaces(context, service),
-    members: [
-      ...members.map((sandbox) => viewMember(context, service, sandbox, vips, figures)),
-      ...elsewhere.map((member) => viewRemoteMember(context, member, vips, figures)),
-    ].sort((a, b) => byName(a.sandbox, b.sandbox)),
+    members: viewMembers(context, service, figures),
     ingressWarnings: ofIngress,
     warnings: [
       ...localWarnings(
@@ -159,6 +156,15 @@ export function viewService(context: ViewContext, service: ServiceRecord, figure
       ].flat(),
     ],
   };
+}
+
+/** The members on all hosts. This is much cheaper than the whole view, whose warnings read the members' socket tables. */
+export function viewMembers(context: ViewContext, service: ServiceRecord, figures: Figures = new Map()): ServiceMemberView[] {
+  const vips = vipsOf(context, service);
+  return [
+    ...shownMembers(context, service).map((sandbox) => viewMember(context, service, sandbox, vips, figures)),
+    ...membersElsewhere(context, service.id).map((member) => viewRemoteMember(context, member, vips, figures)),
+  ].sort((a, b) => byName(a.sandbox, b.sandbox));
 }
 
 function viewMember(
