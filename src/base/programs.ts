@@ -5,8 +5,10 @@ import { delimiter, join } from "node:path";
 /** Reports whether a path names a file that can be run. */
 export function isProgram(path: string): boolean {
   try {
+    // The door searches PATH every few seconds, and an exception costs more than the call.
+    if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return false;
     accessSync(path, constants.X_OK);
-    return statSync(path).isFile();
+    return true;
   } catch {
     return false;
   }

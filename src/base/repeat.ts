@@ -6,6 +6,15 @@ export interface Repeated {
   end(): Promise<void>;
 }
 
+const SECOND_MS = 1000;
+
+/** Rounds a wait of whole seconds, so that all such waits end together. An idle process spends more on waking up than on the work. */
+function toWholeSecond(waitMs: number): number {
+  if (waitMs === 0 || waitMs % SECOND_MS !== 0) return waitMs;
+  const nowMs = performance.now();
+  return Math.round(nowMs / SECOND_MS) * SECOND_MS + waitMs - Math.floor(nowMs);
+}
+
 /**
  * Calls `work` now and then periodically, but never twice at the same time. `failed` is called with each failure, and the next call tries
  * again. The timer doesn't keep the process alive.
@@ -28,7 +37,7 @@ export function repeat(
       });
   };
   const again = (): (() => void) =>
-    timers.after(intervalMs, () => {
+    timers.after(timers === systemTimers ? toWholeSecond(intervalMs) : intervalMs, () => {
       cancel = again();
       run();
     });

@@ -110,8 +110,9 @@ export class HostWatch implements ChangingHost {
 /** Changes when the file is written, replaced or removed, even behind a symbolic link. Empty: no readable file exists. */
 function stampOf(path: string): string {
   try {
-    const { mtimeMs, size, ino } = statSync(path);
-    return `${mtimeMs} ${size} ${ino}`;
+    // Most hosts lack some of the files, and an exception costs more than the call.
+    const stats = statSync(path, { throwIfNoEntry: false });
+    return stats === undefined ? "" : `${stats.mtimeMs} ${stats.size} ${stats.ino}`;
   } catch {
     return "";
   }
