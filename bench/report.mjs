@@ -102,6 +102,16 @@ export const TARGETS = [
     subject: "weft-overlay",
     atMost: 4,
   },
+  ...[
+    { figure: "new connections, quiet host / Docker's bridge", metric: "quiet", atLeast: 0.9 },
+    { figure: "new connections, busy host / Docker's bridge", metric: "busy", atLeast: 0.9 },
+    { figure: "nginx, established / Docker's bridge", metric: "nginx", atLeast: 1 },
+    { figure: "redis, established / Docker's bridge", metric: "redis", atLeast: 1 },
+  ].map((target) => ({ question: "connections", subject: "Weft / Docker's bridge", ...target })),
+  ...[
+    { figure: "idle with ten containers and a domain, MB", metric: "memoryMb", atMost: 100 },
+    { figure: "the same, % of a core", metric: "percentOfCore", atMost: 0.3 },
+  ].map((target) => ({ question: "footprint", subject: "ten containers and a domain", ...target })),
   { figure: "idle daemon, % of a core", question: "idle", metric: "percentOfCore", subject: "weft-overlay", atMost: 0.5 },
   {
     figure: "1M FDB entries: forwarding rate / 1k entries",

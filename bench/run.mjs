@@ -14,6 +14,7 @@ import * as calls from "./calls.mjs";
 import * as cluster from "./cluster.mjs";
 import * as cni from "./cni.mjs";
 import * as command from "./command.mjs";
+import * as connections from "./connections.mjs";
 import * as create from "./create.mjs";
 import * as dns from "./dns.mjs";
 import * as dnsDocker from "./dns-docker.mjs";
@@ -22,6 +23,7 @@ import * as encrypted from "./encrypted.mjs";
 import * as fastPath from "./fast-path.mjs";
 import * as fdb from "./fdb.mjs";
 import * as flood from "./flood.mjs";
+import * as footprint from "./footprint.mjs";
 import * as forward from "./forward.mjs";
 import * as hosts from "./hosts.mjs";
 import * as idle from "./idle.mjs";
@@ -86,6 +88,8 @@ const OWN_QUESTIONS = {
   routes,
   fastPath,
   docker,
+  connections,
+  footprint,
   rootless,
   machines,
   hosts,

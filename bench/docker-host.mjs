@@ -1,0 +1,139 @@
+// A host as most users have it, for the benchmarks `connections` and `footprint`: Docker, and Weft with the Node of its package, in the
+// cgroups that systemd would give them. The image has Debian's nginx, redis and wrk.
+//
+//   LAB/weft.service   the daemon and what it starts: the CPU weight of packaging/systemd/weft.service, and the memory of a small VM
+//   LAB/docker         all containers, like system.slice
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { makeOnce } from "../scripts/make-once.mjs";
+import { DockerSide } from "../scripts/oracle/docker.mjs";
+import { engine } from "../scripts/oracle/engines.mjs";
+import { Machine } from "../scripts/oracle/machine.mjs";
+import { dockerPackages, programPath, unpack, withDependencies } from "../scripts/oracle/packages.mjs";
+import { OracleLab } from "../scripts/oracle/world.mjs";
+import { debianArchitecture } from "../scripts/package.mjs";
+import { nodeFor } from "../scripts/release/inputs.mjs";
+import { ROOT, run, StepError } from "../scripts/steps.mjs";
+
+export const IMAGE = "servers";
+export const NGINX = ["nginx", "-c", "/etc/nginx.conf", "-e", "stderr"];
+/** Where Weft is installed on the host. */
+export const INSTALLED = "/opt/weft-bench";
+
+const MEMORY_BYTES = 2 * 2 ** 30;
+const CGROUPS = "/sys/fs/cgroup";
+const IS_UNIFIED = existsSync(join(CGROUPS, "cgroup.controllers"));
+const PACKAGES = ["nginx", "redis-server", "redis-tools", "wrk"];
+const PROGRAMS = ["nginx", "redis-server", "redis-benchmark", "wrk"];
+const FILES = {
+  "etc/passwd": "root:x:0:0::/:/bin/sh\n",
+  "etc/group": "root:x:0:\n",
+  "etc/nginx.conf": `daemon off; master_process off; user root; pid /tmp/nginx.pid; events {}
+http { access_log off; keepalive_requests 1000000; server { listen 80; location / { return 200 "hello"; } } }\n`,
+};
+
+/** Returns the archive of the image, with the programs and the libraries that they load. */
+async function imageArchive() {
+  const folder = await makeOnce(join(ROOT, "build/bench-servers"), async (made) => {
+    const [unpacked, image] = [join(made, "unpacked"), join(made, "image")];
+    for (const path of [unpacked, ...["tmp", "etc", "var/lib/nginx"].map((one) => join(image, one))]) mkdirSync(path, { recursive: true });
+    await unpack(unpacked, await withDependencies(PACKAGES), (name) => PACKAGES.includes(name));
+    const system = readdirSync("/usr/lib").find((name) => name.endsWith("-linux-gnu")) ?? "";
+    const env = { LD_LIBRARY_PATH: ["usr/lib", "lib"].map((one) => join(unpacked, one, system)).join(":") };
+    for (const path of PROGRAMS.map((name) => programPath(name, unpacked))) {
+      cpSync(path, join(image, "bin", basename(path)), { dereference: true });
+      for (const [library] of (await run(["ldd", path], { env })).matchAll(/\/\S+/g))
+        cpSync(library, join(image, library.replace(unpacked, "")), { dereference: true });
+    }
+    cpSync(programPath("busybox"), join(image, "bin/sh"), { dereference: true });
+    for (const [path, text] of Object.entries(FILES)) writeFileSync(join(image, path), text);
+    await run(["tar", "-C", image, "-cf", join(made, "image.tar"), "."]);
+  });
+  return join(folder, "image.tar");
+}
+
+export class DockerHost {
+  /** @param {string} name */
+  constructor(name) {
+    this.lab = new OracleLab(name);
+    this.machine = new Machine(this.lab, "a");
+    this.side = new DockerSide(this.machine, engine("debian"));
+    this.daemon = 0;
+  }
+
+  /** Starts the host, returns what `work` returns, and removes the host. @template T @param {() => Promise<T>} work */
+  async during(work) {
+    await dockerPackages();
+    const [image, node] = [await imageArchive(), await nodeFor(debianArchitecture())];
+    await this.lab.claim();
+    try {
+      this.lab.machines = [this.machine];
+      await this.machine.start();
+      this.#makeGroups();
+      await this.#install(join(node, "bin/node"));
+      await this.startWeft();
+      await this.side.start(["--cgroup-parent", `/${this.lab.name}/docker`]);
+      await this.docker("import", image, IMAGE);
+      return await work();
+    } finally {
+      await this.lab.tearDown();
+    }
+  }
+
+  /** Returns the path of a file of the daemon's cgroup. @param {string} file such as "memory.stat" */
+  groupFile(file) {
+    return join(CGROUPS, IS_UNIFIED ? "" : (file.split(".")[0] ?? ""), this.lab.name, "weft.service", file);
+  }
+
+  #makeGroups() {
+    const unit = readFileSync(join(ROOT, "packaging/systemd/weft.service"), "utf8");
+    const weight = Number(/^CPUWeight=(\d+)$/m.exec(unit)?.[1] ?? 100);
+    const settings = IS_UNIFIED
+      ? { "cpu.weight": weight, "memory.max": MEMORY_BYTES }
+      : { "cpu.shares": Math.round(weight * 10.24), "memory.limit_in_bytes": MEMORY_BYTES, "cpuacct.usage": 0 };
+    for (const [file, value] of Object.entries(settings)) {
+      mkdirSync(dirname(this.groupFile(file)), { recursive: true });
+      if (IS_UNIFIED) writeFileSync(join(CGROUPS, this.lab.name, "cgroup.subtree_control"), "+cpu +memory");
+      writeFileSync(this.groupFile(file), String(value));
+    }
+  }
+
+  /** A copy keeps the compiled code of this Node apart from that of the checkout's. @param {string} node */
+  async #install(node) {
+    const script = `mkdir -p ${INSTALLED}/build && cd ${INSTALLED} && cp -r "$0/bin" . && ln -s "$1" bin/node
+      ln -s "$0/proto" "$0/docs" "$0/package.json" . && cp "$0"/build/*.cjs build
+      for file in "$0"/build/*; do case $file in *.cjs | *.cache) ;; *) ln -s "$file" build ;; esac; done
+      bin/node bin/code-cache.cjs`;
+    await this.must(["sh", "-ec", script, ROOT, node]);
+  }
+
+  async startWeft() {
+    const lists = new Set(["cpu.", "cpuacct.", "memory."].map((file) => join(dirname(this.groupFile(file)), "cgroup.procs")));
+    const enter = `for list in ${[...lists].join(" ")}; do echo $$ >$list; done; exec "$@"`;
+    const settings = ["--set", "docker.plugin=/run/docker/plugins/weft.sock", "--set", "docker.api=/run/docker.sock"];
+    this.daemon = this.machine.serve(["sh", "-ec", enter, "sh", `${INSTALLED}/bin/weft`, "daemon", ...settings], "weft");
+    await this.weft("status", "--wait", "60s");
+  }
+
+  async stopWeft() {
+    await this.must(["kill", (await this.weft("status")).match(/process (\d+)/)?.[1] ?? ""]);
+    await this.lab.ended(this.daemon);
+  }
+
+  /** @param {string[]} argv */
+  async must(argv) {
+    const { code, stdout, stderr } = await this.machine.do(argv);
+    if (code !== 0) throw new StepError(`\`${argv.join(" ")}\` failed`, stdout + stderr);
+    return stdout.trim();
+  }
+
+  /** @param {string[]} argv */
+  weft(...argv) {
+    return this.must([`${INSTALLED}/bin/weft`, ...argv]);
+  }
+
+  /** @param {string[]} argv */
+  docker(...argv) {
+    return this.must([this.side.engine.docker, ...argv]);
+  }
+}
