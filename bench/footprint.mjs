@@ -42,7 +42,7 @@ function usage(host) {
 }
 
 /** @param {DockerHost} host */
-export async function startContainers(host) {
+async function startContainers(host) {
   await host.must(["cp", join(await caddyFor(debianArchitecture()), "caddy"), `${INSTALLED}/bin`]);
   await wait(COMPILED_MS);
   await host.stopWeft();

@@ -61,7 +61,24 @@ function writeCache(script) {
   }
 }
 
-const script = new Script(Module.wrap(readFileSync(BUNDLE, "latin1")), { filename: BUNDLE, cachedData: readCache() });
+/** A daemon maps its source, which V8 would otherwise keep a copy of. */
+function readSource() {
+  if (IS_DAEMON) {
+    try {
+      // As src/base/paths.ts finds it.
+      const own = join(__dirname, "../build", process.arch);
+      const addon = require(join(existsSync(own) ? own : dirname(own), "weft.node"));
+      addon.spareMemory();
+      const [before, after] = Module.wrap("\0").split("\0");
+      return addon.mapText(before, BUNDLE, after);
+    } catch (_) {
+      // The daemon says what is wrong with the addon.
+    }
+  }
+  return Module.wrap(readFileSync(BUNDLE, "latin1"));
+}
+
+const script = new Script(readSource(), { filename: BUNDLE, cachedData: readCache() });
 const isComplete = script.cachedDataRejected === false && !(IS_DAEMON && isFromBuild());
 if (IS_DAEMON) {
   setTimeout(() => {

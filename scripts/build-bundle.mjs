@@ -115,7 +115,9 @@ async function bundle() {
     files.set(file, output[0].moduleIds);
     const code = toAscii(lateModules(output[0].code));
     compileFunction(code.replace(/^#!.*/, ""), [], { filename: file }); // throws if the replacements have broken the syntax
-    writeFileSync(join(OUTPUT, file), code);
+    // A running daemon has the old file mapped (bin/start.cjs).
+    writeFileSync(join(OUTPUT, `${file}.new`), code);
+    renameSync(join(OUTPUT, `${file}.new`), join(OUTPUT, file));
   }
   return files;
 }

@@ -17,6 +17,7 @@ import { purge } from "../purge/purge.ts";
 import { checkRemoval, finishRemoval } from "../purge/removal.ts";
 import { type Addition, bringUp } from "./bring-up.ts";
 import { Handover, waitingDaemon } from "./handover.ts";
+import { watchMemory } from "./memory.ts";
 import { dieOnBugs, firstSignal, surviveHints } from "./signals.ts";
 import { captureWarnings, stderrSink } from "./stderr.ts";
 import { inheritedSockets, type ServiceManager, serviceManager } from "./systemd.ts";
@@ -58,6 +59,7 @@ async function run(flags: DaemonFlags, manager: ServiceManager, addition?: Addit
   const config = loadConfig(flags.config, flags.settings, process.env);
   requireAddon();
   native().forbidCoreFiles(); // because keys may be added at any time
+  native().raisePriority(config.datapath.workers);
   // `ss` and `top` show this name, which is "node" or "MainThread" otherwise. process.title would replace the whole command line.
   writeFileSync("/proc/self/comm", "weft");
   const inherited = inheritedSockets(process.env, config);
@@ -74,6 +76,8 @@ async function run(flags: DaemonFlags, manager: ServiceManager, addition?: Addit
   const teardown = new Teardown(log);
   const handover = manager.handoverPath === null ? null : new Handover(manager.handoverPath, log, teardown);
   log.info({ version: VERSION, node: config.nodeName, stateDir: config.stateDir, pid: process.pid }, "weft daemon starts");
+  const memory = watchMemory(log);
+  teardown.push("return of free memory", () => memory.end());
   try {
     if (process.env.WEFT_HELPER !== undefined) {
       const { connectRootless } = await import("./rootless.ts");

@@ -17,6 +17,7 @@ import type { Faults } from "../faults/faults.ts";
 import type { Keys } from "../keys/service.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
 import { isHiddenFromHost, sharesMountsWithHost } from "../netns/host.ts";
+import { memoryWarnings } from "./memory.ts";
 import type { Teardown } from "./teardown.ts";
 import type { HostUnderlay } from "./underlay.ts";
 
@@ -112,6 +113,7 @@ export async function serve({
     reconciled: () => controller.reconciled,
     warnings: () => [
       ...config.warnings,
+      ...memoryWarnings(),
       ...vethWarnings,
       ...hiddenSandboxes(controller),
       ...(underlay.warning === null ? [] : [underlay.warning]),

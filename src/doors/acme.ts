@@ -14,6 +14,8 @@ import { type Caddy, ENVIRONMENT, FOLDER, furnish, RUN, STORAGE, type User } fro
 import type { Pair } from "./certificates.ts";
 
 export const ORDER_MS = 60_000;
+/** The daemon's service is protected from the OOM killer. */
+const FORGO_OOM_PROTECTION = 'f=/proc/self/oom_score_adj; { read -r score <$f && [ "$score" -lt 0 ] && echo 0 >$f; } 2>&-';
 /** Caddy itself waits after ten orders. */
 export const ORDERS_AT_ONCE = 10;
 const PROXY_VARIABLES = /^(https?|no)_proxy$|^SSL_CERT_/i;
@@ -102,7 +104,7 @@ export async function order(names: readonly string[], options: AcmeOptions, take
   furnish(folder, user, await filesFor(names, options));
   const env = { ...Object.fromEntries(Object.entries(process.env).filter(([name]) => PROXY_VARIABLES.test(name))), ...ENVIRONMENT };
   // The shell ends Caddy when its input is closed, so even a killed daemon leaves none behind that would go on trying.
-  const script = '"$@" & exec 2>&-; read -r _; kill -9 $!; wait';
+  const script = `${FORGO_OOM_PROTECTION}; "$@" & exec 2>&-; read -r _; kill -9 $!; wait`;
   const child = spawn("/bin/sh", ["-c", script, "sh", caddy.path, ...RUN], {
     ...user,
     cwd: folder,

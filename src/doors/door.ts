@@ -13,6 +13,7 @@ import { sandboxExitPath, sandboxLogPath } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
 import { processOf, SANDBOX_ID_VARIABLE } from "../netns/process.ts";
 import type { ProgramHost } from "../netns/programs.ts";
+import { inScope } from "../netns/scope.ts";
 import { type Detached, type ShimFailure, startShim } from "../netns/shim.ts";
 import { DOOR, DOOR_LABELS, DOOR_NETWORK } from "../records/doors.ts";
 import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
@@ -173,6 +174,7 @@ export class Door {
       await own.change([{ key: STARTED + id, before: own.get(STARTED + id), after: caddy.stamp }]);
       started = await startShim({
         ...{ namespacePath, argv: [caddy.path, ...RUN], cwd: folder, input: "null", hidden: [socket], ...(user && { user }) },
+        wrapper: inScope("door", "Weft front door"),
         env: { ...ENVIRONMENT, [SANDBOX_ID_VARIABLE]: id },
         output: { logPath: sandboxLogPath(stateDir, id), logBytes: LOG_BYTES, exitPath: sandboxExitPath(stateDir, id) },
       });

@@ -15,6 +15,8 @@ export interface ShimOrder
   readonly env: NodeJS.ProcessEnv;
   /** Absent: this process's working directory. */
   readonly cwd?: string;
+  /** A command that runs the shim, such as one of scope.ts. If that fails, the shim is started without it. */
+  readonly wrapper?: readonly string[] | null;
   /** "open": a pipe that stays empty. */
   readonly input: "null" | "open" | "terminal";
   /** Null: neither the output nor the exit code is stored. */
@@ -36,13 +38,14 @@ export async function startShim(order: ShimOrder): Promise<Detached | ShimFailur
   if (logPath !== "") makeFolders(dirname(logPath), 0o700);
   const words = [namespacePath, hostname, domainname, logPath, String(logBytes), exitPath, input];
   words.push(user === undefined ? "" : `${user.uid}:${user.gid}`, hidden[0]!, ...files.map(({ source, target }) => `${source}:${target}`));
-  const shim = start([...words, "--", ...order.argv], order);
+  const shim = start([...(order.wrapper ?? []), SHIM_PATH, ...words, "--", ...order.argv], order);
   if (shim === null) return { errno: "E2BIG" };
   const failed = new Promise<never>((_, reject) =>
     shim.once("error", (error) => reject(unavailable(`${SHIM_PATH} can't be run (${error.message}): build it with \`npm run build\``))),
   );
   const report = await race([text(shim.stdio[3] as Readable), failed]);
   shim.unref();
+  if (report === "" && order.wrapper) return await startShim({ ...order, wrapper: null });
   const [, pid] = /^pid (\d+)\n/.exec(report) ?? [];
   if (pid !== undefined) return { pid: Number(pid), shimPid: shim.pid! };
   const [, errno] = /^failed execve (\w+)\n/.exec(report) ?? [];
@@ -50,9 +53,9 @@ export async function startShim(order: ShimOrder): Promise<Detached | ShimFailur
 }
 
 /** Returns null if the arguments and variables are too long for the kernel. They would be for the program as well. */
-function start(argv: readonly string[], { env, cwd }: ShimOrder): ChildProcess | null {
+function start([program = SHIM_PATH, ...argv]: readonly string[], { env, cwd }: ShimOrder): ChildProcess | null {
   try {
-    return spawn(SHIM_PATH, argv, { detached: true, stdio: ["ignore", "ignore", "ignore", "pipe"], env, cwd });
+    return spawn(program, argv, { detached: true, stdio: ["ignore", "ignore", "ignore", "pipe"], env, cwd });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "E2BIG") throw error;
     return null;

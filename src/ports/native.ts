@@ -597,6 +597,12 @@ export interface Native {
   /** Keeps the kernel from writing core dumps of this process. */
   forbidCoreFiles(): void;
 
+  /** Lets this thread and those of `workers` pollers run before other programs, within a budget and if that is permitted. */
+  raisePriority(workers: number): void;
+
+  /** Returns malloc's free pages to the kernel. */
+  trimMemory(): void;
+
   /** Writes a line to stderr, in order, and blocks for a few milliseconds at most. If it is lost, it counts as `standsFor` lost lines. */
   writeLog(text: string, standsFor: number): void;
   /** How many lines were lost since the last call, and why; null if none. */

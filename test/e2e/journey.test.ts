@@ -82,6 +82,21 @@ describe("README.md's Compose file", () => {
     await expectSiteAndMap();
   });
 
+  it("gives the daemon priority and protection from the OOM killer, but not Caddy, whose end it survives", async () => {
+    const standing = (name: string): Promise<string> =>
+      host.must(`pid=$(pgrep --oldest --exact ${name}); ps -o ni=,oomadj=,unit=,slice= $pid | xargs`);
+    const service = (): Promise<string> => host.must("systemctl show --property=MainPID,CPUWeight,OOMPolicy weft.service");
+    const ORDINARY = /^0 0 weft-door-\w+\.scope system\.slice$/;
+    await expect.poll(() => standing("weft"), WAITING).toMatch(/^-10 -?\d+ weft\.service -\.slice$/);
+    expect(await standing("caddy")).toMatch(ORDINARY);
+    const before = await service();
+    expect(before.split("\n")).toEqual(expect.arrayContaining(["CPUWeight=3000", "OOMPolicy=continue"]));
+    await host.must("sudo kill -9 $(pgrep --exact caddy)");
+    await expect.poll(() => lan.visit(`https://${DOMAIN}/`), WAITING).toBe("hello 200");
+    expect(await standing("caddy")).toMatch(ORDINARY);
+    expect(await service()).toBe(before);
+  });
+
   it("does so after `docker compose down` and `up`", async () => {
     await host.must("cd shop && docker compose down");
     expect(await lan.visit(`https://${DOMAIN}/`)).not.toBe("hello 200");

@@ -48,6 +48,7 @@ use self::machine::Machine;
 use self::ports::{Kind, Reading};
 use self::scheduler::Scheduler;
 use self::stats::PollerStats;
+use crate::daemon::priority;
 use crate::node::error::{SystemError, SystemResult, errno_name};
 use crate::node::memory::Memory;
 use crate::node::promise::on_thread;
@@ -78,6 +79,7 @@ impl Poller {
         let opened = Scheduler::open().map_err(|error| error.into_js(env))?;
         let scheduler = Rc::new(RefCell::new(opened));
         calls::define(env, &this.object, &scheduler)?;
+        priority::favour(priority::ENGINE_NICE);
         slice::shorten();
         Ok(Self { scheduler })
     }

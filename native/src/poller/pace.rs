@@ -3,8 +3,13 @@
 // response, and then by a pause of any length. So it is enough if some of the waits are short: the next frame after this one may be the response.
 //
 // In a stream nobody waits for a single frame. The poller then spins for as long as a sleep would cost, and forwards what has gathered.
+//
+// On a busy host, spinning does harm. A poller that yields to a program that computes waits until that program's time slice ends, whereas one
+// that sleeps interrupts it with the next frame. So after yields that took long, the poller neither spins nor yields for a while.
 
 use std::time::{Duration, Instant};
+
+use crate::daemon::priority;
 
 /// A spin lasts this much longer than the short waits, because the next wait may be longer.
 const MARGIN: Duration = Duration::from_micros(20);
@@ -14,6 +19,14 @@ const ENOUGH: u32 = 2;
 const SLEEP_COST: Duration = Duration::from_micros(10);
 /// A batch longer than the longest frame belongs to a stream.
 const STREAM_BYTES: u32 = 64 * 1024;
+/// A yield that takes this long has given a whole time slice away.
+const LONG_YIELD: Duration = Duration::from_millis(1);
+/// One long yield happens on any host. Two within this time mean that the host is busy.
+const LONG_YIELDS_APART: Duration = Duration::from_millis(50);
+/// How long the host then counts as busy. Finding that out again costs one time slice.
+const BUSY: Duration = Duration::from_millis(500);
+/// So much spinning without a long yield shows that the host has time to spare.
+const UNDISTURBED: Duration = Duration::from_millis(10);
 
 #[derive(Default)]
 pub struct Pace {
@@ -28,6 +41,10 @@ pub struct Pace {
     streams: u32,
     /// When the poller found nothing to read, if it has waited since.
     idle_since: Option<Instant>,
+    /// The end of the last long yield, or of the busy time that it has caused.
+    wary_since: Option<Instant>,
+    /// The time spent spinning since then, up to UNDISTURBED.
+    spun: Duration,
 }
 
 impl Pace {
@@ -37,7 +54,42 @@ impl Pace {
             return None;
         }
         let since = *self.idle_since.get_or_insert_with(Instant::now);
-        self.spin().map(|spin| since + spin)
+        self.spin().filter(|_| !self.is_busy(since)).map(|spin| since + spin)
+    }
+
+    /// Lets other programs use this processor, in particular the one that received the last frames. With as many spinning threads as cores,
+    /// its answer would otherwise wait until a spin ends. Returns immediately if no program is waiting.
+    pub fn yield_processor(&mut self, now: Instant) {
+        if !self.is_busy(now) {
+            // SAFETY: no arguments; it can't fail on Linux.
+            unsafe { libc::sched_yield() };
+            self.yielded(now, Instant::now());
+        }
+    }
+
+    fn yielded(&mut self, start: Instant, end: Instant) {
+        if end - start >= LONG_YIELD {
+            let is_second = self.wary_since.is_some_and(|since| start < since + LONG_YIELDS_APART);
+            self.wary_since = Some(if is_second { end + BUSY } else { end });
+            self.spun = Duration::ZERO;
+            if is_second {
+                priority::waive(false);
+            }
+        }
+    }
+
+    /// Records the length of a spin.
+    pub fn note_spin(&mut self, time: Duration) {
+        // A spin with a long yield has lasted longer.
+        self.spun += time.min(self.longest);
+        if self.spun >= UNDISTURBED {
+            self.spun = Duration::ZERO;
+            priority::waive(true);
+        }
+    }
+
+    fn is_busy(&self, now: Instant) -> bool {
+        self.wary_since.is_some_and(|since| now < since)
     }
 
     /// Records that frames have arrived. Only reads the clock if the poller has waited for them.
@@ -73,13 +125,6 @@ impl Pace {
     }
 }
 
-/// Lets other programs use this processor, in particular the one that received the last frames. With as many spinning threads as cores, its
-/// answer would otherwise wait until a spin ends. Returns immediately if no program is waiting.
-pub fn yield_processor() {
-    // SAFETY: no arguments; it can't fail on Linux.
-    unsafe { libc::sched_yield() };
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -106,6 +151,23 @@ mod tests {
     #[test]
     fn spins_no_longer_than_it_may() {
         assert_eq!(after(&[190, 195]), Some(Duration::from_micros(200)));
+    }
+
+    #[test]
+    fn neither_spins_nor_yields_on_a_busy_host() {
+        let mut pace = Pace { longest: Duration::from_micros(200), short: u8::MAX, ..Pace::default() };
+        let origin = Instant::now();
+        let at = |ms| origin + Duration::from_millis(ms);
+        let mut spins_after = |yield_ms: Option<(u64, u64)>, now_ms| {
+            yield_ms.inspect(|(start, end)| pace.yielded(at(*start), at(*end)));
+            pace.idle_since = Some(at(now_ms));
+            pace.spin_end().is_some()
+        };
+        assert!(spins_after(Some((0, 4)), 5));
+        assert!(spins_after(Some((100, 104)), 105));
+        assert!(!spins_after(Some((110, 114)), 115));
+        assert!(spins_after(None, 615));
+        assert!(!spins_after(Some((616, 620)), 621), "one long yield shows that the host is still busy");
     }
 
     #[test]

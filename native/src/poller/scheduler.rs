@@ -19,7 +19,7 @@ use nix::time::{ClockId, clock_gettime};
 use super::delayed::Delayed;
 use super::layout::PollerLayout;
 use super::machine::Machine;
-use super::pace::{Pace, yield_processor};
+use super::pace::Pace;
 use super::ports::{Kind, Port, Ports, Reading, State};
 use super::ready::Ready;
 use super::receive::{MessageLength, Receiver, Turn};
@@ -220,7 +220,7 @@ impl Scheduler {
         self.watch_stalled();
         // The kernel often wakes the receiver of a single frame on this processor, where it would have to wait until the worker sleeps.
         if self.receiver.is_content() {
-            yield_processor();
+            self.pace.yield_processor(Instant::now());
         }
         Ok(refused)
     }
@@ -432,10 +432,11 @@ impl Scheduler {
         let mut now = start;
         let mut brought = false;
         while now < end && !brought && !self.ready.is_woken() {
-            yield_processor();
+            self.pace.yield_processor(now);
             brought = self.collect();
             now = Instant::now();
         }
+        self.pace.note_spin(now - start);
         self.stats.spin_ns += (now - start).as_nanos() as u64;
         brought || self.ready.is_woken()
     }

@@ -104,6 +104,9 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     close_inherited(REPORT_FD + 1);
+    if order.privileges.confined {
+        forgo_oom_protection();
+    }
     // SAFETY: the parent process opened it for this one; nothing else in this process has it.
     let mut report = unsafe { File::from_raw_fd(REPORT_FD) };
     // SAFETY: no pointers; if the program inherited it, its reader would wait for the program to end.
@@ -157,6 +160,14 @@ fn supervise(order: &Order, mut child: Child, mut output: OwnedFd, mut log: log:
 fn close_inherited(first: i32) {
     // SAFETY: no pointers. This process has opened nothing yet, so nothing in it uses any of these.
     unsafe { libc::syscall(libc::SYS_close_range, first as libc::c_uint, libc::c_uint::MAX, 0) };
+}
+
+/// The daemon's service is protected from the OOM killer, but the Caddy that it starts must not be.
+fn forgo_oom_protection() {
+    const SCORE: &str = "/proc/self/oom_score_adj";
+    if fs::read_to_string(SCORE).is_ok_and(|score| score.starts_with('-')) {
+        let _ = fs::write(SCORE, "0");
+    }
 }
 
 fn read_order(words: Vec<String>) -> Option<Order> {
