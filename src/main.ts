@@ -2,7 +2,7 @@
 import { fstatSync } from "node:fs";
 import { Socket } from "node:net";
 import { createInterface } from "node:readline";
-import { buffer } from "node:stream/consumers";
+import { consumeUpTo } from "./base/limited-input.ts";
 import { type CliHost, runCli } from "./cli/index.ts";
 import { requireWholeWeft } from "./cli/remote.ts";
 import { IS_CLIENT_PACKAGE } from "./config/defaults.ts";
@@ -52,7 +52,7 @@ const host: CliHost = {
       lines.once("close", () => done(null));
     });
   },
-  readInput: () => buffer(process.stdin),
+  readInput: (bytesMax) => consumeUpTo(process.stdin, bytesMax),
   interrupted() {
     const controller = new AbortController();
     for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, () => controller.abort());

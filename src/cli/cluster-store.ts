@@ -1,11 +1,11 @@
 // weft cluster store: where the cluster state is stored, which is the list of networks, addresses, names and hosts.
 
-import { chmodSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { readFile } from "node:fs/promises";
+import { chmodSync, createReadStream, renameSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import type { ClusterStoreStatusResponse__Output } from "../api/generated/weft/v1/ClusterStoreStatusResponse.ts";
 import type { EtcdStore } from "../api/generated/weft/v1/EtcdStore.ts";
+import { consumeUpTo, MIB } from "../base/limited-input.ts";
 import { type AddressFlags, advertisingOf, withAddress } from "./cluster-address.ts";
 import { clusterDocument } from "./cluster-state.ts";
 import { addCommand, addGroup } from "./command.ts";
@@ -156,6 +156,9 @@ function registerBackup(parent: Command, host: CliRun): void {
   });
 }
 
+/** The daemon accepts no larger request. */
+const BACKUP_BYTES_MAX = 64 * MIB;
+
 interface RestoreFlags extends AddressFlags {
   readonly force?: boolean;
 }
@@ -170,10 +173,14 @@ function registerRestore(parent: Command, host: CliRun): void {
     async run(session, [path = ""], { force = false, ...flags }) {
       const document =
         path === "-"
-          ? await session.host.readInput()
-          : await readFile(path).catch((error: Error) => {
+          ? await session.host.readInput(BACKUP_BYTES_MAX)
+          : await consumeUpTo(createReadStream(path), BACKUP_BYTES_MAX).catch((error: Error) => {
               throw new UsageError(`cannot read ${path}: ${error.message}`);
             });
+      if (document === null)
+        throw new UsageError(
+          `${path === "-" ? "standard input" : path} has more than ${BACKUP_BYTES_MAX / MIB} MiB, which is too large for a backup`,
+        );
       const { status, networks, services, warnings } = await session.client.call("cluster", "RestoreStore", {
         ...{ document, force, ...advertisingOf(flags) },
       });

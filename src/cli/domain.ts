@@ -1,8 +1,9 @@
 // weft domain: the names that lead to services, and their certificates.
-import { readFile } from "node:fs/promises";
+import { createReadStream } from "node:fs";
 import type { Command } from "commander";
 import type { DomainCertificate__Output } from "../api/generated/weft/v1/DomainCertificate.ts";
 import type { DomainState__Output } from "../api/generated/weft/v1/DomainState.ts";
+import { consumeUpTo, MIB } from "../base/limited-input.ts";
 import { someOf } from "../base/text.ts";
 import { decodeText } from "../base/text-input.ts";
 import { domainText } from "../net/domain.ts";
@@ -88,9 +89,10 @@ function textOf(bytes: Buffer): string {
 
 async function readPair(session: CliSession, cert: string, key: string | undefined): Promise<{ certificate: string; key: string }> {
   if (key === undefined) return { certificate: textOf(await readSecretFile(session, "--cert", cert, "key")), key: "" };
-  const certificate = await readFile(cert).catch((error: Error) => {
+  const certificate = await consumeUpTo(createReadStream(cert), MIB).catch((error: Error) => {
     throw new UsageError(`--cert: cannot read ${cert}: ${error.message}`);
   });
+  if (certificate === null) throw new UsageError(`--cert: ${cert} has more than 1 MiB, which is too large for a certificate and its chain`);
   return { certificate: textOf(certificate), key: textOf(await readSecretFile(session, "--key", key, "key")) };
 }
 

@@ -9,9 +9,10 @@
 //
 // Programs also inherit the caller's variables. With --user, they only get a few harmless ones, as with sudo: shells hold keys and tokens,
 // and the other user is often one that shouldn't see them.
-import { readFileSync } from "node:fs";
+
 import type { Command } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
+import { MIB, readUpTo } from "../base/limited-input.ts";
 import { decodeText, textLines } from "../base/text-input.ts";
 import { SANDBOX_ID_VARIABLE } from "../netns/process.ts";
 import { collect } from "./command.ts";
@@ -46,13 +47,19 @@ function given(text: string, caller: Caller): string {
   return value === undefined ? text : `${text}=${value}`;
 }
 
+const ENV_FILE_BYTES_MAX = 8 * MIB;
+
 function readEnvFile(path: string, caller: Caller): string[] {
-  let bytes: Buffer;
+  let bytes: Buffer | null;
   try {
-    bytes = readFileSync(path);
+    bytes = readUpTo(path, ENV_FILE_BYTES_MAX);
   } catch (error) {
     throw new UsageError(unreadable(path, error as NodeJS.ErrnoException));
   }
+  if (bytes === null)
+    throw new UsageError(
+      `invalid env file (${path}): it has more than ${ENV_FILE_BYTES_MAX / MIB} MiB, and Linux passes less to a program`,
+    );
   try {
     return parseEnvFile(bytes, caller);
   } catch (error) {

@@ -5,6 +5,7 @@ import { homedir, hostname } from "node:os";
 import { join, resolve } from "node:path";
 import type { Command } from "commander";
 import { notFound, WeftError } from "../base/errors.ts";
+import { readUpTo } from "../base/limited-input.ts";
 import { ROOT } from "../base/paths.ts";
 import { IS_ROOTLESS } from "../base/rootless.ts";
 import { decodeText } from "../base/text-input.ts";
@@ -31,20 +32,24 @@ interface Flags {
   readonly end?: boolean;
 }
 
+const KEY_BYTES_MAX = 64 * 1024;
 const OWN_PROGRAM = join(ROOT, "bin", "weft");
 const INSTALLED_PROGRAM = "/usr/bin/weft";
 
 async function readKey({ host }: CliSession, given: string): Promise<string> {
   if (looksLikeKey(given)) return publicKey(given, "--key");
-  let bytes: Buffer;
+  let bytes: Buffer | null;
   try {
-    bytes = given === "-" ? await host.readInput() : readFileSync(given);
+    bytes = given === "-" ? await host.readInput(KEY_BYTES_MAX) : readUpTo(given, KEY_BYTES_MAX);
   } catch (error) {
     throw new UsageError(
       `cannot read ${given}: ${(error as NodeJS.ErrnoException).code}: --key takes a .pub file, its text, or - for standard input`,
     );
   }
-  return publicKey(decodeText(bytes), given === "-" ? "standard input" : given);
+  const source = given === "-" ? "standard input" : given;
+  if (bytes === null)
+    throw new UsageError(`${source} has more than ${KEY_BYTES_MAX} bytes, which is too large for a key: --key takes a .pub file`);
+  return publicKey(decodeText(bytes), source);
 }
 
 /** Returns the authorized_keys of the account that has called this command, perhaps through sudo. */

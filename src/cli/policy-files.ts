@@ -1,12 +1,24 @@
 // Reads files with Kubernetes' NetworkPolicy, as kubectl does. This is a separate file so that only `policy apply` loads the parser.
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { parseAllDocuments } from "yaml";
 import type { Policy } from "../api/generated/weft/v1/Policy.ts";
 import { policyMessage } from "../api/policy-messages.ts";
+import { MIB, readUpTo } from "../base/limited-input.ts";
 import { decodeText } from "../base/text-input.ts";
 import { objectsIn, otherObject, readManifest } from "../policy/manifest.ts";
 import { UsageError } from "./errors.ts";
+import type { CliHost } from "./session.ts";
+
+// The parser needs almost a hundred times a text's size in memory, so both limits are checked before it runs.
+const BYTES_MAX = 4 * MIB;
+/** A network has at most 1,000 policies, but the files may be for several networks, and have other objects. */
+const DOCUMENTS_MAX = 5000;
+
+const tooMuch = (name: string, hasOthers: boolean, limit: string): UsageError =>
+  new UsageError(
+    `${name}${hasOthers ? " and the files before it have" : " has"} more than ${limit}, which is the limit for one command: apply the policies in several parts`,
+  );
 
 export interface PolicyFiles {
   readonly byNetwork: ReadonlyMap<string, Policy[]>;
@@ -18,8 +30,14 @@ export interface PolicyFiles {
 export function policiesIn(files: readonly (readonly [name: string, bytes: Uint8Array])[], network: string | undefined): PolicyFiles {
   const byNetwork = new Map<string, Policy[]>();
   const notes: string[] = [];
-  for (const [name, bytes] of files) {
-    for (const { object, where } of documentsIn(name, bytes).flatMap(([document, at]) => objectsIn(document, at))) {
+  const texts = files.map(([name, bytes]) => [name, textOf(name, bytes)] as const);
+  let documents = 0;
+  for (const [index, [name, text]] of texts.entries()) {
+    documents += countDocuments(text);
+    if (documents > DOCUMENTS_MAX) throw tooMuch(name, index > 0, `${DOCUMENTS_MAX} documents`);
+  }
+  for (const [name, text] of texts) {
+    for (const { object, where } of documentsIn(name, text).flatMap(([document, at]) => objectsIn(document, at))) {
       const other = otherObject(object);
       if (other !== null) {
         notes.push(`${name}: ${other} is skipped, because it isn't a policy`);
@@ -31,29 +49,35 @@ export function policiesIn(files: readonly (readonly [name: string, bytes: Uint8
       const reference = network ?? namespace;
       if (reference === null)
         throw new UsageError(`${name}: ${policy.name} has no namespace: name the network with --network, or add a namespace to the file`);
-      byNetwork.set(reference, [...(byNetwork.get(reference) ?? []), policyMessage(policy)]);
+      if (!byNetwork.has(reference)) byNetwork.set(reference, []);
+      byNetwork.get(reference)!.push(policyMessage(policy));
     }
   }
   if (byNetwork.size === 0) throw new UsageError(`${files.map(([name]) => name).join(" and ")}: no policy found`);
   return { byNetwork, notes };
 }
 
-function documentsIn(name: string, bytes: Uint8Array): [document: unknown, where: string][] {
-  const attempt = <T>(read: () => T): T => {
-    try {
-      return read();
-    } catch (error) {
-      throw new UsageError(`${name}: ${(error as Error).message}`);
-    }
-  };
-  // The parser treats a lone CR as text, although YAML defines it as a line break.
-  const text = attempt(() => decodeText(bytes)).replace(/\r\n?/g, "\n");
+function attempt<T>(name: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new UsageError(`${name}: ${(error as Error).message}`);
+  }
+}
+
+/** The parser treats a lone CR as text, although YAML defines it as a line break. */
+const textOf = (name: string, bytes: Uint8Array): string => attempt(name, () => decodeText(bytes)).replace(/\r\n?/g, "\n");
+
+/** Such a line separates documents wherever it is, even within a string. */
+const countDocuments = (text: string): number => 1 + (text.match(/\n---(?=\s|$)/g)?.length ?? 0);
+
+function documentsIn(name: string, text: string): [document: unknown, where: string][] {
   const documents = parseAllDocuments(text, { merge: true });
   const all = Array.isArray(documents) ? documents : [];
   return all.flatMap((document, index) => {
     const [error] = document.errors;
     if (error !== undefined) throw new UsageError(`${name}: ${error.message.split("\n")[0]}`);
-    const value: unknown = attempt(() => document.toJS());
+    const value: unknown = attempt(name, () => document.toJS());
     if (value === null) return []; // between two lines of ---
     return [[value, all.length === 1 ? name : `${name}: document ${index + 1}`]];
   });
@@ -61,13 +85,37 @@ function documentsIn(name: string, bytes: Uint8Array): [document: unknown, where
 
 const ENDINGS = /\.(?:json|ya?ml)$/;
 
-/** Reads a file, or the files in a folder that kubectl would read. */
-export function filesAt(path: string): [name: string, bytes: Uint8Array][] {
+/** Reads files, the files in folders that kubectl would read, and standard input for "-". Stops at the limit for all of them together. */
+export async function filesAt(paths: readonly string[], host: Pick<CliHost, "readInput">): Promise<[name: string, bytes: Uint8Array][]> {
+  const files: [string, Uint8Array][] = [];
+  let leftBytes = BYTES_MAX;
+  const add = (name: string, bytes: Uint8Array | null): void => {
+    if (bytes === null) throw tooMuch(name, files.length > 0, `${BYTES_MAX / MIB} MiB`);
+    files.push([name, bytes]);
+    leftBytes -= bytes.length;
+  };
+  for (const path of paths) {
+    if (path === "-") add("standard input", await host.readInput(leftBytes));
+    else
+      for (const file of reading(path, () => namesAt(path)))
+        add(
+          file,
+          reading(file, () => readUpTo(file, leftBytes)),
+        );
+  }
+  return files;
+}
+
+function namesAt(path: string): string[] {
+  if (!statSync(path).isDirectory()) return [path];
+  const names = readdirSync(path).filter((name) => ENDINGS.test(name) && statSync(join(path, name)).isFile());
+  if (names.length === 0) throw new Error("the folder has no .yaml, .yml or .json file");
+  return names.sort().map((name) => join(path, name));
+}
+
+function reading<T>(path: string, read: () => T): T {
   try {
-    if (!statSync(path).isDirectory()) return [[path, readFileSync(path)]];
-    const names = readdirSync(path).filter((name) => ENDINGS.test(name) && statSync(join(path, name)).isFile());
-    if (names.length === 0) throw new Error("the folder has no .yaml, .yml or .json file");
-    return names.sort().map((name) => [join(path, name), readFileSync(join(path, name))]);
+    return read();
   } catch (error) {
     throw new UsageError(`${path} can't be read: ${(error as Error).message}`);
   }

@@ -77,9 +77,7 @@ function registerApply(parent: Command, host: CliRun): void {
     async run(session, _, { network, filename = [] }) {
       if (filename.length === 0) throw new UsageError("name the file: -f policy.yaml, or -f - for standard input");
       const { filesAt, policiesIn } = await import("./policy-files.ts");
-      const files: [string, Uint8Array][] = [];
-      for (const path of filename) files.push(...(path === "-" ? [await standardInput(session)] : filesAt(path)));
-      const { byNetwork, notes } = policiesIn(files, network);
+      const { byNetwork, notes } = policiesIn(await filesAt(filename, session.host), network);
       // If one of them has a mistake, nothing is changed.
       for (const [reference, policies] of byNetwork) await apply(session, reference, policies, true);
       for (const [reference, policies] of byNetwork) {
@@ -93,8 +91,6 @@ function registerApply(parent: Command, host: CliRun): void {
     .option(OF_NETWORK, "network of the policies (default: the namespace in the file)")
     .option("-f, --filename <path>", "YAML or JSON file, or a folder with such files; - for standard input; repeatable", collect);
 }
-
-const standardInput = async ({ host }: CliSession): Promise<[string, Uint8Array]> => ["standard input", await host.readInput()];
 
 const document = ({ network, name, createdAt, closes, subject, ingress, egress }: Policy__Output) => ({
   ...{ Network: network, Name: name, CreatedAt: createdAt },

@@ -1,5 +1,6 @@
 // Reads a secret that an option names by its file, so it is neither in the shell's history nor in the list of processes.
 import { type FileHandle, open } from "node:fs/promises";
+import { consumeUpTo } from "../base/limited-input.ts";
 import { UsageError } from "./errors.ts";
 import type { CliSession } from "./session.ts";
 
@@ -9,25 +10,24 @@ const OTHERS = 0o077;
 
 /** Warns if other users can read the file too. `path`: "-" for standard input. `what`: "keys", for messages. Throws UsageError. */
 export async function readSecretFile(session: CliSession, flag: string, path: string, what: string): Promise<Buffer> {
-  const bytes = path === "-" ? await session.host.readInput() : await readPrivate(session, flag, path, what);
+  const bytes = path === "-" ? await session.host.readInput(BYTES_MAX) : await readPrivate(session, flag, path, what);
   const source = path === "-" ? "standard input" : path;
+  if (bytes === null) throw new UsageError(`${flag}: ${source} has more than ${BYTES_MAX} bytes, which is too large for the ${what}`);
   if (bytes.length === 0) throw new UsageError(`${flag}: ${source} is empty`);
-  if (bytes.length > BYTES_MAX)
-    throw new UsageError(`${flag}: ${source} has more than ${BYTES_MAX} bytes, which is too large for the ${what}`);
   return bytes;
 }
 
-async function readPrivate(session: CliSession, flag: string, path: string, what: string): Promise<Buffer> {
+async function readPrivate(session: CliSession, flag: string, path: string, what: string): Promise<Buffer | null> {
   let file: FileHandle | undefined;
   try {
     file = await open(path, "r");
-    const { mode, size } = await file.stat();
+    const { mode } = await file.stat();
     // Windows has no such modes.
     if ((mode & OTHERS) !== 0 && process.platform !== "win32")
       session.report(
         `warning: ${path} has mode 0${(mode & 0o777).toString(8)}: other users of this host can read the ${what}; run chmod 600 ${path}`,
       );
-    return size > BYTES_MAX ? Buffer.alloc(BYTES_MAX + 1) : await file.readFile();
+    return await consumeUpTo(file.createReadStream({ autoClose: false }), BYTES_MAX);
   } catch (error) {
     throw new UsageError(`${flag}: cannot read ${path}: ${(error as Error).message}`);
   } finally {

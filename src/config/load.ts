@@ -1,8 +1,9 @@
 // Combines a file and flags into one frozen configuration, or throws an error that names the setting, its value and the rule.
-import { readFileSync } from "node:fs";
+
 import { hostname } from "node:os";
 import { resolve } from "node:path";
 import type { z } from "zod";
+import { MIB, readUpTo } from "../base/limited-input.ts";
 import { nearest } from "../base/nearest.ts";
 import { decodeText, parseJson, repeatedNames, TextInputError } from "../base/text-input.ts";
 import { canonicalAddress } from "../net/address.ts";
@@ -113,7 +114,9 @@ function readFile(path: string): { readonly content: Plain; readonly warnings: r
   let text: string;
   let value: unknown;
   try {
-    text = decodeText(readFileSync(path));
+    const bytes = readUpTo(path, MIB);
+    if (bytes === null) throw new Error("it has more than 1 MiB, which is too large for settings");
+    text = decodeText(bytes);
     value = parseJson(text);
   } catch (error) {
     if (error instanceof TextInputError) throw refused(`the configuration ${path} isn't valid JSON: ${error.message}`);

@@ -1,4 +1,5 @@
 // Runs the CLI in this process, and returns its output and exit code.
+import { consumeUpTo } from "../../src/base/limited-input.ts";
 import { type CliHost, runCli } from "../../src/cli/index.ts";
 import type { DaemonFlags } from "../../src/config/defaults.ts";
 import type { GvproxyFlags } from "../../src/config/gvproxy.ts";
@@ -44,7 +45,7 @@ export async function cli(argv: readonly string[], setting: CliSetting = {}): Pr
     columns: setting.columns,
     size: () => (setting.columns === undefined ? null : { columns: setting.columns, rows: setting.rows ?? 24 }),
     readLine: async () => setting.typed ?? null,
-    readInput: async () => Buffer.from(setting.typed ?? ""),
+    readInput: (bytesMax) => consumeUpTo([Buffer.from(setting.typed ?? "")], bytesMax),
     interrupted: () => setting.interrupted ?? new AbortController().signal,
     inputClosed: () => new AbortController().signal,
     outputClosed: () => new AbortController().signal,

@@ -252,3 +252,26 @@ it("says that a policy doesn't restrict a teammate, whether they are connected o
   expect(await stderr("anna")).toBe(`weft: warning: ${warning}`);
   expect(await stderr("door")).not.toContain("restrict");
 });
+
+// Each of these also has a mistake, which the parser would report first.
+const MISTAKE = "a: [\n";
+const sized = (mib: number): string => MISTAKE.padEnd(mib * 1024 * 1024, "\n");
+const documents = (count: number): string => `---\n${MISTAKE}`.repeat(count);
+
+it.each<[string, string[], string]>([
+  ["a large file", [sized(4.01)], "0.yaml has more than 4 MiB"],
+  ["a folder of large files", [sized(3), sized(3), ""], "1.yaml and the files before it have more than 4 MiB"],
+  ["many documents", [documents(5001)], "0.yaml has more than 5000 documents"],
+  ["a folder with many documents", [documents(2500), documents(2501)], "1.yaml and the files before it have more than 5000 documents"],
+])("refuses %s before it parses anything", async (name, texts, message) => {
+  const path = join(folder, name);
+  mkdirSync(path);
+  for (const [at, text] of texts.entries()) writeFileSync(join(path, `${at}.yaml`), text);
+  const { code, stderr } = await weft("apply", "-f", texts.length === 1 ? join(path, "0.yaml") : path);
+  expect([code, stderr]).toEqual([2, expect.stringContaining(`${message}, which is the limit for one command: apply the policies in`)]);
+});
+
+it("reads as many documents as the limit allows", async () => {
+  const typed = `---\n${FILE}${"---\n".repeat(4999)}`;
+  expect(await cli(["policy", "apply", "-f", "-"], { socketPath: api.socketPath, typed })).toMatchObject({ code: 0 });
+});

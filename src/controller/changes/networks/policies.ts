@@ -20,6 +20,9 @@ import { losingAccess, policyWarnings } from "../../views/policy-effects.ts";
 /** With more, each new sandbox would wait noticeably for the rules. */
 const POLICIES_MAX = 1000;
 
+const tooMany = (): Error =>
+  forbidden(`a network has at most ${POLICIES_MAX} policies: combine some into one policy with several rules, or remove some`);
+
 /** Adds policies to the network, or replaces those with the same names. `isTrial`: only reports what would happen. */
 export async function applyPolicies(
   context: Context,
@@ -28,6 +31,7 @@ export async function applyPolicies(
   isTrial: boolean,
 ): Promise<AppliedPolicies> {
   if (requested.length === 0) throw invalidArgument("no policy: specify at least one");
+  if (requested.length > POLICIES_MAX) throw tooMany();
   for (const policy of requested) checkPolicy(policy);
   const names = requested.map(({ name }) => name);
   const twice = names.find((name, index) => names.indexOf(name) !== index);
@@ -43,8 +47,7 @@ export async function applyPolicies(
       outcomes.push({ name: policy.name, outcome: known === undefined ? "created" : isSame ? "unchanged" : "configured" });
       after.set(policy.name, record);
     }
-    if (after.size > POLICIES_MAX)
-      throw forbidden(`a network has at most ${POLICIES_MAX} policies: combine some into one policy with several rules, or remove some`);
+    if (after.size > POLICIES_MAX) throw tooMany();
     return [...after.values()];
   };
   const before = findNetwork(context, reference);
