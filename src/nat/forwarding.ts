@@ -61,8 +61,8 @@ export class Forwarding {
   /** Switches that `open` has to set, with their values. */
   #due: readonly (readonly [string, string])[] = [];
   #isUndone = false;
-  /** Gateways that forward. */
-  readonly #gateways = new Set<string>();
+  /** Gateways that forward, with the families of their networks. */
+  readonly #gateways = new Map<string, Families>();
   /** What an earlier version that used the switches for all interfaces recorded; null if there is no such record, or it was reverted. */
   #outdated: Values | null = null;
 
@@ -92,7 +92,7 @@ export class Forwarding {
    */
   prepare(wanted: Families, links: readonly LinkInfo[], gateways: ReadonlySet<string>, eachGateway: boolean): Opened {
     this.#revert();
-    for (const name of this.#gateways) if (!gateways.has(name)) this.#gateways.delete(name);
+    for (const name of this.#gateways.keys()) if (!gateways.has(name)) this.#gateways.delete(name);
     const due: [string, string][] = [];
     const opened: Record<Family, Record<string, string>> = { ipv4: {}, ipv6: {} };
     this.#isUndone = false;
@@ -115,7 +115,8 @@ export class Forwarding {
           this.#isUndone ||= written !== undefined;
         }
       }
-      const own = links.filter(({ name }) => gateways.has(name));
+      // The gateway of a network without this family was never opened for it.
+      const own = links.filter(({ name }) => gateways.has(name) && this.#gateways.get(name)?.[family] !== false);
       if (wanted[family]) due.push(...this.#closedGateways(family, own, eachGateway));
     }
     const all = this.#checkIpv6All(wanted.ipv6);
@@ -136,7 +137,7 @@ export class Forwarding {
 
   /** Makes the interface of a network forward. */
   openGateway(interfaceName: string, { ipv4, ipv6 }: Families): void {
-    this.#gateways.add(interfaceName);
+    this.#gateways.set(interfaceName, { ipv4, ipv6 });
     if (ipv4 && readSwitch(switchOf("ipv4", interfaceName)) === "0") writeSwitch(switchOf("ipv4", interfaceName), "1");
     if (ipv6 && readSwitch(switchOf("ipv6", interfaceName)) === "0") writeSwitch(switchOf("ipv6", interfaceName), "1");
   }

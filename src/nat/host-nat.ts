@@ -38,7 +38,7 @@ import type { Families, HostNat, HostPort, ListeningPort, NatNetwork, NatPlan, N
 type Log = (level: "warn" | "info", message: string, fields?: Readonly<Record<string, unknown>>) => void;
 
 const NO_RULES_ACCEPTED = "cannot set nftables rules: networks can't reach anything outside of this host, and no ports are published";
-const TABLE_RESTORED = "another program changed the nftables table inet weft: restoring it";
+export const TABLE_RESTORED = "another program changed the nftables table inet weft: restoring it";
 const NO_ANCHOR =
   "`nft flush ruleset` will interrupt connections and leave networks unprotected until the rules are restored, unless Linux is 5.12 or newer";
 /** How often a plan is retried that never reached the kernel because of an error, such as a read-only disk. */

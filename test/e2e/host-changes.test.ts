@@ -1,6 +1,7 @@
 // Other programs change Weft's interfaces, addresses and rules on the host. The audit restores and reports them, and sandboxes get their
 // egress back without a restart.
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
+import { TABLE_RESTORED } from "../../src/nat/host-nat.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 
@@ -60,4 +61,14 @@ test("renamed while no daemon was there", async () => {
   await daemon.host.must(["sh", "-c", `ip link set ${name} down; ip link set ${name} name mine0; ip link set mine0 up`]);
   await daemon.start();
   await mended(/renamed the interface of a network/, 0);
+});
+
+test("blames nobody for a new network without IPv6 beside one with it", async () => {
+  const from = daemon.log.length;
+  await daemon.must("network", "create", "--subnet", "10.86.0.0/24", "four");
+  // The audit that restores this rule has also looked at all gateways.
+  await daemon.host.must(["nft", "flush", "chain", "inet", "weft", "forward"]);
+  await eventually("an audit has run", () => daemon.log.includes(TABLE_RESTORED, from));
+  await daemon.must("network", "rm", "four");
+  expect(daemon.log.slice(from)).not.toContain("switched forwarding off");
 });
