@@ -24,8 +24,8 @@ export class DockerSide {
     machine.environment = { ...engine.environment, ...{ DOCKER_HOST: "unix:///run/docker.sock", DOCKER_CONFIG: "/run/docker-config" } };
   }
 
-  /** @param {string[]} [options] more options for dockerd */
-  async start(options = []) {
+  /** @param {string[]} [options] more options for dockerd @param {number} [readyMs] */
+  async start(options = [], readyMs = READY_MS) {
     const { machine } = this;
     await machine.do(["sh", "-c", "echo '{}' > /run/daemon.json"]);
     this.daemon = machine.serve(
@@ -45,7 +45,7 @@ export class DockerSide {
       ],
       `dockerd-${machine.short}`,
     );
-    for (const deadline = Date.now() + READY_MS; (await this.cli(["version"])).code !== 0; await wait(100)) {
+    for (const deadline = Date.now() + readyMs; (await this.cli(["version"])).code !== 0; await wait(100)) {
       if (Date.now() > deadline) {
         throw new StepError("dockerd did not start", readFileSync(join(machine.lab.folder, `dockerd-${machine.short}.log`), "utf8"));
       }

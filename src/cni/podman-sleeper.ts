@@ -3,9 +3,9 @@
 import { existsSync } from "node:fs";
 import type { CnmController } from "../controller/controller.ts";
 import { isPod } from "../controller/views/domain-labels.ts";
-import { DockerApi } from "../docker/api.ts";
+import { DockerApi, isUnknown } from "../docker/api.ts";
 import { awaitHealth, type HealthConfig } from "../docker/early-health.ts";
-import { EngineSleeper, isUnknown, type StateAnswer, WAKING } from "../docker/engine-sleeper.ts";
+import { EngineSleeper, type StateAnswer, WAKING } from "../docker/engine-sleeper.ts";
 import type { Id, SandboxRecord, SleepMode } from "../records/records.ts";
 import { applyPodmanLabels } from "./podman-labels.ts";
 

@@ -22,11 +22,14 @@ export class DockerRefusal extends Error {
   }
 }
 
+export const isUnknown = (error: unknown): boolean => error instanceof DockerRefusal && error.status === 404;
+
 export class DockerApi {
   /** The engine's name in messages. */
   readonly name: string;
   readonly #socketPath: string;
   readonly #running = new Set<ClientRequest>();
+  #isClosed = false;
 
   constructor(socketPath: string, name = "Docker") {
     this.name = name;
@@ -41,6 +44,18 @@ export class DockerApi {
   async get<T>(path: string): Promise<T> {
     const answer = await this.#open(path);
     return JSON.parse(await text(answer)) as T;
+  }
+
+  /** Like `get`. Null: Docker has no such object. */
+  find<T>(path: string): Promise<T | null> {
+    return this.get<T>(path).catch((error: Error) => (isUnknown(error) ? null : Promise.reject(error)));
+  }
+
+  /** Which of these actions the container had, the oldest first. Docker remembers the last 256 events since its own start. */
+  async recentActions(container: string, actions: readonly string[]): Promise<string[]> {
+    const filters = encodeURIComponent(JSON.stringify({ container: [container], event: actions }));
+    const lines = await text(await this.#open(`/events?since=1&until=${(Date.now() / 1000).toFixed(3)}&filters=${filters}`));
+    return lines.split("\n").flatMap((line) => (line.trim() === "" ? [] : (JSON.parse(line) as DockerEvent).Action));
   }
 
   /** Has Docker do something, and returns its answer. It is no error if that is done already. A refusal has Docker's own words. */
@@ -67,7 +82,13 @@ export class DockerApi {
     }
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Ends the requests that are under way, and refuses new ones. */
   close(): void {
+    this.#isClosed = true;
     for (const one of this.#running) one.destroy();
   }
 
@@ -80,6 +101,7 @@ export class DockerApi {
   }
 
   #request(method: string, path: string, timeoutMs: number, body?: object): Promise<IncomingMessage> {
+    if (this.#isClosed) return Promise.reject(new Error("Weft is stopping"));
     return new Promise((resolve, reject) => {
       const headers = body === undefined ? {} : { "Content-Type": "application/json" };
       const asking = request({ socketPath: this.#socketPath, method, path, headers, timeout: timeoutMs, agent: false }, resolve);

@@ -67,6 +67,9 @@ export interface DockerContainersOptions {
   readonly networksChanged?: () => void;
   /** Removes the containers that have ended while Docker's events weren't followed. */
   readonly removeEnded?: () => Promise<unknown>;
+  /** Called when Docker's events begin to arrive, and with each event of a container. */
+  readonly following?: () => void;
+  readonly happened?: (action: string, container: string, name: string) => void;
 }
 
 export class DockerContainers {
@@ -366,6 +369,7 @@ export class DockerContainers {
       for (const container of this.#sandboxes.keys()) void this.#followState(container);
       this.#relisting.cause();
       this.#afterRemoval(Promise.all([this.#options.removeEnded?.(), this.sleeper.findRemoved()]));
+      this.#options.following?.();
     };
     const actions = ["create", "start", "kill", "die", "destroy", "prune", ...NAME_EVENTS, ...STATE_EVENTS];
     await this.#api.follow(actions, learnStates, (event) => this.#happened(event)).catch(() => {});
@@ -411,6 +415,7 @@ export class DockerContainers {
     if (Action === "rename") this.#renames++;
     const { host, records, log } = this.#options;
     const { name = "", signal } = Attributes;
+    this.#options.happened?.(Action, ID, name);
     if (Action === "destroy") this.#afterRemoval(this.sleeper.removed(ID));
     const { sandbox } = host.sandboxes.list().find((one) => one.sandbox.id === this.#sandboxes.get(ID)) ?? {};
     if (sandbox === undefined) return;

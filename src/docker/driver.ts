@@ -216,8 +216,12 @@ export class DockerDriver {
     const ended = host.sandboxes.list().filter(({ sandbox }) => sandbox.engine === ENGINE && host.containers.hasEnded(sandbox.id));
     for (const { sandbox } of ended) {
       const { id, name, namespacePath } = sandbox;
-      log.info({ sandbox: name }, "a container has stopped: removed its endpoints");
-      await this.#inTurn(namespacePath, () => host.containers.end(id));
+      await this.#inTurn(namespacePath, async () => {
+        // Another call may have found it, too.
+        if (this.#containerIn(namespacePath)?.sandbox.id !== id) return;
+        log.info({ sandbox: name }, "a container has stopped: removed its endpoints");
+        await host.containers.end(id);
+      });
       for (const [endpoint] of records.endpointsIn(namespacePath)) await records.setEndpoint(endpoint, null);
     }
     return ended.length;

@@ -15,8 +15,6 @@ import { type DockerApi, DockerRefusal } from "./api.ts";
 const ACTION_MS = 120_000;
 export const WAKING: NotReady = { state: "starting", reason: "it is waking" };
 
-export const isUnknown = (error: unknown): boolean => error instanceof DockerRefusal && error.status === 404;
-
 /** What is used of the engine's description of a container. */
 export interface StateAnswer {
   readonly State?: {
@@ -164,7 +162,7 @@ export abstract class EngineSleeper implements Sleeper {
     return this.#options.sleep.placeholders().filter(({ asleep }) => asleep!.container!.engine === this.#options.engine);
   }
 
-  protected placeholderOf(container: string): SandboxRecord | undefined {
+  placeholderOf(container: string): SandboxRecord | undefined {
     return this.#placeholders().find(({ asleep }) => asleep!.container!.id === container);
   }
 

@@ -17,8 +17,10 @@ import { dockerdPid, namespaceOfDocker } from "../netns/dockerd.ts";
 import type { EngineNames } from "../records/engine-names.ts";
 import type { Store } from "../store/store.ts";
 import { DockerAddresses } from "./addresses.ts";
+import { CatchUp } from "./catch-up.ts";
 import { DockerContainers } from "./containers.ts";
 import { DockerDriver } from "./driver.ts";
+import { INTERRUPTED, STILL_STARTING } from "./failed-starts.ts";
 import type { DockerHost } from "./host.ts";
 import { ADDRESS_SPACES, DockerIpam } from "./ipam.ts";
 import * as messages from "./messages.ts";
@@ -107,6 +109,7 @@ export class DockerPlugin {
   #looks: Repeated | null = null;
   #listens: Repeated | null = null;
   #review: Caused | null = null;
+  #catchUp: CatchUp | null = null;
   readonly #closing = new AbortController();
   #containers: DockerContainers | null = null;
   #drivers: Drivers | null = null;
@@ -168,10 +171,15 @@ export class DockerPlugin {
     this.#review = review;
     const networksChanged = (): void => review.cause();
     const removeEnded = (): Promise<number> => network.removeEnded();
-    const containers = new DockerContainers({ api, host, records, log, settings, networksChanged, removeEnded });
+    const driver = basename(path, ".sock");
+    const containers: DockerContainers = new DockerContainers({
+      ...{ api, host, records, log, settings, networksChanged, removeEnded },
+      following: () => catchUp.begin(),
+      happened: (...event) => void catchUp.starts.happened(...event).catch(failed),
+    });
     host.sleep.attach("docker", containers.sleeper);
     const shared: SharedNetworks = new SharedNetworks({
-      ...{ api: containers.api, host, records, log, driver: basename(path, ".sock") },
+      ...{ api: containers.api, host, records, log, driver },
       isDockerRunning: () => containers.isDockerRunning,
     });
     this.#listens = repeat(async () => containers.listen(), LISTEN_MS, failed);
@@ -185,6 +193,12 @@ export class DockerPlugin {
       joined: (endpoint) => containers.joined(endpoint),
       locate: (key) => namespaceOfDocker(api, key),
     });
+    const catchUp: CatchUp = new CatchUp({
+      ...{ api: containers.api, records, log, driver, network },
+      isDockerRunning: () => containers.isDockerRunning,
+      isAsleep: (container) => containers.sleeper.placeholderOf(container) !== undefined,
+    });
+    this.#catchUp = catchUp;
     host.engines.holdNetworks(({ id }) => {
       const all = [...records.networks].flatMap(([other, { network, isRemoved }]) => (network === id && !isRemoved ? other : []));
       const leading = all.find((one) => !records.created.has(one));
@@ -198,6 +212,7 @@ export class DockerPlugin {
         [...records.networks].find(([id, { isOwn, isRemoved }]) => isOwn && !isRemoved && containers.networkName(id) === name)?.[1].network,
       networkWarning: ({ id }) => shared.warnings.get(id),
       hostWarnings: () => [
+        ...catchUp.starts.warnings(),
         ...containers.gatewayBridge.warnings(),
         ...containers.warnings.ofNetworks(),
         ...containers.lanRanges.warnings(),
@@ -213,6 +228,7 @@ export class DockerPlugin {
     host.engines.keepRoutesOff((id) => records.knows(id));
     const addresses = new DockerAddresses({ host, log, ask: (path) => containers.ask(path) });
     const look = async (): Promise<void> => {
+      catchUp.retry();
       await network.removeEnded();
       await host.containers.settle();
       await containers.describeRefused();
@@ -241,8 +257,9 @@ export class DockerPlugin {
 
   async #work(reader: Reader, message: unknown, from: string): Promise<object> {
     if (isDeepStrictEqual(message, {})) {
+      this.#catchUp?.begin();
       // Docker reads the body from a buffer, which is empty when it repeats a request whose connection broke.
-      throw unavailable("Weft's daemon stopped while it was answering Docker, and Docker retried the request without its body: try again");
+      throw unavailable(`${INTERRUPTED}, and Docker retried the request without its body: try again`);
     }
     const work = reader(message, from);
     return await work(this.#drivers ?? (await this.#started()));
@@ -253,14 +270,14 @@ export class DockerPlugin {
     const drivers = await race([this.#serving, wait(patienceMs, null, { ref: false })]);
     if (drivers !== null) return drivers;
     throw unavailable(
-      `Weft has been starting for ${patienceMs / 1000} s: try again when \`weft status\` answers; Weft's log shows what it is waiting for`,
+      `${STILL_STARTING} ${patienceMs / 1000} s: try again when \`weft status\` answers; Weft's log shows what it is waiting for`,
     );
   }
 
   async close(): Promise<void> {
     this.#closing.abort();
     this.#containers?.close();
-    await Promise.all([this.#looks?.end(), this.#listens?.end(), this.#review?.end()]);
+    await Promise.all([this.#looks?.end(), this.#listens?.end(), this.#review?.end(), this.#catchUp?.end()]);
     await this.#server?.close();
   }
 }

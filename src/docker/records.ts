@@ -50,6 +50,17 @@ const released = z.object({ groups: z.array(z.array(z.string())) });
 const given = z.object({ keys: z.array(z.string()) });
 /** By Docker's id of a network that Weft has created there, which Docker may have removed since. */
 const created = z.object({ name: z.string() });
+/** By Docker's id of a container whose start failed because Weft was down. */
+const failedStart = z.object({
+  name: z.string(),
+  /** Docker's time of its last start. Another one shows that it has run since. */
+  startedAt: z.string(),
+  /** Why Weft's own start of it failed; null: Weft hasn't started it. */
+  refusal: z.string().nullable(),
+  /** Whether that was because Docker still holds the ports of its last run (stale-endpoints.ts). */
+  isPortKept: z.boolean(),
+});
+export type FailedStart = Readonly<z.infer<typeof failedStart>>;
 /** If there are more, the oldest are forgotten. */
 const CHOSEN_MAX = 1000;
 
@@ -63,6 +74,7 @@ export class DockerRecords {
   readonly #chosen = new Map<string, readonly string[]>();
   readonly #given = new Map<string, readonly string[]>();
   readonly #created = new Map<string, string>();
+  readonly #failedStarts = new Map<string, FailedStart>();
   readonly #released = new Map<string, ReleasedAddresses>();
   /** IPv4 addresses by the IPv6 address that was assigned with them. */
   readonly #partners = new Map<string, string>();
@@ -79,6 +91,7 @@ export class DockerRecords {
         else if (key.startsWith("chosen/")) records.#chosen.set(id, readBy(chosen, value).addresses);
         else if (key.startsWith("given/")) records.#given.set(id, readBy(given, value).keys);
         else if (key.startsWith("created/")) records.#created.set(id, readBy(created, value).name);
+        else if (key.startsWith("failed/")) records.#failedStarts.set(id, readBy(failedStart, value));
         else if (key.startsWith("released/")) records.#released.set(id, new ReleasedAddresses(readBy(released, value).groups));
       } catch {
         // Docker removes a network that it can't use, and recreates endpoints when the container next starts.
@@ -140,6 +153,18 @@ export class DockerRecords {
     await this.#write(`created/${id}`, name === null ? null : { name });
     if (name === null) this.#created.delete(id);
     else this.#created.set(id, name);
+  }
+
+  /** By Docker's ids of the containers. */
+  get failedStarts(): ReadonlyMap<string, FailedStart> {
+    return this.#failedStarts;
+  }
+
+  /** `record` null: the container has run, or was removed. */
+  setFailedStart(container: string, record: FailedStart | null): Promise<void> {
+    if (record === null) this.#failedStarts.delete(container);
+    else this.#failedStarts.set(container, record);
+    return this.#write(`failed/${container}`, record);
   }
 
   /** The IPv4 address of the container that last had this IPv6 address, if known. */

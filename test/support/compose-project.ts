@@ -33,7 +33,11 @@ export class ComposeProject {
     writeFileSync(this.#path, text);
   }
 
-  async run(...argv: string[]): Promise<string> {
-    return succeeded("docker-compose", argv, await this.#host.machine.do([PROGRAM, "-f", this.#path, ...argv]));
+  run(...argv: string[]): Promise<string> {
+    return this.runWithin(60_000, ...argv);
+  }
+
+  async runWithin(timeoutMs: number, ...argv: string[]): Promise<string> {
+    return succeeded("docker-compose", argv, await this.#host.machine.do([PROGRAM, "-f", this.#path, ...argv], { timeoutMs }));
   }
 }

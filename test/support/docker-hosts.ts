@@ -54,6 +54,16 @@ export class DockerHost {
     await this.#docker.start(options);
   }
 
+  /** Without its plugin, Docker needs minutes to start. */
+  async startDockerWithin(readyMs: number, ...options: string[]): Promise<void> {
+    await this.#docker.start(options, readyMs);
+  }
+
+  async stopDocker(): Promise<void> {
+    const pid = killServed(this.#docker.daemon, "SIGTERM");
+    await eventually("Docker has ended", () => !existsSync(`/proc/${pid}`), 60_000);
+  }
+
   killDocker(): void {
     killServed(this.#docker.daemon);
   }
@@ -78,6 +88,14 @@ export class DockerHost {
 
   killWeft(): void {
     killServed(this.#daemon);
+  }
+
+  /** Returns the daemon's pid outside the machine. */
+  signalWeft(signal: NodeJS.Signals | 0): number {
+    const pid = killServed(this.#daemon, signal);
+    // nsenter stops when its child does, and wouldn't collect it later.
+    if (signal === "SIGCONT") process.kill(this.#daemon, signal);
+    return pid;
   }
 
   /** Kills everything at the same time, as a power cut does. Neither daemon is running afterwards. */
@@ -130,7 +148,10 @@ export interface DockerHosts {
   end(): Promise<void>;
 }
 
-/** Neither daemon is running yet. `settings`: for Weft's daemons, such as "vxlanPort=4790". `programs`: another edition of Docker. */
+/**
+ * Neither daemon is running yet. Two hosts are connected, and more aren't. `settings`: for Weft's daemons, such as "vxlanPort=4790".
+ * `programs`: another edition of Docker.
+ */
 export async function dockerHosts(count: number, settings: readonly string[] = [], programs = PROGRAMS): Promise<DockerHosts> {
   await dockerPackages();
   if (ENGINE === "moby") await buildMoby();
@@ -140,8 +161,8 @@ export async function dockerHosts(count: number, settings: readonly string[] = [
     const machines = addMachines(lab, count);
     if (programs !== null) for (const machine of machines) machine.use(programs);
     await Promise.all(machines.map((machine) => machine.start()));
-    if (count > 1) await connectMachines(lab);
-    const hosts = machines.map((machine, at) => new DockerHost(machine, count > 1 ? peerAddress(at) : HOST_ADDRESS, settings));
+    if (count === 2) await connectMachines(lab);
+    const hosts = machines.map((machine, at) => new DockerHost(machine, count === 2 ? peerAddress(at) : HOST_ADDRESS, settings));
     const end = async (): Promise<void> => {
       await Promise.all(hosts.map((host) => host.endPlugin()));
       await lab.tearDown();

@@ -29,9 +29,9 @@ export async function connectMachines(lab: OracleLab): Promise<void> {
  * Kills a daemon started by `Machine.serve`, and returns its pid. The given process has entered the machine, and waits for the daemon, its
  * child.
  */
-export function killServed(parent: number): number {
+export function killServed(parent: number, signal: NodeJS.Signals | 0 = "SIGKILL"): number {
   const daemon = Number(readFileSync(`/proc/${parent}/task/${parent}/children`, "utf8").split(" ")[0]);
-  process.kill(daemon, "SIGKILL");
+  process.kill(daemon, signal);
   return daemon;
 }
 

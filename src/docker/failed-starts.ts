@@ -1,0 +1,175 @@
+// Containers whose start failed because Weft was down. Docker never tries again, whatever their restart policy, and sends no event.
+//
+//   Docker would have kept it running ─> Weft starts it, once ─ fails again ─┐
+//   any other ───────────────────────────────────────────────────────────────┴─> `weft status` names it, until it runs or is removed
+//
+// The only sign is the text of the container's last error. Each container is stored before Weft starts it, so one that harms the daemon
+// isn't started again by the next.
+//
+// A container that has never run stays off: its user has seen the error, and Compose may have meant it to wait for others. Docker's API
+// doesn't say whether a user has stopped a container, but its recent events do. A `docker stop` after the failure leaves no trace at all,
+// so such a container starts, as it would with Docker's own next start.
+import type { Logger } from "../base/log.ts";
+import type { DockerApi } from "./api.ts";
+import type { DockerRecords, FailedStart } from "./records.ts";
+
+const RESTARTING = ["always", "unless-stopped", "on-failure"];
+/** Docker waits for volumes and other plugins. */
+const START_MS = 120_000;
+
+/** See stale-endpoints.ts. */
+const STALE_ENDPOINT = /endpoint with name \S+ already exists in network (\S+)/;
+
+/** How Weft's own refusals begin when it is between two daemons. */
+export const INTERRUPTED = "Weft's daemon stopped while it was answering Docker";
+export const STILL_STARTING = "Weft has been starting for";
+
+interface Listed {
+  readonly Id: string;
+  readonly State: string;
+  readonly Labels?: Readonly<Record<string, string>> | null;
+  readonly HostConfig?: { readonly NetworkMode?: string };
+  /** A container that has never run may have no ids here. */
+  readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, { readonly NetworkID?: string }>> | null } | null;
+}
+
+interface Inspected {
+  readonly Id: string;
+  readonly Name: string;
+  readonly Created: string;
+  readonly State: { readonly Status: string; readonly Error: string; readonly StartedAt: string };
+  readonly HostConfig: { readonly NetworkMode: string; readonly RestartPolicy?: { readonly Name: string } };
+}
+
+export interface FailedStartsOptions {
+  readonly api: DockerApi;
+  readonly records: DockerRecords;
+  readonly log: Logger;
+  /** The plugin's name in Docker. */
+  readonly driver: string;
+  /** Reports whether Weft has stopped the container, and starts it for the next client. */
+  readonly isAsleep: (container: string) => boolean;
+}
+
+/**
+ * Reports whether this error of a container means that the plugin didn't answer. The texts are those of Docker 20.10 to 28: pkg/plugins,
+ * plugin/errors.go, and libnetwork's network.go and controller.go. `networks`: the names of the networks that need the plugin.
+ */
+export function isOfOutage(error: string, driver: string, networks: readonly string[]): boolean {
+  const texts = [
+    ...[`plugin "${driver}" not found`, `could not resolve driver ${driver} in registry`, `invalid ipam driver: "${driver}"`],
+    ...[INTERRUPTED, STILL_STARTING],
+  ];
+  if (texts.some((text) => error.includes(text))) return true;
+  const [, network] = STALE_ENDPOINT.exec(error) ?? [];
+  if (network !== undefined) return networks.includes(network);
+  // 20.10 has the socket's path in the URL. Later versions only name it if they can't connect.
+  const sockets = Array.from(error.replaceAll("%2F", "/").matchAll(/([\w.-]+)\.sock\b/g), ([, name]) => name);
+  return /Post "?http:\/\/\S+\/(NetworkDriver|IpamDriver|Plugin)\.\w+"?: /.test(error) && sockets.every((name) => name === driver);
+}
+
+const isStopped = (status: string): boolean => status === "exited" || status === "created";
+
+/** The id or name of the container whose namespace this one uses, as with Compose's `network_mode: service:vpn`. */
+const ownerOf = ({ HostConfig }: Pick<Listed, "HostConfig">): string | undefined =>
+  /^container:(.+)$/.exec(HostConfig?.NetworkMode ?? "")?.[1];
+
+export class FailedStarts {
+  readonly #options: FailedStartsOptions;
+  /** The container that Weft is starting. */
+  #starting: string | null = null;
+
+  constructor(options: FailedStartsOptions) {
+    this.#options = options;
+  }
+
+  warnings(): string[] {
+    return [...this.#options.records.failedStarts].flatMap(([id, { name, refusal, isPortKept }]) => {
+      if (isPortKept)
+        return `container ${name} didn't start because Weft was down, and Docker still holds the ports of its last run: run \`systemctl restart docker\`. With live-restore, other containers keep running`;
+      const next = refusal === null ? ": start it with" : `, and its next start failed too (${refusal}): fix that, and run`;
+      return id === this.#starting ? [] : `container ${name} didn't start because Weft was down${next} \`docker start ${name}\``;
+    });
+  }
+
+  /** Call this with Docker's events for containers. */
+  async happened(action: string, container: string, name: string): Promise<void> {
+    const { records } = this.#options;
+    const failed = records.failedStarts.get(container);
+    if (failed === undefined) return;
+    if (action === "rename") await records.setFailedStart(container, { ...failed, name });
+    if (action === "start" || action === "destroy") await records.setFailedStart(container, null);
+  }
+
+  /** Forgets the containers that have run or were removed while Docker's events weren't followed. */
+  async forgetSettled(): Promise<void> {
+    const { records } = this.#options;
+    for (const [id, { startedAt }] of [...records.failedStarts]) {
+      if ((await this.#inspect(id))?.State.StartedAt !== startedAt) await records.setFailedStart(id, null);
+    }
+  }
+
+  /** `networks`: the names of the networks that need the plugin, by Docker's ids. Never call this during a request from Docker. */
+  async review(networks: ReadonlyMap<string, string>): Promise<void> {
+    await this.forgetSettled();
+    for (const container of await this.#find(networks)) await this.#handle(container);
+  }
+
+  /** The oldest first, because Compose creates a container after those that it depends on. */
+  async #find(networks: ReadonlyMap<string, string>): Promise<Inspected[]> {
+    const { api, records, driver, isAsleep } = this.#options;
+    const names = [...networks.values()];
+    const isOnWeft = ({ NetworkSettings }: Listed): boolean =>
+      Object.entries(NetworkSettings?.Networks ?? {}).some(
+        ([name, { NetworkID }]) => networks.has(NetworkID || name) || names.includes(name),
+      );
+    // A swarm replaces its own tasks.
+    const isNew = ({ Id, Labels }: Listed): boolean =>
+      !records.failedStarts.has(Id) && !isAsleep(Id) && !Labels?.["com.docker.swarm.task.id"];
+    const listed = await api.get<Listed[]>("/containers/json?all=1");
+    const stopped: Inspected[] = [];
+    for (const one of listed.filter((one) => isStopped(one.State) && isNew(one) && (isOnWeft(one) || ownerOf(one) !== undefined))) {
+      const container = await this.#inspect(one.Id);
+      if (container !== null && isStopped(container.State.Status)) stopped.push(container);
+    }
+    const failed = stopped.filter(({ State }) => isOfOutage(State.Error, driver, names));
+    const needsFailed = (container: Inspected): boolean =>
+      container.State.Error.includes("cannot join network") &&
+      failed.some(({ Id, Name }) => Id === ownerOf(container) || Name === `/${ownerOf(container)}`);
+    return [...failed.sort((a, b) => Date.parse(a.Created) - Date.parse(b.Created)), ...stopped.filter(needsFailed)];
+  }
+
+  async #handle({ Id, Name, State, HostConfig }: Inspected): Promise<void> {
+    const { api, records, log } = this.#options;
+    const failed: FailedStart = { name: Name.slice(1), startedAt: State.StartedAt, refusal: null, isPortKept: false };
+    const hasPolicy = State.Status === "exited" && RESTARTING.includes(HostConfig.RestartPolicy?.Name ?? "");
+    const isWanted = hasPolicy && (await api.recentActions(Id, ["start", "stop"])).at(-1) !== "stop";
+    // Its user may have started or removed it while Weft started others.
+    if ((await this.#inspect(Id))?.State.StartedAt !== State.StartedAt) return;
+    if (!isWanted) {
+      log.warn({ container: failed.name }, "a container didn't start because Weft was down: it stays off until you start it");
+      return await records.setFailedStart(Id, failed);
+    }
+    this.#starting = Id;
+    try {
+      await records.setFailedStart(Id, failed);
+      const refusal = await api.send("POST", `/containers/${Id}/start`, undefined, START_MS).then(
+        () => null,
+        (error: Error) => error.message,
+      );
+      // Weft is stopping, which has cut the request short. The next daemon looks again.
+      if (api.isClosed) return await records.setFailedStart(Id, null);
+      if (refusal === null) log.info({ container: failed.name }, "started a container that Docker couldn't start while Weft was down");
+      else log.warn({ container: failed.name, reason: refusal }, "cannot start a container that Docker couldn't start while Weft was down");
+      const isPortKept = STALE_ENDPOINT.test(State.Error) && refusal?.includes("port is already allocated") === true;
+      if (records.failedStarts.has(Id)) await records.setFailedStart(Id, refusal === null ? null : { ...failed, refusal, isPortKept });
+    } finally {
+      this.#starting = null;
+    }
+  }
+
+  /** Null: it was removed. */
+  #inspect(container: string): Promise<Inspected | null> {
+    return this.#options.api.find<Inspected>(`/containers/${container}/json`);
+  }
+}
