@@ -27,8 +27,8 @@
 // (wasm/tables/second-port.ts).
 //
 // The engine has judged each flow here. The table has what it did with a packet, and these programs repeat that for packets that differ in
-// nothing that the engine looks at. Everything else goes to the engine: the beginnings and ends of TCP connections, fragments, IP options,
-// extension headers, VLAN tags, and all protocols but TCP, UDP and ping.
+// nothing that the engine looks at. Everything else goes to the engine: SYNs, the ends of connections that it tracks, fragments, IP
+// options, extension headers, VLAN tags, and all protocols but TCP, UDP and ping.
 //
 // Packets to a service get the address and MAC of the member that the engine has chosen, and the answers those of the service. A flow has
 // both, so there is no table of services here. Between hosts, the client's host translates. Flows of the routing mesh also change from the
@@ -94,7 +94,7 @@ INLINE int is_current(struct flow *flow, const struct verdict *verdict, __u32 fl
   if ((flags & SYN) || !has_generations(verdict)) return 0;
   __u64 now = now_ns(), seen_ns = 0;
   enum engine engine = engine_at(now, &seen_ns);
-  if (engine == GIVEN_UP || ((flags & (FIN | RST)) && engine != AWAY)) return 0;
+  if (engine == GIVEN_UP || ((flags & (FIN | RST)) && !verdict->may_end && engine != AWAY)) return 0;
   // Leases stand still with the engine.
   if (engine != PRESENT) return seen_ns <= flow->until_ns;
   if (now > flow->until_ns) return 0;

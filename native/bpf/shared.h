@@ -83,7 +83,8 @@ struct verdict {
   __u16 vip_network;  // differs from `network` for the routing mesh
   __u32 vip_generation;
   __u32 member;  // the engine's number of the member
-  __u32 ttl;  // of datagrams to another host
+  __u16 ttl;  // of datagrams to another host
+  __u16 may_end;  // whether FIN and RST may pass
   __u32 cookie;  // of the receiving host, if its second port can be used; otherwise 0
 } __attribute__((aligned(8)));
 

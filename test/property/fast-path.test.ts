@@ -10,7 +10,7 @@ import { type Forwarded, Hosts, type Kernel } from "../support/fast-path-hosts.t
 import { type Flow, type Frame, inputOf, meshStories, PORTS, prepare, serviceStories, stories } from "../support/fast-path-stories.ts";
 import { KernelPrograms } from "../support/kernel-programs.ts";
 import { testNamespaces } from "../support/namespaces.ts";
-import { ethernet, ipv6, pattern, udp } from "../support/packet-builder.ts";
+import { ACK, ethernet, ipv6, pattern, SYN, udp } from "../support/packet-builder.ts";
 import { BUILDS, Engine, type TapInput } from "../support/wasm.ts";
 
 /** The nightly run has more than 100,000 frames. */
@@ -22,6 +22,7 @@ const SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);
 const TIMEOUT_MS = 30_000 + 200 * RUNS;
 
 const TC_ACT_REDIRECT = 7;
+const [FIN, RST] = [1, 4];
 
 function expectNoDifference(hosts: Hosts, about = stories, numRuns = RUNS): void {
   fc.assert(
@@ -105,6 +106,23 @@ describe("an entry of the table of flows", () => {
     kernel.reuseEntry(4); // the receiver
     expect(kernel.forward(datagram([1, 2]))).toBeNull();
   });
+});
+
+it.each([
+  ["between two sandboxes passes in the kernel", 2, () => {}, true],
+  ["to a service goes to the engine", 9, () => {}, false],
+  ["of a sandbox with rules goes to the engine", 2, (engine: Engine) => engine.limit(2, [0]), false],
+  ["that is watched goes to the engine", 2, (engine: Engine) => engine.exports.watchSet(1), false],
+])("the end of a connection %s", (_, to, change, passes) => {
+  const [kernel, engine] = [new KernelPrograms(), new Engine("release")];
+  const segment = (flags: number): TapInput =>
+    inputOf([{ ends: [1, to], family: 4, protocol: 6, isAnswer: false }], { ...DATAGRAM, flags });
+  prepare(engine, [2]);
+  engine.exports.fastPathSet(1);
+  change(engine);
+  engine.run([segment(SYN)]);
+  kernel.learn(engine);
+  expect([ACK, ACK | FIN, RST].map((flags) => kernel.forward(segment(flags)) !== null)).toEqual([true, passes, passes]);
 });
 
 it("a frame to a service that the kernel can't encapsulate reaches the engine as it came", () => {

@@ -26,6 +26,8 @@ export interface FastFlow {
   readonly vipGeneration: number;
   readonly vni: number;
   readonly cookie: number;
+  /** Whether FIN and RST pass, too. */
+  readonly mayEnd: boolean;
 }
 
 /** Returns the records and empties the log, as a flush does. */
@@ -58,6 +60,7 @@ export function takeKnown({ view, bytes }: Engine): FastFlow[] {
       vipGeneration: u32(abi.FAST_VIP_GENERATION),
       vni: u32(abi.FAST_VNI),
       cookie: u32(abi.FAST_COOKIE),
+      mayEnd: u16(abi.FAST_MAY_END) === 1,
     };
   });
 }

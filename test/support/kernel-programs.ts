@@ -74,6 +74,7 @@ function verdictOf(flow: FastFlow): Buffer {
   verdict.writeUInt16LE(flow.vipDomain, 78);
   verdict.writeUInt32LE(flow.vipGeneration, 80);
   verdict.writeUInt32LE(flow.member, 84);
+  verdict.writeUInt16LE(Number(flow.mayEnd), 90);
   return verdict;
 }
 

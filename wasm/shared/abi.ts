@@ -560,6 +560,7 @@ export const FAST_BACKEND = 92; // of the VIP's members, 0: none
 export const FAST_NEW_ADDRESS = 96; // 16 B
 export const FAST_NEW_MACS = 112; // 12 B
 export const FAST_VIP_DOMAIN = 124; // u16
+export const FAST_MAY_END = 126; // u16: 1 if the engine needn't see FIN and RST
 export const FAST_VIP_GENERATION = 128; // u32 each
 export const FAST_COOKIE = 132; // 1 to FAST_COOKIE_MAX: the flow goes to the other host's second port (tables/second-port)
 export const FAST_COOKIE_MAX = 0xffffff;

@@ -1,5 +1,5 @@
-// Known flows: what the engine hands over to the kernel. Programs there (native/bpf/forward.c) repeat what the engine has just done with a
-// packet for the flow's next ones, and leave to the engine whatever they can't know.
+// The fast path: what the engine hands over to the kernel. Programs there (native/bpf/forward.c) repeat what the engine has just done with
+// a packet for the flow's next ones, and leave to the engine whatever they can't know.
 //
 //   gro ──────────> mayLeave ─┐
 //   gro ──────────> mayEnter ─┼─> FAST_LOG ─ flush ─> the kernel's table of flows
@@ -31,7 +31,8 @@
 // The echo requests of one ping are a flow, and so are the replies.
 //
 // A TCP flow leaves with its SYN, when no other segments are under way that later ones could overtake. The engine may have lowered the
-// SYN's MSS. That isn't repeated, because the engine gets all segments with SYN, FIN or RST.
+// SYN's MSS. That isn't repeated, because the engine gets all segments with SYN. It only gets FIN and RST if it keeps state for the
+// connection.
 //
 // in   packets that gro is about to send, unless a fault is on their way
 // out  at most one record for each flow and batch; native ignores those whose ports it can't connect
@@ -40,7 +41,7 @@
 import {
   DOMAIN_FLAG_ENCRYPTED, DOMAIN_FLAG_HAS_VNI, DOMAIN_FLAG_OWN_SOURCES, FDB_FLAG_STATIC, FAST_AS_IT_IS, FAST_BACKEND, FAST_CHANGE,
   FAST_COOKIE, FAST_DESTINATION, FAST_DOMAIN, FAST_FROM_MEMBER, FAST_GENERATION, FAST_HEADER_LENGTH, FAST_IS_IPV6, FAST_LENGTH,
-  FAST_MACS, FAST_MTU, FAST_NEW_ADDRESS, FAST_NEW_MACS, FAST_PORT, FAST_PROTOCOL, FAST_REMOTE, FAST_SOURCE, FAST_TAKEN_BACK,
+  FAST_MACS, FAST_MAY_END, FAST_MTU, FAST_NEW_ADDRESS, FAST_NEW_MACS, FAST_PORT, FAST_PROTOCOL, FAST_REMOTE, FAST_SOURCE, FAST_TAKEN_BACK,
   FAST_TO_PORT, FAST_TRANSPORT_PORTS, FAST_UDP_PORT, FAST_VIP_DOMAIN, FAST_VIP_GENERATION, FAST_VNI, PORT_FLAG_CAPTURE,
   PORT_FLAG_HOST, PORT_FLAG_ISOLATED, PORT_FLAG_NO_FLOOD, PORT_FLAG_NO_UDP_GSO, PORT_TAP, PORT_UNDERLAY,
 } from "../shared/abi";
@@ -58,6 +59,7 @@ import * as capture from "../core/capture";
 import { BALANCED, CHECKSUM_GOOD, CROSSED, FROM_UNDERLAY, NEEDS_CHECKSUM, Packet } from "../core/packet";
 import { highOf, lowOf, SOURCE } from "../core/rewrite";
 import * as trace from "../core/trace";
+import * as watch from "../core/watch";
 import * as domains from "../tables/bridge-domain";
 import * as fdb from "../tables/fdb";
 import * as neighbors from "../tables/neighbor";
@@ -246,6 +248,7 @@ export function note(packet: Packet, vtep: u32, toPort: u32, udpPort: u32, cooki
     v128.store(record, v128.load(ipv6.destination(ip)), FAST_DESTINATION);
   }
   store<u32>(record, original.change, FAST_CHANGE);
+  store<u16>(record, needsEnd(packet.port, toPort) ? 0 : 1, FAST_MAY_END);
   store<u32>(record, original.backend, FAST_BACKEND);
   if (original.change != FAST_AS_IT_IS) writeChange(record);
   else v128.store(record, i64x2.splat(0), FAST_NEW_ADDRESS);
@@ -257,6 +260,11 @@ export function note(packet: Packet, vtep: u32, toPort: u32, udpPort: u32, cooki
   store<u16>(record, <u16>udpPort, FAST_UDP_PORT);
   store<u32>(FAST_LOG, count + 1);
   store<u32>(slotOf(packet), keyOf(packet));
+}
+
+/** Reports whether the engine keeps state for the connection, and so has to see its end: for a service, for rules, or for a watch. */
+@inline function needsEnd(port: u32, toPort: u32): bool {
+  return original.change != FAST_AS_IT_IS || (ports.at(port).lists | ports.at(toPort).lists) != 0 || watch.armed();
 }
 
 @inline function writeTransport(record: usize, protocol: u32, header: usize): void {

@@ -64,7 +64,7 @@ impl Peers {
         // Nothing would notice that the other host's second port closes, so bridged flows don't use it.
         let (cookie, port) = if is_incoming { (cookie, verdict.from) } else { (0, verdict.to) };
         let confirmed_ns = now.as_nanos() as u64;
-        let peer = Peer { confirmed_ns, doubted_ns: 0, remote, local, uplink, ttl, cookie, udp_port, port };
+        let peer = Peer { confirmed_ns, doubted_ns: 0, remote, local, uplink, ttl: ttl.into(), cookie, udp_port, port };
         if update(self.map.as_raw_fd(), &key, &peer).is_ok() {
             written.insert(key, now);
         }

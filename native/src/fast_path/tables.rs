@@ -19,9 +19,9 @@ use super::{Attachment, take_map};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::layout::{
     FAST_BACKEND, FAST_CHANGE, FAST_COOKIE, FAST_COOKIE_MAX, FAST_DESTINATION, FAST_DOMAIN, FAST_GENERATION,
-    FAST_HEADER_LENGTH, FAST_IS_IPV6, FAST_LENGTH, FAST_MACS, FAST_MTU, FAST_NEW_ADDRESS, FAST_NEW_MACS, FAST_PORT,
-    FAST_PROTOCOL, FAST_REMOTE, FAST_SOURCE, FAST_TAKEN_BACK, FAST_TO_PORT, FAST_TRANSPORT_PORTS, FAST_UDP_PORT,
-    FAST_UNANSWERED, FAST_VIP_DOMAIN, FAST_VIP_GENERATION, FAST_VNI,
+    FAST_HEADER_LENGTH, FAST_IS_IPV6, FAST_LENGTH, FAST_MACS, FAST_MAY_END, FAST_MTU, FAST_NEW_ADDRESS, FAST_NEW_MACS,
+    FAST_PORT, FAST_PROTOCOL, FAST_REMOTE, FAST_SOURCE, FAST_TAKEN_BACK, FAST_TO_PORT, FAST_TRANSPORT_PORTS,
+    FAST_UDP_PORT, FAST_UNANSWERED, FAST_VIP_DOMAIN, FAST_VIP_GENERATION, FAST_VNI,
 };
 use crate::node::memory::{Integer, Region};
 
@@ -80,7 +80,8 @@ pub struct Verdict {
     pub vip_network: u16,
     pub vip_generation: u32,
     pub member: u32,
-    pub ttl: u32,
+    pub ttl: u16,
+    pub may_end: u16,
     pub cookie: u32,
 }
 
@@ -415,6 +416,7 @@ impl Record<'_> {
             vip_generation: self.field(FAST_VIP_GENERATION)?,
             member: self.field(FAST_BACKEND)?,
             ttl: uplink.ttl.into(),
+            may_end: self.field(FAST_MAY_END)?,
             cookie,
         };
         Some((key, Flow::new(key, verdict, now, lease), uplink))

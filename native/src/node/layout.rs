@@ -66,6 +66,7 @@ constants! {
     FAST_NEW_ADDRESS = 96;
     FAST_NEW_MACS = 112;
     FAST_VIP_DOMAIN = 124;
+    FAST_MAY_END = 126;
     FAST_VIP_GENERATION = 128;
     FAST_COOKIE = 132;
     FAST_COOKIE_MAX = 0xffffff;
