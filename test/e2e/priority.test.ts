@@ -118,6 +118,16 @@ while True:
     await expect.poll(() => cgroup.weight, WAITING).toBe(100);
     expect(await daemon.replace()).toBe(0);
   });
+
+  it("gets it back after a crash during a flood", async () => {
+    send(0);
+    await eventually("it is stopped while its weight is low", () => {
+      process.kill(daemon.pid, "SIGSTOP");
+      return cgroup.weight === 100 || !process.kill(daemon.pid, "SIGCONT");
+    });
+    await daemon.kill9();
+    await daemon.start();
+  });
 });
 
 describe("without systemd", () => {

@@ -16,7 +16,9 @@
 // New threads and processes start without the nice value (SCHED_RESET_ON_FORK). What an operator has chosen stays: a nice value, a
 // scheduling policy, or another weight. Each refusal is ignored, so a daemon without CAP_SYS_NICE works like any program.
 
-use std::fs;
+use std::ffi::CStr;
+use std::fs::{self, File};
+use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 use std::thread;
@@ -36,6 +38,8 @@ const BURST_S: f64 = 0.25;
 const SHORTEST_PAUSE_S: f64 = 0.05;
 const WAIVED: Duration = Duration::from_millis(200);
 const STACK_BYTES: usize = 64 * 1024;
+/// An extended attribute of the file with the cgroup's weight.
+const WITHHELD: &CStr = c"user.weft.withheld";
 const AUTOGROUP: &str = "/proc/self/autogroup";
 
 struct Weights {
@@ -100,7 +104,7 @@ pub fn raise_priority(workers: u32) {
     }
 }
 
-/// At a restart, the next daemon is in the cgroup already, and would take a lowered weight for the unit's.
+/// At a restart, the next daemon runs already, and doesn't know that this one has lowered the weight since.
 extern "C" fn restore_weight() {
     if let Some(mut cgroup) = weights().take().and_then(|weights| weights.cgroup) {
         cgroup.set(true);
@@ -242,14 +246,37 @@ impl Cgroup {
     fn set(&mut self, is_raised: bool) {
         let present = fs::read_to_string(&self.weight).ok().and_then(|text| text.trim().parse::<u32>().ok());
         let wanted = if is_raised {
-            self.withheld.take().filter(|_| present == Some(self.default))
+            self.withheld.take().or_else(|| self.noted()).filter(|_| present == Some(self.default))
         } else {
             self.withheld = present.filter(|weight| *weight > self.default);
-            self.withheld.map(|_| self.default)
+            self.withheld.inspect(|weight| self.note(Some(*weight))).map(|_| self.default)
         };
         if let Some(weight) = wanted {
             let _ = fs::write(&self.weight, weight.to_string());
         }
+        if is_raised {
+            self.note(None);
+        }
+    }
+
+    /// Leaves the withheld weight for the next daemon. After a crash, systemd doesn't set it again while helpers keep the cgroup alive.
+    fn note(&self, weight: Option<u32>) {
+        let Ok(file) = File::open(&self.weight) else { return };
+        let (fd, name) = (file.as_raw_fd(), WITHHELD.as_ptr());
+        match weight {
+            // SAFETY: the name is a C string, and the kernel reads the bytes of `weight`.
+            Some(weight) => unsafe { libc::fsetxattr(fd, name, (&raw const weight).cast(), size_of::<u32>(), 0) },
+            // SAFETY: the name is a C string.
+            None => unsafe { libc::fremovexattr(fd, name) },
+        };
+    }
+
+    fn noted(&self) -> Option<u32> {
+        let (file, mut weight) = (File::open(&self.weight).ok()?, 0_u32);
+        // SAFETY: the name is a C string, and the kernel writes at most the bytes of `weight`.
+        let length =
+            unsafe { libc::fgetxattr(file.as_raw_fd(), WITHHELD.as_ptr(), (&raw mut weight).cast(), size_of::<u32>()) };
+        (length > 0).then_some(weight)
     }
 }
 
