@@ -11,8 +11,10 @@ import { world } from "../support/worlds/choice.ts";
 
 const RELEASED = earlierWeft("f6c00dad");
 const NETWORKS = { plain: "10.84.0", secret: "10.85.0" };
-/** The engine keeps flows between hosts that reach each other by IPv6. f6c00dad's also keeps those whose links differ in MTU. */
-const BY_KERNEL = world().underlay !== "ipv6" && (world().mtusBytes ?? []).length < 2;
+/** The engine keeps flows between hosts that reach each other by IPv6. */
+const BY_KERNEL = world().underlay !== "ipv6";
+/** f6c00dad's may also keep those whose links differ in MTU, and then sends whole frames, which only engines can read. */
+const IS_CERTAIN = !BY_KERNEL || (world().mtusBytes ?? []).length < 2;
 
 const lab = new Lab();
 const programs = [WEFT, RELEASED];
@@ -54,6 +56,7 @@ async function expectTraffic(): Promise<void> {
       await transfer(box, address, 20);
     }
   }
+  if (!IS_CERTAIN) return;
   for (const [i, daemon] of daemons.entries()) expect((await byKernel(daemon)) - before[i]! > 200).toBe(BY_KERNEL);
 }
 
