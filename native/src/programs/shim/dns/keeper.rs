@@ -167,7 +167,8 @@ impl Duties {
                 IS_AT => beside.is_some_and(|socket| is_at(&socket, Path::new(OsStr::from_bytes(argument)))),
                 IS_WANTED => self.is_wanted(),
                 SET_PRIORITY => {
-                    set_nice(self.helper, if argument == [1] { RAISED_NICE.min(self.nice) } else { self.nice });
+                    let nice = if argument == [1] { RAISED_NICE.min(self.nice) } else { self.nice };
+                    [self.helper, 0].into_iter().for_each(|pid| set_nice(pid, nice));
                     true
                 }
                 _ => false,
