@@ -1,9 +1,11 @@
 // The embedded DNS server with hostile and broken clients and servers: clients by UDP and TCP, and servers outside.
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { getPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { Daemon } from "../support/daemon.ts";
+import { ROOT } from "../../src/base/paths.ts";
+import { findHelpers } from "../../src/dns/helper/processes.ts";
+import { Daemon, eventually } from "../support/daemon.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
 import { PYTHON } from "../support/routed-host.ts";
 
@@ -225,13 +227,14 @@ s = call(); s.sendall(framed(q("nobody.example"))); print(u.recv(512)[3] & 15, h
   }
 });
 
-test("thousands of questions of any bytes, and the next gets its answer", async () => {
+async function askAnyBytes(): Promise<void> {
   const said = await inside(`
 random.seed(11)
 u = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); u.connect(("127.0.0.11", 53)); u.settimeout(6)
 opt = lambda size, version=0: b"\\0" + struct.pack("!HHBBHH", 41, size, 0, version, 0, 0)
 seeds = [q("two"), q("two", 2, 255), q("20.0.71.10.in-addr.arpa", 3, 12), q("_80._tcp.two", 4, 33), q("two")[:10] + b"\\0\\1" + q("two")[12:] + opt(65535)]
-last, heard = q("two", 0xfffe), 0
+# MX, because a repeated answer would overtake the others, and these would pile up.
+last, heard = q("two", 0xfffe, 15), 0
 for n in range(5000):
     m = bytearray(random.choice(seeds)) if n % 3 else bytearray(os.urandom(random.randrange(64)))
     for _ in range(random.randrange(4)):
@@ -245,4 +248,36 @@ print(heard > 1000)
 s = call(); s.sendall(os.urandom(70000)); s.close()`);
   expect(said).toBe("True");
   expect(await dig("+short", "two", "AAAA")).toBe("fd71::20");
+}
+
+test("thousands of questions of any bytes, and the next gets its answer", async () => {
+  await askAnyBytes();
+  expect(daemon.log).not.toContain("DNS helper");
+});
+
+test("the DNS helper has a raised priority, except during a flood", async () => {
+  const [pid] = findHelpers(daemon.stateDir);
+  const hasNice = (nice: number) => async (): Promise<boolean> => (await dig("+short", "two")) !== "" && getPriority(pid) === nice;
+  await eventually("it is raised", hasNice(-10));
+  const flood = lab.background(one, ["timeout", "60", process.execPath, join(ROOT, "bench/dns-client.mjs"), "127.0.0.11", "two", "60"]);
+  await eventually("it is the daemon's", hasNice(getPriority(daemon.pid)));
+  await flood.end();
+  await eventually("it is raised again", hasNice(-10));
+});
+
+test("without the daemon, the helper survives any bytes, silent connections and a lying server", async () => {
+  writeFileSync(resolvConf, "nameserver 127.0.0.53\n");
+  await eventually("the first server is asked again", async () => (await dig("+short", "again.example")) === "192.0.2.77");
+  await daemon.sigterm();
+  try {
+    await askAnyBytes();
+    expect(await dig("+short", "forged.example")).toBe("192.0.2.77");
+    expect(
+      await inside(`silent = [call() for _ in range(150)]
+u = socket.socket(type=socket.SOCK_DGRAM); u.settimeout(6); u.connect(("127.0.0.11", 53))
+for name in "two", "other.example": u.send(q(name)); print(ip(u.recv(512)))`),
+    ).toBe("10.71.0.20\n192.0.2.77");
+  } finally {
+    await daemon.start();
+  }
 });

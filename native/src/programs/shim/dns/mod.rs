@@ -305,7 +305,8 @@ impl Helper {
         let Some(sandbox) = self.sandboxes.get(&key) else { return };
         let Ok((length, from)) = sandbox.sockets.udp.recv_from(buffer) else { return };
         let (bytes, client) = (&buffer[..length], Client::Datagram(from));
-        if !is_query(bytes) {
+        // Programs with raw sockets can send from port 0, but nothing can be sent to it.
+        if !is_query(bytes) || from.port() == 0 {
             return;
         }
         match Query::parse(bytes).ok().and_then(|query| sandbox.repeat(&query, now)) {
@@ -405,7 +406,7 @@ impl Helper {
 
     fn accept(&mut self, key: u32, now: Instant) {
         let Some(sandbox) = self.sandboxes.get(&key).filter(|one| self.stands_in(one, now)) else { return };
-        while sandbox.has_room() && self.ending_since.is_none() {
+        while sandbox.may_accept() && self.ending_since.is_none() {
             let Ok((stream, _)) = sandbox.sockets.tcp.accept() else { break };
             let (queries, ready) = (self.from_streams.0.clone(), Arc::clone(&self.streams_ready));
             sandbox.spawn(move |_| {
@@ -417,7 +418,7 @@ impl Helper {
                 });
             });
         }
-        let is_full = !sandbox.has_room();
+        let is_full = !sandbox.may_accept();
         self.sandboxes.entry(key).and_modify(|sandbox| sandbox.has_callers = is_full);
     }
 

@@ -85,9 +85,19 @@ impl Sandbox {
         self.repeated = HashMap::new();
     }
 
-    /// Reports whether the sandbox may have another thread. Each has a reference to the sockets.
+    /// Reports whether the sandbox may have another thread for a query.
     pub fn has_room(&self) -> bool {
-        Arc::strong_count(&self.sockets) <= OWN_THREADS_MAX && THREADS.load(Ordering::Relaxed) < THREADS_MAX
+        self.has_fewer_threads(OWN_THREADS_MAX)
+    }
+
+    /// The same for a connection. Idle ones must leave threads for queries.
+    pub fn may_accept(&self) -> bool {
+        self.has_fewer_threads(OWN_THREADS_MAX / 2)
+    }
+
+    /// Each thread has a reference to the sockets.
+    fn has_fewer_threads(&self, limit: usize) -> bool {
+        Arc::strong_count(&self.sockets) <= limit && THREADS.load(Ordering::Relaxed) < THREADS_MAX
     }
 
     /// If the kernel refuses a thread, the work is dropped.
