@@ -26,13 +26,13 @@ const NETWORKS = ["bridge", "weft"];
 const LOADS = {
   fresh: {
     server: "nginx",
-    argv: (address) => ["wrk", "-t1", "-c1", "-d1s", "-H", "Connection: close", `http://${address}/`],
+    argv: (address) => ["wrk", "-t1", "-c1", "-d1s", "-H", "Connection: close", `http://${address}:80/`],
     rate: /Requests\/sec:\s+([\d.]+)/,
     pairs: 5,
   },
   nginx: {
     server: "nginx",
-    argv: (address) => ["wrk", "-t1", "-c16", "-d1s", `http://${address}/`],
+    argv: (address) => ["wrk", "-t1", "-c16", "-d1s", `http://${address}:80/`],
     rate: /Requests\/sec:\s+([\d.]+)/,
     pairs: 3,
   },
