@@ -184,7 +184,7 @@ export class DockerContainers {
   /** Call this from time to time. Retries to give containers their names, and to let them join services that didn't exist before. */
   async describeRefused(): Promise<void> {
     if (this.#unnamed.size > 0) this.learn(this.#unnamed);
-    const running = new Set(this.#options.host.sandboxes.list().map(({ sandbox }) => sandbox.id));
+    const running = this.#running();
     for (const [container, id] of this.#sandboxes) if (!running.has(id)) this.#sandboxes.delete(container);
     this.names.forgetOthers(running);
     await this.#options.host.containers.enlistRefused();
@@ -245,6 +245,10 @@ export class DockerContainers {
     this.#isSettling = false;
   }
 
+  #running(): Set<string> {
+    return new Set(this.#options.host.sandboxes.list().map(({ sandbox }) => sandbox.id));
+  }
+
   #plan(): void {
     clearTimeout(this.#timer);
     if (this.#awaited.size === 0 || this.#isAsking || this.#isOver) return;
@@ -266,6 +270,8 @@ export class DockerContainers {
       }
     }
     await Promise.all(Array.from(byNetwork, ([network, endpoints]) => this.#askNetwork(network, endpoints)));
+    // New containers often replace others.
+    this.names.forgetOthers(this.#running());
     await this.warnings.checkRoutes().catch(() => {});
     // Docker creates that bridge for the first container, without an event.
     void this.gatewayBridge.check();

@@ -65,12 +65,12 @@ export async function releasePorts(context: ApplyContext): Promise<void> {
 
 /** Computes again what the host's rules contain for a sandbox or service. */
 export function followPart(context: ApplyContext, owner: string): void {
-  const { forPlan, inputs, state } = context;
+  const { forPlan, inputs } = context;
   const { parts } = hostOf(context);
   const id = owner.slice(HOST_PART.length);
   const before = parts.get(id);
   const part = inputs.read(owner, () => hostPart(forPlan, id, before));
-  if (!state.sandboxes.has(id) && !state.services.has(id)) inputs.forget(owner);
+  if (!forPlan.state.sandboxes.has(id) && !forPlan.state.services.has(id)) inputs.forget(owner);
   if (isSamePart(part, before ?? null)) return;
   inputs.due.add(HOST);
   if (part === null) parts.delete(id);

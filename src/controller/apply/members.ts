@@ -5,7 +5,7 @@ import type { ApplyContext } from "../state/context.ts";
 
 /** Reports what has happened to the service's members since the last call. Called whenever they may have changed. */
 export function reportMembers(
-  context: Pick<ApplyContext, "state" | "pending" | "drivers" | "members" | "cluster" | "leavingElsewhere" | "memberEvents">,
+  context: Pick<ApplyContext, "state" | "pending" | "drivers" | "members" | "cluster" | "leavingElsewhere" | "memberEvents" | "records">,
   id: Id,
 ): void {
   const service = context.state.services.get(id);
@@ -18,6 +18,8 @@ export function reportMembers(
     ...here.map((sandbox) => statusHere(context, service, sandbox)),
     ...membersElsewhere(context, id).map(({ status }) => status),
   ]);
+  // No call follows its removal.
+  if (context.records.isHidden(id)) context.memberEvents.forget(id);
 }
 
 /** What the cluster was last told about each service's members on this host. */

@@ -176,7 +176,8 @@ function compute(context: ApplyContext, owner: string): Declaration | null | und
   const { declared, forPlan, inputs, log } = context;
   try {
     const declaration = inputs.read(owner, () => declarationOf(forPlan, owner));
-    if (declaration === null && isGone(context, owner)) inputs.forget(owner);
+    // A hidden record counts as gone, because its removal announces nothing. If it is shown again, `findNewOwners` finds its owners.
+    if (declaration === null && isGone(forPlan, owner)) inputs.forget(owner);
     return declaration;
   } catch (error) {
     const { message } = error as Error;
