@@ -6,7 +6,7 @@
 // /run is empty, and changes to /etc, /opt and /var/lib stay in memory. All processes end with the machine's first one (--kill-child), and
 // the mounts with the last one. Only control groups would stay; removeGroups removes them.
 import { spawn } from "node:child_process";
-import { existsSync, readdirSync, readFileSync, rmdirSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { run, StepError } from "../steps.mjs";
@@ -177,10 +177,13 @@ export class Machine {
 /** Returns the control groups of that name in every hierarchy, the innermost first. @param {string} name */
 export function removeGroups(name) {
   const remove = (/** @type {string} */ folder) => {
+    // With version 1 of control groups, the processes of a paused container only end when they are thawed.
+    if (existsSync(join(folder, "freezer.state"))) writeFileSync(join(folder, "freezer.state"), "THAWED");
     for (const entry of readdirSync(folder, { withFileTypes: true })) if (entry.isDirectory()) remove(join(folder, entry.name));
     rmdirSync(folder);
   };
   const root = "/sys/fs/cgroup";
   if (!existsSync(root)) return;
-  for (const folder of [join(root, name), ...readdirSync(root).map((one) => join(root, one, name))]) if (existsSync(folder)) remove(folder);
+  for (const folder of [join(root, name), ...["freezer", ...readdirSync(root)].map((one) => join(root, one, name))])
+    if (existsSync(folder)) remove(folder);
 }

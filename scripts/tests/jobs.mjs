@@ -27,6 +27,7 @@ export const DEEP_SIZES = {
   WEFT_PATH_CHANGES: "20", // changes from a relay to the direct path under load (5)
   WEFT_NAMES: "5000", // allowed names that a program looks up and visits, twice (1,000)
   WEFT_TEST_FOCUS: "Netpol", // Kubernetes' own tests of policies (ten of them)
+  WEFT_SOAK_S: "1800", // seconds of random events on a host with Docker (60)
   WEFT_LOSS_S: "600", // seconds of pings over links that drop plain packets (60)
 };
 
