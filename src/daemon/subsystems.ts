@@ -40,8 +40,8 @@ export function openNames({ config, log, teardown }: Startup): EmbeddedDns {
     stateDir: config.stateDir,
     resolvConfPath: config.resolvConf,
     clock: systemClock,
-    // gvproxy's zones aren't records, and it only serves virtual machines, which have no network without the daemon.
-    outageS: process.env.WEFT_OUTSIDE === undefined ? config.datapath.outageS : 0,
+    // Without root, the way to the host's servers ends with the daemon, and recent kernels refuse the rules that the helper needs.
+    outageS: path === null ? config.datapath.outageS : 0,
     outside: path === null ? null : { connect: (...peer) => native().connectOutside(path, ...peer), forwarder },
     ...(isRootless ? { hostAddresses: () => hostAddresses(path) } : {}),
     warn: (message, fields) => log.warn(fields, message),

@@ -1,15 +1,13 @@
 // The helper parses what containers send, so it gives up its privileges. A small second process keeps them, and does four things for it.
 // None of them gives the helper more than it has: UDP and TCP sockets in the namespaces where it already has some.
 
-use std::env;
 use std::ffi::{CString, OsStr};
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
-use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -33,7 +31,6 @@ const USER: u32 = 65533;
 const RAISED_NICE: libc::c_int = -10;
 /// A daemon of a release without a helper has opened its own resolvers by then.
 const OTHER_RELEASE: Duration = Duration::from_secs(3);
-const OUTSIDE_PATIENCE: Duration = Duration::from_secs(2);
 
 pub struct Keeper(Mutex<OwnedFd>);
 
@@ -182,10 +179,7 @@ impl Duties {
         let kind = if over_tcp { libc::SOCK_STREAM } else { libc::SOCK_DGRAM };
         // SAFETY: no pointers.
         let open = || owned(unsafe { libc::socket(family, kind | libc::SOCK_CLOEXEC, 0) });
-        let Some(beside) = beside else {
-            let outside = env::var_os("WEFT_HELPER").and_then(|path| open_outside(&path, server, over_tcp).ok());
-            return outside.map_or_else(open, Ok);
-        };
+        let Some(beside) = beside else { return open() };
         setns(namespace_of(&beside)?, CloneFlags::CLONE_NEWNET)?;
         let socket = open();
         // Staying there would keep the namespace alive, and open the host's sockets in it.
@@ -212,16 +206,4 @@ fn is_at(socket: &OwnedFd, path: &Path) -> bool {
     let identity = |found: fs::Metadata| (found.dev(), found.ino());
     let own = namespace_of(socket).and_then(|namespace| namespace.metadata()).map(identity);
     own.is_ok_and(|own| fs::metadata(path).map(identity).is_ok_and(|there| there == own))
-}
-
-/// A rootless daemon is in a namespace of its own, and gets sockets of the host from ../outside.rs. That ends with the daemon. Servers
-/// are then reached through pasta, except those on the host's loopback.
-fn open_outside(path: &OsStr, server: &str, over_tcp: bool) -> io::Result<OwnedFd> {
-    if server.contains(char::is_whitespace) {
-        return Err(io::ErrorKind::InvalidInput.into());
-    }
-    let mut outside = UnixStream::connect(path)?;
-    outside.set_read_timeout(Some(OUTSIDE_PATIENCE))?;
-    outside.write_all(format!("connect {} {server} {DNS_PORT}\n", if over_tcp { "tcp" } else { "udp" }).as_bytes())?;
-    receive(outside.as_raw_fd(), &mut [0; 64], 0)?.1.pop().ok_or_else(|| io::ErrorKind::NotFound.into())
 }

@@ -69,13 +69,9 @@ fn exchange(socket: OwnedFd, address: &str, query: &Query, over_tcp: bool, timeo
     }
     // These calls are the same for TCP, for which the standard library can't connect a given socket.
     let socket = UdpSocket::from(socket);
-    socket.set_nonblocking(false)?;
     socket.set_write_timeout(Some(timeout))?;
     socket.set_read_timeout(Some(timeout))?;
-    // A rootless daemon's TCP sockets of the host are connected already.
-    if socket.peer_addr().is_err() {
-        socket.connect(peer_of(address)?)?;
-    }
+    socket.connect(peer_of(address)?)?;
     let id = random();
     if over_tcp {
         let stream = TcpStream::from(OwnedFd::from(socket));
