@@ -52,11 +52,12 @@ export class Handover {
   readonly #log: Logger;
   #lock: number | null = null;
 
-  /** Call this before other steps are added to the teardown, because the file has to stay locked until they have ended. */
+  /** Call this before other steps are added to the teardown, because the file has to stay until they have ended. */
   constructor(path: string, log: Logger, teardown: Teardown) {
     this.#path = path;
     this.#log = log;
-    teardown.push("handover", () => this.#end());
+    // The lock lasts until the process exits, which is what bin/handover waits for.
+    teardown.push("handover", () => this.#lock === null || rmSync(path, { force: true }));
   }
 
   /** Answers SIGURG from now on. */
@@ -72,7 +73,8 @@ export class Handover {
         () => setTimeout(giveUp, STAY_MS).unref(),
         (error: Error) => {
           this.#log.warn(`some traffic pauses until the next daemon has started: ${error.message}`);
-          this.#end();
+          if (this.#lock !== null) closeSync(this.#lock);
+          this.#lock = null;
         },
       );
     });
@@ -88,12 +90,5 @@ export class Handover {
     const { stdout } = await promisify(execFile)("/bin/sh", ["-c", STAND_IN, path]);
     manager.resign(Number(stdout));
     this.#log.info("forwarding until the next daemon takes over");
-  }
-
-  #end(): void {
-    if (this.#lock === null) return;
-    rmSync(this.#path, { force: true });
-    closeSync(this.#lock);
-    this.#lock = null;
   }
 }

@@ -1,6 +1,6 @@
 // Restarts, upgrades and stops under systemd, while containers have traffic of every kind (outage-scene.ts). `npm run bench -- --only
 // outage` times the same. Each test continues where the last one ended.
-import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
 import { type Noticed, OutageScene } from "../support/outage-scene.ts";
 
@@ -21,6 +21,7 @@ const sh = (script: string): Promise<string> => scene.a.system.must("sh", "-ec",
 const show = (property: string): Promise<string> => sh(`systemctl show --value --property=${property} weft.service`);
 /** The processes that are a daemon, or stand in for one. */
 const daemons = (): Promise<string> => sh("pgrep --exact 'weft|flock' || true");
+const signal = (name: string): Promise<string> => sh(`systemctl kill --kill-whom=main --signal=${name} weft.service`);
 const door = (): Promise<string> => sh("pgrep --full '^/usr/lib/weft/bin/caddy run'");
 
 /** Returns a function that returns the daemon's log since this call. */
@@ -66,16 +67,18 @@ it("has no daemon left when a stop returns", async () => {
 
 it("stops the old daemon if the new one can't start", async () => {
   const log = await logFromNow();
+  onTestFinished(async () => void (await sh(`cp /root/weft.json ${SETTINGS}; systemctl restart weft`)), SOON.timeout);
   await sh(`cp ${SETTINGS} /root/weft.json; echo '{ "vxlanPort": "none" }' >${SETTINGS}`);
   expect((await scene.a.system.run("systemctl", "restart", "weft")).code).toBe(1);
-  expect([await daemons(), await show("ActiveState")]).toEqual(["", "failed"]);
+  expect(await show("ActiveState")).toBe("failed");
   await expect.poll(log, SOON).toMatch(/forwarding until the next daemon.*vxlanPort.*stopped/s);
-  await sh(`cp /root/weft.json ${SETTINGS}; systemctl restart weft`);
+  expect(await log()).not.toContain("no daemon has taken over");
+  await expect.poll(daemons, SOON).toBe("");
 });
 
 it("starts again by itself if a restart is cancelled after the daemon was asked to stay", async () => {
   const [old, log] = [await show("MainPID"), await logFromNow()];
-  await sh(`kill -s URG ${old}`);
+  await signal("URG");
   await expect.poll(log, SOON).toMatch(/forwarding until the next daemon.*stopped.*ready/s);
   expect(await daemons()).toBe(await show("MainPID"));
   expect(await show("MainPID")).not.toBe(old);
@@ -83,14 +86,15 @@ it("starts again by itself if a restart is cancelled after the daemon was asked 
 
 it("restarts a daemon that is hung", async () => {
   const old = await show("MainPID");
-  await sh(`kill -s STOP ${old}; systemctl restart weft`);
+  await signal("STOP");
+  await sh("systemctl restart weft");
   expect(await daemons()).toBe(await show("MainPID"));
   expect(await show("MainPID")).not.toBe(old);
 });
 
 it("hands over again after a crash", async () => {
   const log = await logFromNow();
-  await sh(`kill -s KILL ${await show("MainPID")}`);
+  await signal("KILL");
   await expect.poll(log, SOON).toContain("ready");
   await expect.poll(() => sh("systemctl show --value --property=ActiveState weft-handover.service"), SOON).toBe("active");
   expect(mistakes(await scene.during(() => sh("systemctl restart weft")))).toEqual([]);
