@@ -6,8 +6,8 @@
 //   3. systemd ends that process, leaves the daemon alone (KillMode=process), and starts the next one
 //   4. the next daemon finds the locked file, and replaces the old one
 //
-// ExecStop= of weft.service itself would be too late for step 2: systemd 257 accepts MAINPID= from a service that is stopping, but 247 to
-// 252 don't. Daemons that don't know SIGURG ignore it.
+// ExecStop= of weft.service itself would be too late for step 2: systemd 257 accepts MAINPID= from a service that is stopping, but older
+// versions such as 247 ignore it. Daemons that don't know SIGURG ignore it.
 //
 // The old daemon never stays unsupervised. If the next one fails, or the service is stopped, ExecStopPost= stops it. If nothing happens at
 // all, because the job was cancelled or waits for other units, it stops by itself.

@@ -82,6 +82,8 @@ describe("the Debian package", () => {
     await host.must("weft", "run", "-d", "--name", "client", "--network", "lab", "--", "ping", "-i", "0.05", "server");
     await install();
     expect(await host.must("systemctl", "show", "--property=MainPID", "weft.service")).not.toBe(pid);
+    // With this machine's systemd. installed-restart.test.ts has Debian 13's.
+    expect(await host.must("journalctl", "--identifier=weft")).toMatch(/forwarding until the next daemon.*stopping the running daemon/s);
     expect(await host.must("weft", "ps", "--format", "{{.Names}} {{.Status}}")).toMatch(/client Up.*\nserver Up/);
     await host.must("weft", "stop", "--signal", "INT", "client");
     const { sent, received } = /(?<sent>\d+) packets transmitted, (?<received>\d+) received/.exec(
