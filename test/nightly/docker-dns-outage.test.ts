@@ -108,9 +108,14 @@ it.each([
       await someMore();
       client.child.stdin!.end();
       await client.ended;
-      const seen = Object.entries<{ outcomes: string[]; longestS: number }>(JSON.parse(client.stdout.split("\n")[1]!));
+      const seen = Object.entries<{ outcomes: Record<string, number>; longestS: number }>(JSON.parse(client.stdout.split("\n")[1]!));
       console.log(`${event}: the slowest lookup took ${Math.max(...seen.map(([, { longestS }]) => longestS))} s`);
-      for (const [what, { outcomes }] of seen) expect.soft(outcomes, `${event}: ${what}`).toEqual([expected[what.split(" ")[0]!]]);
+      for (const [what, { outcomes }] of seen) {
+        // The daemon may have just accepted one connection, which the helper can't take over.
+        const lost = Object.keys(outcomes).find((one) => what.endsWith("STREAM") && /Error|^rcode 2$/.test(one) && outcomes[one] === 1);
+        const others = Object.keys(outcomes).filter((one) => one !== lost);
+        expect.soft(others, `${event}: ${what}`).toEqual([expected[what.split(" ")[0]!]]);
+      }
     }
     expect(printedBy(host).slice(printed)).not.toMatch(/db-|cache|orders|arpa/);
   },

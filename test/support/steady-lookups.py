@@ -1,5 +1,5 @@
 # Looks up each name five times a second, by UDP and TCP, until its input ends. Then prints JSON: for each, the last bytes of the answers or
-# why there were none, and the longest time that an answer took.
+# why there were none, how often each occurred, and the longest time that an answer took.
 #
 #   steady-lookups.py NAME:TYPE...
 import json, socket, sys, threading, time
@@ -22,7 +22,7 @@ def repeat(word, kind):
     name, record = word.split(":")
     labels = b"".join(bytes([len(one)]) + one.encode() for one in name.split("."))
     query = bytes([0, 1, 1, 0, 0, 1] + 6 * [0]) + labels + bytes([0, 0, int(record), 0, 1])
-    own = seen[f"{word} {kind.name}"] = {"outcomes": [], "longestS": 0}
+    own = seen[f"{word} {kind.name}"] = {"outcomes": {}, "longestS": 0}
     while not over.is_set():
         start = time.monotonic()
         try:
@@ -30,8 +30,7 @@ def repeat(word, kind):
         except (OSError, IndexError) as error:
             outcome = repr(error)
         own["longestS"] = max(own["longestS"], round(time.monotonic() - start, 3))
-        if outcome not in own["outcomes"]:
-            own["outcomes"].append(outcome)
+        own["outcomes"][outcome] = own["outcomes"].get(outcome, 0) + 1
         over.wait(0.2)
 
 
