@@ -125,10 +125,10 @@ test("the helper has no privileges, and repeats an answer only until it changes"
   expect(await short(one, "db")).toBe("10.71.0.20");
 });
 
-test("the daemon replaces a killed helper, and answers by itself after three", async () => {
-  for (let count = 0; count < 3; count++) {
+test("the daemon replaces a hung or killed helper, and answers by itself after three", async () => {
+  for (const signal of ["SIGSTOP", "SIGKILL", "SIGKILL"]) {
     const pid = await eventually("there is a helper", helper);
-    process.kill(pid, "SIGKILL");
+    process.kill(pid, signal);
     await eventually("it has ended", () => helper() !== pid);
     expect(await short(one, "two")).toBe("10.71.0.20");
   }

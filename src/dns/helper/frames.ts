@@ -14,9 +14,21 @@
 //                     VIEW       key · flags · the number and ids of its zones · upstream servers
 //                     OWN_NAMES  key · names that differ from those of its zones
 //                     REMOVE     key
+//                     CHECK      asks for any frame
 
 export const FROM_HELPER = { QUERY: 1, PING: 2 } as const;
-export const TO_HELPER = { ANSWER: 1, ALIVE: 2, CHANGED: 3, CURRENT: 4, ZONE: 5, DROP_ZONE: 6, VIEW: 7, OWN_NAMES: 8, REMOVE: 9 } as const;
+export const TO_HELPER = {
+  ANSWER: 1,
+  ALIVE: 2,
+  CHANGED: 3,
+  CURRENT: 4,
+  ZONE: 5,
+  DROP_ZONE: 6,
+  VIEW: 7,
+  OWN_NAMES: 8,
+  REMOVE: 9,
+  CHECK: 10,
+} as const;
 
 const NUMBER_BYTES = 4;
 const FIRST_BYTES = 128;

@@ -9,11 +9,12 @@
 //   adopt: duplicate the sockets of the previous helper, which goes on answering ─> the daemon starts
 //   resume: pass all sockets and names to a new helper ─> SIGTERM for the previous one
 //
-// The daemon keeps the sockets too. It starts another helper if this one ends, and reads the sockets itself if that keeps happening.
+// The daemon keeps the sockets too. It starts another helper if this one ends or hangs, and reads the sockets itself if that keeps
+// happening.
 import { closeSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { onAnyChange } from "../../base/generation.ts";
-import { type Caused, paced } from "../../base/repeat.ts";
+import { type Caused, paced, type Repeated, repeat } from "../../base/repeat.ts";
 import { race } from "../../base/waiting.ts";
 import type { Native } from "../../ports/native.ts";
 import { ResolverServer, type Serving } from "../server.ts";
@@ -31,6 +32,7 @@ const ENDS_MAX = 3;
 const ENDS_WINDOW_MS = 60_000;
 /** A previous helper that is still there by then is hung. */
 const LINGER_MS = 3000;
+const CHECK_MS = 4000;
 
 export interface DnsHelperOptions {
   readonly native: Pick<Native, "adoptLoopbackSockets" | "dropAdoptedSockets" | "openDescriptorChannel" | "sendDescriptors">;
@@ -52,6 +54,7 @@ export class DnsHelper {
   readonly #served = new Map<number, Served>();
   readonly #snapshots: Caused;
   readonly #learning: Caused;
+  readonly #checks: Repeated;
   readonly #stopListening: () => void;
   #lastKey = 0;
   #link: HelperLink | null = null;
@@ -69,6 +72,10 @@ export class DnsHelper {
     const failed = (error: Error): void => options.warn?.("cannot send names to the DNS helper", { err: error });
     this.#snapshots = paced(async () => this.#link?.sendNames(), SNAPSHOT_PAUSE_MS, failed);
     this.#learning = paced(() => this.#learn(), LEARN_PAUSE_MS, failed);
+    const check = async (): Promise<void> => {
+      if (this.#link?.killIfHung()) options.warn?.("the DNS helper doesn't answer: killing it", {});
+    };
+    this.#checks = repeat(check, CHECK_MS, failed);
     this.#stopListening = onAnyChange(() => this.changed());
   }
 
@@ -216,6 +223,7 @@ export class DnsHelper {
     this.#stopListening();
     void this.#snapshots.end();
     void this.#learning.end();
+    void this.#checks.end();
     link?.sendNames();
     for (const key of [...this.#served.keys()]) this.#close(key);
     await link?.close();

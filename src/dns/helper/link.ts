@@ -12,6 +12,8 @@ import { closedViewFrame, ownNamesFrame, viewFrame, zoneFrame } from "./snapshot
 
 /** If no query is answered within this time, the helper is told that the daemon is alive. It waits for 150 ms. */
 const ALIVE_MS = 20;
+/** A helper that answers none of this many checks is hung. They are counted, and not timed, because the daemon may have hung itself. */
+const CHECKS_MAX = 2;
 /** A helper that leaves so much unread is hung. */
 const UNSENT_BYTES_MAX = 64 * 2 ** 20;
 /** The helper can shuffle these, and so repeat them. */
@@ -34,6 +36,7 @@ export class HelperLink {
   /** Whether the helper relies on anything that a change makes invalid. */
   #isRelying = false;
   #alive: NodeJS.Timeout | null = null;
+  #unansweredChecks = 0;
   #isClosed = false;
 
   constructor(native: Pick<Native, "sendDescriptors">, process: HelperProcess) {
@@ -41,6 +44,7 @@ export class HelperLink {
     this.#process = process;
     const [reader, { stream, child }] = [new QueryReader(), process];
     stream.on("data", (chunk: Buffer) => {
+      this.#unansweredChecks = 0;
       const queries = reader.push(chunk);
       if (queries === null) return void child.kill("SIGKILL");
       this.#alive ??= setTimeout(() => this.#send(new Frame(TO_HELPER.ALIVE).finish()), ALIVE_MS).unref();
@@ -56,6 +60,13 @@ export class HelperLink {
     this.#alive = null;
     if (stream.writableLength > UNSENT_BYTES_MAX) child.kill("SIGKILL");
     else if (stream.writable) stream.write(frame);
+  }
+
+  /** Call this from time to time. It kills a helper that hangs, and reports whether it did. */
+  killIfHung(): boolean {
+    if (this.#unansweredChecks++ === CHECKS_MAX) return this.#process.child.kill("SIGKILL");
+    this.#send(new Frame(TO_HELPER.CHECK).finish());
+    return false;
   }
 
   #answer({ key, tag, overTcp, bytes }: RelayedQuery): void {

@@ -14,6 +14,7 @@ pub const DROP_ZONE: u8 = 6;
 pub const VIEW: u8 = 7;
 pub const OWN_NAMES: u8 = 8;
 pub const REMOVE: u8 = 9;
+pub const CHECK: u8 = 10;
 
 const LENGTH_BYTES: usize = 4;
 /// A daemon that has this much left to read gets no more queries.

@@ -246,6 +246,7 @@ impl Helper {
                 sandbox.own_names = Names::read(fields);
             }
             frames::REMOVE => self.remove(fields.number()?),
+            frames::CHECK => drop(self.link.as_mut()?.send(frames::PING, &[], &[])),
             _ => {}
         }
         Some(())
