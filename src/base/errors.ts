@@ -34,6 +34,8 @@ export const alreadyExists = (message: string): WeftError => new WeftError("ALRE
 export const forbidden = (message: string): WeftError => new WeftError("FORBIDDEN", message);
 export const addressInUse = (message: string): WeftError => new WeftError("ADDRESS_IN_USE", message);
 export const exhausted = (message: string): WeftError => new WeftError("RESOURCE_EXHAUSTED", message);
+/** How the error begins with which a host refuses what needs a manager. Docker keeps it as the reason why a container didn't start. */
+export const NO_MANAGER = "no manager of the cluster can be reached";
 export const unavailable = (message: string): WeftError => new WeftError("UNAVAILABLE", message);
 
 /** Expected errors of file systems, by errno name: the code to report, and the remedy. */

@@ -424,6 +424,8 @@ const ENGINES = {
     void enginesOf(context).networkHolds.push(hold),
   /** Keeps this host from joining the networks for which `isRouteless` returns true, unless a user asks for it. */
   keepRoutesOff: (context: Context, isRouteless: (id: Id) => boolean): void => void enginesOf(context).routelessNetworks.push(isRouteless),
+  /** Reports whether this host is in a cluster, and reaches no manager. Containers on the cluster's networks can't start then. */
+  lacksManager: ({ cluster }: Context): boolean => cluster?.isConnected === false,
 };
 
 /** Reads the store. Records that can't be read are set aside, and `warnings` reports them. */

@@ -46,7 +46,7 @@ export class CatchUp {
     this.#rounds = paced(() => this.#round(), 0, failed);
   }
 
-  /** Call this when Docker's API has begun to answer, or Weft has refused a request that Docker first sent to the last daemon. */
+  /** Call this when Docker's API has begun to answer, or Weft has refused a request because it or its manager was down. */
   begin(pauseMs = PAUSE_FIRST_MS): void {
     this.#cancel();
     this.#rounds.cause();
@@ -56,6 +56,11 @@ export class CatchUp {
   /** Call this from time to time. */
   retry(): void {
     if (this.#isBehind) this.#rounds.cause();
+  }
+
+  /** Call this often. It costs nothing unless a manager has returned. */
+  followManager(): void {
+    if (this.starts.isDue && !this.#isBehind) this.#rounds.cause();
   }
 
   async end(): Promise<void> {

@@ -1,4 +1,5 @@
-// Containers whose start failed because Weft was down. Docker never tries again, whatever their restart policy, and sends no event.
+// Containers whose start failed because Weft was down, or its manager. Docker never tries again, whatever their restart policy, and sends
+// no event.
 //
 //   Docker would have kept it running ─> Weft starts it, once ─ fails again ─┐
 //   any other ───────────────────────────────────────────────────────────────┴─> `weft status` names it, until it runs or is removed
@@ -9,6 +10,7 @@
 // A container that has never run stays off: its user has seen the error, and Compose may have meant it to wait for others. Docker's API
 // doesn't say whether a user has stopped a container, but its recent events do. A `docker stop` after the failure leaves no trace at all,
 // so such a container starts, as it would with Docker's own next start.
+import { NO_MANAGER } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import type { DockerApi } from "./api.ts";
 import type { DockerRecords, FailedStart } from "./records.ts";
@@ -49,16 +51,17 @@ export interface FailedStartsOptions {
   readonly driver: string;
   /** Reports whether Weft has stopped the container, and starts it for the next client. */
   readonly isAsleep: (container: string) => boolean;
+  readonly lacksManager: () => boolean;
 }
 
 /**
- * Reports whether this error of a container means that the plugin didn't answer. The texts are those of Docker 20.10 to 28: pkg/plugins,
- * plugin/errors.go, and libnetwork's network.go and controller.go. `networks`: the names of the networks that need the plugin.
+ * Reports whether this error of a container means that the plugin or its manager didn't answer. The texts are those of Docker 20.10 to 28:
+ * pkg/plugins, plugin/errors.go, and libnetwork's network.go and controller.go. `networks`: the names of the networks that need the plugin.
  */
 export function isOfOutage(error: string, driver: string, networks: readonly string[]): boolean {
   const texts = [
     ...[`plugin "${driver}" not found`, `could not resolve driver ${driver} in registry`, `invalid ipam driver: "${driver}"`],
-    ...[INTERRUPTED, STILL_STARTING],
+    ...[INTERRUPTED, STILL_STARTING, NO_MANAGER],
   ];
   if (texts.some((text) => error.includes(text))) return true;
   const [, network] = STALE_ENDPOINT.exec(error) ?? [];
@@ -74,16 +77,30 @@ const isStopped = (status: string): boolean => status === "exited" || status ===
 const ownerOf = ({ HostConfig }: Pick<Listed, "HostConfig">): string | undefined =>
   /^container:(.+)$/.exec(HostConfig?.NetworkMode ?? "")?.[1];
 
+const isInside = (container: Inspected, { Id, Name }: Inspected): boolean => Id === ownerOf(container) || Name === `/${ownerOf(container)}`;
+
 export class FailedStarts {
   readonly #options: FailedStartsOptions;
   /** The container that Weft is starting. */
   #starting: string | null = null;
+  /** The names of those that need a manager, while there is none. */
+  #waiting = new Map<string, string>();
 
   constructor(options: FailedStartsOptions) {
     this.#options = options;
   }
 
+  /** Whether containers have waited for a manager that is back. */
+  get isDue(): boolean {
+    return this.#waiting.size > 0 && !this.#options.lacksManager();
+  }
+
   warnings(): string[] {
+    const waiting = [...this.#waiting.values()].map((name) => `container ${name} can't start until a manager of the cluster answers`);
+    return [...waiting, ...this.#failureWarnings()];
+  }
+
+  #failureWarnings(): string[] {
     return [...this.#options.records.failedStarts].flatMap(([id, { name, refusal, isPortKept }]) => {
       if (isPortKept)
         return `container ${name} didn't start because Weft was down, and Docker still holds the ports of its last run: run \`systemctl restart docker\`. With live-restore, other containers keep running`;
@@ -95,6 +112,7 @@ export class FailedStarts {
   /** Call this with Docker's events for containers. */
   async happened(action: string, container: string, name: string): Promise<void> {
     const { records } = this.#options;
+    if (action === "start" || action === "destroy") this.#waiting.delete(container);
     const failed = records.failedStarts.get(container);
     if (failed === undefined) return;
     if (action === "rename") await records.setFailedStart(container, { ...failed, name });
@@ -112,7 +130,12 @@ export class FailedStarts {
   /** `networks`: the names of the networks that need the plugin, by Docker's ids. Never call this during a request from Docker. */
   async review(networks: ReadonlyMap<string, string>): Promise<void> {
     await this.forgetSettled();
-    for (const container of await this.#find(networks)) await this.#handle(container);
+    const found = await this.#find(networks);
+    const needsManager = ({ State }: Inspected): boolean => State.Error.includes(NO_MANAGER);
+    const needy = this.#options.lacksManager() ? found.filter(needsManager) : [];
+    const waiting = found.filter((one) => needy.some((other) => one === other || isInside(one, other)));
+    this.#waiting = new Map(waiting.map(({ Id, Name }) => [Id, Name.slice(1)]));
+    for (const container of found) if (!waiting.includes(container)) await this.#handle(container);
   }
 
   /** The oldest first, because Compose creates a container after those that it depends on. */
@@ -134,8 +157,7 @@ export class FailedStarts {
     }
     const failed = stopped.filter(({ State }) => isOfOutage(State.Error, driver, names));
     const needsFailed = (container: Inspected): boolean =>
-      container.State.Error.includes("cannot join network") &&
-      failed.some(({ Id, Name }) => Id === ownerOf(container) || Name === `/${ownerOf(container)}`);
+      container.State.Error.includes("cannot join network") && failed.some((owner) => isInside(container, owner));
     return [...failed.sort((a, b) => Date.parse(a.Created) - Date.parse(b.Created)), ...stopped.filter(needsFailed)];
   }
 

@@ -7,7 +7,7 @@ import { basename } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
-import { unavailable, WeftError } from "../base/errors.ts";
+import { NO_MANAGER, unavailable, WeftError } from "../base/errors.ts";
 import { JsonServer, readMessage } from "../base/json-server.ts";
 import type { Logger } from "../base/log.ts";
 import { type Caused, paced, type Repeated, repeat } from "../base/repeat.ts";
@@ -143,6 +143,7 @@ export class DockerPlugin {
       unknown: (method) => ({ status: 404, body: { Err: `there is no method ${method}` } }),
       failed: (method, error) => {
         if (!(error instanceof WeftError)) log.error({ err: error, method }, "a request from Docker failed");
+        if (error.message.includes(NO_MANAGER)) plugin.#catchUp?.begin();
         return { status: 200, body: { [method.startsWith("/IpamDriver.") ? "Error" : "Err"]: inWordsOf("docker", error.message) } };
       },
     });
@@ -182,7 +183,11 @@ export class DockerPlugin {
       ...{ api: containers.api, host, records, log, driver },
       isDockerRunning: () => containers.isDockerRunning,
     });
-    this.#listens = repeat(async () => containers.listen(), LISTEN_MS, failed);
+    const listen = async (): Promise<void> => {
+      containers.listen();
+      this.#catchUp?.followManager();
+    };
+    this.#listens = repeat(listen, LISTEN_MS, failed);
     const followNetworks = async (): Promise<void> => {
       for await (const _ of host.events.follow(undefined, this.#closing.signal)) if (shared.isBehind) review.cause();
     };
@@ -197,6 +202,7 @@ export class DockerPlugin {
       ...{ api: containers.api, records, log, driver, network },
       isDockerRunning: () => containers.isDockerRunning,
       isAsleep: (container) => containers.sleeper.placeholderOf(container) !== undefined,
+      lacksManager: () => host.engines.lacksManager(),
     });
     this.#catchUp = catchUp;
     host.engines.holdNetworks(({ id }) => {

@@ -3,7 +3,7 @@
 //
 //   joining ─ first batch ─> following ⇄ cut-off        a manager says that the host was removed ─> removed
 import { pause, type Timers } from "../../base/clock.ts";
-import { unavailable, WeftError } from "../../base/errors.ts";
+import { NO_MANAGER, unavailable, WeftError } from "../../base/errors.ts";
 import { linkedController, onAbort, race, unlessAborted } from "../../base/waiting.ts";
 import { type Batch, type FollowRequest, type ManagerLink, SILENCE_MS } from "../protocol.ts";
 import type { Replica, ReplicaChanges } from "../replica.ts";
@@ -151,9 +151,7 @@ export class Session {
     const names = (known.length > 0 ? known : all).join(", ");
     const since = this.currentAt === "" ? "" : ` since ${this.currentAt}`;
     const reason = this.lastError === null ? "" : ` (${this.lastError.message})`;
-    return unavailable(
-      `no manager of the cluster can be reached${since}${reason}: check that one of ${names} is running, and that this host reaches it over TCP`,
-    );
+    return unavailable(`${NO_MANAGER}${since}${reason}: check that one of ${names} is running, and that this host reaches it over TCP`);
   }
 
   async #run(): Promise<void> {
