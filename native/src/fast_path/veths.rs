@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use nix::errno::Errno;
 
 use super::Kernel;
-use crate::netlink::filters::{Frames, attach};
+use crate::netlink::filters::{Frames, attach, detach};
 use crate::netlink::socket::Netlink;
 use crate::netlink::veths::{self, End};
 use crate::netlink::{LinkSettings, set_link};
@@ -112,6 +112,8 @@ pub fn plug_gateway(kernel: &Kernel, namespace: &str, name: &str, create: bool) 
     let (here, there) = (gateway + TAPS, gateway + GATEWAYS);
     let exists = matches!(veths::find_numbered(netlink, here, &veths, name)?, End::Veth(_));
     if !exists {
+        // An earlier daemon's program would go on sending frames to the veth that is gone.
+        detach(netlink, gateway, Frames::Sent, name)?;
         // A veth that leads elsewhere is from a daemon with another state directory, whose gateway is ours now.
         veths::delete(netlink, here, name)?;
         if !create {
@@ -167,8 +169,10 @@ pub fn replace_programs(kernel: &Kernel, namespace: &str) -> SystemResult<()> {
         } else {
             Ok(())
         };
-        // Its sandbox may have ended just now.
-        if replaced.is_err() && veths::name_of(inner, index, OBJECT)?.is_some() {
+        // The gateway may have been deleted, or the sandbox may have ended just now.
+        if replaced.as_ref().is_err_and(|error| error.errno != Errno::ENODEV)
+            && veths::name_of(inner, index, OBJECT)?.is_some()
+        {
             return replaced;
         }
     }
