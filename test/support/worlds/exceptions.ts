@@ -39,7 +39,7 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason: "they are about address translation, which IPv4 has",
   },
   {
-    files: ["fast-path-outage"],
+    files: ["fast-path-hosts", "fast-path-outage"],
     worlds: ["ipv6-alone"],
     reason: "between hosts that reach each other by IPv6, the engine forwards everything",
   },
