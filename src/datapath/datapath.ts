@@ -19,14 +19,11 @@ import { forbidden, invalidArgument } from "../base/errors.ts";
 import { COMPILED_ENGINE_PATH, ENGINE_RELEASE_PATH } from "../base/paths.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { SPIN_US_DEFAULT, SPIN_US_MAX, WORKERS_MAX } from "../config/defaults.ts";
-import { secondPortOf } from "../net/second-port.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { AdoptedTaps } from "../ports/adopted-taps.ts";
-import { haveVeths, keepPrograms, removeUnusedVeths, replacePrograms, uplinks } from "../ports/fast-path.ts";
 import { closeFds, requireAddon } from "../ports/port.ts";
 import { isOfHost } from "../ports/tap.ts";
-import { prepareVeths } from "../ports/veths.ts";
 import { addressBytes } from "./address-codec.ts";
 import { Calls } from "./calls.ts";
 import { Captures } from "./capture/captures.ts";
@@ -57,6 +54,7 @@ import { DatapathState, type Settings, type ShardHandle } from "./datapath-state
 import type { Declaration, DeclareOptions } from "./declarations.ts";
 import { dumpAssociations, dumpBackends, dumpFdb, dumpNeighbors, dumpRelays, listVteps } from "./dumps.ts";
 import { Esp } from "./esp.ts";
+import { Attachments } from "./fast-path/attachments.ts";
 import { fastPathExceptions } from "./fast-path/exceptions.ts";
 import { loadFastPath } from "./fast-path/load.ts";
 import { missingText } from "./macvlan-parents.ts";
@@ -100,6 +98,7 @@ export class WeftDatapath implements DatapathService {
   readonly #supervisor = new ShardSupervisor(this.#state, this.#captures, this.#esp, this.#changes, (client, notice) =>
     this.#notice(client, notice),
   );
+  readonly #attachments = new Attachments((...line) => this.#state.log(...line));
   readonly #traces = new SerialQueue();
   readonly #connections = new ConnectionWatch(this.#state);
   /** Clients that wait for sleeping services. */
@@ -170,10 +169,8 @@ export class WeftDatapath implements DatapathService {
     const settings = { ...prepared, addresses: options.underlayAddresses ?? prepared.addresses, startedAt: new Date().toISOString() };
     state.fastPath.start(settings.fastPath.flows, options.outageS ?? 0);
     state.openPorts.veths = settings.fastPath.veths;
-    const keepsPrograms = options.keepsPrograms === true && settings.fastPath.veths !== null;
-    if (keepsPrograms) keepPrograms();
     try {
-      await restoreVeths(settings);
+      await this.#attachments.prepare(settings.fastPath, options.keepsPrograms === true);
       await this.#supervisor.start(settings, clients);
     } catch (error) {
       state.rows.clear();
@@ -181,31 +178,21 @@ export class WeftDatapath implements DatapathService {
       throw error;
     }
     state.settings = settings;
-    this.#keepsPrograms = keepsPrograms;
-    await this.#connectUplinks(settings);
+    await this.#attachments.connectUplinks(settings);
     this.#startAudits(options.auditIntervalS ?? AUDIT_INTERVAL_S_DEFAULT);
     this.#repair.watchParents(true);
   }
 
-  /** Whether an earlier daemon's programs may still be forwarding. */
-  #keepsPrograms = false;
-
-  /** Replaces them, once everything is declared. Until then, they don't know of any change. */
+  /** Replaces an earlier daemon's BPF programs, once everything is declared. They don't know of any change. */
   async takeOver(): Promise<void> {
-    await this.#state.serially(async () => {
-      if (!this.#keepsPrograms) return;
-      const settings = this.#state.requireSettings();
-      await replacePrograms(settings.fastPath.veths!.namespacePath);
-      this.#keepsPrograms = false;
-      await this.#connectUplinks(settings);
-    });
+    await this.#state.serially(() => this.#attachments.takeOver(this.#state.requireSettings()));
   }
 
   /** Whether sandboxes may still have traffic after `stop`. Until `takeOver`, not all of them may be known. */
   get outlastsDaemon(): boolean {
     const { fastPath, openPorts } = this.#state;
     const isSandbox = ({ port, veth }: OpenPort): boolean => veth !== 0 && port.kind === "tap" && !isOfHost(port);
-    return fastPath.outlastsEngine && (this.#keepsPrograms || openPorts.all.some(isSandbox));
+    return fastPath.outlastsEngine && (this.#attachments.areInherited || openPorts.all.some(isSandbox));
   }
 
   /** Call this when other programs have changed the host's firewall, which may now refuse other hosts. */
@@ -213,28 +200,11 @@ export class WeftDatapath implements DatapathService {
     this.#state.fastPath.kernel?.forgetPeers();
   }
 
-  /** Why the kernel forwards no flows between hosts; empty: it does. */
-  #uplinkError = "";
-
-  /** If that fails, the engine forwards all traffic with other hosts. */
-  async #connectUplinks(settings: Settings): Promise<void> {
-    const { veths } = settings.fastPath;
-    if (veths === null || this.#keepsPrograms) return;
-    const second = settings.options.secondPort === true ? secondPortOf(settings.vxlanPort) : null;
-    const failure = await uplinks.connect(veths.namespacePath, usesUplinks(settings), second).catch((error: Error) => error.message);
-    if (!["", this.#uplinkError].includes(failure)) this.#state.log("warn", `the fast path is off between hosts: ${failure}`);
-    this.#uplinkError = failure;
+  #reconnectUplinks(): Promise<void> {
+    return this.#state.serially(() => this.#attachments.repairUplinks(this.#state.settings));
   }
 
-  /** Does it again if another program has deleted the veth, or switched it off: flows with other hosts would be lost. */
-  async #reconnectUplinks(): Promise<void> {
-    await this.#state.serially(async () => {
-      const { settings } = this.#state;
-      if (settings !== null && usesUplinks(settings) && !(await uplinks.areConnected())) await this.#connectUplinks(settings);
-    });
-  }
-
-  /** Call this when interfaces of the host have changed. Another program may have deleted or switched off those of known flows. */
+  /** Call this when interfaces of the host have changed. Another program may have deleted or switched off those of the fast path. */
   async linksChanged(): Promise<void> {
     const { openPorts, parentLinks, log } = this.#state;
     parentLinks.follow();
@@ -250,7 +220,7 @@ export class WeftDatapath implements DatapathService {
       await this.#supervisor.replace(settings);
       state.settings = settings;
       // The host may have had no address for other hosts until now.
-      await this.#connectUplinks(settings);
+      await this.#attachments.connectUplinks(settings);
     });
     await this.#changes.underlayChanged();
   }
@@ -284,7 +254,8 @@ export class WeftDatapath implements DatapathService {
       await closeFds(this.#esp.forgetPorts());
       await closePorts(state.openPorts.clear(), keepInterfaces, state.log);
       await state.openPorts.closed();
-      if (veths !== null) await leaveKernel(veths.namespacePath, goesOn).catch((error: Error) => state.log("warn", error.message));
+      if (veths !== null)
+        await this.#attachments.leave(veths.namespacePath, goesOn).catch((error: Error) => state.log("warn", error.message));
       this.#changes.reset();
       state.rows.clear();
     });
@@ -383,9 +354,9 @@ export class WeftDatapath implements DatapathService {
       missing: openPorts.lost.map(({ port }) => missingText(port)),
       engineBytes: MEMORY_LENGTH,
       cipher: firstShard.client.cipher,
-      fastPath: fastPath.flows === null ? fastPath.info : { by: "kernel", reason: this.#uplinkError },
+      fastPath: fastPath.flows === null ? fastPath.info : { by: "kernel", reason: this.#attachments.uplinkError },
       secondPortUnanswered: fastPath.flows?.unansweredPaths() ?? [],
-      fastPathExceptions: fastPathExceptions(this.#state, this.#uplinkError === ""),
+      fastPathExceptions: fastPathExceptions(this.#state, this.#attachments.uplinkError === ""),
     };
   }
 
@@ -510,21 +481,6 @@ export class WeftDatapath implements DatapathService {
     return { checked, mended };
   }
 }
-
-/** Leaves the programs on the uplinks only if they can still forward for a sandbox. */
-async function leaveKernel(veths: string, goesOn: boolean): Promise<void> {
-  const isUnused = await removeUnusedVeths(veths);
-  await (goesOn && !isUnused ? uplinks.leave() : uplinks.release());
-}
-
-/** A daemon without sandboxes removes the namespace of all veths when it ends, perhaps after this one has prepared to replace it. */
-async function restoreVeths({ fastPath: { veths } }: Settings): Promise<void> {
-  if (veths !== null && !haveVeths(veths.namespacePath)) await prepareVeths(veths.namespacePath);
-}
-
-/** Reports whether the kernel should forward flows to and from other hosts. */
-const usesUplinks = ({ fastPath, addresses, options }: Settings): boolean =>
-  fastPath.flows !== null && options.underlayNamespacePath === undefined && addresses.some((address) => !isIpv6(address));
 
 function checkOptions(addresses: readonly string[], vxlanPort: number, fdbSlots: number, spinUs: number, workers: number): void {
   for (const ipv6 of [false, true]) {
