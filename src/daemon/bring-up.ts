@@ -92,8 +92,8 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   const flushDns = (): number => names.flush();
   doors = await createDoors(config, log, store, controller, cluster);
   const { reconciler } = doors;
-  // Otherwise the cluster would first hear that this host has none, and take another for the issuer.
-  if (cluster.self !== null) await reconciler.lookForCaddy();
+  // Otherwise the cluster would first hear that this host has none, and take another for the issuer. `weft status` would say so, too.
+  if (cluster.self !== null || reconciler.names().size > 0) await reconciler.lookForCaddy();
   await cluster.start(controller.clusterHost);
   teardown.push("cluster", () => cluster.stop());
   if (kubernetes !== null) {
