@@ -138,7 +138,6 @@ export async function wakeContainer(context: Context, id: Id, by: string, called
   try {
     const sleeper = sleeperOf(context, placeholder);
     await sleeper.wake(placeholder, "stop");
-    for (const one of [subject, id]) warnings.delete(sleepWarning(one));
     context.log("info", "a member of a service wakes", { sandbox: container!.name, by: wokenBy });
     const running = (): SandboxRecord | undefined => state.sandboxes.get(sleeper.containers!.sandboxOf(container!.id) ?? "");
     const late = (): Error => unavailable(`${container!.engine} has started it, but it isn't on Weft's networks`);
@@ -156,6 +155,8 @@ export async function wakeContainer(context: Context, id: Id, by: string, called
     const failure = woken === undefined ? "ended" : await awaitListening(context, placeholder, called, () => !!running());
     if (failure === "ended") reason = `was woken, but its program has exited: ${outputAdvice(placeholder)}`;
     else {
+      // Not earlier, or the warning about a program that keeps exiting would vanish during each attempt.
+      for (const one of [subject, id]) warnings.delete(sleepWarning(one));
       if (failure !== null) warnWhileLate(context, placeholder, woken!, failure);
       await sleeper.containers!.admit(placeholder);
     }
