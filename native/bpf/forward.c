@@ -42,8 +42,8 @@
 #include "outage.h"
 #include "shared.h"
 
-/** The engine may have lost the last packet. */
-#define ASK_AGAIN_NS 200000000
+/** The engine may have lost the last packet. An engine that hangs is late by then, so a flow loses only one. */
+#define ASK_AGAIN_NS LATE_NS
 /**
  * Datagrams that come one by one cost the kernel its whole path each, in the sender's thread. The engine handles them in batches, and passes
  * on twice as many. So it gets flows that have more than BURST_MAX of them in BURST_NS: 20,000 per second.

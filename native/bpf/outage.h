@@ -1,4 +1,4 @@
-// What the programs do during an outage, while the engine doesn't run. Its first worker writes a heartbeat ten times a second, and the
+// What the programs do during an outage, while the engine doesn't run. Its first worker writes a heartbeat four times a second, and the
 // kernel marks the end of the daemon's process (src/fast_path/presence.rs):
 //
 //   PRESENT    the engine judges each new flow, and confirms known ones
@@ -14,7 +14,7 @@
 #pragma once
 #include "shared.h"
 
-#define LATE_NS 130000000
+#define LATE_NS 280000000
 /** A host that is only busy rarely keeps the engine waiting for this long. TCP repeats a SYN after a second. */
 #define AWAY_NS 600000000
 /** For this long, datagrams don't overtake those that wait for a daemon that still exists. */

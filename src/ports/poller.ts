@@ -51,7 +51,7 @@ export interface Poller {
   addTap(port: number, fd: number): void;
   /** Says by which veth (`openVeth`) the port reaches its sandbox. The kernel forwards known flows between such ports. */
   setVeth(port: number, veth: number): void;
-  /** Makes `poll` tell the fast path ten times a second that the engine runs. */
+  /** Makes `poll` tell the fast path four times a second that the engine runs. */
   writeHeartbeats(): void;
   /** As `addTap`, for a socket from openPacket. `sender`, from openSiblings, sends its untagged frames. */
   addPacket(port: number, fd: number, sender?: number): void;

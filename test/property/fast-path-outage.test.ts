@@ -141,7 +141,7 @@ describe("an engine that is silent", () => {
     host.send(syn([1, 2]));
     host.kernel.wait(59.9);
     host.kernel.beat(OUTAGE_S);
-    const passes = [0.2, 0.2, 300, 301].map((seconds) => host.kernel.wait(seconds) && host.forward(packet([1, 2], TCP)) !== null);
+    const passes = [0.3, 0.2, 300, 301].map((seconds) => host.kernel.wait(seconds) && host.forward(packet([1, 2], TCP)) !== null);
     expect(passes).toEqual([true, true, true, false]);
   });
 

@@ -16,8 +16,8 @@ use super::KERNEL;
 use super::tables::map_memory;
 use crate::node::error::SystemResult;
 
-/// The longest time between two heartbeats.
-pub const BEAT_MS: i32 = 100;
+/// The longest time between two heartbeats. Each costs an idle daemon about 0.1 ms of CPU time.
+pub const BEAT_MS: i32 = 250;
 const STACK_BYTES: usize = 64 << 10;
 
 /// As in outage.h.
