@@ -77,6 +77,8 @@ const isStopped = (status: string): boolean => status === "exited" || status ===
 const ownerOf = ({ HostConfig }: Pick<Listed, "HostConfig">): string | undefined =>
   /^container:(.+)$/.exec(HostConfig?.NetworkMode ?? "")?.[1];
 
+const needsManager = ({ State }: Pick<Inspected, "State">): boolean => State.Error.includes(NO_MANAGER);
+
 const isInside = (container: Inspected, { Id, Name }: Inspected): boolean => Id === ownerOf(container) || Name === `/${ownerOf(container)}`;
 
 export class FailedStarts {
@@ -101,11 +103,12 @@ export class FailedStarts {
   }
 
   #failureWarnings(): string[] {
-    return [...this.#options.records.failedStarts].flatMap(([id, { name, refusal, isPortKept }]) => {
+    return [...this.#options.records.failedStarts].flatMap(([id, { name, refusal, isPortKept, lackedManager }]) => {
       if (isPortKept)
         return `container ${name} didn't start because Weft was down, and Docker still holds the ports of its last run: run \`systemctl restart docker\`. With live-restore, other containers keep running`;
       const next = refusal === null ? ": start it with" : `, and its next start failed too (${refusal}): fix that, and run`;
-      return id === this.#starting ? [] : `container ${name} didn't start because Weft was down${next} \`docker start ${name}\``;
+      const reason = lackedManager ? "no manager of the cluster answered" : "Weft was down";
+      return id === this.#starting ? [] : `container ${name} didn't start because ${reason}${next} \`docker start ${name}\``;
     });
   }
 
@@ -131,7 +134,6 @@ export class FailedStarts {
   async review(networks: ReadonlyMap<string, string>): Promise<void> {
     await this.forgetSettled();
     const found = await this.#find(networks);
-    const needsManager = ({ State }: Inspected): boolean => State.Error.includes(NO_MANAGER);
     const needy = this.#options.lacksManager() ? found.filter(needsManager) : [];
     const waiting = found.filter((one) => needy.some((other) => one === other || isInside(one, other)));
     this.#waiting = new Map(waiting.map(({ Id, Name }) => [Id, Name.slice(1)]));
@@ -163,7 +165,13 @@ export class FailedStarts {
 
   async #handle({ Id, Name, State, HostConfig }: Inspected): Promise<void> {
     const { api, records, log } = this.#options;
-    const failed: FailedStart = { name: Name.slice(1), startedAt: State.StartedAt, refusal: null, isPortKept: false };
+    const failed: FailedStart = {
+      name: Name.slice(1),
+      startedAt: State.StartedAt,
+      refusal: null,
+      isPortKept: false,
+      ...(needsManager({ State }) && { lackedManager: true as const }),
+    };
     const hasPolicy = State.Status === "exited" && RESTARTING.includes(HostConfig.RestartPolicy?.Name ?? "");
     const isWanted = hasPolicy && (await api.recentActions(Id, ["start", "stop"])).at(-1) !== "stop";
     // Its user may have started or removed it while Weft started others.

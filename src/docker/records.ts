@@ -59,6 +59,8 @@ const failedStart = z.object({
   refusal: z.string().nullable(),
   /** Whether that was because Docker still holds the ports of its last run (stale-endpoints.ts). */
   isPortKept: z.boolean(),
+  /** Set if the daemon ran, but reached no manager. */
+  lackedManager: z.literal(true).optional(),
 });
 export type FailedStart = Readonly<z.infer<typeof failedStart>>;
 /** If there are more, the oldest are forgotten. */

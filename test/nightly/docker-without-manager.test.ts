@@ -34,6 +34,7 @@ it("names the containers that wait for a manager, and starts those with a restar
   await expect.poll(() => running(worker), SOON).toEqual(["crashed"]);
   await expect.poll(async () => Object.keys(await failedStarts(worker)), SOON).toEqual(["plain"]);
   expect(await waiting()).toEqual([]);
+  expect((await failedStarts(worker)).plain).toContain("because no manager of the cluster answered");
   await followAdvice(worker, "plain");
   expect(await running(worker)).toEqual(["crashed", "plain"]);
 });
