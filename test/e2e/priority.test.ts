@@ -135,8 +135,8 @@ describe("without systemd", () => {
     await Daemon.start(lab, await lab.host(name), { by, args: ONE_WORKER });
 
   it("raises the autogroup only of a session of its own", async () => {
-    // Each program of a test leads a session.
-    const [leader, member] = await Promise.all([start("leader"), start("member", "timeout", "300")]);
+    // Each program of a test leads a session. Without --foreground, `timeout` passes each signal on twice.
+    const [leader, member] = await Promise.all([start("leader"), start("member", "timeout", "--foreground", "300")]);
     const pid = Number(readFileSync(`/proc/${member.pid}/task/${member.pid}/children`, "utf8"));
     await expect.poll(() => [autogroup(leader.pid), niceValues({ pid }), autogroup(pid)], WAITING).toEqual(["-15", RAISED, "0"]);
   });

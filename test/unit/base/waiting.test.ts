@@ -38,7 +38,8 @@ describe("a wait that has ended", () => {
     ["linkedController, with a signal that had aborted", (value) => void linkedController(AbortSignal.abort(value), lasting)],
     ["untilAborted", (value) => untilAborted(lasting, AbortSignal.abort(value))],
   ])("leaves nothing behind with %s", async (_, wait) => {
-    expect(await keptBy(wait)).toBe(0);
+    // A leak keeps all twenty. One sometimes survives a collection without it.
+    expect(await keptBy(wait)).toBeLessThanOrEqual(1);
   });
 });
 
