@@ -160,6 +160,19 @@ export interface UnansweredClient {
   readonly ageMs: number;
 }
 
+/** What changes in a container after its engine has configured it. */
+export interface ContainerLayout {
+  namespace: string;
+  /** The interface that loses its addresses and goes down. */
+  unusedMac?: string;
+  /** New names of interfaces, by MAC. */
+  names: Record<string, string>;
+  /** Default routes, at most one for each family. Each is added unless it exists. */
+  routes: { mac: string; gateway: string }[];
+  /** Default routes through these gateways are deleted. */
+  droppedGateways: string[];
+}
+
 export interface MachineTranslation {
   namespace: string;
   /** Name of the nftables tables, which are replaced. */
@@ -367,6 +380,19 @@ export interface Native {
   sendDescriptors(channel: number, message: Uint8Array, fds: number[]): void;
   /** Deletes an interface. A missing interface isn't an error. */
   deleteLink(namespace: string | null, name: string): Promise<void>;
+  /** Renames an interface of the daemon's namespace, and leaves it down. Resolves to false if it doesn't exist. */
+  renameLink(name: string, newName: string): Promise<boolean>;
+  /** Takes a veth of the daemon's namespace off its bridge, and sets it down. ENODEV unless its other end has the index `peer`. */
+  unplugVeth(index: number, peer: number): Promise<void>;
+  /** Also opens the namespace. */
+  arrangeContainer(layout: ContainerLayout): Promise<void>;
+  /** Does the same as soon as the namespace exists, and has a default route and interfaces with these MACs that are up. */
+  awaitContainer(layout: ContainerLayout, macs: string[], timeoutMs: number): Promise<void>;
+  /** Drops the namespace's IP packets on interfaces that it gets from now on, even after the daemon has ended. */
+  closeNamespace(namespace: string): Promise<void>;
+  /** Does the same when the namespace is mounted, if the host then still has the interface `held`, and renames that to `name`. */
+  closeComingNamespace(namespace: string, held: string, name: string, timeoutMs: number): Promise<void>;
+  openNamespace(namespace: string): Promise<void>;
   openUdp(options: UdpOptions): Promise<number>;
   /**
    * Opens a raw packet socket on the interface. It receives multicast frames, but no unicast frames. ENODEV: the interface doesn't exist.

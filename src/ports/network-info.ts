@@ -18,6 +18,8 @@ export interface LinkInfo {
   /** For VLAN interfaces: the same, and the VLAN. */
   trunk?: number;
   vid?: number;
+  /** For veths: the index of the other end, in that end's namespace. */
+  peer?: number;
 }
 
 export interface AddressInfo {

@@ -107,6 +107,12 @@ pub fn held(netlink: &mut Netlink, link: &LinkInfo, object: &str) -> SystemResul
     Ok(of_link(netlink, link, object)?.into_iter().map(|found| found.prefix.address).collect())
 }
 
+/// The interface's addresses that `set` manages.
+pub fn global(netlink: &mut Netlink, link: &LinkInfo, object: &str) -> SystemResult<Vec<Prefix>> {
+    let found = of_link(netlink, link, object)?.into_iter();
+    Ok(found.filter(|one| one.scope == libc::RT_SCOPE_UNIVERSE).map(|one| one.prefix).collect())
+}
+
 fn described(prefix: &Prefix, object: &str) -> String {
     format!("{}/{} on {object}", prefix.address, prefix.length)
 }

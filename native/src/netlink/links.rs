@@ -46,6 +46,8 @@ pub struct LinkInfo {
     /// For VLAN interfaces: the same, and the VLAN.
     pub trunk: Option<u32>,
     pub vid: Option<u32>,
+    /// For veths: the index of the other end, in that end's namespace.
+    pub peer: Option<u32>,
 }
 
 #[napi(catch_unwind)]
@@ -91,10 +93,15 @@ pub fn find(netlink: &mut Netlink, name: &str, object: &str) -> SystemResult<Lin
     found.ok_or_else(|| SystemError::new("RTM_GETLINK", object, Errno::ENODEV))
 }
 
+/// Finds an interface by index.
+pub fn at(netlink: &mut Netlink, index: u32, object: &str) -> SystemResult<LinkInfo> {
+    let entry = netlink.ask(Request::new(libc::RTM_GETLINK, 0, &body(index, 0, 0)), "RTM_GETLINK", object)?;
+    parse(&entry).ok_or_else(|| SystemError::new("RTM_GETLINK", object, Errno::ENODEV))
+}
+
 /// The kind of the interface with this index: "tun", "veth"; empty for hardware.
 pub fn kind_of(netlink: &mut Netlink, index: u32, object: &str) -> SystemResult<String> {
-    let entry = netlink.ask(Request::new(libc::RTM_GETLINK, 0, &body(index, 0, 0)), "RTM_GETLINK", object)?;
-    Ok(parse(&entry).map(|link| link.kind).unwrap_or_default())
+    at(netlink, index, object).map(|link| link.kind)
 }
 
 /// Reports whether the interface is a TAP like those that Weft creates: persistent, with virtio-net headers. TUN and TAP interfaces of VPNs
@@ -212,6 +219,7 @@ fn parse(entry: &Entry) -> Option<LinkInfo> {
         parent: None,
         trunk: None,
         vid: None,
+        peer: None,
     };
     let mut is_parent_elsewhere = false;
     for (kind, value) in attributes(&entry.body, BODY_BYTES) {
@@ -235,6 +243,7 @@ fn parse(entry: &Entry) -> Option<LinkInfo> {
             _ => {}
         }
     }
+    link.peer = link.parent.filter(|_| link.kind == "veth");
     link.trunk = link.parent.filter(|_| !is_parent_elsewhere && link.vid.is_some());
     link.parent = link.parent.filter(|_| !is_parent_elsewhere && matches!(&*link.kind, "macvlan" | "macvtap"));
     Some(link)

@@ -9,6 +9,8 @@
 //   lookup     on which route packets to an address leave
 //   routing    where packets go: rules, routes and addresses
 //   configure  configures an interface by one call
+//   containers changes the interfaces and default routes that a container engine has set up
+//   closing    keeps a container closed until then
 //   veths      connects sandboxes with the namespace of all veths
 //   filters    runs programs for what interfaces receive
 //   flows      deletes tracked connections
@@ -20,7 +22,9 @@
 //   sandbox_watch  reports changes of interfaces and addresses in a sandbox
 
 mod addresses;
+mod closing;
 mod configure;
+mod containers;
 pub mod filters;
 mod flows;
 mod host_watch;

@@ -67,7 +67,7 @@ pub const TRANSPORT_HEADER: u32 = 2;
 /// Matches the name of the interface through which a packet arrived.
 pub const META_INPUT_NAME: u32 = 6;
 pub const META_OUTPUT_NAME: u32 = 7;
-const META_L4PROTO: u32 = 16;
+pub const META_L4PROTO: u32 = 16;
 const CHECKSUM_INET: u32 = 1;
 
 const BEFORE_TRACKING: i32 = -300;

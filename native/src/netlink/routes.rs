@@ -137,8 +137,8 @@ pub fn delete_routes(env: &Env, namespace: Option<String>, routes: Vec<RouteConf
     })
 }
 
-/// Returns false if the route doesn't exist.
-fn delete(
+/// Returns false if the route doesn't exist. RTPROT_UNSPEC matches the routes of all programs.
+pub fn delete(
     netlink: &mut Netlink,
     route: &RouteConfig,
     protocol: u8,

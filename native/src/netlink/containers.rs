@@ -1,0 +1,165 @@
+// Changes what a container engine has set up in a container, before the container's program starts: switches an interface off, renames
+// others, chooses the default routes, and opens it (closing.rs). Interfaces are named by their MACs, because the engine numbers them.
+//
+// Up to version 27, Docker creates the namespace after its last request to a plugin, and starts the program about 100 ms after it has
+// configured the interfaces. So one thread waits for that and does all steps, however busy the daemon's main thread is.
+
+use std::collections::HashMap;
+use std::path::Path;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use napi::Env;
+use napi::bindgen_prelude::Object;
+use napi_derive::napi;
+use nix::errno::Errno;
+
+use super::addresses;
+use super::closing;
+use super::links::{self, LinkInfo};
+use super::routes::{self, RouteConfig, RouteInfo};
+use super::socket::Netlink;
+use crate::node::error::{SystemError, SystemResult};
+use crate::node::visit::{Netns, in_coming_namespace, in_namespace};
+
+const PAUSE: Duration = Duration::from_millis(2);
+/// One more than the kernel's defaults, which Docker uses. It fails if it finds a default route with its own metric.
+const METRIC_IPV4: u32 = 1;
+const METRIC_IPV6: u32 = 1025;
+
+#[napi(object)]
+pub struct DefaultRoute {
+    pub mac: String,
+    pub gateway: String,
+}
+
+#[napi(object)]
+pub struct ContainerLayout {
+    pub namespace: String,
+    /// The interface that loses its addresses and goes down.
+    pub unused_mac: Option<String>,
+    /// New names, by MAC.
+    pub names: HashMap<String, String>,
+    /// At most one for each family. Each is added unless it exists.
+    pub routes: Vec<DefaultRoute>,
+    /// Default routes through these gateways are deleted.
+    pub dropped_gateways: Vec<String>,
+}
+
+#[napi(catch_unwind)]
+pub fn arrange_container(env: &Env, layout: ContainerLayout) -> napi::Result<Object<'_>> {
+    in_namespace(env, Some(layout.namespace.clone()), move |place| arrange(&mut Netlink::open()?, &layout, place))
+}
+
+/// The same as soon as the namespace exists, and has a default route and interfaces with these MACs that are up.
+#[napi(catch_unwind)]
+pub fn await_container(
+    env: &Env,
+    layout: ContainerLayout,
+    macs: Vec<String>,
+    timeout_ms: u32,
+) -> napi::Result<Object<'_>> {
+    let timeout = Duration::from_millis(timeout_ms.into());
+    let end = Instant::now() + timeout;
+    in_coming_namespace(env, layout.namespace.clone(), timeout, move |place| {
+        let (netlink, object) = (&mut Netlink::open()?, &place.object("all"));
+        loop {
+            let all = links::list(netlink, object)?;
+            if macs.iter().all(|mac| with_mac(&all, mac).is_some_and(|link| link.up))
+                && !default_routes(netlink, object)?.is_empty()
+            {
+                return arrange(netlink, &layout, place);
+            }
+            // The engine removes the file if the start fails.
+            if Instant::now() > end || !Path::new(&layout.namespace).exists() {
+                return Err(SystemError::new("waiting for interfaces", object, Errno::ETIMEDOUT));
+            }
+            sleep(PAUSE);
+        }
+    })
+}
+
+/// Takes a veth of the daemon's namespace off its bridge, and sets it down. Does nothing unless its other end has the index `peer`.
+#[napi(catch_unwind)]
+pub fn unplug_veth(env: &Env, index: u32, peer: u32) -> napi::Result<Object<'_>> {
+    in_namespace(env, None, move |_| {
+        let (netlink, object) = (&mut Netlink::open()?, &format!("veth {index}"));
+        let link = links::at(netlink, index, object)?;
+        if link.peer != Some(peer) {
+            return Err(SystemError::new("RTM_GETLINK", object, Errno::ENODEV));
+        }
+        links::set_up(netlink, &link, false, object)?;
+        links::set(netlink, &link, |request| request.number(libc::IFLA_MASTER, 0), object)
+    })
+}
+
+/// Renames an interface of the daemon's namespace, and leaves it down. Returns false if it doesn't exist.
+#[napi(catch_unwind)]
+pub fn rename_link(env: &Env, name: String, new_name: String) -> napi::Result<Object<'_>> {
+    in_namespace(env, None, move |_| {
+        let netlink = &mut Netlink::open()?;
+        match links::find(netlink, &name, &name) {
+            Err(error) if error.errno == Errno::ENODEV => Ok(false),
+            link => set_name(netlink, &link?, &new_name, &name).map(|()| true),
+        }
+    })
+}
+
+fn with_mac<'a>(all: &'a [LinkInfo], mac: &str) -> Option<&'a LinkInfo> {
+    all.iter().find(|link| link.mac.eq_ignore_ascii_case(mac))
+}
+
+fn default_routes(netlink: &mut Netlink, object: &str) -> SystemResult<Vec<RouteInfo>> {
+    let all = routes::of_table(netlink, libc::RT_TABLE_MAIN.into(), libc::RTN_UNICAST, object)?;
+    Ok(all.into_iter().filter(|route| route.destination.length == 0).flat_map(|route| route.infos).collect())
+}
+
+fn arrange(netlink: &mut Netlink, layout: &ContainerLayout, place: &Netns) -> SystemResult<()> {
+    let object = &place.object("all");
+    let all = links::list(netlink, object)?;
+    let find = |mac: &str| {
+        with_mac(&all, mac).ok_or_else(|| SystemError::new("RTM_GETLINK", place.object(mac), Errno::ENODEV))
+    };
+    for (mac, name) in &layout.names {
+        let link = find(mac)?;
+        if link.name != *name {
+            rename(netlink, link, name, &place.object(name))?;
+        }
+    }
+    // New routes come first, so that a running container always has one.
+    let present = default_routes(netlink, object)?;
+    for DefaultRoute { mac, gateway } in &layout.routes {
+        if !present.iter().any(|route| route.gateway.as_ref() == Some(gateway)) {
+            let metric = if gateway.contains(':') { METRIC_IPV6 } else { METRIC_IPV4 };
+            routes::replace(netlink, find(mac)?, &default_via(Some(gateway.clone()), Some(metric)), object)?;
+        }
+    }
+    for RouteInfo { gateway, metric, interface_index, .. } in present {
+        if gateway.as_ref().is_some_and(|one| layout.dropped_gateways.contains(one)) {
+            routes::delete(netlink, &default_via(gateway, metric), libc::RTPROT_UNSPEC, interface_index, object)?;
+        }
+    }
+    if let Some(link) = layout.unused_mac.as_deref().map(find).transpose()? {
+        addresses::set(netlink, link, &[], object)?;
+        links::set_up(netlink, link, false, object)?;
+    }
+    closing::open()
+}
+
+fn default_via(gateway: Option<String>, metric: Option<u32>) -> RouteConfig {
+    RouteConfig { destination: "default".to_owned(), gateway, metric, source: None, onlink: None, unreachable: None }
+}
+
+/// Before Linux 6.2, an interface must be down to get another name. It loses its IPv6 addresses then, and its routes.
+fn rename(netlink: &mut Netlink, link: &LinkInfo, name: &str, object: &str) -> SystemResult<()> {
+    let held = addresses::global(netlink, link, object)?;
+    let renamed = set_name(netlink, link, name, object);
+    links::set_up(netlink, link, true, object)?;
+    addresses::set(netlink, link, &held, object)?;
+    renamed
+}
+
+fn set_name(netlink: &mut Netlink, link: &LinkInfo, name: &str, object: &str) -> SystemResult<()> {
+    links::set_up(netlink, link, false, object)?;
+    links::set(netlink, link, |request| request.text(libc::IFLA_IFNAME, name), object)
+}
