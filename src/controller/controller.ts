@@ -51,6 +51,7 @@ import {
 import { vacateNetwork } from "./changes/containers/labelled-services.ts";
 import { drainContainer, enlistContainer, enlistRefused, setContainerNotReady } from "./changes/containers/membership.ts";
 import { attachContainer, detachContainer, endContainer, settleContainers } from "./changes/containers/moved-interfaces.ts";
+import { routeContainer } from "./changes/containers/routes.ts";
 import { connect, disconnect } from "./changes/endpoints/connections.ts";
 import { takeDockersRanges } from "./changes/endpoints/docker-ranges.ts";
 import { exposeNetwork, hideNetwork } from "./changes/endpoints/expose.ts";
@@ -259,6 +260,7 @@ const CONTAINERS = {
   settle: settleContainers,
   hasEnded: hasContainerEnded,
   end: endContainer,
+  route: routeContainer,
   describe: describeContainer,
   label: labelContainer,
   drain: drainContainer,

@@ -3,7 +3,7 @@ import { OWN_NAMESPACE } from "../base/paths.ts";
 import { vethsPath } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import type { ContainerRights } from "../controller/state/rights.ts";
-import { DockerCapabilities } from "../docker/capabilities.ts";
+import { DockerCapabilities } from "../docker/files/capabilities.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
 import { dockerdPid } from "../netns/dockerd.ts";
 import { findNetAdmins } from "../netns/net-admins.ts";

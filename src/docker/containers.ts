@@ -9,6 +9,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import type { Logger } from "../base/log.ts";
 import { type Caused, paced } from "../base/repeat.ts";
 import { shortId } from "../base/text.ts";
+import { race } from "../base/waiting.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
 import { SERVICE_LABEL, wantsService } from "../controller/views/domain-labels.ts";
 import type { SandboxRecord } from "../records/records.ts";
@@ -16,7 +17,7 @@ import { DockerApi, type DockerEvent, DockerRefusal } from "./api.ts";
 import type { HealthConfig } from "./early-health.ts";
 import type { StateAnswer } from "./engine-sleeper.ts";
 import { extraHosts } from "./extra-hosts.ts";
-import { GatewayBridge } from "./gateway-bridge.ts";
+import { GatewayBridge } from "./gateway/bridge.ts";
 import type { DockerHost } from "./host.ts";
 import { exposedPorts, type LabelledContainer, sortLabels } from "./labels.ts";
 import { LanRanges } from "./lan-ranges.ts";
@@ -35,6 +36,7 @@ const PAUSE_LAST_MS = 30_000;
 const SETTLE_PAUSE_LAST_MS = 500;
 /** When the pauses have grown this long, Docker has had enough time to move an interface into a running container. */
 const UNSEEN_PAUSE_MS = 2000;
+const VERSION_MS = 3000;
 const STOP_SIGNAL = "SIGTERM";
 const STATE_PAUSE_MS = 500;
 const LIST_PAUSE_MS = 500;
@@ -69,6 +71,8 @@ export interface DockerContainersOptions {
   readonly removeEnded?: () => Promise<unknown>;
   /** Called when Docker's events begin to arrive, and with each event of a container. */
   readonly following?: () => void;
+  /** Called when Docker has connected a running container to a network, or disconnected it. */
+  readonly reconnected?: (namespacePath: string) => void;
   readonly happened?: (action: string, container: string, name: string) => void;
 }
 
@@ -122,11 +126,21 @@ export class DockerContainers {
       learnState: (container) => this.#learnState(container),
     });
     this.names = new DockerNames({ records, ask: (path) => this.ask(path), isFollowing: () => this.#isFollowing });
-    this.gatewayBridge = new GatewayBridge({ host, records, ask: (path) => this.ask(path), settings: options.settings });
+    this.gatewayBridge = new GatewayBridge({ host, records, api: this.#api, ask: (path) => this.ask(path), settings: options.settings });
     this.warnings = new DockerWarnings({ host, records, networkName: (id) => this.networkName(id) });
     this.lanRanges = new LanRanges({ host, ask: (path) => this.ask(path), networkName: (id) => this.networkName(id) });
     // Unknown ones were just started by Docker.
     this.learn(this.#api.isDockerRunning ? records.joined : records.joined.filter((id) => records.endpoint(id)?.stopSignal === null));
+  }
+
+  /** Call this when Docker creates a network. Takes a few seconds at most, so Docker may be waiting for the answer. */
+  async prepare(): Promise<void> {
+    await Promise.all([this.#learnVersion(), this.gatewayBridge.prepare()]);
+  }
+
+  async #learnVersion(): Promise<void> {
+    const answer = await race([this.#api.get<{ Version?: string }>("/version").catch(() => null), wait(VERSION_MS, null, { ref: false })]);
+    if (answer?.Version !== undefined) await this.#options.records.setVersion(answer.Version);
   }
 
   /** Call this when Docker has sent a request, which shows that it is running. From then on, changes to its containers are followed. */
@@ -375,6 +389,7 @@ export class DockerContainers {
       for (const container of this.#sandboxes.keys()) void this.#followState(container);
       this.#relisting.cause();
       this.#afterRemoval(Promise.all([this.#options.removeEnded?.(), this.sleeper.findRemoved()]));
+      this.#learnVersion().catch(() => {});
       this.#options.following?.();
     };
     const actions = ["create", "start", "kill", "die", "destroy", "prune", ...NAME_EVENTS, ...STATE_EVENTS];
@@ -413,7 +428,12 @@ export class DockerContainers {
     const isLabelled = ["start", "die"].includes(Action) && labelsAmong(Attributes).length > 0;
     if (isLabelled || (["die", "destroy", ...NAME_EVENTS].includes(Action) && this.listing.isNeeded)) this.#relisting.cause();
     if (Type === "network" && ["create", "destroy"].includes(Action)) this.#options.networksChanged?.();
-    if (Type === "network") return;
+    if (Type === "network") {
+      const id = this.#sandboxes.get(Attributes.container ?? "");
+      const view = id === undefined ? undefined : this.#options.host.sandboxes.list().find(({ sandbox }) => sandbox.id === id);
+      if (view !== undefined) this.#options.reconnected?.(view.sandbox.namespacePath);
+      return;
+    }
     // The next look tries again.
     if (["create", "rename", "start", "destroy"].includes(Action)) this.sleeper.successors.review().catch(() => {});
     if (Action === "prune") this.sleeper.pruned();

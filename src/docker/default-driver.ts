@@ -34,7 +34,8 @@ export function bridgeChoice(engines: Engines, { [ENCRYPTED_OPTION]: encrypted, 
   return { driver: "bridge", rest };
 }
 
-function hasValidOptions(engines: Engines, { driver, rest }: Choice): boolean {
+/** Reports whether the driver accepts the options. */
+export function hasValidOptions(engines: Engines, { driver, rest }: Choice): boolean {
   try {
     engines.checkOptions(driver, rest);
     return true;

@@ -2,8 +2,7 @@
 //
 //   CreateNetwork ─> an existing Weft network, or a new one        CreateEndpoint ─> noted        Join ─> an interface for the container
 //
-// Docker gives the container a default route and publishes its ports through its own bridge, unless Join returns a gateway. Join does so on
-// networks with the option weft.gateway, and then Weft publishes the ports. On macvlan and ipvlan, the gateway is the LAN's router.
+// Weft is the container's gateway and publishes its ports (gateway/). On macvlan and ipvlan, the gateway is the LAN's router.
 //
 // Docker repeats a request that it couldn't deliver, and asks for the removal of objects without knowing whether they exist. So each
 // request may come twice, and missing objects aren't errors.
@@ -19,10 +18,14 @@ import { bareAddress, isIpv6 } from "../net/text.ts";
 import { sharesDockersRange } from "../records/docker-ranges.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
+import type { PortBinding } from "./files/container.ts";
+import type { Gateways } from "./gateway/gateways.ts";
+import { planJoin } from "./gateway/join.ts";
 import type { DockerHost } from "./host.ts";
 import type * as messages from "./messages.ts";
+import { PORT_MAP } from "./messages.ts";
 import type { DockerNetworks } from "./networks.ts";
-import { interfacePrefix, readEndpointOptions } from "./options.ts";
+import { readEndpointOptions } from "./options.ts";
 import type { DockerEndpoint, DockerRecords } from "./records.ts";
 
 const ENGINE = "docker";
@@ -31,6 +34,7 @@ export interface DockerDriverOptions {
   readonly host: DockerHost;
   readonly records: DockerRecords;
   readonly networks: DockerNetworks;
+  readonly gateways: Gateways;
   readonly log: Logger;
   /** Called with the endpoint's id when a container has joined. */
   readonly joined: (endpointId: string) => void;
@@ -75,18 +79,18 @@ export class DockerDriver {
     return { Interface: given === "" ? { MacAddress: mac } : {} };
   }
 
-  async join({ NetworkID: networkId, EndpointID: id, SandboxKey }: messages.Message<typeof messages.join>): Promise<object> {
-    const { host, records, networks, joined, locate } = this.#options;
+  async join({ NetworkID: networkId, EndpointID: id, SandboxKey, Options }: messages.Message<typeof messages.join>): Promise<object> {
+    const { host, records, networks, gateways, joined, locate } = this.#options;
     const namespacePath = locate?.(SandboxKey) ?? SandboxKey;
     const [endpoint, network] = [records.endpoint(id), await networks.find(networkId)];
     if (endpoint === undefined) throw forbidden(`endpoint ${shortId(id)} was removed`);
+    const { prefix, mustClose, ...planned } = await planJoin(this.#options, { id, endpoint, network, namespacePath, Options });
     // Stored before the interface exists, so a crash leaves nothing unknown behind.
-    await records.setEndpoint(id, { ...endpoint, joined: namespacePath });
+    await records.setEndpoint(id, { ...endpoint, ...planned, joined: namespacePath });
     const attach = { network: network.id, mac: endpoint.mac, ...addressesOf(endpoint) };
-    const name = `docker-${shortId(id)}`;
-    const leavesByHost = records.network(networkId)?.hasGateway === true;
+    const leavesByHost = planned.path === "stub" || planned.path === "gateway";
     const leavesByLan = network.driver === "ipvlan" || records.network(networkId)?.leavesByLan === true;
-    const request = { engine: ENGINE, namespacePath, name, attach, leavesByHost } as const;
+    const request = { engine: ENGINE, namespacePath, name: `docker-${shortId(id)}`, attach, leavesByHost } as const;
     const SrcName = await this.#inTurn(namespacePath, () => host.containers.attach(request)).catch((error) =>
       this.#withHolder(error, network, endpoint).then((reason) => Promise.reject(reason)),
     );
@@ -94,18 +98,24 @@ export class DockerDriver {
       const settings = { [EGRESS_ADDRESS_LABEL]: endpoint.egressAddress };
       await host.sandboxes.update(this.#containerIn(namespacePath)!.sandbox.id, { settings });
     }
+    if (mustClose) await gateways.close(id, SrcName);
     joined(id);
-    const gateways = leavesByHost || leavesByLan ? this.#gatewaysOf(namespacePath, network.id) : {};
-    const isCutOff = network.internal || (leavesByLan && network.driver !== "ipvlan" && Object.keys(gateways).length === 0);
+    const given = planned.path === "gateway" || leavesByLan ? this.#gatewaysOf(namespacePath, network.id) : {};
+    const isCutOff = network.internal || (leavesByLan && network.driver !== "ipvlan" && Object.keys(given).length === 0);
     return {
-      InterfaceName: {
-        ...{ SrcName, DstPrefix: interfacePrefix(network, endpoint.interfaceName) },
-        ...(endpoint.interfaceName === "" ? {} : { DstName: endpoint.interfaceName }),
-      },
-      ...gateways,
+      InterfaceName: { SrcName, DstPrefix: prefix ?? SrcName },
+      ...given,
       // Otherwise Docker would give the container egress through its own bridge.
       ...(isCutOff ? { DisableGatewayService: true } : {}),
     };
+  }
+
+  /** Docker asks for an endpoint's details after each change to its container's networks, and has then added all interfaces. */
+  async inspect({ EndpointID }: messages.Message<typeof messages.endpoint>): Promise<object> {
+    const { records, gateways } = this.#options;
+    const { joined = null } = records.endpoint(EndpointID) ?? {};
+    if (joined !== null) await gateways.arrange(joined);
+    return { Value: {} };
   }
 
   #containerIn(namespacePath: string | null) {
@@ -121,31 +131,41 @@ export class DockerDriver {
     };
   }
 
-  /** Docker publishes the ports of other containers through its own bridge, but sends this request anyway. */
+  /** Docker also sends this request for some endpoints without a gateway. */
   async publish({ NetworkID, EndpointID, Options }: messages.Message<typeof messages.publish>): Promise<object> {
     const { host, records, networks } = this.#options;
     const [endpoint, record] = [records.endpoint(EndpointID), records.network(NetworkID)];
     const container = this.#containerIn(endpoint?.joined ?? null);
-    const wanted = Options?.["com.docker.network.portmap"] ?? [];
+    const wanted = Options?.[PORT_MAP] ?? [];
     if (endpoint === undefined || record === undefined || container === undefined || wanted.length === 0) return {};
-    if (!record.hasGateway) {
+    if (!this.#publishes(EndpointID)) {
       const isIdle = record.leavesByLan || (await networks.find(NetworkID)).driver === "ipvlan";
       if (isIdle) await records.setEndpoint(EndpointID, { ...endpoint, hasIdlePorts: true });
       return {};
     }
-    // Docker repeats a request whose answer was lost.
     const { id, ports } = container.sandbox;
-    if (ports.length > 0) return {};
+    // Docker has released the ports on its own bridge. Or it repeats a request whose answer was lost.
+    if (ports.some(({ isShared }) => isShared)) await host.containers.unpublish(id);
+    else if (ports.length > 0) return {};
     const binding = networks.defaultBinding(await networks.find(NetworkID));
-    const specs = wanted.map(portSpec).map((spec) => ({ ...spec, hostAddress: spec.hostAddress ?? binding }));
+    const specs = wanted
+      .map(portSpec)
+      .map((spec) => ({ ...spec, hostAddress: spec.hostAddress ?? binding, isOfDocker: !record.hasGateway }));
     await host.containers.publish(id, specs);
     return {};
   }
 
-  async unpublish({ NetworkID, EndpointID }: messages.Message<typeof messages.endpoint>): Promise<object> {
+  /** Reports whether Docker asks Weft to publish the ports if this endpoint has the default route. */
+  #publishes(id: string): boolean {
+    const { records } = this.#options;
+    const endpoint = records.endpoint(id);
+    return endpoint?.path === "gateway" || records.network(endpoint?.networkId ?? "")?.hasGateway === true;
+  }
+
+  async unpublish({ EndpointID }: messages.Message<typeof messages.endpoint>): Promise<object> {
     const { host, records } = this.#options;
     const container = this.#containerIn(records.endpoint(EndpointID)?.joined ?? null);
-    if (records.network(NetworkID)?.hasGateway === true && container !== undefined) await host.containers.unpublish(container.sandbox.id);
+    if (this.#publishes(EndpointID) && container !== undefined) await host.containers.unpublish(container.sandbox.id);
     const endpoint = records.endpoint(EndpointID);
     if (endpoint?.hasIdlePorts) {
       const { hasIdlePorts: _, ...rest } = endpoint;
@@ -185,16 +205,19 @@ export class DockerDriver {
   }
 
   async leave({ EndpointID: id }: messages.Message<typeof messages.endpoint>): Promise<object> {
-    const { host, records } = this.#options;
+    const { host, records, gateways } = this.#options;
     const endpoint = records.endpoint(id);
     const namespacePath = endpoint?.joined ?? null;
     if (endpoint === undefined || namespacePath === null) return {};
+    await gateways.leave(id);
     const network = records.network(endpoint.networkId)?.network;
     if (network !== undefined) {
       const place = { network, ...addressesOf(endpoint) };
       await this.#inTurn(namespacePath, () => host.containers.detach({ engine: ENGINE, namespacePath }, place).catch(ifFound));
     }
-    await records.setEndpoint(id, { ...endpoint, joined: null });
+    const { networkId, ipv4, ipv6, mac, interfaceName, stopSignal, egressAddress } = endpoint;
+    const kept = { networkId, ipv4, ipv6, mac, interfaceName, stopSignal, ...(egressAddress !== undefined && { egressAddress }) };
+    await records.setEndpoint(id, { ...kept, joined: null });
     return {};
   }
 
@@ -212,10 +235,11 @@ export class DockerDriver {
 
   /** Removes containers that ended while Docker couldn't report that. Returns how many. */
   async removeEnded(): Promise<number> {
-    const { host, records, log } = this.#options;
+    const { host, records, gateways, log } = this.#options;
     const ended = host.sandboxes.list().filter(({ sandbox }) => sandbox.engine === ENGINE && host.containers.hasEnded(sandbox.id));
     for (const { sandbox } of ended) {
       const { id, name, namespacePath } = sandbox;
+      for (const [endpoint] of records.endpointsIn(namespacePath)) await gateways.leave(endpoint);
       await this.#inTurn(namespacePath, async () => {
         // Another call may have found it, too.
         if (this.#containerIn(namespacePath)?.sandbox.id !== id) return;
@@ -228,9 +252,7 @@ export class DockerDriver {
   }
 }
 
-type PortMapping = NonNullable<NonNullable<messages.Message<typeof messages.publish>["Options"]>["com.docker.network.portmap"]>[number];
-
-function portSpec({ Proto, Port, HostIP, HostPort, HostPortEnd }: PortMapping): PortSpec {
+function portSpec({ Proto, Port, HostIP, HostPort, HostPortEnd }: PortBinding): PortSpec {
   const protocol = PROTOCOLS.find((one) => PROTOCOL_NUMBERS[one] === Proto);
   if (protocol === undefined) throw invalidArgument(`protocol ${Proto} can't be published: use tcp, udp or sctp`);
   const hostAddress = HostIP ? canonicalAddress(HostIP) : null;

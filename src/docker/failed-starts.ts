@@ -22,6 +22,9 @@ const START_MS = 120_000;
 /** See stale-endpoints.ts. */
 const STALE_ENDPOINT = /endpoint with name \S+ already exists in network (\S+)/;
 
+/** See gateway/gateways.ts. */
+const HELD_INTERFACE = /failed to get link by name \\*"wf[0-9a-f]{12}\b/;
+
 /** How Weft's own refusals begin when it is between two daemons. */
 export const INTERRUPTED = "Weft's daemon stopped while it was answering Docker";
 export const STILL_STARTING = "Weft has been starting for";
@@ -63,7 +66,7 @@ export function isOfOutage(error: string, driver: string, networks: readonly str
     ...[`plugin "${driver}" not found`, `could not resolve driver ${driver} in registry`, `invalid ipam driver: "${driver}"`],
     ...[INTERRUPTED, STILL_STARTING, NO_MANAGER],
   ];
-  if (texts.some((text) => error.includes(text))) return true;
+  if (texts.some((text) => error.includes(text)) || HELD_INTERFACE.test(error)) return true;
   const [, network] = STALE_ENDPOINT.exec(error) ?? [];
   if (network !== undefined) return networks.includes(network);
   // 20.10 has the socket's path in the URL. Later versions only name it if they can't connect.

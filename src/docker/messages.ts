@@ -3,6 +3,7 @@
 //
 // Go omits empty strings, lists and maps, or writes null.
 import { z } from "zod";
+import { portBindings } from "./files/container.ts";
 import { ENABLE_IPV4, ENABLE_IPV6, GENERIC, INTERFACE_NAME, INTERNAL } from "./options.ts";
 
 const text = z.string().nullish();
@@ -29,26 +30,14 @@ export const createEndpoint = endpoint.extend({
   Options: z.looseObject({ [INTERFACE_NAME]: z.string().nullish() }).nullish(),
   Interface: z.object({ Address: text, AddressIPv6: text, MacAddress: text }).nullish(),
 });
-export const join = endpoint.extend({ SandboxKey: z.string() });
 
-/** The ports that the container publishes through its gateway. `HostPort` 0: any. */
-export const publish = endpoint.extend({
-  Options: z
-    .looseObject({
-      "com.docker.network.portmap": z
-        .array(
-          z.object({
-            Proto: z.number(),
-            Port: z.number(),
-            HostIP: text,
-            HostPort: z.number().nullish(),
-            HostPortEnd: z.number().nullish(),
-          }),
-        )
-        .nullish(),
-    })
-    .nullish(),
-});
+export const PORT_MAP = "com.docker.network.portmap";
+export const EXPOSED_PORTS = "com.docker.network.endpoint.exposedports";
+const portOptions = z.looseObject({ [PORT_MAP]: portBindings, [EXPOSED_PORTS]: z.array(z.unknown()).nullish() }).nullish();
+
+export const join = endpoint.extend({ SandboxKey: z.string(), Options: portOptions });
+/** For the endpoint with the container's gateway. */
+export const publish = endpoint.extend({ Options: portOptions });
 
 /** `SubPool`: `--ip-range` */
 export const requestPool = z.object({ Pool: text, SubPool: text, Options: texts, V6: flag });

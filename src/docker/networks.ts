@@ -6,8 +6,7 @@
 // On the latter, Docker itself chooses the addresses, always the lowest free one. So sandboxes get theirs from the other half of its
 // subnets, or on a LAN from the end of the user's range (lan-ranges.ts).
 //
-// Docker's default address for published ports only applies to its own bridge networks, and not to docker_gwbridge. If it has one, Weft is
-// the containers' gateway, and binds their ports to that address.
+// Docker applies its `default-network-opts` only to its own bridge networks. Weft applies them to those that it creates for Docker.
 
 import { addressInUse, forbidden, invalidArgument, WeftError } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
@@ -22,13 +21,13 @@ import { isOnLan, unknownRange } from "../records/docker-ranges.ts";
 import { laptopOf } from "../records/laptops.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import { DOCKER_NETWORK_LABEL } from "../records/roles.ts";
-import { bridgeChoice, type Choice, defaultChoice, whyBridge } from "./default-driver.ts";
+import { bridgeChoice, type Choice, defaultChoice, hasValidOptions, whyBridge } from "./default-driver.ts";
 import type { DockerHost } from "./host.ts";
 import { ADDRESS_SPACES, findNetwork, HOW_TO_JOIN } from "./ipam.ts";
 import type * as messages from "./messages.ts";
-import { GATEWAY_OPTION, type NetworkOptions, readNetworkOptions, usesDhcp } from "./options.ts";
+import { ENABLE_IPV6, GATEWAY_OPTION, type NetworkOptions, readNetworkOptions, usesDhcp } from "./options.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
-import { BINDING_OPTION, type DockerSettings } from "./settings.ts";
+import { BINDING_OPTION, DEFAULT_SETTINGS, type DockerSettings, isFalse } from "./settings.ts";
 import { checkShared, howToConfigure, isOfSwarm, withoutNetwork } from "./swarm.ts";
 
 type CreateNetworkMessage = messages.Message<typeof messages.createNetwork>;
@@ -62,7 +61,7 @@ export class DockerNetworks {
 
   /** Returns for which families Docker needs no gateway address when it creates this network. */
   skippedGateways({ Options }: messages.Message<typeof messages.gatewayCheck>): object {
-    const options = readNetworkOptions(Options);
+    const options = this.#withDefaults(readNetworkOptions(Options));
     const { existing, internal } = options;
     const { driver, rest } = this.#chosen(options);
     // On an existing Weft network, Weft assigns the addresses. On others Docker does, and must leave out the address of Weft's network.
@@ -109,7 +108,22 @@ export class DockerNetworks {
 
   /** Docker's default address for the ports of containers on this network. Null: it has none, or the network has its own. */
   defaultBinding({ options }: NetworkRecord): string | null {
-    return options[BINDING_OPTION] === undefined ? (this.#options.settings?.().binding ?? null) : null;
+    return options[BINDING_OPTION] === undefined ? this.#settings().binding : null;
+  }
+
+  #settings(): DockerSettings {
+    return this.#options.settings?.() ?? DEFAULT_SETTINGS;
+  }
+
+  /** Adds those of Docker's defaults that the driver has. The address for ports is read at each start, so it also suits overlays. */
+  #withDefaults(options: NetworkOptions): NetworkOptions {
+    const { existing, driver = "bridge", rest } = options;
+    if (existing !== undefined || !["bridge", "overlay"].includes(driver)) return options;
+    const { [BINDING_OPTION]: _, ...all } = this.#settings().bridgeOptions;
+    const defaults = Object.entries(all).filter(([key, text]) =>
+      hasValidOptions(this.#options.host.engines, { driver, rest: { [key]: text } }),
+    );
+    return { ...options, rest: { ...Object.fromEntries(defaults), ...rest } };
   }
 
   /** The driver to try first, with its options. */
@@ -129,7 +143,7 @@ export class DockerNetworks {
       await records.setNetwork(id, { ...known });
       return {};
     }
-    const options = readNetworkOptions(Options);
+    const options = this.#withDefaults(readNetworkOptions(Options));
     const pools = [...(IPv4Data ?? []), ...(IPv6Data ?? [])].flatMap(({ AddressSpace: space, Pool: subnet, Gateway, AuxAddresses }) => {
       const reserved = Object.fromEntries(Object.entries(AuxAddresses ?? {}).map(([name, text]) => [name, bareAddress(text)]));
       return subnet ? [{ space, subnet, gateway: Gateway ? bareAddress(Gateway) : undefined, reserved }] : [];
@@ -177,15 +191,14 @@ export class DockerNetworks {
     id: string,
     network: NetworkRecord,
     options: NetworkOptions,
-  ): Promise<Pick<DockerNetwork, "hasGateway" | "leavesByLan">> {
+  ): Promise<Pick<DockerNetwork, "hasGateway" | "leavesByLan" | "isInternal">> {
     const hasParent = ["macvlan", "ipvlan"].includes(network.driver);
-    // Weft doesn't see packets that leave through Docker's bridge.
     const hasGateway = limitIn(network.options) !== undefined || (options.hasGateway && !hasParent);
     if (hasGateway) await this.#options.host.engines.requireGateway(network);
     const keepsChoice = hasGateway || options.wantsDockerBridge || hasParent || network.internal || options.internal || isOfSwarm(id);
     const binding = keepsChoice ? null : this.defaultBinding(network);
     if (binding !== null) await this.#requireGatewayFor(network, binding);
-    return { hasGateway: hasGateway || binding !== null, leavesByLan: hasParent && !options.wantsDockerBridge };
+    return { hasGateway, leavesByLan: hasParent && !options.wantsDockerBridge, isInternal: options.internal };
   }
 
   async #requireGatewayFor(network: NetworkRecord, binding: string): Promise<void> {
@@ -209,7 +222,10 @@ export class DockerNetworks {
       await host.networks.remove(network.id);
       throw error;
     });
-    await records.setNetwork(id, { network: network.id, isOwn: true, name: "", isRemoved: false, ...gateway, ...why });
+    const ipv6 = this.#settings().bridgeOptions[ENABLE_IPV6];
+    const lacksIpv6 = ipv6 !== undefined && !isFalse(ipv6) && !options.enableIpv6 && ["bridge", "overlay"].includes(network.driver);
+    const notes = { ...why, ...(lacksIpv6 && { lacksIpv6 }) };
+    await records.setNetwork(id, { network: network.id, isOwn: true, name: "", isRemoved: false, ...gateway, ...notes });
   }
 
   /** If the default overlay and the bridge are both refused, the user gets the overlay's reason. */

@@ -13,6 +13,7 @@ import type { Logger } from "../base/log.ts";
 import { type Caused, paced, type Repeated, repeat } from "../base/repeat.ts";
 import { race } from "../base/waiting.ts";
 import { inWordsOf } from "../controller/views/engine-words.ts";
+import { type ContainerKernel, containerKernel } from "../netns/container-kernel.ts";
 import { dockerdPid, namespaceOfDocker } from "../netns/dockerd.ts";
 import type { EngineNames } from "../records/engine-names.ts";
 import type { Store } from "../store/store.ts";
@@ -21,14 +22,17 @@ import { CatchUp } from "./catch-up.ts";
 import { DockerContainers } from "./containers.ts";
 import { DockerDriver } from "./driver.ts";
 import { INTERRUPTED, STILL_STARTING } from "./failed-starts.ts";
+import { DataRoot } from "./files/data-root.ts";
+import { Gateways } from "./gateway/gateways.ts";
 import type { DockerHost } from "./host.ts";
 import { ADDRESS_SPACES, DockerIpam } from "./ipam.ts";
 import * as messages from "./messages.ts";
 import { LEARN_MS } from "./names.ts";
 import { DockerNetworks } from "./networks.ts";
 import { DockerRecords } from "./records.ts";
-import { type DockerSettings, settingsOf } from "./settings.ts";
+import { type DockerSettings, settingsOf, translatedFamilies } from "./settings.ts";
 import { SharedNetworks } from "./shared-networks.ts";
+import { isOfSwarm } from "./swarm.ts";
 
 export interface DockerPluginOptions {
   /** "/run/docker/plugins/weft.sock": Docker derives the driver's name from it. */
@@ -44,6 +48,9 @@ export interface DockerPluginOptions {
   readonly patienceMs?: number;
   /** The time between two searches for changes that Docker didn't report. */
   readonly lookMs?: number;
+  /** Defaults: the real ones. */
+  readonly findDockerd?: () => number | null;
+  readonly kernel?: ContainerKernel;
 }
 
 export const CONTENT_TYPE = "application/vnd.docker.plugins.v1.2+json";
@@ -57,13 +64,15 @@ interface Drivers {
   readonly networks: DockerNetworks;
   readonly network: DockerDriver;
   readonly ipam: DockerIpam;
+  readonly gateways: Gateways;
+  /** Gets ready for the containers of a new network. */
+  prepare(network: string): Promise<void>;
 }
 
 /** Answers that are always the same. */
 export const CONSTANT_ANSWERS: Readonly<Record<string, object>> = {
   "/Plugin.Activate": { Implements: ["NetworkDriver", "IpamDriver"] },
   "/NetworkDriver.GetCapabilities": { Scope: "local", ConnectivityScope: "local", GwAllocChecker: true },
-  "/NetworkDriver.EndpointOperInfo": { Value: {} },
   "/NetworkDriver.DiscoverNew": {},
   "/NetworkDriver.DiscoverDelete": {},
   "/IpamDriver.GetCapabilities": { RequiresMACAddress: false, RequiresRequestReplay: false },
@@ -85,13 +94,18 @@ const read =
 
 const WORK: Readonly<Record<string, Reader>> = {
   "/NetworkDriver.GwAllocCheck": read(messages.gatewayCheck, ({ networks }, message) => networks.skippedGateways(message)),
-  "/NetworkDriver.CreateNetwork": read(messages.createNetwork, ({ networks }, message) => networks.create(message)),
+  "/NetworkDriver.CreateNetwork": read(messages.createNetwork, async ({ networks, prepare }, message) => {
+    const answer = await networks.create(message);
+    await prepare(message.NetworkID);
+    return answer;
+  }),
   "/NetworkDriver.DeleteNetwork": read(messages.network, ({ network }, message) => network.deleteNetwork(message)),
   "/NetworkDriver.CreateEndpoint": read(messages.createEndpoint, ({ network }, message) => network.createEndpoint(message)),
   "/NetworkDriver.DeleteEndpoint": read(messages.endpoint, ({ network }, message) => network.deleteEndpoint(message)),
   "/NetworkDriver.Join": read(messages.join, ({ network }, message) => network.join(message)),
   "/NetworkDriver.ProgramExternalConnectivity": read(messages.publish, ({ network }, message) => network.publish(message)),
   "/NetworkDriver.RevokeExternalConnectivity": read(messages.endpoint, ({ network }, message) => network.unpublish(message)),
+  "/NetworkDriver.EndpointOperInfo": read(messages.endpoint, ({ network }, message) => network.inspect(message)),
   "/NetworkDriver.Leave": read(messages.endpoint, ({ network }, message) => network.leave(message)),
   "/IpamDriver.RequestPool": read(messages.requestPool, ({ ipam }, message) => ipam.requestPool(message)),
   "/IpamDriver.RequestAddress": read(messages.requestAddress, ({ ipam }, message) => ipam.requestAddress(message)),
@@ -158,7 +172,12 @@ export class DockerPlugin {
   async serve(host: DockerHost, store: Store): Promise<void> {
     const { path, api, clusterPort, log, lookMs = LOOK_MS } = this.#options;
     const records = await DockerRecords.open(store);
-    const settings = (): DockerSettings => settingsOf(dockerdPid(api));
+    const { findDockerd = () => dockerdPid(api), kernel = containerKernel } = this.#options;
+    const settings = (): DockerSettings => settingsOf(findDockerd());
+    const gateways = new Gateways({
+      ...{ host, records, log, kernel, files: new DataRoot(findDockerd) },
+      translatedFamilies: () => translatedFamilies(settings(), records.version),
+    });
     const networks = new DockerNetworks({ host, records, log, clusterPort, settings });
     const failed = (error: Error): void =>
       log.warn({ err: error }, "cannot check Docker's containers and networks: retrying within a minute");
@@ -175,7 +194,11 @@ export class DockerPlugin {
     const driver = basename(path, ".sock");
     const containers: DockerContainers = new DockerContainers({
       ...{ api, host, records, log, settings, networksChanged, removeEnded },
-      following: () => catchUp.begin(),
+      following: () => {
+        catchUp.begin();
+        gateways.review(true).catch(failed);
+      },
+      reconnected: (namespacePath) => void gateways.arrange(namespacePath),
       happened: (...event) => void catchUp.starts.happened(...event).catch(failed),
     });
     host.sleep.attach("docker", containers.sleeper);
@@ -194,7 +217,7 @@ export class DockerPlugin {
     // After a burst of more events than Weft keeps, the next search catches up.
     followNetworks().catch(failed);
     const network: DockerDriver = new DockerDriver({
-      ...{ host, records, networks, log },
+      ...{ host, records, networks, gateways, log },
       joined: (endpoint) => containers.joined(endpoint),
       locate: (key) => namespaceOfDocker(api, key),
     });
@@ -213,13 +236,13 @@ export class DockerPlugin {
       return { remedy: containers.isDockerRunning ? remedy : null };
     });
     host.engines.addPlugin({
-      containerWarnings: (sandbox) => containers.warnings.ofContainer(sandbox),
+      containerWarnings: (sandbox) => [...gateways.warningsOf(sandbox), ...containers.warnings.ofContainer(sandbox)],
       networkCalled: (name) =>
         [...records.networks].find(([id, { isOwn, isRemoved }]) => isOwn && !isRemoved && containers.networkName(id) === name)?.[1].network,
       networkWarning: ({ id }) => shared.warnings.get(id),
       hostWarnings: () => [
         ...catchUp.starts.warnings(),
-        ...containers.gatewayBridge.warnings(),
+        ...containers.gatewayBridge.warnings(containers.warnings.isBridgeShared()),
         ...containers.warnings.ofNetworks(),
         ...containers.lanRanges.warnings(),
         ...containers.listing.warnings(),
@@ -236,6 +259,7 @@ export class DockerPlugin {
     const look = async (): Promise<void> => {
       catchUp.retry();
       await network.removeEnded();
+      await gateways.review(false);
       await host.containers.settle();
       await containers.describeRefused();
       await containers.sleeper.findRemoved();
@@ -252,8 +276,14 @@ export class DockerPlugin {
     };
     this.#looks = repeat(look, lookMs, failed);
     this.#containers = containers;
-    this.#drivers = { networks, network, ipam: new DockerIpam(host, records, removeEnded) };
+    const prepare = async (id: string): Promise<void> => {
+      const { hasGateway, leavesByLan, isInternal } = records.network(id) ?? {};
+      if (!hasGateway && !leavesByLan && !isInternal && !isOfSwarm(id)) await containers.prepare();
+    };
+    this.#drivers = { networks, network, gateways, prepare, ipam: new DockerIpam(host, records, removeEnded) };
     this.#served(this.#drivers);
+    // The last daemon may have left containers closed, and Docker's API may not answer yet.
+    gateways.review(false).catch(failed);
   }
 
   #answer(answer: object): object {
@@ -264,6 +294,8 @@ export class DockerPlugin {
   async #work(reader: Reader, message: unknown, from: string): Promise<object> {
     if (isDeepStrictEqual(message, {})) {
       this.#catchUp?.begin();
+      // A container may be waiting for its routes.
+      if (reader === WORK["/NetworkDriver.EndpointOperInfo"]) await (this.#drivers ?? (await this.#started())).gateways.review(true);
       // Docker reads the body from a buffer, which is empty when it repeats a request whose connection broke.
       throw unavailable(`${INTERRUPTED}, and Docker retried the request without its body: try again`);
     }
@@ -283,6 +315,7 @@ export class DockerPlugin {
   async close(): Promise<void> {
     this.#closing.abort();
     this.#containers?.close();
+    this.#drivers?.gateways.end();
     await Promise.all([this.#looks?.end(), this.#listens?.end(), this.#review?.end(), this.#catchUp?.end()]);
     await this.#server?.close();
   }

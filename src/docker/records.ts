@@ -14,12 +14,16 @@ const network = z.object({
   name: z.string().default(""),
   /** Whether Docker has removed its network. The Weft network is removed as soon as no sandbox is on it. */
   isRemoved: z.boolean().default(false),
-  /** Whether containers use this host's address there as their gateway, and Weft publishes their ports. */
+  /** Whether it has `weft.gateway=true` or an allowlist, so that all its endpoints have the path "gateway". */
   hasGateway: z.boolean().default(false),
   /** Whether containers use the router of a macvlan network as their gateway. Absent: an earlier version has created it, so they don't. */
   leavesByLan: z.boolean().exactOptional(),
   /** Set if it is a bridge because the default overlay was refused: the reason, with its remedy. */
   whyBridge: z.string().exactOptional(),
+  /** Whether Docker treats it as internal, whatever the Weft network is. Absent: an earlier version has created it. */
+  isInternal: z.boolean().exactOptional(),
+  /** Set if Docker's `default-network-opts` would have given a bridge network IPv6. */
+  lacksIpv6: z.literal(true).exactOptional(),
 });
 export type DockerNetwork = Readonly<z.infer<typeof network>>;
 
@@ -40,6 +44,18 @@ const endpoint = z.object({
   egressAddress: z.string().exactOptional(),
   /** Set if the container publishes ports that nobody opens. */
   hasIdlePorts: z.literal(true).exactOptional(),
+  /** See gateway/path.ts. Absent: its network is internal or on a LAN, or an earlier version has connected it. */
+  path: z.enum(["stub", "gateway", "shared"]).exactOptional(),
+  /** Why it doesn't have the path that users expect. */
+  whyPath: z.string().exactOptional(),
+  /** The name that Weft gives the interface, because Docker can't. */
+  renamed: z.string().exactOptional(),
+  /** Until the container is arranged (gateway/gateways.ts): whether its namespace is closed, or else the interface's usual name. */
+  isClosed: z.literal(true).exactOptional(),
+  held: z.string().exactOptional(),
+  /** The inputs of the container's last arrangement, and Docker's id of the endpoint that was disconnected as its stub. */
+  arranged: z.string().exactOptional(),
+  stub: z.string().exactOptional(),
 });
 export type DockerEndpoint = Readonly<z.infer<typeof endpoint>>;
 
@@ -63,6 +79,7 @@ const failedStart = z.object({
   lackedManager: z.literal(true).optional(),
 });
 export type FailedStart = Readonly<z.infer<typeof failedStart>>;
+const engine = z.object({ version: z.string() });
 /** If there are more, the oldest are forgotten. */
 const CHOSEN_MAX = 1000;
 
@@ -81,6 +98,8 @@ export class DockerRecords {
   /** IPv4 addresses by the IPv6 address that was assigned with them. */
   readonly #partners = new Map<string, string>();
 
+  #version: string | null = null;
+
   /** `store` contains nothing else. */
   static async open(store: Store): Promise<DockerRecords> {
     const records = new DockerRecords(store);
@@ -94,6 +113,7 @@ export class DockerRecords {
         else if (key.startsWith("given/")) records.#given.set(id, readBy(given, value).keys);
         else if (key.startsWith("created/")) records.#created.set(id, readBy(created, value).name);
         else if (key.startsWith("failed/")) records.#failedStarts.set(id, readBy(failedStart, value));
+        else if (key === "engine/docker") records.#version = readBy(engine, value).version;
         else if (key.startsWith("released/")) records.#released.set(id, new ReleasedAddresses(readBy(released, value).groups));
       } catch {
         // Docker removes a network that it can't use, and recreates endpoints when the container next starts.
@@ -104,6 +124,17 @@ export class DockerRecords {
 
   private constructor(store: Store) {
     this.#store = store;
+  }
+
+  /** Docker's version when it last answered, such as "28.5.2". After a reboot, it starts containers before it answers. */
+  get version(): string | null {
+    return this.#version;
+  }
+
+  async setVersion(version: string): Promise<void> {
+    if (version === this.#version) return;
+    this.#version = version;
+    await this.#write("engine/docker", { version });
   }
 
   network(id: string): DockerNetwork | undefined {

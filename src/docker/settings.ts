@@ -9,6 +9,7 @@ import { z } from "zod";
 import { formatAddress, tryParseAddress, unmapped } from "../net/address.ts";
 
 export const BINDING_OPTION = "com.docker.network.bridge.host_binding_ipv4";
+const IP6TABLES_SINCE = 27;
 const CONFIG_FILE = "/etc/docker/daemon.json";
 
 export interface DockerSettings {
@@ -18,12 +19,28 @@ export interface DockerSettings {
   readonly binding: string | null;
   /** Whether Docker sets firewall rules. */
   readonly hasFirewall: boolean;
+  /** The same for IPv6. Null: that depends on its version. */
+  readonly hasIpv6Firewall: boolean | null;
+  /** The default options of its bridge networks. */
+  readonly bridgeOptions: Readonly<Record<string, string>>;
 }
 
-export const DEFAULT_SETTINGS: DockerSettings = { hostGateways: [], binding: null, hasFirewall: true };
+export const DEFAULT_SETTINGS: DockerSettings = {
+  hostGateways: [],
+  binding: null,
+  hasFirewall: true,
+  hasIpv6Firewall: null,
+  bridgeOptions: {},
+};
 
 /** Reports whether Docker reads the text as false. */
 export const isFalse = (text: string | undefined): boolean => ["false", "0", "f", "F", "FALSE", "False"].includes(text ?? "");
+
+/** The families in which Docker translates the ports of its bridges. In the others, only docker-proxy serves them, behind INPUT's rules. */
+export const translatedFamilies = ({ hasFirewall, hasIpv6Firewall }: DockerSettings, version: string | null): (4 | 6)[] => [
+  ...(hasFirewall ? ([4] as const) : []),
+  ...((hasIpv6Firewall ?? (version !== null && !(Number.parseInt(version, 10) < IP6TABLES_SINCE))) ? ([6] as const) : []),
+];
 
 const optional = <T extends z.ZodType>(type: T) => type.optional().catch(undefined);
 
@@ -32,6 +49,7 @@ const configFile = z.object({
   "host-gateway-ips": optional(z.array(z.string())),
   "default-network-opts": optional(z.object({ bridge: z.record(z.string(), z.string()) })),
   iptables: optional(z.boolean()),
+  ip6tables: optional(z.boolean()),
 });
 
 /** Returns the defaults if dockerd's process is unknown. */
@@ -43,13 +61,19 @@ export function settingsOf(pid: number | null): DockerSettings {
   const path = flags("config-file").at(-1) ?? CONFIG_FILE;
   // dockerd may have a mount namespace of its own.
   const file = readConfig(join(folder, isAbsolute(path) ? "root" : "cwd", path));
-  const bindingFlag = `bridge=${BINDING_OPTION}=`;
-  const bindings = flags("default-network-opt").flatMap((text) => (text.startsWith(bindingFlag) ? text.slice(bindingFlag.length) : []));
-  const [binding = null] = addressesIn([bindings.at(-1) ?? file["default-network-opts"]?.bridge[BINDING_OPTION]]);
+  const given = flags("default-network-opt").map((text) => /^bridge=([^=]+)=(.*)$/.exec(text)?.slice(1) ?? []);
+  const bridgeOptions: Record<string, string> = {
+    ...file["default-network-opts"]?.bridge,
+    ...Object.fromEntries(given.filter(({ length }) => length > 0)),
+  };
+  const [binding = null] = addressesIn([bridgeOptions[BINDING_OPTION]]);
+  const ip6tables = flags("ip6tables").at(-1);
   return {
     hostGateways: addressesIn([...flags("host-gateway-ip"), ...(file["host-gateway-ips"] ?? []), file["host-gateway-ip"]]),
     binding: binding === "0.0.0.0" ? null : binding,
     hasFirewall: file.iptables !== false && !isFalse(flags("iptables").at(-1)),
+    hasIpv6Firewall: ip6tables === undefined ? (file.ip6tables ?? null) : !isFalse(ip6tables),
+    bridgeOptions,
   };
 }
 

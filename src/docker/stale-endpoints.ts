@@ -11,9 +11,9 @@
 // restarts, and only if that endpoint is gone by then.
 import type { Logger } from "../base/log.ts";
 import type { DockerApi } from "./api.ts";
+import { GATEWAY_BRIDGE } from "./files/container.ts";
 import type { DockerRecords } from "./records.ts";
 
-const GATEWAY_BRIDGE = "docker_gwbridge";
 const RENAMED = "-renamed-by-weft";
 
 type Members = Readonly<Record<string, { readonly Name: string; readonly EndpointID: string }>>;

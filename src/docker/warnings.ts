@@ -2,12 +2,14 @@
 import type { Id, SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import { bridgeWarning } from "./default-driver.ts";
+import { GATEWAY_BRIDGE } from "./files/container.ts";
+import { mayBeGateway } from "./gateway/join.ts";
 import type { DockerHost } from "./host.ts";
 import { GATEWAY_OPTION } from "./options.ts";
 import type { DockerRecords } from "./records.ts";
 
 export interface DockerWarningsOptions {
-  readonly host: Pick<DockerHost, "networks" | "containers" | "engines">;
+  readonly host: Pick<DockerHost, "networks" | "sandboxes" | "containers" | "engines">;
   readonly records: DockerRecords;
   /** The name that users have for one of Docker's networks. */
   networkName(id: string): string;
@@ -35,7 +37,31 @@ export class DockerWarnings {
     }
   }
 
-  ofContainer({ id, name, engine, labels, namespacePath }: SandboxRecord): string[] {
+  /** Reports whether containers send their traffic through docker_gwbridge. */
+  isBridgeShared(): boolean {
+    return this.#options.host.sandboxes.list().some(({ sandbox }) => sandbox.foreign?.some(({ name }) => name === GATEWAY_BRIDGE));
+  }
+
+  /** Says why Weft isn't the container's gateway, or why Docker doesn't show its ports. */
+  #ofPaths({ name, namespacePath, foreign = [] }: SandboxRecord): string[] {
+    const { records } = this.#options;
+    const isOnBridge = foreign.some((one) => one.name === GATEWAY_BRIDGE);
+    const texts = records.endpointsIn(namespacePath).flatMap(([, { networkId, path, whyPath }]) => {
+      const shared = `container ${name} sends its traffic through Docker's bridge ${GATEWAY_BRIDGE}, past Weft's rules`;
+      if (whyPath !== undefined)
+        return path === "shared"
+          ? `${shared}, because ${whyPath}`
+          : `\`docker ps\` doesn't show the ports of container ${name}, because ${whyPath}`;
+      const network = this.#options.host.networks.list().find(({ id }) => id === records.network(networkId)?.network);
+      const isEarlier =
+        isOnBridge && path === undefined && network !== undefined && mayBeGateway(network, networkId, records.network(networkId)!);
+      return isEarlier ? `${shared}, because an earlier version of Weft has connected it: run \`docker restart ${name}\`` : [];
+    });
+    return [...new Set(texts)];
+  }
+
+  ofContainer(sandbox: SandboxRecord): string[] {
+    const { id, name, engine, labels, namespacePath } = sandbox;
     if (engine !== "docker") return [];
     const { records, networkName } = this.#options;
     const endpoints = records.endpointsIn(namespacePath);
@@ -43,15 +69,16 @@ export class DockerWarnings {
     const address = labels[EGRESS_ADDRESS_LABEL];
     // Docker only tells of labels once the program runs.
     const isLate = address !== undefined && !this.#bypassing.has(id) && endpoints.every(([, one]) => one.egressAddress === undefined);
-    const remedy = `create that network with -o ${GATEWAY_OPTION}=true, and connect the container to no other network with a gateway`;
+    const remedy = "give the Weft network the highest gw_priority, and restart the container";
     return [
+      ...this.#ofPaths(sandbox),
       ...closed.map(
         ([, { networkId }]) =>
           `the published ports of container ${name} have no effect, because its gateway is the router of network ${networkName(networkId)}: connect to its own address there, or create a macvlan network with -o ${GATEWAY_OPTION}=false`,
       ),
       ...(this.#bypassing.has(id)
         ? [
-            `${EGRESS_ADDRESS_LABEL} has no effect on container ${name}, because its egress goes through Docker's bridge instead of the Weft network${address === undefined ? "" : `, so its source address isn't ${address}`}: ${remedy}`,
+            `${EGRESS_ADDRESS_LABEL} has no effect on container ${name}, because its default route isn't on a Weft network${address === undefined ? "" : `, so its source address isn't ${address}`}: ${remedy}`,
           ]
         : []),
       ...(isLate
@@ -67,7 +94,12 @@ export class DockerWarnings {
     const bridges = [...records.networks].flatMap(([id, { whyBridge, isRemoved }]) =>
       whyBridge === undefined || isRemoved ? [] : bridgeWarning(networkName(id), whyBridge),
     );
-    return [...bridges, ...this.#ofEarlierMacvlans()];
+    const withoutIpv6 = [...records.networks].flatMap(([id, { lacksIpv6, isRemoved }]) =>
+      lacksIpv6 && !isRemoved
+        ? `Docker's network ${networkName(id)} has no IPv6, because Docker applies enable_ipv6 in its default-network-opts only to its own bridges: set \`enable_ipv6: true\` on the network`
+        : [],
+    );
+    return [...bridges, ...withoutIpv6, ...this.#ofEarlierMacvlans()];
   }
 
   #ofEarlierMacvlans(): string[] {

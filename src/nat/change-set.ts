@@ -64,7 +64,19 @@ export function reduced(before: NatPlan, now: NatPlan): readonly [NatPlan, NatPl
   const seconds = difference(before.secondPorts ?? [], now.secondPorts ?? []);
   const own = difference(before.own ?? [], now.own ?? []);
   const near = isNone(difference(before.near ?? [], now.near ?? [])) ? [[], []] : [before.near, now.near];
-  const rest = ({ callPort = null, sources = [], judging, hostAddresses = [], stations, departures, secondPort, tunnelEnds }: NatPlan) => ({
+  const rest = ({
+    callPort = null,
+    sources = [],
+    judging,
+    hostAddresses = [],
+    stations,
+    departures,
+    secondPort,
+    tunnelEnds,
+    stubs,
+    unproxied,
+  }: NatPlan) => ({
+    ...{ ...(stubs && { stubs }), ...(unproxied && { unproxied }) },
     ...{ callPort, sources, relays: [], ...(secondPort && { secondPort }), ...(tunnelEnds && { tunnelEnds }) },
     ...{ ...(judging && { judging, hostAddresses }), ...(stations && { stations }), ...(departures && { departures }) },
   });

@@ -6,6 +6,7 @@
 //   guard        prerouting, and
 //   tunnels      postrouting: traffic that may not pass through this host; see guards.ts
 //   arrivals     prerouting: VXLAN with a forged source; see guests.ts
+//   stubs        output: leads docker-proxy to containers; see docker-proxy.ts
 //   prerouting   rewrites the destination of packets to published ports of the host's addresses
 //   output       the same for the host's own programs
 //   late         drops segments to published ports that connection tracking considers invalid and therefore doesn't translate
@@ -26,6 +27,7 @@ import { kernelVersion } from "../base/kernel.ts";
 import { compareText } from "../base/text.ts";
 import { PROTOCOL_NUMBERS } from "../net/port-spec.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
+import { proxyChains, proxySets } from "./docker-proxy.ts";
 import { guardChains, guardSets, sharedSets } from "./guards.ts";
 import { guestChains, guestSets } from "./guests.ts";
 import { callerChains, callerSets, keptSources } from "./kept-callers.ts";
@@ -73,6 +75,7 @@ export function rulesOf(plan: NatPlan, opened: Opened, linux = LINUX): Rules | n
       ...callerSets(plan),
       ...stationSets(plan),
       ...departureMaps(plan),
+      ...proxySets(plan),
     ],
     chains: chains({ ...plan, networks }, opened, linux),
   };
@@ -321,6 +324,7 @@ function chains(plan: NatPlan, opened: Opened, linux: number): string[] {
     ...guestChains(plan, opened.uplinks, linux),
     ...callerChains(plan),
     ...stationChains(plan),
+    ...proxyChains(plan, linux),
     ...chain(
       "published",
       lookups(true).map(({ ip, key, map }) => `${WITH_PORTS} dnat ${ip} to ${key} map ${map}`),

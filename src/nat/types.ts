@@ -103,6 +103,8 @@ export interface Publication extends HostPort {
   readonly addresses?: readonly SandboxAddress[];
   /** Set for the port of a sleeping container, which returns to its engine. Connections continue then. */
   readonly isLent?: true;
+  /** Set for Compose's `ports:`, which Docker's bridge would open past the host's firewall. */
+  readonly isOfDocker?: true;
 }
 
 /** IPv6 ports of the host that lead to a sandbox without IPv6. Sockets relay them, because rules can't translate between families. */
@@ -145,7 +147,17 @@ export interface Departure {
   readonly as: string;
 }
 
+/** The address that docker-proxy has for a container, and the container's real one. */
+export interface Stub {
+  readonly address: string;
+  readonly target: string;
+}
+
 export interface NatPlan {
+  /** Absent: there are none. */
+  readonly stubs?: readonly Stub[];
+  /** Ports of Docker that only this host's programs may use. Absent: there are none. */
+  readonly unproxied?: readonly HostPort[];
   /** Absent: there are none. */
   readonly stations?: readonly Station[];
   /** Absent: all sandboxes leave as their networks say. */

@@ -34,6 +34,8 @@ export interface PortSpec {
   readonly hostMode?: boolean;
   /** Whether the container's engine binds the host ports as well. */
   readonly isShared?: boolean;
+  /** Whether Docker's bridge would open them past the host's firewall. */
+  readonly isOfDocker?: boolean;
 }
 
 export interface Exposed {

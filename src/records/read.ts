@@ -133,7 +133,7 @@ const endpoint = z.object({
   driverOptions: texts.default({}),
   driverState: z.record(z.string(), z.unknown()),
   service: z.object({ id, entrance: z.boolean() }).nullable().default(null),
-  guest: z.object({ hostName: z.string(), isMoved: z.boolean() }).exactOptional(),
+  guest: z.object({ hostName: z.string(), isMoved: z.boolean(), rank: z.int().min(0).exactOptional() }).exactOptional(),
   cniNetwork: z.string().exactOptional(),
   dhcp: z
     .object({
@@ -217,6 +217,15 @@ const storedSandbox = z.object({
     container: z.object({ engine: z.enum(ENGINES), id: z.string(), name: z.string() }).exactOptional(),
     lent: publishedPorts.exactOptional(),
   }).exactOptional(),
+  foreign: z
+    .array(
+      z.object({
+        ...{ name: z.string(), driver: z.string(), isInternal: z.boolean(), mac: z.string() },
+        ...{ addresses: z.array(interfaceAddress), defaultRoutes: z.array(z.literal([4, 6])) },
+      }),
+    )
+    .exactOptional(),
+  stubAddress: address.exactOptional(),
 });
 const sandbox = storedSandbox.transform(({ ownsNamespace, joinedTo, ...rest }) => ({
   ...rest,

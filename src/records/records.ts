@@ -153,6 +153,8 @@ export interface MovedInterface {
   readonly hostName: string;
   /** Whether it is already in the container. */
   readonly isMoved: boolean;
+  /** Of the container's interfaces, the lowest one with a gateway has the default route. Absent: their priorities decide. */
+  readonly rank?: number;
 }
 
 export interface ServiceEndpoint {
@@ -214,6 +216,23 @@ export interface SandboxRecord {
   readonly machine?: Machine;
   /** Set from the moment at which Weft decides to put it to sleep until it is awake again. */
   readonly asleep?: Asleep;
+  /** A Docker container's networks that have other drivers. Absent: it has none. */
+  readonly foreign?: readonly ForeignNetwork[];
+  /** The address of a Docker container's disconnected interface on docker_gwbridge, to which docker-proxy relays clients. */
+  readonly stubAddress?: string;
+}
+
+/** Weft neither carries nor sees the traffic there. */
+export interface ForeignNetwork {
+  /** Docker's names: "proxy", "bridge". */
+  readonly name: string;
+  readonly driver: string;
+  readonly isInternal: boolean;
+  /** Of the container's interface. The addresses have prefix lengths. */
+  readonly mac: string;
+  readonly addresses: readonly string[];
+  /** The families whose default route is there. */
+  readonly defaultRoutes: readonly (4 | 6)[];
 }
 
 export const SLEEP_MODES = ["stop", "pause"] as const;
@@ -258,7 +277,7 @@ export interface Container {
   readonly boot: string;
 }
 
-/** Reports whether the container's engine provides its egress, published ports and resolver, as Docker does. */
+/** Reports whether the container's engine configures its interfaces and provides its resolver, as Docker does. */
 export const isServedByEngine = ({ engine }: Pick<SandboxRecord, "engine">): boolean => engine === "docker";
 
 /** What makes a sandbox a member of a service. The service may have been removed since. */
@@ -372,6 +391,10 @@ export interface PublishedPort {
   readonly hostMode?: true;
   /** Whether the container's engine binds the host ports too, so Weft can't hold them. */
   readonly isShared?: true;
+  /** Set for Compose's `ports:`, which Docker's bridge would open past the host's firewall. Not on networks with `weft.gateway`. */
+  readonly isOfDocker?: true;
+  /** Set if Docker leads the clients to the container, so Weft can't tell them apart. */
+  readonly isProxied?: true;
 }
 
 /** Overrides of the host's resolver settings. Empty fields inherit the host's. */

@@ -99,6 +99,7 @@ interface Candidate {
   readonly count: number;
   readonly hostMode: boolean;
   readonly isShared: boolean;
+  readonly isOfDocker: boolean;
   /** The first ports of the host, in the order in which they are tried. */
   readonly hostPorts: Iterable<number>;
   /** Whether the user left no choice. If so, the reason of a failure is reported. */
@@ -114,7 +115,7 @@ async function choosePort(
   findConflict: (wanted: PublishedPort) => Conflict | null,
   modes: Modes,
 ): Promise<PublishedPort> {
-  const { protocol, hostAddress, port, count, hostMode, isShared, hostPorts, fixed } = candidate;
+  const { protocol, hostAddress, port, count, hostMode, isShared, isOfDocker, hostPorts, fixed } = candidate;
   const shownAddress = hostAddress === null ? "0.0.0.0" : bracketed(hostAddress);
   for (const hostPort of hostPorts) {
     const wanted: PublishedPort = {
@@ -125,6 +126,7 @@ async function choosePort(
       count,
       ...(hostMode && { hostMode }),
       ...(isShared && { isShared }),
+      ...(isOfDocker && { isOfDocker }),
     };
     const conflict = findConflict(wanted);
     if (conflict !== null) {
@@ -149,9 +151,11 @@ function* candidates(
   binding: string | null,
   modes: Modes,
 ): Iterable<Candidate> {
-  for (const { protocol, hostAddress, hostPorts, ports, hostMode = false, isShared = false } of requestedPorts(request)) {
+  for (const { protocol, hostAddress, hostPorts, ports, hostMode = false, isShared = false, isOfDocker = false } of requestedPorts(
+    request,
+  )) {
     const count = rangeSize(ports);
-    const common = { protocol, hostAddress: hostAddress ?? binding, port: ports.first, count: 1, hostMode, isShared };
+    const common = { protocol, hostAddress: hostAddress ?? binding, port: ports.first, count: 1, hostMode, isShared, isOfDocker };
     if (hostAddress?.includes(":") && modes[6] === null && relays(modes[4]) && !mayRelay({ protocol, count })) {
       throw invalidArgument(
         `${formatRange(ports)}/${protocol} can't be published at [${hostAddress}]: the sandbox has no IPv6, so Weft relays the connections, which works only for TCP and UDP, and for ` +

@@ -20,9 +20,7 @@ import { attachedSubnets, hostNeeds, takenSubnets } from "./host-conflicts.ts";
  */
 export const FALLBACK_LABEL = "weft.fallback";
 
-/**
- * The priority of endpoints whose network Docker uses for a container's outgoing traffic. For other networks, Docker has its own bridge.
- */
+/** The priority of a Docker container's endpoints that can carry its outbound traffic. Without one, it uses Docker's own bridge. */
 export const BY_HOST = 1;
 
 /** Reports whether the sandbox can use this host's address on the endpoint's network for egress. */

@@ -5,7 +5,7 @@
 
 import { SECOND_PORT } from "../../cluster/features.ts";
 import { callAddresses, isAtOwnAddresses } from "../../cluster/sites.ts";
-import type { Departure, NatPlan, OwnAddress, Publication, RelayedPorts, Station } from "../../nat/types.ts";
+import type { Departure, HostPort, NatPlan, OwnAddress, Publication, RelayedPorts, Station, Stub } from "../../nat/types.ts";
 import { secondPortNumber, secondPortOf } from "../../net/second-port.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
@@ -20,7 +20,7 @@ import { lentPorts, lentVip, withoutReturned } from "./lent-ports.ts";
 import { isGuarded } from "./limits.ts";
 import { hostModePorts, openPortsOf } from "./open-ports.ts";
 import { addressesOf } from "./policies.ts";
-import { mayBeRelayed, type PublishTarget, publicationsOf, publishTargets, relaysOf, translationOf } from "./publications.ts";
+import { mayBeRelayed, type PublishTarget, proxied, publicationsOf, publishTargets, relaysOf, translationOf } from "./publications.ts";
 import { returningAddresses } from "./return-routes.ts";
 import { departuresOf } from "./settings.ts";
 import { relayedWakers } from "./wakers.ts";
@@ -38,6 +38,8 @@ export interface HostPart {
   readonly sources: readonly string[];
   readonly stations: readonly Station[];
   readonly departures: readonly Departure[];
+  readonly stubs: readonly Stub[];
+  readonly unproxied: readonly HostPort[];
 }
 
 /** `id`: of a sandbox or service. `before`: the last result, whose objects are used again. Null: the host has no rules for it. */
@@ -54,7 +56,15 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
   const part = {
     published,
     ...(sandbox === undefined
-      ? { own: ownEntrance(context, service), judging: judgingEntrances(context, service), sources: [], stations: [], departures: [] }
+      ? {
+          own: ownEntrance(context, service),
+          judging: judgingEntrances(context, service),
+          sources: [],
+          stations: [],
+          departures: [],
+          stubs: [],
+          unproxied: [],
+        }
       : rulesOfSandbox(context, sandbox)),
   };
   return Object.values(part).every(({ length }) => length === 0) ? null : part;
@@ -72,6 +82,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
   const published = parts.flatMap((part) => part.published);
   const sources = parts.flatMap((part) => part.sources);
   const [stations, departures] = [parts.flatMap((part) => part.stations), parts.flatMap((part) => part.departures)];
+  const [stubs, unproxied] = [parts.flatMap((part) => part.stubs), parts.flatMap((part) => part.unproxied)];
   const judging = new Set(parts.flatMap((part) => part.judging));
   const address = (byIpv6: boolean): string | null => context.underlay.addresses.find((one) => isIpv6(one) === byIpv6) ?? null;
   const source = networks.some(({ spansHosts }) => spansHosts) ? { source: { ipv4: address(false), ipv6: address(true) } } : {};
@@ -85,6 +96,8 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
     ...(judging.size === 0 ? {} : { judging: [...judging], hostAddresses: hostAddresses(context, all) }),
     ...(stations.length === 0 ? {} : { stations }),
     ...(departures.length === 0 ? {} : { departures }),
+    ...(stubs.length === 0 ? {} : { stubs }),
+    ...(unproxied.length === 0 ? {} : { unproxied }),
     near: context.ranges.near,
     sources,
     networks,
@@ -130,7 +143,15 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
         : [];
     }),
     departures: departuresOf(context, sandbox, endpoints),
+    stubs: stubsOf(context, sandbox),
+    unproxied: mayBeRelayed(context, sandbox) ? [] : proxied(sandbox.ports),
   };
+}
+
+function stubsOf(context: PartContext, sandbox: SandboxRecord): Stub[] {
+  const { stubAddress: address, ports } = sandbox;
+  if (address === undefined || ports.length === 0) return [];
+  return publishTargets(context, sandbox).flatMap((target) => (target.family === 4 ? { address, target: target.address } : []));
 }
 
 /** Where other hosts are reached, which only this daemon may use. */
@@ -272,4 +293,10 @@ function publishedPorts({ ports, targets, isRelayed, admitted, isLent }: Publish
 }
 
 const isSamePort = (a: PublishedPort, b: PublishedPort): boolean =>
-  a.hostPort === b.hostPort && a.port === b.port && a.count === b.count && a.protocol === b.protocol && a.hostAddress === b.hostAddress;
+  a.hostPort === b.hostPort &&
+  a.port === b.port &&
+  a.count === b.count &&
+  a.protocol === b.protocol &&
+  a.hostAddress === b.hostAddress &&
+  a.isShared === b.isShared &&
+  a.isProxied === b.isProxied;

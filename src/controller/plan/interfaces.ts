@@ -31,7 +31,7 @@ export interface SandboxInterface {
   readonly announcing: Announcing;
 }
 
-/** Endpoints on networks without an interface are left out. Docker itself sets the default routes of its containers. */
+/** Endpoints on networks without an interface are left out. Docker and its plugin set the default routes of its containers. */
 export function sandboxInterfaces(endpoints: readonly EndpointView[], sandbox: Pick<SandboxRecord, "engine"> = {}): SandboxInterface[] {
   const hasRoutes = !isServedByEngine(sandbox);
   const joined = endpoints
@@ -80,7 +80,7 @@ const SILENT: Announcing = { times: 0, intervalMs: 0 };
 
 interface RouteCandidate {
   readonly network: Pick<NetworkRecord, "name" | "role" | "host">;
-  readonly endpoint: Pick<EndpointRecord, "gwPriority">;
+  readonly endpoint: Pick<EndpointRecord, "gwPriority" | "guest">;
 }
 
 /** The priority of an egress endpoint that only has the default route of a family in which this host isn't the gateway. */
@@ -97,8 +97,11 @@ function gatewayRank({ network, endpoint }: RouteCandidate): number {
   return isEgress(network) && endpoint.gwPriority === BESIDE_HOST ? 2 : 0;
 }
 
-/** Sorts endpoints by preference for the default route. */
-export const gatewayOrder = (a: RouteCandidate, b: RouteCandidate): number => gatewayRank(a) - gatewayRank(b) || routeOrder(a, b);
+const UNRANKED = Number.MAX_SAFE_INTEGER;
+
+/** Sorts endpoints by preference for the default route. In Docker's containers, its plugin has chosen. */
+export const gatewayOrder = (a: RouteCandidate, b: RouteCandidate): number =>
+  (a.endpoint.guest?.rank ?? UNRANKED) - (b.endpoint.guest?.rank ?? UNRANKED) || gatewayRank(a) - gatewayRank(b) || routeOrder(a, b);
 
 /** Sorts endpoints by the priorities that users set. */
 export const routeOrder = (a: RouteCandidate, b: RouteCandidate): number =>

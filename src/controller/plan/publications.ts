@@ -8,6 +8,7 @@
 import type { Translation } from "../../drivers/driver.ts";
 import { translates } from "../../nat/rules.ts";
 import type { GatewayMode, HostPort, Publication, RelayedPorts, SandboxAddress } from "../../nat/types.ts";
+import { addressRange, parseAddress } from "../../net/address.ts";
 import { RELAYED_PORTS_MAX } from "../../net/port-spec.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
@@ -129,11 +130,12 @@ export function publicationsOf(ports: readonly PublishedPort[], targets: readonl
   return targets.flatMap((target) => {
     const { family, anyAddress, interfaceName, mode, address, addresses } = target;
     return ports
-      .filter((port) => !isRelayedInstead(port, target))
+      .filter((port) => !port.isProxied && !isRelayedInstead(port, target))
       .filter(({ hostAddress }) => hostAddress === null || isIpv6(hostAddress) === (family === 6))
       .filter(({ hostPort }) => hostPort !== NO_PORT || mode === "routed")
-      .map(({ protocol, hostAddress, hostPort, port, count, isShared }) => ({
-        ...{ protocol, family, hostAddress: hostAddress ?? anyAddress, hostPort, count, ...(isShared && { isShared }) },
+      .map(({ protocol, hostAddress, hostPort, port, count, isShared, isOfDocker }) => ({
+        ...{ protocol, family, hostAddress: hostAddress ?? anyAddress, hostPort, count },
+        ...{ ...(isShared && { isShared }), ...(isOfDocker && { isOfDocker }) },
         ...{ interfaceName, mode, target: address, targetPort: port, addresses },
       }));
   });
@@ -154,7 +156,9 @@ function portsWithoutIpv6(ports: readonly PublishedPort[], targets: readonly Pub
   const [target] = targets;
   const ipv6 = targets.find(({ family }) => family === 6);
   if (target === undefined || target === ipv6 || !relays(target.mode)) return [];
-  const wanted = ports.filter(({ hostPort, hostAddress }) => hostPort !== NO_PORT && (hostAddress === null || isIpv6(hostAddress)));
+  const wanted = ports.filter(
+    ({ hostPort, hostAddress, isProxied }) => hostPort !== NO_PORT && !isProxied && (hostAddress === null || isIpv6(hostAddress)),
+  );
   return ipv6 === undefined ? wanted : wanted.filter((port) => isRelayedInstead(port, ipv6));
 }
 
@@ -173,7 +177,16 @@ export function portPlaces(context: Records, sandbox: SandboxRecord): SocketAddr
 export const mayBeRelayed = (context: Records, sandbox: SandboxRecord): boolean => !isGuarded(context, sandbox);
 
 export const placesOf = (ports: readonly PublishedPort[], targets: readonly PublishTarget[]): SocketAddress[][] =>
-  ports.map((port) => [...publicationsOf([port], targets).map(placeOf), ...relaysOf([port], targets).map(hostPlace)]);
+  ports.map((port) => [
+    ...publicationsOf([port], targets).map(placeOf),
+    ...[...relaysOf([port], targets), ...proxied([port])].map(hostPlace),
+  ]);
+
+/** The ports whose clients Docker leads to its container. */
+export const proxied = (ports: readonly PublishedPort[]): HostPort[] =>
+  ports.flatMap(({ protocol, hostAddress, hostPort, count, isProxied }) =>
+    isProxied ? { protocol, hostAddress: hostAddress!, hostPort, count } : [],
+  );
 
 /** Without translation, clients use the sandbox's own address and port, whatever host port was requested. */
 const placeOf = (publication: Publication): SocketAddress =>
@@ -195,6 +208,8 @@ export function publishWarnings(context: Records, sandbox: SandboxRecord): strin
   }
   const withoutIpv4 =
     targets[0]?.family === 6 ? sandbox.ports.filter(({ hostAddress }) => hostAddress !== null && !isIpv6(hostAddress)) : [];
+  const closed = mayBeRelayed(context, sandbox) ? [] : proxied(sandbox.ports).filter(({ hostAddress }) => !isLoopback(hostAddress));
+  if (closed.length > 0) return [closedWarning(closed, targets)];
   const withoutIpv6 = portsWithoutIpv6(sandbox.ports, targets);
   if (withoutIpv6.length > 0 && !mayBeRelayed(context, sandbox)) {
     return [
@@ -215,6 +230,16 @@ export function publishWarnings(context: Records, sandbox: SandboxRecord): strin
         "publish at an IPv6 address ([::]:8080:80), or add IPv4 to its network",
     ),
   ];
+}
+
+const isLoopback = (address: string): boolean => addressRange(parseAddress(address)) === "loopback";
+
+function closedWarning(closed: readonly HostPort[], targets: readonly PublishTarget[]): string {
+  const why = "because its rules can't tell apart clients that Docker relays";
+  if (closed.some(({ hostAddress }) => !isIpv6(hostAddress)))
+    return `its ports are closed to other machines, ${why}: publish them with the label weft.publish, or remove iptables=false from Docker's settings`;
+  const remedy = targets.some(({ family }) => family === 6) ? "set ip6tables=true in Docker's settings" : "add IPv6 to its network";
+  return `its ports are closed over IPv6, ${why}: publish them at 0.0.0.0, or ${remedy}`;
 }
 
 /** Reports whether a sandbox without IPv6, reachable over IPv4 in this mode, gets relayed IPv6 ports on the host. */

@@ -1,13 +1,12 @@
 // Which of a sandbox's addresses need a return route: a rule that sends packets from that address back through this host.
 //
 // The host translates published ports, and has to translate their answers too. Without the rule, an answer would leave by the default
-// route, which in Docker's containers is Docker's bridge, or by another interface on the client's network.
+// route, which may be on a network of another driver, or by another interface on the client's network.
 
 import { bareAddress } from "../../net/text.ts";
 import type { ReturnRoute } from "../../netns/namespaces.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { type EndpointRecord, isServedByEngine, type SandboxRecord, type ServiceRecord } from "../../records/records.ts";
-import { isMadeForDocker, isSharedWithDocker } from "../../records/roles.ts";
 import { traitsOf } from "../../records/traits.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
@@ -32,20 +31,11 @@ export function returnNetworks(context: Records, sandbox: SandboxRecord): Endpoi
   return limited.length > 0 ? limited : open;
 }
 
-/**
- * The network through which Docker's container reaches the outside over IPv6, because Docker's own bridge has none. Networks that users
- * have added to Docker by hand are left out: the host's route would keep them from doing that again.
- */
-export function ipv6ExitOf(context: Records, sandbox: SandboxRecord): EndpointView | undefined {
-  if (!isServedByEngine(sandbox)) return undefined;
-  const endpoints = viewEndpoints(context, sandbox);
-  if (endpoints.some(({ endpoint }) => endpoint.gwPriority === BY_HOST)) return undefined;
-  return endpoints.find(({ network, endpoint, driver }) => {
-    const isRouted = driver.admitsHosts?.(network) ?? driver.translation?.(network) !== undefined;
-    const isMadeByWeft = isMadeForDocker(network) || isSharedWithDocker(network);
-    return isRouted && isMadeByWeft && !network.internal && ipv6Of(sandbox, endpoint) !== null && endpoint.guest?.isMoved === true;
-  });
-}
+/** Reports whether Docker's container has a default route that Weft doesn't carry. */
+export const leavesByDocker = ({ state }: Pick<PlanContext, "state">, sandbox: SandboxRecord): boolean =>
+  isServedByEngine(sandbox) &&
+  (sandbox.foreign?.some(({ defaultRoutes }) => defaultRoutes.length > 0) === true ||
+    state.endpointsOfSandbox(sandbox.id).every(({ gwPriority }) => gwPriority !== BY_HOST));
 
 /** Weft leaves the routing of virtual machines and of `--netns` to their users. */
 const isRoutedByWeft = ({ stack, machine, engine }: SandboxRecord): boolean =>
@@ -54,7 +44,7 @@ const isRoutedByWeft = ({ stack, machine, engine }: SandboxRecord): boolean =>
 export function returnRoutesOf(context: Records, sandbox: SandboxRecord): ReturnRoute[] {
   const service = serviceOf(context, sandbox);
   if (!isRoutedByWeft(sandbox) || (service === undefined && sandbox.ports.length === 0)) return [];
-  const isOfDocker = isServedByEngine(sandbox);
+  const isOfDocker = leavesByDocker(context, sandbox);
   if (isOfDocker ? !getsHostClients(context, sandbox) : context.state.endpointsOfSandbox(sandbox.id).length < 2) return [];
   const defaults = publishTargets(context, sandbox).map(({ address }) => address);
   const entrance = service && context.state.endpointsOfService(service.id).find((one) => one.service?.entrance);
@@ -66,7 +56,7 @@ export function returnRoutesOf(context: Records, sandbox: SandboxRecord): Return
   const lendsPorts = sandbox.engine !== undefined && service?.sleep !== undefined && sandbox.ports.length > 0;
   const hasUdp = service !== undefined && (service.ports.some(({ protocol }) => protocol === "udp") || (isOfDocker && !!service.sleep));
   return returnNetworks(context, sandbox).flatMap(({ network, endpoint, driver }) => {
-    const { interfaceName, guest, gwPriority } = endpoint;
+    const { interfaceName, guest } = endpoint;
     if (translationOf(context, network) === undefined || interfaceName === null || guest?.isMoved === false) return [];
     const { gatewayIpv4, gatewayIpv6 } = driver.join(network, endpoint);
     const families = [
@@ -75,7 +65,7 @@ export function returnRoutesOf(context: Records, sandbox: SandboxRecord): Return
     ];
     return families.flatMap(({ address, gateway }) => {
       if (address === null || gateway === null) return [];
-      const isDefault = isOfDocker ? gwPriority === BY_HOST : defaults.includes(bareAddress(address));
+      const isDefault = !isOfDocker && defaults.includes(bareAddress(address));
       const isNeeded = isOfDocker || (isDefault ? isBypassed : network.id === entrance?.networkId || lendsPorts);
       return isNeeded ? { interfaceName, address, gateway, hidesUdpClients: hasUdp && !isDefault } : [];
     });

@@ -1,14 +1,26 @@
-// Checks docker_gwbridge, which all containers share unless their networks have weft.gateway. Docker isolates them there only if it has
-// created that bridge itself, and it gives the bridge the options in `default-network-opts` only if a user has.
-import type { NetworkRecord } from "../records/records.ts";
-import type { DockerHost } from "./host.ts";
-import { CREATE_GATEWAY_BRIDGE, GATEWAY_OPTION, ICC_OPTION } from "./options.ts";
-import type { DockerNetwork, DockerRecords } from "./records.ts";
-import { BINDING_OPTION, DEFAULT_SETTINGS, type DockerSettings, isFalse } from "./settings.ts";
+// Looks after docker_gwbridge, where Docker registers the ports of containers on Weft's networks.
+//
+// Docker creates that bridge without the options in its `default-network-opts`. If those name an address for ports, Weft creates it first,
+// so that Docker binds the ports there. Containers that Weft can't route really use the bridge, and Docker only isolates them from each
+// other if the bridge has enable_icc=false.
+import type { DockerApi } from "../api.ts";
+import { GATEWAY_BRIDGE } from "../files/container.ts";
+import type { DockerHost } from "../host.ts";
+import type { DockerRecords } from "../records.ts";
+import { BINDING_OPTION, DEFAULT_SETTINGS, type DockerSettings, isFalse } from "../settings.ts";
+
+const ICC_OPTION = "com.docker.network.bridge.enable_icc";
+/** Without the option, containers that use the bridge would reach each other there. */
+const CREATE = `docker network create -o ${ICC_OPTION}=false docker_gwbridge`;
+/** Docker may be waiting for Weft. */
+const PREPARE_MS = 3000;
+/** Weft 0.3.0 advised to set them on the bridge. */
+const OF_OUTBOUND = ["com.docker.network.host_ipv4", "com.docker.network.bridge.enable_ip_masquerade"];
 
 export interface GatewayBridgeOptions {
-  readonly host: Pick<DockerHost, "networks" | "engines">;
+  readonly host: Pick<DockerHost, "engines">;
   readonly records: DockerRecords;
+  readonly api: Pick<DockerApi, "send">;
   /** Null: Docker doesn't answer, or has no such object. */
   ask<T>(path: string): Promise<T | null>;
   settings(): DockerSettings;
@@ -19,10 +31,8 @@ interface BridgeAnswer {
   readonly IPAM?: { readonly Config?: readonly { readonly Subnet?: string }[] | null };
 }
 
-const USE_GATEWAY = `recreate Docker's Weft networks with -o ${GATEWAY_OPTION}=true`;
-const recreate = (flags: string): string =>
-  `stop the containers on it, and run \`docker network rm docker_gwbridge\` and \`${CREATE_GATEWAY_BRIDGE}${flags}\``;
-const REMEDY = `${recreate("")}, or ${USE_GATEWAY}`;
+const recreate = (flags = ""): string =>
+  `stop the containers on it, and run \`docker network rm docker_gwbridge\` and \`${CREATE}${flags}\``;
 const SHARED = "so containers of different networks reach each other there, whatever Weft's policies say";
 
 export class GatewayBridge {
@@ -36,10 +46,23 @@ export class GatewayBridge {
     this.#options = options;
   }
 
+  /** Creates the bridge if Docker would create it wrongly. If that fails, Weft binds the ports itself, and `docker ps` doesn't show them. */
+  async prepare(): Promise<void> {
+    const { api, settings } = this.#options;
+    if (settings().binding === null) return;
+    const Options = { "com.docker.network.bridge.name": GATEWAY_BRIDGE, [ICC_OPTION]: "false" };
+    const request = { Name: GATEWAY_BRIDGE, CheckDuplicate: true, Driver: "bridge", EnableIPv6: false, Options };
+    await api.send("POST", "/networks/create", request, PREPARE_MS).catch(() => {});
+  }
+
   /** Call this when Docker's networks may have changed, and from time to time. */
   async check(): Promise<void> {
-    this.#bridge = this.#users().length === 0 ? null : await this.#options.ask<BridgeAnswer>("/networks/docker_gwbridge");
-    if (this.#bridge !== null) this.#settings = this.#options.settings();
+    const { records, ask, settings } = this.#options;
+    const isUsed = [...records.networks.values()].some(
+      ({ hasGateway, leavesByLan, isRemoved }) => !hasGateway && !leavesByLan && !isRemoved,
+    );
+    this.#bridge = isUsed ? await ask<BridgeAnswer>(`/networks/${GATEWAY_BRIDGE}`) : null;
+    if (this.#bridge !== null) this.#settings = settings();
     // The next check tries again.
     this.#routeWarning = await this.#checkRoutes().catch(() => this.#routeWarning);
   }
@@ -54,28 +77,24 @@ export class GatewayBridge {
     return `Docker chose the subnet ${subnet} for docker_gwbridge, so this host can't reach that part of the route ${route}: ${remedy}`;
   }
 
-  warnings(): string[] {
-    const users = this.#bridge === null ? [] : this.#users();
-    if (users.length === 0) return [];
+  /** `isShared`: containers on Weft's networks send their traffic through the bridge. */
+  warnings(isShared: boolean): string[] {
+    if (this.#bridge === null) return [];
     const { binding, hasFirewall } = this.#settings;
-    const options = this.#bridge?.Options ?? {};
+    const options = this.#bridge.Options ?? {};
     const warnings = this.#routeWarning === null ? [] : [this.#routeWarning];
-    if (!hasFirewall) warnings.push(`Docker has the setting iptables=false and doesn't filter docker_gwbridge, ${SHARED}: ${USE_GATEWAY}`);
+    const lost = OF_OUTBOUND.filter((key) => (key.endsWith("masquerade") ? isFalse(options[key]) : options[key] !== undefined));
+    for (const key of isShared ? [] : lost)
+      warnings.push(`the option ${key} of docker_gwbridge has no effect on Weft's networks: set it in their driver_opts instead`);
+    if (!isShared) return warnings;
+    if (!hasFirewall) warnings.push(`Docker has the setting iptables=false and doesn't filter docker_gwbridge, ${SHARED}`);
     else if (!isFalse(options[ICC_OPTION]))
-      warnings.push(`Docker's network docker_gwbridge lacks ${ICC_OPTION}=false, ${SHARED}: ${REMEDY}`);
-    if (binding !== null && options[BINDING_OPTION] === undefined && users.some((one) => one.options[BINDING_OPTION] === undefined)) {
+      warnings.push(`Docker's network docker_gwbridge lacks ${ICC_OPTION}=false, ${SHARED}: ${recreate()}`);
+    if (binding !== null && options[BINDING_OPTION] === undefined) {
       warnings.push(
-        `Docker's default-network-opts bind published ports to ${binding}, but containers on Weft's networks publish theirs on all addresses, through docker_gwbridge: ${REMEDY}`,
+        `Docker's default-network-opts bind published ports to ${binding}, but containers that use docker_gwbridge publish theirs on all addresses: ${recreate()}`,
       );
     }
     return warnings;
-  }
-
-  /** The networks whose containers are also on the bridge. */
-  #users(): NetworkRecord[] {
-    const { host, records } = this.#options;
-    const usesBridge = ({ hasGateway, leavesByLan, isRemoved }: DockerNetwork): boolean => !hasGateway && !leavesByLan && !isRemoved;
-    const ids = new Set([...records.networks.values()].filter(usesBridge).map(({ network }) => network));
-    return ids.size === 0 ? [] : host.networks.list().filter(({ id, internal, driver }) => ids.has(id) && !internal && driver !== "ipvlan");
   }
 }

@@ -3,7 +3,7 @@ import { appendFileSync, closeSync, mkdirSync, mkdtempSync, openSync, rmSync, wr
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { DockerCapabilities } from "../../../src/docker/capabilities.ts";
+import { DockerCapabilities } from "../../../src/docker/files/capabilities.ts";
 
 const UNKNOWN = /^Weft can't tell from Docker's files/;
 const NET_ADMIN = { CapAdd: ["NET_ADMIN"] };

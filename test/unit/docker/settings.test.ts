@@ -9,7 +9,7 @@ import { describe, expect, it } from "vitest";
 import type { DockerApi } from "../../../src/docker/api.ts";
 import { DockerDriver } from "../../../src/docker/driver.ts";
 import { extraHosts } from "../../../src/docker/extra-hosts.ts";
-import { GatewayBridge } from "../../../src/docker/gateway-bridge.ts";
+import { GatewayBridge } from "../../../src/docker/gateway/bridge.ts";
 import { DockerNetworks } from "../../../src/docker/networks.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
 import { DEFAULT_SETTINGS, type DockerSettings, settingsOf } from "../../../src/docker/settings.ts";

@@ -130,7 +130,7 @@ async function declareContainer(context: Context, { id, sandboxId }: EndpointRec
 }
 
 async function storeMoved(context: Context, endpoint: EndpointRecord, interfaceName: string): Promise<EndpointRecord> {
-  const moved: EndpointRecord = { ...endpoint, interfaceName, guest: { hostName: endpoint.guest!.hostName, isMoved: true } };
+  const moved: EndpointRecord = { ...endpoint, interfaceName, guest: { ...endpoint.guest!, isMoved: true } };
   await commit(context, [put(endpointKey(endpoint.id), moved)]);
   return moved;
 }
@@ -155,7 +155,8 @@ async function nameInContainer(
 ): Promise<string | null> {
   const sandbox = state.sandboxes.get(sandboxId ?? "");
   const name = sandbox === undefined ? null : await namespaces.linkWithMac(sandbox.namespacePath, mac!);
-  return name === guest?.hostName ? null : name;
+  // Docker appends a number to this name if Weft is going to rename the interface.
+  return name?.startsWith(guest!.hostName) ? null : name;
 }
 
 /** Finds interfaces that engines have moved into their containers. Returns how many are still on the host. */

@@ -13,7 +13,7 @@ import { networkKey } from "../../../store/keys.ts";
 import { applyNetwork } from "../../apply/networks.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
 import { hiddenBy, hostAddresses, joinsByItself, mayLeaveByHost, sharesWithPeers, takenAddresses } from "../../plan/host-endpoints.ts";
-import { getsHostClients, ipv6ExitOf } from "../../plan/return-routes.ts";
+import { getsHostClients } from "../../plan/return-routes.ts";
 import { attempt, commit, commitThenApply, put } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
@@ -30,9 +30,8 @@ const departuresOf = featureState(() => new Map<Id, Promise<unknown>>());
 const WARNING_KEY = "host on ";
 
 /**
- * Runs `work`, which attaches a sandbox to these networks, after this host has joined the overlays among them. Docker's containers usually
- * don't need that, and Docker doesn't create a network with a subnet that the host has a route to. `isAsked`: the host joins in any case,
- * or the call fails.
+ * Runs `work`, which attaches a sandbox to these networks, after this host has joined the overlays among them. It stays off those that Docker
+ * uses, because Docker doesn't choose a subnet that the host has a route to. `isAsked`: the host joins in any case, or the call fails.
  */
 export async function withHost<T>(
   context: Context,
@@ -199,7 +198,8 @@ function isUsed(context: Pick<Context, "drivers" | "egress" | "features" | "stat
   const hasSandbox = state.endpointsOfNetwork(id).some((endpoint) => {
     const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
     if (sandbox === undefined) return host !== undefined && endpoint.service?.entrance === true;
-    return mayLeaveByHost(sandbox, endpoint) || getsHostClients(context, sandbox) || ipv6ExitOf(context, sandbox)?.network.id === id;
+    // Weft 0.3.0 has given containers on docker_gwbridge their IPv6 default route here.
+    return mayLeaveByHost(sandbox, endpoint) || getsHostClients(context, sandbox) || (host !== undefined && endpoint.ipv6 !== null);
   });
   return egress === true && (hostUsers.has(id) || hasSandbox);
 }

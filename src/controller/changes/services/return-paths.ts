@@ -2,17 +2,13 @@
 //
 //   Docker's container serves such clients ─> the host joins its overlays ─> the service's entrance moves there ─> return routes
 //
-// The same steps give Docker's containers their default route for IPv6.
-//
 // Everything follows from the stored records, so each step can be repeated. The kernel keeps the routes, with or without a daemon.
 
 import { WeftError } from "../../../base/errors.ts";
 import type { ReturnRoute } from "../../../netns/namespaces.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
 import { isEgress } from "../../../records/roles.ts";
-import { sharesWithPeers } from "../../plan/host-endpoints.ts";
-import { translationOf } from "../../plan/publications.ts";
-import { getsHostClients, ipv6ExitOf, returnNetworks, returnRoutesOf } from "../../plan/return-routes.ts";
+import { getsHostClients, returnNetworks, returnRoutesOf } from "../../plan/return-routes.ts";
 import type { Context } from "../../state/context.ts";
 import { featureState } from "../../state/features.ts";
 import { exclusive, sandboxLock } from "../../state/locks.ts";
@@ -25,9 +21,7 @@ import { reviewEntrance } from "./change.ts";
 /** The return routes that this daemon has applied, as JSON, by sandbox. Empty: they are unknown. */
 export const appliedRoutesOf = featureState(() => new Map<Id, string>());
 
-const NONE = JSON.stringify({ routes: [], exit: null });
-/** Docker's own default routes have 1024, and come first. */
-const EXIT = { destination: "::/0", metric: 2048 };
+const NONE = "[]";
 const warningAbout = (id: Id): string => `return routes/${id}`;
 
 /**
@@ -45,7 +39,7 @@ export async function followReturnPaths(context: Context, isFirst = false): Prom
   let isWhole = true;
   for (const { id, service, ports, engine } of [...state.sandboxes.values()]) {
     if (isFirst && service !== null && engine !== undefined && !returnRoutes.has(id)) returnRoutes.set(id, "");
-    if (service === null && ports.length === 0 && engine !== "docker" && !returnRoutes.has(id)) continue;
+    if (service === null && ports.length === 0 && !returnRoutes.has(id)) continue;
     if (pending.has(id)) isWhole = false;
     else await openReturnPaths(context, id);
   }
@@ -62,13 +56,10 @@ export async function openReturnPaths(context: Context, id: Id): Promise<void> {
   try {
     await setRoutes(context, id);
     if (getsHostClients(context, sandbox) && serviceOf(context, sandbox)!.ports.length > 0) await joinFor(context, sandbox);
-    const exit = context.egress ? ipv6ExitOf(context, sandbox)?.network : undefined;
-    if (exit !== undefined && translationOf(context, exit) === undefined && !sharesWithPeers(context, exit))
-      await withHost(context, [exit], () => setRoutes(context, id), true);
     warnings.delete(warningAbout(id));
   } catch (error) {
     if (!state.sandboxes.has(id) || stackInode(context, sandbox) === null) return;
-    const text = `${sandbox.name} has no route through this host, which published ports and IPv6 need: ${(error as Error).message}`;
+    const text = `${sandbox.name} has no route through this host, which published ports need: ${(error as Error).message}`;
     if (warnings.get(warningAbout(id)) !== text) context.log(error instanceof WeftError ? "warn" : "error", text);
     warnings.set(warningAbout(id), text);
     // So that the warning ends with the sandbox.
@@ -90,35 +81,19 @@ export async function joinFor(context: Context, sandbox: SandboxRecord): Promise
   if (isAside && served.some((id) => state.networks.get(id)?.host !== undefined)) await reviewEntrance(context, service);
 }
 
-interface Routes {
-  readonly routes: readonly ReturnRoute[];
-  /** The interface and gateway of IPv6's default route. */
-  readonly exit: { readonly name: string; readonly gateway: string } | null;
-}
-
-function routesOf(context: Context, sandbox: SandboxRecord): Routes {
-  const view = ipv6ExitOf(context, sandbox);
-  const gateway = view?.driver.join(view.network, view.endpoint).gatewayIpv6;
-  return { routes: returnRoutesOf(context, sandbox), exit: gateway ? { name: view.endpoint.interfaceName!, gateway } : null };
-}
-
 async function setRoutes(context: Context, id: Id): Promise<void> {
   const { state, namespaces, locks } = context;
   const returnRoutes = appliedRoutesOf(context);
-  const changed = (): Routes | null => {
+  const changed = (): ReturnRoute[] | null => {
     const sandbox = state.sandboxes.get(id);
-    const wanted = sandbox && routesOf(context, sandbox);
+    const wanted = sandbox && returnRoutesOf(context, sandbox);
     return wanted === undefined || JSON.stringify(wanted) === (returnRoutes.get(id) ?? NONE) ? null : wanted;
   };
   if (changed() === null) return;
   await locks.run([exclusive(sandboxLock({ id }))], async () => {
     const [sandbox, wanted] = [state.sandboxes.get(id), changed()];
     if (sandbox === undefined || wanted === null || stackInode(context, sandbox) === null) return;
-    const [{ namespacePath }, { routes, exit }] = [sandbox, wanted];
-    const before = (JSON.parse(returnRoutes.get(id) || NONE) as Routes).exit;
-    if (exit === null && before !== null) await namespaces.deleteRoutes(namespacePath, [{ ...EXIT, gateway: before.gateway }]);
-    if (exit !== null) await namespaces.configure(namespacePath, { name: exit.name, routes: [{ ...EXIT, gateway: exit.gateway }] });
-    await namespaces.setReturnRoutes(namespacePath, routes);
+    await namespaces.setReturnRoutes(sandbox.namespacePath, wanted);
     returnRoutes.set(id, JSON.stringify(wanted));
   });
 }

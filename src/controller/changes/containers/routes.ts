@@ -1,0 +1,57 @@
+// Stores where the traffic of a Docker container goes, which only its plugin knows (docker/gateway/gateways.ts).
+import { isDeepStrictEqual } from "node:util";
+import { textOf } from "../../../records/published-ports.ts";
+import type { EndpointRecord, ForeignNetwork, Id, PublishedPort, SandboxRecord } from "../../../records/records.ts";
+import { endpointKey, sandboxKey } from "../../../store/keys.ts";
+import { notePorts } from "../../apply/host-rules.ts";
+import { settle, settleRest } from "../../apply/settle.ts";
+import { commit, put } from "../../state/commit.ts";
+import type { Context } from "../../state/context.ts";
+import { exclusive, PORTS_LOCK, sandboxLock } from "../../state/locks.ts";
+
+export interface ContainerRoutes {
+  /** The networks with its default routes, IPv4 first. */
+  readonly order: readonly Id[];
+  readonly foreign: readonly ForeignNetwork[];
+  /** As in `SandboxRecord`. Null: it has no stub. */
+  readonly stubAddress: string | null;
+  /** They replace the present ones. Docker has made sure that no program uses them. */
+  readonly ports: readonly PublishedPort[];
+}
+
+/** Applies the host's rules before it returns. Returns why some ports aren't published; null: all are. */
+export async function routeContainer(context: Context, id: Id, routes: ContainerRoutes): Promise<string | null> {
+  const { state } = context;
+  const { order, foreign, stubAddress } = routes;
+  return await context.locks.run([exclusive(sandboxLock({ id })), exclusive(PORTS_LOCK)], async () => {
+    const sandbox = state.sandboxes.get(id);
+    if (sandbox === undefined) return null;
+    // Weft holds no sockets for ranges of ports, so Docker can't see that they are in use.
+    const ports = routes.ports.filter((port) => state.ports.findConflict(port, id) === undefined);
+    const refused = routes.ports.filter((port) => !ports.includes(port));
+    const { foreign: _, stubAddress: __, ...rest } = sandbox;
+    const changed: SandboxRecord = {
+      ...{ ...rest, ports, ...(foreign.length > 0 && { foreign }) },
+      ...(stubAddress !== null && refused.length === 0 && { stubAddress }),
+    };
+    const all = state.endpointsOfSandbox(id);
+    const endpoints = all.flatMap((endpoint): EndpointRecord | [] => {
+      const rank = order.includes(endpoint.networkId) ? order.indexOf(endpoint.networkId) : order.length;
+      const isSame = endpoint.guest === undefined || all.length === 1 || endpoint.guest.rank === rank;
+      return isSame ? [] : { ...endpoint, guest: { ...endpoint.guest!, rank } };
+    });
+    const puts = [
+      ...(isDeepStrictEqual(changed, sandbox) ? [] : [put(sandboxKey(id), changed)]),
+      ...endpoints.map((endpoint) => put(endpointKey(endpoint.id), endpoint)),
+    ];
+    if (puts.length > 0) {
+      await commit(context, puts);
+      if (ports.length > 0) notePorts(context);
+      await settle(context, [id, ...all.map((endpoint) => endpoint.id)]);
+      await settleRest(context);
+    }
+    // Clients that came since Docker bound the ports would keep trying to reach the stub.
+    if (stubAddress !== null && stubAddress !== sandbox.stubAddress && ports.length > 0) await context.nat?.forget([stubAddress]);
+    return refused.length === 0 ? null : `another sandbox or service publishes ${refused.map(textOf).join(", ")}`;
+  });
+}

@@ -1,0 +1,102 @@
+// Finds Docker's files. They have answers that are needed while Docker waits for the plugin. Its API can't be asked then: the container is
+// locked, and after a reboot the API only starts when the containers have. Reading the files needs no lock:
+//
+//   dockerd's open files ─> its data root ─> network/files/local-kv.db: the namespace's container ─> containers/ID/*.json
+//
+// Docker doesn't promise these files. Each caller has a safe way to go on if they can't be read.
+import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { basename, join } from "node:path";
+import { z } from "zod";
+import { lastTransaction, readBucket } from "./bolt.ts";
+
+/** dockerd opens it before it starts containers, and keeps it open. That shows its data root, however it was configured. */
+const ALWAYS_OPEN = "/volumes/metadata.db";
+const NETWORK_STORE = "network/files/local-kv.db";
+const BUCKET = "libnetwork";
+const KEYS = "docker/network/v1.0/";
+/** Each value starts with a revision. */
+const REVISION_BYTES = 8;
+
+/** Returns the records whose keys start with `prefix`, such as "network/". With `text`, only those that contain it. */
+export type FindRecords = <T extends z.ZodType>(prefix: string, type: T, text?: string) => z.output<T>[];
+
+/** libnetwork's sbState. */
+const sandboxRecord = z.object({
+  ID: z.string(),
+  Cid: z.string().regex(/^[0-9a-f]{64}$/),
+  EpPriority: z.record(z.string(), z.number()).nullish(),
+});
+
+export interface Located {
+  readonly root: string;
+  readonly sandbox: z.output<typeof sandboxRecord>;
+}
+
+export class DataRoot {
+  readonly #findDockerd: () => number | null;
+  #root: string | null = null;
+
+  /** `findDockerd` returns its pid. */
+  constructor(findDockerd: () => number | null) {
+    this.#findDockerd = findDockerd;
+  }
+
+  /** Changes with Docker's network store. Null: that hasn't been found. */
+  get revision(): bigint | null {
+    return orNull(() => lastTransaction(join(this.#root!, NETWORK_STORE)));
+  }
+
+  /**
+   * Returns what `read` makes of one state of Docker's network store. Throws if that has no sandbox with this namespace. A namespace is
+   * named after the start of its sandbox's id, and Docker stores the sandbox before it asks drivers for interfaces.
+   */
+  read<T>(namespacePath: string, read: (located: Located, find: FindRecords) => T): T {
+    const namespace = basename(namespacePath);
+    const readIn = (root: string): T =>
+      readBucket(join(root, NETWORK_STORE), BUCKET, (scan) => {
+        const find: FindRecords = (prefix, type, text = "") =>
+          scan(KEYS + prefix)
+            .filter((value) => value.includes(text))
+            .map((value) => parsed(type, value.toString("utf8", REVISION_BYTES), `a record ${prefix} of ${NETWORK_STORE}`));
+        const [sandbox] = /^[0-9a-f]{12}$/.test(namespace) ? find(`sandbox/${namespace}`, sandboxRecord) : [];
+        if (sandbox === undefined) throw new Error(`${NETWORK_STORE} names no container for namespace ${namespace}`);
+        return read({ root, sandbox }, find);
+      });
+    try {
+      if (this.#root !== null) return readIn(this.#root);
+    } catch {
+      // Docker may have been restarted.
+    }
+    this.#root = rootOf(this.#findDockerd());
+    return readIn(this.#root);
+  }
+}
+
+/** The path leads through dockerd's own root, because either daemon may have a mount namespace of its own. */
+function rootOf(pid: number | null): string {
+  if (pid === null) throw new Error("dockerd's process wasn't found");
+  const daemon = `/proc/${pid}`;
+  const files = readdirSync(`${daemon}/fd`).map((fd) => orNull(() => readlinkSync(`${daemon}/fd/${fd}`)) ?? "");
+  // During `docker cp`, it also opens files whose names a container has chosen.
+  const [file, ...others] = new Set(files.filter((path) => path.endsWith(ALWAYS_OPEN)));
+  if (file === undefined || others.length > 0) throw new Error("dockerd's open files don't show its data root");
+  return join(daemon, "root", file.slice(0, -ALWAYS_OPEN.length));
+}
+
+/** Reads a file in a container's folder. */
+export const containerFile = <T extends z.ZodType>(root: string, id: string, file: string, type: T): z.output<T> =>
+  parsed(type, readFileSync(join(root, "containers", id, file), "utf8"), `${file} of container ${id.slice(0, 12)}`);
+
+function parsed<T extends z.ZodType>(type: T, json: string, what: string): z.output<T> {
+  const result = type.safeParse(orNull(() => JSON.parse(json)));
+  if (!result.success) throw new Error(`${what} has an unknown format`);
+  return result.data;
+}
+
+export function orNull<T>(read: () => T): T | null {
+  try {
+    return read();
+  } catch {
+    return null;
+  }
+}

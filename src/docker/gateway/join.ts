@@ -1,0 +1,95 @@
+// Plans the answer to Join: the endpoint's path (path.ts), the name of its interface (interface-names.ts), and whether the container stays
+// closed until it is arranged (gateways.ts).
+import { WeftError } from "../../base/errors.ts";
+import type { NetworkRecord } from "../../records/records.ts";
+import type { StoredContainer, StoredNetwork } from "../files/container.ts";
+import type { DockerHost } from "../host.ts";
+import { EXPOSED_PORTS, type join, type Message, PORT_MAP } from "../messages.ts";
+import type { DockerNetworks } from "../networks.ts";
+import type { DockerEndpoint, DockerNetwork, DockerRecords } from "../records.ts";
+import { isOfSwarm } from "../swarm.ts";
+import type { Gateways } from "./gateways.ts";
+import { hasNumberedName, nameInterface } from "./interface-names.ts";
+import { stubOrGateway } from "./path.ts";
+
+interface Plugin {
+  readonly host: Pick<DockerHost, "engines" | "networks">;
+  readonly records: DockerRecords;
+  readonly networks: Pick<DockerNetworks, "defaultBinding">;
+  readonly gateways: Pick<Gateways, "read">;
+}
+
+interface Request extends Pick<Message<typeof join>, "Options"> {
+  readonly id: string;
+  readonly endpoint: DockerEndpoint;
+  readonly network: NetworkRecord;
+  readonly namespacePath: string;
+}
+
+type Path = Pick<DockerEndpoint, "path" | "whyPath">;
+
+export interface JoinPlan extends Path, Pick<DockerEndpoint, "renamed"> {
+  /** For the interface's name. Absent: it is `renamed`. */
+  readonly prefix?: string;
+  readonly mustClose: boolean;
+}
+
+/** Reports whether Weft should be the gateway of this Docker network, although its options don't ask for that. */
+export const mayBeGateway = ({ driver, internal }: NetworkRecord, id: string, record: DockerNetwork): boolean =>
+  !record.hasGateway && !record.isInternal && !internal && !["macvlan", "ipvlan"].includes(driver) && !isOfSwarm(id);
+
+/** Throws if the interface can't have its chosen name. */
+export async function planJoin(plugin: Plugin, request: Request): Promise<JoinPlan> {
+  const { records, gateways } = plugin;
+  const { id, endpoint, network, namespacePath } = request;
+  let container: StoredContainer | Error;
+  try {
+    container = gateways.read(namespacePath);
+  } catch (error) {
+    container = error as Error;
+  }
+  const known = container instanceof Error ? null : container;
+  const name = nameInterface({
+    ...{ chosen: endpoint.interfaceName, options: network.options, container: known },
+    taken: records.endpointsIn(namespacePath).flatMap(([other, { renamed }]) => (other === id ? [] : (renamed ?? []))),
+    isOwn: (one) => records.network(one) !== undefined,
+  });
+  const path = await pathOf(plugin, request, container);
+  const isAlone = known?.isStarting === true && known.planned.filter((one) => !one.network?.isInternal).length <= 1;
+  const mustClose = known !== null && ("renamed" in name || path.path === "stub" || (path.path === "gateway" && !isAlone));
+  return { ...path, ...name, mustClose };
+}
+
+async function pathOf({ host, records, networks }: Plugin, request: Request, container: StoredContainer | Error): Promise<Path> {
+  const { endpoint, network, namespacePath, Options } = request;
+  const record = records.network(endpoint.networkId)!;
+  if (record.hasGateway) return { path: "gateway" };
+  if (!mayBeGateway(network, endpoint.networkId, record)) return {};
+  const stored = container instanceof Error ? undefined : container.networks.find(({ id }) => id === endpoint.networkId);
+  if (stored?.isInternal) return {};
+  try {
+    await host.engines.requireGateway(network);
+  } catch (error) {
+    if (!(error instanceof WeftError)) throw error;
+    return { path: "shared", whyPath: error.message.replace(/: leave out weft\.gateway$/, "") };
+  }
+  const published = Options?.[PORT_MAP] ?? [];
+  if (container instanceof Error) {
+    const whyPath = `Weft can't read Docker's files (${container.message})`;
+    // The Docker network may be internal.
+    if (record.isInternal === undefined && !record.isOwn) return { path: "shared", whyPath };
+    return { path: "gateway", ...(published.length > 0 && { whyPath }) };
+  }
+  const sharing = records.endpointsIn(namespacePath).filter(([, { path }]) => path === undefined || path === "shared");
+  const isAlike = ({ id }: StoredNetwork): boolean => {
+    const other = records.network(id);
+    const own = host.networks.list().find((one) => one.id === other?.network);
+    return own !== undefined && mayBeGateway(own, id, other!) && !sharing.some(([, { networkId }]) => networkId === id);
+  };
+  const path = stubOrGateway({
+    ...{ network, container, published, isAlike, defaultBinding: networks.defaultBinding(network) },
+    exposesPorts: (Options?.[EXPOSED_PORTS] ?? []).length > 0,
+    hasNumberedName: hasNumberedName(container, endpoint.interfaceName),
+  });
+  return { path };
+}

@@ -1,0 +1,60 @@
+// Turns the ports that Docker has bound for a container into Weft's published ports. Docker has chosen them, checked that they are free,
+// and keeps their sockets. Its own translation leads to the stub or to another bridge, but Weft's comes first.
+//
+// A port is left to Docker if its bridge wouldn't translate it either, or if Weft doesn't carry that family.
+import { canonicalAddress } from "../../net/address.ts";
+import { PROTOCOL_NUMBERS, PROTOCOLS } from "../../net/port-spec.ts";
+import { isIpv6 } from "../../net/text.ts";
+import { portsOverlap } from "../../records/published-ports.ts";
+import type { PublishedPort } from "../../records/records.ts";
+import type { ByFamily, PortBinding, StoredEndpoint } from "../files/container.ts";
+
+/** "translated": Weft leads the clients to the container. "proxied": Docker does. Undefined: the container has no such address. */
+export type Treatments = ByFamily<"translated" | "proxied">;
+
+export function takenPorts(endpoints: readonly Pick<StoredEndpoint, "bound" | "requested">[], treatments: Treatments): PublishedPort[] {
+  const bound = endpoints.flatMap((one) => one.bound).flatMap(portOf);
+  const taken = bound.flatMap((port): PublishedPort | [] => {
+    // docker-proxy relays IPv6 clients to IPv4, but not the other way.
+    const treatment = isIpv6(port.hostAddress!) ? (treatments[6] ?? "proxied") : treatments[4];
+    return treatment === undefined ? [] : { ...port, isShared: true, ...(treatment === "proxied" && { isProxied: true }) };
+  });
+  const requested = endpoints.flatMap((one) => one.requested);
+  return joined([...taken, ...(treatments[6] === "translated" ? missingIpv6(bound, requested) : [])]);
+}
+
+function portOf({ Proto, Port, HostIP, HostPort }: PortBinding): PublishedPort | [] {
+  const protocol = PROTOCOLS.find((one) => PROTOCOL_NUMBERS[one] === Proto);
+  if (protocol === undefined || !HostPort || !HostIP) return [];
+  return { protocol, hostAddress: canonicalAddress(HostIP), hostPort: HostPort, port: Port, count: 1, isOfDocker: true };
+}
+
+/** Without its userland proxy, Docker binds no IPv6 ports for a bridge without IPv6, such as docker_gwbridge. */
+function missingIpv6(bound: readonly PublishedPort[], requested: readonly PortBinding[]): PublishedPort[] {
+  if (bound.some(({ hostAddress }) => isIpv6(hostAddress!))) return [];
+  const unbound = new Map<string, PortBinding[]>();
+  for (const one of requested.filter(({ HostIP }) => !HostIP))
+    unbound.set(`${one.Proto} ${one.Port}`, [...(unbound.get(`${one.Proto} ${one.Port}`) ?? []), one]);
+  const isForAll = ({ protocol, hostAddress, hostPort, port }: PublishedPort): boolean =>
+    hostAddress === "0.0.0.0" &&
+    (unbound.get(`${PROTOCOL_NUMBERS[protocol]} ${port}`) ?? []).some(
+      ({ HostPort, HostPortEnd }) => !HostPort || (HostPort <= hostPort && hostPort <= (HostPortEnd || HostPort)),
+    );
+  const twins = bound.filter(isForAll).map((one) => ({ ...one, hostAddress: "::" }));
+  const named = requested.filter(({ HostIP }) => isIpv6(HostIP ?? "")).flatMap(portOf);
+  return [...twins, ...named.filter((one) => !twins.some((twin) => portsOverlap(one, twin)))];
+}
+
+/** Docker lists each port of a range. */
+function joined(ports: readonly PublishedPort[]): PublishedPort[] {
+  const runs: PublishedPort[] = [];
+  const lastOf = new Map<string, number>();
+  for (const one of [...ports].sort((a, b) => a.hostPort - b.hostPort)) {
+    const key = `${one.protocol} ${one.hostAddress} ${one.hostPort - one.port}`;
+    const at = lastOf.get(key) ?? -1;
+    const last = runs[at];
+    if (last !== undefined && last.hostPort + last.count === one.hostPort) runs[at] = { ...last, count: last.count + 1 };
+    else lastOf.set(key, runs.push(one) - 1);
+  }
+  return runs;
+}
