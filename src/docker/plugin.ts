@@ -48,8 +48,7 @@ export interface DockerPluginOptions {
   readonly patienceMs?: number;
   /** The time between two searches for changes that Docker didn't report. */
   readonly lookMs?: number;
-  /** Defaults: the real ones. */
-  readonly findDockerd?: () => number | null;
+  /** Default: the real one. */
   readonly kernel?: ContainerKernel;
 }
 
@@ -172,7 +171,8 @@ export class DockerPlugin {
   async serve(host: DockerHost, store: Store): Promise<void> {
     const { path, api, clusterPort, log, lookMs = LOOK_MS } = this.#options;
     const records = await DockerRecords.open(store);
-    const { findDockerd = () => dockerdPid(api), kernel = containerKernel } = this.#options;
+    const { kernel = containerKernel } = this.#options;
+    const findDockerd = (): number | null => dockerdPid(api);
     const settings = (): DockerSettings => settingsOf(findDockerd());
     const gateways = new Gateways({
       ...{ host, records, log, kernel, files: new DataRoot(findDockerd) },

@@ -8,6 +8,7 @@ import { afterEach, beforeEach, expect } from "vitest";
 import { DockerPlugin } from "../../src/docker/plugin.ts";
 import { partOf } from "../../src/store/part.ts";
 import { type Bench, startController } from "./controller.ts";
+import { NO_KERNEL } from "./docker-places.ts";
 
 export let bench: Bench;
 export let plugin: DockerPlugin;
@@ -58,6 +59,7 @@ export async function listen(times: { patienceMs?: number; lookMs?: number } = {
     api: join(folder, "api.sock"),
     clusterPort: 7946,
     log: pino({ level: "silent" }),
+    kernel: NO_KERNEL,
     ...times,
   });
 }

@@ -12,6 +12,7 @@ import { DockerRecords } from "../../src/docker/records.ts";
 import { parsePortSpec } from "../../src/net/port-spec.ts";
 import { partOf } from "../../src/store/part.ts";
 import type { Bench } from "./controller.ts";
+import { gatewaysWithoutFiles } from "./docker-places.ts";
 import type { Random } from "./random.ts";
 
 const log = pino({ level: "silent" });
@@ -66,7 +67,14 @@ export class Engines {
     this.#namespaces = namespaces;
     this.#cni = new Containers(controller.containers, log);
     const networks = new DockerNetworks({ host: controller, records, log, clusterPort: 7946 });
-    const driver = new DockerDriver({ host: controller, records, networks, log, joined: () => {} });
+    const driver = new DockerDriver({
+      host: controller,
+      records,
+      networks,
+      log,
+      gateways: gatewaysWithoutFiles(host, records),
+      joined: () => {},
+    });
     this.#docker = { driver, networks, ipam: new DockerIpam(controller, records, () => driver.removeEnded()) };
   }
 

@@ -1,7 +1,7 @@
 // Reads a bucket of a bbolt file while another process writes it. Docker keeps its networks in one. No npm package reads this format.
 //
 //   page      id u64 · flags u16 · count u16 · further pages u32 | elements of 16 bytes | keys and values
-//   meta      (pages 0 and 1, after the header) magic u32 · version u32 · page size u32 · flags u32 · root u64 · ... · transaction u64 at 48
+//   meta      (in pages 0 and 1) magic u32 · version u32 · page size u32 · flags u32 · root u64 · ... · transaction u64 at 48
 //   branch    element: key's offset u32 · key's length u32 · child u64
 //   leaf      element: flags u32 · key's offset u32 · key's length u32 · value's length u32
 //   bucket    a value: root u64 · sequence u64 | its only page, if the root is 0

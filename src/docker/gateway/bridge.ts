@@ -46,7 +46,7 @@ export class GatewayBridge {
     this.#options = options;
   }
 
-  /** Creates the bridge if Docker would create it wrongly. If that fails, Weft binds the ports itself, and `docker ps` doesn't show them. */
+  /** Creates the bridge if Docker would create it wrongly. If that fails, Weft binds the ports itself (path.ts). */
   async prepare(): Promise<void> {
     const { api, settings } = this.#options;
     if (settings().binding === null) return;

@@ -10,6 +10,7 @@ import { ReleasedAddresses } from "../../../src/docker/released.ts";
 import { DOOR_LABELS } from "../../../src/records/doors.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { type Bench, startController } from "../../support/controller.ts";
+import { gatewaysWithoutFiles } from "../../support/docker-places.ts";
 
 let bench: Bench;
 let networks: DockerNetworks;
@@ -26,7 +27,7 @@ async function serve(): Promise<void> {
   const log = pino({ level: "silent" });
   const records = await DockerRecords.open(partOf(store, "docker/"));
   networks = new DockerNetworks({ host, records, log, clusterPort: 7946 });
-  driver = new DockerDriver({ host, records, networks, log, joined: () => {} });
+  driver = new DockerDriver({ host, records, networks, log, gateways: gatewaysWithoutFiles(host, records), joined: () => {} });
   ipam = new DockerIpam(host, records, () => driver.removeEnded());
 }
 
@@ -91,7 +92,7 @@ describe("options of a network", () => {
     [{ encrypted: "true" }, /unknown option "encrypted" for driver bridge; it belongs to driver overlay/],
     [{ [MTU]: "1300" }, /network shop already exists with com\.docker\.network\.driver\.mtu=1500, not 1300: leave the option out/],
     [{ "weft.driver": "overlay" }, /Weft network shop has the driver bridge, not overlay: leave the option weft\.driver out/],
-    [{ "com.docker.network.bridge.host_binding_ipv4": "127.0.0.1" }, /has no effect.*`docker run -p 127\.0\.0\.1:8080:80`/],
+    [{ "com.docker.network.bridge.host_binding_ipv4": "127.0.0.1" }, /network shop already exists without option/],
     [{ [MTU]: "1500", "weft.driver": "bridge" }, null],
   ])("that exists: %j", async (options, refused) => {
     if (refused === null) expect(await lead("a", options)).toEqual({});
@@ -99,21 +100,13 @@ describe("options of a network", () => {
   });
 
   it.each([
-    ["com.docker.network.bridge.host_binding_ipv4", "127.0.0.1", "0.0.0.0"],
-    ["com.docker.network.bridge.enable_ip_masquerade", "false", "true"],
-    ["com.docker.network.bridge.gateway_mode_ipv4", "routed", "nat"],
-    ["com.docker.network.bridge.gateway_mode_ipv6", "nat-unprotected", "nat"],
-    ["com.docker.network.host_ipv4", "192.0.2.1", null],
-    ["com.docker.network.host_ipv6", "2001:db8::1", null],
-    ["weft.netwrk", "shop", null],
-    ["weft.drver", "bridge", null],
-    ["com.docker.network.driver.mtv", "1500", null],
-    ["constructor", "1", null],
-  ])("of Docker alone: %s=%s is refused, and %s is not", async (key, refused, accepted) => {
-    const own = (value: string) => create("a", { "weft.driver": "bridge", [key]: value }, [{ Pool: "10.2.0.0/24" }]);
-    await expect(own(refused)).rejects.toThrow(/docker_gwbridge.* leave it out|did you mean|docs\/networks\.md/);
+    ["weft.netwrk", "shop"],
+    ["weft.drver", "bridge"],
+    ["com.docker.network.driver.mtv", "1500"],
+    ["constructor", "1"],
+  ])("of Docker alone: %s=%s is refused", async (key, value) => {
+    await expect(create("a", { "weft.driver": "bridge", [key]: value }, OWN)).rejects.toThrow(/did you mean|docs\/networks\.md/);
     expect(bench.controller.networks.list()).toHaveLength(1);
-    if (accepted !== null) expect(await own(accepted)).toEqual({});
   });
 
   it.each([
@@ -123,17 +116,10 @@ describe("options of a network", () => {
     ["com.docker.network.bridge.gateway_mode_ipv6", "nat-unprotected"],
     ["com.docker.network.host_ipv4", "192.0.2.1"],
     ["com.docker.network.host_ipv6", "2001:db8::1"],
-  ])("for ports and NAT count where Weft has them: %s=%s", async (key, value) => {
-    expect(await createAsAdvised({ "weft.driver": "bridge", [key]: value }, OWN)).toMatch(/add `-o weft\.gateway=true`/);
-    expect(bench.controller.networks.inspect("docker-bbbbbbbbbbbb").network.options).toMatchObject({ [key]: value });
-    const limited = { "weft.egress": "192.0.2.7", [key]: value };
-    expect(await create("c", limited, [{ Pool: "10.3.0.0/24", Gateway: "10.3.0.1/24" }])).toEqual({});
-  });
-
-  it("for discovery make it a bridge", async () => {
-    expect(await createAsAdvised({ "weft.discover": "lan" }, OWN)).toMatch(/add `-o weft\.gateway=true`/);
-    const { network } = bench.controller.networks.inspect("docker-bbbbbbbbbbbb");
-    expect(network).toMatchObject({ driver: "bridge", options: { "weft.discover": "lan" } });
+    ["weft.discover", "lan"],
+  ])("for ports, NAT and discovery make it a bridge: %s=%s", async (key, value) => {
+    expect(await create("a", { [key]: value }, OWN)).toEqual({});
+    expect(bench.controller.networks.inspect("docker-aaaaaaaaaaaa").network).toMatchObject({ driver: "bridge", options: { [key]: value } });
   });
 
   it.each([

@@ -55,7 +55,7 @@ async function listen(server: Server): Promise<void> {
 it("says without a daemon what it can do, and the same as the daemon", async () => {
   const own = await ask("/NetworkDriver.GetCapabilities");
   expect(own).toEqual({ status: 200, answer: { Scope: "local", ConnectivityScope: "global", GwAllocChecker: true } });
-  const constant = ["IpamDriver.GetCapabilities", "IpamDriver.GetDefaultAddressSpaces", "NetworkDriver.EndpointOperInfo"];
+  const constant = ["IpamDriver.GetCapabilities", "IpamDriver.GetDefaultAddressSpaces"];
   const answers = await Promise.all(constant.map((method) => ask(`/${method}`)));
   const daemon = await DockerPlugin.listen({
     path: join(folder, "daemon.sock"),

@@ -12,12 +12,14 @@ import { extraHosts } from "../../../src/docker/extra-hosts.ts";
 import { GatewayBridge } from "../../../src/docker/gateway/bridge.ts";
 import { DockerNetworks } from "../../../src/docker/networks.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
-import { DEFAULT_SETTINGS, type DockerSettings, settingsOf } from "../../../src/docker/settings.ts";
+import { DEFAULT_SETTINGS, type DockerSettings, settingsOf, translatedFamilies } from "../../../src/docker/settings.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { startController } from "../../support/controller.ts";
+import { gatewaysWithoutFiles } from "../../support/docker-places.ts";
 
 const BINDING = "com.docker.network.bridge.host_binding_ipv4";
 const ICC = "com.docker.network.bridge.enable_icc";
+const MTU = "com.docker.network.driver.mtu";
 type Options = Record<string, string>;
 
 /** Reads the settings of a process with these flags, and with this text in its daemon.json. */
@@ -38,13 +40,22 @@ async function read(flags: readonly string[], text: string): Promise<DockerSetti
 
 describe("are read", () => {
   it.each<[object, Partial<DockerSettings>]>([
-    [{ "default-network-opts": { bridge: { [BINDING]: "127.0.0.1" } } }, { binding: "127.0.0.1" }],
-    [{ "default-network-opts": { bridge: { [BINDING]: "::1" } }, iptables: "odd" }, { binding: "::1" }],
-    [{ "default-network-opts": { bridge: { [BINDING]: "0.0.0.0" } } }, {}],
+    [
+      { "default-network-opts": { bridge: { [BINDING]: "127.0.0.1" } } },
+      { binding: "127.0.0.1", bridgeOptions: { [BINDING]: "127.0.0.1" } },
+    ],
+    [
+      { "default-network-opts": { bridge: { [BINDING]: "::1" } }, iptables: "odd" },
+      { binding: "::1", bridgeOptions: { [BINDING]: "::1" } },
+    ],
+    [{ "default-network-opts": { bridge: { [BINDING]: "0.0.0.0" } } }, { bridgeOptions: { [BINDING]: "0.0.0.0" } }],
     [{ "default-network-opts": { overlay: { [BINDING]: "127.0.0.1" } }, ip: "127.0.0.1" }, {}],
     [{ "host-gateway-ip": "192.0.2.9" }, { hostGateways: ["192.0.2.9"] }],
     [{ "host-gateway-ips": ["::ffff:192.0.2.9", "2001:DB8:0::9"] }, { hostGateways: ["192.0.2.9", "2001:db8::9"] }],
-    [{ iptables: false }, { hasFirewall: false }],
+    [
+      { iptables: false, ip6tables: true },
+      { hasFirewall: false, hasIpv6Firewall: true },
+    ],
   ])("from daemon.json: %j", async (file, expected) => {
     expect(await read(["--config-file=FOLDER/daemon.json"], JSON.stringify(file))).toEqual({ ...DEFAULT_SETTINGS, ...expected });
   });
@@ -56,10 +67,32 @@ describe("are read", () => {
   it("from the command line", async () => {
     const flags = [
       ...["--config-file", "daemon.json", "--debug", "--host-gateway-ip", "192.0.2.9", "--host-gateway-ip=2001:db8::9"],
-      ...["--default-network-opt", `bridge=${BINDING}=127.0.0.1`, `--default-network-opt=bridge=${ICC}=false`, "--iptables=false"],
+      ...[
+        "--default-network-opt",
+        `bridge=${BINDING}=127.0.0.1`,
+        `--default-network-opt=bridge=${ICC}=false`,
+        "--iptables=false",
+        "--ip6tables=false",
+      ],
     ];
-    expect(await read(flags, "")).toEqual({ hostGateways: ["192.0.2.9", "2001:db8::9"], binding: "127.0.0.1", hasFirewall: false });
+    expect(await read(flags, "")).toEqual({
+      hostGateways: ["192.0.2.9", "2001:db8::9"],
+      binding: "127.0.0.1",
+      hasFirewall: false,
+      hasIpv6Firewall: false,
+      bridgeOptions: { [BINDING]: "127.0.0.1", [ICC]: "false" },
+    });
   });
+});
+
+it.each<[Partial<DockerSettings>, string | null, number[]]>([
+  [{}, "27.0.1", [4, 6]],
+  [{}, "26.1.5+dfsg1", [4]],
+  [{}, null, [4]],
+  [{ hasIpv6Firewall: true }, "20.10.24", [4, 6]],
+  [{ hasFirewall: false, hasIpv6Firewall: false }, "28.5.2", []],
+])("Docker translates ports with %j in version %s: %j", (settings, version, families) => {
+  expect(translatedFamilies({ ...DEFAULT_SETTINGS, ...settings }, version)).toEqual(families);
 });
 
 it("host-gateway has the addresses of the setting, or else those of Docker's bridge", async () => {
@@ -74,8 +107,10 @@ interface Project {
   up(options?: Options, more?: object): Promise<object>;
   /** Starts a container that publishes a port, and returns the addresses at which Weft has opened it. */
   publish(hostAddress?: string): Promise<(string | null)[]>;
-  /** `bridge`: the options of docker_gwbridge. */
-  warnings(bridge: Options): Promise<string[]>;
+  /** `bridge`: the options of docker_gwbridge. `isShared`: containers send their traffic through it. */
+  warnings(bridge: Options, isShared?: boolean): Promise<string[]>;
+  /** The options of the Weft network. */
+  options(): Options;
 }
 
 async function project(changed: Partial<DockerSettings>, egress = true): Promise<Project> {
@@ -83,7 +118,7 @@ async function project(changed: Partial<DockerSettings>, egress = true): Promise
   const [log, records] = [pino({ level: "silent" }), await DockerRecords.open(partOf(store, "docker/"))];
   const settings = (): DockerSettings => ({ ...DEFAULT_SETTINGS, ...changed });
   const networks = new DockerNetworks({ host, records, log, clusterPort: 7946, settings });
-  const driver = new DockerDriver({ host, records, networks, log, joined: () => {} });
+  const driver = new DockerDriver({ host, records, networks, log, gateways: gatewaysWithoutFiles(host, records), joined: () => {} });
   const place = { NetworkID: "a".repeat(64), EndpointID: "b".repeat(64) };
   const IPv4Data = [{ Pool: "10.2.0.0/24", Gateway: "10.2.0.1/24" }];
   return {
@@ -95,10 +130,11 @@ async function project(changed: Partial<DockerSettings>, egress = true): Promise
       await driver.publish({ ...place, Options: { "com.docker.network.portmap": [port] } });
       return host.sandboxes.list().flatMap(({ sandbox }) => sandbox.ports.map(({ hostAddress }) => hostAddress));
     },
-    async warnings(Options) {
-      const bridge = new GatewayBridge({ host, records, settings, ask: async <T>() => ({ Options }) as T });
+    options: () => host.networks.inspect("docker-aaaaaaaaaaaa").network.options,
+    async warnings(Options, isShared = false) {
+      const bridge = new GatewayBridge({ host, records, settings, api: { send: async () => "" }, ask: async <T>() => ({ Options }) as T });
       await bridge.check();
-      return bridge.warnings();
+      return bridge.warnings(isShared);
     },
   };
 }
@@ -114,7 +150,7 @@ describe("Docker's default address for published ports", () => {
     [{ "weft.egress": "internet" }, "", ["127.0.0.1"]],
     [BRIDGE, "0.0.0.0", ["0.0.0.0"]],
     [{ ...BRIDGE, "weft.gateway": "true", [BINDING]: "0.0.0.0" }, "", [null]],
-    [{ ...BRIDGE, [BINDING]: "0.0.0.0" }, "", []],
+    [{ ...BRIDGE, [BINDING]: "0.0.0.0" }, "", [null]],
   ])("applies unless the network or the port has its own: %j %s", async (options, hostAddress, expected) => {
     const { up, publish, warnings } = await project(LOCAL);
     await up(options);
@@ -132,19 +168,36 @@ describe("Docker's default address for published ports", () => {
       /host_binding_ipv4=127\.0\.0\.1.*egress=false: add `-o weft\.gateway=false`/,
     );
     await up({ "weft.driver": "overlay", "weft.gateway": "false" });
-    expect(await warnings({ [ICC]: "false" })).toEqual([expect.stringMatching(/to 127\.0\.0\.1, but .* on all addresses/)]);
-    expect(await warnings({ [ICC]: "false", [BINDING]: "127.0.0.1" })).toEqual([]);
+    expect(await warnings({ [ICC]: "false" }, true)).toEqual([expect.stringMatching(/to 127\.0\.0\.1, but .* on all addresses/)]);
+    expect(await warnings({ [ICC]: "false", [BINDING]: "127.0.0.1" }, true)).toEqual([]);
   });
 });
 
-it.each<[Partial<DockerSettings>, Options, Options, RegExp | null]>([
-  [{}, {}, { [ICC]: "false" }, null],
-  [{}, {}, {}, /lacks com\.docker\.network\.bridge\.enable_icc=false/],
-  [{}, {}, { [ICC]: "true" }, /lacks/],
-  [{}, { "weft.gateway": "true" }, {}, null],
-  [{ hasFirewall: false }, {}, { [ICC]: "false" }, /iptables=false/],
-])("a docker_gwbridge that connects networks causes a warning: %j %j %j", async (settings, options, bridge, expected) => {
+it.each<[Options, Options]>([
+  [{}, { [MTU]: "1400", [ICC]: "false" }],
+  [{ [MTU]: "1300" }, { [MTU]: "1300", [ICC]: "false" }],
+  [{ "weft.driver": "overlay" }, { [MTU]: "1400" }],
+])("Docker's default options apply to a network with %j", async (given, expected) => {
+  const bridgeOptions = { [MTU]: "1400", [ICC]: "false", [BINDING]: "127.0.0.1", "com.docker.network.enable_ipv6": "true" };
+  const { up, options } = await project({ bridgeOptions });
+  await up(given);
+  expect(options()).toEqual(expected);
+});
+
+it.each<[Partial<DockerSettings>, Options, boolean, RegExp | null]>([
+  [{}, { [ICC]: "false" }, true, null],
+  [{}, {}, true, /lacks com\.docker\.network\.bridge\.enable_icc=false/],
+  [{}, { [ICC]: "true" }, true, /lacks/],
+  [{}, {}, false, null],
+  [{ hasFirewall: false }, { [ICC]: "false" }, true, /iptables=false/],
+  [
+    {},
+    { "com.docker.network.host_ipv4": "192.0.2.9" },
+    false,
+    /host_ipv4 of docker_gwbridge has no effect .*: set it in their driver_opts/,
+  ],
+])("warns about docker_gwbridge: %j %j %s", async (settings, bridge, isShared, expected) => {
   const { up, warnings } = await project(settings);
-  await up({ ...BRIDGE, ...options });
-  expect(await warnings(bridge)).toEqual(expected === null ? [] : [expect.stringMatching(expected)]);
+  await up(BRIDGE);
+  expect(await warnings(bridge, isShared)).toEqual(expected === null ? [] : [expect.stringMatching(expected)]);
 });

@@ -30,8 +30,9 @@ const departuresOf = featureState(() => new Map<Id, Promise<unknown>>());
 const WARNING_KEY = "host on ";
 
 /**
- * Runs `work`, which attaches a sandbox to these networks, after this host has joined the overlays among them. It stays off those that Docker
- * uses, because Docker doesn't choose a subnet that the host has a route to. `isAsked`: the host joins in any case, or the call fails.
+ * Runs `work`, which attaches a sandbox to these networks, after this host has joined the overlays among them. It stays off those that
+ * Docker uses, because Docker doesn't choose a subnet that the host has a route to. `isAsked`: the host joins in any case, or the call
+ * fails.
  */
 export async function withHost<T>(
   context: Context,

@@ -1,9 +1,10 @@
 // What Weft concludes from Docker's files. This process plays dockerd. test/nightly/docker-net-admin.test.ts has the real files.
-import { appendFileSync, closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { DockerCapabilities } from "../../../src/docker/files/capabilities.ts";
+import { DockerCapabilities } from "../../../../src/docker/files/capabilities.ts";
+import { networkStore } from "../../../support/bolt.ts";
 
 const UNKNOWN = /^Weft can't tell from Docker's files/;
 const NET_ADMIN = { CapAdd: ["NET_ADMIN"] };
@@ -13,8 +14,9 @@ let root: string;
 let opened: number[];
 let docker: DockerCapabilities;
 let dockerdPid: number | null;
+let stored: Map<string, object>;
 
-function write(path: string, text: string): string {
+function write(path: string, text: string | Buffer): string {
   mkdirSync(dirname(join(root, path)), { recursive: true });
   writeFileSync(join(root, path), text);
   return join(root, path);
@@ -23,7 +25,7 @@ function write(path: string, text: string): string {
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-docker-`));
   opened = [openSync(write("volumes/metadata.db", ""), "r")];
-  write(STORE, "");
+  stored = new Map();
   dockerdPid = process.pid;
   docker = new DockerCapabilities(() => dockerdPid);
 });
@@ -40,7 +42,8 @@ function create(digit: string, config: object = {}): void {
   const all = { Privileged: false, CapAdd: null, NetworkMode: "shop", PidMode: "", ...config };
   write(`containers/${idOf(digit)}/hostconfig.json`, JSON.stringify(all));
   write(`containers/${idOf(digit)}/config.v2.json`, JSON.stringify({ Name: `/name-${digit}` }));
-  appendFileSync(join(root, STORE), `\0\0${JSON.stringify({ ID: sandboxOf(digit), Cid: idOf(digit), Eps: null })}`);
+  stored.set(`sandbox/${sandboxOf(digit)}`, { ID: sandboxOf(digit), Cid: idOf(digit), Eps: null });
+  write(STORE, networkStore(stored));
 }
 
 it.each([NET_ADMIN, { CapAdd: ["CHOWN", "cap_net_admin"] }, { CapAdd: ["all"] }, { Privileged: true }])(
@@ -75,12 +78,6 @@ it("isn't disturbed by a container that is being created", () => {
   expect(riskIn("a")).toBeNull();
 });
 
-it("doesn't take a user's text in the store for a sandbox", () => {
-  create("b");
-  appendFileSync(join(root, STORE), JSON.stringify({ label: JSON.stringify({ ID: sandboxOf("a"), Cid: idOf("b") }) }));
-  expect(riskIn("a")).toMatch(UNKNOWN);
-});
-
 it.each<[string, () => unknown]>([
   [
     "dockerd isn't found",
@@ -91,6 +88,8 @@ it.each<[string, () => unknown]>([
   ["dockerd has no such file open", () => closeSync(opened.pop()!)],
   ["it has two open", () => opened.push(openSync(write("copied/volumes/metadata.db", ""), "r"))],
   ["the store is missing", () => rmSync(join(root, STORE))],
+  ["it has another format", () => write(STORE, JSON.stringify([...stored]))],
+  ["it has no such sandbox", () => write(STORE, networkStore(new Map()))],
   ["the container's file is cut off", () => write(`containers/${idOf("a")}/hostconfig.json`, "{")],
   ["it has other fields", () => write(`containers/${idOf("a")}/hostconfig.json`, "{}")],
 ])("counts it as a risk if %s", (_what, damage) => {
