@@ -332,10 +332,11 @@ export class EmbeddedDns implements NameService {
   }
 
   #frontResolver(id: Id): Answering {
-    // As for a sandbox with a second network that has no list.
+    // If another driver's network has the default route, the list doesn't apply to the container's traffic, so it needs all names.
     const limits = (): LookupLimits | null => {
       const own = this.#limits(id);
-      return own !== null && this.#engineView(id)?.hasOtherEgress ? { ...own, mayAsk: () => true } : own;
+      const isBypassed = this.#followed.sandbox(id)?.foreign?.some(({ defaultRoutes }) => defaultRoutes.length > 0);
+      return own !== null && isBypassed ? { ...own, mayAsk: () => true } : own;
     };
     const resolver = this.#resolvers.of(id, limits);
     return {

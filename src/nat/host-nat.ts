@@ -20,6 +20,7 @@ import { type Repeated, repeat } from "../base/repeat.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import type { Native } from "../ports/native.ts";
 import { Anchor, type AnchorOptions, withLabels } from "./anchor.ts";
+import { BridgeGuard } from "./bridge-guard.ts";
 import { changeSet, difference, reduced } from "./change-set.ts";
 import type { HostClaim } from "./claim.ts";
 import { CHAIN, DockerChain } from "./docker-chain.ts";
@@ -102,6 +103,7 @@ export class KernelNat implements HostNat {
   readonly #claim: KernelNatOptions["claim"];
   readonly #nft: Nft;
   readonly #anchor: Anchor;
+  readonly #guard: BridgeGuard;
   readonly #forwarding: Forwarding;
   /** Interfaces created before a plan named their networks. The two happen in parallel. */
   readonly #early = new Set<string>();
@@ -141,6 +143,7 @@ export class KernelNat implements HostNat {
       changed: (generation) => this.#anchorChanged(generation),
       failed: (reason) => options.log("info", NO_ANCHOR, { reason }),
     });
+    this.#guard = new BridgeGuard(this.#nft, (generation) => this.#anchorChanged(generation));
     this.#flows = new FlowCutter(options.native, options.log);
     this.#foreign = new ForeignRules(this.#nft, options.clock, (text) => options.log("warn", text), options.awaitedGateway);
     const { iptables } = options;
@@ -203,8 +206,13 @@ export class KernelNat implements HostNat {
       ...(reason === null ? [] : [`${NO_RULES_ACCEPTED}: ${reason}`]),
       // Without rules there are no translated connections to end.
       ...(this.#flows.warning === null || this.#whyNoRules !== null ? [] : [this.#flows.warning]),
+      ...(this.#guard.warning === null ? [] : [this.#guard.warning]),
       ...this.#foreign.reasons,
     ];
+  }
+
+  get isUnconfined(): boolean {
+    return this.#guard.warning !== null;
   }
 
   whyBlocked(interfaceName: string, hostPorts: readonly number[]): string | null {
@@ -229,6 +237,7 @@ export class KernelNat implements HostNat {
    * these are now dropped.
    */
   async othersChanged(): Promise<void> {
+    await this.#queue.run(() => this.#guard.audit());
     await this.#queue.run(() => this.#followDocker(true));
     this.#foreign.changed();
     const { near = [] } = this.#plan;
@@ -273,6 +282,7 @@ export class KernelNat implements HostNat {
   /** Restores the table and the forwarding of interfaces if another program has changed them. Reports whether that was necessary. */
   audit(): Promise<boolean> {
     return this.#queue.run(async () => {
+      await this.#guard.audit();
       await this.#followDocker(true);
       await this.#foreign.check(this.#plan);
       if (this.#table === null) return await this.#attempt(() => this.#retry());
@@ -390,6 +400,7 @@ export class KernelNat implements HostNat {
       const fields = { hostAddress, hostPort, protocol, reason };
       this.#log("warn", "cannot reserve a published port: if a program on the host uses it, that program receives nothing", fields);
     }
+    await this.#guard.follow(plan.confined);
     const isFirst = this.#table === null;
     const opened = await this.#prepareInterfaces(plan);
     // A host without networks to route doesn't need nft either.

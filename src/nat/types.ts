@@ -4,6 +4,7 @@
 import type { Protocol } from "../net/port-spec.ts";
 import type { SecondPort } from "../net/second-port.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
+import type { ConfinedPort } from "./bridge-guard.ts";
 
 /**
  * How one address family of a network is connected to the outside (com.docker.network.bridge.gateway_mode_ipv4, _ipv6):
@@ -155,6 +156,8 @@ export interface Stub {
 
 export interface NatPlan {
   /** Absent: there are none. */
+  readonly confined?: readonly ConfinedPort[];
+  /** Absent: there are none. */
   readonly stubs?: readonly Stub[];
   /** Ports of Docker that only this host's programs may use. Absent: there are none. */
   readonly unproxied?: readonly HostPort[];
@@ -203,6 +206,8 @@ export interface ListeningPort {
 export interface HostNat {
   /** What the host's kernel can't do for networks, with the reasons; one sentence each. */
   readonly warnings: readonly string[];
+  /** Set if the kernel lacks the rules for `NatPlan.confined`. */
+  readonly isUnconfined?: boolean;
   /** Updates `warnings` with the rules of other programs, which are otherwise only read at audits. */
   refreshWarnings?(): Promise<void>;
   /** The warning about another firewall that keeps clients from these TCP ports, which lead to this gateway. Null: there is none. */

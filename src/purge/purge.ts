@@ -25,6 +25,7 @@ import {
 import { FRONT_TABLE } from "../dns/fronts.ts";
 import { endHelpers } from "../dns/helper/processes.ts";
 import { DNS_TABLE } from "../dns/listeners.ts";
+import { hasGuard, NO_GUARD } from "../nat/bridge-guard.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { CHAIN, removeDockerChains } from "../nat/docker-chain.ts";
 import { Forwarding } from "../nat/forwarding.ts";
@@ -126,6 +127,7 @@ async function purgeLocked({ stateDir, socket, dockerSocket, dockerApi, native, 
   if (owner === null) await step(`iptables chain ${CHAIN}`, () => removeDockerChains(hostIptables, nft));
   // After the interfaces: if the store is damaged, the table shows which interfaces are ours, even for another purge if this one is killed.
   await step(`nftables table ${TABLE}`, () => (rules === "" || owner !== null ? false : nft.apply(NO_RULES)));
+  if (owner === null) await step("nftables tables weft_guard", async () => (await hasGuard(nft)) && nft.apply(NO_GUARD));
   claim.release();
   await step(`socket ${socket}`, () => removeSocket(socket));
   // Another daemon may be serving Docker there.

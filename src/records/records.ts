@@ -233,6 +233,8 @@ export interface ForeignNetwork {
   readonly addresses: readonly string[];
   /** The families whose default route is there. */
   readonly defaultRoutes: readonly (4 | 6)[];
+  /** On a bridge: the name of the host's end of the container's veth. Absent: it wasn't found. */
+  readonly hostEnd?: string;
 }
 
 export const SLEEP_MODES = ["stop", "pause"] as const;

@@ -171,13 +171,16 @@ test("the resolver is closed as soon as Docker mounts the namespace, as versions
   await driver("DeleteEndpoint", place);
 });
 
-test("a container keeps its --dns, and all names if another network leads outside", async () => {
+test("a container keeps its --dns, and gets no other names because of a second network", async () => {
   await host.ip("address add 198.51.100.53/32 dev lo");
   await double("198.51.100.53", "*=198.51.100.8");
   const container = await lab.host("three");
   const { place } = await joinNetwork(LIMITED, container.path);
   describe(place.EndpointID, { Internal: false, Dns: ["198.51.100.53"] });
-  expect(await ask(container, "other.test")).toBe("198.51.100.8 198.51.100.8");
+  expect([await ask(container, "allowed.test"), await ask(container, "other.test")]).toEqual([
+    "198.51.100.8 198.51.100.8",
+    "unknown unknown",
+  ]);
   await driver("DeleteEndpoint", place);
 });
 

@@ -129,7 +129,7 @@ it("a Compose file keeps its names, links and servers", async () => {
   for (const name of ["db", "db-1", "database", "db.cell", "linked"]) expect(await dig("app-1", name), name).toBe(await addressOf("db-1"));
   expect(await dig("app-1", "cache")).toBe(await addressOf("cache-1"));
   expect([await ping("app-1", "db"), await ping("old-1", "db"), await ping("old-1", "allowed.test")]).toEqual([0, 0, 0]);
-  expect([await dig("chosen-1", "allowed.test"), await dig("proxy-1", "any.test")]).toEqual([OTHER_ANSWER, OUTSIDE_ADDRESS]);
-  for (const name of ["app-1", "chosen-1", "old-1"]) expect(await dig(name, "secret.test"), name).toBe("");
+  expect([await dig("chosen-1", "allowed.test"), await dig("proxy-1", "allowed.test")]).toEqual([OTHER_ANSWER, OUTSIDE_ADDRESS]);
+  for (const name of ["app-1", "chosen-1", "old-1", "proxy-1"]) expect(await dig(name, "secret.test"), name).toBe("");
   await run("down");
 }, 180_000);

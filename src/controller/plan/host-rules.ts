@@ -5,6 +5,7 @@
 
 import { SECOND_PORT } from "../../cluster/features.ts";
 import { callAddresses, isAtOwnAddresses } from "../../cluster/sites.ts";
+import type { ConfinedPort } from "../../nat/bridge-guard.ts";
 import type { Departure, HostPort, NatPlan, OwnAddress, Publication, RelayedPorts, Station, Stub } from "../../nat/types.ts";
 import { secondPortNumber, secondPortOf } from "../../net/second-port.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
@@ -14,6 +15,7 @@ import type { PlanContext } from "../state/plan-context.ts";
 import type { ReachedHost } from "../state/tracked-rows.ts";
 import { viewEndpoint } from "./endpoints.ts";
 import { entranceTargets, judgesClients, vipTargets } from "./entrance.ts";
+import { confinedPorts } from "./exits.ts";
 import { furtherOf } from "./further.ts";
 import { mayLeaveByHost } from "./host-endpoints.ts";
 import { lentPorts, lentVip, withoutReturned } from "./lent-ports.ts";
@@ -40,6 +42,7 @@ export interface HostPart {
   readonly departures: readonly Departure[];
   readonly stubs: readonly Stub[];
   readonly unproxied: readonly HostPort[];
+  readonly confined: readonly ConfinedPort[];
 }
 
 /** `id`: of a sandbox or service. `before`: the last result, whose objects are used again. Null: the host has no rules for it. */
@@ -64,6 +67,7 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
           departures: [],
           stubs: [],
           unproxied: [],
+          confined: [],
         }
       : rulesOfSandbox(context, sandbox)),
   };
@@ -83,6 +87,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
   const sources = parts.flatMap((part) => part.sources);
   const [stations, departures] = [parts.flatMap((part) => part.stations), parts.flatMap((part) => part.departures)];
   const [stubs, unproxied] = [parts.flatMap((part) => part.stubs), parts.flatMap((part) => part.unproxied)];
+  const confined = parts.flatMap((part) => part.confined);
   const judging = new Set(parts.flatMap((part) => part.judging));
   const address = (byIpv6: boolean): string | null => context.underlay.addresses.find((one) => isIpv6(one) === byIpv6) ?? null;
   const source = networks.some(({ spansHosts }) => spansHosts) ? { source: { ipv4: address(false), ipv6: address(true) } } : {};
@@ -98,6 +103,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
     ...(departures.length === 0 ? {} : { departures }),
     ...(stubs.length === 0 ? {} : { stubs }),
     ...(unproxied.length === 0 ? {} : { unproxied }),
+    ...(confined.length === 0 ? {} : { confined }),
     near: context.ranges.near,
     sources,
     networks,
@@ -144,6 +150,7 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
     }),
     departures: departuresOf(context, sandbox, endpoints),
     stubs: stubsOf(context, sandbox),
+    confined: confinedPorts(context, sandbox),
     unproxied: mayBeRelayed(context, sandbox) ? [] : proxied(sandbox.ports),
   };
 }

@@ -24,6 +24,7 @@ import type { DataRoot } from "../files/data-root.ts";
 import type { DockerHost } from "../host.ts";
 import type { DockerEndpoint, DockerRecords } from "../records.ts";
 import { type Arrangement, arrangementOf, defaultRoutes } from "./arrangement.ts";
+import { withHostEnds } from "./host-ends.ts";
 import { dockersChoice } from "./routes.ts";
 
 /** How long Docker may take from Join until it has configured the namespace. */
@@ -204,7 +205,7 @@ export class Gateways {
     const isDue =
       layout !== null && own.every(([, one]) => one.arranged !== inputs) && (!isStarting || own.some(([, one]) => isClosed(one)));
     if (isDue && stub !== undefined) await this.#unplug(path, stub);
-    const routing = host.containers.route(view.sandbox.id, routes).then((conflict) => {
+    const routing = host.containers.route(view.sandbox.id, await withHostEnds(kernel, view.sandbox, endpoints, routes)).then((conflict) => {
       if (conflict === null) this.#conflicts.delete(path);
       else this.#conflicts.set(path, conflict);
     });

@@ -1,0 +1,118 @@
+// Keeps containers with outbound rules from leaving through a Docker bridge that they are on, too. The rules are on the host's end of the
+// veth, so NET_RAW and NET_ADMIN don't get past them.
+//
+//   table bridge   passes ARP, neighbour discovery, and packets from the container's address to its subnet or to a group. It marks those
+//                  that the bridge delivers to the host
+//   table inet     passes marked packets only if they answer a connection, and clears the mark. Bridges have no conntrack in many kernels
+//
+// The rules go by the veth's random name, because Docker gives a container's address and MAC to the next one. So rules that outlive their
+// container match nothing. Both tables outlive the daemon.
+import { formatPrefix, parseInterfaceAddress } from "../net/prefix.ts";
+import { bareAddress, isIpv6 } from "../net/text.ts";
+import type { Nft } from "./nft.ts";
+import { chain, quoted } from "./table.ts";
+
+/** A port of a kernel bridge, whose container may only reach its neighbours there. */
+export interface ConfinedPort {
+  readonly interfaceName: string;
+  /** The container's, with prefix lengths. */
+  readonly addresses: readonly string[];
+}
+
+const [BRIDGE, INET] = ["bridge weft_guard", "inet weft_guard"] as const;
+export const NO_GUARD = [BRIDGE, INET].map((table) => `table ${table}\ndelete table ${table}\n`).join("");
+/** It has none of the bits that Kubernetes, Calico and Tailscale route by. */
+const MARK = "0x00002057";
+const DISCOVERY = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, mld-listener-report, mld2-listener-report }";
+
+function portRules({ addresses }: ConfinedPort): string[] {
+  const rules = addresses.flatMap((text) => {
+    const [own, subnet] = [bareAddress(text), formatPrefix(parseInterfaceAddress(text).prefix)];
+    if (!isIpv6(own))
+      return ["meta protocol arp accept", `meta protocol ip ip saddr ${own} ip daddr { ${subnet}, 224.0.0.0/4, 255.255.255.255 } accept`];
+    return [
+      `meta protocol ip6 ip6 saddr ${own} ip6 daddr { ${subnet}, ff00::/8 } accept`,
+      `meta protocol ip6 ip6 saddr { ${own}, fe80::/10, :: } ip6 daddr { ${subnet}, fe80::/10, ff02::/16 } ${DISCOVERY} accept`,
+    ];
+  });
+  return [...rules, "drop"];
+}
+
+/** The commands that replace both tables. */
+export function guardRules(ports: readonly ConfinedPort[]): string {
+  if (ports.length === 0) return NO_GUARD;
+  const names = ports.map(({ interfaceName }) => quoted(interfaceName));
+  const bridge = [
+    ...ports.flatMap((port, at) => chain(`port${at}`, portRules(port))),
+    ...chain(
+      "prerouting",
+      [`iifname vmap { ${names.map((name, at) => `${name} : goto port${at}`).join(", ")} }`],
+      "type filter hook prerouting priority -300",
+    ),
+    ...chain("delivered", ["meta protocol arp accept", `meta protocol ip6 ${DISCOVERY} accept`, `meta mark set ${MARK}`]),
+    ...chain("input", [`iifname { ${names.join(", ")} } goto delivered`], "type filter hook input priority 300"),
+  ];
+  // The first hook after the bridge decides, before others can change the mark. With br_netfilter, prerouting has run earlier.
+  const hooks = { prerouting: -199, input: -300, forward: -300 };
+  const inet = [
+    ...chain("marked", ["ct direction reply meta mark set 0 accept", "drop"]),
+    ...Object.entries(hooks).flatMap(([hook, priority]) =>
+      chain(hook, [`meta mark ${MARK} goto marked`], `type filter hook ${hook} priority ${priority}`),
+    ),
+  ];
+  return `${NO_GUARD}table ${BRIDGE} {\n${bridge.join("\n")}\n}\ntable ${INET} {\n${inet.join("\n")}\n}\n`;
+}
+
+const listGuard = (nft: Pick<Nft, "list">): Promise<string[]> =>
+  Promise.all([BRIDGE, INET].map((table) => nft.list(`table ${table}`).catch(() => "")));
+
+/** Reports whether the kernel has one of the tables. */
+export const hasGuard = async (nft: Pick<Nft, "list">): Promise<boolean> => (await listGuard(nft)).some((text) => text !== "");
+
+/** Calls must not overlap. None rejects: a failure becomes a warning, because the host's other rules don't depend on these. */
+export class BridgeGuard {
+  readonly #nft: Pick<Nft, "apply" | "list">;
+  readonly #changed: (generation: number | null) => void;
+  /** Null: there has been no plan yet, so the tables of an earlier daemon stay. */
+  #wanted: string | null = null;
+  /** How the kernel listed the tables after the last change. */
+  #listing: readonly string[] = [];
+  #failure: string | null = null;
+
+  /** `changed` is called after each transaction, with the generation of the kernel's rules before it. */
+  constructor(nft: Pick<Nft, "apply" | "list">, changed: (generation: number | null) => void) {
+    this.#nft = nft;
+    this.#changed = changed;
+  }
+
+  /** Null: the kernel has the rules. */
+  get warning(): string | null {
+    return this.#failure && `containers can bypass their outbound rules through Docker's bridges, because ${this.#failure}`;
+  }
+
+  async follow(ports: readonly ConfinedPort[] = []): Promise<void> {
+    const [before, wanted] = [this.#wanted, guardRules(ports)];
+    this.#wanted = wanted;
+    if (wanted !== before && (ports.length > 0 || (await hasGuard(this.#nft)))) await this.#send(wanted);
+    if (ports.length === 0) this.#failure = null;
+  }
+
+  /** Restores the tables if another program has changed them, or if the kernel refused them. */
+  async audit(): Promise<void> {
+    if (this.#wanted === null || this.#wanted === NO_GUARD) return;
+    const found = await listGuard(this.#nft);
+    if (found.some((text, at) => text === "" || text !== this.#listing[at])) await this.#send(this.#wanted);
+  }
+
+  async #send(commands: string): Promise<void> {
+    this.#listing = [];
+    try {
+      this.#changed(await this.#nft.apply(commands));
+      this.#listing = await listGuard(this.#nft);
+      this.#failure = null;
+    } catch (error) {
+      const reason = /Error: ([^\n]*?)(?:: check `|$)/.exec((error as Error).message)?.[1] ?? (error as Error).message;
+      this.#failure = `nftables refused the table ${BRIDGE} (${reason}): use a kernel with CONFIG_NF_TABLES_BRIDGE, or only Weft's networks`;
+    }
+  }
+}
