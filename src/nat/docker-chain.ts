@@ -1,69 +1,41 @@
-// Undoes Docker's firewall policy for Weft's networks. Docker sets the policy of iptables' chain FORWARD to DROP, which also drops whatever
-// the host forwards for other programs. Weft keeps a chain of its own there:
-//
-//   -A FORWARD -j WEFT-FORWARD                    always the last rule, so that all rules of others come first
-//   -A WEFT-FORWARD -o GATEWAY -j ACCEPT          the table `inet weft` decides what may enter a network
-//   -A WEFT-FORWARD -o DOCKER-BRIDGE -j RETURN    up to Docker 27, only the policy closes the unpublished ports there
-//   -A WEFT-FORWARD -i GATEWAY -j ACCEPT
-//
-// While ufw is active, the policy is also the administrator's choice. Then only outbound traffic, its answers and traffic between hosts are
-// accepted, and the ports of sleeping containers, which Docker opens past ufw while they are awake. Without Docker, there is no chain.
+// Keeps Weft's chains in iptables' table `filter` (iptables-rules.ts) while Docker, ufw and administrators change that table. A table is
+// only written if it differs, in one transaction, and the rules of others stay as they are.
 import { readFile } from "node:fs/promises";
-import { PROTOCOL_NUMBERS } from "../net/port-spec.ts";
-import { isIpv6 } from "../net/text.ts";
+import { isDeepStrictEqual } from "node:util";
 import { type FilterTable, type Iptables, VARIANTS, type Variant } from "./iptables.ts";
+import { CHAINS, DOCKER_CHAIN, isOwnJump, LAST_CHAIN, type Layout, layoutOf } from "./iptables-rules.ts";
 import type { Nft } from "./nft.ts";
-import { isForwarded } from "./rules.ts";
 import type { NatPlan } from "./types.ts";
 
-export const CHAIN = "WEFT-FORWARD";
-const JUMP = `-j ${CHAIN}`;
-
-/** iptables would read other names as patterns or as several words. */
-const isPlain = (name: string): boolean => /^[\w.-]+$/.test(name);
+const NO_PLAN: NatPlan = { networks: [], publications: [], relays: [] };
 
 /** While ufw starts or reloads, its chains are empty for a moment, as they are after `ufw disable`. Only its settings tell which it is. */
 const isUfwEnabled = async (): Promise<boolean> => /^ENABLED=["']?yes/im.test(await readFile("/etc/ufw/ufw.conf", "utf8").catch(() => ""));
 
-/** The rules of the chain. Empty: the table needs none. */
-export function chainRules({ networks, near = [], publications }: NatPlan, family: 4 | 6, table: FilterTable, isUfwOn = false): string[] {
-  const forward = table.get("FORWARD");
-  if (forward?.policy !== "DROP" || !forward.rules.includes("-j DOCKER-USER")) return [];
-  const own = networks.filter((one) => isForwarded(one) && one[`ipv${family}`] !== null && isPlain(one.interfaceName));
-  if (own.length === 0) return [];
-  const gateways = own.map(({ interfaceName }) => interfaceName).sort();
-  const bridges = forward.rules.flatMap((rule) => /^-o (\S+) -j DOCKER$/.exec(rule)?.[1] ?? []);
-  const outbound = [...bridges.map((name) => `-o ${name} -j RETURN`), ...gateways.map((name) => `-i ${name} -j ACCEPT`)];
-  const ufw = table.get(family === 4 ? "ufw-before-forward" : "ufw6-before-forward");
-  const hasUfw = ufw !== undefined && (ufw.rules.length > 0 || isUfwOn);
-  if (!hasUfw) return [...gateways.map((name) => `-o ${name} -j ACCEPT`), ...outbound];
-  const isOwn = ({ interfaceName }: { readonly interfaceName: string }): boolean => gateways.includes(interfaceName);
-  const inbound = [
-    ...gateways.map((name) => `-o ${name} -m conntrack --ctstate RELATED,ESTABLISHED`),
-    ...own.flatMap(({ interfaceName, transitName }) => (transitName === undefined ? [] : `-i ${transitName} -o ${interfaceName}`)),
-    ...near
-      .filter((one) => isOwn(one) && isPlain(one.uplink) && isIpv6(one.range) === (family === 6))
-      .map(({ range, uplink, interfaceName }) => `-s ${range} -i ${uplink} -o ${interfaceName}`),
-    ...publications
-      .filter((one) => one.isLent && one.family === family && isOwn(one))
-      .map(({ interfaceName, protocol, hostPort }) => {
-        const tracked = `--ctstate DNAT --ctproto ${PROTOCOL_NUMBERS[protocol]} --ctorigdstport ${hostPort}`;
-        return `-o ${interfaceName} -m conntrack ${tracked}`;
-      }),
+const forwardOf = (table: FilterTable): readonly string[] => table.get("FORWARD")?.rules ?? [];
+const ownChains = (table: FilterTable): string[] => [...table.keys()].filter((name) => CHAINS.test(name));
+
+/** The lines for iptables-restore that give the table this layout. */
+function tableChange({ chains, forward }: Layout, table: FilterTable): string[] {
+  const gone = ownChains(table).filter((name) => !chains.has(name));
+  const present = forwardOf(table);
+  const isLast = (at: number): boolean => at === forward.length - 1;
+  const moves = [
+    ...present.filter(isOwnJump).map((jump) => `-D FORWARD ${jump}`),
+    ...forward.flatMap((rule, at) => (!isOwnJump(rule) ? [] : isLast(at) ? `-A FORWARD ${rule}` : `-I FORWARD ${at + 1} ${rule}`)),
   ];
-  return [...new Set(inbound.map((rule) => `${rule} -j ACCEPT`)), ...outbound];
+  return [
+    // Declaring a chain empties it.
+    ...[...chains.keys(), ...gone].map((name) => `:${name} - [0:0]`),
+    ...[...chains].flatMap(([name, rules]) => rules.map((rule) => `-A ${name} ${rule}`)),
+    ...(isDeepStrictEqual(present, forward) ? [] : moves),
+    ...gone.map((name) => `-X ${name}`),
+  ];
 }
 
-/** The lines for iptables-restore that give the chain these rules, or remove it if there are none. */
-export function chainChange(rules: readonly string[], table: FilterTable): string[] {
-  const jumps = (table.get("FORWARD")?.rules ?? []).filter((rule) => rule === JUMP);
-  // Declaring a chain empties it.
-  const emptied = [`:${CHAIN} - [0:0]`, ...jumps.map(() => `-D FORWARD ${JUMP}`)];
-  return [...emptied, ...(rules.length === 0 ? [`-X ${CHAIN}`] : [...rules.map((rule) => `-A ${CHAIN} ${rule}`), `-A FORWARD ${JUMP}`])];
-}
-
-/** What the table has of Weft, as a text for comparisons. */
-const partIn = (table: FilterTable): string => JSON.stringify([table.get(CHAIN)?.rules, table.get("FORWARD")?.rules.at(-1) === JUMP]);
+/** Weft's chains in the table, as a text for comparisons. */
+const partIn = (table: FilterTable): string => JSON.stringify(ownChains(table).map((name) => [name, table.get(name)?.rules]));
+const textOf = ({ chains }: Layout): string => JSON.stringify([...chains]);
 
 export interface DockerChainOptions {
   readonly iptables: Iptables;
@@ -101,22 +73,27 @@ export class DockerChain {
   /** Makes the chains match the plan, and reports whether that has changed one. Call it only once at a time. */
   async follow(plan: NatPlan): Promise<boolean> {
     const { iptables, isWanted } = this.#options;
+    const isFresh = this.#tables === null;
     const tables = this.#tables ?? (await this.#read());
     this.#tables = tables;
     const isUfwOn = tables.size > 0 && (await isUfwEnabled());
     let isChanged = false;
     for (const [variant, known] of tables) {
-      const rulesFor = (table: FilterTable): string[] => (isWanted ? chainRules(plan, variant.family, table, isUfwOn) : []);
+      const layoutFor = (table: FilterTable): Layout => layoutOf(isWanted ? plan : NO_PLAN, variant.family, table, isUfwOn);
+      const wanted = layoutFor(known);
+      const isInPlace = isDeepStrictEqual(wanted.forward, forwardOf(known));
       const last = this.#written.get(variant);
-      const text = rulesFor(known).join("\n");
-      if (text === "" ? !known.has(CHAIN) : last?.rules === text && last.part === partIn(known)) continue;
+      const isWritten =
+        wanted.chains.size === 0 ? ownChains(known).length === 0 : last?.rules === textOf(wanted) && last.part === partIn(known);
+      if (isInPlace && isWritten) continue;
       try {
-        await iptables.change(variant, chainChange(rulesFor(known), known));
+        // Jumps are inserted by number, and the kernel doesn't report changes of legacy tables.
+        const before = isInPlace || isFresh ? known : await iptables.read(variant);
+        const layout = before === known ? wanted : layoutFor(before);
+        await iptables.change(variant, tableChange(layout, before));
         const table = await iptables.read(variant);
         tables.set(variant, table);
-        // Another program may have appended a rule in the meantime.
-        if (table.get("FORWARD")?.rules.at(-1) === JUMP) this.#written.set(variant, { rules: text, part: partIn(table) });
-        else this.#written.delete(variant);
+        this.#written.set(variant, { rules: textOf(layout), part: partIn(table) });
       } catch (error) {
         this.changed();
         throw error;
@@ -126,15 +103,18 @@ export class DockerChain {
     return isChanged;
   }
 
-  /** Starts no program on a host without Docker and without legacy rules. */
+  /** Starts no program on a host where iptables doesn't filter forwarded packets. */
   async #read(): Promise<Map<Variant, FilterTable>> {
     const { iptables, nft } = this.#options;
     const tables = new Map<Variant, FilterTable>();
     for (const variant of VARIANTS) {
-      const has = async (chain: string): Promise<boolean> =>
-        (await nft.list(`chain ip${variant.family === 4 ? "" : 6} filter ${chain}`).catch(() => "")) !== "";
-      const exists = variant.backend === "legacy" ? iptables.hasLegacy(variant.family) : (await has("DOCKER-USER")) || (await has(CHAIN));
-      if (exists) tables.set(variant, await iptables.read(variant));
+      const has = async (): Promise<boolean> => {
+        const listed = (chain: string): Promise<string> =>
+          nft.list(`chain ip${variant.family === 4 ? "" : 6} filter ${chain}`).catch(() => "");
+        return /jump DOCKER-/.test(await listed("FORWARD")) || (await listed(LAST_CHAIN)) !== "" || (await listed(DOCKER_CHAIN)) !== "";
+      };
+      if (variant.backend === "legacy" ? iptables.hasLegacy(variant.family) : await has())
+        tables.set(variant, await iptables.read(variant));
     }
     return tables;
   }
@@ -143,5 +123,5 @@ export class DockerChain {
 /** Removes the chains. Returns false if there are none. */
 export async function removeDockerChains(iptables: Iptables, nft: Pick<Nft, "list">): Promise<boolean> {
   const chain = new DockerChain({ iptables, nft, isWanted: false });
-  return await chain.follow({ networks: [], publications: [], relays: [] });
+  return await chain.follow(NO_PLAN);
 }

@@ -23,7 +23,7 @@ import { Anchor, type AnchorOptions, withLabels } from "./anchor.ts";
 import { BridgeGuard } from "./bridge-guard.ts";
 import { changeSet, difference, reduced } from "./change-set.ts";
 import type { HostClaim } from "./claim.ts";
-import { CHAIN, DockerChain } from "./docker-chain.ts";
+import { DockerChain } from "./docker-chain.ts";
 import { FlowCutter, flowsOf } from "./flows.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { Forwarding } from "./forwarding.ts";
@@ -259,7 +259,7 @@ export class KernelNat implements HostNat {
       this.#dockerFailure = null;
     } catch (error) {
       const { message: reason } = error as Error;
-      if (reason !== this.#dockerFailure) this.#log("warn", `cannot keep the chain ${CHAIN} of iptables`, { reason });
+      if (reason !== this.#dockerFailure) this.#log("warn", "cannot keep Weft's chains in iptables", { reason });
       this.#dockerFailure = reason;
     }
   }

@@ -154,9 +154,19 @@ export interface Stub {
   readonly target: string;
 }
 
+/** Docker's containers whose outbound traffic passes the host's firewall, as on Docker's bridge. */
+export interface DockerSource {
+  /** The gateway's interface. */
+  readonly interfaceName: string;
+  /** Null: all, because the network was created for Docker. */
+  readonly address: string | null;
+}
+
 export interface NatPlan {
   /** Absent: there are none. */
   readonly confined?: readonly ConfinedPort[];
+  /** Absent: there are none. */
+  readonly dockerSources?: readonly DockerSource[];
   /** Absent: there are none. */
   readonly stubs?: readonly Stub[];
   /** Ports of Docker that only this host's programs may use. Absent: there are none. */

@@ -27,9 +27,10 @@ import { endHelpers } from "../dns/helper/processes.ts";
 import { DNS_TABLE } from "../dns/listeners.ts";
 import { hasGuard, NO_GUARD } from "../nat/bridge-guard.ts";
 import { HostClaim } from "../nat/claim.ts";
-import { CHAIN, removeDockerChains } from "../nat/docker-chain.ts";
+import { removeDockerChains } from "../nat/docker-chain.ts";
 import { Forwarding } from "../nat/forwarding.ts";
 import { hostIptables } from "../nat/iptables.ts";
+import { LAST_CHAIN } from "../nat/iptables-rules.ts";
 import { Nft } from "../nat/nft.ts";
 import { NO_RULES } from "../nat/rules.ts";
 import { TABLE } from "../nat/table.ts";
@@ -124,7 +125,7 @@ async function purgeLocked({ stateDir, socket, dockerSocket, dockerApi, native, 
   }
   for (const name of gateways) await step(`interface ${name}`, () => native.deleteLink(null, name));
   if (owner === null) await step("routes to other hosts", () => removeRoutes(native));
-  if (owner === null) await step(`iptables chain ${CHAIN}`, () => removeDockerChains(hostIptables, nft));
+  if (owner === null) await step(`iptables chain ${LAST_CHAIN}`, () => removeDockerChains(hostIptables, nft));
   // After the interfaces: if the store is damaged, the table shows which interfaces are ours, even for another purge if this one is killed.
   await step(`nftables table ${TABLE}`, () => (rules === "" || owner !== null ? false : nft.apply(NO_RULES)));
   if (owner === null) await step("nftables tables weft_guard", async () => (await hasGuard(nft)) && nft.apply(NO_GUARD));

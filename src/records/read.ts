@@ -226,6 +226,7 @@ const storedSandbox = z.object({
     )
     .exactOptional(),
   stubAddress: address.exactOptional(),
+  leavesLikeDocker: z.literal(true).exactOptional(),
 });
 const sandbox = storedSandbox.transform(({ ownsNamespace, joinedTo, ...rest }) => ({
   ...rest,

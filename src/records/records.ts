@@ -220,6 +220,8 @@ export interface SandboxRecord {
   readonly foreign?: readonly ForeignNetwork[];
   /** The address of a Docker container's disconnected interface on docker_gwbridge, to which docker-proxy relays clients. */
   readonly stubAddress?: string;
+  /** Set if its outbound traffic passes the host's firewall as on Docker's bridge. Not on networks with `weft.gateway` or an allowlist. */
+  readonly leavesLikeDocker?: true;
 }
 
 /** Weft neither carries nor sees the traffic there. */
@@ -252,8 +254,8 @@ export interface Asleep {
   readonly wokenBy?: string;
   /** Set if the sandbox stands in for a container that is stopped. */
   readonly container?: { readonly engine: Engine; readonly id: string; readonly name: string };
-  /** That container's published ports. `isTaken`: another program has bound it since. */
-  readonly lent?: readonly (PublishedPort & { readonly isTaken?: true })[];
+  /** That container's published ports. `isTaken`: another program has bound it since. `isOfWeft`: it wasn't `isOfDocker`. */
+  readonly lent?: readonly (PublishedPort & { readonly isTaken?: true; readonly isOfWeft?: true })[];
 }
 
 export interface Machine {

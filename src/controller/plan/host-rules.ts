@@ -6,14 +6,15 @@
 import { SECOND_PORT } from "../../cluster/features.ts";
 import { callAddresses, isAtOwnAddresses } from "../../cluster/sites.ts";
 import type { ConfinedPort } from "../../nat/bridge-guard.ts";
-import type { Departure, HostPort, NatPlan, OwnAddress, Publication, RelayedPorts, Station, Stub } from "../../nat/types.ts";
+import type { Departure, DockerSource, HostPort, NatPlan, OwnAddress, Publication, RelayedPorts, Station, Stub } from "../../nat/types.ts";
 import { secondPortNumber, secondPortOf } from "../../net/second-port.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import { isMadeForDocker } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import type { ReachedHost } from "../state/tracked-rows.ts";
-import { viewEndpoint } from "./endpoints.ts";
+import { type EndpointView, viewEndpoint } from "./endpoints.ts";
 import { entranceTargets, judgesClients, vipTargets } from "./entrance.ts";
 import { confinedPorts } from "./exits.ts";
 import { furtherOf } from "./further.ts";
@@ -43,6 +44,7 @@ export interface HostPart {
   readonly stubs: readonly Stub[];
   readonly unproxied: readonly HostPort[];
   readonly confined: readonly ConfinedPort[];
+  readonly dockerSources: readonly DockerSource[];
 }
 
 /** `id`: of a sandbox or service. `before`: the last result, whose objects are used again. Null: the host has no rules for it. */
@@ -68,6 +70,7 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
           stubs: [],
           unproxied: [],
           confined: [],
+          dockerSources: [],
         }
       : rulesOfSandbox(context, sandbox)),
   };
@@ -88,6 +91,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
   const [stations, departures] = [parts.flatMap((part) => part.stations), parts.flatMap((part) => part.departures)];
   const [stubs, unproxied] = [parts.flatMap((part) => part.stubs), parts.flatMap((part) => part.unproxied)];
   const confined = parts.flatMap((part) => part.confined);
+  const dockerSources = new Map(parts.flatMap((part) => part.dockerSources).map((one) => [`${one.interfaceName} ${one.address}`, one]));
   const judging = new Set(parts.flatMap((part) => part.judging));
   const address = (byIpv6: boolean): string | null => context.underlay.addresses.find((one) => isIpv6(one) === byIpv6) ?? null;
   const source = networks.some(({ spansHosts }) => spansHosts) ? { source: { ipv4: address(false), ipv6: address(true) } } : {};
@@ -104,6 +108,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
     ...(stubs.length === 0 ? {} : { stubs }),
     ...(unproxied.length === 0 ? {} : { unproxied }),
     ...(confined.length === 0 ? {} : { confined }),
+    ...(dockerSources.size === 0 ? {} : { dockerSources: [...dockerSources.values()] }),
     near: context.ranges.near,
     sources,
     networks,
@@ -152,7 +157,17 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
     stubs: stubsOf(context, sandbox),
     confined: confinedPorts(context, sandbox),
     unproxied: mayBeRelayed(context, sandbox) ? [] : proxied(sandbox.ports),
+    dockerSources: sandbox.leavesLikeDocker ? dockerSourcesOf(context, sandbox, endpoints) : [],
   };
+}
+
+function dockerSourcesOf(context: PartContext, sandbox: SandboxRecord, endpoints: readonly EndpointView[]): DockerSource[] {
+  return publishTargets(context, sandbox).map(({ interfaceName, address }) => {
+    const isWhole = endpoints.some(
+      ({ network }) => isMadeForDocker(network) && translationOf(context, network)?.interfaceName === interfaceName,
+    );
+    return { interfaceName, address: isWhole ? null : address };
+  });
 }
 
 function stubsOf(context: PartContext, sandbox: SandboxRecord): Stub[] {
@@ -306,4 +321,5 @@ const isSamePort = (a: PublishedPort, b: PublishedPort): boolean =>
   a.protocol === b.protocol &&
   a.hostAddress === b.hostAddress &&
   a.isShared === b.isShared &&
+  a.isOfDocker === b.isOfDocker &&
   a.isProxied === b.isProxied;

@@ -25,7 +25,11 @@ const open = new WeakMap<object, readonly PublishedPort[]>();
 /** Returns the same list as long as the record is the same. */
 export function lentPorts({ asleep }: SandboxRecord): readonly PublishedPort[] {
   if (asleep?.lent === undefined) return [];
-  const ports = open.get(asleep) ?? asleep.lent.flatMap(({ isTaken, ...port }) => (isTaken ? [] : { ...port, isShared: true as const }));
+  const ports =
+    open.get(asleep) ??
+    asleep.lent.flatMap(({ isTaken, isOfWeft, ...port }): PublishedPort | [] =>
+      isTaken ? [] : { ...port, isShared: true, ...(!isOfWeft && { isOfDocker: true }) },
+    );
   open.set(asleep, ports);
   return ports;
 }

@@ -52,6 +52,7 @@ export function arrangementOf(container: StoredContainer, view: SandboxView, rec
       order: FAMILIES.flatMap((family) => records.network(chosen[family]?.network.id ?? "")?.network ?? []),
       foreign: places.filter(({ id }) => records.endpoint(id) === undefined).map((place) => foreignNetwork(place, chosen)),
       stubAddress: stub?.addresses[4] === undefined ? null : bareAddress(stub.addresses[4]),
+      leavesLikeDocker: isGateway && !FAMILIES.some((family) => chosen[family]?.exit?.isPreferred),
       // Ports whose sockets Weft holds are those that Docker has asked it to publish.
       ports: taken.length > 0 || ports.some(({ isShared }) => isShared) ? taken : ports,
     },

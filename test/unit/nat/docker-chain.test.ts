@@ -1,7 +1,7 @@
-// When Weft has a chain in Docker's firewall, and what it accepts. e2e/journey.test.ts has the real programs.
+// When Weft has chains in iptables, where, and what they accept. nightly/docker-firewalls.test.ts has the real programs.
 import { expect, it } from "vitest";
-import { chainRules } from "../../../src/nat/docker-chain.ts";
 import { parseFilter } from "../../../src/nat/iptables.ts";
+import { layoutOf } from "../../../src/nat/iptables-rules.ts";
 import type { NatNetwork, NatPlan, Publication } from "../../../src/nat/types.ts";
 
 const ipv4 = { subnet: "10.1.0.0/24", mode: "nat" as const, masquerade: true, source: null };
@@ -12,32 +12,44 @@ const port: Publication = {
 };
 const plan: NatPlan = {
   networks: [network("br-a"), network("br-closed", true), network("br+")],
-  publications: [port, { ...port, hostPort: 8081, isLent: true }],
+  publications: [port, ...[8082, 8081].map((hostPort): Publication => ({ ...port, hostPort, isOfDocker: true }))],
   relays: [],
+  dockerSources: [{ interfaceName: "br-a", address: "10.1.0.2" }],
 };
-const DOCKER = "-A FORWARD -j DOCKER-USER\n-A FORWARD -o docker0 -j DOCKER\n";
-const table = (policy: string, rules: string) => parseFilter(`:FORWARD ${policy} [0:0]\n:ufw-before-forward - [0:0]\n${rules}`);
+const DOCKER = ["-j DOCKER-USER", "-o docker0 -j DOCKER", "-i docker0 ! -o docker0 -j ACCEPT"];
+const UFW = "-A ufw-before-forward -j ufw-user-forward";
+
+const table = (policy: string, forward: readonly string[], more = "") =>
+  parseFilter(`:FORWARD ${policy} [0:0]\n:ufw-before-forward - [0:0]\n${forward.map((rule) => `-A FORWARD ${rule}\n`).join("")}${more}`);
 
 it("accepts only what passes a gateway, and leaves Docker's bridges to Docker", () => {
-  expect(chainRules(plan, 4, table("DROP", DOCKER))).toEqual(["-o br-a -j ACCEPT", "-o docker0 -j RETURN", "-i br-a -j ACCEPT"]);
+  expect(layoutOf(plan, 4, table("DROP", DOCKER))).toEqual({
+    forward: [...DOCKER, "-j WEFT-FORWARD"],
+    chains: new Map([["WEFT-FORWARD", ["-o br-a -j ACCEPT", "-o docker0 -j RETURN", "-i br-a -j ACCEPT"]]]),
+  });
 });
 
-it("is absent if the policy isn't Docker's, or if no network has the family", () => {
-  expect(chainRules(plan, 4, table("DROP", ""))).toEqual([]);
-  expect(chainRules(plan, 4, table("ACCEPT", DOCKER))).toEqual([]);
-  expect(chainRules(plan, 6, table("DROP", DOCKER))).toEqual([]);
+it("has no chains if the policy isn't Docker's, or if no network has the family", () => {
+  expect(layoutOf(plan, 4, table("DROP", [])).chains.size).toBe(0);
+  expect(layoutOf(plan, 4, table("ACCEPT", DOCKER)).chains.size).toBe(0);
+  expect(layoutOf(plan, 6, table("DROP", DOCKER)).chains.size).toBe(0);
 });
 
-it("opens no port past ufw, except that of a sleeping container, which Docker opens too", () => {
-  expect(chainRules(plan, 4, table("DROP", `${DOCKER}-A ufw-before-forward -j ufw-user-forward`))).toEqual([
-    "-o br-a -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
-    "-o br-a -m conntrack --ctstate DNAT --ctproto 6 --ctorigdstport 8081 -j ACCEPT",
+it("moves behind Docker's rules, and opens only Docker's ports there", () => {
+  const { forward, chains } = layoutOf(plan, 4, table("ACCEPT", ["-j WEFT-DOCKER", ...DOCKER, "-s 192.0.2.9/32 -j DROP"]));
+  expect(forward).toEqual([...DOCKER, "-j WEFT-DOCKER", "-s 192.0.2.9/32 -j DROP"]);
+  expect(chains.get("WEFT-DOCKER")).toEqual([
+    "-d 10.1.0.2 -o br-a -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
+    "-o br-a -m conntrack --ctstate DNAT --ctproto 6 --ctorigdstport 8081:8082 -j ACCEPT",
     "-o docker0 -j RETURN",
-    "-i br-a -j ACCEPT",
+    "-i br-a -m conntrack --ctstate DNAT --ctdir REPLY -j ACCEPT",
+    "-s 10.1.0.2 -i br-a -j ACCEPT",
   ]);
 });
 
 it("opens no port while ufw reloads, and its chains are empty", () => {
-  const loaded = chainRules(plan, 4, table("DROP", `${DOCKER}-A ufw-before-forward -j ufw-user-forward`));
-  expect(chainRules(plan, 4, table("DROP", DOCKER), true)).toEqual(loaded);
+  const forward = [...DOCKER, "-j ufw-before-forward"];
+  const loaded = layoutOf(plan, 4, table("DROP", forward, UFW));
+  expect(loaded.chains.get("WEFT-FORWARD")).not.toContain("-o br-a -j ACCEPT");
+  expect(layoutOf(plan, 4, table("DROP", forward), true)).toEqual(loaded);
 });

@@ -15,6 +15,8 @@ export interface ContainerRoutes {
   readonly foreign: readonly ForeignNetwork[];
   /** As in `SandboxRecord`. Null: it has no stub. */
   readonly stubAddress: string | null;
+  /** As in `SandboxRecord`. */
+  readonly leavesLikeDocker: boolean;
   /** They replace the present ones. Docker has made sure that no program uses them. */
   readonly ports: readonly PublishedPort[];
 }
@@ -29,10 +31,11 @@ export async function routeContainer(context: Context, id: Id, routes: Container
     // Weft holds no sockets for ranges of ports, so Docker can't see that they are in use.
     const ports = routes.ports.filter((port) => state.ports.findConflict(port, id) === undefined);
     const refused = routes.ports.filter((port) => !ports.includes(port));
-    const { foreign: _, stubAddress: __, ...rest } = sandbox;
+    const { foreign: _, stubAddress: __, leavesLikeDocker: ___, ...rest } = sandbox;
     const changed: SandboxRecord = {
       ...{ ...rest, ports, ...(foreign.length > 0 && { foreign }) },
       ...(stubAddress !== null && refused.length === 0 && { stubAddress }),
+      ...(routes.leavesLikeDocker && { leavesLikeDocker: true }),
     };
     const all = state.endpointsOfSandbox(id);
     const endpoints = all.flatMap((endpoint): EndpointRecord | [] => {
@@ -46,7 +49,7 @@ export async function routeContainer(context: Context, id: Id, routes: Container
     ];
     if (puts.length > 0) {
       await commit(context, puts);
-      if (ports.length > 0) notePorts(context);
+      if (ports.length > 0 || routes.leavesLikeDocker) notePorts(context);
       await settle(context, [id, ...all.map((endpoint) => endpoint.id)]);
       await settleRest(context);
     }

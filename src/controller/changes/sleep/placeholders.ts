@@ -87,12 +87,9 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
   const { state, members } = context;
   const sleeper = sleeperOf(context, sandbox);
   const container = { engine: sleeper.containers!.engine, id: sleeper.containers!.idOf(sandbox), name: sandbox.name };
-  const lent = portsToLend(context, sandbox).map(({ protocol, hostAddress, hostPort, port, count }) => ({
-    protocol,
-    hostAddress,
-    hostPort,
-    port,
-    count,
+  const lent = portsToLend(context, sandbox).map(({ protocol, hostAddress, hostPort, port, count, isOfDocker }) => ({
+    ...{ protocol, hostAddress, hostPort, port, count },
+    ...(sandbox.ports.length > 0 && !isOfDocker && { isOfWeft: true as const }),
   }));
   const served = networksOf(context, serviceOf(context, sandbox)!).map(({ id }) => id);
   const networks = state
