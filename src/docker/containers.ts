@@ -133,12 +133,8 @@ export class DockerContainers {
     this.learn(this.#api.isDockerRunning ? records.joined : records.joined.filter((id) => records.endpoint(id)?.stopSignal === null));
   }
 
-  /** Call this when Docker creates a network. Takes a few seconds at most, so Docker may be waiting for the answer. */
-  async prepare(): Promise<void> {
-    await Promise.all([this.#learnVersion(), this.gatewayBridge.prepare()]);
-  }
-
-  async #learnVersion(): Promise<void> {
+  /** Takes a few seconds at most, so Docker may be waiting for the answer. */
+  async learnVersion(): Promise<void> {
     const answer = await race([this.#api.get<{ Version?: string }>("/version").catch(() => null), wait(VERSION_MS, null, { ref: false })]);
     if (answer?.Version !== undefined) await this.#options.records.setVersion(answer.Version);
   }
@@ -389,7 +385,7 @@ export class DockerContainers {
       for (const container of this.#sandboxes.keys()) void this.#followState(container);
       this.#relisting.cause();
       this.#afterRemoval(Promise.all([this.#options.removeEnded?.(), this.sleeper.findRemoved()]));
-      this.#learnVersion().catch(() => {});
+      this.learnVersion().catch(() => {});
       this.#options.following?.();
     };
     const actions = ["create", "start", "kill", "die", "destroy", "prune", ...NAME_EVENTS, ...STATE_EVENTS];

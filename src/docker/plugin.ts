@@ -64,8 +64,7 @@ interface Drivers {
   readonly network: DockerDriver;
   readonly ipam: DockerIpam;
   readonly gateways: Gateways;
-  /** Gets ready for the containers of a new network. */
-  prepare(network: string): Promise<void>;
+  readonly containers: DockerContainers;
 }
 
 /** Answers that are always the same. */
@@ -93,9 +92,10 @@ const read =
 
 const WORK: Readonly<Record<string, Reader>> = {
   "/NetworkDriver.GwAllocCheck": read(messages.gatewayCheck, ({ networks }, message) => networks.skippedGateways(message)),
-  "/NetworkDriver.CreateNetwork": read(messages.createNetwork, async ({ networks, prepare }, message) => {
+  "/NetworkDriver.CreateNetwork": read(messages.createNetwork, async ({ networks, containers }, message) => {
     const answer = await networks.create(message);
-    await prepare(message.NetworkID);
+    // Its containers may start before Docker's events are followed. A swarm also creates networks while Docker starts.
+    if (!isOfSwarm(message.NetworkID)) await containers.learnVersion();
     return answer;
   }),
   "/NetworkDriver.DeleteNetwork": read(messages.network, ({ network }, message) => network.deleteNetwork(message)),
@@ -218,6 +218,7 @@ export class DockerPlugin {
     followNetworks().catch(failed);
     const network: DockerDriver = new DockerDriver({
       ...{ host, records, networks, gateways, log },
+      createGatewayBridge: () => containers.gatewayBridge.create(),
       joined: (endpoint) => containers.joined(endpoint),
       locate: (key) => namespaceOfDocker(api, key),
     });
@@ -276,11 +277,7 @@ export class DockerPlugin {
     };
     this.#looks = repeat(look, lookMs, failed);
     this.#containers = containers;
-    const prepare = async (id: string): Promise<void> => {
-      const { hasGateway, leavesByLan, isInternal } = records.network(id) ?? {};
-      if (!hasGateway && !leavesByLan && !isInternal && !isOfSwarm(id)) await containers.prepare();
-    };
-    this.#drivers = { networks, network, gateways, prepare, ipam: new DockerIpam(host, records, removeEnded) };
+    this.#drivers = { networks, network, gateways, containers, ipam: new DockerIpam(host, records, removeEnded) };
     this.#served(this.#drivers);
     // The last daemon may have left containers closed, and Docker's API may not answer yet.
     gateways.review(false).catch(failed);

@@ -49,11 +49,6 @@ it("advises what Docker's command can do", async () => {
   for (const [options, refused, advice] of [
     [["-o", "weft.driver=overlay"], ["--subnet", subnet], /as in `(--subnet \S+)`/],
     [["--subnet", "10.78.0.0/24"], ["-o", "macvlan_mode=bridge"], /add (-o weft\.driver=macvlan), or leave it out/],
-    [
-      ["--subnet", "10.78.0.0/24", "-o", "weft.driver=bridge"],
-      ["-o", "com.docker.network.host_ipv4=192.0.2.1"],
-      /add `(-o weft\.gateway=true)`/,
-    ],
   ] as const) {
     const { stderr } = await create(...options, ...refused);
     const [, flags] = advice.exec(stderr) ?? [];

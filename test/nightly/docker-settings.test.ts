@@ -6,18 +6,19 @@ import { unpackPartner } from "../support/partners.ts";
 
 /** Debian 12's has no default-network-opts. */
 const DOCKER = await unpackPartner("docker", "newest");
+const BINDING = "com.docker.network.bridge.host_binding_ipv4";
 const PATIENT = { timeout: 20_000 };
-const SHARED = ["-d", "weft", "-o", "weft.gateway=false"];
+/** With the setting egress=false, Weft can't be the gateway of an overlay, so its containers use docker_gwbridge. */
+const SHARED = ["-d", "weft", "-o", "weft.driver=overlay", "-o", "weft.gateway=false"];
 
 let world: DockerHosts;
 let host: DockerHost;
 
 beforeAll(async () => {
-  world = await dockerHosts(1, [], DOCKER);
+  world = await dockerHosts(1, ["egress=false"], DOCKER);
   host = world.hosts[0]!;
-  await host.startWeft();
-  const binding = "bridge=com.docker.network.bridge.host_binding_ipv4=127.0.0.1";
-  await host.startDocker("--default-network-opt", binding, "--host-gateway-ip", OUTSIDE_ADDRESS);
+  await host.startWeft("--underlay-address", HOST_ADDRESS);
+  await host.startDocker("--default-network-opt", `bridge=${BINDING}=127.0.0.1`, "--host-gateway-ip", OUTSIDE_ADDRESS);
 }, 120_000);
 afterAll(() => world?.end());
 
@@ -34,13 +35,25 @@ async function isPublic(name: string, network: string): Promise<boolean> {
   return (await host.machine.outside(get(HOST_ADDRESS))).stdout !== "";
 }
 
-/** Runs the commands that `weft status` advises. */
-async function followAdvice(): Promise<void> {
-  for (const [, command = ""] of (await status()).matchAll(/`docker (network [^`]+)`/g)) await host.command(...command.split(" "));
+/** Runs the commands that `weft status` advises, after removing these containers. */
+async function followAdvice(...containers: string[]): Promise<void> {
+  const advice = await status();
+  if (containers.length > 0) await host.docker("remove", ...containers);
+  for (const [, command = ""] of advice.matchAll(/`docker (network [^`]+)`/g)) await host.command(...command.split(" "));
 }
 
-it("keeps published ports on Docker's default address", async () => {
-  await host.docker("network", "create", "-d", "weft", "shop");
+it("keeps published ports on Docker's default address, and Docker lists them, also after a prune", async () => {
+  await host.docker("network", "create", "-d", "weft", "-o", "weft.driver=bridge", "shop");
+  for (let round = 0; round < 2; round++) {
+    expect(await isPublic("db", "shop")).toBe(false);
+    expect(await host.command("port", "db")).toBe("80/tcp -> 127.0.0.1:8080");
+    await host.docker("remove", "db");
+    await host.command("network", "rm", "docker_gwbridge");
+  }
+});
+
+it("keeps them there if docker_gwbridge has another address", async () => {
+  await host.command("network", "create", "-o", `${BINDING}=0.0.0.0`, "docker_gwbridge");
   expect(await isPublic("db", "shop")).toBe(false);
   await host.docker("remove", "db");
 });
@@ -56,10 +69,10 @@ it("warns if docker_gwbridge publishes on all addresses, with a remedy", async (
   await host.docker("network", "create", ...SHARED, "bank");
   expect(await isPublic("vault", "bank")).toBe(true);
   await expect.poll(status, PATIENT).toContain("publish theirs on all addresses");
-  await host.docker("remove", "vault");
-  await followAdvice();
+  expect(await status()).toMatch(/container vault sends its traffic through Docker's bridge docker_gwbridge, .* egress=false/);
+  await followAdvice("vault");
   expect(await isPublic("vault", "bank")).toBe(false);
-  await expect.poll(status, PATIENT).not.toContain("docker_gwbridge");
+  await expect.poll(status, PATIENT).not.toContain("on all addresses");
   await host.docker("remove", "vault");
 });
 
@@ -68,28 +81,17 @@ it("warns if docker_gwbridge connects all networks, with a remedy", async () => 
     await host.docker("start", "vault", "--network", "bank");
     await host.docker("start", "reader", "--network", "blog");
     const [, address] = /src (\S+)/.exec(await host.docker("exec", "vault", "ip", "route", "get", OUTSIDE_ADDRESS))!;
-    const isReached = await pings("reader", address!);
-    await host.docker("remove", "vault", "reader");
-    return isReached;
+    return await pings("reader", address!);
   };
   await host.docker("network", "create", ...SHARED, "blog");
   await host.command("network", "rm", "docker_gwbridge");
   await host.command("network", "create", "docker_gwbridge");
   expect(await areConnected()).toBe(true);
   await expect.poll(status, PATIENT).toContain("lacks com.docker.network.bridge.enable_icc=false");
-  await followAdvice();
+  await followAdvice("vault", "reader");
   expect(await areConnected()).toBe(false);
-  await expect.poll(status, PATIENT).not.toContain("docker_gwbridge");
-});
-
-it("advises a docker_gwbridge that isolates containers, for an option that only it can have", async () => {
-  const option = ["-o", `com.docker.network.host_ipv4=${HOST_ADDRESS}`];
-  const { stderr } = await host.try("network", "create", ...SHARED, ...option, "mail");
-  const [, advised = ""] = /`docker (network create [^`]+)`/.exec(stderr) ?? [];
-  await host.command("network", "rm", "docker_gwbridge");
-  await host.command(...advised.split(" "), ...option);
-  const [{ Options }] = JSON.parse(await host.command("network", "inspect", "docker_gwbridge"));
-  expect(Options).toMatchObject({ "com.docker.network.bridge.enable_icc": "false", "com.docker.network.host_ipv4": HOST_ADDRESS });
+  await expect.poll(status, PATIENT).not.toContain("enable_icc");
+  await host.docker("remove", "vault", "reader");
 });
 
 it("warns if docker_gwbridge hides part of a route, with a remedy", async () => {

@@ -72,7 +72,7 @@ export class Engines {
       records,
       networks,
       log,
-      gateways: gatewaysWithoutFiles(host, records),
+      gateways: gatewaysWithoutFiles(controller, records),
       joined: () => {},
     });
     this.#docker = { driver, networks, ipam: new DockerIpam(controller, records, () => driver.removeEnded()) };

@@ -13,7 +13,7 @@ const ICC_OPTION = "com.docker.network.bridge.enable_icc";
 /** Without the option, containers that use the bridge would reach each other there. */
 const CREATE = `docker network create -o ${ICC_OPTION}=false docker_gwbridge`;
 /** Docker may be waiting for Weft. */
-const PREPARE_MS = 3000;
+const CREATE_MS = 3000;
 /** Weft 0.3.0 advised to set them on the bridge. */
 const OF_OUTBOUND = ["com.docker.network.host_ipv4", "com.docker.network.bridge.enable_ip_masquerade"];
 
@@ -46,13 +46,11 @@ export class GatewayBridge {
     this.#options = options;
   }
 
-  /** Creates the bridge if Docker would create it wrongly. If that fails, Weft binds the ports itself (path.ts). */
-  async prepare(): Promise<void> {
-    const { api, settings } = this.#options;
-    if (settings().binding === null) return;
+  /** Takes a few seconds at most, and never rejects. Without the bridge, Weft binds the ports itself (path.ts). */
+  async create(): Promise<void> {
     const Options = { "com.docker.network.bridge.name": GATEWAY_BRIDGE, [ICC_OPTION]: "false" };
     const request = { Name: GATEWAY_BRIDGE, CheckDuplicate: true, Driver: "bridge", EnableIPv6: false, Options };
-    await api.send("POST", "/networks/create", request, PREPARE_MS).catch(() => {});
+    await this.#options.api.send("POST", "/networks/create", request, CREATE_MS).catch(() => {});
   }
 
   /** Call this when Docker's networks may have changed, and from time to time. */
@@ -90,7 +88,7 @@ export class GatewayBridge {
     if (!hasFirewall) warnings.push(`Docker has the setting iptables=false and doesn't filter docker_gwbridge, ${SHARED}`);
     else if (!isFalse(options[ICC_OPTION]))
       warnings.push(`Docker's network docker_gwbridge lacks ${ICC_OPTION}=false, ${SHARED}: ${recreate()}`);
-    if (binding !== null && options[BINDING_OPTION] === undefined) {
+    if (binding !== null && (options[BINDING_OPTION] ?? "0.0.0.0") === "0.0.0.0") {
       warnings.push(
         `Docker's default-network-opts bind published ports to ${binding}, but containers that use docker_gwbridge publish theirs on all addresses: ${recreate()}`,
       );

@@ -2,7 +2,7 @@
 // closed until it is arranged (gateways.ts).
 import { WeftError } from "../../base/errors.ts";
 import type { NetworkRecord } from "../../records/records.ts";
-import type { StoredContainer, StoredNetwork } from "../files/container.ts";
+import { GATEWAY_BRIDGE, type StoredContainer, type StoredNetwork } from "../files/container.ts";
 import type { DockerHost } from "../host.ts";
 import { EXPOSED_PORTS, type join, type Message, PORT_MAP } from "../messages.ts";
 import type { DockerNetworks } from "../networks.ts";
@@ -17,6 +17,7 @@ interface Plugin {
   readonly records: DockerRecords;
   readonly networks: Pick<DockerNetworks, "defaultBinding">;
   readonly gateways: Pick<Gateways, "read">;
+  readonly createGatewayBridge?: () => Promise<void>;
 }
 
 interface Request extends Pick<Message<typeof join>, "Options"> {
@@ -40,14 +41,9 @@ export const mayBeGateway = ({ driver, internal }: NetworkRecord, id: string, re
 
 /** Throws if the interface can't have its chosen name. */
 export async function planJoin(plugin: Plugin, request: Request): Promise<JoinPlan> {
-  const { records, gateways } = plugin;
+  const { records } = plugin;
   const { id, endpoint, network, namespacePath } = request;
-  let container: StoredContainer | Error;
-  try {
-    container = gateways.read(namespacePath);
-  } catch (error) {
-    container = error as Error;
-  }
+  const container = read(plugin, namespacePath);
   const known = container instanceof Error ? null : container;
   const name = nameInterface({
     ...{ chosen: endpoint.interfaceName, options: network.options, container: known },
@@ -60,13 +56,25 @@ export async function planJoin(plugin: Plugin, request: Request): Promise<JoinPl
   return { ...path, ...name, mustClose };
 }
 
-async function pathOf({ host, records, networks }: Plugin, request: Request, container: StoredContainer | Error): Promise<Path> {
+function read({ gateways }: Plugin, namespacePath: string): StoredContainer | Error {
+  try {
+    return gateways.read(namespacePath);
+  } catch (error) {
+    return error as Error;
+  }
+}
+
+async function pathOf(plugin: Plugin, request: Request, found: StoredContainer | Error): Promise<Path> {
+  const { host, records, networks } = plugin;
   const { endpoint, network, namespacePath, Options } = request;
   const record = records.network(endpoint.networkId)!;
   if (record.hasGateway) return { path: "gateway" };
   if (!mayBeGateway(network, endpoint.networkId, record)) return {};
-  const stored = container instanceof Error ? undefined : container.networks.find(({ id }) => id === endpoint.networkId);
-  if (stored?.isInternal) return {};
+  if (!(found instanceof Error) && found.networks.some(({ id, isInternal }) => id === endpoint.networkId && isInternal)) return {};
+  const defaultBinding = networks.defaultBinding(network);
+  const lacksBridge = defaultBinding !== null && !(found instanceof Error) && !found.networks.some(({ name }) => name === GATEWAY_BRIDGE);
+  if (lacksBridge) await plugin.createGatewayBridge?.();
+  const container = lacksBridge ? read(plugin, namespacePath) : found;
   try {
     await host.engines.requireGateway(network);
   } catch (error) {
@@ -87,7 +95,7 @@ async function pathOf({ host, records, networks }: Plugin, request: Request, con
     return own !== undefined && mayBeGateway(own, id, other!) && !sharing.some(([, { networkId }]) => networkId === id);
   };
   const path = stubOrGateway({
-    ...{ network, container, published, isAlike, defaultBinding: networks.defaultBinding(network) },
+    ...{ network, container, published, isAlike, defaultBinding },
     exposesPorts: (Options?.[EXPOSED_PORTS] ?? []).length > 0,
     hasNumberedName: hasNumberedName(container, endpoint.interfaceName),
   });
