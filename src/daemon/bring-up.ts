@@ -79,7 +79,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   const keys = await startKeys(startup, store, datapath, underlay, cluster);
   const kubernetes: OpenNode | null = await openNode(startup, store, datapath, cluster, underlay);
   const view = kubernetes?.view ?? cluster;
-  const rights = containerRights(config, kubernetes?.node);
+  const rights = containerRights(config, kubernetes?.node, docker);
   const controller = await startController(startup, { host, store, datapath, faults, names, nat, keys, cluster: view, underlay, rights });
   faults.follow(sandboxesOf(controller, cluster, () => config.nodeName));
   await startUpkeep(startup, controller, nat, host, datapath);

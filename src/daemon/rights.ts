@@ -4,19 +4,25 @@ import { vethsPath } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import type { ContainerRights } from "../controller/state/rights.ts";
 import { DockerCapabilities } from "../docker/files/capabilities.ts";
+import type { DockerPlugin } from "../docker/plugin.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
 import { dockerdPid } from "../netns/dockerd.ts";
 import { findNetAdmins } from "../netns/net-admins.ts";
 import { native } from "../ports/native.ts";
 
 /** `kubernetes` undefined: this host isn't a Kubernetes node. */
-export function containerRights(config: Config, kubernetes: Pick<KubernetesNode, "netAdminRisk"> | undefined): ContainerRights {
+export function containerRights(
+  config: Config,
+  kubernetes: Pick<KubernetesNode, "netAdminRisk"> | undefined,
+  plugin: Pick<DockerPlugin, "givesVeth"> | null,
+): ContainerRights {
   const docker = new DockerCapabilities(() => dockerdPid(config.docker.api));
   return {
     areTrusted: config.datapath.trustContainers,
     // podman and other CNI runtimes ask for interfaces before a container has its capabilities, and don't say which it will get.
     riskOf({ engine, namespacePath, labels }) {
-      if (engine === "docker") return docker.riskIn(namespacePath);
+      // With Docker's own veth, a program with NET_ADMIN reaches the host anyway. A TAP would only make it depend on the daemon.
+      if (engine === "docker") return plugin?.givesVeth(namespacePath) ? null : docker.riskIn(namespacePath);
       return engine === "cni" ? kubernetes?.netAdminRisk(labels) : undefined;
     },
     netAdmins: findNetAdmins,

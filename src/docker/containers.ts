@@ -282,7 +282,6 @@ export class DockerContainers {
     await Promise.all(Array.from(byNetwork, ([network, endpoints]) => this.#askNetwork(network, endpoints)));
     // New containers often replace others.
     this.names.forgetOthers(this.#running());
-    await this.warnings.checkRoutes().catch(() => {});
     // Docker creates that bridge for the first container, without an event.
     void this.gatewayBridge.check();
     this.#isAsking = false;

@@ -126,6 +126,7 @@ export class DockerPlugin {
   readonly #closing = new AbortController();
   #containers: DockerContainers | null = null;
   #drivers: Drivers | null = null;
+  #records: DockerRecords | null = null;
   #served: (drivers: Drivers) => void = () => {};
   readonly #serving = new Promise<Drivers>((resolve) => {
     this.#served = resolve;
@@ -141,6 +142,11 @@ export class DockerPlugin {
       return race([learnt, wait(LEARN_MS, undefined, { ref: false })]);
     },
   };
+
+  /** Reports whether Docker gives the container with this namespace a veth that leads to the host. */
+  givesVeth(namespacePath: string): boolean {
+    return this.#records?.endpointsIn(namespacePath).some(([, { hasDockersVeth }]) => hasDockersVeth) ?? false;
+  }
 
   static async listen(options: DockerPluginOptions): Promise<DockerPlugin> {
     const { path, inheritedFd = null, log } = options;
@@ -171,6 +177,7 @@ export class DockerPlugin {
   async serve(host: DockerHost, store: Store): Promise<void> {
     const { path, api, clusterPort, log, lookMs = LOOK_MS } = this.#options;
     const records = await DockerRecords.open(store);
+    this.#records = records;
     const { kernel = containerKernel } = this.#options;
     const findDockerd = (): number | null => dockerdPid(api);
     const settings = (): DockerSettings => settingsOf(findDockerd());
@@ -270,7 +277,6 @@ export class DockerPlugin {
       await containers.lanRanges.learn();
       await addresses.compare();
       await containers.forgetRemoved();
-      await containers.warnings.checkRoutes();
       await containers.gatewayBridge.check();
       await shared.compare();
       if (containers.isDockerRunning) await containers.sleeper.successors.review();

@@ -48,6 +48,8 @@ const endpoint = z.object({
   path: z.enum(["stub", "gateway", "shared"]).exactOptional(),
   /** Why it doesn't have the path that users expect. */
   whyPath: z.string().exactOptional(),
+  /** Set if the container starts with a stub or on one of Docker's bridges. */
+  hasDockersVeth: z.literal(true).exactOptional(),
   /** The name that Weft gives the interface, because Docker can't. */
   renamed: z.string().exactOptional(),
   /** Until the container is arranged (gateway/gateways.ts): whether its namespace is closed, or else the interface's usual name. */

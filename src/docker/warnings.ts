@@ -1,5 +1,5 @@
 // What doesn't work for Docker's networks and containers, for `weft status` and `inspect`.
-import type { Id, SandboxRecord } from "../records/records.ts";
+import type { SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import { bridgeWarning } from "./default-driver.ts";
 import { GATEWAY_BRIDGE } from "./files/container.ts";
@@ -17,24 +17,9 @@ export interface DockerWarningsOptions {
 
 export class DockerWarnings {
   readonly #options: DockerWarningsOptions;
-  /** The containers whose default routes don't lead through Weft. */
-  readonly #bypassing = new Set<Id>();
 
   constructor(options: DockerWarningsOptions) {
     this.#options = options;
-  }
-
-  /** Call this when a container has started or joined a network, and from time to time. */
-  async checkRoutes(): Promise<void> {
-    const { containers, engines } = this.#options.host;
-    const leaving = engines.withEgressAddress().filter(({ engine }) => engine === "docker");
-    for (const id of this.#bypassing) if (!leaving.some((one) => one.id === id)) this.#bypassing.delete(id);
-    for (const sandbox of leaving) {
-      const own = containers.inspect(sandbox.id).endpoints.flatMap(({ gatewayIpv4, gatewayIpv6 }) => [gatewayIpv4, gatewayIpv6]);
-      const gateways = await containers.gateways(sandbox).catch(() => []);
-      if (gateways.length > 0 && !gateways.some((one) => own.includes(one))) this.#bypassing.add(sandbox.id);
-      else this.#bypassing.delete(sandbox.id);
-    }
   }
 
   /** Reports whether containers send their traffic through docker_gwbridge. */
@@ -61,14 +46,16 @@ export class DockerWarnings {
   }
 
   ofContainer(sandbox: SandboxRecord): string[] {
-    const { id, name, engine, labels, namespacePath } = sandbox;
+    const { id, name, engine, labels, namespacePath, foreign = [] } = sandbox;
     if (engine !== "docker") return [];
     const { records, networkName } = this.#options;
     const endpoints = records.endpointsIn(namespacePath);
     const closed = endpoints.filter(([, { hasIdlePorts }]) => hasIdlePorts);
     const address = labels[EGRESS_ADDRESS_LABEL];
+    const hasAddress = (): boolean => this.#options.host.engines.withEgressAddress().some((one) => one.id === id);
+    const isBypassing = foreign.some(({ defaultRoutes }) => defaultRoutes.includes(4)) && hasAddress();
     // Docker only tells of labels once the program runs.
-    const isLate = address !== undefined && !this.#bypassing.has(id) && endpoints.every(([, one]) => one.egressAddress === undefined);
+    const isLate = address !== undefined && !isBypassing && endpoints.every(([, one]) => one.egressAddress === undefined);
     const remedy = "give the Weft network the highest gw_priority, and restart the container";
     return [
       ...this.#ofPaths(sandbox),
@@ -76,7 +63,7 @@ export class DockerWarnings {
         ([, { networkId }]) =>
           `the published ports of container ${name} have no effect, because its gateway is the router of network ${networkName(networkId)}: connect to its own address there, or create a macvlan network with -o ${GATEWAY_OPTION}=false`,
       ),
-      ...(this.#bypassing.has(id)
+      ...(isBypassing
         ? [
             `${EGRESS_ADDRESS_LABEL} has no effect on container ${name}, because its default route isn't on a Weft network${address === undefined ? "" : `, so its source address isn't ${address}`}: ${remedy}`,
           ]

@@ -223,17 +223,21 @@ it("says that a prune has removed a sleeper, until it runs again", async () => {
   await expect.poll(status, SOON).not.toContain("was removed");
 }, 120_000);
 
-it("gives the first connection its egress address, and warns if Docker's bridge carries it", async () => {
+it("gives the first connection its egress address, and warns if another network has the default route", async () => {
   await host.machine.do(["ip", "address", "add", "192.0.2.11/24", "dev", "uplink"]);
   const tell = "import socket\ns = socket.create_server(('', 7000))\nc, (a, _) = s.accept()\nprint(a)";
   const seen = host.machine.outside(["timeout", "30", "python3", "-c", tell]);
-  await host.command("network", "create", "-d", "weft", "-o", "weft.driver=bridge", "-o", "weft.gateway=true", "mail");
+  await host.command("network", "create", "-d", "weft", "-o", "weft.driver=bridge", "mail");
   const network = "name=mail,driver-opt=weft.egress-address=192.0.2.11";
   await host.command("run", "--rm", "--network", network, "plain", "/bin/busybox", "nc", OUTSIDE_ADDRESS, "7000");
   expect((await seen).stdout.trim()).toBe("192.0.2.11");
   await host.command("network", "rm", "mail");
   await up("labels: { weft.egress-address: 192.0.2.11 }", "driver_opts: { weft.driver: bridge }");
+  await host.command("network", "create", "-d", "macvlan", "-o", "parent=uplink", "--subnet", "10.101.0.0/24", "lan");
+  await host.command("network", "connect", "lan", "app");
   await expect.poll(status, SOON).toContain("weft.egress-address has no effect on container app");
+  await host.command("network", "disconnect", "lan", "app");
+  await host.command("network", "rm", "lan");
 }, 120_000);
 
 it("keeps a container on a VLAN without a router from everything else", async () => {

@@ -47,7 +47,7 @@ it("keeps a container's address over a restart, and when another way to its netw
   const before = await address();
   await a!.docker("restart", "one");
   expect(await address()).toBe(before);
-  await a!.docker("network", "create", "-d", "weft", ...OPTIONS, "again");
+  await a!.docker("network", "create", "-d", "weft", ...OPTIONS, "--subnet", "10.81.0.0/24", "again");
   const { code, stderr } = await a!.try("network", "connect", "again", "one");
   expect([code === 0, stderr]).toEqual([false, expect.stringMatching(/is already on Weft network shop, through another docker network/)]);
   expect(await a!.weft("network", "inspect", "--format", "{{range .Containers}}{{.IPv4Address}}{{end}}", "shop")).toBe(`${before}/24`);

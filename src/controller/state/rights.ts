@@ -4,7 +4,7 @@ import type { SandboxRecord } from "../../records/records.ts";
 export interface ContainerRights {
   /** Whether the administrator trusts all of them. */
   readonly areTrusted: boolean;
-  /** Returns why a program in the sandbox may have NET_ADMIN. Null: none can. Undefined: nothing is known. */
+  /** Returns why a program in the sandbox may have NET_ADMIN. Null: none can, or a veth adds no risk. Undefined: nothing is known. */
   riskOf(sandbox: SandboxRecord): string | null | undefined;
   /** Returns the pid of a process with NET_ADMIN for each of these namespaces that has one, by their inodes. */
   netAdmins(inodes: readonly number[]): ReadonlyMap<number, number>;

@@ -47,8 +47,10 @@ export async function vethWarnings(context: ViewContext): Promise<readonly strin
         .catch(() => false);
       return isOpen ? [`${danger} an interface that it had earlier: ${replacement(sandbox)}`] : [];
     }
+    // Beside Docker's veth, a container gets one of Weft's again at each start.
+    const isOwnToBlame = own > 0 && (foreign === 0 || sandbox.engine !== "docker");
     return [
-      ...(own === 0 ? [] : [`${danger} the sandbox's veth: ${replacement(sandbox)}`]),
+      ...(isOwnToBlame ? [`${danger} the sandbox's veth: ${replacement(sandbox)}`] : []),
       ...(foreign === 0 ? [] : [`${danger} a veth that isn't Weft's: ${withoutForeign(context, sandbox)}`]),
     ];
   });

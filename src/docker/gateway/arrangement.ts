@@ -43,7 +43,6 @@ export function arrangementOf(container: StoredContainer, view: SandboxView, rec
     chosen[family] && (chosen[family].exit !== undefined && translated.includes(family) ? "translated" : "proxied");
   const isGateway = FAMILIES.some((family) => chosen[family]?.exit !== undefined) && !chosen[4]?.isOnGatewayBridge;
   const taken = isGateway ? takenPorts(all, { 4: treatment(4), 6: treatment(6) }) : [];
-  const { ports } = view.sandbox;
   return {
     stub,
     layout: isManaged || names.length > 0 ? layout : null,
@@ -53,8 +52,7 @@ export function arrangementOf(container: StoredContainer, view: SandboxView, rec
       foreign: places.filter(({ id }) => records.endpoint(id) === undefined).map((place) => foreignNetwork(place, chosen)),
       stubAddress: stub?.addresses[4] === undefined ? null : bareAddress(stub.addresses[4]),
       leavesLikeDocker: isGateway && !FAMILIES.some((family) => chosen[family]?.exit?.isPreferred),
-      // Ports whose sockets Weft holds are those that Docker has asked it to publish.
-      ports: taken.length > 0 || ports.some(({ isShared }) => isShared) ? taken : ports,
+      ports: taken,
     },
   };
 }

@@ -27,7 +27,7 @@ interface Request extends Pick<Message<typeof join>, "Options"> {
   readonly namespacePath: string;
 }
 
-type Path = Pick<DockerEndpoint, "path" | "whyPath">;
+type Path = Pick<DockerEndpoint, "path" | "whyPath" | "hasDockersVeth">;
 
 export interface JoinPlan extends Path, Pick<DockerEndpoint, "renamed"> {
   /** For the interface's name. Absent: it is `renamed`. */
@@ -99,5 +99,9 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
     exposesPorts: (Options?.[EXPOSED_PORTS] ?? []).length > 0,
     hasNumberedName: hasNumberedName(container, endpoint.interfaceName),
   });
-  return { path };
+  // Any other network has a gateway, so that Docker adds no stub.
+  const isOnBridge = container.planned.every(
+    ({ network: one }) => one !== undefined && (one.isInternal || one.driver === "bridge" || isAlike(one)),
+  );
+  return { path, ...(path === "stub" && container.isStarting && isOnBridge && { hasDockersVeth: true }) };
 }

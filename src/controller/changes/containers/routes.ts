@@ -17,7 +17,7 @@ export interface ContainerRoutes {
   readonly stubAddress: string | null;
   /** As in `SandboxRecord`. */
   readonly leavesLikeDocker: boolean;
-  /** They replace the present ones. Docker has made sure that no program uses them. */
+  /** Those that Docker has bound. If there are none, the ports that Docker has asked Weft to bind stay. */
   readonly ports: readonly PublishedPort[];
 }
 
@@ -28,9 +28,10 @@ export async function routeContainer(context: Context, id: Id, routes: Container
   return await context.locks.run([exclusive(sandboxLock({ id })), exclusive(PORTS_LOCK)], async () => {
     const sandbox = state.sandboxes.get(id);
     if (sandbox === undefined) return null;
+    const wanted = routes.ports.length > 0 || sandbox.ports.some(({ isShared }) => isShared) ? routes.ports : sandbox.ports;
     // Weft holds no sockets for ranges of ports, so Docker can't see that they are in use.
-    const ports = routes.ports.filter((port) => state.ports.findConflict(port, id) === undefined);
-    const refused = routes.ports.filter((port) => !ports.includes(port));
+    const ports = wanted.filter((port) => state.ports.findConflict(port, id) === undefined);
+    const refused = wanted.filter((port) => !ports.includes(port));
     const { foreign: _, stubAddress: __, leavesLikeDocker: ___, ...rest } = sandbox;
     const changed: SandboxRecord = {
       ...{ ...rest, ports, ...(foreign.length > 0 && { foreign }) },
