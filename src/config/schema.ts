@@ -82,7 +82,7 @@ export const schema = z.strictObject({
         ),
       api: location.default(DOCKER_API).describe("Docker's API socket, used to look up container names and for sleep"),
       groupAccess: z.boolean().default(true).describe("let the group docker use the API socket, if Docker already makes that group root"),
-      firewall: z.boolean().default(true).describe("maintain an iptables chain that exempts Weft's networks from Docker's DROP policy"),
+      firewall: z.boolean().default(true).describe("maintain Weft's chains in iptables and its interfaces in firewalld's zone docker"),
     })
     .prefault({}),
   podman: z.strictObject({ api: location.default(PODMAN_API).describe("podman's API socket, used for sleep") }).prefault({}),

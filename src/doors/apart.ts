@@ -24,7 +24,7 @@ export const servicesApart = (rows: DoorRows, hostId: string): string[] =>
   z.array(z.string()).safeParse(rows.list(APART).get(APART + hostId)).data ?? [];
 
 const REDEPLOY =
-  "on a manager, `docker compose down` and `docker compose up -d` move a project to an overlay, unless its network has to be a bridge. Remove and recreate an external network yourself. With ufw or firewalld, check the status afterwards, because visitors then use another interface";
+  "on a manager, `docker compose down` and `docker compose up -d` move a project to an overlay, unless its network has to be a bridge. Remove and recreate an external network yourself. If your firewall's rules name interfaces, check the status afterwards, because visitors then use another interface";
 
 /** `host`: null for this one. `networks`: those that the first service has to leave. */
 export function apartText(host: string | null, services: readonly string[], networks: readonly NetworkRecord[] = []): string {

@@ -2,11 +2,14 @@
 // only written if it differs, in one transaction, and the rules of others stay as they are.
 import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
+import { INPUT_CHAIN } from "./input-mirror.ts";
 import { type FilterTable, type Iptables, VARIANTS, type Variant } from "./iptables.ts";
 import { CHAINS, DOCKER_CHAIN, isOwnJump, LAST_CHAIN, type Layout, layoutOf } from "./iptables-rules.ts";
 import type { Nft } from "./nft.ts";
 import type { NatPlan } from "./types.ts";
 
+/** In nft's listing of FORWARD: signs that it drops packets. */
+const FILTERS = /policy drop|jump (DOCKER|ufw)|^\s*(counter packets \d+ bytes \d+ )?(drop|reject|xt target "?REJECT)/m;
 const NO_PLAN: NatPlan = { networks: [], publications: [], relays: [] };
 
 /** While ufw starts or reloads, its chains are empty for a moment, as they are after `ufw disable`. Only its settings tell which it is. */
@@ -40,16 +43,19 @@ const textOf = ({ chains }: Layout): string => JSON.stringify([...chains]);
 export interface DockerChainOptions {
   readonly iptables: Iptables;
   readonly nft: Pick<Nft, "list">;
-  /** False: the chain is only removed. */
+  /** False: the chains are only removed. */
   readonly isWanted: boolean;
+  readonly warn?: (message: string, reason: string) => void;
 }
 
 export class DockerChain {
   readonly #options: DockerChainOptions;
-  /** The tables that Docker or Weft may have chains in, and all legacy ones. Null: they have to be read. */
+  /** The tables that filter forwarded packets, and all legacy ones. Null: they have to be read. */
   #tables: Map<Variant, FilterTable> | null = null;
   /** The last rules, and how iptables has spelt them. */
   readonly #written = new Map<Variant, { readonly rules: string; readonly part: string }>();
+  /** The last chains that iptables has refused. */
+  readonly #refused = new Map<Variant, string>();
 
   constructor(options: DockerChainOptions) {
     this.#options = options;
@@ -61,13 +67,18 @@ export class DockerChain {
   }
 
   /** As they were last read. */
-  get legacyTables(): readonly (readonly [family: 4 | 6, table: FilterTable])[] {
-    return [...(this.#tables ?? [])].flatMap(([{ family, backend }, table]) => (backend === "legacy" ? [[family, table] as const] : []));
+  get tables(): ReadonlyMap<Variant, FilterTable> {
+    return new Map(this.#tables);
   }
 
   /** Call this when other programs may have changed their rules. */
   changed(): void {
     this.#tables = null;
+  }
+
+  /** Makes the next call try again what iptables has refused. */
+  forgetRefusals(): void {
+    this.#refused.clear();
   }
 
   /** Makes the chains match the plan, and reports whether that has changed one. Call it only once at a time. */
@@ -79,7 +90,12 @@ export class DockerChain {
     const isUfwOn = tables.size > 0 && (await isUfwEnabled());
     let isChanged = false;
     for (const [variant, known] of tables) {
-      const layoutFor = (table: FilterTable): Layout => layoutOf(isWanted ? plan : NO_PLAN, variant.family, table, isUfwOn);
+      const ipv4 = variant.family === 4 ? undefined : [...tables].find(([one]) => one.family === 4 && one.backend === variant.backend)?.[1];
+      const layoutFor = (table: FilterTable): Layout => {
+        const whole = layoutOf(isWanted ? plan : NO_PLAN, variant.family, table, { isUfwOn, ipv4 });
+        const isRefused = this.#refused.has(variant) && this.#refused.get(variant) === textOf(whole);
+        return isRefused ? layoutOf(plan, variant.family, table, { isUfwOn, ipv4, mirrors: false }) : whole;
+      };
       const wanted = layoutFor(known);
       const isInPlace = isDeepStrictEqual(wanted.forward, forwardOf(known));
       const last = this.#written.get(variant);
@@ -89,8 +105,16 @@ export class DockerChain {
       try {
         // Jumps are inserted by number, and the kernel doesn't report changes of legacy tables.
         const before = isInPlace || isFresh ? known : await iptables.read(variant);
-        const layout = before === known ? wanted : layoutFor(before);
-        await iptables.change(variant, tableChange(layout, before));
+        let layout = before === known ? wanted : layoutFor(before);
+        await iptables.change(variant, tableChange(layout, before)).catch(async (error: Error) => {
+          // The other chains must not depend on the copy of INPUT, and an outdated copy may accept too much.
+          if (!layout.chains.has(INPUT_CHAIN)) throw error;
+          const refused = textOf(layout);
+          layout = layoutOf(plan, variant.family, before, { isUfwOn, ipv4, mirrors: false });
+          await iptables.change(variant, tableChange(layout, before));
+          this.#refused.set(variant, refused);
+          this.#options.warn?.("cannot copy the rules of INPUT, so they open no published ports", error.message);
+        });
         const table = await iptables.read(variant);
         tables.set(variant, table);
         this.#written.set(variant, { rules: textOf(layout), part: partIn(table) });
@@ -111,7 +135,7 @@ export class DockerChain {
       const has = async (): Promise<boolean> => {
         const listed = (chain: string): Promise<string> =>
           nft.list(`chain ip${variant.family === 4 ? "" : 6} filter ${chain}`).catch(() => "");
-        return /jump DOCKER-/.test(await listed("FORWARD")) || (await listed(LAST_CHAIN)) !== "" || (await listed(DOCKER_CHAIN)) !== "";
+        return FILTERS.test(await listed("FORWARD")) || (await listed(LAST_CHAIN)) !== "" || (await listed(DOCKER_CHAIN)) !== "";
       };
       if (variant.backend === "legacy" ? iptables.hasLegacy(variant.family) : await has())
         tables.set(variant, await iptables.read(variant));

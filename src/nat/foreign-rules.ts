@@ -2,19 +2,20 @@
 // any other chain on the forward hook: Docker and ufw set its policy to drop, and firewalld rejects whatever no zone allows.
 //
 // The chains are followed for a new connection from a gateway's interface to an outside address, and on routed networks also for one from
-// another host (forwarded-packet.ts). A firewall that opens only some ports to these counts as closed. ufw is also asked about each
-// published port (ufw-ports.ts). Nothing is changed here: the warning contains the command that opens the firewall, in the language of the
-// program that configured it.
+// another host (forwarded-packet.ts). A firewall that opens only some ports to these counts as closed. iptables is also asked about
+// each published port (closed-ports.ts). Nothing is changed here: the warning contains the command that opens the firewall, in the language
+// of the program that configured it.
+import { isDeepStrictEqual } from "node:util";
 import { type Clock, systemTimers, type Timers } from "../base/clock.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { difference } from "./change-set.ts";
+import { closedPorts } from "./closed-ports.ts";
 import { baseChains, type Chain, follow, type List, linesOf } from "./forwarded-packet.ts";
-import type { FilterTable } from "./iptables.ts";
+import type { FilterTable, Variant } from "./iptables.ts";
 import { LEGACY, withLegacy } from "./legacy-rules.ts";
 import type { Nft } from "./nft.ts";
 import { isForwarded } from "./rules.ts";
-import type { NatNetwork, NatPlan, NearRange } from "./types.ts";
-import { type ClosedPort, closedByUfw } from "./ufw-ports.ts";
+import type { ClosedPort, NatNetwork, NatPlan, NearRange } from "./types.ts";
 
 /** What is checked of a plan. */
 type Checked = Pick<NatPlan, "networks" | "near"> & Partial<Pick<NatPlan, "publications">>;
@@ -29,7 +30,7 @@ const NAMED_MAX = 8;
 /** What blocks networks. The rules are read again only after the kernel's rules or the networks have changed. */
 export class ForeignRules {
   reasons: readonly string[] = [];
-  /** Published ports that ufw closes. Their warnings are among the reasons. */
+  /** Published ports that iptables closes. Their warnings are among the reasons. */
   closedPorts: readonly ClosedPort[] = [];
   /** Pairs of interfaces between which packets from other hosts' ranges don't pass: "eth0 br-a". */
   shut: ReadonlySet<string> = new Set();
@@ -43,7 +44,7 @@ export class ForeignRules {
   readonly #awaited: string | null;
   readonly #queue = new SerialQueue();
   #checked: Checked = { networks: [] };
-  #legacy: readonly (readonly [family: 4 | 6, table: FilterTable])[] = [];
+  #tables: ReadonlyMap<Variant, FilterTable> = new Map();
   #generation: number | null = null;
   /** When the rules were last known to have that generation. */
   #seenMs = Number.NEGATIVE_INFINITY;
@@ -96,13 +97,14 @@ export class ForeignRules {
     [this.#checked, this.#generation] = [plan, generation];
     const before = this.reasons;
     const shut = new Set<string>();
-    const list = withLegacy(this.#list, this.#legacy);
+    const legacy = [...this.#tables].flatMap(([{ family, backend }, table]) => (backend === "legacy" ? [[family, table] as const] : []));
+    const list = withLegacy(this.#list, legacy);
     const failed = (): never[] => {
       this.#listed.clear();
       return [];
     };
     const ofNetworks = await foreignBlocks(networks, list, this.#awaited, near, shut).catch(failed);
-    this.closedPorts = await closedByUfw(networks, publications, list).catch(failed);
+    this.closedPorts = closedPorts(networks, publications, this.#tables);
     this.reasons = [...ofNetworks, ...this.closedPorts.map(({ warning }) => warning)];
     this.shut = shut;
     for (const text of this.reasons)
@@ -121,11 +123,10 @@ export class ForeignRules {
     this.#refreshed = null;
   }
 
-  /** Notes the legacy tables of iptables, which nft doesn't list. */
-  noteLegacy(tables: readonly (readonly [family: 4 | 6, table: FilterTable])[]): void {
-    const text = (all: typeof tables): string => JSON.stringify(all.map(([family, table]) => [family, [...table]]));
-    if (text(tables) === text(this.#legacy)) return;
-    [this.#legacy, this.#checked, this.#refreshed] = [tables, { networks: [] }, null];
+  /** Notes the tables of iptables. nft doesn't list the legacy ones, and may not know the conditions in the others. */
+  noteTables(tables: ReadonlyMap<Variant, FilterTable>): void {
+    if (isDeepStrictEqual(tables, this.#tables)) return;
+    [this.#tables, this.#checked, this.#refreshed] = [tables, { networks: [] }, null];
   }
 
   /** Our own table has changed, which leaves other programs' rules as they are. `before`: the generation before this change. */

@@ -3,7 +3,6 @@
 // Rules about properties that aren't known here, such as marks, are ignored. The contents of sets aren't known either: a rule that accepts
 // the members of a set counts, and a rule that drops them doesn't.
 import { parseAddress } from "../net/address.ts";
-import { PROTOCOL_NUMBERS, type Protocol } from "../net/port-spec.ts";
 import { containsAddress, tryParsePrefix } from "../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 
@@ -24,8 +23,6 @@ export interface Packet {
   /** The subnets of the source. The destination of a packet that leaves through a gateway is in the same network. */
   readonly subnets: readonly string[];
   readonly out: string | null;
-  /** Set if it comes from any client outside, to this port. Otherwise rules about protocols and ports are ignored. */
-  readonly port?: { readonly protocol: Protocol; readonly number: number };
 }
 
 type Verdict = "accept" | "drop" | "return" | null;
@@ -33,7 +30,7 @@ type Verdict = "accept" | "drop" | "return" | null;
 /** The kernel allows 16 nested jumps. */
 const DEPTH_MAX = 16;
 /** The names that Weft chooses for gateways. Rules also name those that were removed, or don't exist yet. */
-const GATEWAY_NAME = /^"(?:weft0|weft_gwbridge|br-weft-doors|(?:br|ov)-[0-9a-f]{12})"$/;
+export const GATEWAY_NAME = /^"(?:weft0|weft_gwbridge|br-weft-doors|(?:br|ov)-[0-9a-f]{12})"$/;
 
 /** The chains of other programs that filter packets at this hook. */
 export function baseChains(listing: string, hook: "forward" | "input"): Chain[] {
@@ -75,7 +72,7 @@ export async function follow(
 }
 
 /** What a rule does with the packet. Null if the rule is about other packets, or about properties that aren't known here. */
-function matched({ interfaceName, gateways, subnets, out, port }: Packet, line: string): string | null {
+function matched({ interfaceName, gateways, subnets, out }: Packet, line: string): string | null {
   let rest = line.replace(/ comment ".*"$/, "");
   // Only gateways are certainly not the outgoing interface. A rule for another interface may accept packets, but not for all uplinks.
   let isCertain = true;
@@ -87,7 +84,6 @@ function matched({ interfaceName, gateways, subnets, out, port }: Packet, line: 
   for (;;) {
     const [whole, key, not, value = ""] =
       /^(iif|iifname|oif|oifname|ct state|meta nfproto|ip6? [sd]addr) (!= )?(\{[^}]*\}|\S+) /.exec(rest) ??
-      (port && /^(meta l4proto|ip protocol|\w+ dport) (!= )?(\{[^}]*\}|\S+) /.exec(rest)) ??
       /^(counter)(?: packets \d+ bytes \d+)? /.exec(rest) ??
       [];
     if (whole === undefined) break;
@@ -104,13 +100,7 @@ function matched({ interfaceName, gateways, subnets, out, port }: Packet, line: 
       continue;
     }
     const values = value.split(/[{},\s]+/).filter((one) => one !== "");
-    if (port !== undefined && /^(iif|ip6? saddr)/.test(key!)) {
-      // A rule for some clients may be for those that the administrator wants.
-      if (not === undefined && values.every((one) => gateways.includes(one) || GATEWAY_NAME.test(one))) return null;
-      isCertain = false;
-    } else if (port !== undefined && /proto(col)?$|dport$/.test(key!) && key !== "meta nfproto") {
-      if (values.some((one) => isOfPort(key!, one, port)) === (not !== undefined)) return null;
-    } else if (key!.startsWith("oif") && out !== null) {
+    if (key!.startsWith("oif") && out !== null) {
       if (values.some((one) => isNamed(one, out)) === (not !== undefined)) return null;
     } else if (key!.startsWith("oif")) {
       if (not !== undefined) continue;
@@ -126,12 +116,6 @@ function matched({ interfaceName, gateways, subnets, out, port }: Packet, line: 
 function isNamed(value: string, interfaceName: string): boolean {
   const name = value.replaceAll('"', "");
   return name.endsWith("*") ? interfaceName.startsWith(name.slice(0, -1)) : name === interfaceName;
-}
-
-function isOfPort(key: string, value: string, { protocol, number }: NonNullable<Packet["port"]>): boolean {
-  if (!key.endsWith("dport")) return value === protocol || Number(value) === PROTOCOL_NUMBERS[protocol];
-  const [first = 0, last = first] = value.split("-").map(Number);
-  return [protocol, "th"].includes(key.split(" ")[0]!) && first <= number && number <= last;
 }
 
 function holds(key: string, value: string, interfaceName: string, subnets: readonly string[]): boolean {

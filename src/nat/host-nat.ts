@@ -24,6 +24,7 @@ import { BridgeGuard } from "./bridge-guard.ts";
 import { changeSet, difference, reduced } from "./change-set.ts";
 import type { HostClaim } from "./claim.ts";
 import { DockerChain } from "./docker-chain.ts";
+import { DockerZone } from "./firewalld.ts";
 import { FlowCutter, flowsOf } from "./flows.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { Forwarding } from "./forwarding.ts";
@@ -34,7 +35,7 @@ import { Listeners } from "./listeners.ts";
 import { Nft, ordered } from "./nft.ts";
 import { awaitOuterPort, checkOuterPort, type Outside } from "./outer-ports.ts";
 import { isForwarded, needsRules, replacement, rulesOf } from "./rules.ts";
-import type { Families, HostNat, HostPort, ListeningPort, NatNetwork, NatPlan, NearRange, Opened } from "./types.ts";
+import type { ClosedPort, Families, HostNat, HostPort, ListeningPort, NatNetwork, NatPlan, NearRange, Opened } from "./types.ts";
 
 type Log = (level: "warn" | "info", message: string, fields?: Readonly<Record<string, unknown>>) => void;
 
@@ -66,7 +67,7 @@ export interface KernelNatOptions {
   readonly outside?: Outside | undefined;
   /** Whether the addon opens ports in another namespace than the daemon's (native/src/relay/outside.rs). */
   readonly portsAreOutside?: boolean;
-  /** Absent: Weft neither reads nor changes the rules of iptables. `opensDocker`: whether it keeps its chain in Docker's firewall. */
+  /** Absent: Weft neither reads nor changes the rules of iptables. `opensDocker`: whether it may change other firewalls. */
   readonly iptables?: { readonly programs: Iptables; readonly opensDocker: boolean };
 }
 
@@ -110,6 +111,8 @@ export class KernelNat implements HostNat {
   readonly #flows: FlowCutter;
   readonly #foreign: ForeignRules;
   readonly #docker: DockerChain | null;
+  readonly #zone: DockerZone | null;
+  #zoneFailure: string | null = null;
   #legacyChecks: Repeated | null = null;
   /** Why the chain in Docker's firewall couldn't be changed; null if it could. */
   #dockerFailure: string | null = null;
@@ -147,7 +150,9 @@ export class KernelNat implements HostNat {
     this.#flows = new FlowCutter(options.native, options.log);
     this.#foreign = new ForeignRules(this.#nft, options.clock, (text) => options.log("warn", text), options.awaitedGateway);
     const { iptables } = options;
-    this.#docker = iptables ? new DockerChain({ iptables: iptables.programs, nft: this.#nft, isWanted: iptables.opensDocker }) : null;
+    const warn = (message: string, reason: string): void => options.log("warn", message, { reason });
+    this.#docker = iptables ? new DockerChain({ iptables: iptables.programs, nft: this.#nft, isWanted: iptables.opensDocker, warn }) : null;
+    this.#zone = iptables?.opensDocker ? new DockerZone(this.#nft, iptables.programs) : null;
     this.#forwarding = new Forwarding(options.stateDir);
     this.#portsAreOutside = options.portsAreOutside ?? false;
     this.#ports = new HostPorts(options.native, undefined, this.#portsAreOutside);
@@ -215,6 +220,10 @@ export class KernelNat implements HostNat {
     return this.#guard.warning !== null;
   }
 
+  get closedPorts(): readonly ClosedPort[] {
+    return this.#foreign.closedPorts;
+  }
+
   whyBlocked(interfaceName: string, hostPorts: readonly number[]): string | null {
     const { reasons, closedPorts } = this.#foreign;
     const isOfPort = (text: string): boolean => closedPorts.some(({ warning }) => warning === text);
@@ -227,7 +236,8 @@ export class KernelNat implements HostNat {
 
   /** Updates `warnings` with the rules of other programs, which are otherwise only read at audits. */
   async refreshWarnings(): Promise<void> {
-    if (this.#docker?.hasLegacy) await this.#queue.run(() => this.#followDocker(true));
+    // The user may just have run the command of a warning.
+    if (this.#docker?.hasLegacy || this.closedPorts.length > 0) await this.#queue.run(() => this.#followDocker(true));
     await this.#foreign.refresh(this.#plan);
     await this.#queue.run(() => this.#followShut()).catch(() => {}); // the next audit tries again
   }
@@ -247,20 +257,32 @@ export class KernelNat implements HostNat {
     await this.#queue.run(() => this.#followShut());
   }
 
-  /** Keeps the chain in Docker's firewall. If that fails, a warning has the commands. `reads`: others may have written. */
+  /** Keeps Weft's chains in iptables, and its gateways in firewalld. `reads`: others may have written. */
   async #followDocker(reads: boolean): Promise<void> {
     const docker = this.#docker;
     if (docker === null) return;
-    if (reads) docker.changed();
+    if (reads) for (const one of [docker, this.#zone]) one?.changed();
     if (this.#table === null) return;
+    await this.#followZone();
     try {
       if (await docker.follow(this.#plan)) this.#foreign.changed();
-      this.#foreign.noteLegacy(docker.legacyTables);
+      this.#foreign.noteTables(docker.tables);
       this.#dockerFailure = null;
     } catch (error) {
       const { message: reason } = error as Error;
       if (reason !== this.#dockerFailure) this.#log("warn", "cannot keep Weft's chains in iptables", { reason });
       this.#dockerFailure = reason;
+    }
+  }
+
+  async #followZone(): Promise<void> {
+    try {
+      if (await this.#zone?.follow(this.#plan.dockerGateways ?? [])) this.#foreign.changed();
+      this.#zoneFailure = null;
+    } catch (error) {
+      const { message: reason } = error as Error;
+      if (reason !== this.#zoneFailure) this.#log("warn", "cannot keep Docker's networks in firewalld's zone docker", { reason });
+      this.#zoneFailure = reason;
     }
   }
 
@@ -282,6 +304,7 @@ export class KernelNat implements HostNat {
   /** Restores the table and the forwarding of interfaces if another program has changed them. Reports whether that was necessary. */
   audit(): Promise<boolean> {
     return this.#queue.run(async () => {
+      this.#docker?.forgetRefusals();
       await this.#guard.audit();
       await this.#followDocker(true);
       await this.#foreign.check(this.#plan);

@@ -4,23 +4,29 @@
 //   -j DOCKER-USER, and Docker's other rules
 //   -j WEFT-DOCKER     what Docker's bridge gets past the firewall: containers' outbound traffic, its answers, and `ports:`
 //   rules of ufw and of the administrator
-//   -j WEFT-FORWARD    undoes the policy DROP that Docker has set
+//   -j WEFT-FORWARD    what the policy or the final REJECT would drop
+//   the final REJECT
 //
 // WEFT-DOCKER only exists if other rules follow Docker's. So on most hosts, one rule covers all ports of a network, and containers start
 // without a change here.
 //
-// While ufw is active, the policy is also the administrator's choice. Then WEFT-FORWARD only accepts outbound traffic, its answers and
-// traffic between hosts. Without Docker's rules, there are no chains.
+// WEFT-FORWARD depends on who has closed the chain:
+//
+//   only Docker, by its policy      it accepts all traffic of Weft's networks
+//   the administrator, with Docker  outbound traffic, traffic between hosts, and the published ports that INPUT allows (input-mirror.ts)
+//   the administrator alone         only these ports
 import { PROTOCOL_NUMBERS } from "../net/port-spec.ts";
 import { isIpv6 } from "../net/text.ts";
+import { INPUT_CHAIN, inputMirror } from "./input-mirror.ts";
 import type { FilterTable } from "./iptables.ts";
+import { dropsAll, parseRule, rulesIn } from "./iptables-syntax.ts";
 import { isForwarded, translates } from "./rules.ts";
 import type { NatNetwork, NatPlan, Publication } from "./types.ts";
 
 export const DOCKER_CHAIN = "WEFT-DOCKER";
 export const LAST_CHAIN = "WEFT-FORWARD";
 /** The names of all of Weft's chains. */
-export const CHAINS = /^WEFT-(DOCKER|FORWARD)$/;
+export const CHAINS = /^WEFT-(DOCKER|FORWARD|INPUT|\d+-.+)$/;
 
 export interface Layout {
   readonly chains: ReadonlyMap<string, readonly string[]>;
@@ -35,6 +41,7 @@ export const isOwnJump = (rule: string): boolean => rule === `-j ${DOCKER_CHAIN}
 const isPlain = (name: string): boolean => /^[\w.-]+$/.test(name);
 const accepted = (matches: readonly string[]): string[] => [...new Set(matches)].map((one) => `${one} -j ACCEPT`);
 const ANSWERS = "-m conntrack --ctstate RELATED,ESTABLISHED";
+const REPLIES = "-m conntrack --ctstate DNAT --ctdir REPLY";
 
 /** The networks that the host forwards for in one family, with their parts of the plan. */
 interface Scope extends Required<Pick<NatPlan, "networks" | "near" | "publications" | "dockerSources">> {
@@ -42,28 +49,76 @@ interface Scope extends Required<Pick<NatPlan, "networks" | "near" | "publicatio
   readonly exceptions: readonly string[];
 }
 
-/** `isUfwOn`: ufw's settings say that it is enabled. */
-export function layoutOf(plan: NatPlan, family: 4 | 6, table: FilterTable, isUfwOn = false): Layout {
+/** Reports whether ufw is active. `isEnabled`: its settings say so, although its chains may be empty while it reloads. */
+export function hasUfw(table: FilterTable, isEnabled = false): boolean {
+  const chain = table.get("ufw-before-forward") ?? table.get("ufw6-before-forward");
+  return chain !== undefined && (chain.rules.length > 0 || isEnabled);
+}
+
+export interface LayoutOptions {
+  /** Whether ufw's settings say that it is enabled. */
+  readonly isUfwOn?: boolean;
+  /** False: INPUT isn't copied, and opens no port. */
+  readonly mirrors?: boolean;
+  /** For IPv6: the table of IPv4. Up to Docker 26, only that one has Docker's rules by default. */
+  readonly ipv4?: FilterTable | undefined;
+}
+
+export function layoutOf(plan: NatPlan, family: 4 | 6, table: FilterTable, { isUfwOn, mirrors = true, ipv4 }: LayoutOptions = {}): Layout {
   const { policy, rules = [] } = table.get("FORWARD") ?? {};
   const forward = rules.filter((rule) => !isOwnJump(rule));
   const bridges = forward.flatMap((rule) => /^-o (\S+) -j DOCKER$/.exec(rule)?.[1] ?? []);
   const scope = scopeOf(plan, family, bridges);
   const chains = new Map<string, readonly string[]>();
-  const isDockers = (rule: string): boolean =>
-    /(^| )-j DOCKER(-[A-Z0-9-]+)?$/.test(rule) || bridges.includes(/^-i (\S+) (?:! )?-o \1 -j ACCEPT$/.exec(rule)?.[1] ?? "");
-  const behindDocker = forward.findLastIndex(isDockers) + 1;
-  if (behindDocker === 0 || scope.networks.length === 0) return { chains, forward };
+  if (scope.networks.length === 0) return { chains, forward };
   const add = (at: number, name: string, added: readonly string[]): void => {
     if (added.length === 0) return;
     chains.set(name, added);
     forward.splice(at, 0, `-j ${name}`);
   };
+  const isDockers = (rule: string): boolean =>
+    /(^| )-j DOCKER(-[A-Z0-9-]+)?$/.test(rule) || bridges.includes(/^-i (\S+) (?:! )?-o \1 -j ACCEPT$/.exec(rule)?.[1] ?? "");
+  const behindDocker = forward.findLastIndex(isDockers) + 1;
+  const hasDocker = behindDocker > 0;
   // Docker appends these for bridges without `enable_icc`.
   const isFollowed = forward.slice(behindDocker).some((rule) => !/^-i (\S+) -o \1 -j DROP$/.test(rule));
-  const ufw = table.get(family === 4 ? "ufw-before-forward" : "ufw6-before-forward");
-  if (policy === "DROP") add(forward.length, LAST_CHAIN, lastRules(scope, ufw !== undefined && (ufw.rules.length > 0 || isUfwOn)));
-  if (isFollowed) add(behindDocker, DOCKER_CHAIN, dockerRules(scope));
+  const rejectAt = forward.findIndex((rule, at) => at >= behindDocker && isFinal(rule, table));
+  const isUfw = hasUfw(table, isUfwOn);
+  let end = rejectAt < 0 ? forward.length : rejectAt;
+  // ufw would log the packets as blocked.
+  while (isUfw && /^-j ufw6?-(after-logging|reject|track)-forward$/.test(forward[end - 1] ?? "")) end--;
+
+  if (rejectAt >= 0 || (policy === "DROP" && (isUfw || !hasDocker))) {
+    const ports = mirrors ? scope.publications.filter((one) => translates(one) && !(hasDocker && one.isOfDocker)) : [];
+    const mirror = ports.length === 0 ? new Map<string, string[]>() : inputMirror(table, ports);
+    const entries = mirror.size === 0 ? [] : portMatches(ports).map((match) => `${match} -j ${INPUT_CHAIN}`);
+    const opensAny = [...mirror.values()].some((copies) => copies.some((rule) => rule.endsWith("-j ACCEPT")));
+    const opensOutbound = hasDocker || ((isUfw || rejectAt >= 0) && ipv4?.get("FORWARD")?.rules.some(isDockers) === true);
+    const exceptions = hasDocker || ipv4 === undefined ? scope.exceptions : exceptionsFor(bridgesIn(ipv4));
+    if (opensOutbound || opensAny || (isUfw && ports.length > 0)) {
+      for (const [name, copies] of mirror) chains.set(name, copies);
+      add(end, LAST_CHAIN, [...(opensOutbound ? outboundRules({ ...scope, exceptions }) : answerRules(ports)), ...entries.sort()]);
+    }
+  } else if (policy === "DROP") add(end, LAST_CHAIN, openRules(scope));
+  if (hasDocker && isFollowed) add(behindDocker, DOCKER_CHAIN, dockerRules(scope));
   return { chains, forward };
+}
+
+/** Reports whether the rule drops all packets and does nothing else, itself or by a chain like that of `ufw default reject routed`. */
+function isFinal(text: string, table: FilterTable): boolean {
+  const rule = parseRule(text);
+  const [first] = rulesIn(table.get(rule.target)).filter(({ target }) => !/^(NF)?LOG$/.test(target));
+  return dropsAll(rule) || (rule.conditions.length === 0 && first !== undefined && dropsAll(first));
+}
+
+const exceptionsFor = (bridges: readonly string[]): string[] => bridges.map((name) => `-o ${name} -j RETURN`);
+
+/** All bridges that Docker's own rules name, including those of internal networks. */
+function bridgesIn(table: FilterTable): string[] {
+  const rules = [...table].flatMap(([name, { rules }]) =>
+    name === "FORWARD" ? rules.filter((rule) => rule.endsWith("-j DOCKER")) : /^DOCKER(?!-USER|-INGRESS)/.test(name) ? rules : [],
+  );
+  return [...new Set(rules.flatMap((rule) => /(?:^| )-o (\S+)/.exec(rule)?.[1] ?? []))].sort();
 }
 
 function scopeOf({ networks, near = [], publications, dockerSources = [] }: NatPlan, family: 4 | 6, bridges: readonly string[]): Scope {
@@ -76,7 +131,7 @@ function scopeOf({ networks, near = [], publications, dockerSources = [] }: NatP
     near: near.filter((one) => isOwn(one) && isPlain(one.uplink) && isOfFamily(one.range)),
     publications: publications.filter((one) => one.family === family && isOwn(one)),
     dockerSources: dockerSources.filter((one) => isOwn(one) && (one.address === null || isOfFamily(one.address))),
-    exceptions: bridges.map((name) => `-o ${name} -j RETURN`),
+    exceptions: exceptionsFor(bridges),
   };
 }
 
@@ -90,7 +145,7 @@ function dockerRules({ publications, dockerSources, exceptions }: Scope): string
   const outbound = [
     ...dockerSources.map(({ interfaceName, address }) => `${address === null ? "" : `-s ${address} `}-i ${interfaceName}`),
     // The answers of a port whose container sleeps, or has just woken.
-    ...ports.map(({ interfaceName }) => `-i ${interfaceName} -m conntrack --ctstate DNAT --ctdir REPLY`),
+    ...ports.map(({ interfaceName }) => `-i ${interfaceName} ${REPLIES}`),
   ];
   return [...accepted(inbound.sort()), ...exceptions, ...accepted(outbound.sort())];
 }
@@ -115,14 +170,24 @@ function portMatches(publications: readonly Publication[]): string[] {
   );
 }
 
-function lastRules({ networks, near, exceptions }: Scope, hasUfw: boolean): string[] {
-  const gateways = networks.map(({ interfaceName }) => interfaceName).sort();
-  const inbound = hasUfw
-    ? [
-        ...gateways.map((name) => `-o ${name} ${ANSWERS}`),
-        ...networks.flatMap(({ interfaceName, transitName }) => (transitName === undefined ? [] : `-i ${transitName} -o ${interfaceName}`)),
-        ...near.map(({ range, uplink, interfaceName }) => `-s ${range} -i ${uplink} -o ${interfaceName}`),
-      ]
-    : gateways.map((name) => `-o ${name}`);
+const gatewaysOf = (all: readonly Pick<NatNetwork, "interfaceName">[]): string[] =>
+  [...new Set(all.map((one) => one.interfaceName))].sort();
+
+function openRules({ networks, exceptions }: Scope): string[] {
+  const gateways = gatewaysOf(networks);
+  return [...accepted(gateways.map((name) => `-o ${name}`)), ...exceptions, ...accepted(gateways.map((name) => `-i ${name}`))];
+}
+
+function outboundRules({ networks, near, exceptions }: Scope): string[] {
+  const gateways = gatewaysOf(networks);
+  const inbound = [
+    ...gateways.map((name) => `-o ${name} ${ANSWERS}`),
+    ...networks.flatMap(({ interfaceName, transitName }) => (transitName === undefined ? [] : `-i ${transitName} -o ${interfaceName}`)),
+    ...near.map(({ range, uplink, interfaceName }) => `-s ${range} -i ${uplink} -o ${interfaceName}`),
+  ];
   return [...accepted(inbound), ...exceptions, ...accepted(gateways.map((name) => `-i ${name}`))];
 }
+
+/** The packets that follow the first one of a connection to these ports. */
+const answerRules = (ports: readonly Publication[]): string[] =>
+  accepted(gatewaysOf(ports).flatMap((name) => [`-o ${name} ${ANSWERS}`, `-i ${name} ${REPLIES}`]));

@@ -45,7 +45,8 @@ export function parseFilter(saved: string): FilterTable {
   return chains;
 }
 
-function run(program: string, argv: readonly string[], input = ""): Promise<string> {
+/** Runs a program, and returns its output. The error has the first line of its message. */
+export function run(program: string, argv: readonly string[], input = ""): Promise<string> {
   // Some hosts name iptables' extensions in XTABLES_LIBDIR.
   const env = { ...process.env, PATH: `${process.env.PATH ?? ""}:/usr/sbin:/sbin` };
   const options = { env, timeout: ANSWER_MS, maxBuffer: OUTPUT_BYTES };

@@ -163,6 +163,8 @@ export interface DockerSource {
 }
 
 export interface NatPlan {
+  /** The gateways that belong in firewalld's zone for Docker. Absent: there are none. */
+  readonly dockerGateways?: readonly string[];
   /** Absent: there are none. */
   readonly confined?: readonly ConfinedPort[];
   /** Absent: there are none. */
@@ -212,6 +214,11 @@ export interface ListeningPort {
   readonly hostPort: number;
 }
 
+/** A published port that another firewall closes. */
+export interface ClosedPort extends Pick<Publication, "interfaceName" | "protocol" | "hostPort"> {
+  readonly warning: string;
+}
+
 /** The host's part in routed networks. */
 export interface HostNat {
   /** What the host's kernel can't do for networks, with the reasons; one sentence each. */
@@ -220,6 +227,8 @@ export interface HostNat {
   readonly isUnconfined?: boolean;
   /** Updates `warnings` with the rules of other programs, which are otherwise only read at audits. */
   refreshWarnings?(): Promise<void>;
+  /** Their warnings are among `warnings`. */
+  readonly closedPorts?: readonly ClosedPort[];
   /** The warning about another firewall that keeps clients from these TCP ports, which lead to this gateway. Null: there is none. */
   whyBlocked?(interfaceName: string, hostPorts: readonly number[]): string | null;
   /** Makes the host carry out `plan`. If several calls come at the same time, only the last plan is applied. */

@@ -28,6 +28,7 @@ import { DNS_TABLE } from "../dns/listeners.ts";
 import { hasGuard, NO_GUARD } from "../nat/bridge-guard.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { removeDockerChains } from "../nat/docker-chain.ts";
+import { leaveDockerZone } from "../nat/firewalld.ts";
 import { Forwarding } from "../nat/forwarding.ts";
 import { hostIptables } from "../nat/iptables.ts";
 import { LAST_CHAIN } from "../nat/iptables-rules.ts";
@@ -123,6 +124,7 @@ async function purgeLocked({ stateDir, socket, dockerSocket, dockerApi, native, 
     }
     await step(`network namespace ${path}`, () => (isNamespace ? native.deleteNamespace(path) : unlinkSync(path)));
   }
+  await step("the interfaces in firewalld's zone docker", () => leaveDockerZone([...gateways], nft, hostIptables));
   for (const name of gateways) await step(`interface ${name}`, () => native.deleteLink(null, name));
   if (owner === null) await step("routes to other hosts", () => removeRoutes(native));
   if (owner === null) await step(`iptables chain ${LAST_CHAIN}`, () => removeDockerChains(hostIptables, nft));

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
 import { serverImage } from "../support/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { answers, fetches, installUfw, serveOutside, shell } from "../support/firewalls.ts";
+import { adviceFor, answers, fetches, installUfw, serveOutside, shell } from "../support/firewalls.ts";
 
 /** The kernel doesn't report changes of legacy tables, so Weft needs up to ten seconds there. */
 const SOON = { timeout: 40_000, interval: 300 };
@@ -57,6 +57,17 @@ describe.each(["nft", "legacy"] as const)("with iptables-%s", { timeout: 120_000
     expect(await answers(host, 8082)).toBe(false);
   });
 
+  it("opens another port with the rule for INPUT that `weft status` shows", async () => {
+    await shell(host, "iptables -A INPUT -i uplink -m state --state RELATED,ESTABLISHED -j ACCEPT; iptables -A INPUT -i uplink -j REJECT");
+    const command = await adviceFor(host, 8082);
+    expect(command).toMatch(/^iptables(-legacy)? -I INPUT -p tcp --dport 8082 -j ACCEPT$/);
+    await shell(host, command!);
+    expect(await adviceFor(host, 8082)).toBeUndefined();
+    expect(await answers(host, 8082)).toBe(true);
+    await shell(host, "iptables -F INPUT");
+    await expect.poll(() => answers(host, 8082), SOON).toBe(false);
+  });
+
   it("obeys DOCKER-USER, also after Docker has restarted", async () => {
     await host.stopDocker();
     await host.startDocker(...IPV6);
@@ -90,6 +101,7 @@ describe.each(["nft", "legacy"] as const)("with iptables-%s", { timeout: 120_000
     const labels = ["-l", "weft.sleep=1s", "-l", "weft.wake-by=all"];
     await host.command("run", "-d", "--name", "app", "--network", "on-weft", "-p", "8083:80", ...labels, "server");
     await expect.poll(() => host.command("inspect", "-f", "{{.State.Status}}", "app"), SOON).toBe("exited");
+    expect(await host.weft("status")).not.toContain("8083");
     expect(await answers(host, 8083, 4, "-m", "20")).toBe(true);
   });
 });

@@ -1,68 +1,82 @@
-// Weft's chain in Docker's firewall, with a real ufw: what the administrator has closed stays closed, and the advice opens one port.
+// A Compose project on a VPS with ufw: `ufw allow` opens its domain and its port for good. e2e/ufw.test.ts has the kinds of rules.
+import { writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
-import { serverImage } from "../support/compose-project.ts";
+import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
+import { ComposeProject, serverImage } from "../support/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { succeeded } from "../support/engine-hosts.ts";
+import { adviceFor, answers, installUfw, shell } from "../support/firewalls.ts";
 import { unpackPartner } from "../support/partners.ts";
 
-const UFW = await unpackPartner("ufw", "debian12");
-const SOON = { timeout: 30_000, interval: 300 };
-// The package's own scripts would also copy these files. The machine's kernel settings and modules are the real machine's.
-const INSTALL = `mkdir -p /run/ufw-layer/upper /run/ufw-layer/work
-mount -t overlay -o lowerdir=/usr,upperdir=/run/ufw-layer/upper,workdir=/run/ufw-layer/work overlay /usr
-for name in iptables ip6tables; do for end in "" -save -restore; do
-  [ -e /usr/sbin/$name$end ] || ln -s "$(readlink -f "$(command -v iptables)")" /usr/sbin/$name$end
-done; done
-cd "$0/.."; cp -a --parents etc/ufw etc/default/ufw usr/sbin/ufw usr/share/ufw usr/lib/python3/dist-packages/ufw usr/lib/ufw /
-cp /usr/share/ufw/iptables/*.rules /usr/share/ufw/ufw.conf /etc/ufw/
-sed -i 's/^\\(IPT_SYSCTL\\|IPT_MODULES\\)=.*/\\1=/; s/^LOGLEVEL=.*/LOGLEVEL=off/' /etc/default/ufw /etc/ufw/ufw.conf`;
+const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
+const SOON = { timeout: 40_000, interval: 300 };
+const file = (options = ""): string => `
+services:
+  app: { image: server, restart: unless-stopped, labels: { weft.domain: wiki.internal, weft.publish: "8090:80" } }
+networks:
+  default: { driver: weft, driver_opts: { ${options} } }
+`;
 
 let world: DockerHosts;
 let host: DockerHost;
+let project: ComposeProject;
 
-const ufw = async (...argv: string[]): Promise<string> =>
-  succeeded("ufw", argv, await host.machine.do(["/usr/bin/python3", "/usr/sbin/ufw", ...argv]));
-const answers = async (port: number): Promise<boolean> =>
-  (await host.machine.outside(["curl", "-sf", "-m", "2", "--noproxy", "*", `${HOST_ADDRESS}:${port}/hostname`])).code === 0;
+async function hasDomain(): Promise<boolean> {
+  const root = join(host.disk, "root.pem");
+  writeFileSync(root, await host.weft("domain", "ca").catch(() => ""));
+  const curl = ["curl", "-sf", "-m", "2", "--noproxy", "*", "--cacert", root, "--connect-to", `::${HOST_ADDRESS}:`];
+  return (await host.machine.outside([...curl, "https://wiki.internal/hostname"])).code === 0;
+}
+
+const expectOpen = (isOpen: boolean): Promise<void> =>
+  expect.poll(() => Promise.all([hasDomain(), answers(host, 8090)]), SOON).toEqual([isOpen, isOpen]);
 
 beforeAll(async () => {
   world = await dockerHosts(1);
   host = world.hosts[0]!;
+  host.machine.environment = { ...host.machine.environment, PATH: `${dirname(CADDY)}:${host.machine.environment.PATH}` };
+  await installUfw(host, "nft");
   await Promise.all([host.startWeft(), host.startDocker()]);
   await serverImage(host, "server", 80);
-  succeeded("sh", [], await host.machine.do(["sh", "-ec", INSTALL, UFW]));
-  await host.command("network", "create", "-d", "weft", "-o", "weft.gateway=true", "own");
-  await host.command("run", "-d", "--name", "web", "--network", "own", "-p", "8080:80", "server");
-  await host.command("run", "-d", "--network", "own", "-p", "5432:81", "server", "/bin/busybox", "httpd", "-f", "-p", "81", "-h", "/etc");
+  project = new ComposeProject(host, "home", file());
+  await project.run("up", "-d");
 }, 180_000);
 afterAll(() => world?.end());
 
-it("closes Weft's ports when ufw starts, and keeps outbound traffic", async () => {
-  await expect.poll(() => Promise.all([answers(8080), answers(5432)]), SOON).toEqual([true, true]);
-  await ufw("--force", "enable");
-  await expect.poll(() => Promise.all([answers(8080), answers(5432)]), SOON).toEqual([false, false]);
-  expect(await host.try("exec", "web", "ping", "-c", "1", "-W", "5", OUTSIDE_ADDRESS)).toMatchObject({ code: 0 });
+it("closes Weft's ports when ufw starts, and opens them with the commands of `weft status`", { timeout: 90_000 }, async () => {
+  await expectOpen(true);
+  await shell(host, "ufw --force enable");
+  await expectOpen(false);
+  const commands = await Promise.all([80, 443, 8090].map((port) => adviceFor(host, port)));
+  expect(commands).toEqual(["ufw allow 80/tcp", "ufw allow 443/tcp", "ufw allow 8090/tcp"]);
+  await shell(host, `${commands.join("; ")}; ufw allow 443/udp`);
+  await expectOpen(true);
+  expect(await host.weft("status")).not.toContain("blocks");
 });
 
-it("opens only that port with the command of `weft status`, and obeys a ban", async () => {
-  const advice = async (): Promise<string> => /port 8080\/tcp [^`]*`ufw (route allow [^`]*)`/.exec(await host.weft("status"))?.[1] ?? "";
-  await expect.poll(advice, SOON).not.toBe("");
-  await ufw(...(await advice()).split(" "));
-  await ufw("reload");
-  expect([await answers(8080), await answers(5432)]).toEqual([true, false]);
-  await expect.poll(advice, SOON).toBe("");
-  await ufw("route", "insert", "1", "deny", "from", OUTSIDE_ADDRESS);
-  expect(await answers(8080)).toBe(false);
+it("keeps them open after `down` and `up`", { timeout: 90_000 }, async () => {
+  await project.run("down", "-t", "0");
+  await project.run("up", "-d");
+  await expectOpen(true);
 });
 
-it("wakes a container by its own port, which Docker opens past ufw", async () => {
-  await ufw("route", "delete", "deny", "from", OUTSIDE_ADDRESS);
-  await host.command("network", "create", "-d", "weft", "plain");
-  const labels = ["-l", "weft.sleep=1s", "-l", "weft.wake-by=all"];
-  await host.command("run", "-d", "--name", "app", "--network", "plain", "-p", "8081:80", ...labels, "server");
-  await expect.poll(() => host.command("inspect", "-f", "{{.State.Status}}", "app"), SOON).toBe("exited");
-  expect(await host.machine.outside(["curl", "-sf", "-m", "20", "--noproxy", "*", `${HOST_ADDRESS}:8081/hostname`])).toMatchObject({
-    code: 0,
-  });
+it("keeps them open after a reboot, where ufw starts first", { timeout: 120_000 }, async () => {
+  await shell(host, 'cp -a /etc/ufw "$1"', host.disk);
+  await host.reboot();
+  await installUfw(host, "nft");
+  await shell(host, 'cp -a "$1/ufw" /etc; /lib/ufw/ufw-init start', host.disk);
+  await host.startWeft();
+  await host.startDocker();
+  await expectOpen(true);
+});
+
+it("keeps them open when the front door moves to a cluster's network", { timeout: 120_000 }, async () => {
+  await project.run("down", "-t", "0");
+  await host.weft("cluster", "init", "--advertise-address", HOST_ADDRESS);
+  project.write(file("weft.driver: overlay"));
+  await project.run("up", "-d");
+  await expectOpen(true);
+  expect(await shell(host, "iptables -S WEFT-FORWARD")).toMatch(/-o weft_ingress .*--ctorigdstport 443 /);
+  await shell(host, "ufw delete allow 443/tcp; ufw delete allow 8090/tcp");
+  await expectOpen(false);
 });

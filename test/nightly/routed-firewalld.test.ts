@@ -6,14 +6,9 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
+import { BUS } from "../support/firewalld.ts";
 import { type Background, type Host, Lab, must } from "../support/hosts.ts";
 import { unpackPartner } from "../support/partners.ts";
-
-/** Its own bus, because the machine may have none. */
-const BUS = `<busconfig><type>system</type><listen>unix:path=/run/dbus/system_bus_socket</listen><auth>EXTERNAL</auth>
-<policy context="default"><allow user="*"/><allow own="*"/><allow send_type="method_call"/><allow send_type="signal"/>
-<allow send_requested_reply="true"/><allow receive_type="method_call"/><allow receive_type="signal"/><allow receive_type="method_return"/>
-<allow receive_type="error"/></policy></busconfig>`;
 
 // $1: its programs, $2: a folder for what it writes.
 const START = `mount -t overlay -o "lowerdir=$1:/usr" overlay /usr

@@ -45,3 +45,7 @@ export const serveOutside = ({ machine }: DockerHost): unknown =>
 /** Reports whether a container gets an answer from such a server. */
 export const fetches = async (host: DockerHost, container: string, address: string): Promise<boolean> =>
   (await host.try("exec", container, "timeout", "2", "/bin/busybox", "wget", "-qO-", "-Y", "off", `http://${address}/hostname`)).code === 0;
+
+/** The command with which `weft status` would open this TCP port. */
+export const adviceFor = async (host: DockerHost, port: number): Promise<string | undefined> =>
+  new RegExp(`blocks the published port ${port}/tcp [^\`]*\`([^\`]*)\``).exec(await host.weft("status"))?.[1];

@@ -10,6 +10,7 @@ import type { Departure, DockerSource, HostPort, NatPlan, OwnAddress, Publicatio
 import { secondPortNumber, secondPortOf } from "../../net/second-port.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { DOOR_LABEL } from "../../records/doors.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isMadeForDocker } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
@@ -92,6 +93,11 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
   const [stubs, unproxied] = [parts.flatMap((part) => part.stubs), parts.flatMap((part) => part.unproxied)];
   const confined = parts.flatMap((part) => part.confined);
   const dockerSources = new Map(parts.flatMap((part) => part.dockerSources).map((one) => [`${one.interfaceName} ${one.address}`, one]));
+  const dockerGateways = new Set([
+    // The front door needs outbound traffic for its certificates.
+    ...all.flatMap((one) => (isMadeForDocker(one) || DOOR_LABEL in one.labels ? (translationOf(context, one)?.interfaceName ?? []) : [])),
+    ...Array.from(dockerSources.values(), ({ interfaceName }) => interfaceName),
+  ]);
   const judging = new Set(parts.flatMap((part) => part.judging));
   const address = (byIpv6: boolean): string | null => context.underlay.addresses.find((one) => isIpv6(one) === byIpv6) ?? null;
   const source = networks.some(({ spansHosts }) => spansHosts) ? { source: { ipv4: address(false), ipv6: address(true) } } : {};
@@ -109,6 +115,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
     ...(unproxied.length === 0 ? {} : { unproxied }),
     ...(confined.length === 0 ? {} : { confined }),
     ...(dockerSources.size === 0 ? {} : { dockerSources: [...dockerSources.values()] }),
+    ...(dockerGateways.size === 0 ? {} : { dockerGateways: [...dockerGateways] }),
     near: context.ranges.near,
     sources,
     networks,

@@ -182,7 +182,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
   readonly programs?: Pick<ProgramHost, "alive" | "exit" | "find">;
   readonly running: ReadonlyMap<Id, ProgramRecord> & { readonly generation: number };
   readonly datapath: Pick<DatapathService, "dumpBackends">;
-  readonly nat?: Pick<HostNat, "isUnconfined" | "warnings" | "whyBlocked">;
+  readonly nat?: Pick<HostNat, "closedPorts" | "isUnconfined" | "warnings" | "whyBlocked">;
   readonly names: Pick<NameService, "extraHosts" | "namesOf" | "warning">;
   readonly ipam: Pick<Ipam, "usage">;
   readonly keys?: Pick<KeyService, "hasPeer" | "peers">;

@@ -15,8 +15,9 @@ export function firewallWarnings({ drivers, nat }: Pick<ViewContext, "drivers" |
       .hostInterfaces(network)
       .map(({ name }) => name),
   );
-  // The commands name the interfaces.
-  return warnings.filter((text) => text.split(/[^\w.-]+|--add-interface=/).some((word) => names.includes(word)));
+  const ofPorts = (nat?.closedPorts ?? []).filter(({ interfaceName }) => names.includes(interfaceName)).map(({ warning }) => warning);
+  // The commands for whole networks name the interfaces.
+  return warnings.filter((text) => ofPorts.includes(text) || text.split(/[^\w.-]+|--add-interface=/).some((word) => names.includes(word)));
 }
 
 /** The warning about a firewall on this host that keeps clients from the service's TCP ports. Null: there is none. */

@@ -6,8 +6,7 @@ import type { Timers } from "../../../src/base/clock.ts";
 import { ForeignRules, foreignBlocks } from "../../../src/nat/foreign-rules.ts";
 import { parseFilter } from "../../../src/nat/iptables.ts";
 import { withLegacy } from "../../../src/nat/legacy-rules.ts";
-import type { NatNetwork, Publication } from "../../../src/nat/types.ts";
-import { closedByUfw } from "../../../src/nat/ufw-ports.ts";
+import type { NatNetwork } from "../../../src/nat/types.ts";
 import { nftForFile } from "../../support/nft.ts";
 
 const nft = nftForFile();
@@ -188,28 +187,6 @@ it.each([
   const list = withLegacy(async (what) => nft(`list ${what}`), [[4, table]]);
   const [text = ""] = await foreignBlocks([network("br-a")], list);
   expect(/`(.*) &&/.exec(text)?.[1]).toBe(command);
-});
-
-it.each([
-  ["", true],
-  ['oifname "br-a" tcp dport 80 counter accept', false],
-  ["tcp dport { 70-90, 443 } counter accept", false],
-  ["ip saddr 198.51.100.0/24 tcp dport 80 counter accept", false],
-  ["tcp dport 80 counter drop", false],
-  ["tcp dport 8080 counter accept", true],
-  ["udp dport 80 counter accept", true],
-  ['iifname "br-a" counter accept', true],
-])("name the published port that ufw closes, with the rule `%s`: %s", async (rule, isNamed) => {
-  nft(`flush ruleset\ntable ip filter { chain ufw-user-forward { ${rule}\n}; chain FORWARD { ${drops} counter jump ufw-user-forward; }; }`);
-  const port: Publication = {
-    ...{ protocol: "tcp", family: 4, hostAddress: "0.0.0.0", hostPort: 8080, count: 1 },
-    ...{ interfaceName: "br-a", mode: "nat", target: "10.1.0.2", targetPort: 80 },
-  };
-  const found = await closedByUfw([network("br-a")], [port, { ...port, hostAddress: "127.0.0.1", hostPort: 81 }], async (what) =>
-    nft(`list ${what}`),
-  );
-  const named = expect.stringMatching(/port 8080\/tcp .* `ufw route allow out on br-a to any port 80 proto tcp`$/);
-  expect(found.map(({ warning }) => warning)).toEqual(isNamed ? [named] : []);
 });
 
 it("logs a firewall only if it keeps blocking", async () => {

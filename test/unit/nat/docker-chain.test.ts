@@ -51,5 +51,17 @@ it("opens no port while ufw reloads, and its chains are empty", () => {
   const forward = [...DOCKER, "-j ufw-before-forward"];
   const loaded = layoutOf(plan, 4, table("DROP", forward, UFW));
   expect(loaded.chains.get("WEFT-FORWARD")).not.toContain("-o br-a -j ACCEPT");
-  expect(layoutOf(plan, 4, table("DROP", forward), true)).toEqual(loaded);
+  expect(layoutOf(plan, 4, table("DROP", forward), { isUfwOn: true })).toEqual(loaded);
+});
+
+it("allows outbound IPv6 under ufw if Docker only has rules for IPv4, except to Docker's bridges", () => {
+  const dual = { ...plan, networks: [{ ...network("br-a"), ipv6: { ...ipv4, subnet: "fd00::/64" } }] };
+  const ofIpv4 = table("DROP", DOCKER, ":DOCKER-ISOLATION-STAGE-1 -\n-A DOCKER-ISOLATION-STAGE-1 ! -s 10.2.0.0/16 -o br-inner -j DROP");
+  const ufw = table("DROP", ["-j ufw-before-forward"], UFW);
+  expect(layoutOf(dual, 6, ufw).chains.size).toBe(0);
+  expect(layoutOf(dual, 6, ufw, { ipv4: ofIpv4 }).chains.get("WEFT-FORWARD")?.slice(1)).toEqual([
+    "-o br-inner -j RETURN",
+    "-o docker0 -j RETURN",
+    "-i br-a -j ACCEPT",
+  ]);
 });

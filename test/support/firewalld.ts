@@ -1,0 +1,29 @@
+// Runs a real firewalld.
+import { eventually } from "./daemon.ts";
+import type { DockerHost } from "./docker-hosts.ts";
+import { shell } from "./firewalls.ts";
+import { unpackPartner } from "./partners.ts";
+
+/** Its own bus, because the machine may have none. */
+export const BUS = `<busconfig><type>system</type><listen>unix:path=/run/dbus/system_bus_socket</listen><auth>EXTERNAL</auth>
+<policy context="default"><allow user="*"/><allow own="*"/><allow send_type="method_call"/><allow send_type="signal"/>
+<allow send_requested_reply="true"/><allow receive_type="method_call"/><allow receive_type="signal"/><allow receive_type="method_return"/>
+<allow receive_type="error"/></policy></busconfig>`;
+
+// $1: its programs, $2: the settings of the bus. Docker runs iptables through firewalld, which looks in /usr/sbin and clears the environment.
+const INSTALL = `mkdir -p /run/firewalld-usr/sbin
+multi="$(readlink -f "$(command -v iptables)")"
+for name in iptables ip6tables; do for end in "" -restore; do
+  printf '#!/bin/sh\\nexec env %s %s %s "$@"\\n' "$(env | grep -E '^(LD_LIBRARY_PATH|XTABLES_LIBDIR)=' | xargs)" "$multi" $name$end > /run/firewalld-usr/sbin/$name$end
+done; done
+chmod +x /run/firewalld-usr/sbin/*
+mount -t overlay -o "lowerdir=/run/firewalld-usr:/usr:$1" overlay /usr
+mkdir -p /run/dbus /etc/firewalld; echo "$2" > /run/dbus/bus.conf
+dbus-daemon --fork --config-file=/run/dbus/bus.conf`;
+
+/** Starts it on a machine of docker-hosts.ts, with its default zone `public`. */
+export async function startFirewalld(host: DockerHost): Promise<void> {
+  await shell(host, INSTALL, await unpackPartner("firewalld", "debian12"), BUS);
+  host.machine.serve(["/usr/bin/python3", "/usr/sbin/firewalld", "--nofork", "--nopid", "--log-target", "console"], "firewalld");
+  await eventually("firewalld runs", async () => (await host.machine.do(["firewall-cmd", "--state"])).code === 0, 60_000);
+}
