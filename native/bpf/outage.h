@@ -5,7 +5,8 @@
 //   LATE       it has missed a heartbeat. Known flows go on without a confirmation. All else waits for the engine, so nothing is reordered
 //   AWAY       it has been silent for AWAY_NS, or the daemon has ended. Connections can end, ARP and neighbour solicitations are answered,
 //              and flows that aren't known are bridged by MAC
-//   GIVEN_UP   it has been silent for `datapath.outageS`. Nothing passes
+//   GIVEN_UP   it has been silent for `datapath.outageS`. Known flows end, and frames are only bridged between this host and its own
+//              sandboxes. Docker's `ports:` and outbound traffic need no daemon on its own bridges either
 //
 // Bridging is only for frames that the engine would forward whatever it has learned: TCP, UDP and ICMP between two stations that have no
 // rules, from a pinned MAC, and not from another station's address. The control plane keeps the tables of stations and neighbours
@@ -49,6 +50,8 @@ struct station_key {
 #define ROUTER 4
 /** It is a member of a service. */
 #define MEMBER 8
+/** Its traffic with this host's stations has no time limit. */
+#define LASTING 16
 
 struct station {
   __u32 veth;  // 0: it is on another host
@@ -113,6 +116,11 @@ INLINE enum engine engine_at(__u64 now, __u64 *seen_ns) {
   return now > beat + LATE_NS ? LATE : PRESENT;
 }
 
+INLINE int has_given_up(void) {
+  __u64 seen_ns;
+  return engine_at(now_ns(), &seen_ns) == GIVEN_UP;
+}
+
 INLINE __u32 hash_of(const struct key *key) {
   __u32 hash = key->ports;
 #pragma unroll
@@ -126,7 +134,7 @@ INLINE __u32 hash_of(const struct key *key) {
  */
 INLINE int may_overtake(const struct key *key) {
   __u64 now = now_ns(), seen_ns = 0;
-  int is_away = engine_at(now, &seen_ns) == AWAY;
+  int is_away = engine_at(now, &seen_ns) >= AWAY;
   if (key->protocol == IPPROTO_TCP) return is_away;
   __u32 slot = (hash_of(key) >> 16) % WAITING_SLOTS;
   __u64 *given_ns = lookup(&waiting, &slot);
@@ -271,6 +279,8 @@ INLINE int bridge(struct __sk_buff *skb, __u32 at, const struct key *key, __u32 
   int is_incoming = (key->veth & FROM_VNI) != 0;
   if (from.veth != (is_incoming ? 0 : key->veth) || from.veth == to.veth) return 0;
   if (!(from.flags & to.flags & OPEN) || (from.flags & to.flags & ISOLATED)) return 0;
+  int is_lasting = ((from.flags | to.flags) & LASTING) && !(from.remote | to.remote);
+  if (!is_lasting && has_given_up()) return 0;
   if (!(from.flags & ROUTER)) {
     struct neighbor_key source = {.network = number, .is_ipv6 = key->is_ipv6};
     __builtin_memcpy(source.address, key->source, 16);
@@ -374,7 +384,7 @@ INLINE void write_advertisement(struct question *frame) {
  */
 INLINE int answer_neighbor(struct __sk_buff *skb, __u32 veth) {
   __u64 seen_ns = 0;
-  if (skb->protocol == NETWORK16(ETH_P_IP) || skb->vlan_present || engine_at(now_ns(), &seen_ns) != AWAY) return 0;
+  if (skb->protocol == NETWORK16(ETH_P_IP) || skb->vlan_present || engine_at(now_ns(), &seen_ns) < AWAY) return 0;
   __u32 generation;
   struct neighbor_key target = {};
   struct question frame = {};

@@ -116,7 +116,7 @@ describe("another host", () => {
   });
 });
 
-test("nothing passes after datapath.outageS", async () => {
+test("nothing passes between sandboxes after datapath.outageS", async () => {
   await here!.sigterm();
   await here!.start(["--set", "datapath.outageS=3"]);
   expect(await talker.talk("open", hosts.a!, addressesOf("b")[0]!, TALKER_PORT)).toBeNull();

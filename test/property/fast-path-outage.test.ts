@@ -145,6 +145,20 @@ describe("an engine that is silent", () => {
     expect(passes).toEqual([true, true, true, false]);
   });
 
+  it("is replaced beyond the limit only between the host and sandboxes without rules, unless the network is routed", async () => {
+    const passed = async (tables: Tables): Promise<(number | undefined)[]> => {
+      const host = await hostWith(tables);
+      const inputs = [syn([1, GATEWAY]), syn([GATEWAY, 1], 6), packet([1, GATEWAY], UDP), packet([1, 2], TCP)];
+      for (const input of inputs) host.send(input);
+      host.kernel.wait(OUTAGE_S + 1);
+      const question = { port: 1, frame: arpRequest(macOf(1), addressOf(4, 1), addressOf(4, GATEWAY)) };
+      return [...inputs, question].map((one) => host.forward(one)?.port);
+    };
+    expect(await passed({})).toEqual([GATEWAY, 1, GATEWAY, undefined, 1]);
+    for (const tables of [{ limited: [1] }, { closed: [1] }, { ownSources: true }, { hasFault: true }])
+      expect((await passed(tables)).slice(0, -1), JSON.stringify(tables)).toEqual([undefined, undefined, undefined, undefined]);
+  });
+
   it("isn't replaced for flows whose lease had ended before", async () => {
     const host = await hostWith({ limited: [1] });
     host.send(syn([1, 2]));

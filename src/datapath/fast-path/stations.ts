@@ -32,7 +32,7 @@ interface Tables {
 }
 
 /** As in outage.h and shared.h. */
-const [OPEN, ISOLATED, ROUTER, MEMBER] = [1, 2, 4, 8];
+const [OPEN, ISOLATED, ROUTER, MEMBER, LASTING] = [1, 2, 4, 8, 16];
 const FROM_VNI = 0x80000000;
 /** A bridge domain never gets this far. */
 const NO_GENERATION = 0xffffffff;
@@ -157,7 +157,10 @@ export class Stations {
     const isOfMesh = port.mac.startsWith(MESH_MACS) && port.isTransit !== true;
     const isOpen = veth !== 0 && !isOfMesh && port.macvlan === undefined && desired.get(limits, port.id) === undefined;
     const isRouter = port.isHost === true || port.isTransit === true;
-    return value(veth, new Uint8Array(), number, (isOpen ? OPEN : 0) | (port.isolated ? ISOLATED : 0) | (isRouter ? ROUTER : 0));
+    // The gateway of a routed network also carries the traffic of other hosts' sandboxes.
+    const isLasting = port.isHost === true && desired.get(domains, port.domain)?.ownSources !== true;
+    const flags = (isOpen ? OPEN : 0) | (port.isolated ? ISOLATED : 0) | (isRouter ? ROUTER : 0) | (isLasting ? LASTING : 0);
+    return value(veth, new Uint8Array(), number, flags);
   }
 
   #setSender(domain: string, sender: number): void {
