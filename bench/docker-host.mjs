@@ -1,5 +1,5 @@
-// A host as most users have it, for the benchmarks `connections` and `footprint`: Docker, and Weft with the Node of its package, in the
-// cgroups that systemd would give them. The image has Debian's nginx, redis and wrk.
+// A host as most users have it, for the benchmarks `connections`, `dockerGateway` and `footprint`: Docker, and Weft with the Node of its
+// package, in the cgroups that systemd would give them. The image has Debian's nginx, redis and wrk.
 //
 //   LAB/weft.service   the daemon and what it starts: the CPU weight of packaging/systemd/weft.service, and the memory of a small VM
 //   LAB/docker         all containers, like system.slice
@@ -20,6 +20,10 @@ export const NGINX = ["nginx", "-c", "/etc/nginx.conf", "-e", "stderr"];
 /** Where Weft is installed on the host. */
 export const INSTALLED = "/opt/weft-bench";
 
+const SERVERS = join(ROOT, "build/bench-servers");
+/** Runs a program of the image outside Docker. */
+export const IN_IMAGE = ["chroot", join(SERVERS, "image")];
+
 const MEMORY_BYTES = 2 * 2 ** 30;
 const CGROUPS = "/sys/fs/cgroup";
 const IS_UNIFIED = existsSync(join(CGROUPS, "cgroup.controllers"));
@@ -34,7 +38,7 @@ http { access_log off; keepalive_requests 1000000; server { listen 80; location 
 
 /** Returns the archive of the image, with the programs and the libraries that they load. */
 async function imageArchive() {
-  const folder = await makeOnce(join(ROOT, "build/bench-servers"), async (made) => {
+  const folder = await makeOnce(SERVERS, async (made) => {
     const [unpacked, image] = [join(made, "unpacked"), join(made, "image")];
     for (const path of [unpacked, ...["tmp", "etc", "var/lib/nginx"].map((one) => join(image, one))]) mkdirSync(path, { recursive: true });
     await unpack(unpacked, await withDependencies(PACKAGES), (name) => PACKAGES.includes(name));
@@ -61,8 +65,8 @@ export class DockerHost {
     this.daemon = 0;
   }
 
-  /** Starts the host, returns what `work` returns, and removes the host. @template T @param {() => Promise<T>} work */
-  async during(work) {
+  /** `lab.tearDown` removes the host. */
+  async start() {
     await dockerPackages();
     const [image, node] = [await imageArchive(), await nodeFor(debianArchitecture())];
     await this.lab.claim();
@@ -74,6 +78,16 @@ export class DockerHost {
       await this.startWeft();
       await this.side.start(["--cgroup-parent", `/${this.lab.name}/docker`]);
       await this.docker("import", image, IMAGE);
+    } catch (error) {
+      await this.lab.tearDown();
+      throw error;
+    }
+  }
+
+  /** Starts the host, returns what `work` returns, and removes the host. @template T @param {() => Promise<T>} work */
+  async during(work) {
+    await this.start();
+    try {
       return await work();
     } finally {
       await this.lab.tearDown();

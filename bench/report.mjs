@@ -108,6 +108,10 @@ export const TARGETS = [
     { figure: "nginx, established / Docker's bridge", metric: "nginx", atLeast: 1 },
     { figure: "redis, established / Docker's bridge", metric: "redis", atLeast: 1 },
   ].map((target) => ({ question: "connections", subject: "Weft / Docker's bridge", ...target })),
+  ...["in", "out"]
+    .flatMap((way) => ["throughput", "requests", "new connections"].map((load) => `${load}, ${way}bound`))
+    .concat("docker run -p")
+    .map((subject) => ({ figure: `${subject} / Docker's bridge`, question: "dockerGateway", subject, metric: "bridge", atLeast: 0.9 })),
   ...[
     { figure: "idle with ten containers and a domain, MB", metric: "memoryMb", atMost: 100 },
     { figure: "the same, % of a core", metric: "percentOfCore", atMost: 0.3 },

@@ -19,6 +19,7 @@ import * as create from "./create.mjs";
 import * as dns from "./dns.mjs";
 import * as dnsDocker from "./dns-docker.mjs";
 import * as docker from "./docker.mjs";
+import * as dockerGateway from "./docker-gateway.mjs";
 import * as encrypted from "./encrypted.mjs";
 import * as fastPath from "./fast-path.mjs";
 import * as fdb from "./fdb.mjs";
@@ -88,6 +89,7 @@ const OWN_QUESTIONS = {
   routes,
   fastPath,
   docker,
+  dockerGateway,
   connections,
   footprint,
   rootless,

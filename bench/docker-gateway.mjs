@@ -1,0 +1,113 @@
+// How fast are Docker's `ports:` and outbound traffic when Weft is the gateway, compared with a bridge of the same Docker?
+//
+//   outside: iperf3, nginx, wrk ══ veth ══ host ─┬─ a container on Docker's bridge
+//                                                ├─ one on `driver: weft`, which is a bridge on a single host
+//                                                ├─ one there with NET_ADMIN, which has a TAP and no fast path
+//                                                └─ one on `driver: weft` after `weft cluster init`, which is an encrypted overlay
+//
+// Each subject is a load, which the four take in turns of a second, in random order. Requests and new connections come one at a time, so
+// their rate is the inverse of their latency.
+
+import { inNamespace } from "../scripts/lab.mjs";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../scripts/oracle/machine.mjs";
+import { run, StepError } from "../scripts/steps.mjs";
+import { DockerHost, IMAGE, IN_IMAGE, NGINX } from "./docker-host.mjs";
+import { summary } from "./report.mjs";
+import { throughput } from "./tcp.mjs";
+
+export const metrics = {
+  docker: { title: "Docker's bridge", unit: "Gbit/s, or per second", digits: 1 },
+  bridge: { title: "Weft's bridge / Docker's", unit: "ratio", digits: 2 },
+  overlay: { title: "a manager's encrypted overlay / Docker's bridge", unit: "ratio", digits: 2 },
+  netAdmin: { title: "Weft's bridge, with NET_ADMIN / Docker's", unit: "ratio", digits: 2 },
+};
+
+/** @typedef {keyof typeof metrics} Kind */
+/** @typedef {{ options: string[], namespace: string, httpPort: number, iperfPort: number }} Container */
+
+/** The options of `docker run`. @type {Record<Kind, string[]>} */
+const KINDS = {
+  docker: ["--network", "on-docker"],
+  bridge: ["--network", "on-bridge"],
+  overlay: ["--network", "on-overlay"],
+  netAdmin: ["--network", "on-bridge", "--cap-add", "NET_ADMIN"],
+};
+const STARTS = 3;
+const CLOSE = ["-H", "Connection: close"];
+
+const host = new DockerHost("weft-bench-gateway");
+const outside = () => host.lab.namespacePath("a-out");
+/** @type {Map<Kind, Container>} */
+const containers = new Map();
+
+/** Returns Gbit/s. @param {string} client @param {string} server @param {string} address @param {number} port */
+async function gbps(client, server, address, port) {
+  return (await throughput({ key: "", title: "iperf3", client, server, address, daemons: [] }, 1, 1, ["-p", String(port)])).gbps;
+}
+
+/** Returns requests per second. @param {string} client @param {string} target @param {string[]} options of wrk */
+async function requests(client, target, options = []) {
+  const output = await run(inNamespace(client, [...IN_IMAGE, "wrk", "-t1", "-c1", "-d1s", ...options, `http://${target}/`]));
+  const perSecond = Number(/Requests\/sec:\s+([\d.]+)/.exec(output)?.[1]);
+  if (!(perSecond > 0) || /Socket errors|Non-2xx/.test(output)) throw new StepError(`requests to ${target} failed`, output);
+  return perSecond;
+}
+
+/** Returns starts per second. @param {Container} container */
+async function starts({ options }) {
+  const seconds = [];
+  for (let n = 0; n < STARTS; n++) {
+    const startedMs = performance.now();
+    const id = await host.docker("run", "--detach", "--publish", "9000:80", ...options, IMAGE, ...NGINX);
+    seconds.push((performance.now() - startedMs) / 1000);
+    await host.docker("rm", "--force", id);
+  }
+  return 1 / summary(seconds).median;
+}
+
+/** @type {Record<string, (container: Container) => Promise<number>>} */
+const LOADS = {
+  "throughput, inbound": ({ namespace, iperfPort }) => gbps(outside(), namespace, HOST_ADDRESS, iperfPort),
+  "throughput, outbound": ({ namespace }) => gbps(namespace, outside(), OUTSIDE_ADDRESS, 5201),
+  "requests, inbound": ({ httpPort }) => requests(outside(), `${HOST_ADDRESS}:${httpPort}`),
+  "requests, outbound": ({ namespace }) => requests(namespace, `${OUTSIDE_ADDRESS}:80`),
+  "new connections, inbound": ({ httpPort }) => requests(outside(), `${HOST_ADDRESS}:${httpPort}`, CLOSE),
+  "new connections, outbound": ({ namespace }) => requests(namespace, `${OUTSIDE_ADDRESS}:80`, CLOSE),
+  "docker run -p": starts,
+};
+
+export const subjects = Object.keys(LOADS);
+
+async function prepare() {
+  host.machine.serveOutside([...IN_IMAGE, ...NGINX], "nginx");
+  await host.docker("network", "create", "on-docker");
+  await host.docker("network", "create", "--driver", "weft", "on-bridge");
+  await host.weft("cluster", "init", "--advertise-address", HOST_ADDRESS);
+  await host.docker("network", "create", "--driver", "weft", "on-overlay");
+  for (const [at, [kind, options]] of Object.entries(KINDS).entries()) {
+    const [httpPort, iperfPort] = [8000 + at, 5000 + at];
+    const id = await host.docker("run", "--detach", "-p", `${httpPort}:80`, "-p", `${iperfPort}:5201`, ...options, IMAGE, ...NGINX);
+    const namespace = `/proc/${host.machine.init}/root/proc/${await host.docker("inspect", "--format", "{{.State.Pid}}", id)}/ns/net`;
+    containers.set(/** @type {Kind} */ (kind), { options, namespace, httpPort, iperfPort });
+  }
+}
+
+let measured = 0;
+
+/** @param {string} subject @param {{ rounds: number }} options */
+export async function measure(subject, { rounds }) {
+  if (measured === 0) await host.start();
+  let isOver = true;
+  try {
+    if (measured === 0) await prepare();
+    const load = /** @type {(container: Container) => Promise<number>} */ (LOADS[subject]);
+    const rates = { docker: 0, bridge: 0, overlay: 0, netAdmin: 0 };
+    const turns = [...containers].map((entry) => ({ entry, rank: Math.random() })).sort((a, b) => a.rank - b.rank);
+    for (const { entry } of turns) rates[entry[0]] = await load(entry[1]);
+    isOver = ++measured === rounds * subjects.length;
+    const { docker, bridge, overlay, netAdmin } = rates;
+    return { docker, bridge: bridge / docker, overlay: overlay / docker, netAdmin: netAdmin / docker };
+  } finally {
+    if (isOver) await host.lab.tearDown();
+  }
+}
