@@ -2,7 +2,7 @@
 //
 //   outside: iperf3, nginx, wrk ══ veth ══ host ─┬─ a container on Docker's bridge
 //                                                ├─ one on `driver: weft`, which is a bridge on a single host
-//                                                ├─ one there with NET_ADMIN, which has a TAP and no fast path
+//                                                ├─ one with NET_ADMIN and `weft.gateway=true`, which has a TAP and no fast path
 //                                                └─ one on `driver: weft` after `weft cluster init`, which is an encrypted overlay
 //
 // Each subject is a load, which the four take in turns of a second, in random order. Requests and new connections come one at a time, so
@@ -19,7 +19,7 @@ export const metrics = {
   docker: { title: "Docker's bridge", unit: "Gbit/s, or per second", digits: 1 },
   bridge: { title: "Weft's bridge / Docker's", unit: "ratio", digits: 2 },
   overlay: { title: "a manager's encrypted overlay / Docker's bridge", unit: "ratio", digits: 2 },
-  netAdmin: { title: "Weft's bridge, with NET_ADMIN / Docker's", unit: "ratio", digits: 2 },
+  netAdmin: { title: "a TAP on Weft's bridge / Docker's bridge", unit: "ratio", digits: 2 },
 };
 
 /** @typedef {keyof typeof metrics} Kind */
@@ -30,7 +30,7 @@ const KINDS = {
   docker: ["--network", "on-docker"],
   bridge: ["--network", "on-bridge"],
   overlay: ["--network", "on-overlay"],
-  netAdmin: ["--network", "on-bridge", "--cap-add", "NET_ADMIN"],
+  netAdmin: ["--network", "on-gateway", "--cap-add", "NET_ADMIN"],
 };
 const STARTS = 3;
 const CLOSE = ["-H", "Connection: close"];
@@ -82,6 +82,7 @@ async function prepare() {
   host.machine.serveOutside([...IN_IMAGE, ...NGINX], "nginx");
   await host.docker("network", "create", "on-docker");
   await host.docker("network", "create", "--driver", "weft", "on-bridge");
+  await host.docker("network", "create", "--driver", "weft", "--opt", "weft.gateway=true", "on-gateway");
   await host.weft("cluster", "init", "--advertise-address", HOST_ADDRESS);
   await host.docker("network", "create", "--driver", "weft", "on-overlay");
   for (const [at, [kind, options]] of Object.entries(KINDS).entries()) {

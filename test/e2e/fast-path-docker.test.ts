@@ -11,6 +11,12 @@ import { TALKER_PORT } from "../support/talker.ts";
 
 const SOON = { timeout: 20_000, interval: 100 };
 const NETWORKS = ["local", "local6", "wide", "wide6"];
+/** A member's answers only pass if they aren't for a client of the VIP. NET_ADMIN must not cost a container with ports its veth. */
+const OPTIONS: Readonly<Record<string, readonly string[]>> = {
+  local: ["--label", "weft.service=local"],
+  local6: ["--cap-add", "NET_ADMIN"],
+  wide: ["--label", "weft.service=wide"],
+};
 const lab = new Lab();
 let world: DockerHosts;
 let host: DockerHost;
@@ -50,9 +56,7 @@ beforeAll(async () => {
   await host.command("network", "create", "-d", "weft", "-o", "weft.egress=192.0.2.99", "limited");
   await host.weft("cluster", "init", "--advertise-address", HOST_ADDRESS);
   await createNetworks("wide", 2);
-  // The answers of a service's member only pass if they aren't for a client of the VIP.
-  const member = (network: string): string[] => (network.endsWith("6") ? [] : ["--label", `weft.service=${network}`]);
-  const routes = await Promise.all(NETWORKS.map((network, at) => run(`on-${network}`, network, 8000 + at, ...member(network))));
+  const routes = await Promise.all(NETWORKS.map((network, at) => run(`on-${network}`, network, 8000 + at, ...(OPTIONS[network] ?? []))));
   open = Object.assign({}, ...routes);
   const [limited, guarded] = await Promise.all([run("limited", "limited", 8010), run("guarded", "wide6", 8011)]);
   await host.weft("policy", "allow", "-y", "--network", await weftName("wide6"), "--from", "on-wide6", "--to", "guarded");
