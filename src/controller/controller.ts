@@ -426,6 +426,8 @@ const ENGINES = {
     void enginesOf(context).networkHolds.push(hold),
   /** Keeps this host from joining the networks for which `isRouteless` returns true, unless a user asks for it. */
   keepRoutesOff: (context: Context, isRouteless: (id: Id) => boolean): void => void enginesOf(context).routelessNetworks.push(isRouteless),
+  /** `addresses` returns where an engine's containers expect this host on an overlay. */
+  expectHostAt: (context: Context, addresses: (id: Id) => readonly string[]): void => void enginesOf(context).gateways.push(addresses),
   /** Reports whether this host is in a cluster, and reaches no manager. Containers on the cluster's networks can't start then. */
   lacksManager: ({ cluster }: Context): boolean => cluster?.isConnected === false,
 };

@@ -29,7 +29,7 @@ import type { RouteKind } from "../routes/range-routes.ts";
 export interface CreateNetworkRequest {
   name: string;
   driver?: string;
-  ipam?: { subnet?: string; ipRange?: string; gateway?: string; auxAddresses?: Record<string, string> }[];
+  ipam?: { subnet?: string; ipRange?: string; gateway?: string; withoutGateway?: boolean; auxAddresses?: Record<string, string> }[];
   ipamDriver?: string;
   ipamOptions?: Record<string, string>;
   enableIpv4?: boolean;

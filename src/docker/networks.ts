@@ -6,6 +6,9 @@
 // On the latter, Docker itself chooses the addresses, always the lowest free one. So sandboxes get theirs from the other half of its
 // subnets, or on a LAN from the end of the user's range (lan-ranges.ts).
 //
+// Containers expect the host at the gateway address that Docker has chosen. An overlay would reserve that address, and no host could claim
+// it. So Weft's overlay has no gateway, and this host requests the address like any other, which managers of every version grant.
+//
 // Docker applies its `default-network-opts` only to its own bridge networks. Weft applies them to those that it creates for Docker.
 
 import { addressInUse, forbidden, invalidArgument, WeftError } from "../base/errors.ts";
@@ -224,7 +227,8 @@ export class DockerNetworks {
     });
     const ipv6 = this.#settings().bridgeOptions[ENABLE_IPV6];
     const lacksIpv6 = ipv6 !== undefined && !isFalse(ipv6) && !options.enableIpv6 && ["bridge", "overlay"].includes(network.driver);
-    const notes = { ...why, ...(lacksIpv6 && { lacksIpv6 }) };
+    const gateways = network.driver === "overlay" ? pools.flatMap(({ gateway }) => gateway ?? []) : [];
+    const notes = { ...why, ...(lacksIpv6 && { lacksIpv6 }), ...(gateways.length > 0 && { gateways }) };
     await records.setNetwork(id, { network: network.id, isOwn: true, name: "", isRemoved: false, ...gateway, ...notes });
   }
 
@@ -307,6 +311,8 @@ export class DockerNetworks {
 
 function requestFor(id: string, { driver, rest }: Choice, options: NetworkOptions, pools: readonly Pool[]): CreateNetworkRequest {
   const { enableIpv4, enableIpv6, internal } = options;
+  // Hosts have no address on an overlay with several subnets of one family.
+  const isOneLink = new Set(pools.map(({ subnet }) => isIpv6(subnet))).size === pools.length;
   return {
     ...{ name: `docker-${shortId(id)}`, driver, enableIpv4, enableIpv6, internal },
     ...{ options: { ...rest }, labels: { [DOCKER_NETWORK_LABEL]: id } },
@@ -314,7 +320,7 @@ function requestFor(id: string, { driver, rest }: Choice, options: NetworkOption
       subnet,
       ipRange: isOnLan({ driver, options: rest }) ? unknownRange(subnet) : rangeOfSandboxes(subnet),
       auxAddresses: reserved,
-      ...(gateway === undefined ? {} : { gateway }),
+      ...(gateway === undefined ? {} : driver === "overlay" && isOneLink ? { withoutGateway: true } : { gateway }),
     })),
   };
 }

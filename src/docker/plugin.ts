@@ -263,6 +263,7 @@ export class DockerPlugin {
     });
     // A swarm creates the network on a node with the first task there, and removes it with the last.
     host.engines.keepRoutesOff((id) => records.knows(id));
+    host.engines.expectHostAt((id) => records.gatewaysOn(id));
     const addresses = new DockerAddresses({ host, log, ask: (path) => containers.ask(path) });
     const look = async (): Promise<void> => {
       catchUp.retry();

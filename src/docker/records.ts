@@ -20,6 +20,8 @@ const network = z.object({
   leavesByLan: z.boolean().exactOptional(),
   /** Set if it is a bridge because the default overlay was refused: the reason, with its remedy. */
   whyBridge: z.string().exactOptional(),
+  /** Of an overlay that was created for it: Docker's gateway addresses, which this host takes. */
+  gateways: z.array(z.string()).exactOptional(),
   /** Whether Docker treats it as internal, whatever the Weft network is. Absent: an earlier version has created it. */
   isInternal: z.boolean().exactOptional(),
   /** Set if Docker's `default-network-opts` would have given a bridge network IPv6. */
@@ -151,6 +153,11 @@ export class DockerRecords {
   /** Reports whether Docker's containers are or were on this Weft network. */
   knows(network: string): boolean {
     return this.#chosen.has(network) || this.#released.has(network) || [...this.#networks.values()].some((one) => one.network === network);
+  }
+
+  /** The addresses at which Docker's containers expect this host on that Weft network. */
+  gatewaysOn(network: string): readonly string[] {
+    return [...this.#networks.values()].find((one) => one.network === network && one.gateways !== undefined)?.gateways ?? [];
   }
 
   endpoint(id: string): DockerEndpoint | undefined {

@@ -7,7 +7,7 @@ import { describeReserved, reservedPrefixes } from "../../ipam/reserved-prefixes
 import { canonicalAddress, formatAddress } from "../../net/address.ts";
 import { parsePrefix, prefixSize } from "../../net/prefix.ts";
 import { PrefixSet } from "../../net/prefix-set.ts";
-import { bareAddress } from "../../net/text.ts";
+import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { type EndpointRecord, isServedByEngine, type NetworkRecord, type SandboxRecord } from "../../records/records.ts";
 import { EGRESS_NETWORK } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -76,10 +76,16 @@ export function takenAddresses({ state, cluster }: Pick<PlanContext, "state" | "
 }
 
 /**
- * The addresses to request, in turn: the last unused ones of the range, to leave the first ones to sandboxes. Both families use the same
- * position in their ranges.
+ * The addresses to request, in turn: those where containers expect this host, then the last unused ones of the range, to leave the first
+ * ones to sandboxes. Both families use the same position in their ranges.
  */
-export function* hostAddresses(network: NetworkRecord, taken: ReadonlySet<string>): Generator<Pick<EndpointRecord, "ipv4" | "ipv6">> {
+export function* hostAddresses(
+  network: NetworkRecord,
+  taken: ReadonlySet<string>,
+  expected: readonly string[] = [],
+): Generator<Pick<EndpointRecord, "ipv4" | "ipv6">> {
+  if (expected.length > 0 && !expected.some((address) => taken.has(canonicalAddress(address))))
+    yield { ipv4: expected.find((address) => !isIpv6(address)) ?? null, ipv6: expected.find(isIpv6) ?? null };
   const pair = subnetPairs(network.ipam)[0];
   const ranges = [pair?.ipv4, pair?.ipv6].map((config) => (config ? parsePrefix(config.ipRange ?? config.subnet) : null));
   const present = ranges.filter((range) => range !== null);

@@ -25,10 +25,12 @@ interface Engines {
   readonly networkHolds: ((network: NetworkRecord) => NetworkHold | null)[];
   /** Return to which networks this host should have no route, because container engines couldn't create their own part of them. */
   readonly routelessNetworks: ((id: Id) => boolean)[];
+  /** Return the gateway addresses that container engines have chosen for an overlay. */
+  readonly gateways: ((id: Id) => readonly string[])[];
   /** The services that containers couldn't join, by their sandboxes' ids. */
   readonly refusedContainers: Map<Id, string>;
 }
 
 export const enginesOf = featureState(
-  (): Engines => ({ plugins: [], networkHolds: [], routelessNetworks: [], refusedContainers: new Map() }),
+  (): Engines => ({ plugins: [], networkHolds: [], routelessNetworks: [], gateways: [], refusedContainers: new Map() }),
 );

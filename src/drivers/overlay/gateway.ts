@@ -28,7 +28,7 @@ export function gatewayTranslation(network: NetworkRecord): Translation {
   const family = (config: IpamConfig | null | undefined): NatFamily | null =>
     config ? { subnet: config.subnet, mode: "nat", masquerade: true, source: null } : null;
   return {
-    ...{ interfaceName: interfaceOf(network), internal: false, isShared: true, hostBindingIpv4: null },
+    ...{ interfaceName: interfaceOf(network), internal: network.internal, isShared: true, hostBindingIpv4: null },
     ...{ ipv4: family(pair?.ipv4), ipv6: family(pair?.ipv6) },
   };
 }

@@ -47,8 +47,9 @@ export async function attachContainer(context: Context, request: ContainerReques
   const { leavesByHost = false, attach } = request;
   const byHost = (): Promise<string> => attachHeld(context, { ...request, attach: { ...attach, gwPriority: BY_HOST } });
   const networks = [planEndpoint(context, attach).network];
+  const internal = networks.filter((network) => network.internal);
   const name = await withDefaultBridge(context, networks, () =>
-    leavesByHost ? withHost(context, networks, byHost, true) : attachHeld(context, request),
+    leavesByHost ? withHost(context, networks, byHost, true) : withHost(context, internal, () => attachHeld(context, request)),
   );
   const sandbox = containerIn(context, request);
   if (sandbox !== undefined) await context.names.joining?.(sandbox);

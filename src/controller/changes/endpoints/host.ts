@@ -4,6 +4,8 @@
 //   a sandbox joins:     the host joins first, so the sandbox has egress from the start
 //   a sandbox leaves:    the host leaves after the last one
 //
+// It joins an internal overlay only if its own Docker has created it, because Docker's host is on an internal bridge, too.
+//
 // Where the host can't have an address, its sandboxes leave through `weft_gwbridge` (egress.ts), and a warning says why.
 
 import { addressInUse, forbidden, WeftError } from "../../../base/errors.ts";
@@ -44,7 +46,9 @@ export async function withHost<T>(
   const { routelessNetworks } = enginesOf(context);
   const hostUsers = hostUsersOf(context);
   const joins = (network: NetworkRecord): boolean =>
-    network.host !== undefined || (joinsByItself(context, network) && !routelessNetworks.some((isRouteless) => isRouteless(network.id)));
+    network.host !== undefined ||
+    isInternalOfEngine(context, network) ||
+    (joinsByItself(context, network) && !routelessNetworks.some((isRouteless) => isRouteless(network.id)));
   const ids = networks.flatMap(({ id }) => {
     const network = state.networks.get(id);
     return network !== undefined && (isAsked || joins(network)) ? id : [];
@@ -62,6 +66,15 @@ export async function withHost<T>(
     }
     await leaveUnused(context, ids);
   }
+}
+
+/** The addresses at which this host's containers expect it on an overlay. */
+const expectedAt = (context: Pick<Context, "features">, id: Id): string[] =>
+  enginesOf(context).gateways.flatMap((addressesOn) => addressesOn(id));
+
+function isInternalOfEngine(context: Pick<Context, "drivers" | "egress" | "features" | "state">, network: NetworkRecord): boolean {
+  if (!network.internal || context.egress !== true || expectedAt(context, network.id).length === 0) return false;
+  return !sharesWithPeers(context, network) && context.drivers.get(network.driver).admitsHosts?.({ ...network, internal: false }) === true;
 }
 
 async function joinAsked(context: Context, id: Id): Promise<void> {
@@ -155,7 +168,13 @@ export async function joinHeld(
   const draft = { id: newId(context), ipv4: lease.ipv4, ipv6: lease.ipv6, mac: null };
   const takenMacs = new Set(context.state.endpointsOfNetwork(id).flatMap(({ mac }) => mac ?? []));
   const { mac } = context.drivers.get(network.driver).createEndpoint(network, { ...draft, takenMacs, hostMacs: new Set() }, context.host);
-  const host: HostEndpoint = { id: draft.id, mac: mac!, ipv4: draft.ipv4, ipv6: draft.ipv6, isGateway: context.egress === true };
+  const host: HostEndpoint = {
+    id: draft.id,
+    mac: mac!,
+    ipv4: draft.ipv4,
+    ipv6: draft.ipv6,
+    isGateway: context.egress === true && !network.internal,
+  };
   const joined: NetworkRecord = { ...network, host, ...changes };
   await commitThenApply(context, {
     what: `this host's endpoint on network ${name}`,
@@ -180,7 +199,7 @@ export async function joinHeld(
 
 export async function claimAddresses(context: Context, network: NetworkRecord): Promise<AddressLease> {
   const taken = await withAllEndpoints(context, network.id, () => takenAddresses(context, network));
-  for (const wanted of hostAddresses(network, taken)) {
+  for (const wanted of hostAddresses(network, taken, expectedAt(context, network.id))) {
     try {
       return await context.ipam.requestAddresses(network.id, wanted);
     } catch (error) {
@@ -192,13 +211,17 @@ export async function claimAddresses(context: Context, network: NetworkRecord): 
 }
 
 /** Reports whether this host needs its endpoint on the network. */
-function isUsed(context: Pick<Context, "drivers" | "egress" | "features" | "state">, { id, exposed, host }: NetworkRecord): boolean {
+function isUsed(
+  context: Pick<Context, "drivers" | "egress" | "features" | "state">,
+  { id, exposed, host, internal }: NetworkRecord,
+): boolean {
   const { egress, state } = context;
   const hostUsers = hostUsersOf(context);
   if (exposed !== undefined) return true;
   const hasSandbox = state.endpointsOfNetwork(id).some((endpoint) => {
     const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
     if (sandbox === undefined) return host !== undefined && endpoint.service?.entrance === true;
+    if (internal) return true;
     // Weft 0.3.0 has given containers on docker_gwbridge their IPv6 default route here.
     return mayLeaveByHost(sandbox, endpoint) || getsHostClients(context, sandbox) || (host !== undefined && endpoint.ipv6 !== null);
   });
