@@ -75,7 +75,11 @@ export function reduced(before: NatPlan, now: NatPlan): readonly [NatPlan, NatPl
     tunnelEnds,
     stubs,
     unproxied,
+    beside,
+    dockerBridges,
+    dockerSources = [],
   }: NatPlan) => ({
+    ...{ ...(beside && { beside }), ...(dockerBridges && { dockerBridges, dockerSources }) },
     ...{ ...(stubs && { stubs }), ...(unproxied && { unproxied }) },
     ...{ callPort, sources, relays: [], ...(secondPort && { secondPort }), ...(tunnelEnds && { tunnelEnds }) },
     ...{ ...(judging && { judging, hostAddresses }), ...(stations && { stations }), ...(departures && { departures }) },

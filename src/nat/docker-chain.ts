@@ -4,7 +4,7 @@ import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import { INPUT_CHAIN } from "./input-mirror.ts";
 import { type FilterTable, type Iptables, VARIANTS, type Variant } from "./iptables.ts";
-import { CHAINS, DOCKER_CHAIN, isOwnJump, LAST_CHAIN, type Layout, layoutOf } from "./iptables-rules.ts";
+import { bridgesIn, CHAINS, DOCKER_CHAIN, isOwnJump, LAST_CHAIN, type Layout, layoutOf } from "./iptables-rules.ts";
 import type { Nft } from "./nft.ts";
 import type { NatPlan } from "./types.ts";
 
@@ -52,6 +52,7 @@ export class DockerChain {
   readonly #options: DockerChainOptions;
   /** The tables that filter forwarded packets, and all legacy ones. Null: they have to be read. */
   #tables: Map<Variant, FilterTable> | null = null;
+  #bridges: readonly string[] = [];
   /** The last rules, and how iptables has spelt them. */
   readonly #written = new Map<Variant, { readonly rules: string; readonly part: string }>();
   /** The last chains that iptables has refused. */
@@ -71,6 +72,11 @@ export class DockerChain {
     return new Map(this.#tables);
   }
 
+  /** See `bridgesIn`. They stay known while the tables have to be read again. */
+  get bridges(): readonly string[] {
+    return this.#bridges;
+  }
+
   /** Call this when other programs may have changed their rules. */
   changed(): void {
     this.#tables = null;
@@ -87,6 +93,7 @@ export class DockerChain {
     const isFresh = this.#tables === null;
     const tables = this.#tables ?? (await this.#read());
     this.#tables = tables;
+    if (isFresh) this.#bridges = [...new Set([...tables.values()].flatMap(bridgesIn))].sort();
     const isUfwOn = tables.size > 0 && (await isUfwEnabled());
     let isChanged = false;
     for (const [variant, known] of tables) {

@@ -7,11 +7,13 @@
 //   tunnels      postrouting: traffic that may not pass through this host; see guards.ts
 //   arrivals     prerouting: VXLAN with a forged source; see guests.ts
 //   stubs        output: leads docker-proxy to containers; see docker-proxy.ts
+//   isolated     forward: keeps containers out of Docker's bridges; see other-networks.ts
 //   prerouting   rewrites the destination of packets to published ports of the host's addresses
 //   output       the same for the host's own programs
 //   late         drops segments to published ports that connection tracking considers invalid and therefore doesn't translate
 //   forward      decides what may pass between networks; see `forwardChains`
-//   postrouting  rewrites the source of packets that leave a network (masquerade), that return to the network they came from
+//   leaving      masquerades packets that leave a network, unless another chain has given them a source
+//   postrouting  rewrites the source of packets that leave a network with a chosen address, that return to the network they came from
 //                (otherwise the answer would take the direct path and be rejected), that come from the host's loopback, or that go from
 //                this host and its sandboxes to a network that other hosts are on, where answers would leave elsewhere. For the same
 //                reason, this host's programs appear in other hosts' ranges with the first address of its own range, whatever address
@@ -31,6 +33,7 @@ import { proxyChains, proxySets } from "./docker-proxy.ts";
 import { guardChains, guardSets, sharedSets } from "./guards.ts";
 import { guestChains, guestSets } from "./guests.ts";
 import { callerChains, callerSets, keptSources } from "./kept-callers.ts";
+import { besideRules, isolationChains, otherNetworkSets } from "./other-networks.ts";
 import { parentRules, stationChains, stationSets } from "./parents.ts";
 import { secondPortChains, secondPortSets } from "./second-port.ts";
 import { type Collection, chain, collection, collectionLines, outermost, prefixSet, quoted, TABLE } from "./table.ts";
@@ -76,6 +79,7 @@ export function rulesOf(plan: NatPlan, opened: Opened, linux = LINUX): Rules | n
       ...stationSets(plan),
       ...departureMaps(plan),
       ...proxySets(plan),
+      ...otherNetworkSets(plan),
     ],
     chains: chains({ ...plan, networks }, opened, linux),
   };
@@ -325,6 +329,7 @@ function chains(plan: NatPlan, opened: Opened, linux: number): string[] {
     ...callerChains(plan),
     ...stationChains(plan),
     ...proxyChains(plan, linux),
+    ...isolationChains(plan),
     ...chain(
       "published",
       lookups(true).map(({ ip, key, map }) => `${WITH_PORTS} dnat ${ip} to ${key} map ${map}`),
@@ -438,7 +443,8 @@ function forwardChains(closesIpv6: boolean, plan: Pick<NatPlan, "networks" | "ne
  * Only packets that a sandbox or the host itself sends get another source. With br_netfilter, frames between members of other programs'
  * bridges pass here too, and may have addresses from the same subnets.
  */
-function sourceChains({ networks, source, own, departures }: NatPlan, linux: number): string[] {
+function sourceChains(plan: NatPlan, linux: number): string[] {
+  const { networks, source, own, departures } = plan;
   const fixed = networks.flatMap(({ internal, ipv4, ipv6 }) =>
     [ipv4, ipv6].flatMap((family, index) => {
       if (family === null || internal || !translates(family) || !family.masquerade || family.source === null) return [];
@@ -459,9 +465,17 @@ function sourceChains({ networks, source, own, departures }: NatPlan, linux: num
       }),
     );
   const chosen = departures === undefined ? [] : PROTOCOLS.map(([ip, , digit]) => `snat ${ip} to ${ip} saddr map @departures${digit}`);
-  const outward = [...chosen, ...fixed, "ip saddr @masquerade4 masquerade", "ip6 saddr @masquerade6 masquerade"];
+  const ifLeaving = (target: string): string[] => [
+    "oifname @bridges accept",
+    ...(spansRanges({ networks }) ? PROTOCOLS.map(([ip, , digit]) => `${ip} saddr . ${ip} daddr @within${digit} accept`) : []),
+    ...(linux < INPUT_AT_POSTROUTING ? [`goto ${target}`] : [`iifname @bridges goto ${target}`, `fib saddr type local goto ${target}`]),
+  ];
+  const transit = spansRanges({ networks }) ? ["oifname @transits accept"] : [];
   return [
-    ...chain("outward", outward),
+    ...chain("outward", [...chosen, ...fixed]),
+    ...chain("masked", ["ip saddr @masquerade4 masquerade", "ip6 saddr @masquerade6 masquerade"]),
+    // After iptables' rules, with which administrators give a subnet another source address.
+    ...chain("leaving", [...transit, ...ifLeaving("masked")], "type nat hook postrouting priority 101"),
     ...chain(
       "postrouting",
       [
@@ -482,9 +496,8 @@ function sourceChains({ networks, source, own, departures }: NatPlan, linux: num
         "oifname @bridges ip6 saddr ::1 masquerade",
         "ct status dnat ip saddr . oifname @hairpin4 masquerade",
         "ct status dnat ip6 saddr . oifname @hairpin6 masquerade",
-        "oifname @bridges accept",
-        ...(spansRanges({ networks }) ? PROTOCOLS.map(([ip, , digit]) => `${ip} saddr . ${ip} daddr @within${digit} accept`) : []),
-        ...(linux < INPUT_AT_POSTROUTING ? ["goto outward"] : ["iifname @bridges goto outward", "fib saddr type local goto outward"]),
+        ...(linux < INPUT_AT_POSTROUTING ? [] : besideRules(plan)),
+        ...ifLeaving("outward"),
       ],
       "type nat hook postrouting priority 100",
     ),

@@ -165,6 +165,10 @@ export interface DockerSource {
 export interface NatPlan {
   /** The gateways that belong in firewalld's zone for Docker. Absent: there are none. */
   readonly dockerGateways?: readonly string[];
+  /** The targets of Docker's ports, each with the interface of another network that its container is on. Absent: there are none. */
+  readonly beside?: readonly SandboxAddress[];
+  /** The bridges of Docker up to version 27. Absent: there are none. */
+  readonly dockerBridges?: readonly string[];
   /** Absent: there are none. */
   readonly confined?: readonly ConfinedPort[];
   /** Absent: there are none. */

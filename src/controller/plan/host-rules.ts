@@ -6,7 +6,18 @@
 import { SECOND_PORT } from "../../cluster/features.ts";
 import { callAddresses, isAtOwnAddresses } from "../../cluster/sites.ts";
 import type { ConfinedPort } from "../../nat/bridge-guard.ts";
-import type { Departure, DockerSource, HostPort, NatPlan, OwnAddress, Publication, RelayedPorts, Station, Stub } from "../../nat/types.ts";
+import type {
+  Departure,
+  DockerSource,
+  HostPort,
+  NatPlan,
+  OwnAddress,
+  Publication,
+  RelayedPorts,
+  SandboxAddress,
+  Station,
+  Stub,
+} from "../../nat/types.ts";
 import { secondPortNumber, secondPortOf } from "../../net/second-port.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
@@ -24,7 +35,16 @@ import { lentPorts, lentVip, withoutReturned } from "./lent-ports.ts";
 import { isGuarded } from "./limits.ts";
 import { hostModePorts, openPortsOf } from "./open-ports.ts";
 import { addressesOf } from "./policies.ts";
-import { mayBeRelayed, type PublishTarget, proxied, publicationsOf, publishTargets, relaysOf, translationOf } from "./publications.ts";
+import {
+  besideTargets,
+  mayBeRelayed,
+  type PublishTarget,
+  proxied,
+  publicationsOf,
+  publishTargets,
+  relaysOf,
+  translationOf,
+} from "./publications.ts";
 import { returningAddresses } from "./return-routes.ts";
 import { departuresOf } from "./settings.ts";
 import { relayedWakers } from "./wakers.ts";
@@ -43,6 +63,7 @@ export interface HostPart {
   readonly stations: readonly Station[];
   readonly departures: readonly Departure[];
   readonly stubs: readonly Stub[];
+  readonly beside: readonly SandboxAddress[];
   readonly unproxied: readonly HostPort[];
   readonly confined: readonly ConfinedPort[];
   readonly dockerSources: readonly DockerSource[];
@@ -69,6 +90,7 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
           stations: [],
           departures: [],
           stubs: [],
+          beside: [],
           unproxied: [],
           confined: [],
           dockerSources: [],
@@ -91,6 +113,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
   const sources = parts.flatMap((part) => part.sources);
   const [stations, departures] = [parts.flatMap((part) => part.stations), parts.flatMap((part) => part.departures)];
   const [stubs, unproxied] = [parts.flatMap((part) => part.stubs), parts.flatMap((part) => part.unproxied)];
+  const beside = parts.flatMap((part) => part.beside);
   const confined = parts.flatMap((part) => part.confined);
   const dockerSources = new Map(parts.flatMap((part) => part.dockerSources).map((one) => [`${one.interfaceName} ${one.address}`, one]));
   const dockerGateways = new Set([
@@ -113,6 +136,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
     ...(departures.length === 0 ? {} : { departures }),
     ...(stubs.length === 0 ? {} : { stubs }),
     ...(unproxied.length === 0 ? {} : { unproxied }),
+    ...(beside.length === 0 ? {} : { beside }),
     ...(confined.length === 0 ? {} : { confined }),
     ...(dockerSources.size === 0 ? {} : { dockerSources: [...dockerSources.values()] }),
     ...(dockerGateways.size === 0 ? {} : { dockerGateways: [...dockerGateways] }),
@@ -162,6 +186,7 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
     }),
     departures: departuresOf(context, sandbox, endpoints),
     stubs: stubsOf(context, sandbox),
+    beside: besideTargets(context, sandbox),
     confined: confinedPorts(context, sandbox),
     unproxied: mayBeRelayed(context, sandbox) ? [] : proxied(sandbox.ports),
     dockerSources: sandbox.leavesLikeDocker ? dockerSourcesOf(context, sandbox, endpoints) : [],

@@ -13,7 +13,13 @@ import { RELAYED_PORTS_MAX } from "../../net/port-spec.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { hostRange, NO_PORT } from "../../records/published-ports.ts";
-import type { EndpointRecord, NetworkRecord, PublishedPort, SandboxRecord } from "../../records/records.ts";
+import {
+  type EndpointRecord,
+  isServedByEngine,
+  type NetworkRecord,
+  type PublishedPort,
+  type SandboxRecord,
+} from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
@@ -139,6 +145,14 @@ export function publicationsOf(ports: readonly PublishedPort[], targets: readonl
         ...{ interfaceName, mode, target: address, targetPort: port, addresses },
       }));
   });
+}
+
+/** See `NatPlan.beside`. Containers whose rules need their clients' addresses have a return route instead (return-routes.ts). */
+export function besideTargets(context: Records, sandbox: SandboxRecord): SandboxAddress[] {
+  if (!isServedByEngine(sandbox) || sandbox.ports.length === 0 || isGuarded(context, sandbox)) return [];
+  return publishTargets(context, sandbox).flatMap(({ address, addresses }) =>
+    addresses.flatMap((other) => (other.address === address ? [] : { address, interfaceName: other.interfaceName })),
+  );
 }
 
 /** The ports that are relayed from IPv6, as in Docker's userland proxy. */

@@ -11,6 +11,7 @@ import { traitsOf } from "../../records/traits.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { BY_HOST } from "./host-endpoints.ts";
+import { isGuarded } from "./limits.ts";
 import { publishTargets, translationOf } from "./publications.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
@@ -48,9 +49,10 @@ export function returnRoutesOf(context: Records, sandbox: SandboxRecord): Return
   if (isOfDocker ? !getsHostClients(context, sandbox) : context.state.endpointsOfSandbox(sandbox.id).length < 2) return [];
   const defaults = publishTargets(context, sandbox).map(({ address }) => address);
   const entrance = service && context.state.endpointsOfService(service.id).find((one) => one.service?.entrance);
-  // Clients on networks that the host routes get the host's address, so their answers return anyway.
+  // Clients on networks that the host routes get the host's address, so their answers return anyway. Rules need the client's own.
   const isBypassed =
     traitsOf(sandbox).needsReturnRoutes ||
+    (isServedByEngine(sandbox) && sandbox.ports.length > 0 && isGuarded(context, sandbox)) ||
     (sandbox.ports.length + (service?.ports.length ?? 0) > 0 &&
       viewEndpoints(context, sandbox).some(({ network, driver }) => !driver.hasPeers && translationOf(context, network) === undefined));
   const lendsPorts = sandbox.engine !== undefined && service?.sleep !== undefined && sandbox.ports.length > 0;

@@ -1,0 +1,55 @@
+// Traffic between the networks of Docker's containers, where it needs rules to behave as between Docker's bridges.
+//
+//   beside     postrouting: a client connects to a published port from another of the container's networks. The port leads to the address
+//              with the default route, but the container would answer directly, and the client would reject that. So the client gets the
+//              host's address, as it does from docker-proxy
+//   isolated   forward: up to Docker 27, a bridge accepts connections to published ports at a container's own address, also to ports that
+//              are bound to 127.0.0.1. Docker only keeps its other bridges out, so this chain keeps out its containers on Weft
+import { isIpv6 } from "../net/text.ts";
+import { type Collection, chain, collection, quoted } from "./table.ts";
+import type { NatPlan } from "./types.ts";
+
+type Plan = Pick<NatPlan, "beside" | "dockerBridges" | "dockerSources">;
+
+const DIGITS = [4, 6] as const;
+const isOf = (digit: 4 | 6, address: string): boolean => isIpv6(address) === (digit === 6);
+
+export function otherNetworkSets({ beside, dockerBridges, dockerSources = [] }: Plan): Collection[] {
+  const ofClients = DIGITS.map((digit) => {
+    const pairs = beside?.flatMap(({ address, interfaceName }) => (isOf(digit, address) ? `${address} . ${quoted(interfaceName)}` : []));
+    return collection("set", `beside${digit}`, `ipv${digit}_addr . ifname`, [...new Set(pairs)]);
+  });
+  const whole = dockerSources.flatMap(({ interfaceName, address }) => (address === null ? quoted(interfaceName) : []));
+  const ofBridges = [
+    collection("set", "engine_bridges", "ifname", dockerBridges?.map(quoted) ?? []),
+    collection("set", "engine_networks", "ifname", whole),
+    ...DIGITS.map((digit) => {
+      const addresses = dockerSources.flatMap(({ address }) => (address !== null && isOf(digit, address) ? address : []));
+      return collection("set", `containers${digit}`, `ipv${digit}_addr`, [...new Set(addresses)]);
+    }),
+  ];
+  return [...(beside === undefined ? [] : ofClients), ...(dockerBridges === undefined ? [] : ofBridges)];
+}
+
+/** For the postrouting hook, which must see where a packet arrived. */
+export const besideRules = ({ beside }: Plan): string[] =>
+  beside === undefined
+    ? []
+    : ["ct status dnat ip daddr . iifname @beside4 masquerade", "ct status dnat ip6 daddr . iifname @beside6 masquerade"];
+
+export const isolationChains = ({ dockerBridges }: Plan): string[] =>
+  dockerBridges === undefined
+    ? []
+    : chain(
+        "isolated",
+        [
+          "oifname != @engine_bridges accept",
+          "iifname != @bridges accept",
+          "ct state established,related accept",
+          "ct status dnat accept",
+          "iifname @engine_networks drop",
+          "ip saddr @containers4 drop",
+          "ip6 saddr @containers6 drop",
+        ],
+        "type filter hook forward priority 0",
+      );
