@@ -40,7 +40,7 @@ const VARIANTS = [
       /^test\/(e2e|nightly)\/(podman|docker-|kubernetes-node|etcd-|cluster-(store|managed-etcd)|rootless|gvproxy|machine)|^test\/unit\/(store\/etcd\/etcd|cluster\/managed-etcd\/reconciler)\./,
     env: { WEFT_PARTNERS: "newest" },
   },
-  { name: "moby", files: /^test\/nightly\/docker-(plugin|life)\./, env: { WEFT_TEST_DOCKER: "moby" } },
+  { name: "moby", files: /^test\/nightly\/docker-(plugin\.|life\.|bridge-)/, env: { WEFT_TEST_DOCKER: "moby" } },
   // Tests of state that workers share. By default, there is one worker for two CPUs.
   ...["2", "4"].map((count) => ({
     name: `workers-${count}`,
@@ -53,6 +53,9 @@ const VARIANTS = [
     node,
   })),
 ];
+
+/** The comparison with Docker's bridge has its variants in every run. */
+const WITH_EVERY_DOCKER = /^test\/nightly\/docker-bridge-/;
 
 /** @returns {string[]} below ROOT */
 const testFiles = () =>
@@ -67,9 +70,9 @@ export function allJobs(deep) {
   const plain = files
     .filter((file) => file.startsWith("test/nightly/"))
     .map((file) => ({ name: shortName(file), variant: "", file, env: {} }));
-  const variants = (deep ? VARIANTS : []).flatMap(({ name, files: pattern, env = {}, node }) =>
+  const variants = VARIANTS.flatMap(({ name, files: pattern, env = {}, node }) =>
     files
-      .filter((file) => pattern.test(file))
+      .filter((file) => pattern.test(file) && (deep || WITH_EVERY_DOCKER.test(file)))
       .map((file) => ({
         name: `${name}/${file.slice("test/".length, -".test.ts".length)}`,
         variant: name,

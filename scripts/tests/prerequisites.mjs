@@ -117,7 +117,7 @@ export function prerequisitesOf(file, env) {
   // A function's definition is no use of it.
   const texts = [...sourcesOf(file)].flatMap(([path, text]) => (path.startsWith("test/") ? [text.replaceAll(/function \w+/g, "")] : []));
   const fixed = FIXED.filter(({ use }) => texts.some((text) => use.test(text)));
-  const moby = env.WEFT_TEST_DOCKER === "moby" ? [MOBY] : [];
+  const moby = env.WEFT_TEST_DOCKER === "moby" ? [MOBY, ...partners('unpackPartner("docker", "newest")', undefined)] : [];
   const named = texts.flatMap((text) => [...earlierVersions(text), ...partners(text, env.WEFT_PARTNERS), ...stockSystems(text)]);
   return distinct([...fixed, ...moby, ...named]);
 }

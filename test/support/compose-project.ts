@@ -29,6 +29,11 @@ export class ComposeProject {
     this.write(text);
   }
 
+  /** For scripts on the host. */
+  get command(): string {
+    return `${PROGRAM} -f ${this.#path}`;
+  }
+
   write(text: string): void {
     writeFileSync(this.#path, text);
   }

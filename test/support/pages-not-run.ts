@@ -212,7 +212,16 @@ export const NOT_RUN: readonly NotRun[] = [
 
 /** The pages of docs/ that have neither a command nor a Compose file. */
 export const WITHOUT_EXAMPLE: readonly string[] = [
-  ...["benchmarks.md", "compare.md", "datapath.md", "differences-from-docker.md", "fast-path.md", "glossary.md", "limits.md"],
+  ...[
+    "benchmarks.md",
+    "compare.md",
+    "datapath.md",
+    "differences-from-docker.md",
+    "docker-bridge.md",
+    "fast-path.md",
+    "glossary.md",
+    "limits.md",
+  ],
 ];
 
 /** Why a page's first example can't run on a stock machine, and which test runs it instead. */
