@@ -71,8 +71,8 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
   if (record.hasGateway) return { path: "gateway" };
   if (!mayBeGateway(network, endpoint.networkId, record)) return {};
   if (!(found instanceof Error) && found.networks.some(({ id, isInternal }) => id === endpoint.networkId && isInternal)) return {};
-  const defaultBinding = networks.defaultBinding(network);
-  const lacksBridge = defaultBinding !== null && !(found instanceof Error) && !found.networks.some(({ name }) => name === GATEWAY_BRIDGE);
+  const lacksBridge =
+    networks.defaultBinding(network) !== null && !(found instanceof Error) && !found.networks.some(({ name }) => name === GATEWAY_BRIDGE);
   if (lacksBridge) await plugin.createGatewayBridge?.();
   const container = lacksBridge ? read(plugin, namespacePath) : found;
   try {
@@ -89,13 +89,15 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
     return { path: "gateway", ...(published.length > 0 && { whyPath }) };
   }
   const sharing = records.endpointsIn(namespacePath).filter(([, { path }]) => path === undefined || path === "shared");
-  const isAlike = ({ id }: StoredNetwork): boolean => {
+  const alike = (id: string): NetworkRecord | undefined => {
     const other = records.network(id);
     const own = host.networks.list().find((one) => one.id === other?.network);
-    return own !== undefined && mayBeGateway(own, id, other!) && !sharing.some(([, { networkId }]) => networkId === id);
+    return own !== undefined && mayBeGateway(own, id, other!) && !sharing.some(([, { networkId }]) => networkId === id) ? own : undefined;
   };
+  const isAlike = ({ id }: StoredNetwork): boolean => alike(id) !== undefined;
+  const all = [network, ...container.planned.flatMap((one) => alike(one.network?.id ?? "") ?? [])];
   const path = stubOrGateway({
-    ...{ network, container, published, isAlike, defaultBinding },
+    ...{ container, published, isAlike, networks: all.map((one) => ({ ...one, defaultBinding: networks.defaultBinding(one) })) },
     exposesPorts: (Options?.[EXPOSED_PORTS] ?? []).length > 0,
     hasNumberedName: hasNumberedName(container, endpoint.interfaceName),
   });

@@ -10,11 +10,15 @@ import { BINDING_OPTION } from "../settings.ts";
 
 const ANYWHERE = "0.0.0.0";
 
-export interface Joining {
-  readonly network: Pick<NetworkRecord, "options" | "enableIpv6">;
-  readonly container: StoredContainer;
-  /** Where ports without an address are published by default; null: on all addresses. */
+export interface Binding extends Pick<NetworkRecord, "options" | "enableIpv6"> {
+  /** Where ports without an address are published, unless the options say it; null: on all addresses. */
   readonly defaultBinding: string | null;
+}
+
+export interface Joining {
+  /** Its networks whose paths this function chooses. They get the same one, so that Docker chooses among all of them. */
+  readonly networks: readonly Binding[];
+  readonly container: StoredContainer;
   readonly published: readonly PortBinding[];
   readonly exposesPorts: boolean;
   /** Whether a user has given one of its interfaces a name that the stub could get. */
@@ -26,7 +30,7 @@ export interface Joining {
 /** For a network without `weft.gateway` and without an allowlist, where this host can be the gateway. */
 export function stubOrGateway(joining: Joining): "stub" | "gateway" {
   const { container, published, exposesPorts, hasNumberedName, isAlike } = joining;
-  if (hasNumberedName || (published.length > 0 && !isBoundAlike(joining))) return "gateway";
+  if (hasNumberedName || (published.length > 0 && !joining.networks.every((one) => isBoundAlike(one, joining)))) return "gateway";
   // With a gateway, Docker might prefer this network to one that should have the default route.
   const networks = [...container.planned, ...container.endpoints].map(({ network }) => network);
   const isAmongEquals = networks.every((one) => one !== undefined && (one.isInternal || isAlike(one)));
@@ -34,13 +38,13 @@ export function stubOrGateway(joining: Joining): "stub" | "gateway" {
 }
 
 /** Reports whether Docker would bind the ports on docker_gwbridge where they belong, or at fewer addresses if its creator wanted that. */
-function isBoundAlike({ network, container, defaultBinding, published }: Joining): boolean {
+function isBoundAlike(network: Binding, { container, published }: Joining): boolean {
   const gatewayBridge = container.networks.find(({ name }) => name === GATEWAY_BRIDGE);
   const isRouted = (options: Readonly<Record<string, unknown>>): boolean =>
     [4, 6].some((family) => options[`com.docker.network.bridge.gateway_mode_ipv${family}`] === "routed");
   if (isRouted(network.options) || isRouted(gatewayBridge?.options ?? {})) return false;
   // Docker would send IPv6 clients to the stub.
   if (gatewayBridge?.hasIpv6 && !network.enableIpv6) return false;
-  const binding = network.options[BINDING_OPTION] ?? defaultBinding ?? ANYWHERE;
+  const binding = network.options[BINDING_OPTION] ?? network.defaultBinding ?? ANYWHERE;
   return binding === ANYWHERE || binding === gatewayBridge?.options[BINDING_OPTION] || published.every(({ HostIP }) => HostIP);
 }

@@ -8,7 +8,9 @@ import { startingOn, storedNetwork } from "../../../support/docker-places.ts";
 const [OWN, OTHER, PROXY] = [storedNetwork("own"), storedNetwork("other"), storedNetwork("proxy", { driver: "bridge" })];
 const LOCAL = { [BINDING_OPTION]: "127.0.0.1" };
 const PORT = { Proto: 6, Port: 80, HostPort: 8080 };
-const withOptions = (options: Record<string, string>): Partial<Joining> => ({ network: { options, enableIpv6: false } });
+const PLAIN = { options: {}, enableIpv6: false, defaultBinding: null };
+const BY_DEFAULT = { networks: [{ ...PLAIN, defaultBinding: "127.0.0.1" }] };
+const withOptions = (options: Record<string, string>): Partial<Joining> => ({ networks: [PLAIN, { ...PLAIN, options }] });
 const withBridge = (more: object): Partial<Joining> => ({
   container: { ...startingOn([OWN]), networks: [storedNetwork("docker_gwbridge", more)] },
 });
@@ -18,17 +20,17 @@ it.each<[string, Partial<Joining>, string]>([
   ["exposed ports", { published: [] }, "stub"],
   ["no ports", { published: [], exposesPorts: false, container: startingOn([OWN, OTHER]) }, "gateway"],
   ["no ports, beside another driver", { published: [], exposesPorts: false, container: startingOn([OWN, PROXY]) }, "stub"],
-  ["the network's own address for ports", withOptions(LOCAL), "gateway"],
+  ["a network's own address for ports", withOptions(LOCAL), "gateway"],
   ["that, and an address for each port", { ...withOptions(LOCAL), published: [{ ...PORT, HostIP: "127.0.0.1" }] }, "stub"],
-  ["Docker's default address, which docker_gwbridge lacks", { defaultBinding: "127.0.0.1" }, "gateway"],
-  ["Docker's default address, which it has", { defaultBinding: "127.0.0.1", ...withBridge({ options: LOCAL }) }, "stub"],
+  ["Docker's default address, which docker_gwbridge lacks", BY_DEFAULT, "gateway"],
+  ["Docker's default address, which it has", { ...BY_DEFAULT, ...withBridge({ options: LOCAL }) }, "stub"],
   ["an address that a user gave docker_gwbridge", withBridge({ options: LOCAL }), "stub"],
   ["routed mode", withOptions({ "com.docker.network.bridge.gateway_mode_ipv6": "routed" }), "gateway"],
   ["IPv6 only on docker_gwbridge", withBridge({ hasIpv6: true }), "gateway"],
   ["a name that the stub could get", { hasNumberedName: true }, "gateway"],
 ])("with %s, the path is right", (_, changes, expected) => {
   const joining: Joining = {
-    ...{ network: { options: {}, enableIpv6: false }, container: startingOn([OWN]), defaultBinding: null, published: [PORT] },
+    ...{ networks: [PLAIN], container: startingOn([OWN]), published: [PORT] },
     ...{ exposesPorts: true, hasNumberedName: false, isAlike: ({ driver }) => driver === "weft" },
   };
   expect(stubOrGateway({ ...joining, ...changes })).toBe(expected);
