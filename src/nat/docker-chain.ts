@@ -4,7 +4,7 @@ import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import { INPUT_CHAIN } from "./input-mirror.ts";
 import { type FilterTable, type Iptables, VARIANTS, type Variant } from "./iptables.ts";
-import { bridgesIn, CHAINS, DOCKER_CHAIN, isOwnJump, LAST_CHAIN, type Layout, layoutOf } from "./iptables-rules.ts";
+import { CHAINS, DOCKER_CHAIN, isOwnJump, LAST_CHAIN, type Layout, layoutOf } from "./iptables-rules.ts";
 import type { Nft } from "./nft.ts";
 import type { NatPlan } from "./types.ts";
 
@@ -16,6 +16,8 @@ const NO_PLAN: NatPlan = { networks: [], publications: [], relays: [] };
 const isUfwEnabled = async (): Promise<boolean> => /^ENABLED=["']?yes/im.test(await readFile("/etc/ufw/ufw.conf", "utf8").catch(() => ""));
 
 const forwardOf = (table: FilterTable): readonly string[] => table.get("FORWARD")?.rules ?? [];
+/** The bridges of Docker up to version 27. Later versions isolate theirs, except in gateway modes that are meant to be open. */
+const oldBridgesIn = (table: FilterTable): string[] => forwardOf(table).flatMap((rule) => /^-o (\S+) -j DOCKER$/.exec(rule)?.[1] ?? []);
 const ownChains = (table: FilterTable): string[] => [...table.keys()].filter((name) => CHAINS.test(name));
 
 /** The lines for iptables-restore that give the table this layout. */
@@ -72,7 +74,7 @@ export class DockerChain {
     return new Map(this.#tables);
   }
 
-  /** See `bridgesIn`. They stay known while the tables have to be read again. */
+  /** See `oldBridgesIn`. They stay known while the tables have to be read again. */
   get bridges(): readonly string[] {
     return this.#bridges;
   }
@@ -93,7 +95,7 @@ export class DockerChain {
     const isFresh = this.#tables === null;
     const tables = this.#tables ?? (await this.#read());
     this.#tables = tables;
-    if (isFresh) this.#bridges = [...new Set([...tables.values()].flatMap(bridgesIn))].sort();
+    if (isFresh) this.#bridges = [...new Set([...tables.values()].flatMap(oldBridgesIn))].sort();
     const isUfwOn = tables.size > 0 && (await isUfwEnabled());
     let isChanged = false;
     for (const [variant, known] of tables) {

@@ -114,7 +114,7 @@ function isFinal(text: string, table: FilterTable): boolean {
 const exceptionsFor = (bridges: readonly string[]): string[] => bridges.map((name) => `-o ${name} -j RETURN`);
 
 /** All bridges that Docker's own rules name, including those of internal networks. */
-export function bridgesIn(table: FilterTable): string[] {
+function bridgesIn(table: FilterTable): string[] {
   const rules = [...table].flatMap(([name, { rules }]) =>
     name === "FORWARD" ? rules.filter((rule) => rule.endsWith("-j DOCKER")) : /^DOCKER(?!-USER|-INGRESS)/.test(name) ? rules : [],
   );
