@@ -1,6 +1,8 @@
 // FaultService: starts faults, and ends those whose call ends.
+
 import { WeftError } from "../base/errors.ts";
 import { untilAborted } from "../base/waiting.ts";
+import type { Controller } from "../controller/controller.ts";
 import type { Fault, Faults } from "../faults/faults.ts";
 import { ANY_PORTS } from "../faults/request.ts";
 import { faultRequestOf } from "./fault-request.ts";
@@ -86,14 +88,20 @@ const messageOf = ({ id, hits, ports, startedAtMs, endsAtMs, durationMs, full, n
   ...{ startedAt: new Date(startedAtMs).toISOString(), endsAt: new Date(endsAtMs).toISOString(), endsWithCall: durationMs === null },
 });
 
-export const faultHandlers = (faults: Faults): AllHandlers["fault"] => ({
+/** With notes about the paths that the fault doesn't affect. */
+const withBypasses = (controller: Pick<Controller, "policies">, fault: Fault): Fault => ({
+  ...fault,
+  notes: [...fault.notes, ...controller.policies.faultBypasses({ id: fault.id, from: fault.hits.from, to: fault.hits.to })],
+});
+
+export const faultHandlers = (faults: Faults, controller: Pick<Controller, "policies">): AllHandlers["fault"] => ({
   async *Add(message, { signal }) {
     const request = faultRequestOf(message);
     if (message.dryRun) {
-      yield { fault: messageOf(await faults.try(request)) };
+      yield { fault: messageOf(withBypasses(controller, await faults.try(request))) };
       return;
     }
-    const fault = await faults.add(request);
+    const fault = withBypasses(controller, await faults.add(request));
     if (request.durationMs !== null) {
       yield { fault: messageOf(fault) };
       return;

@@ -40,7 +40,7 @@ export function allHandlers(
     node: nodeHandlers(controller, datapath, keys, cluster, faults, facts),
     route: routeHandlers(controller, facts),
     policy: policyHandlers(controller),
-    fault: faultHandlers(faults),
+    fault: faultHandlers(faults, controller),
     staticPeer: staticPeerHandlers(controller),
     key: keyHandlers(controller, keys, cluster),
     cluster: clusterHandlers(cluster, doors),

@@ -78,11 +78,16 @@ export const policyHandlers = (controller: Controller): AllHandlers["policy"] =>
     });
     const diagnosis = await failure;
     const isAboutPath = diagnosis?.cause === "no common network" || diagnosis?.cause === "isolated";
+    const allowed = explained.isAllowed && !isAboutPath && diagnosis?.cause !== "fault";
+    const { bypass } = explained;
+    const steps = explained.steps.map(({ isAllowed, ...step }) => ({ ...step, allowed: isAllowed }));
+    if (bypass !== undefined && (bypass.isOnly || !allowed))
+      return { allowed: true, network: explained.network.name, bypass: bypass.network, bypassed: steps.filter((step) => !step.allowed) };
     return {
-      allowed: explained.isAllowed && !isAboutPath && diagnosis?.cause !== "fault",
+      allowed,
       diagnosis: explained.isAllowed || isAboutPath ? diagnosis : null,
       network: explained.network.name,
-      steps: explained.steps.map(({ isAllowed, ...step }) => ({ ...step, allowed: isAllowed })),
+      steps,
     };
   },
 });

@@ -155,9 +155,10 @@ export function refusedBy(text: string, options: TraceOptions, controller: Contr
     .list()
     .find(({ id }) => controller.networks.inspect(id).endpoints.some(({ endpoint }) => endpoint.id === options.port));
   if (network === undefined) return "";
-  const { steps } = controller.policies.explain({ from, to, port: { protocol: "other", number: 0 }, network: network.id });
+  const { steps, bypass } = controller.policies.explain({ from, to, port: { protocol: "other", number: 0 }, network: network.id });
   const step = steps.find(({ isAllowed }) => !isAllowed);
-  return step === undefined ? "" : ` (${step.by} of ${step.sandbox})`;
+  const elsewhere = bypass === undefined ? "" : `, but its programs reach ${to} through network ${bypass.network}`;
+  return (step === undefined ? "" : ` (${step.by} of ${step.sandbox})`) + elsewhere;
 }
 
 /**

@@ -151,18 +151,20 @@ export function register(program: Command, host: CliRun): void {
     async run(session, [from, to], { network = "" }) {
       const { target, port, protocol } = destination(to!);
       const answer = await session.client.call("policy", "Explain", { from: from!, to: target, port, protocol, network });
-      const steps = answer.steps.map(({ sandbox, direction, by, allowed }) => ({
-        Sandbox: sandbox,
-        Direction: direction,
-        By: by,
-        Allowed: allowed,
-      }));
+      const shown = (some: typeof answer.steps) =>
+        some.map(({ sandbox, direction, by, allowed }) => ({ Sandbox: sandbox, Direction: direction, By: by, Allowed: allowed }));
+      const [steps, bypassed] = [shown(answer.steps), shown(answer.bypassed)];
       const line = ({ Sandbox, Direction, By, Allowed }: (typeof steps)[number]): string => {
         if (Direction === "egress") return `  ${Sandbox} ${Allowed ? "may" : "may not"} send to ${to} (${By})\n`;
         return `  ${Sandbox} ${Allowed ? "accepts" : "refuses"} ${from} (${By})\n`;
       };
       const { cause = "", text = "" } = answer.diagnosis ?? {};
-      session.printObject({ Allowed: answer.allowed, Network: answer.network, Steps: steps, Cause: cause, Diagnosis: text }, () => {
+      const fields = { Allowed: answer.allowed, Network: answer.network, Steps: steps, Cause: cause, Diagnosis: text };
+      session.printObject({ ...fields, ...(answer.bypass !== "" && { Bypass: answer.bypass, Bypassed: bypassed }) }, () => {
+        if (answer.bypass !== "") {
+          const missed = bypassed.map(({ Sandbox, By }) => `  the connection bypasses ${By}, which restricts ${Sandbox}\n`);
+          return `allowed on network ${answer.bypass}, where the rules of network ${answer.network} don't apply\n${missed.join("")}`;
+        }
         const lines = steps.map(line).join("");
         if (cause !== "") return `${answer.allowed ? "fails" : "refused"} on network ${answer.network}: ${cause}\n${lines}  ${text}\n`;
         const why = steps.length === 0 ? ": nothing limits either of them" : "";

@@ -113,6 +113,7 @@ import { NOTHING_RECONCILED, openPools, type ReconcileFigures, type ReconcileRep
 import { createRangeRoutes } from "./upkeep/ranges.ts";
 import { auditHost, configureAgain } from "./upkeep/repair.ts";
 import { type RestoreReport, restore } from "./upkeep/restore.ts";
+import { faultBypasses } from "./views/bypasses.ts";
 import { missedPorts } from "./views/closed-ports.ts";
 import { type EngineTask, hasContainerEnded, refuseContainer } from "./views/containers.ts";
 import { diagnose, diagnoseCounted } from "./views/diagnosis.ts";
@@ -293,6 +294,7 @@ const POLICIES = {
   list: listPolicies,
   explain,
   explainFailure,
+  faultBypasses,
 };
 
 /** What sandboxes with `--egress` can reach, and who can connect to those with `--ingress`. */

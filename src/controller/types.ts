@@ -93,6 +93,11 @@ export interface Explanation {
   /** In the order in which packets reach them. Empty: nothing closes either side. */
   readonly steps: readonly ExplainedStep[];
   readonly isAllowed: boolean;
+  /**
+   * The name of another network that carries the connection, whatever `steps` say. `isOnly`: `network` doesn't carry it at all. Absent:
+   * there is none.
+   */
+  readonly bypass?: { readonly network: string; readonly isOnly: boolean };
 }
 
 export interface AttachRequest {

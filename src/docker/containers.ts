@@ -71,7 +71,7 @@ export interface DockerContainersOptions {
   readonly removeEnded?: () => Promise<unknown>;
   /** Called when Docker's events begin to arrive, and with each event of a container. */
   readonly following?: () => void;
-  /** Called when Docker has connected a running container to a network, or disconnected it. */
+  /** Called when Docker has started a container, connected a running one to a network, or disconnected it. */
   readonly reconnected?: (namespacePath: string) => void;
   readonly happened?: (action: string, container: string, name: string) => void;
 }
@@ -333,6 +333,7 @@ export class DockerContainers {
     const { Aliases } = Object.values(NetworkSettings.Networks).find(({ EndpointID }) => EndpointID === id) ?? { Aliases: null };
     await this.sleeper.running(container, bare(Name));
     this.#sandboxes.set(container, sandbox.id);
+    this.#options.reconnected?.(sandbox.namespacePath);
     await this.#learnState(container);
     this.sleeper.started(container);
     this.sleeper.replaced(bare(Name));

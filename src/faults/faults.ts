@@ -239,14 +239,25 @@ export class Faults {
 
   /** The id of a fault that lets no such connection work. Null: there is none. */
   cutting(connection: Connection): string | null {
-    if (this.#active.size === 0) return null;
+    return [...this.#active.values()].find(({ fault }) => cuts(fault, connection, this.#stationsNow()))?.fault.id ?? null;
+  }
+
+  /** The names and addresses that each fault selects. */
+  ends(): (Pick<Fault, "id"> & Pick<Fault["hits"], "from" | "to">)[] {
+    return Array.from(this.#active.values(), ({ fault }) => {
+      const { from, to } = hitsOf(fault, this.#stationsNow());
+      return { id: fault.id, from, to };
+    });
+  }
+
+  #stationsNow(): readonly PlacedStation[] {
     if (this.#stationsInTurn === null) {
       this.#stationsInTurn = this.#stations();
       setImmediate(() => {
         this.#stationsInTurn = null;
       });
     }
-    return [...this.#active.values()].find(({ fault }) => cuts(fault, connection, this.#stationsInTurn!))?.fault.id ?? null;
+    return this.#stationsInTurn;
   }
 
   #stations(all = this.#sandboxes.stations()): PlacedStation[] {

@@ -221,7 +221,12 @@ const storedSandbox = z.object({
     .array(
       z.object({
         ...{ name: z.string(), driver: z.string(), isInternal: z.boolean(), mac: z.string() },
-        ...{ addresses: z.array(interfaceAddress), defaultRoutes: z.array(z.literal([4, 6])), hostEnd: z.string().exactOptional() },
+        ...{
+          addresses: z.array(interfaceAddress),
+          defaultRoutes: z.array(z.literal([4, 6])),
+          hostEnd: z.string().exactOptional(),
+          interfaceName: z.string().exactOptional(),
+        },
       }),
     )
     .exactOptional(),

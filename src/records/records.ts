@@ -237,6 +237,8 @@ export interface ForeignNetwork {
   readonly defaultRoutes: readonly (4 | 6)[];
   /** On a bridge: the name of the host's end of the container's veth. Absent: it wasn't found. */
   readonly hostEnd?: string;
+  /** Its name in the container. Absent: it begins with "eth", or isn't known yet. */
+  readonly interfaceName?: string;
 }
 
 export const SLEEP_MODES = ["stop", "pause"] as const;

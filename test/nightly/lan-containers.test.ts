@@ -79,7 +79,7 @@ describe("Docker", () => {
 
   it("applies labels for bandwidth and egress address", async () => {
     await host.machine.do(["sh", "-c", "ip address add 192.0.2.7/24 dev uplink; iptables -P FORWARD ACCEPT"]);
-    await host.docker("network", "create", "-d", "weft", "-o", "weft.driver=bridge", "-o", "weft.gateway=true", "shop");
+    await host.docker("network", "create", "-d", "weft", "-o", "weft.driver=bridge", "shop");
     await host.docker("start", "mail", "--network", "shop", "--label", "weft.bandwidth=8mbit", "--label", "weft.egress-address=192.0.2.7");
     await expect.poll(() => host.weft("exec", "mail", "nft", "list", "ruleset").catch(String), SOON).toContain("rate over 1000000 bytes");
     await outsideOf(host).must(["nft", "table ip only { chain in { type filter hook input priority 0; ip saddr != 192.0.2.7 drop; }; }"]);
@@ -90,9 +90,11 @@ describe("Docker", () => {
     await host.docker("start", "job", "--network", "name=shop,driver-opt=weft.egress-address=192.0.2.7");
     await expect.poll(() => host.weft("ps"), SOON).toContain("job");
     expect(await host.weft("status")).not.toContain("container job");
-    await host.docker("network", "create", "-d", "weft", "-o", "weft.driver=bridge", "plain");
-    await host.docker("start", "other", "--network", "plain", "--label", "weft.egress-address=192.0.2.7");
-    await expect.poll(() => host.weft("status"), SOON).toContain("instead of the Weft network, so its source address isn't 192.0.2.7");
+    await host.docker("network", "create", "-d", "weft", "--internal", "cell");
+    await host.docker("start", "other", "--network", "cell", "--label", "weft.egress-address=192.0.2.7");
+    await host.command("network", "connect", "bridge", "other");
+    await host.command("restart", "-t", "0", "other");
+    await expect.poll(() => host.weft("status"), SOON).toContain("isn't on a Weft network, so its source address isn't 192.0.2.7");
   });
 
   it("refuses options that its containers would ignore", async () => {
@@ -101,9 +103,6 @@ describe("Docker", () => {
     expect(await create("-o", "weft.driver=macvlan", "-o", "parent=uplink", "-o", "weft.dhcp=true")).toContain(
       "Docker assigns the addresses",
     );
-    const discover = ["-o", "weft.driver=bridge", "-o", "weft.discover=lan"];
-    expect(await create(...discover)).toContain("add `-o weft.gateway=true`");
-    expect(await create(...discover, "-o", "weft.gateway=true")).toBe("");
   });
 });
 

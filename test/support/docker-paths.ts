@@ -1,5 +1,6 @@
 // A host with Docker, and connections between its containers, its programs and the machine outside. Each server answers with the address
 // that it sees, so a test knows whether a connection works, and which way it has taken.
+import type { Outcome } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "./daemon.ts";
 import type { DockerHost } from "./docker-hosts.ts";
@@ -85,9 +86,14 @@ export class DockerPaths {
     return this.run(from, "python3", "-S", "-c", CLIENT, address, String(port));
   }
 
+  /** Doesn't reject if the command fails. */
+  weft(...argv: string[]): Promise<Outcome> {
+    return this.#host.machine.do([`${ROOT}/bin/weft`, ...argv]);
+  }
+
   /** The output of `weft policy explain`, whose exit code has to agree with its first word. */
   async explain(...argv: string[]): Promise<string> {
-    const { code, stdout, stderr } = await this.#host.machine.do([`${ROOT}/bin/weft`, "policy", "explain", ...argv]);
+    const { code, stdout, stderr } = await this.weft("policy", "explain", ...argv);
     if (code !== Number(stdout.startsWith("refused"))) throw new Error(`policy explain ${argv.join(" ")}: ${code}: ${stdout}${stderr}`);
     return stdout;
   }

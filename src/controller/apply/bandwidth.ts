@@ -13,8 +13,8 @@ export const bandwidthsOf = featureState(() => new Map<Id, string>());
 const USUAL_PREFIX = "eth";
 
 /** The interfaces of the sandbox's networks. Tunnels and bridges that its programs create don't count, or packets would count twice. */
-export function limitedInterfaces({ state }: Pick<ApplyContext, "state">, { id }: SandboxRecord): string[] {
-  const names = state.endpointsOfSandbox(id).flatMap(({ interfaceName }) => interfaceName ?? []);
+export function limitedInterfaces({ state }: Pick<ApplyContext, "state">, { id, foreign = [] }: SandboxRecord): string[] {
+  const names = [...state.endpointsOfSandbox(id), ...foreign].flatMap(({ interfaceName }) => interfaceName ?? []);
   return [...new Set([`${USUAL_PREFIX}*`, INTERFACE_OF_CONTAINERS, ...names.filter((name) => !name.startsWith(USUAL_PREFIX))])];
 }
 

@@ -1,13 +1,14 @@
 // Where a sandbox's default routes lead, and on which of Docker's bridges it may only reach its neighbours (nat/bridge-guard.ts).
 import type { ConfinedPort } from "../../nat/bridge-guard.ts";
 import { isIpv6 } from "../../net/text.ts";
-import type { Direction } from "../../policy/policies.ts";
+import { type Direction, policiesOn } from "../../policy/policies.ts";
 import type { ForeignNetwork, SandboxRecord } from "../../records/records.ts";
+import { isEgress } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { sandboxInterfaces } from "./interfaces.ts";
 import { namedLists } from "./limits.ts";
-import { closingPolicies } from "./policies.ts";
+import { closingPolicies, ownStation } from "./policies.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
 
@@ -26,12 +27,18 @@ export function exitOf(context: Records, sandbox: SandboxRecord, family: 4 | 6):
 }
 
 /** The lists and policies that restrict an endpoint: "policy web-db". A container that has no name yet is closed by "policies". */
-export const restrictionsAt = (context: Records, sandbox: SandboxRecord, view: EndpointView, direction: Direction): string[] => [
-  ...namedLists(context, sandbox, view, direction).map(({ by }) => by),
-  ...closingPolicies(context, sandbox, view, direction).flatMap(({ policies }) =>
-    policies.length === 0 ? "policies" : policies.map(({ name }) => `policy ${name}`),
-  ),
-];
+export function restrictionsAt(context: Records, sandbox: SandboxRecord, view: EndpointView, direction: Direction): string[] {
+  const { network, endpoint } = view;
+  // The view's policies may not be stored yet.
+  const closing =
+    sandbox.isUnnamed || isEgress(network)
+      ? closingPolicies(context, sandbox, view, direction).map(({ policies }) => policies)
+      : [policiesOn(network.policies ?? [], direction, ownStation(context, sandbox, endpoint))].filter(({ length }) => length > 0);
+  return [
+    ...namedLists(context, sandbox, view, direction).map(({ by }) => by),
+    ...closing.flatMap((policies) => (policies.length === 0 ? "policies" : policies.map(({ name }) => `policy ${name}`))),
+  ];
+}
 
 /** The rules that the guard upholds on a network of another driver. None: the container isn't confined there. */
 export function confiningRules(context: Records, sandbox: SandboxRecord, { driver, defaultRoutes }: ForeignNetwork): string[] {

@@ -18,7 +18,16 @@ import type { HasRights } from "./rights.ts";
 import type { PlanRecords } from "./tracked-records.ts";
 import type { PlanRows } from "./tracked-rows.ts";
 
+/** The names and addresses that a fault selects on each side. */
+export interface FaultEnds {
+  /** Empty: it hasn't started. */
+  readonly id: string;
+  readonly from: readonly string[];
+  readonly to: readonly string[];
+}
+
 export interface FaultPlan {
+  ends?(): readonly FaultEnds[];
   /** What the current faults need from the data path. Null: there are none. `placed`: whom they can affect. */
   declaration(placed: () => readonly PlacedStation[]): Declaration | null;
   /** The id of a fault that lets no such connection work. `network`: the id of the one that has these addresses. */

@@ -10,6 +10,7 @@ import { podReference } from "../state/names.ts";
 import { cutByFault, diagnose, type Party } from "./diagnosis.ts";
 import { listEnds } from "./ends.ts";
 import type { ExplainRequest } from "./explain.ts";
+import { covers } from "./host-ports.ts";
 
 /** `network`: the one that `explain` has chosen. Null: nothing is known that would make it fail. */
 export async function explainFailure(
@@ -45,7 +46,10 @@ export async function explainFailure(
     // `weft exec` may have started its programs.
     const found = sandbox === undefined || isRunning(context, sandbox) ? undefined : await context.programs?.find(sandbox.id);
     const pid = found && { pid: found[0]?.pid ?? null };
-    const failure = diagnose(context, { client, server, ...wanted, ...pid });
+    // A client that is given by its address may use a published port, from any network.
+    const isPublished = tryParseAddress(from) !== null && sandbox?.ports.some((one) => covers(one, one.port, port));
+    const caller = isPublished && client.network?.id !== server.network?.id ? { ...client, kind: "outside" as const, id: "" } : client;
+    const failure = diagnose(context, { client: caller, server, ...wanted, ...pid });
     // Clients try the next address.
     if (failure === null) return null;
     first ??= failure;

@@ -1,9 +1,11 @@
-// Reports whether a sandbox may reach another or an address, and by which list or policy.
+// Reports whether a sandbox may reach another or an address, and by which list or policy. It follows the connection to the
+// network that carries it (paths.ts).
 import { invalidArgument, notFound } from "../../base/errors.ts";
+import { IS_ROOTLESS } from "../../base/rootless.ts";
 import { parseAddress, tryParseAddress } from "../../net/address.ts";
 import type { Protocol } from "../../net/port-spec.ts";
 import { containsAddress, formatPrefix, parsePrefix } from "../../net/prefix.ts";
-import { bareAddress } from "../../net/text.ts";
+import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { withAzure } from "../../policy/clouds.ts";
 import { decide, type Peer } from "../../policy/decide.ts";
 import type { Direction } from "../../policy/policies.ts";
@@ -11,15 +13,18 @@ import { insideRules, placeOf } from "../../policy/rules.ts";
 import { isOf } from "../../policy/shares.ts";
 import { hasName, type Station, type StationNetwork } from "../../policy/stations.ts";
 import { type Allowed, allowedFor } from "../../policy/words.ts";
-import type { EndpointRecord, NetworkRecord } from "../../records/records.ts";
+import type { EndpointRecord, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { isEgress, policyOf } from "../../records/roles.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
+import { exitOf } from "../plan/exits.ts";
 import { namedLists } from "../plan/limits.ts";
 import { stationNetwork } from "../plan/policies.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName, podReference } from "../state/names.ts";
 import type { ExplainedStep, Explanation } from "../types.ts";
+import { throughHostPort, throughRelay } from "./host-ports.ts";
 import { findNetwork } from "./networks.ts";
+import { guardedBy, isHostAddress, pathTo, sharedForeign } from "./paths.ts";
 
 /** "other": a protocol without ports, for which `number` is 0. Null: any port will do. */
 type Port = { readonly protocol: Protocol | "other"; readonly number: number } | null;
@@ -39,6 +44,72 @@ export function explain(context: ViewContext, { from: caller, to: called, port, 
   const [from, to] = [podReference(caller), podReference(called)];
   if (from === "" || to === "") throw invalidArgument("specify two sandboxes, or a sandbox and an address: web db:5432");
   const network = reference === undefined ? commonNetwork(context, from, to) : findNetwork(context, reference);
+  const [client, server] = [from, to].map((text) => namedSandbox(context, network, text));
+  const shared = client === server ? undefined : sharedForeign(client, server);
+  const bypass = (name: string, isOnly: boolean): Pick<Explanation, "bypass"> => ({ bypass: { network: name, isOnly } });
+  if (shared !== undefined && ![from, to].every((text) => peerAt(stationNetwork(context, network), text)))
+    return { network, steps: [], isAllowed: true, ...bypass(shared.name, true) };
+  const question = { from, to, port };
+  const { found, ends } = explainOn(context, network, question);
+  if (shared !== undefined) return { ...found, ...bypass(shared.name, false) };
+
+  const isOutbound = ends[1].station === null;
+  const [inner, outer] = isOutbound ? ends : [ends[1], ends[0]];
+  const sandbox = outer.station === null ? sandboxOf(context, inner) : undefined;
+  if (sandbox === undefined) return found;
+  // A name may have addresses of both families.
+  const paths =
+    outer.name === undefined
+      ? [pathTo(context, sandbox, outer.addresses[0]!) ?? (isOutbound ? null : relayedPath(context, sandbox))]
+      : ([4, 6] as const).map((family) => defaultPath(context, sandbox, family));
+  const foreign = paths.find((path) => path?.foreign)?.foreign;
+  if (foreign !== undefined) {
+    const isToHost = isOutbound && outer.addresses.some((address) => isHostAddress(context, network, address));
+    const [by] = isToHost ? guardedBy(context, sandbox, foreign) : [];
+    if (by === undefined) return { ...found, ...bypass(foreign.name, !paths.some((path) => path?.own)) };
+    return { network, steps: [{ sandbox: sandbox.name, direction: "egress", by, isAllowed: false }], isAllowed: false };
+  }
+  // Without published ports, a client outside can only mean the sandbox's address on this network.
+  const others = paths.flatMap((path) =>
+    path?.own === undefined || isEgress(path.own.network) || (path.isDefault && !isOutbound && sandbox.ports.length === 0)
+      ? []
+      : path.own.network,
+  );
+  const actual = others.map((one) =>
+    one.id === network.id ? found : explainOn(context, one, { ...question, [isOutbound ? "from" : "to"]: sandbox.name }).found,
+  );
+  const best = actual.find(({ isAllowed }) => isAllowed) ?? actual[0] ?? found;
+  if (reference === undefined) return best;
+  return best.isAllowed && !found.isAllowed ? { ...found, ...bypass(best.network.name, true) } : found;
+}
+
+function defaultPath(context: Records, sandbox: SandboxRecord, family: 4 | 6): ReturnType<typeof pathTo> {
+  const exit = exitOf(context, sandbox, family);
+  return exit && { ...exit, isDefault: true };
+}
+
+/** IPv6 clients of a sandbox without IPv6 are relayed to its IPv4 address. */
+const relayedPath = (context: Records, sandbox: SandboxRecord): ReturnType<typeof pathTo> => defaultPath(context, sandbox, 4);
+
+const sandboxOf = ({ state }: Pick<Records, "state">, { station }: Peer): SandboxRecord | undefined =>
+  station === null || station.isService ? undefined : state.sandboxByName(station.names[0]!);
+
+/** The sandbox on this host that has this name, preferably on `network`. */
+function namedSandbox(context: Records, network: NetworkRecord | undefined, text: string): SandboxRecord | undefined {
+  if (tryParseAddress(text) !== null) return undefined;
+  for (const one of [...(network ? [network] : []), ...context.state.networks.values()]) {
+    const peer = peerAt(stationNetwork(context, one), text);
+    if (peer !== null) return sandboxOf(context, peer);
+  }
+  return undefined;
+}
+
+/** The decisions about a connection that this network carries. */
+function explainOn(
+  context: ViewContext,
+  network: NetworkRecord,
+  { from, to, port }: ExplainRequest,
+): { readonly found: Explanation; readonly ends: readonly [Peer, Peer] } {
   const own = stationNetwork(context, network);
   const end = (text: string): Peer => {
     const peer = peerAt(own, text);
@@ -56,7 +127,16 @@ export function explain(context: ViewContext, { from: caller, to: called, port, 
         ...stepsOf(context, { network, own, direction: "egress", subject: client, peer: vipNamed(own, to) ?? server, port }),
         ...stepsOf(context, { network, own, direction: "ingress", subject: server, peer: client, port }),
       ];
-  return { network, steps, isAllowed: steps.every(({ isAllowed }) => isAllowed) };
+  const isOpen = steps.every(({ isAllowed }) => isAllowed);
+  const [sender, receiver] = [sandboxOf(context, client), sandboxOf(context, server)];
+  if (isOpen && sender !== undefined && server.station === null && server.name === undefined) {
+    const source = client.addresses.find((one) => isIpv6(one) === isIpv6(to)) ?? "";
+    const judge = (endpoint: EndpointRecord, number: number): readonly ExplainedStep[] =>
+      stepsAt(context, endpoint, "ingress", source, { protocol: port!.protocol, number });
+    steps.push(...throughHostPort(context, { network, address: to, port }, judge));
+  }
+  if (isOpen && receiver !== undefined && client.station === null) steps.push(...throughRelay(context, network, receiver, from, port));
+  return { found: { network, steps, isAllowed: steps.every(({ isAllowed }) => isAllowed) }, ends: [client, server] };
 }
 
 /** Which list or policy refuses a connection of an endpoint's sandbox: "policy web-db". Empty: it is no longer refused. */
@@ -109,6 +189,9 @@ interface Side {
 /** The decision of each list and of the policies of one side. */
 function stepsOf(context: Records, { network, own, direction, subject, peer, port }: Side): ExplainedStep[] {
   if (subject.station === null) return [];
+  // As in callerRules.
+  const isOfHost = peer.station === null && peer.addresses.some((address) => isHostAddress(context, network, address));
+  if (direction === "ingress" && isOfHost && !IS_ROOTLESS) return [];
   const sandbox = subject.station.names[0]!;
   const step = (by: string, isAllowed: boolean): ExplainedStep => ({ sandbox, direction, by, isAllowed });
   const inside = insideRules(context.attached.subnets.map(formatPrefix)).map(({ prefix }) => prefix);
@@ -141,6 +224,9 @@ function commonNetwork(context: ViewContext, from: string, to: string): NetworkR
   if (found !== undefined) return found;
   const missing = names.find((name) => !isKnown(name));
   if (missing !== undefined) throw notFound(`no network has a sandbox or service ${missing}: list those on this host with \`weft ps\``);
+  const [client, server] = [from, to].map((text) => namedSandbox(context, undefined, text));
+  // They only meet on a network of another driver.
+  if (sharedForeign(client, server) !== undefined) return networks.find((network) => has(network, from))!;
   throw notFound(
     names.length === 0
       ? `neither ${from} nor ${to} is the name of a sandbox: use one, or add --network`

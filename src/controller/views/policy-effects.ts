@@ -5,9 +5,11 @@ import { type Direction, policiesOn } from "../../policy/policies.ts";
 import { type Station, type StationNetwork, stationsOf } from "../../policy/stations.ts";
 import type { PolicyPeer, PolicyRecord } from "../../records/policies.ts";
 import type { NetworkRecord } from "../../records/records.ts";
-import { stationNetwork } from "../plan/policies.ts";
+import { viewEndpoints } from "../plan/endpoints.ts";
+import { sandboxesClosedBy, stationNetwork } from "../plan/policies.ts";
 import type { ViewContext } from "../state/context.ts";
 import type { ListedPolicy, LosingAccess } from "../types.ts";
+import { ruleBypasses } from "./bypasses.ts";
 import { findNetwork, listNetworks } from "./networks.ts";
 
 type Records = Pick<ViewContext, "state" | "drivers" | "cluster">;
@@ -61,8 +63,19 @@ export function listPolicies(context: ViewContext, reference?: string): ListedPo
   });
 }
 
-/** Policies that currently have no effect, often because of a mistyped name. */
+/** Warns of these policies if they have no effect, or miss some traffic. `network` has them already, although they aren't stored yet. */
 export function policyWarnings(context: Records, network: NetworkRecord, names: readonly string[]): string[] {
+  const { state } = context;
+  const policies = (network.policies ?? []).filter(({ name }) => names.includes(name));
+  const bypasses = sandboxesClosedBy(context, network.id, policies).flatMap((id) => {
+    const views = viewEndpoints(context, { id }).map((view) => (view.network.id === network.id ? { ...view, network } : view));
+    return ruleBypasses(context, state.sandboxes.get(id)!, views, true);
+  });
+  return [...idlePolicies(context, network, names), ...bypasses];
+}
+
+/** Policies that currently have no effect, often because of a mistyped name. */
+function idlePolicies(context: Records, network: NetworkRecord, names: readonly string[]): string[] {
   const own = stationNetwork(context, network);
   const others = (): StationNetwork[] => [...context.state.networks.values()].map((one) => stationNetwork(context, one));
   return (network.policies ?? []).flatMap(({ name, subject, ingress = [], egress = [] }) => {

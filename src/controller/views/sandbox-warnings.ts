@@ -5,6 +5,7 @@ import { missedEntrance } from "../plan/entrance.ts";
 import { roamingWarnings, sharedNames } from "../plan/other-hosts.ts";
 import { publishWarnings } from "../plan/publications.ts";
 import type { ViewContext } from "../state/context.ts";
+import { bypassWarnings } from "./bypasses.ts";
 import { discoveryWarnings } from "./discovery.ts";
 import { firewallWarnings } from "./firewalls.ts";
 import { labelWarnings } from "./label-warnings.ts";
@@ -22,6 +23,7 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
     ...[warning, ...ofMember].filter((text) => text !== null),
     ...faultsOf(context, sandbox).map(({ text }) => text),
     ...publishWarnings(context, sandbox),
+    ...bypassWarnings(context, sandbox),
     ...firewallWarnings(context, networks),
     ...sharedNames(context, sandbox),
     ...roamingWarnings(context, sandbox),

@@ -1,4 +1,5 @@
-// Finds the host's ends of a container's veths on Docker's bridges, for nat/bridge-guard.ts. Docker doesn't store their names.
+// Finds the names of a container's interfaces on other drivers' networks, which Docker doesn't store: the host's ends of veths for
+// nat/bridge-guard.ts, and the container's own for `weft.bandwidth`.
 import type { ContainerRoutes } from "../../controller/changes/containers/routes.ts";
 import type { ContainerKernel } from "../../netns/container-kernel.ts";
 import type { ForeignNetwork, SandboxRecord } from "../../records/records.ts";
@@ -6,14 +7,17 @@ import type { StoredEndpoint } from "../files/container.ts";
 
 type LinkInfo = Awaited<ReturnType<ContainerKernel["links"]>>[number];
 
-/** Adds `hostEnd` where it can be found. A known one stays while it exists, because a container with NET_ADMIN can change its own end. */
+/** Docker's own names begin with "eth", and before that with "veth". */
+const CHOSEN_NAME = /^(?!v?eth)[\w.-]+$/;
+
+/** Adds the names that can be found. A known `hostEnd` stays while it exists, because a container with NET_ADMIN can change its own end. */
 export async function withHostEnds(
   kernel: Pick<ContainerKernel, "links" | "namespaceInode">,
   { namespacePath, foreign: known = [] }: Pick<SandboxRecord, "namespacePath" | "foreign">,
   endpoints: readonly Pick<StoredEndpoint, "mac" | "hostName">[],
   routes: ContainerRoutes,
 ): Promise<ContainerRoutes> {
-  if (!routes.foreign.some(({ driver }) => driver === "bridge")) return routes;
+  if (routes.foreign.length === 0) return routes;
   // Up to Docker 27, both ends are on the host at first. Docker may move one at any moment, but only in this direction.
   const outside = await kernel.links(null);
   const inside = kernel.namespaceInode(namespacePath) === null ? [] : await kernel.links(namespacePath).catch(() => []);
@@ -26,7 +30,8 @@ export async function withHostEnds(
   };
   const foreign = routes.foreign.map((one) => {
     const link = one.driver === "bridge" ? hostEnd(one) : undefined;
-    return link === undefined ? one : { ...one, hostEnd: link.name };
+    const interfaceName = inside.find(({ mac, name }) => mac === one.mac && CHOSEN_NAME.test(name))?.name;
+    return { ...one, ...(link && { hostEnd: link.name }), ...(interfaceName && { interfaceName }) };
   });
   return { ...routes, foreign };
 }

@@ -51,7 +51,9 @@ export async function planJoin(plugin: Plugin, request: Request): Promise<JoinPl
     isOwn: (one) => records.network(one) !== undefined,
   });
   const path = await pathOf(plugin, request, container);
-  const isAlone = known?.isStarting === true && known.planned.filter((one) => !one.network?.isInternal).length <= 1;
+  // An internal bridge leads to the host, unless nat/bridge-guard.ts has confined the container.
+  const ways = known?.planned.filter((one) => !one.network?.isInternal || one.network.driver === "bridge");
+  const isAlone = known?.isStarting === true && ways!.length <= 1;
   const mustClose = known !== null && ("renamed" in name || path.path === "stub" || (path.path === "gateway" && !isAlone));
   return { ...path, ...name, mustClose };
 }

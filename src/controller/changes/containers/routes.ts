@@ -3,9 +3,10 @@ import { isDeepStrictEqual } from "node:util";
 import { textOf } from "../../../records/published-ports.ts";
 import type { EndpointRecord, ForeignNetwork, Id, PublishedPort, SandboxRecord } from "../../../records/records.ts";
 import { endpointKey, sandboxKey } from "../../../store/keys.ts";
+import { applyBandwidth } from "../../apply/bandwidth.ts";
 import { notePorts } from "../../apply/host-rules.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
-import { commit, put } from "../../state/commit.ts";
+import { attempt, commit, put } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import { exclusive, PORTS_LOCK, sandboxLock } from "../../state/locks.ts";
 
@@ -53,6 +54,7 @@ export async function routeContainer(context: Context, id: Id, routes: Container
       if (ports.length > 0 || routes.leavesLikeDocker) notePorts(context);
       await settle(context, [id, ...all.map((endpoint) => endpoint.id)]);
       await settleRest(context);
+      await attempt(context, `limiting the bandwidth of ${changed.name}`, () => applyBandwidth(context, changed));
     }
     // Clients that came since Docker bound the ports would keep trying to reach the stub.
     if (stubAddress !== null && stubAddress !== sandbox.stubAddress && ports.length > 0) await context.nat?.forget([stubAddress]);
