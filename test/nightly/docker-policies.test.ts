@@ -202,6 +202,15 @@ it("says so if another driver's network has a default route", async () => {
     ["allowed", `half [${OUTSIDE6}]:80`, "half", OUTSIDE6],
     ["refused", `whole [${OUTSIDE6}]:80`, "whole", OUTSIDE6],
   );
+  // Docker's bridges yield to a Weft network with the same priority.
+  await paths.connect("inner", "shop 10.82.0.3");
+  await host.command("restart", "-t", "0", "inner");
+  await paths.serve("inner");
+  await paths.named("inner");
+  await allow(shop, "inner", `${FAR}:80`);
+  await allow(shop, FAR, "inner:80");
+  expect((await bypasses()).join()).not.toContain("network proxy carries");
+  await agree(["refused", `${OUTSIDE_ADDRESS} inner:80`, OUTSIDE, HOST_ADDRESS, 8080]);
   for (const text of await bypasses()) await host.command(.../`docker (network disconnect [^`]+)`/.exec(text)![1]!.split(" "));
   await eventually("the warnings are gone", async () => (await bypasses()).length === 0);
   await agree(["refused", `inner ${OUTSIDE_ADDRESS}:80`, "inner", OUTSIDE_ADDRESS], ["refused", `half [${OUTSIDE6}]:80`, "half", OUTSIDE6]);
@@ -269,4 +278,20 @@ it("confines a container on an internal bridge from its first packet", async () 
   await host.command("create", "--name", "job", "--network", "cell", ...program);
   await host.command("network", "connect", "internal", "job");
   expect(await host.command("start", "-a", "job")).toBe(".");
+}, 180_000);
+
+it("keeps an allowlist beside an internal Weft network, and warns of one that leads outside", async () => {
+  host.machine.serveOutside(["python3", join(ROOT, "test/support/dns-double.py"), OUTSIDE_ADDRESS, `*=${FAR}`], "dns");
+  await network("cell", 81, "-o", "weft.egress=allowed.test");
+  await network("back", 82, "--internal");
+  const open = await network("open", 83);
+  await paths.start("app", ["cell 10.81.0.2", "back 10.82.0.2"]);
+  await paths.named("app");
+  const lookUp = async (name: string): Promise<string> => (await host.try("exec", "app", "nslookup", "-type=a", `${name}.`)).stdout;
+  await eventually("the name server answers", async () => (await lookUp("allowed.test")).includes(FAR));
+  expect(await lookUp("secret.test")).toContain("NXDOMAIN");
+  expect(await bypasses()).toEqual([]);
+  await paths.connect("app", "open 10.83.0.2");
+  expect(await bypasses()).toEqual([expect.stringContaining(`container app can leave through network ${open}, past weft.egress`)]);
+  await agree(["refused", `app ${OUTSIDE_ADDRESS}:80`, "app", OUTSIDE_ADDRESS]);
 }, 180_000);

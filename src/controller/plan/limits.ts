@@ -175,7 +175,10 @@ export function nameRules(context: NameContext, sandbox: Limited, view: Endpoint
 
 /** The lists of each endpoint. Null: the sandbox has an endpoint without limits, so it can look up all names. */
 function allLists(context: Records, sandbox: Limited): readonly (readonly List[])[] | null {
-  const all = viewEndpoints(context, sandbox).map((view) => listsOf(context, sandbox, view));
+  const views = viewEndpoints(context, sandbox).map((view) => ({ view, lists: listsOf(context, sandbox, view) }));
+  // A container can't have a list of its own, and an internal network gives it no reason to look up other names.
+  const isDockers = context.state.sandboxes.get(sandbox.id)?.engine === "docker";
+  const all = views.filter(({ view, lists }) => lists.length > 0 || !isDockers || !view.network.internal).map(({ lists }) => lists);
   const own = ofSandbox(EGRESS, sandbox);
   if (all.length === 0) return own === null ? null : [[{ list: EGRESS.first, allowed: own }]];
   return all.some((lists) => lists.length === 0) ? null : all;
