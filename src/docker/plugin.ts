@@ -247,6 +247,7 @@ export class DockerPlugin {
       containerWarnings: (sandbox) => [...gateways.warningsOf(sandbox), ...containers.warnings.ofContainer(sandbox)],
       networkCalled: (name) =>
         [...records.networks].find(([id, { isOwn, isRemoved }]) => isOwn && !isRemoved && containers.networkName(id) === name)?.[1].network,
+      staticAddresses: (id) => (records.knows(id) ? records.chosenOn(id) : undefined),
       networkWarning: ({ id }) => shared.warnings.get(id),
       hostWarnings: () => [
         ...catchUp.starts.warnings(),

@@ -244,6 +244,10 @@ export class DockerRecords {
     return this.#chosen.get(network)?.includes(address) ?? false;
   }
 
+  chosenOn(network: string): readonly string[] {
+    return this.#chosen.get(network) ?? [];
+  }
+
   async choose(network: string, address: string): Promise<void> {
     if (this.isChosen(network, address)) return;
     const addresses = [...(this.#chosen.get(network) ?? []), address].slice(-CHOSEN_MAX);

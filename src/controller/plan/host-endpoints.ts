@@ -77,12 +77,14 @@ export function takenAddresses({ state, cluster }: Pick<PlanContext, "state" | "
 
 /**
  * The addresses to request, in turn: those where containers expect this host, then the last unused ones of the range, to leave the first
- * ones to sandboxes. Both families use the same position in their ranges.
+ * ones to sandboxes. Both families use the same position in their ranges. `sparesEnd`: leaves out the last sixteenth, because Compose
+ * files often have static addresses such as .254.
  */
 export function* hostAddresses(
   network: NetworkRecord,
   taken: ReadonlySet<string>,
   expected: readonly string[] = [],
+  sparesEnd = false,
 ): Generator<Pick<EndpointRecord, "ipv4" | "ipv6">> {
   if (expected.length > 0 && !expected.some((address) => taken.has(canonicalAddress(address))))
     yield { ipv4: expected.find((address) => !isIpv6(address)) ?? null, ipv6: expected.find(isIpv6) ?? null };
@@ -91,7 +93,8 @@ export function* hostAddresses(
   const present = ranges.filter((range) => range !== null);
   if (present.length === 0) return;
   const sizes = present.map(prefixSize);
-  const last = [OFFSET_MAX, ...sizes.map((size) => size - 2n)].reduce((least, one) => (one < least ? one : least));
+  const end = [OFFSET_MAX, ...sizes.map((size) => size - 2n)].reduce((least, one) => (one < least ? one : least));
+  const last = sparesEnd ? end - end / 16n : end;
   const at = (range: (typeof ranges)[number], offset: bigint): string | null =>
     range && formatAddress({ family: range.family, value: range.value + offset });
   for (let offset = last; offset > 0n && offset > last - CANDIDATES_MAX; offset--) {

@@ -13,6 +13,8 @@ export interface EnginePlugin {
   hostWarnings(): readonly string[];
   containerWarnings?(sandbox: SandboxRecord): readonly string[];
   networkWarning?(network: NetworkRecord): string | undefined;
+  /** Returns the addresses that users have chosen for containers, which may be stopped. Undefined: the engine isn't on the network. */
+  staticAddresses?(network: Id): readonly string[] | undefined;
   /** Returns the network that was created for the engine's network with this name. */
   networkCalled?(name: string): Id | undefined;
   /** Called when a user has created or removed a network with `--docker`. Never rejects. */

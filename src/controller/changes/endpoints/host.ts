@@ -10,6 +10,8 @@
 
 import { addressInUse, forbidden, WeftError } from "../../../base/errors.ts";
 import type { AddressLease } from "../../../ipam/ipam.ts";
+import { canonicalAddress } from "../../../net/address.ts";
+import { bareAddress } from "../../../net/text.ts";
 import type { HostEndpoint, Id, NetworkRecord } from "../../../records/records.ts";
 import { networkKey } from "../../../store/keys.ts";
 import { applyNetwork } from "../../apply/networks.ts";
@@ -199,7 +201,10 @@ export async function joinHeld(
 
 export async function claimAddresses(context: Context, network: NetworkRecord): Promise<AddressLease> {
   const taken = await withAllEndpoints(context, network.id, () => takenAddresses(context, network));
-  for (const wanted of hostAddresses(network, taken, expectedAt(context, network.id))) {
+  const ofEngines = enginesOf(context).plugins.map((one) => one.staticAddresses?.(network.id));
+  for (const address of ofEngines.flatMap((some) => some ?? [])) taken.add(canonicalAddress(bareAddress(address)));
+  const hasContainers = ofEngines.some((some) => some !== undefined);
+  for (const wanted of hostAddresses(network, taken, expectedAt(context, network.id), hasContainers)) {
     try {
       return await context.ipam.requestAddresses(network.id, wanted);
     } catch (error) {
