@@ -1,7 +1,11 @@
 // Keeps Weft's chains in iptables' table `filter` (iptables-rules.ts) while Docker, ufw and administrators change that table. A table is
 // only written if it differs, in one transaction, and the rules of others stay as they are.
+//
+// ufw doesn't wait for the lock of legacy iptables. It would fail in the middle of a reload if Weft reacted to its first steps, so Weft
+// waits until such a table has stopped changing.
 import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
+import type { Clock } from "../base/clock.ts";
 import { INPUT_CHAIN } from "./input-mirror.ts";
 import { type FilterTable, type Iptables, VARIANTS, type Variant } from "./iptables.ts";
 import { CHAINS, DOCKER_CHAIN, isOwnJump, LAST_CHAIN, type Layout, layoutOf } from "./iptables-rules.ts";
@@ -10,6 +14,7 @@ import type { NatPlan } from "./types.ts";
 
 /** In nft's listing of FORWARD: signs that it drops packets. */
 const FILTERS = /policy drop|jump (DOCKER|ufw)|^\s*(counter packets \d+ bytes \d+ )?(drop|reject|xt target "?REJECT)/m;
+export const SETTLED_MS = 2000;
 const NO_PLAN: NatPlan = { networks: [], publications: [], relays: [] };
 
 /** While ufw starts or reloads, its chains are empty for a moment, as they are after `ufw disable`. Only its settings tell which it is. */
@@ -20,8 +25,14 @@ const forwardOf = (table: FilterTable): readonly string[] => table.get("FORWARD"
 const oldBridgesIn = (table: FilterTable): string[] => forwardOf(table).flatMap((rule) => /^-o (\S+) -j DOCKER$/.exec(rule)?.[1] ?? []);
 const ownChains = (table: FilterTable): string[] => [...table.keys()].filter((name) => CHAINS.test(name));
 
-/** The lines for iptables-restore that give the table this layout. */
-function tableChange({ chains, forward }: Layout, table: FilterTable): string[] {
+/** By the chain's name: the rules that were last written, and how iptables has spelt them. */
+type Written = ReadonlyMap<string, { readonly rules: readonly string[]; readonly spelt: readonly string[] | undefined }>;
+
+/** The lines for iptables-restore that give the table this layout. Empty: it has that already. */
+function tableChange({ chains, forward }: Layout, table: FilterTable, written: Written | undefined): string[] {
+  const changed = [...chains].filter(
+    ([name, rules]) => !table.has(name) || !isDeepStrictEqual(written?.get(name), { rules, spelt: table.get(name)?.rules }),
+  );
   const gone = ownChains(table).filter((name) => !chains.has(name));
   const present = forwardOf(table);
   const isLast = (at: number): boolean => at === forward.length - 1;
@@ -31,15 +42,13 @@ function tableChange({ chains, forward }: Layout, table: FilterTable): string[] 
   ];
   return [
     // Declaring a chain empties it.
-    ...[...chains.keys(), ...gone].map((name) => `:${name} - [0:0]`),
-    ...[...chains].flatMap(([name, rules]) => rules.map((rule) => `-A ${name} ${rule}`)),
+    ...[...changed.map(([name]) => name), ...gone].map((name) => `:${name} - [0:0]`),
+    ...changed.flatMap(([name, rules]) => rules.map((rule) => `-A ${name} ${rule}`)),
     ...(isDeepStrictEqual(present, forward) ? [] : moves),
     ...gone.map((name) => `-X ${name}`),
   ];
 }
 
-/** Weft's chains in the table, as a text for comparisons. */
-const partIn = (table: FilterTable): string => JSON.stringify(ownChains(table).map((name) => [name, table.get(name)?.rules]));
 const textOf = ({ chains }: Layout): string => JSON.stringify([...chains]);
 
 export interface DockerChainOptions {
@@ -47,6 +56,8 @@ export interface DockerChainOptions {
   readonly nft: Pick<Nft, "list">;
   /** False: the chains are only removed. */
   readonly isWanted: boolean;
+  /** Absent: `follow` is only called once. */
+  readonly clock?: Pick<Clock, "monotonicMs">;
   readonly warn?: (message: string, reason: string) => void;
 }
 
@@ -55,8 +66,11 @@ export class DockerChain {
   /** The tables that filter forwarded packets, and all legacy ones. Null: they have to be read. */
   #tables: Map<Variant, FilterTable> | null = null;
   #bridges: readonly string[] = [];
-  /** The last rules, and how iptables has spelt them. */
-  readonly #written = new Map<Variant, { readonly rules: string; readonly part: string }>();
+  readonly #written = new Map<Variant, Written>();
+  /** Legacy tables with ufw's chains, and since when they have been like that. */
+  readonly #seen = new Map<Variant, { readonly table: FilterTable; readonly sinceMs: number }>();
+  #plan: NatPlan | null = null;
+  #isWaiting = false;
   /** The last chains that iptables has refused. */
   readonly #refused = new Map<Variant, string>();
 
@@ -79,6 +93,11 @@ export class DockerChain {
     return this.#bridges;
   }
 
+  /** Whether a change waits for ufw. If so, the tables should be read again after `SETTLED_MS`. */
+  get isWaiting(): boolean {
+    return this.#isWaiting;
+  }
+
   /** Call this when other programs may have changed their rules. */
   changed(): void {
     this.#tables = null;
@@ -97,6 +116,8 @@ export class DockerChain {
     this.#tables = tables;
     if (isFresh) this.#bridges = [...new Set([...tables.values()].flatMap(oldBridgesIn))].sort();
     const isUfwOn = tables.size > 0 && (await isUfwEnabled());
+    const isSamePlan = plan === this.#plan;
+    [this.#plan, this.#isWaiting] = [plan, false];
     let isChanged = false;
     for (const [variant, known] of tables) {
       const ipv4 = variant.family === 4 ? undefined : [...tables].find(([one]) => one.family === 4 && one.backend === variant.backend)?.[1];
@@ -106,27 +127,31 @@ export class DockerChain {
         return isRefused ? layoutOf(plan, variant.family, table, { isUfwOn, ipv4, mirrors: false }) : whole;
       };
       const wanted = layoutFor(known);
+      const changeFor = (layout: Layout, table: FilterTable): string[] => tableChange(layout, table, this.#written.get(variant));
+      const isSettled = this.#isSettled(variant, known);
+      if (changeFor(wanted, known).length === 0) continue;
+      // A container that starts can't wait.
+      if (!isSettled && isSamePlan) {
+        this.#isWaiting = true;
+        continue;
+      }
       const isInPlace = isDeepStrictEqual(wanted.forward, forwardOf(known));
-      const last = this.#written.get(variant);
-      const isWritten =
-        wanted.chains.size === 0 ? ownChains(known).length === 0 : last?.rules === textOf(wanted) && last.part === partIn(known);
-      if (isInPlace && isWritten) continue;
       try {
         // Jumps are inserted by number, and the kernel doesn't report changes of legacy tables.
         const before = isInPlace || isFresh ? known : await iptables.read(variant);
         let layout = before === known ? wanted : layoutFor(before);
-        await iptables.change(variant, tableChange(layout, before)).catch(async (error: Error) => {
+        await iptables.change(variant, changeFor(layout, before)).catch(async (error: Error) => {
           // The other chains must not depend on the copy of INPUT, and an outdated copy may accept too much.
           if (!layout.chains.has(INPUT_CHAIN)) throw error;
           const refused = textOf(layout);
           layout = layoutOf(plan, variant.family, before, { isUfwOn, ipv4, mirrors: false });
-          await iptables.change(variant, tableChange(layout, before));
+          await iptables.change(variant, changeFor(layout, before));
           this.#refused.set(variant, refused);
           this.#options.warn?.("cannot copy the rules of INPUT, so they open no published ports", error.message);
         });
         const table = await iptables.read(variant);
         tables.set(variant, table);
-        this.#written.set(variant, { rules: textOf(layout), part: partIn(table) });
+        this.#written.set(variant, new Map(Array.from(layout.chains, ([name, rules]) => [name, { rules, spelt: table.get(name)?.rules }])));
       } catch (error) {
         this.changed();
         throw error;
@@ -134,6 +159,13 @@ export class DockerChain {
       isChanged = true;
     }
     return isChanged;
+  }
+
+  #isSettled(variant: Variant, table: FilterTable): boolean {
+    if (variant.backend !== "legacy" || !(table.has("ufw-before-forward") || table.has("ufw6-before-forward"))) return true;
+    const nowMs = this.#options.clock?.monotonicMs() ?? 0;
+    if (!isDeepStrictEqual(this.#seen.get(variant)?.table, table)) this.#seen.set(variant, { table, sinceMs: nowMs });
+    return nowMs - this.#seen.get(variant)!.sinceMs >= SETTLED_MS;
   }
 
   /** Starts no program on a host where iptables doesn't filter forwarded packets. */

@@ -23,7 +23,7 @@ import { Anchor, type AnchorOptions, withLabels } from "./anchor.ts";
 import { BridgeGuard } from "./bridge-guard.ts";
 import { changeSet, difference, reduced } from "./change-set.ts";
 import type { HostClaim } from "./claim.ts";
-import { DockerChain } from "./docker-chain.ts";
+import { DockerChain, SETTLED_MS } from "./docker-chain.ts";
 import { DockerZone } from "./firewalld.ts";
 import { FlowCutter, flowsOf } from "./flows.ts";
 import { ForeignRules } from "./foreign-rules.ts";
@@ -113,6 +113,7 @@ export class KernelNat implements HostNat {
   readonly #docker: DockerChain | null;
   readonly #zone: DockerZone | null;
   #zoneFailure: string | null = null;
+  #settleTimer: NodeJS.Timeout | null = null;
   #legacyChecks: Repeated | null = null;
   /** Why the chain in Docker's firewall couldn't be changed; null if it could. */
   #dockerFailure: string | null = null;
@@ -149,9 +150,11 @@ export class KernelNat implements HostNat {
     this.#guard = new BridgeGuard(this.#nft, (generation) => this.#anchorChanged(generation));
     this.#flows = new FlowCutter(options.native, options.log);
     this.#foreign = new ForeignRules(this.#nft, options.clock, (text) => options.log("warn", text), options.awaitedGateway);
-    const { iptables } = options;
+    const { iptables, clock } = options;
     const warn = (message: string, reason: string): void => options.log("warn", message, { reason });
-    this.#docker = iptables ? new DockerChain({ iptables: iptables.programs, nft: this.#nft, isWanted: iptables.opensDocker, warn }) : null;
+    this.#docker = iptables
+      ? new DockerChain({ iptables: iptables.programs, nft: this.#nft, isWanted: iptables.opensDocker, clock, warn })
+      : null;
     this.#zone = iptables?.opensDocker ? new DockerZone(this.#nft, iptables.programs) : null;
     this.#forwarding = new Forwarding(options.stateDir);
     this.#portsAreOutside = options.portsAreOutside ?? false;
@@ -267,6 +270,7 @@ export class KernelNat implements HostNat {
     try {
       if (await docker.follow(this.#plan)) this.#foreign.changed();
       this.#foreign.noteTables(docker.tables);
+      if (docker.isWaiting) this.#followSoon();
       if (docker.bridges.join() !== (this.#table?.plan.dockerBridges ?? []).join()) await this.#followShut();
       this.#dockerFailure = null;
     } catch (error) {
@@ -274,6 +278,13 @@ export class KernelNat implements HostNat {
       if (reason !== this.#dockerFailure) this.#log("warn", "cannot keep Weft's chains in iptables", { reason });
       this.#dockerFailure = reason;
     }
+  }
+
+  #followSoon(): void {
+    this.#settleTimer ??= setTimeout(() => {
+      this.#settleTimer = null;
+      this.othersChanged().catch(() => {}); // the next check tries again
+    }, SETTLED_MS).unref();
   }
 
   async #followZone(): Promise<void> {
@@ -291,6 +302,7 @@ export class KernelNat implements HostNat {
   async close(keepsForwarding = false): Promise<void> {
     this.#foreign.close();
     await this.#legacyChecks?.end();
+    if (this.#settleTimer !== null) clearTimeout(this.#settleTimer);
     if (this.#retryTimer !== null) clearTimeout(this.#retryTimer);
     this.#ports.close();
     await this.#queue

@@ -85,7 +85,7 @@ describe.each(["nft", "legacy"] as const)("with iptables-%s", { timeout: 120_000
 
   it("passes ufw, also if that rejects routed traffic and reloads", async () => {
     await shell(host, "ufw default reject routed; ufw --force enable; ufw reload");
-    await expect.poll(forward, SOON).toMatch(/-j WEFT-DOCKER\n.*-j ufw-/s);
+    await expect.poll(forward, SOON).toMatch(/-j WEFT-DOCKER\n.*-j WEFT-FORWARD\n-A FORWARD -j ufw-after-logging-forward/s);
     await expectReach(OPEN);
     expect(await answers(host, 8082)).toBe(false);
   });

@@ -1,6 +1,7 @@
 // When Weft has chains in iptables, where, and what they accept. nightly/docker-firewalls.test.ts has the real programs.
 import { expect, it } from "vitest";
-import { parseFilter } from "../../../src/nat/iptables.ts";
+import { DockerChain, SETTLED_MS } from "../../../src/nat/docker-chain.ts";
+import { type Iptables, parseFilter } from "../../../src/nat/iptables.ts";
 import { layoutOf } from "../../../src/nat/iptables-rules.ts";
 import type { NatNetwork, NatPlan, Publication } from "../../../src/nat/types.ts";
 
@@ -64,4 +65,21 @@ it("allows outbound IPv6 under ufw if Docker only has rules for IPv4, except to 
     "-o docker0 -j RETURN",
     "-i br-a -j ACCEPT",
   ]);
+});
+
+it("doesn't take the lock of legacy iptables while ufw is changing the table", async () => {
+  let [nowMs, writes, present] = [0, 0, table("DROP", DOCKER)];
+  const iptables: Iptables = { hasLegacy: (family) => family === 4, read: async () => present, change: async () => void writes++ };
+  const chain = new DockerChain({ iptables, nft: { list: async () => "" }, isWanted: true, clock: { monotonicMs: () => nowMs } });
+  const writesAfter = async (ms: number, forward: readonly string[], followed = plan): Promise<number> => {
+    [nowMs, writes, present] = [nowMs + ms, 0, table("DROP", [...DOCKER, ...forward], UFW)];
+    chain.changed();
+    await chain.follow(followed);
+    return writes;
+  };
+  expect(await writesAfter(0, [])).toBe(1);
+  expect(await writesAfter(SETTLED_MS, ["-j ufw-before-forward"])).toBe(0);
+  expect(chain.isWaiting).toBe(true);
+  expect(await writesAfter(SETTLED_MS, ["-j ufw-before-forward"])).toBe(1);
+  expect(await writesAfter(0, [], { ...plan })).toBe(1);
 });
