@@ -94,7 +94,7 @@ export const ROWS: Readonly<Record<string, Row>> = {
   "default route": {
     example: { name: "plain" },
     covers: (one) =>
-      (one.kind === "metric" && one.weft === "1") ||
+      (one.kind === "metric" && Number(one.weft) === Number(one.bridge) + 1) ||
       (one.kind === "inspect" && /^(IPv6)?Gateway /.test(one.what) && one.weft === NOTHING && hasStub(one)),
   },
   "`docker ps`": {

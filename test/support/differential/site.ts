@@ -38,6 +38,8 @@ export class Site {
   static async start(flags: readonly string[]): Promise<Site> {
     const site = new Site(await dockerHosts(2), flags);
     try {
+      // With nftables, Docker leaves this to the administrator, and refuses to start without it.
+      if (flags.includes("--firewall-backend=nftables")) await site.sh("sysctl net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1");
       await Promise.all([site.host.startDocker(...flags), site.#compile()]);
       await Promise.all([site.#startServers(), site.#startStranger()]);
       return site;
