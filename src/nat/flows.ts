@@ -62,7 +62,9 @@ function misled({ family, protocol, hostAddress, hostPort, count, target }: Publ
 }
 
 /** Flows into our subnets that belong to no published port. */
-function unaccounted({ networks, publications }: NatPlan): FlowFilter[] {
+function unaccounted(plan: NatPlan): FlowFilter[] {
+  const { networks, publications } = plan;
+  const proxied = ofDockerProxy(plan);
   const byNetwork = new Map<string, Publication[]>();
   for (const publication of without(publications.filter(translates).flatMap(byAddress), [])) {
     const key = `${publication.interfaceName} ${publication.family}`;
@@ -77,9 +79,21 @@ function unaccounted({ networks, publications }: NatPlan): FlowFilter[] {
       const except = (byNetwork.get(`${interfaceName} ${family}`) ?? []).map(({ protocol, hostPort, count, target }) => ({
         ...{ answeredBy: one(target), protocol: PROTOCOL_NUMBERS[protocol], firstPort: hostPort, lastPort: hostPort + count - 1 },
       }));
-      return [{ family, answeredBy: subnet, translated: true, except }];
+      return [{ family, answeredBy: subnet, translated: true, except: family === 4 ? [...except, ...proxied] : except }];
     }),
   );
+}
+
+/** docker-proxy connects to a stub's address, at the container's port. For TCP, it may relay ports that have no publication. */
+function ofDockerProxy({ stubs = [], publications }: NatPlan): NonNullable<FlowFilter["except"]> {
+  const targets = new Set(stubs.map(({ target }) => target));
+  const ofUdp = publications.filter(({ protocol, target }) => protocol === "udp" && targets.has(target));
+  return [
+    ...Array.from(targets, (target) => ({ answeredBy: one(target), protocol: PROTOCOL_NUMBERS.tcp })),
+    ...ofUdp.map(({ target, targetPort, count }) => ({
+      ...{ answeredBy: one(target), protocol: PROTOCOL_NUMBERS.udp, firstPort: targetPort, lastPort: targetPort + count - 1 },
+    })),
+  ];
 }
 
 const addressesOf = ({ protocol, addresses, interfaceName, target }: Publication): readonly SandboxAddress[] =>

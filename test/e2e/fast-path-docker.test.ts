@@ -72,6 +72,12 @@ async function endWeft(signal: NodeJS.Signals): Promise<void> {
   await eventually("the daemon has ended", () => !existsSync(`/proc/${pid}`));
 }
 
+/** The host's conntrack entries of TCP connections that were just closed. They last two minutes, and no packet would bring them back. */
+async function trackedConnections(): Promise<{ readonly recent: string[]; readonly table: string }> {
+  const table = await traffic.host.must(["cat", "/proc/net/nf_conntrack"]);
+  return { table, recent: Array.from(table.matchAll(/ 11\d TIME_WAIT (src=.*? dport=\d+ )/g), ([, ends]) => ends!) };
+}
+
 /** Everything works without neighbour entries, and rules hold. */
 async function expectTraffic(): Promise<void> {
   await Promise.all([traffic.host, ...containers.values()].map((one) => one.ip("neighbor flush all")));
@@ -90,6 +96,7 @@ test("the networks are two bridges and a manager's encrypted overlays, and all c
 test.each(["SIGKILL", "SIGTERM"] as const)("they go on and new ones work after %s, and while the next daemon starts", async (signal) => {
   await endWeft(signal);
   await expectTraffic();
+  const { recent } = await trackedConnections();
   let hasStarted = false;
   const starting = host.startWeft().finally(() => {
     hasStarted = true;
@@ -98,6 +105,10 @@ test.each(["SIGKILL", "SIGTERM"] as const)("they go on and new ones work after %
   while (!hasStarted) failures.push(...Object.entries(await traffic.call(open!)));
   await starting;
   expect(failures).toEqual([]);
+  // Without its entry, a connection through docker-proxy would be reset if the container sends next.
+  const { table } = await trackedConnections();
+  expect(recent.length).toBeGreaterThan(0);
+  expect(recent.filter((one) => !table.includes(one))).toEqual([]);
   await expectTraffic();
 });
 
