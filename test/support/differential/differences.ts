@@ -153,7 +153,12 @@ export const ROWS: Readonly<Record<string, Row>> = {
     covers: (one) => {
       const { who, what, weft } = one;
       const hasNat = what.endsWith(" router/6") && (isGained(one) || weft === "uplink/6");
-      return DOCKER < 28 && (isRelayed(one) || hasNat || (isLost(one) && isDirect(one) && (who === "outside" || isAcrossNetworks(one))));
+      const lacksIcc = networksOf(one.case, who).some(({ driver_opts = {} }) => "com.docker.network.bridge.enable_icc" in driver_opts);
+      const isIsolated = lacksIcc && what.endsWith("/6") && (what.startsWith("all ") || (isLost(one) && isDirect(one)));
+      return (
+        DOCKER < 28 &&
+        (isRelayed(one) || hasNat || isIsolated || (isLost(one) && isDirect(one) && (who === "outside" || isAcrossNetworks(one))))
+      );
     },
   },
 };
