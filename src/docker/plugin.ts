@@ -30,7 +30,7 @@ import * as messages from "./messages.ts";
 import { LEARN_MS } from "./names.ts";
 import { DockerNetworks } from "./networks.ts";
 import { DockerRecords } from "./records.ts";
-import { type DockerSettings, settingsOf, translatedFamilies } from "./settings.ts";
+import { type DockerSettings, settingsOf } from "./settings.ts";
 import { SharedNetworks } from "./shared-networks.ts";
 import { isOfSwarm } from "./swarm.ts";
 
@@ -181,10 +181,7 @@ export class DockerPlugin {
     const { kernel = containerKernel } = this.#options;
     const findDockerd = (): number | null => dockerdPid(api);
     const settings = (): DockerSettings => settingsOf(findDockerd());
-    const gateways = new Gateways({
-      ...{ host, records, log, kernel, files: new DataRoot(findDockerd) },
-      translatedFamilies: () => translatedFamilies(settings(), records.version),
-    });
+    const gateways = new Gateways({ host, records, log, kernel, settings, files: new DataRoot(findDockerd) });
     const networks = new DockerNetworks({ host, records, log, clusterPort, settings });
     const failed = (error: Error): void =>
       log.warn({ err: error }, "cannot check Docker's containers and networks: retrying within a minute");

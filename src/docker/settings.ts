@@ -21,6 +21,8 @@ export interface DockerSettings {
   readonly hasFirewall: boolean;
   /** The same for IPv6. Null: that depends on its version. */
   readonly hasIpv6Firewall: boolean | null;
+  /** Whether containers keep running while it restarts. */
+  readonly hasLiveRestore: boolean;
   /** The default options of its bridge networks. */
   readonly bridgeOptions: Readonly<Record<string, string>>;
 }
@@ -30,6 +32,7 @@ export const DEFAULT_SETTINGS: DockerSettings = {
   binding: null,
   hasFirewall: true,
   hasIpv6Firewall: null,
+  hasLiveRestore: false,
   bridgeOptions: {},
 };
 
@@ -50,6 +53,7 @@ const configFile = z.object({
   "default-network-opts": optional(z.object({ bridge: z.record(z.string(), z.string()) })),
   iptables: optional(z.boolean()),
   ip6tables: optional(z.boolean()),
+  "live-restore": optional(z.boolean()),
 });
 
 /** Returns the defaults if dockerd's process is unknown. */
@@ -73,6 +77,7 @@ export function settingsOf(pid: number | null): DockerSettings {
     binding: binding === "0.0.0.0" ? null : binding,
     hasFirewall: file.iptables !== false && !isFalse(flags("iptables").at(-1)),
     hasIpv6Firewall: ip6tables === undefined ? (file.ip6tables ?? null) : !isFalse(ip6tables),
+    hasLiveRestore: file["live-restore"] ?? !isFalse(flags("live-restore").at(-1) ?? "false"),
     bridgeOptions,
   };
 }

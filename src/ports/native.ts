@@ -163,8 +163,9 @@ export interface UnansweredClient {
 /** What changes in a container after its engine has configured it. */
 export interface ContainerLayout {
   namespace: string;
-  /** The interface that loses its addresses and goes down. */
+  /** The interface that goes down, and whether it keeps its addresses. */
   unusedMac?: string;
+  keepsAddresses?: boolean;
   /** New names of interfaces, by MAC. */
   names: Record<string, string>;
   /** Default routes, at most one for each family. Each is added unless it exists. */

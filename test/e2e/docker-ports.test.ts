@@ -125,4 +125,22 @@ describe.each([
     expect(await inside("vpn", PING)).toBe("closed");
     expect((await host.machine.do(["ip", "-br", "link"])).stdout).not.toMatch(/^wf[0-9a-f]{12}/m);
   }, 90_000);
+
+  it("lets Docker find the stub after a restart with live-restore, and a renamed interface", async () => {
+    await host.command("rm", "-f", "web", "vpn", "late");
+    await host.stopDocker();
+    await host.startDocker("--live-restore");
+    const network = "name=second,driver-opt=com.docker.network.endpoint.ifname=uplink";
+    const traffic = (name: string): Promise<string> => host.command("stats", "--no-stream", "--format", "{{.NetIO}}", name);
+    await host.command("network", "create", "-d", "weft", "second");
+    await start("kept", 8080, `${PING}; ${SERVE}`);
+    await host.command("run", "-d", "--name", "named", "--network", network, BUSYBOX, "/bin/busybox", "sh", "-c", `${PING}; ${SERVE}`);
+    expect(await defaults("named")).toContain("dev uplink");
+    expect(await traffic("named")).not.toMatch(/ 0B$/);
+    await host.stopDocker();
+    await host.startDocker("--live-restore");
+    await host.command("network", "connect", "second", "kept");
+    await expect.poll(() => defaults("kept"), SOON).toMatch(/^default via [^\n]* dev eth2[^\n]*$/);
+    expect([await inside("kept", PING), await onBridge()]).toEqual(["open", ""]);
+  }, 90_000);
 });

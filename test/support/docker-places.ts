@@ -5,6 +5,7 @@ import { DataRoot } from "../../src/docker/files/data-root.ts";
 import { Gateways } from "../../src/docker/gateway/gateways.ts";
 import type { DockerHost } from "../../src/docker/host.ts";
 import type { DockerRecords } from "../../src/docker/records.ts";
+import { DEFAULT_SETTINGS } from "../../src/docker/settings.ts";
 import type { ContainerKernel } from "../../src/netns/container-kernel.ts";
 
 /** Has no namespaces. Nothing else is called while Docker's files can't be read. */
@@ -18,7 +19,7 @@ export const gatewaysWithoutFiles = (host: DockerHost, records: DockerRecords): 
     files: new DataRoot(() => null),
     kernel: NO_KERNEL,
     log: pino({ level: "silent" }),
-    translatedFamilies: () => [4],
+    settings: () => DEFAULT_SETTINGS,
   });
 
 export const storedNetwork = (name: string, more: Partial<StoredNetwork> = {}): StoredNetwork => ({

@@ -19,9 +19,14 @@ use super::closing;
 use super::links::{self, LinkInfo};
 use super::routes::{self, RouteConfig, RouteInfo};
 use super::socket::Netlink;
+use super::wire::{Request, attribute};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::visit::{Netns, in_coming_namespace, in_namespace};
 
+/// linux/rtnetlink.h and linux/if_link.h
+const RTM_NEWLINKPROP: u16 = 108;
+const IFLA_PROP_LIST: u16 = 52;
+const IFLA_ALT_IFNAME: u16 = 53;
 const PAUSE: Duration = Duration::from_millis(2);
 /// One more than the kernel's defaults, which Docker uses. It fails if it finds a default route with its own metric.
 const METRIC_IPV4: u32 = 1;
@@ -36,8 +41,9 @@ pub struct DefaultRoute {
 #[napi(object)]
 pub struct ContainerLayout {
     pub namespace: String,
-    /// The interface that loses its addresses and goes down.
+    /// The interface that goes down, and whether it keeps its addresses.
     pub unused_mac: Option<String>,
+    pub keeps_addresses: Option<bool>,
     /// New names, by MAC.
     pub names: HashMap<String, String>,
     /// At most one for each family. Each is added unless it exists.
@@ -140,7 +146,9 @@ fn arrange(netlink: &mut Netlink, layout: &ContainerLayout, place: &Netns) -> Sy
         }
     }
     if let Some(link) = layout.unused_mac.as_deref().map(find).transpose()? {
-        addresses::set(netlink, link, &[], object)?;
+        if layout.keeps_addresses != Some(true) {
+            addresses::set(netlink, link, &[], object)?;
+        }
         links::set_up(netlink, link, false, object)?;
     }
     closing::open()
@@ -156,7 +164,12 @@ fn rename(netlink: &mut Netlink, link: &LinkInfo, name: &str, object: &str) -> S
     let renamed = set_name(netlink, link, name, object);
     links::set_up(netlink, link, true, object)?;
     addresses::set(netlink, link, &held, object)?;
-    renamed
+    renamed?;
+    // The engine reads the counters under its own name. Before Linux 5.5, there are no alternative names, and `docker stats` lacks them.
+    let names = attribute(IFLA_ALT_IFNAME, format!("{}\0", link.name).as_bytes());
+    let request = Request::new(RTM_NEWLINKPROP, libc::NLM_F_ACK, &links::body(link.index, 0, 0));
+    let _ = netlink.change(request.nested(IFLA_PROP_LIST, &names), "RTM_NEWLINKPROP", object);
+    Ok(())
 }
 
 fn set_name(netlink: &mut Netlink, link: &LinkInfo, name: &str, object: &str) -> SystemResult<()> {

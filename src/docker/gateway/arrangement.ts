@@ -6,6 +6,7 @@ import type { ContainerLayout } from "../../netns/container-kernel.ts";
 import type { ForeignNetwork } from "../../records/records.ts";
 import type { ByFamily, StoredContainer, StoredEndpoint } from "../files/container.ts";
 import type { DockerRecords } from "../records.ts";
+import { type DockerSettings, translatedFamilies } from "../settings.ts";
 import { type Treatments, takenPorts } from "./ports.ts";
 import { chooseRoutes, dockersChoice, FAMILIES, gatewaysOf, type Place } from "./routes.ts";
 
@@ -19,10 +20,9 @@ export interface Arrangement {
   readonly inputs: string;
 }
 
-type Records = Pick<DockerRecords, "endpoint" | "network">;
+type Records = Pick<DockerRecords, "endpoint" | "network" | "version">;
 
-/** `translated`: the families in which Docker translates the ports of its own bridges. */
-export function arrangementOf(container: StoredContainer, view: SandboxView, records: Records, translated: readonly number[]): Arrangement {
+export function arrangementOf(container: StoredContainer, view: SandboxView, records: Records, settings: DockerSettings): Arrangement {
   const all = container.endpoints.map((stored) => placeOf(stored, view, records));
   const own = all.flatMap(({ id }) => records.endpoint(id) ?? []);
   // Containers of earlier versions keep what they have until their next start.
@@ -37,8 +37,15 @@ export function arrangementOf(container: StoredContainer, view: SandboxView, rec
   const routes = defaultRoutes(chosen);
   const gateways = all.flatMap((place) => FAMILIES.flatMap((family) => gatewaysOf(place)[family] ?? []));
   const droppedGateways = gateways.filter((gateway) => !routes.some((one) => one.gateway === gateway));
-  const layout = { ...(stub && { unusedMac: stub.mac }), names: Object.fromEntries(names), routes, droppedGateways };
+  // After a restart with live-restore, Docker finds interfaces by their addresses. Otherwise the stub has none, so no program announces it.
+  const layout = {
+    ...(stub && { unusedMac: stub.mac, keepsAddresses: settings.hasLiveRestore }),
+    names: Object.fromEntries(names),
+    routes,
+    droppedGateways,
+  };
 
+  const translated = translatedFamilies(settings, records.version);
   const treatment = (family: 4 | 6): Treatments[4] =>
     chosen[family] && (chosen[family].exit !== undefined && translated.includes(family) ? "translated" : "proxied");
   const isGateway = FAMILIES.some((family) => chosen[family]?.exit !== undefined) && !chosen[4]?.isOnGatewayBridge;

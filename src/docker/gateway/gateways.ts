@@ -23,6 +23,7 @@ import { isConnected, readContainer, type StoredContainer, type StoredEndpoint }
 import type { DataRoot } from "../files/data-root.ts";
 import type { DockerHost } from "../host.ts";
 import type { DockerEndpoint, DockerRecords } from "../records.ts";
+import type { DockerSettings } from "../settings.ts";
 import { type Arrangement, arrangementOf, defaultRoutes } from "./arrangement.ts";
 import { withHostEnds } from "./host-ends.ts";
 import { dockersChoice } from "./routes.ts";
@@ -38,8 +39,7 @@ export interface GatewaysOptions {
   readonly files: DataRoot;
   readonly kernel: ContainerKernel;
   readonly log: Logger;
-  /** The families in which Docker translates the ports of its own bridges. */
-  translatedFamilies(): readonly (4 | 6)[];
+  settings(): DockerSettings;
 }
 
 const heldName = (hostName: string): string => `${hostName}h`;
@@ -187,7 +187,7 @@ export class Gateways {
 
   /** `isFinal`: Docker has bound all ports that it is going to bind. */
   async #arrange(path: string, isFinal: boolean): Promise<void> {
-    const { host, records, kernel, translatedFamilies } = this.#options;
+    const { host, records, kernel } = this.#options;
     const own = records.endpointsIn(path);
     if (own.length === 0 || this.#awaited.has(path)) return;
     const container = this.read(path);
@@ -198,7 +198,7 @@ export class Gateways {
     const view = this.#sandboxIn(path);
     if (view === undefined) return;
 
-    const arrangement = arrangementOf(container, view, records, translatedFamilies());
+    const arrangement = arrangementOf(container, view, records, this.#options.settings());
     const { stub, routes, layout, inputs } = arrangement;
     const held = own.flatMap(([, one]) => one.held ?? []);
     // Docker has routed a starting container correctly if it wasn't closed.

@@ -73,6 +73,7 @@ describe("are read", () => {
         `--default-network-opt=bridge=${ICC}=false`,
         "--iptables=false",
         "--ip6tables=false",
+        "--live-restore",
       ],
     ];
     expect(await read(flags, "")).toEqual({
@@ -80,6 +81,7 @@ describe("are read", () => {
       binding: "127.0.0.1",
       hasFirewall: false,
       hasIpv6Firewall: false,
+      hasLiveRestore: true,
       bridgeOptions: { [BINDING]: "127.0.0.1", [ICC]: "false" },
     });
   });
