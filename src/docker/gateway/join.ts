@@ -100,6 +100,7 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
   const all = [network, ...container.planned.flatMap((one) => alike(one.network?.id ?? "") ?? [])];
   const path = stubOrGateway({
     ...{ container, published, isAlike, networks: all.map((one) => ({ ...one, defaultBinding: networks.defaultBinding(one) })) },
+    version: records.version,
     exposesPorts: (Options?.[EXPOSED_PORTS] ?? []).length > 0,
     hasNumberedName: hasNumberedName(container, endpoint.interfaceName),
   });

@@ -21,6 +21,8 @@ export interface Joining {
   readonly container: StoredContainer;
   readonly published: readonly PortBinding[];
   readonly exposesPorts: boolean;
+  /** Null: Docker has never answered. */
+  readonly version: string | null;
   /** Whether a user has given one of its interfaces a name that the stub could get. */
   readonly hasNumberedName: boolean;
   /** Reports whether the container's endpoint on this network gets its path from `stubOrGateway`, too. */
@@ -38,7 +40,10 @@ export function stubOrGateway(joining: Joining): "stub" | "gateway" {
 }
 
 /** Reports whether Docker would bind the ports on docker_gwbridge where they belong, or at fewer addresses if its creator wanted that. */
-function isBoundAlike(network: Binding, { container, published }: Joining): boolean {
+function isBoundAlike(network: Binding, { container, published, version }: Joining): boolean {
+  // Up to Docker 24, an internal bridge has a gateway. It comes before docker_gwbridge, so no ports would be bound.
+  const isOld = version === null || Number.parseInt(version, 10) < 25;
+  if (isOld && container.planned.some((one) => one.network?.isInternal && one.network.driver === "bridge")) return false;
   const gatewayBridge = container.networks.find(({ name }) => name === GATEWAY_BRIDGE);
   const isRouted = (options: Readonly<Record<string, unknown>>): boolean =>
     [4, 6].some((family) => options[`com.docker.network.bridge.gateway_mode_ipv${family}`] === "routed");

@@ -7,6 +7,7 @@ import { startingOn, storedNetwork } from "../../../support/docker-places.ts";
 
 const [OWN, OTHER, PROXY] = [storedNetwork("own"), storedNetwork("other"), storedNetwork("proxy", { driver: "bridge" })];
 const LOCAL = { [BINDING_OPTION]: "127.0.0.1" };
+const BESIDE_INTERNAL = { container: startingOn([OWN, { ...PROXY, isInternal: true }]) };
 const PORT = { Proto: 6, Port: 80, HostPort: 8080 };
 const PLAIN = { options: {}, enableIpv6: false, defaultBinding: null };
 const BY_DEFAULT = { networks: [{ ...PLAIN, defaultBinding: "127.0.0.1" }] };
@@ -27,11 +28,13 @@ it.each<[string, Partial<Joining>, string]>([
   ["an address that a user gave docker_gwbridge", withBridge({ options: LOCAL }), "stub"],
   ["routed mode", withOptions({ "com.docker.network.bridge.gateway_mode_ipv6": "routed" }), "gateway"],
   ["IPv6 only on docker_gwbridge", withBridge({ hasIpv6: true }), "gateway"],
+  ["an internal bridge", BESIDE_INTERNAL, "stub"],
+  ["an internal bridge of an old Docker", { ...BESIDE_INTERNAL, version: "24.0.9" }, "gateway"],
   ["a name that the stub could get", { hasNumberedName: true }, "gateway"],
 ])("with %s, the path is right", (_, changes, expected) => {
   const joining: Joining = {
     ...{ networks: [PLAIN], container: startingOn([OWN]), published: [PORT] },
-    ...{ exposesPorts: true, hasNumberedName: false, isAlike: ({ driver }) => driver === "weft" },
+    ...{ version: "25.0.6", exposesPorts: true, hasNumberedName: false, isAlike: ({ driver }) => driver === "weft" },
   };
   expect(stubOrGateway({ ...joining, ...changes })).toBe(expected);
 });
