@@ -4,6 +4,7 @@ import { vethsPath } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import type { ContainerRights } from "../controller/state/rights.ts";
 import { DockerCapabilities } from "../docker/files/capabilities.ts";
+import { DataRoot } from "../docker/files/data-root.ts";
 import type { DockerPlugin } from "../docker/plugin.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
 import { dockerdPid } from "../netns/dockerd.ts";
@@ -16,7 +17,7 @@ export function containerRights(
   kubernetes: Pick<KubernetesNode, "netAdminRisk"> | undefined,
   plugin: Pick<DockerPlugin, "givesVeth"> | null,
 ): ContainerRights {
-  const docker = new DockerCapabilities(() => dockerdPid(config.docker.api));
+  const docker = new DockerCapabilities(new DataRoot(() => dockerdPid(config.docker.api)));
   return {
     areTrusted: config.datapath.trustContainers,
     // podman and other CNI runtimes ask for interfaces before a container has its capabilities, and don't say which it will get.

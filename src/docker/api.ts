@@ -1,10 +1,12 @@
 // Docker's own API, which has what Docker doesn't tell its drivers. podman has the same one.
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import { text } from "node:stream/consumers";
-import { isDockerRunning } from "../netns/dockerd.ts";
+import { dockerdPid, isDockerRunning } from "../netns/dockerd.ts";
 
 const ANSWER_MS = 5000;
 const ACTION_MS = 20_000;
+/** Docker ends its events first when it stops, and then waits for its containers. */
+const STOP_MS = 30_000;
 
 export interface DockerEvent {
   readonly Type?: string;
@@ -30,6 +32,8 @@ export class DockerApi {
   readonly #socketPath: string;
   readonly #running = new Set<ClientRequest>();
   #isClosed = false;
+  /** The dockerd that has last ended its events, and until when it counts as stopping. */
+  #stopping: { readonly pid: number | null; readonly untilMs: number } | null = null;
 
   constructor(socketPath: string, name = "Docker") {
     this.name = name;
@@ -38,7 +42,9 @@ export class DockerApi {
 
   /** Docker is only asked while it is running: if systemd holds its socket, a request would start it. */
   get isDockerRunning(): boolean {
-    return isDockerRunning(this.#socketPath);
+    const { pid = null, untilMs = 0 } = this.#stopping ?? {};
+    const isStopping = (): boolean => pid !== null && performance.now() < untilMs && pid === dockerdPid(this.#socketPath);
+    return isDockerRunning(this.#socketPath) && !isStopping();
   }
 
   async get<T>(path: string): Promise<T> {
@@ -73,12 +79,17 @@ export class DockerApi {
     const filters = encodeURIComponent(JSON.stringify({ type: ["container", "network"], event: actions }));
     const answer = await this.#open(`/events?filters=${filters}`);
     answer.socket.setTimeout(0);
+    const pid = dockerdPid(this.#socketPath);
     begun();
     let rest = "";
-    for await (const part of answer.setEncoding("utf8") as AsyncIterable<string>) {
-      const lines = (rest + part).split("\n");
-      rest = lines.pop()!;
-      for (const line of lines) if (line.trim() !== "") each(JSON.parse(line) as DockerEvent);
+    try {
+      for await (const part of answer.setEncoding("utf8") as AsyncIterable<string>) {
+        const lines = (rest + part).split("\n");
+        rest = lines.pop()!;
+        for (const line of lines) if (line.trim() !== "") each(JSON.parse(line) as DockerEvent);
+      }
+    } finally {
+      this.#stopping = { pid, untilMs: performance.now() + STOP_MS };
     }
   }
 

@@ -52,6 +52,8 @@ const endpoint = z.object({
   whyPath: z.string().exactOptional(),
   /** Set if the container starts with a stub or on one of Docker's bridges. */
   hasDockersVeth: z.literal(true).exactOptional(),
+  /** Set if the container's programs may change its routes. */
+  hasNetAdmin: z.literal(true).exactOptional(),
   /** The name that Weft gives the interface, because Docker can't. */
   renamed: z.string().exactOptional(),
   /** Until the container is arranged (gateway/gateways.ts): whether its namespace is closed, or else the interface's usual name. */

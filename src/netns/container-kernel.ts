@@ -13,6 +13,7 @@ export type ContainerKernel = Pick<
   | "namespaceInode"
   | "openNamespace"
   | "renameLink"
+  | "setRouteMetrics"
   | "unplugVeth"
 >;
 
@@ -26,5 +27,6 @@ export const containerKernel: ContainerKernel = {
   namespaceInode: (path) => native().namespaceInode(path),
   openNamespace: (path) => native().openNamespace(path),
   renameLink: (name, newName) => native().renameLink(name, newName),
+  setRouteMetrics: (path, routes) => native().setRouteMetrics(path, routes),
   unplugVeth: (index, peer) => native().unplugVeth(index, peer),
 };

@@ -160,6 +160,13 @@ export interface UnansweredClient {
   readonly ageMs: number;
 }
 
+export interface DefaultRoute {
+  mac: string;
+  gateway: string;
+  /** Whether it has the kernel's default metric, so that `ip route replace default` replaces it. Otherwise it has the next one. */
+  isReplaceable: boolean;
+}
+
 /** What changes in a container after its engine has configured it. */
 export interface ContainerLayout {
   namespace: string;
@@ -169,7 +176,7 @@ export interface ContainerLayout {
   /** New names of interfaces, by MAC. */
   names: Record<string, string>;
   /** Default routes, at most one for each family. Each is added unless it exists. */
-  routes: { mac: string; gateway: string }[];
+  routes: DefaultRoute[];
   /** Default routes through these gateways are deleted. */
   droppedGateways: string[];
 }
@@ -387,7 +394,9 @@ export interface Native {
   unplugVeth(index: number, peer: number): Promise<void>;
   /** Also opens the namespace. */
   arrangeContainer(layout: ContainerLayout): Promise<void>;
-  /** Does the same as soon as the namespace exists, and has a default route and interfaces with these MACs that are up. */
+  /** Only changes the metrics of those of these routes that the container has. */
+  setRouteMetrics(namespace: string, routes: DefaultRoute[]): Promise<void>;
+  /** Does as `arrangeContainer` as soon as the namespace exists, and has a default route and interfaces with these MACs that are up. */
   awaitContainer(layout: ContainerLayout, macs: string[], timeoutMs: number): Promise<void>;
   /** Drops the namespace's IP packets on interfaces that it gets from now on, even after the daemon has ended. */
   closeNamespace(namespace: string): Promise<void>;

@@ -105,6 +105,18 @@ describe.each([
     expect(await defaults("web")).toMatch(/^default via 10\.87\.0\.1 [^\n]*$/);
   });
 
+  it("gives a container with NET_ADMIN a default route that a VPN can replace, also after Docker has changed its networks", async () => {
+    await start("tunnel", 8083, SERVE, "--cap-add", "NET_ADMIN");
+    for (const change of ["connect", "disconnect"]) {
+      await host.command("network", change, "proxy", "tunnel");
+      await expect.poll(() => defaults("tunnel"), SOON).toMatch(/^default via 10\.86\.0\.1 dev eth0\s*$/);
+      await expect.poll(() => visit("outside", `${HOST_ADDRESS}:8083`), SOON).toBe("tunnel");
+    }
+    await inside("tunnel", "/bin/busybox ip route replace default dev lo");
+    expect(await defaults("tunnel")).toMatch(/^default dev lo[^\n]*$/);
+    await host.command("rm", "-f", "tunnel");
+  });
+
   it("leaves a container closed if the daemon dies after Join, and the next daemon opens it", async () => {
     await start("vpn", 8081, `/bin/busybox ip route del default; ${SERVE}`, "--cap-add", "NET_ADMIN");
     diesAfterJoin = true;

@@ -89,6 +89,16 @@ it("leaves nothing after `down`", async () => {
   expect([await a.weft("service", "ls", "-q"), await a.weft("ps", "-q")]).toEqual(["", ""]);
 }, 60_000);
 
+it("serves a container whose network has an allowlist, which still holds", async () => {
+  await a.command("network", "create", "-d", "weft", "-o", "weft.egress=github.com", "agents");
+  await a.command("run", "-d", "--name", "agent", "--network", "agents", "--label", "weft.domain=agent.internal", IMAGE, ...SERVER);
+  await opens("agent.internal");
+  expect((await a.try("exec", "agent", "ping", "-c", "1", "-W", "1", "192.0.2.2")).code).toBe(1);
+  await a.command("rm", "-f", "agent");
+  await a.command("network", "rm", "agents");
+  await expect.poll(() => a.weft("network", "ls", "--format", "{{.Name}}"), RETRIED).not.toContain("docker-");
+}, 90_000);
+
 it("takes a LAN's addresses only from the ip_range, and as few as it can", async () => {
   const file = (range: string, networks = "lan"): string => `
 services:

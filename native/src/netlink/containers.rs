@@ -28,14 +28,13 @@ const RTM_NEWLINKPROP: u16 = 108;
 const IFLA_PROP_LIST: u16 = 52;
 const IFLA_ALT_IFNAME: u16 = 53;
 const PAUSE: Duration = Duration::from_millis(2);
-/// One more than the kernel's defaults, which Docker uses. It fails if it finds a default route with its own metric.
-const METRIC_IPV4: u32 = 1;
-const METRIC_IPV6: u32 = 1025;
 
 #[napi(object)]
 pub struct DefaultRoute {
     pub mac: String,
     pub gateway: String,
+    /// Whether it has the kernel's default metric, so that `ip route replace default` replaces it.
+    pub is_replaceable: bool,
 }
 
 #[napi(object)]
@@ -85,6 +84,12 @@ pub fn await_container(
     })
 }
 
+/// Only changes the metrics of those of these routes that the container has.
+#[napi(catch_unwind)]
+pub fn set_route_metrics(env: &Env, namespace: String, routes: Vec<DefaultRoute>) -> napi::Result<Object<'_>> {
+    in_namespace(env, Some(namespace), move |place| set_metrics(&mut Netlink::open()?, &routes, &place.object("all")))
+}
+
 /// Takes a veth of the daemon's namespace off its bridge, and sets it down. Does nothing unless its other end has the index `peer`.
 #[napi(catch_unwind)]
 pub fn unplug_veth(env: &Env, index: u32, peer: u32) -> napi::Result<Object<'_>> {
@@ -132,19 +137,19 @@ fn arrange(netlink: &mut Netlink, layout: &ContainerLayout, place: &Netns) -> Sy
             rename(netlink, link, name, &place.object(name))?;
         }
     }
-    // New routes come first, so that a running container always has one.
     let present = default_routes(netlink, object)?;
-    for DefaultRoute { mac, gateway } in &layout.routes {
+    let is_dropped =
+        |route: &&RouteInfo| route.gateway.as_ref().is_some_and(|one| layout.dropped_gateways.contains(one));
+    // Weft's routes come first, so that a running container always has one.
+    for DefaultRoute { mac, gateway, .. } in &layout.routes {
         if !present.iter().any(|route| route.gateway.as_ref() == Some(gateway)) {
-            let metric = if gateway.contains(':') { METRIC_IPV6 } else { METRIC_IPV4 };
-            routes::replace(netlink, find(mac)?, &default_via(Some(gateway.clone()), Some(metric)), object)?;
+            routes::add(netlink, find(mac)?, &default_via(gateway), Some(metric_of(gateway, false)), object)?;
         }
     }
-    for RouteInfo { gateway, metric, interface_index, .. } in present {
-        if gateway.as_ref().is_some_and(|one| layout.dropped_gateways.contains(one)) {
-            routes::delete(netlink, &default_via(gateway, metric), libc::RTPROT_UNSPEC, interface_index, object)?;
-        }
+    for route in present.iter().filter(is_dropped) {
+        delete(netlink, route, object)?;
     }
+    set_metrics(netlink, &layout.routes, object)?;
     if let Some(link) = layout.unused_mac.as_deref().map(find).transpose()? {
         if layout.keeps_addresses != Some(true) {
             addresses::set(netlink, link, &[], object)?;
@@ -154,8 +159,33 @@ fn arrange(netlink: &mut Netlink, layout: &ContainerLayout, place: &Netns) -> Sy
     closing::open()
 }
 
-fn default_via(gateway: Option<String>, metric: Option<u32>) -> RouteConfig {
-    RouteConfig { destination: "default".to_owned(), gateway, metric, source: None, onlink: None, unreachable: None }
+/// Gives Weft's routes through these gateways their metrics, unless another route has them.
+fn set_metrics(netlink: &mut Netlink, wanted: &[DefaultRoute], object: &str) -> SystemResult<()> {
+    for route in default_routes(netlink, object)?.iter().filter(|route| route.own) {
+        let Some(one) = wanted.iter().find(|one| route.gateway.as_ref() == Some(&one.gateway)) else { continue };
+        let metric = metric_of(&one.gateway, one.is_replaceable);
+        let Some(index) = route.interface_index.filter(|_| route.metric.unwrap_or(0) != metric) else { continue };
+        let link = links::at(netlink, index, object)?;
+        if routes::add(netlink, &link, &default_via(&one.gateway), Some(metric), object)? {
+            delete(netlink, route, object)?;
+        }
+    }
+    Ok(())
+}
+
+/// Docker uses the kernel's default metrics, and fails to add its own route if another one has the same.
+fn metric_of(gateway: &str, is_replaceable: bool) -> u32 {
+    (if gateway.contains(':') { routes::IPV6_METRIC } else { 0 }) + u32::from(!is_replaceable)
+}
+
+fn delete(netlink: &mut Netlink, route: &RouteInfo, object: &str) -> SystemResult<()> {
+    let config = RouteConfig { metric: route.metric, ..default_via(route.gateway.as_deref().unwrap_or_default()) };
+    routes::delete(netlink, &config, libc::RTPROT_UNSPEC, route.interface_index, object).map(drop)
+}
+
+fn default_via(gateway: &str) -> RouteConfig {
+    let (destination, gateway) = ("default".to_owned(), Some(gateway.to_owned()));
+    RouteConfig { destination, gateway, metric: None, source: None, onlink: None, unreachable: None }
 }
 
 /// Before Linux 6.2, an interface must be down to get another name. It loses its IPv6 addresses then, and its routes.

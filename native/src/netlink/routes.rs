@@ -21,7 +21,7 @@ pub const PROTOCOL: u8 = 87;
 /// The mark of routes from Weft 0.1, which administrators also use. Only the interfaces distinguish them.
 const FORMER_PROTOCOL: u8 = libc::RTPROT_STATIC;
 /// The metric that IPv6 routes get by default (IP6_RT_PRIO_USER).
-const IPV6_METRIC: u32 = 1024;
+pub const IPV6_METRIC: u32 = 1024;
 /// struct rtnexthop: length u16 · flags u8 · hops u8 · index i32 | attributes
 const NEXT_HOP_BYTES: usize = 8;
 /// A metric after those of all other programs. Each interface adds its index, because routes with the same metric would replace each other.
@@ -222,7 +222,7 @@ pub fn replace(netlink: &mut Netlink, link: &LinkInfo, route: &RouteConfig, obje
 }
 
 /// Returns false if another program has a route with this destination and metric.
-fn add(
+pub fn add(
     netlink: &mut Netlink,
     link: &LinkInfo,
     route: &RouteConfig,

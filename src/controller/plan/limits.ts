@@ -17,6 +17,7 @@ import { addressRule, CALLER_LISTS, LISTS_MAX, SENDER_LISTS, staticRules } from 
 import { policiesWithout } from "../../policy/shares.ts";
 import { hasName } from "../../policy/stations.ts";
 import { type Allowed, ANY_PORT, allowedFor, mayAsk, type Ports, readEgress, readIngress } from "../../policy/words.ts";
+import { isDoor } from "../../records/doors.ts";
 import type { ExtraHost, Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { isEgress, policyOf } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
@@ -74,10 +75,18 @@ function ofSandbox(direction: Direction, sandbox: Limited): readonly Allowed[] |
   return words === undefined ? null : allowedBy(direction, words, () => words);
 }
 
+/** The front door joins a network to reach its services, which that network's `weft.egress` needn't list. */
+function isExempt({ state }: Pick<Records, "state">, { id }: Limited, direction: Direction): boolean {
+  const sandbox = direction === EGRESS ? state.sandboxes.get(id) : undefined;
+  return sandbox !== undefined && isDoor(sandbox);
+}
+
 /** The lists that count for an endpoint's sandbox there. None: it may send to all addresses, or accept connections from all. */
 export function listsOf(context: Records, sandbox: Limited, { network }: Pick<EndpointView, "network">, direction = EGRESS): List[] {
   const networks = isEgress(network) ? viewEndpoints(context, sandbox).map((one) => one.network) : [network];
-  const ofNetworks = networks.map((one) => ofNetwork(direction, one)).filter((allowed) => allowed !== null);
+  const ofNetworks = (isExempt(context, sandbox, direction) ? [] : networks)
+    .map((one) => ofNetwork(direction, one))
+    .filter((allowed) => allowed !== null);
   const own = ofSandbox(direction, sandbox);
   return [
     ...(own === null ? [] : [{ list: direction.first, allowed: own }]),
@@ -185,9 +194,10 @@ function allLists(context: Records, sandbox: Limited): readonly (readonly List[]
 }
 
 /** Each change of a network or sandbox checks this for all sandboxes. */
-const hasLists = ({ state }: Pick<Records, "state">, sandbox: Limited, { words, option }: Direction): boolean =>
-  words(sandbox) !== undefined ||
-  state.endpointsOfSandbox(sandbox.id).some(({ networkId }) => state.networks.get(networkId)?.options[option] !== undefined);
+const hasLists = ({ state }: Pick<Records, "state">, sandbox: Limited, direction: Direction): boolean =>
+  direction.words(sandbox) !== undefined ||
+  (state.endpointsOfSandbox(sandbox.id).some(({ networkId }) => state.networks.get(networkId)?.options[direction.option] !== undefined) &&
+    !isExempt({ state }, sandbox, direction));
 
 /** Reports whether the sandbox has limits for sending, on any of its endpoints. */
 export const isLimited = (context: Records, sandbox: Limited): boolean => hasLists(context, sandbox, EGRESS);

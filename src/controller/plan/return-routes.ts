@@ -5,6 +5,7 @@
 
 import { bareAddress } from "../../net/text.ts";
 import type { ReturnRoute } from "../../netns/namespaces.ts";
+import { isDoor } from "../../records/doors.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { type EndpointRecord, isServedByEngine, type SandboxRecord, type ServiceRecord } from "../../records/records.ts";
 import { traitsOf } from "../../records/traits.ts";
@@ -28,7 +29,7 @@ export function getsHostClients(context: Pick<PlanContext, "state">, sandbox: Sa
 /** The networks that may get a return route. If one has an allowlist, a route on another would bypass it. */
 export function returnNetworks(context: Records, sandbox: SandboxRecord): EndpointView[] {
   const open = viewEndpoints(context, sandbox).filter(({ network }) => !network.internal);
-  const limited = open.filter(({ network }) => network.options["weft.egress"] !== undefined);
+  const limited = isDoor(sandbox) ? [] : open.filter(({ network }) => network.options["weft.egress"] !== undefined);
   return limited.length > 0 ? limited : open;
 }
 

@@ -67,5 +67,6 @@ function withoutForeign({ state }: ViewContext, { engine, id }: SandboxRecord): 
   if (engine !== "docker") return "create it again, only on Weft's networks, or without NET_ADMIN";
   // Docker's containers on macvlan always get its bridge, too.
   const isOnMacvlan = state.endpointsOfSandbox(id).some(({ networkId }) => state.networks.get(networkId)?.driver === "macvlan");
-  return `create it again, ${isOnMacvlan ? "on ipvlan instead of macvlan" : "only on Weft's networks with the option weft.gateway=true"}, or without NET_ADMIN`;
+  const where = isOnMacvlan ? "on ipvlan instead of macvlan" : "only on Weft's networks with the option weft.gateway=true";
+  return `create it again, ${where}, or without NET_ADMIN. Docker adds that veth for its ports and bridges, with the same risk without Weft`;
 }

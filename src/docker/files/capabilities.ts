@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import { shortId } from "../../base/text.ts";
 import { givesNetAdmin } from "../../net/capabilities.ts";
-import { containerFile, DataRoot, orNull } from "./data-root.ts";
+import { containerFile, type DataRoot, orNull } from "./data-root.ts";
 
 const SHARED = "container:";
 
@@ -29,9 +29,8 @@ export class DockerCapabilities {
   /** By the containers' ids. They don't change after a container was created. */
   #rights: ReadonlyMap<string, Rights> = new Map();
 
-  /** `findDockerd` returns its pid. */
-  constructor(findDockerd: () => number | null) {
-    this.#files = new DataRoot(findDockerd);
+  constructor(files: DataRoot) {
+    this.#files = files;
   }
 
   /** Returns why a program in the namespace may have NET_ADMIN. Null: none can. */

@@ -16,6 +16,7 @@ const networkRecord = z.object({
   generic: z.object({ [GENERIC]: z.record(z.string(), z.unknown()).nullish() }).nullish(),
 });
 
+const endpointName = z.object({ name: z.string() });
 const endpointRecord = z.object({
   ...{ id: z.string(), name: z.string(), sandbox: text },
   generic: z.object({ "com.docker.network.portmap": z.array(z.unknown()).nullish() }).nullish(),
@@ -109,6 +110,14 @@ export const readContainer = (files: DataRoot, namespacePath: string): StoredCon
       ),
       networks,
     };
+  });
+
+/** Reports whether Docker has created an endpoint for the container that may get its default route, and hasn't joined it yet. */
+export const isAboutToJoin = (files: DataRoot, namespacePath: string, isOwn: (network: string) => boolean): boolean =>
+  files.read(namespacePath, ({ sandbox }, find) => {
+    const names = [`gateway_${basename(namespacePath)}`, ...find("endpoint/", endpointName, sandbox.ID).map(({ name }) => name)];
+    const networks = find("network/", networkRecord).filter(({ id, internal }) => !internal && !isOwn(id));
+    return networks.some(({ id }) => find(`endpoint/${id}/`, endpointName, '"sandbox":""').some(({ name }) => names.includes(name)));
   });
 
 /** Reports whether Docker has added all of the container's endpoints. `own`: the ids of those that Weft has been asked to join. */

@@ -41,9 +41,14 @@ export class DataRoot {
     this.#findDockerd = findDockerd;
   }
 
+  /** Null: Docker's network store hasn't been found. */
+  get storePath(): string | null {
+    return this.#root && join(this.#root, NETWORK_STORE);
+  }
+
   /** Changes with Docker's network store. Null: that hasn't been found. */
   get revision(): bigint | null {
-    return orNull(() => lastTransaction(join(this.#root!, NETWORK_STORE)));
+    return orNull(() => lastTransaction(this.storePath!));
   }
 
   /**

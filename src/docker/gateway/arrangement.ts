@@ -34,7 +34,10 @@ export function arrangementOf(container: StoredContainer, view: SandboxView, rec
   const chosen = isManaged ? chooseRoutes(places) : byDocker;
 
   const names = own.flatMap(({ mac, renamed }) => (renamed === undefined ? [] : [[mac, renamed] as const]));
-  const routes = defaultRoutes(chosen);
+  const routes = defaultRoutes(
+    chosen,
+    own.some(({ hasNetAdmin }) => hasNetAdmin),
+  );
   const gateways = all.flatMap((place) => FAMILIES.flatMap((family) => gatewaysOf(place)[family] ?? []));
   const droppedGateways = gateways.filter((gateway) => !routes.some((one) => one.gateway === gateway));
   // After a restart with live-restore, Docker finds interfaces by their addresses. Otherwise the stub has none, so no program announces it.
@@ -81,9 +84,9 @@ const foreignNetwork = (place: Place, chosen: ByFamily<Place>): ForeignNetwork =
 });
 
 /** Leaves out default routes without a gateway, which only Docker sets. */
-export const defaultRoutes = (chosen: ByFamily<Place>): ContainerLayout["routes"] =>
+export const defaultRoutes = (chosen: ByFamily<Place>, isReplaceable = false): ContainerLayout["routes"] =>
   FAMILIES.flatMap((family) => {
     const place = chosen[family];
     const gateway = place && gatewaysOf(place)[family];
-    return gateway === undefined || ANYWHERE.includes(gateway) ? [] : { mac: place!.mac, gateway };
+    return gateway === undefined || ANYWHERE.includes(gateway) ? [] : { mac: place!.mac, gateway, isReplaceable };
   });

@@ -19,6 +19,7 @@ import type { Logger } from "../../base/log.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
 import type { ContainerKernel, ContainerLayout } from "../../netns/container-kernel.ts";
 import type { SandboxRecord } from "../../records/records.ts";
+import { DockerCapabilities } from "../files/capabilities.ts";
 import { isConnected, readContainer, type StoredContainer, type StoredEndpoint } from "../files/container.ts";
 import type { DataRoot } from "../files/data-root.ts";
 import type { DockerHost } from "../host.ts";
@@ -26,6 +27,7 @@ import type { DockerEndpoint, DockerRecords } from "../records.ts";
 import type { DockerSettings } from "../settings.ts";
 import { type Arrangement, arrangementOf, defaultRoutes } from "./arrangement.ts";
 import { withHostEnds } from "./host-ends.ts";
+import { ReplaceableRoutes } from "./replaceable-routes.ts";
 import { dockersChoice } from "./routes.ts";
 
 /** How long Docker may take from Join until it has configured the namespace. */
@@ -48,6 +50,8 @@ const isClosed = (endpoint: DockerEndpoint): boolean => endpoint.isClosed === tr
 /** All maps and sets are by the paths of containers' namespaces. */
 export class Gateways {
   readonly #options: GatewaysOptions;
+  readonly #capabilities: DockerCapabilities;
+  readonly #replaceable: ReplaceableRoutes;
   readonly #locks = new KeyedLocks();
   /** Containers that Docker is connecting, and until when Weft waits for that. */
   readonly #watched = new Map<string, number>();
@@ -61,6 +65,13 @@ export class Gateways {
 
   constructor(options: GatewaysOptions) {
     this.#options = options;
+    this.#capabilities = new DockerCapabilities(options.files);
+    this.#replaceable = new ReplaceableRoutes({ ...options, inTurn: (path, work) => this.#inTurn(path, work) });
+  }
+
+  /** Reports whether the container's programs may be able to change its routes. */
+  hasNetAdmin(namespacePath: string): boolean {
+    return this.#capabilities.riskIn(namespacePath) !== null;
   }
 
   /** Throws if Docker's files can't be read. */
@@ -96,6 +107,7 @@ export class Gateways {
     const all = new Set(endpoints.map(({ joined }) => joined!));
     for (const known of [this.#failures, this.#conflicts, this.#closing])
       for (const path of known.keys()) if (!all.has(path)) known.delete(path);
+    this.#replaceable.keepOnly(all);
     for (const { joined } of endpoints.filter(isClosed)) if (!this.#failures.has(joined!)) this.#watch(joined!);
     const unfinished = endpoints.flatMap((one) => (one.arranged === undefined || isClosed(one) ? one.joined! : []));
     for (const path of isThorough ? all : new Set([...unfinished, ...this.#failures.keys(), ...this.#conflicts.keys()]))
@@ -110,6 +122,7 @@ export class Gateways {
       const endpoint = records.endpoint(id);
       if (endpoint?.held !== undefined) await kernel.renameLink(heldName(endpoint.held), endpoint.held);
       if (endpoint === undefined || records.endpointsIn(path).length > 1 || kernel.namespaceInode(path) === null) return;
+      this.#replaceable.forget(path);
       const { foreign = [] } = this.#sandboxIn(path)?.sandbox ?? {};
       if (!isClosed(endpoint) && (endpoint.path === undefined || foreign.length === 0)) return;
       // Docker believes that its own default routes are still there.
@@ -130,6 +143,7 @@ export class Gateways {
 
   end(): void {
     this.#watched.clear();
+    this.#replaceable.keepOnly(new Set());
   }
 
   #watch(path: string): void {
@@ -236,7 +250,7 @@ export class Gateways {
       .finally(() => this.#awaited.delete(path));
   }
 
-  async #finish(path: string, ids: readonly string[], { inputs, stub }: Arrangement): Promise<void> {
+  async #finish(path: string, ids: readonly string[], { inputs, stub, layout }: Arrangement): Promise<void> {
     const { records, kernel } = this.#options;
     const due = ids.filter((id) => {
       const endpoint = records.endpoint(id);
@@ -246,6 +260,7 @@ export class Gateways {
       await this.#closing.get(path);
       await kernel.openNamespace(path);
     }
+    await this.#replaceable.arranged(path, layout?.routes ?? []);
     const done = { arranged: inputs, ...(stub && { stub: stub.id }) };
     await Promise.all(due.map((id) => this.#update(id, ({ isClosed: _, held: __, ...rest }) => ({ ...rest, ...done }))));
     for (const known of [this.#closing, this.#failures]) known.delete(path);

@@ -16,7 +16,7 @@ interface Plugin {
   readonly host: Pick<DockerHost, "engines" | "networks">;
   readonly records: DockerRecords;
   readonly networks: Pick<DockerNetworks, "defaultBinding">;
-  readonly gateways: Pick<Gateways, "read">;
+  readonly gateways: Pick<Gateways, "read" | "hasNetAdmin">;
   readonly createGatewayBridge?: () => Promise<void>;
 }
 
@@ -29,7 +29,7 @@ interface Request extends Pick<Message<typeof join>, "Options"> {
 
 type Path = Pick<DockerEndpoint, "path" | "whyPath" | "hasDockersVeth">;
 
-export interface JoinPlan extends Path, Pick<DockerEndpoint, "renamed"> {
+export interface JoinPlan extends Path, Pick<DockerEndpoint, "renamed" | "hasNetAdmin"> {
   /** For the interface's name. Absent: it is `renamed`. */
   readonly prefix?: string;
   readonly mustClose: boolean;
@@ -55,7 +55,7 @@ export async function planJoin(plugin: Plugin, request: Request): Promise<JoinPl
   const ways = known?.planned.filter((one) => !one.network?.isInternal || one.network.driver === "bridge");
   const isAlone = known?.isStarting === true && ways!.length <= 1;
   const mustClose = known !== null && ("renamed" in name || path.path === "stub" || (path.path === "gateway" && !isAlone));
-  return { ...path, ...name, mustClose };
+  return { ...path, ...name, mustClose, ...(mustClose && plugin.gateways.hasNetAdmin(namespacePath) && { hasNetAdmin: true }) };
 }
 
 function read({ gateways }: Plugin, namespacePath: string): StoredContainer | Error {

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { DockerCapabilities } from "../../../../src/docker/files/capabilities.ts";
+import { DataRoot } from "../../../../src/docker/files/data-root.ts";
 import { networkStore } from "../../../support/bolt.ts";
 
 const UNKNOWN = /^Weft can't tell from Docker's files/;
@@ -27,7 +28,7 @@ beforeEach(() => {
   opened = [openSync(write("volumes/metadata.db", ""), "r")];
   stored = new Map();
   dockerdPid = process.pid;
-  docker = new DockerCapabilities(() => dockerdPid);
+  docker = new DockerCapabilities(new DataRoot(() => dockerdPid));
 });
 afterEach(() => {
   for (const fd of opened) closeSync(fd);

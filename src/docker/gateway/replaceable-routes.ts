@@ -1,0 +1,75 @@
+// Default routes of containers with NET_ADMIN. A VPN client runs `ip route replace default dev tun0`, and expects that no route is left if
+// the tunnel fails. So Weft's route has the kernel's default metric there, as Docker's would.
+//
+// But Docker can't add its own route beside that one, which it tries when a user connects the running container to a bridge, or
+// disconnects it. Docker stores the new endpoint some tens of milliseconds earlier. So Weft watches Docker's store, and gives its route the
+// next metric until it has arranged the container again.
+import { type FSWatcher, watch } from "node:fs";
+import type { ContainerKernel, ContainerLayout } from "../../netns/container-kernel.ts";
+import { isAboutToJoin } from "../files/container.ts";
+import { type DataRoot, orNull } from "../files/data-root.ts";
+import type { DockerRecords } from "../records.ts";
+
+export interface ReplaceableRoutesOptions {
+  readonly records: Pick<DockerRecords, "network">;
+  readonly files: DataRoot;
+  readonly kernel: Pick<ContainerKernel, "setRouteMetrics">;
+  /** Runs `work` while nothing else changes the container. */
+  inTurn(namespacePath: string, work: () => Promise<void>): Promise<void>;
+}
+
+export class ReplaceableRoutes {
+  readonly #options: ReplaceableRoutesOptions;
+  /** By the paths of containers' namespaces. */
+  readonly #routes = new Map<string, ContainerLayout["routes"]>();
+  #watched: { readonly path: string; readonly watcher: FSWatcher | null } | null = null;
+  #revision: bigint | null = null;
+
+  constructor(options: ReplaceableRoutesOptions) {
+    this.#options = options;
+  }
+
+  /** Call this when a container has been arranged, in its turn. */
+  async arranged(path: string, routes: ContainerLayout["routes"]): Promise<void> {
+    if (!routes.some(({ isReplaceable }) => isReplaceable)) return;
+    this.#routes.set(path, routes);
+    this.#watchStore();
+    if (!this.#isAboutToJoin(path)) await this.#options.kernel.setRouteMetrics(path, routes);
+  }
+
+  forget(path: string): void {
+    this.#routes.delete(path);
+    this.#watchStore();
+  }
+
+  keepOnly(paths: ReadonlySet<string>): void {
+    for (const path of this.#routes.keys()) if (!paths.has(path)) this.forget(path);
+  }
+
+  /** The store's path changes when dockerd restarts. */
+  #watchStore(): void {
+    const path = this.#routes.size === 0 ? null : this.#options.files.storePath;
+    if (path === (this.#watched?.path ?? null)) return;
+    this.#watched?.watcher?.close();
+    const open = (file: string): FSWatcher => watch(file, { persistent: false }, () => this.#storeChanged()).on("error", () => {});
+    this.#watched = path === null ? null : { path, watcher: orNull(() => open(path)) };
+  }
+
+  #isAboutToJoin(path: string): boolean {
+    const { files, records } = this.#options;
+    return orNull(() => isAboutToJoin(files, path, (network) => records.network(network) !== undefined)) === true;
+  }
+
+  #storeChanged(): void {
+    const { files, kernel, inTurn } = this.#options;
+    const { revision } = files;
+    if (revision === this.#revision) return;
+    this.#revision = revision;
+    for (const [path, routes] of this.#routes) {
+      if (!this.#isAboutToJoin(path)) continue;
+      const yielded = routes.map((route) => ({ ...route, isReplaceable: false }));
+      // If this fails, Docker reports it to the user.
+      inTurn(path, () => kernel.setRouteMetrics(path, yielded)).catch(() => {});
+    }
+  }
+}
