@@ -237,11 +237,13 @@ it("limits the bandwidth on all networks, whatever their interfaces are called",
   await network("shop", 81);
   await host.command("network", "create", "--subnet", "10.83.0.0/24", "-o", "com.docker.network.container_iface_prefix=lan", "proxy");
   await paths.start("web", ["shop 10.81.0.2", "proxy 10.83.0.2"], "--label", "weft.bandwidth=1mbit");
-  /** How many of 1000 packets of 1400 bytes are answered. The limit lets some 90 through in a second. */
-  const answered = async (address: string): Promise<number> =>
-    Number(/(\d+) received/.exec(await paths.run("web", "sh", "-c", `ping -q -c 1000 -i 0.002 -W 1 -s 1400 ${address}; true`))![1]);
   await eventually("the limit is set", async () => (await paths.run("web", "nft", "list ruleset")).includes("lan0"));
-  for (const address of [OUTSIDE_ADDRESS, "10.83.0.1"]) expect(await answered(address), address).toBeLessThan(700);
+  for (const address of [OUTSIDE_ADDRESS, "10.83.0.1"]) {
+    const report = await paths.run("web", "sh", "-c", `ping -q -c 1000 -i 0.002 -W 1 -s 1400 ${address}; true`);
+    const [, answered, ms] = /(\d+) received.*time (\d+)ms/.exec(report)!.map(Number);
+    // After a first burst, the limit lets some 90 of these packets through in a second.
+    expect(answered, report).toBeLessThan(Math.min(1000, 300 + ms! / 10));
+  }
   expect(await bypasses()).toEqual([]);
 }, 180_000);
 

@@ -34,7 +34,8 @@ const IPV6_MTU_MIN = 1280;
 
 /** Docker removes the stub if the container joins one of its bridges afterwards. */
 const hasStub = ({ onWeft, who, case: one }: Difference): boolean =>
-  onWeft.get(keyOf("interfaces", who, "others")) === "dead" || isBesideBridge(one, who);
+  onWeft.get(keyOf("interfaces", who, "others")) === (hasFlag(one, "--live-restore") ? "dead with an address" : "dead") ||
+  isBesideBridge(one, who);
 const hasFlag = ({ dockerd = [] }: Case, text: string): boolean => dockerd.some((flag) => flag.includes(text));
 
 /** The keys of a service's endpoints, by network. */
@@ -88,7 +89,7 @@ export const ROWS: Readonly<Record<string, Row>> = {
       (one.kind === "networks" && one.weft.replace("docker_gwbridge ", "") === one.bridge) ||
       (one.kind === "interfaces" &&
         hasStub(one) &&
-        one.weft.replace(/\d|dead/g, "") === one.bridge.replace(/\d|nothing/g, "") &&
+        one.weft.replace(/\d|dead( with an address)?/g, "") === one.bridge.replace(/\d|nothing/g, "") &&
         one.weft.includes("eth0") === one.bridge.includes("eth0")),
   },
   "default route": {
@@ -112,15 +113,21 @@ export const ROWS: Readonly<Record<string, Row>> = {
   "beside a Docker bridge": {
     example: { name: "behind a bridge" },
     // Sources and multicast follow the route, and Docker answers names with the address on the network that has it.
+    // Before Docker 28, machines with a route reach published ports at the address on the bridge where Docker has bound them.
     covers: ({ kind, who, what, case: one }) =>
-      what.startsWith("all ")
-        ? Object.keys(one.services).some((service) => isBesideBridge(one, service))
-        : (["route", "source", "name"].includes(kind) && isBesideBridge(one, who)) ||
-          (kind === "source" && isBesideBridge(one, portIn(what)?.service ?? "")),
+      DOCKER < 28 && who === "outside" && /^\w+ \S+@\S+$/.test(what)
+        ? isBesideBridge(one, /^\w+ (\S+)@/.exec(what)![1]!)
+        : what.startsWith("all ")
+          ? Object.keys(one.services).some((service) => isBesideBridge(one, service))
+          : (["route", "source", "name"].includes(kind) && isBesideBridge(one, who)) ||
+            (kind === "source" && isBesideBridge(one, portIn(what)?.service ?? "")),
   },
   "published ports": {
     example: { name: "three networks" },
-    covers: (one) => isContainer(one.who) && portIn(one.what) !== null && (isUnmasked(one) || (isGained(one) && isPublic(one))),
+    covers: (one) =>
+      (isContainer(one.who) && portIn(one.what) !== null && (isUnmasked(one) || (isGained(one) && isPublic(one)))) ||
+      // The container asks a name server at its published port, whose answers docker-proxy sends from another address.
+      (one.case.name === "name server" && one.kind === "name" && one.who === "app" && one.what.startsWith("hole") && one.weft === "far"),
   },
   "`br_netfilter`": {
     example: { name: "through a neighbour", isDue: () => DOCKER >= 28 && existsSync("/proc/sys/net/bridge") },
@@ -156,9 +163,15 @@ export const ROWS: Readonly<Record<string, Row>> = {
       const hasNat = what.endsWith(" router/6") && (isGained(one) || weft === "uplink/6");
       const lacksIcc = networksOf(one.case, who).some(({ driver_opts = {} }) => "com.docker.network.bridge.enable_icc" in driver_opts);
       const isIsolated = lacksIcc && what.endsWith("/6") && (what.startsWith("all ") || (isLost(one) && isDirect(one)));
+      const isInternal = networksOf(one.case, who).length > 0 && networksOf(one.case, who).every(({ internal }) => internal);
+      const hadGateway = DOCKER < 25 && isInternal && weft === NOTHING && /^(Gateway on|IPv[46]$|all |\w+ the host at )/.test(what);
       return (
         DOCKER < 28 &&
-        (isRelayed(one) || hasNat || isIsolated || (isLost(one) && isDirect(one) && (who === "outside" || isAcrossNetworks(one))))
+        (hadGateway ||
+          isRelayed(one) ||
+          hasNat ||
+          isIsolated ||
+          (isLost(one) && isDirect(one) && (who === "outside" || isAcrossNetworks(one))))
       );
     },
   },

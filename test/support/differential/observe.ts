@@ -20,6 +20,7 @@ export async function observe(site: Site, one: Case, driver: string, expected?: 
   const sh = async (script: string | undefined): Promise<string> =>
     script === undefined ? "" : await site.sh(`DRIVER=${driver}; COMPOSE='${project.command}'\n${FUNCTIONS}\n${script}`);
   await sh(one.before);
+  let isWhole = false;
   try {
     await project.runWithin(120_000, "up", "-d");
     if (one.restartsDocker) await site.restartDocker();
@@ -33,17 +34,20 @@ export async function observe(site: Site, one: Case, driver: string, expected?: 
         (gateway) =>
           `for link in $(ip -br address show to ${gateway} | cut -d ' ' -f 1); do ip -br address show dev $link tentative | grep : || true; done`,
       );
-    if (expected === undefined && unchecked.length > 0)
+    const hasBridge = expected === undefined || Object.values(one.networks ?? {}).some((network) => network?.driver === "bridge");
+    if (hasBridge && unchecked.length > 0)
       await eventually("the bridges have their addresses", async () => (await site.sh(unchecked.join("\n"))) === "");
     const answers = await Promise.all(clientsOf(site, one, scene).map((client) => ask(client, scene, expected)));
     const stacks = scene.containers.filter(({ isOfProject, hasStack }) => isOfProject && hasStack);
     const seen = [...answers, ...(await Promise.all([...stacks.map((each) => stackOf(site, each, scene)), composePort(project, stacks)]))];
     seen.push(stacks.flatMap(described), [[keyOf("networks", "docker", "network ls"), scene.networks.join(" ")]]);
     for (const [what, script] of Object.entries(one.steps ?? {})) seen.push([[keyOf("step", "the host", what), await sh(script)]]);
+    isWhole = true;
     return new Map(seen.flat().map(([key, value]) => [key, scene.plain(value) || NOTHING]));
   } finally {
     await project.run("down", "-t", "0", "--remove-orphans");
-    await sh(one.after);
+    // It may fail because the case has, whose error says more.
+    await sh(one.after).catch((error) => (isWhole ? Promise.reject(error) : undefined));
   }
 }
 
@@ -167,7 +171,8 @@ async function stackOf(site: Site, { role, State, NetworkSettings }: Container, 
     const route: Observation = [keyOf("route", role, family), first?.gateway ?? ""];
     return first === undefined ? [route] : [route, [keyOf("metric", role, family), String(first.metric ?? 0)]];
   });
-  const state = ({ flags, addr_info }: Link): string => (flags.includes("UP") || addr_info.length > 0 ? "live" : "dead");
+  const state = ({ flags, addr_info }: Link): string =>
+    flags.includes("UP") ? "live" : addr_info.length > 0 ? "dead with an address" : "dead";
   const extra = [...others].filter(({ ifname }) => ifname.startsWith("eth") || ifname.startsWith("weft")).map(state);
   return [
     ...[...interfaces, ...routes],
