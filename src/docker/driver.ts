@@ -38,7 +38,7 @@ export interface DockerDriverOptions {
   readonly log: Logger;
   /** Called with the endpoint's id when a container has joined. */
   readonly joined: (endpointId: string) => void;
-  /** Creates docker_gwbridge with Docker's default options. Absent: Docker creates it without them. */
+  /** Creates docker_gwbridge. Absent: Docker does. */
   readonly createGatewayBridge?: () => Promise<void>;
   /** Returns the path under which this daemon finds a namespace that Docker names. Default: the same path. */
   readonly locate?: (sandboxKey: string) => string;

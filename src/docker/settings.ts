@@ -23,6 +23,8 @@ export interface DockerSettings {
   readonly hasIpv6Firewall: boolean | null;
   /** Whether containers keep running while it restarts. */
   readonly hasLiveRestore: boolean;
+  /** Whether its administrator has chosen the subnets that it assigns. */
+  readonly hasOwnPools: boolean;
   /** The default options of its bridge networks. */
   readonly bridgeOptions: Readonly<Record<string, string>>;
 }
@@ -33,6 +35,7 @@ export const DEFAULT_SETTINGS: DockerSettings = {
   hasFirewall: true,
   hasIpv6Firewall: null,
   hasLiveRestore: false,
+  hasOwnPools: false,
   bridgeOptions: {},
 };
 
@@ -54,6 +57,7 @@ const configFile = z.object({
   iptables: optional(z.boolean()),
   ip6tables: optional(z.boolean()),
   "live-restore": optional(z.boolean()),
+  "default-address-pools": optional(z.array(z.unknown())),
 });
 
 /** Returns the defaults if dockerd's process is unknown. */
@@ -78,6 +82,7 @@ export function settingsOf(pid: number | null): DockerSettings {
     hasFirewall: file.iptables !== false && !isFalse(flags("iptables").at(-1)),
     hasIpv6Firewall: ip6tables === undefined ? (file.ip6tables ?? null) : !isFalse(ip6tables),
     hasLiveRestore: file["live-restore"] ?? !isFalse(flags("live-restore").at(-1) ?? "false"),
+    hasOwnPools: (file["default-address-pools"] ?? flags("default-address-pool")).length > 0,
     bridgeOptions,
   };
 }

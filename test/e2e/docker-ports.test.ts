@@ -89,6 +89,8 @@ describe.each([
     ]);
     expect(await host.command("ps", "--format", "{{.Ports}}")).toContain("0.0.0.0:8080->80/tcp");
     expect(await onBridge()).toBe("");
+    // Compose files often ask for subnets of Docker's pools.
+    expect(await host.command("network", "inspect", "-f", "{{(index .IPAM.Config 0).Subnet}}", "docker_gwbridge")).toMatch(/^10\./);
     expect(await host.weft("status")).not.toMatch(/warning/);
   });
 

@@ -1,8 +1,8 @@
 // Looks after docker_gwbridge, where Docker registers the ports of containers on Weft's networks.
 //
-// Docker creates that bridge without the options in its `default-network-opts`. If those name an address for ports, Weft creates it first,
-// so that Docker binds the ports there. Containers that Weft can't route really use the bridge, and Docker only isolates them from each
-// other if the bridge has enable_icc=false.
+// Weft creates that bridge before Docker would. Docker would leave out its `default-network-opts`, such as the address for ports, and take
+// a subnet such as 172.19.0.0/16 for good, which many Compose files ask for. Containers that Weft can't route really use the bridge, and
+// Docker only isolates them from each other if the bridge has enable_icc=false.
 import type { DockerApi } from "../api.ts";
 import { GATEWAY_BRIDGE } from "../files/container.ts";
 import type { DockerHost } from "../host.ts";
@@ -41,16 +41,35 @@ export class GatewayBridge {
   #bridge: BridgeAnswer | null = null;
   #settings = DEFAULT_SETTINGS;
   #routeWarning: string | null = null;
+  #creating: Promise<void> | null = null;
 
   constructor(options: GatewayBridgeOptions) {
     this.#options = options;
   }
 
-  /** Takes a few seconds at most, and never rejects. Without the bridge, Weft binds the ports itself (path.ts). */
-  async create(): Promise<void> {
+  /** Takes a few seconds at most, and never rejects. If it fails, Docker creates the bridge, or Weft binds the ports itself (path.ts). */
+  create(): Promise<void> {
+    this.#creating ??= this.#create()
+      .catch(() => {})
+      .finally(() => {
+        this.#creating = null;
+      });
+    return this.#creating;
+  }
+
+  async #create(): Promise<void> {
+    const { api, host, settings } = this.#options;
+    const Config = settings().hasOwnPools ? [] : [{ Subnet: await host.engines.freeSubnet("bridge", 4) }];
     const Options = { "com.docker.network.bridge.name": GATEWAY_BRIDGE, [ICC_OPTION]: "false" };
-    const request = { Name: GATEWAY_BRIDGE, CheckDuplicate: true, Driver: "bridge", EnableIPv6: false, Options };
-    await this.#options.api.send("POST", "/networks/create", request, CREATE_MS).catch(() => {});
+    const request = {
+      Name: GATEWAY_BRIDGE,
+      CheckDuplicate: true,
+      Driver: "bridge",
+      EnableIPv6: false,
+      IPAM: { Driver: "default", Config },
+      Options,
+    };
+    await api.send("POST", "/networks/create", request, CREATE_MS);
   }
 
   /** Call this when Docker's networks may have changed, and from time to time. */

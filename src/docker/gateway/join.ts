@@ -73,8 +73,11 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
   if (record.hasGateway) return { path: "gateway" };
   if (!mayBeGateway(network, endpoint.networkId, record)) return {};
   if (!(found instanceof Error) && found.networks.some(({ id, isInternal }) => id === endpoint.networkId && isInternal)) return {};
-  const lacksBridge =
-    networks.defaultBinding(network) !== null && !(found instanceof Error) && !found.networks.some(({ name }) => name === GATEWAY_BRIDGE);
+  const published = Options?.[PORT_MAP] ?? [];
+  const exposesPorts = (Options?.[EXPOSED_PORTS] ?? []).length > 0;
+  const mayNeedBridge =
+    published.length > 0 || exposesPorts || (!(found instanceof Error) && found.planned.some((one) => one.network?.driver === "bridge"));
+  const lacksBridge = mayNeedBridge && !(found instanceof Error) && !found.networks.some(({ name }) => name === GATEWAY_BRIDGE);
   if (lacksBridge) await plugin.createGatewayBridge?.();
   const container = lacksBridge ? read(plugin, namespacePath) : found;
   try {
@@ -83,7 +86,6 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
     if (!(error instanceof WeftError)) throw error;
     return { path: "shared", whyPath: error.message.replace(/: leave out weft\.gateway$/, "") };
   }
-  const published = Options?.[PORT_MAP] ?? [];
   if (container instanceof Error) {
     const whyPath = `Weft can't read Docker's files (${container.message})`;
     // The Docker network may be internal.
@@ -101,7 +103,7 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
   const path = stubOrGateway({
     ...{ container, published, isAlike, networks: all.map((one) => ({ ...one, defaultBinding: networks.defaultBinding(one) })) },
     version: records.version,
-    exposesPorts: (Options?.[EXPOSED_PORTS] ?? []).length > 0,
+    exposesPorts,
     hasNumberedName: hasNumberedName(container, endpoint.interfaceName),
   });
   // Any other network has a gateway, so that Docker adds no stub.

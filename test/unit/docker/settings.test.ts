@@ -74,6 +74,7 @@ describe("are read", () => {
         "--iptables=false",
         "--ip6tables=false",
         "--live-restore",
+        "--default-address-pool=base=10.9.0.0/16,size=24",
       ],
     ];
     expect(await read(flags, "")).toEqual({
@@ -82,6 +83,7 @@ describe("are read", () => {
       hasFirewall: false,
       hasIpv6Firewall: false,
       hasLiveRestore: true,
+      hasOwnPools: true,
       bridgeOptions: { [BINDING]: "127.0.0.1", [ICC]: "false" },
     });
   });
