@@ -54,6 +54,28 @@ it("closes Weft's ports when ufw starts, and opens them with the commands of `we
   expect(await host.weft("status")).not.toContain("blocks");
 });
 
+it("applies ufw to `ports:` with weft.gateway, although Docker binds them on a shared bridge", { timeout: 90_000 }, async () => {
+  await host.command("network", "create", "proxy");
+  const shop = new ComposeProject(
+    host,
+    "shop",
+    `
+services:
+  app: { image: server, ports: ["8032:80"], networks: [default, proxy] }
+networks:
+  default: { driver: weft, driver_opts: { weft.gateway: "true" } }
+  proxy: { external: true }
+`,
+  );
+  await shop.run("up", "-d");
+  expect(await host.command("ps", "--format", "{{.Ports}}")).toContain("0.0.0.0:8032");
+  const command = await adviceFor(host, 8032);
+  expect([command, await answers(host, 8032)]).toEqual(["ufw allow 8032/tcp", false]);
+  await shell(host, command!);
+  await expect.poll(() => answers(host, 8032), SOON).toBe(true);
+  await shop.run("down", "-t", "0");
+});
+
 it("keeps them open after `down` and `up`", { timeout: 90_000 }, async () => {
   await project.run("down", "-t", "0");
   await project.run("up", "-d");

@@ -52,6 +52,7 @@ export function arrangementOf(container: StoredContainer, view: SandboxView, rec
   const treatment = (family: 4 | 6): Treatments[4] =>
     chosen[family] && (chosen[family].exit !== undefined && translated.includes(family) ? "translated" : "proxied");
   const isGateway = FAMILIES.some((family) => chosen[family]?.exit !== undefined) && !chosen[4]?.isOnGatewayBridge;
+  const isPreferred = FAMILIES.some((family) => chosen[family]?.exit?.isPreferred);
   const taken = isGateway ? takenPorts(all, { 4: treatment(4), 6: treatment(6) }) : [];
   return {
     stub,
@@ -61,8 +62,9 @@ export function arrangementOf(container: StoredContainer, view: SandboxView, rec
       order: FAMILIES.flatMap((family) => records.network(chosen[family]?.network.id ?? "")?.network ?? []),
       foreign: places.filter(({ id }) => records.endpoint(id) === undefined).map((place) => foreignNetwork(place, chosen)),
       stubAddress: stub?.addresses[4] === undefined ? null : bareAddress(stub.addresses[4]),
-      leavesLikeDocker: isGateway && !FAMILIES.some((family) => chosen[family]?.exit?.isPreferred),
-      ports: taken,
+      leavesLikeDocker: isGateway && !isPreferred,
+      // With `weft.gateway`, the host's firewall applies, even if Docker has bound the ports on a bridge whose name comes first.
+      ports: isPreferred ? taken.map(({ isOfDocker: _, ...port }) => port) : taken,
     },
   };
 }
