@@ -66,7 +66,7 @@ export class Gateways {
   constructor(options: GatewaysOptions) {
     this.#options = options;
     this.#capabilities = new DockerCapabilities(options.files);
-    this.#replaceable = new ReplaceableRoutes({ ...options, inTurn: (path, work) => this.#inTurn(path, work) });
+    this.#replaceable = new ReplaceableRoutes(options);
   }
 
   /** Reports whether the container's programs may be able to change its routes. */
@@ -229,7 +229,7 @@ export class Gateways {
     for (const name of held) await kernel.renameLink(heldName(name), name).catch(() => {});
     const whole = isDue ? { ...layout, namespace: path } : null;
     if (whole !== null && isStarting && held.length > 0) return this.#arrangeLater(whole, endpoints, routing, ids, arrangement);
-    if (whole !== null) await kernel.arrangeContainer(whole);
+    await this.#replaceable.keep(path, layout?.routes ?? [], async () => whole && (await kernel.arrangeContainer(whole)));
     await routing;
     await this.#finish(path, ids, arrangement);
   }
@@ -244,13 +244,14 @@ export class Gateways {
     const path = layout.namespace;
     this.#awaited.add(path);
     const macs = endpoints.flatMap(({ mac }) => mac || []);
-    Promise.all([this.#options.kernel.awaitContainer(layout, macs, START_MS), routing])
+    const arranging = this.#replaceable.keep(path, layout.routes, () => this.#options.kernel.awaitContainer(layout, macs, START_MS));
+    Promise.all([arranging, routing])
       .then(() => this.#inTurn(path, () => this.#finish(path, ids, arrangement)))
       .catch(({ message }: Error) => this.#failed(path, message))
       .finally(() => this.#awaited.delete(path));
   }
 
-  async #finish(path: string, ids: readonly string[], { inputs, stub, layout }: Arrangement): Promise<void> {
+  async #finish(path: string, ids: readonly string[], { inputs, stub }: Arrangement): Promise<void> {
     const { records, kernel } = this.#options;
     const due = ids.filter((id) => {
       const endpoint = records.endpoint(id);
@@ -260,7 +261,6 @@ export class Gateways {
       await this.#closing.get(path);
       await kernel.openNamespace(path);
     }
-    await this.#replaceable.arranged(path, layout?.routes ?? []);
     const done = { arranged: inputs, ...(stub && { stub: stub.id }) };
     await Promise.all(due.map((id) => this.#update(id, ({ isClosed: _, held: __, ...rest }) => ({ ...rest, ...done }))));
     for (const known of [this.#closing, this.#failures]) known.delete(path);

@@ -5,6 +5,7 @@
 // disconnects it. Docker stores the new endpoint some tens of milliseconds earlier. So Weft watches Docker's store, and gives its route the
 // next metric until it has arranged the container again.
 import { type FSWatcher, watch } from "node:fs";
+import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
 import type { ContainerKernel, ContainerLayout } from "../../netns/container-kernel.ts";
 import { isAboutToJoin } from "../files/container.ts";
 import { type DataRoot, orNull } from "../files/data-root.ts";
@@ -14,14 +15,17 @@ export interface ReplaceableRoutesOptions {
   readonly records: Pick<DockerRecords, "network">;
   readonly files: DataRoot;
   readonly kernel: Pick<ContainerKernel, "setRouteMetrics">;
-  /** Runs `work` while nothing else changes the container. */
-  inTurn(namespacePath: string, work: () => Promise<void>): Promise<void>;
 }
+
+const yielded = (routes: ContainerLayout["routes"]): ContainerLayout["routes"] =>
+  routes.map((route) => ({ ...route, isReplaceable: false }));
 
 export class ReplaceableRoutes {
   readonly #options: ReplaceableRoutesOptions;
   /** By the paths of containers' namespaces. */
   readonly #routes = new Map<string, ContainerLayout["routes"]>();
+  /** Not the locks of gateways.ts, which are held for too long: until the host's rules are in place. */
+  readonly #locks = new KeyedLocks();
   #watched: { readonly path: string; readonly watcher: FSWatcher | null } | null = null;
   #revision: bigint | null = null;
 
@@ -29,12 +33,15 @@ export class ReplaceableRoutes {
     this.#options = options;
   }
 
-  /** Call this when a container has been arranged, in its turn. */
-  async arranged(path: string, routes: ContainerLayout["routes"]): Promise<void> {
-    if (!routes.some(({ isReplaceable }) => isReplaceable)) return;
-    this.#routes.set(path, routes);
-    this.#watchStore();
-    if (!this.#isAboutToJoin(path)) await this.#options.kernel.setRouteMetrics(path, routes);
+  /** Runs `arrange`, which may give the container these routes, and looks after them from then on. */
+  keep(path: string, routes: ContainerLayout["routes"], arrange: () => Promise<unknown>): Promise<void> {
+    return this.#locks.run([exclusive(path)], async () => {
+      await arrange();
+      if (!routes.some(({ isReplaceable }) => isReplaceable)) return;
+      this.#routes.set(path, routes);
+      this.#watchStore();
+      await this.#options.kernel.setRouteMetrics(path, this.#isAboutToJoin(path) ? yielded(routes) : routes);
+    });
   }
 
   forget(path: string): void {
@@ -61,15 +68,14 @@ export class ReplaceableRoutes {
   }
 
   #storeChanged(): void {
-    const { files, kernel, inTurn } = this.#options;
+    const { files, kernel } = this.#options;
     const { revision } = files;
     if (revision === this.#revision) return;
     this.#revision = revision;
     for (const [path, routes] of this.#routes) {
       if (!this.#isAboutToJoin(path)) continue;
-      const yielded = routes.map((route) => ({ ...route, isReplaceable: false }));
       // If this fails, Docker reports it to the user.
-      inTurn(path, () => kernel.setRouteMetrics(path, yielded)).catch(() => {});
+      this.#locks.run([exclusive(path)], () => kernel.setRouteMetrics(path, yielded(routes))).catch(() => {});
     }
   }
 }
