@@ -80,7 +80,9 @@ export class DockerResolver {
       this.#waiting.set(id, finish);
       this.#socket ??= this.#open();
       const opened = this.#socket;
-      opened.then((socket) => this.#socket === opened && socket.send(bytes)).catch(() => this.#socket === opened && this.#drop(null));
+      // The kernel may report the refusal of one datagram when the next is sent, and Node only passes that to the callback.
+      const sent = (error: Error | null): unknown => error && this.#socket === opened && this.#drop("refused");
+      opened.then((socket) => this.#socket === opened && socket.send(bytes, sent)).catch(() => this.#socket === opened && this.#drop(null));
     });
   }
 
