@@ -12,6 +12,9 @@ import type { NatNetwork } from "../../../src/nat/types.ts";
 import { type FlowFilter, native as real } from "../../../src/ports/native.ts";
 import { testNamespaces } from "../../support/namespaces.ts";
 
+/** A daemon checks once whether its predecessor has left the two tables of bridge-guard.ts. */
+const GUARD_CHECK = ["list table", "list table"];
+
 const namespaces = testNamespaces();
 let namespace: string;
 let folder: string;
@@ -102,7 +105,7 @@ it("tells the kernel what has changed", async () => {
   await apply("br-a", "br-b");
   await apply("br-b");
   expect(bridges()).toEqual(["br-b"]);
-  expect(runs).toEqual(["table inet", "add element", "delete element"]);
+  expect(runs).toEqual([...GUARD_CHECK, "table inet", "add element", "delete element"]);
   expect(warnings).toEqual([]);
 });
 
@@ -111,7 +114,7 @@ it("tells it all where the table turns out to be another", async () => {
   run("delete table inet weft");
   await apply("br-a", "br-b");
   expect(bridges()).toEqual(["br-a", "br-b"]);
-  expect(runs).toEqual(["table inet", "add element", "table inet"]);
+  expect(runs).toEqual([...GUARD_CHECK, "table inet", "add element", "table inet"]);
   expect(warnings).toHaveLength(1);
 });
 

@@ -121,13 +121,13 @@ describe("the ruleset", () => {
 
   it("uses what the kernel has: the interface of origin at postrouting, maps as sets", () => {
     const rules = (linux: number): string[] =>
-      [...ruleset(plan([network("br-a")]), NONE, linux).matchAll(/chain late|iifname @bridges goto/g)].map(String);
+      [...ruleset(plan([network("br-a")]), NONE, linux).matchAll(/chain late|iifname @bridges goto masked/g)].map(String);
     expect(["4.18", "5.4", "5.5", "6.4", "6.5"].map(kernelVersion).map(rules)).toEqual([
       [],
       [],
-      ["iifname @bridges goto"],
-      ["iifname @bridges goto"],
-      ["chain late", "iifname @bridges goto"],
+      ["iifname @bridges goto masked"],
+      ["iifname @bridges goto masked"],
+      ["chain late", "iifname @bridges goto masked"],
     ]);
     checkedByNft(ruleset(plan([network("br-a")]), NONE, 4018));
   });
