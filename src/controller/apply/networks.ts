@@ -19,10 +19,7 @@ export async function applyNetwork(context: ApplyContext, network: NetworkRecord
   };
   context.records.show([network.id]);
   const [declared] = await Promise.allSettled([settle(context, [network.id], { opened })]);
-  const early = await configured;
-  throwFirstFailure([declared]);
-  // If a concurrent change has declared this network, `opened` comes before its interface exists. It does once `settle` has returned.
-  if (early.some(({ status }) => status === "rejected")) await configureHostInterfaces(context, network);
+  throwFirstFailure([declared, ...(await configured)]);
   if (translationOf(context, network) !== undefined) await requireRules(context);
 }
 

@@ -49,12 +49,15 @@ export async function settleOwners(context: ApplyContext, owners: ReadonlySet<st
   for (const owner of owners) if (declared.errors.has(owner)) inputs.due.add(owner);
   if (declared.errors.has(HOST) && needsHost(context, owners)) inputs.due.add(HOST);
   const tried = new Set<string>();
+  let isOpenedByOther = false;
   for (;;) {
     while (pauses.has(declared)) await pauses.get(declared);
     const changes = changesOf(context);
     const first = firstLimits(context, changes).filter(([owner]) => !tried.has(owner));
     if (first.length === 0) {
-      const applied = declare(context, changes, options);
+      // A concurrent change may have declared these owners, and still be opening their interfaces.
+      isOpenedByOther = options.opened !== undefined && [...owners].some((owner) => declared.get(owner)?.done);
+      const applied = declare(context, changes, isOpenedByOther ? { ...options, opened: () => {} } : options);
       // By the next turn of the event loop, another thread is already opening the interface that the caller waits for.
       if (options.opened !== undefined) await nextTurn();
       const [refused] = await Promise.all([applied, settleHost(context)]);
@@ -68,6 +71,7 @@ export async function settleOwners(context: ApplyContext, owners: ReadonlySet<st
     pauses.set(declared, pause);
   }
   await throwFailure(context, owners);
+  if (isOpenedByOther) options.opened?.();
   if (needsHost(context, owners)) await requireRules(context);
 }
 

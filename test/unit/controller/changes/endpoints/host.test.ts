@@ -1,5 +1,7 @@
-// When a host leaves an overlay.
+// When a host joins and leaves an overlay.
+import { setImmediate } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
+import { NETWORK_PREFIX } from "../../../../../src/store/keys.ts";
 import { ControlledCluster, type ControlledHost } from "../../../../support/cluster-controllers.ts";
 
 it("has left with its last sandbox, even if the periodic upkeep began to take it off", async () => {
@@ -49,4 +51,24 @@ it("keeps no address on a network whose subnet becomes free while its last sandb
     expect(controller.warnings().join(), `head start ${headStart}`).not.toContain("no address on network shop");
     expect(controller.networks.inspect("shop").network.host, `head start ${headStart}`).toBeUndefined();
   }
+});
+
+it("joins two overlays at once, although one change opens the other's interface", async () => {
+  const cluster = await ControlledCluster.of(1, true);
+  const { controller, datapath, store } = cluster.hosts[0] as ControlledHost;
+  const names = ["shop", "blog"];
+  for (const name of names) await cluster.finish(controller.networks.create({ name, driver: "overlay" }));
+  await cluster.settle();
+  // Each commit returns only once the other one is stored too.
+  const commit = store.commit.bind(store);
+  const waiting: (() => void)[] = [];
+  vi.spyOn(store, "commit").mockImplementation(async (change) => {
+    const result = await commit(change);
+    if (waiting.length < 2 && change.puts?.some(({ key }) => key.startsWith(NETWORK_PREFIX)))
+      await new Promise<void>((resolve) => waiting.push(resolve) === 2 && waiting.map((go) => go()));
+    return result;
+  });
+  datapath.onChange = () => setImmediate();
+  await cluster.finish(Promise.all(names.map((name) => controller.sandboxes.create({ name, networks: [{ network: name }] }))));
+  expect(names.map((name) => controller.networks.inspect(name).network.host?.ipv4)).toEqual([expect.any(String), expect.any(String)]);
 });
