@@ -78,8 +78,9 @@ export function reduced(before: NatPlan, now: NatPlan): readonly [NatPlan, NatPl
     beside,
     dockerBridges,
     dockerSources = [],
+    isStrict,
   }: NatPlan) => ({
-    ...{ ...(beside && { beside }), ...(dockerBridges && { dockerBridges, dockerSources }) },
+    ...{ ...(isStrict && { isStrict }), ...(beside && { beside }), ...(dockerBridges && { dockerBridges, dockerSources }) },
     ...{ ...(stubs && { stubs }), ...(unproxied && { unproxied }) },
     ...{ callPort, sources, relays: [], ...(secondPort && { secondPort }), ...(tunnelEnds && { tunnelEnds }) },
     ...{ ...(judging && { judging, hostAddresses }), ...(stations && { stations }), ...(departures && { departures }) },

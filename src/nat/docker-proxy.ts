@@ -4,6 +4,9 @@
 //   stubs       output: leads the host's connections to that address to the container
 //   unstubbed   postrouting: gives them the host's address on the container's network, as on Docker's bridge
 //   unproxied   prerouting: refuses others' connections to these ports if the container has rules. Relayed clients look like the host
+//
+// A strict firewalld (strict-ports.ts) rejects all connections whose destination was translated. There, `stubs` rewrites the address
+// before connection tracking sees it, and `restubbed` restores it in the answers. A conntrack zone identifies these connections.
 import { PROTOCOL_NUMBERS } from "../net/port-spec.ts";
 import { isIpv6 } from "../net/text.ts";
 import { type Collection, chain, collection } from "./table.ts";
@@ -13,19 +16,25 @@ import type { NatPlan } from "./types.ts";
 const EARLY_REJECT = 5_011_000;
 const ANY: Readonly<Record<string, string>> = { "0.0.0.0": "0.0.0.0/0", "::": "::/0" };
 
-type Plan = Pick<NatPlan, "stubs" | "unproxied">;
+const ZONE = 118;
 
-export function proxySets({ stubs, unproxied }: Plan): Collection[] {
+type Plan = Pick<NatPlan, "stubs" | "unproxied" | "isStrict">;
+
+const addressMap = (name: string, pairs: ReadonlyMap<string, string>): Collection =>
+  collection(
+    "map",
+    name,
+    "ipv4_addr : ipv4_addr",
+    Array.from(pairs, ([from, to]) => `${from} : ${to}`),
+  );
+
+export function proxySets({ stubs, unproxied, isStrict }: Plan): Collection[] {
   // The record of a container that has ended may still have the address.
   const targets = new Map(stubs?.map(({ address, target }) => [address, target]));
   const ofStubs = [
     collection("set", "stubs", "ipv4_addr", [...targets.keys()]),
-    collection(
-      "map",
-      "stubbed",
-      "ipv4_addr : ipv4_addr",
-      Array.from(targets, ([address, target]) => `${address} : ${target}`),
-    ),
+    addressMap("stubbed", targets),
+    ...(isStrict ? [addressMap("restubbed", new Map(Array.from(targets, ([address, target]) => [target, address])))] : []),
   ];
   const ofPorts = [4, 6].map((digit) => {
     const elements = (unproxied ?? [])
@@ -39,15 +48,31 @@ export function proxySets({ stubs, unproxied }: Plan): Collection[] {
   return [...(stubs === undefined ? [] : ofStubs), ...(unproxied === undefined ? [] : ofPorts)];
 }
 
-export function proxyChains({ stubs, unproxied }: Plan, linux: number): string[] {
-  const ofStubs = [
-    ...chain("stubs", ["dnat ip to ip daddr map @stubbed"], "type nat hook output priority -102"),
-    ...chain(
-      "unstubbed",
-      ["meta nfproto ipv4 ct status dnat ct original ip daddr @stubs masquerade"],
-      "type nat hook postrouting priority 98",
-    ),
-  ];
+const TRANSLATED = [
+  ...chain("stubs", ["dnat ip to ip daddr map @stubbed"], "type nat hook output priority -102"),
+  ...chain(
+    "unstubbed",
+    ["meta nfproto ipv4 ct status dnat ct original ip daddr @stubs masquerade"],
+    "type nat hook postrouting priority 98",
+  ),
+];
+
+const REWRITTEN = [
+  ...chain(
+    "stubs",
+    [`ip daddr @stubs ct original zone set ${ZONE} ip daddr set ip daddr map @stubbed`],
+    "type route hook output priority -300",
+  ),
+  ...chain("unstubbed", [`ct original zone ${ZONE} oifname @bridges masquerade`], "type nat hook postrouting priority 98"),
+  ...chain(
+    "restubbed",
+    [`ct original zone ${ZONE} ct direction reply ip saddr set ip saddr map @restubbed`],
+    "type filter hook input priority 200",
+  ),
+];
+
+export function proxyChains({ stubs, unproxied, isStrict }: Plan, linux: number): string[] {
+  const ofStubs = isStrict ? REWRITTEN : TRANSLATED;
   const ofPorts = [
     ...chain("refused", linux < EARLY_REJECT ? ["drop"] : ["meta l4proto 6 reject with tcp reset", "reject"]),
     ...chain(

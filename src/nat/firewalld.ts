@@ -1,10 +1,12 @@
 // Keeps the gateways of Docker's networks in firewalld's zone `docker`, where Docker puts its own bridges. That zone allows outbound
-// traffic and access to the host. Published ports need nothing, because firewalld accepts translated connections.
+// traffic and access to the host. Published ports need nothing, because firewalld accepts translated connections, unless it is strict
+// (strict-ports.ts).
 //
 // Like Docker, Weft only changes the runtime configuration, and repeats that after a reload. A gateway that is in another zone stays there.
 // Requests go through busctl, because firewall-cmd needs half a second to start.
 import { type Iptables, run } from "./iptables.ts";
 import type { Nft } from "./nft.ts";
+import { isStrictFirewalld } from "./strict-ports.ts";
 
 const ZONE = "docker";
 const SERVICE = "org.fedoraproject.FirewallD1";
@@ -27,6 +29,8 @@ async function isRunning(nft: Pick<Nft, "list">, iptables: Iptables): Promise<bo
 }
 
 export class DockerZone {
+  /** Whether firewalld had `StrictForwardPorts=yes` when the zone was last checked. */
+  isStrict = false;
   readonly #nft: Pick<Nft, "list">;
   readonly #iptables: Iptables;
   /** The gateways that were last asked for. */
@@ -49,6 +53,7 @@ export class DockerZone {
     const isSame = this.#isKnown && gone.length === 0 && gateways.length === this.#gateways.length;
     if (isSame || gateways.length + gone.length === 0) return false;
     const present = (await isRunning(this.#nft, this.#iptables)) ? await members() : null;
+    this.isStrict = gateways.length > 0 && (await isStrictFirewalld((what) => this.#nft.list(what)));
     let isChanged = false;
     if (present !== null) {
       isChanged = await remove(gone, present);

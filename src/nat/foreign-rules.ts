@@ -15,6 +15,7 @@ import type { FilterTable, Variant } from "./iptables.ts";
 import { LEGACY, withLegacy } from "./legacy-rules.ts";
 import type { Nft } from "./nft.ts";
 import { isForwarded } from "./rules.ts";
+import { strictlyClosed } from "./strict-ports.ts";
 import type { ClosedPort, NatNetwork, NatPlan, NearRange } from "./types.ts";
 
 /** What is checked of a plan. */
@@ -30,7 +31,7 @@ const NAMED_MAX = 8;
 /** What blocks networks. The rules are read again only after the kernel's rules or the networks have changed. */
 export class ForeignRules {
   reasons: readonly string[] = [];
-  /** Published ports that iptables closes. Their warnings are among the reasons. */
+  /** Published ports that iptables or firewalld closes. Their warnings are among the reasons. */
   closedPorts: readonly ClosedPort[] = [];
   /** Pairs of interfaces between which packets from other hosts' ranges don't pass: "eth0 br-a". */
   shut: ReadonlySet<string> = new Set();
@@ -104,7 +105,8 @@ export class ForeignRules {
       return [];
     };
     const ofNetworks = await foreignBlocks(networks, list, this.#awaited, near, shut).catch(failed);
-    this.closedPorts = closedPorts(networks, publications, this.#tables);
+    const ofFirewalld = networks.length === 0 ? [] : await strictlyClosed(publications, this.#list).catch(failed);
+    this.closedPorts = [...closedPorts(networks, publications, this.#tables), ...ofFirewalld];
     this.reasons = [...ofNetworks, ...this.closedPorts.map(({ warning }) => warning)];
     this.shut = shut;
     for (const text of this.reasons)

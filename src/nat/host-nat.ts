@@ -271,7 +271,8 @@ export class KernelNat implements HostNat {
       if (await docker.follow(this.#plan)) this.#foreign.changed();
       this.#foreign.noteTables(docker.tables);
       if (docker.isWaiting) this.#followSoon();
-      if (docker.bridges.join() !== (this.#table?.plan.dockerBridges ?? []).join()) await this.#followShut();
+      const { dockerBridges = [], isStrict = false } = this.#table?.plan ?? {};
+      if (docker.bridges.join() !== dockerBridges.join() || isStrict !== (this.#zone?.isStrict ?? false)) await this.#followShut();
       this.#dockerFailure = null;
     } catch (error) {
       const { message: reason } = error as Error;
@@ -487,15 +488,16 @@ export class KernelNat implements HostNat {
     return { ...plan, near: near.map((one) => ({ ...one, isShut: isShut(one) })) };
   }
 
-  #withBridges({ dockerBridges: _, ...plan }: NatPlan): NatPlan {
+  /** Adds what Docker's rules and firewalld's require of ours. */
+  #withOthers({ dockerBridges: _, isStrict: __, ...plan }: NatPlan): NatPlan {
     const dockerBridges = this.#docker?.bridges ?? [];
-    return dockerBridges.length === 0 ? plan : { ...plan, dockerBridges };
+    return { ...plan, ...(dockerBridges.length > 0 && { dockerBridges }), ...(this.#zone?.isStrict && { isStrict: true }) };
   }
 
   /** Returns false if the host accepts no rules at all. Throws if it accepts some, but not these. */
   async #setTable({ plan, opened }: TableInput): Promise<boolean> {
     const isAnchored = needsRules(plan) && (await this.#anchor.ensure());
-    const isSet = await this.#sendTable({ plan: this.#withBridges(this.#withShut(plan)), opened, isAnchored });
+    const isSet = await this.#sendTable({ plan: this.#withOthers(this.#withShut(plan)), opened, isAnchored });
     if (isSet && isAnchored) await this.#anchor.cover(plan.networks.map(({ interfaceName }) => interfaceName));
     else await this.#anchor.release();
     return isSet;

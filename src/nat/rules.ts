@@ -341,7 +341,12 @@ function chains(plan: NatPlan, opened: Opened, linux: number): string[] {
       ["ip daddr 127.0.0.0/8 return", "fib daddr type local jump published"],
       "type nat hook prerouting priority -101",
     ),
-    ...chain("output", ["fib daddr type local jump published"], "type nat hook output priority -101"),
+    // A strict firewalld would reject the host's own clients, which docker-proxy can serve instead.
+    ...chain(
+      "output",
+      [...(plan.isStrict ? ["ip daddr 127.0.0.0/8 return", "ip6 daddr ::1 return"] : []), "fib daddr type local jump published"],
+      "type nat hook output priority -101",
+    ),
     // The host would answer these segments with a reset, which ends the connection.
     ...(linux < MAPS_AS_SETS ? [] : chain("late", ["ct state != invalid accept", ...late], "type filter hook input priority 0")),
     // Otherwise, other hosts would believe that their packets arrive, because a firewall that drops forwarded packets may accept pings to

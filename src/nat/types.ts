@@ -169,6 +169,8 @@ export interface NatPlan {
   readonly beside?: readonly SandboxAddress[];
   /** The bridges of Docker up to version 27. Absent: there are none. */
   readonly dockerBridges?: readonly string[];
+  /** Set if firewalld rejects translated connections that it doesn't know (strict-ports.ts). */
+  readonly isStrict?: true;
   /** Absent: there are none. */
   readonly confined?: readonly ConfinedPort[];
   /** Absent: there are none. */

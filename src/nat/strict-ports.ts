@@ -1,0 +1,46 @@
+// firewalld with `StrictForwardPorts=yes` (from version 2.3) rejects every connection whose destination was translated, unless one of its
+// own forward ports has that port number. Docker's `ports:` are meant to be closed then, so only Weft's own ports get a warning.
+import { addressRange, parseAddress } from "../net/address.ts";
+import { formatRange } from "../net/port-spec.ts";
+import type { List } from "./forwarded-packet.ts";
+import { translates } from "./rules.ts";
+import type { ClosedPort, Publication } from "./types.ts";
+
+const CHAIN = "chain inet firewalld filter_FORWARD_dnat";
+const REPORTED_MAX = 8;
+
+/** Reports whether firewalld runs with that setting. */
+export const isStrictFirewalld = async (list: List): Promise<boolean> => (await list(CHAIN)) !== "";
+
+/** The ports that this setting closes to other machines. Empty without it. */
+export async function strictlyClosed(publications: readonly Publication[], list: List): Promise<ClosedPort[]> {
+  const listing = await list(CHAIN);
+  if (listing === "") return [];
+  // firewalld's rules name neither the protocol nor the family. Older versions of nft print their ports in hex.
+  const open = Array.from(
+    listing.matchAll(/ct original proto-dst (\w+)(?: \[invalid type\])?(?:-(\w+))? .*accept/g),
+    ([, first, last = first]) => ({
+      first: Number(first),
+      last: Number(last),
+    }),
+  );
+  const isClosed = (one: Publication): boolean =>
+    !one.isOfDocker &&
+    translates(one) &&
+    addressRange(parseAddress(one.hostAddress)) !== "loopback" &&
+    !open.some(({ first, last }) => first <= one.hostPort && one.hostPort + one.count - 1 <= last);
+  const found = new Map<string, ClosedPort>();
+  for (const port of publications.filter(isClosed).sort((a, b) => a.family - b.family)) {
+    const { interfaceName, protocol, hostPort } = port;
+    const key = `${protocol} ${hostPort}`;
+    if (!found.has(key)) found.set(key, { interfaceName, protocol, hostPort, warning: warningOf(port) });
+  }
+  return [...found.values()].slice(0, REPORTED_MAX);
+}
+
+function warningOf({ protocol, hostPort, target, targetPort, count }: Publication): string {
+  const range = (first: number): string => formatRange({ first, last: first + count - 1 });
+  const option = `--add-forward-port=port=${range(hostPort)}:proto=${protocol}:toport=${range(targetPort)}:toaddr=${target}`;
+  const command = `firewall-cmd ${option} && firewall-cmd --permanent ${option}`;
+  return `firewalld blocks the published port ${range(hostPort)}/${protocol} because of StrictForwardPorts: open it to other machines with \`${command}\``;
+}
