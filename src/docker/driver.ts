@@ -149,11 +149,12 @@ export class DockerDriver {
     // Docker has released the ports on its own bridge. Or it repeats a request whose answer was lost.
     if (ports.some(({ isShared }) => isShared)) await host.containers.unpublish(id);
     else if (ports.length > 0) return {};
-    const binding = networks.defaultBinding(await networks.find(NetworkID));
+    const network = await networks.find(NetworkID);
+    const binding = networks.defaultBinding(network);
     const specs = wanted
       .map(portSpec)
       .map((spec) => ({ ...spec, hostAddress: spec.hostAddress ?? binding, isOfDocker: !record.hasGateway }));
-    await host.containers.publish(id, specs);
+    await host.containers.publish(id, specs, network.id);
     return {};
   }
 

@@ -105,6 +105,7 @@ export const ROWS: Readonly<Record<string, Row>> = {
       const isHidden =
         networks.some(({ driver_opts = {} }) => /host_binding_ipv4|routed/.test(JSON.stringify(driver_opts))) ||
         (DOCKER < 25 && networks.some(({ driver, internal }) => driver === "bridge" && internal)) ||
+        (DOCKER >= 29 && networks.length > 0 && networks.every(({ internal }) => internal)) ||
         Object.values(endpointsOf(one, who)).some(({ interface_name: name = "" }) => /^eth[1-9]/.test(name));
       const lacksIpv4 = networks.every(({ enable_ipv4: isOn }) => isOn === false);
       return kind === "ports" && (isHidden ? !weft.includes("->") : lacksIpv4 && weft.endsWith(bridge));

@@ -20,6 +20,8 @@ export interface ContainerKey {
   readonly id: string;
 }
 
+import { routeContainer } from "./routes.ts";
+
 export const listContainers = ({ state, pending }: Pick<Context, "state" | "pending">): readonly SandboxRecord[] =>
   [...state.sandboxes.values()].filter(({ id, container }) => container !== undefined && !pending.has(id));
 
@@ -45,7 +47,13 @@ export async function connectContainer(context: Context, id: Id, request: Attach
 export const disconnectContainer = (context: Context, id: Id, network: Id): Promise<void> =>
   withHostRoutes(context, id, () => disconnect(context, id, network, true));
 
-export async function publishOfContainer(context: Context, id: Id, publishAdd: PortSpec[]): Promise<void> {
+/** `network`: the one that the engine has just made the container's gateway. Its options, such as the address for ports, apply. */
+export async function publishOfContainer(context: Context, id: Id, publishAdd: PortSpec[], network?: Id): Promise<void> {
+  const sandbox = context.state.sandboxes.get(id);
+  if (network !== undefined && sandbox !== undefined) {
+    const { foreign = [], stubAddress = null, leavesLikeDocker = false } = sandbox;
+    await routeContainer(context, id, { order: [network], foreign, stubAddress, leavesLikeDocker, ports: [] });
+  }
   await updateSandbox(context, id, { publishAdd });
 }
 
