@@ -168,6 +168,8 @@ const node = row({
   mtuBytes: z.int().min(1).exactOptional(),
   /** How far the host has drained, if its availability is "drain". Absent: it isn't, or there is no report yet. */
   drain: drain.exactOptional(),
+  /** Whether an administrator lets its containers' labels have domains and ports. Absent: only if it is a manager or a front door. */
+  deploy: z.literal(true).exactOptional(),
 });
 export type NodeRow = Readonly<z.infer<typeof node>>;
 
@@ -224,6 +226,9 @@ const endpoint = row({
   labels: z.record(z.string(), z.string().nullable()).exactOptional(),
   /** Labels that may come from its image, and so only close it. See `toldDoubts`. */
   doubtful: row({ labels: z.record(z.string(), z.string()), names: z.array(z.string()).readonly() }).exactOptional(),
+  /** See `composeNamesOf`. Absent: it has none, or its host's daemon doesn't report them. */
+  project: z.string().exactOptional(),
+  composeName: z.string().exactOptional(),
   /** The service that it is a member of. Absent: none. */
   member: row({
     service: id,

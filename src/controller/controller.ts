@@ -62,6 +62,7 @@ import { ensurePredefined } from "./changes/networks/predefined.ts";
 import { removeRange } from "./changes/networks/ranges.ts";
 import { pruneNetworks, removeUserNetwork } from "./changes/networks/removal.ts";
 import { addPeer, removePeer } from "./changes/peers.ts";
+import { keepsPolicies, nameNetwork, retireNetwork } from "./changes/projects/networks.ts";
 import { createSandbox } from "./changes/sandboxes/create.ts";
 import { removeSandbox } from "./changes/sandboxes/removal.ts";
 import { programStarted, removeUnusedTransient, removeWhenEnded, whileHeld } from "./changes/sandboxes/transient.ts";
@@ -287,6 +288,8 @@ const CONTAINERS = {
   inspect: inspectSandbox,
 };
 
+const PROJECTS = { nameNetwork, retireNetwork, keepsPolicies };
+
 const POLICIES = {
   judge,
   apply: applyPolicies,
@@ -472,6 +475,7 @@ export class CnmController {
   readonly routes: Bound<typeof ROUTES>;
   readonly containers: Bound<typeof CONTAINERS>;
   readonly engines: Bound<typeof ENGINES>;
+  readonly projects: Bound<typeof PROJECTS>;
   readonly policies: Bound<typeof POLICIES>;
   readonly limits: Bound<typeof LIMITS>;
   readonly faults: Bound<typeof FAULTS>;
@@ -492,6 +496,7 @@ export class CnmController {
     this.routes = bind(context, ROUTES);
     this.containers = bind(context, CONTAINERS);
     this.engines = bind(context, ENGINES);
+    this.projects = bind(context, PROJECTS);
     this.policies = bind(context, POLICIES);
     this.limits = bind(context, LIMITS);
     this.faults = bind(context, FAULTS);

@@ -8,6 +8,7 @@ import type { SocketAddress } from "../net/socket-address.ts";
 import type { ProgramExit } from "../netns/programs.ts";
 import type { Laptop } from "../records/laptops.ts";
 import type { PolicyRecord } from "../records/policies.ts";
+import type { ComposeNames } from "../records/projects.ts";
 import {
   type EndpointRecord,
   type Engine,
@@ -47,6 +48,8 @@ export interface CreateNetworkRequest {
   configFrom?: string;
   options?: Record<string, string>;
   labels?: Record<string, string>;
+  /** For a project's network. It gets the policies that the project has kept for that name. */
+  names?: ComposeNames;
 }
 
 export type NewPolicy = Omit<PolicyRecord, "createdAt">;

@@ -229,7 +229,7 @@ export class DockerNetworks {
     const lacksIpv6 = ipv6 !== undefined && !isFalse(ipv6) && !options.enableIpv6 && ["bridge", "overlay"].includes(network.driver);
     const gateways = network.driver === "overlay" ? pools.flatMap(({ gateway }) => gateway ?? []) : [];
     const notes = { ...why, ...(lacksIpv6 && { lacksIpv6 }), ...(gateways.length > 0 && { gateways }) };
-    await records.setNetwork(id, { network: network.id, isOwn: true, name: "", isRemoved: false, ...gateway, ...notes });
+    await records.setNetwork(id, { network: network.id, isOwn: true, name: "", isRemoved: false, isNamed: false, ...gateway, ...notes });
   }
 
   /** If the default overlay and the bridge are both refused, the user gets the overlay's reason. */
@@ -294,7 +294,7 @@ export class DockerNetworks {
     // A session that sees its forwarder end removes its sandbox, too.
     await Promise.allSettled(laptops.map(({ sandbox }) => host.sandboxes.remove(sandbox.id, true)));
     try {
-      await host.networks.remove(network);
+      await host.projects.retireNetwork(network);
     } catch (error) {
       if (!(error instanceof WeftError)) throw error;
       if (error.code !== "NOT_FOUND") {

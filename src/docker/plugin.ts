@@ -28,6 +28,7 @@ import type { DockerHost } from "./host.ts";
 import { ADDRESS_SPACES, DockerIpam } from "./ipam.ts";
 import * as messages from "./messages.ts";
 import { LEARN_MS } from "./names.ts";
+import { NetworkNames } from "./network-names.ts";
 import { DockerNetworks } from "./networks.ts";
 import { DockerRecords } from "./records.ts";
 import { type DockerSettings, settingsOf } from "./settings.ts";
@@ -61,6 +62,7 @@ const PATIENCE_MS = 10_000;
 
 interface Drivers {
   readonly networks: DockerNetworks;
+  readonly networkNames: NetworkNames;
   readonly network: DockerDriver;
   readonly ipam: DockerIpam;
   readonly gateways: Gateways;
@@ -99,7 +101,10 @@ const WORK: Readonly<Record<string, Reader>> = {
     return answer;
   }),
   "/NetworkDriver.DeleteNetwork": read(messages.network, ({ network }, message) => network.deleteNetwork(message)),
-  "/NetworkDriver.CreateEndpoint": read(messages.createEndpoint, ({ network }, message) => network.createEndpoint(message)),
+  "/NetworkDriver.CreateEndpoint": read(messages.createEndpoint, async ({ network, networkNames }, message) => {
+    await networkNames.require(message.NetworkID);
+    return await network.createEndpoint(message);
+  }),
   "/NetworkDriver.DeleteEndpoint": read(messages.endpoint, ({ network }, message) => network.deleteEndpoint(message)),
   "/NetworkDriver.Join": read(messages.join, ({ network }, message) => network.join(message)),
   "/NetworkDriver.ProgramExternalConnectivity": read(messages.publish, ({ network }, message) => network.publish(message)),
@@ -187,6 +192,7 @@ export class DockerPlugin {
       log.warn({ err: error }, "cannot check Docker's containers and networks: retrying within a minute");
     const reviewNetworks = async (): Promise<void> => {
       await networks.removeLeft();
+      if (containers.isDockerRunning) await networkNames.catchUp();
       await containers.lanRanges.learn();
       await containers.gatewayBridge.check();
       await shared.compare();
@@ -200,11 +206,13 @@ export class DockerPlugin {
       ...{ api, host, records, log, settings, networksChanged, removeEnded },
       following: () => {
         catchUp.begin();
+        review.cause();
         gateways.review(true).catch(failed);
       },
       reconnected: (namespacePath) => void gateways.arrange(namespacePath),
       happened: (...event) => void catchUp.starts.happened(...event).catch(failed),
     });
+    const networkNames: NetworkNames = new NetworkNames({ api: containers.api, host, records });
     host.sleep.attach("docker", containers.sleeper);
     const shared: SharedNetworks = new SharedNetworks({
       ...{ api: containers.api, host, records, log, driver },
@@ -272,6 +280,7 @@ export class DockerPlugin {
       await containers.sleeper.findRemoved();
       for (const NetworkID of await containers.lostNetworks()) await network.deleteNetwork({ NetworkID });
       await networks.removeLeft();
+      if (containers.isDockerRunning) await networkNames.catchUp();
       await records.forgetOthers(new Set(host.networks.list().map(({ id }) => id)));
       await containers.lanRanges.learn();
       await addresses.compare();
@@ -282,7 +291,7 @@ export class DockerPlugin {
     };
     this.#looks = repeat(look, lookMs, failed);
     this.#containers = containers;
-    this.#drivers = { networks, network, gateways, containers, ipam: new DockerIpam(host, records, removeEnded) };
+    this.#drivers = { networks, networkNames, network, gateways, containers, ipam: new DockerIpam(host, records, removeEnded) };
     this.#served(this.#drivers);
     // The last daemon may have left containers closed, and Docker's API may not answer yet.
     gateways.review(false).catch(failed);

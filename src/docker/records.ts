@@ -26,6 +26,8 @@ const network = z.object({
   isInternal: z.boolean().exactOptional(),
   /** Set if Docker's `default-network-opts` would have given a bridge network IPv6. */
   lacksIpv6: z.literal(true).exactOptional(),
+  /** Whether its Weft network has got Docker's name (network-names.ts). Absent: an earlier version has created it, so it hasn't. */
+  isNamed: z.boolean().exactOptional(),
 });
 export type DockerNetwork = Readonly<z.infer<typeof network>>;
 

@@ -109,6 +109,8 @@ const storedNetwork = row({
   policies: z.array(policy).exactOptional(),
   host: z.object({ id, mac, ipv4: interfaceAddress.nullable(), ipv6: interfaceAddress.nullable(), isGateway: z.boolean() }).exactOptional(),
   exposed: z.array(prefix).exactOptional(),
+  composeName: z.string().exactOptional(),
+  project: z.string().exactOptional(),
 });
 const network = storedNetwork.transform((stored) => ({
   ...stored,
@@ -283,6 +285,8 @@ const service = row({
     .exactOptional(),
   passwords: texts.exactOptional(),
   auth: row({ service: z.string(), port: port.nullable(), path: z.string() }).exactOptional(),
+  project: z.string().exactOptional(),
+  composeName: z.string().exactOptional(),
 }) satisfies z.ZodType<ServiceRecord>;
 
 const SCHEMAS = { network, endpoint, sandbox, peer, service } as const;

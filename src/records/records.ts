@@ -61,6 +61,10 @@ export interface NetworkRecord {
   readonly host?: HostEndpoint;
   /** The prefixes from which clients can reach all ports of its sandboxes through this host. Absent: none. */
   readonly exposed?: readonly string[];
+  /** Docker's name for the network that it was created for: "shop_default". Absent: a user has created it, or Docker hasn't said yet. */
+  readonly composeName?: string;
+  /** Set with `composeName`. A network without Compose's labels is a project of its own name. */
+  readonly project?: string;
 }
 
 /** The part of a network that all hosts of a cluster share. */
@@ -326,6 +330,10 @@ export interface ServiceRecord {
   readonly auth?: ForwardAuth;
   /** Absent: its members never sleep. */
   readonly sleep?: SleepSettings;
+  /** Set if labels have made it. A container without Compose's labels is a project of its own name. */
+  readonly project?: string;
+  /** Its name in the Compose file: "web". Absent: it has none, or the label `weft.service` has named it. */
+  readonly composeName?: string;
 }
 
 export interface SleepSettings {

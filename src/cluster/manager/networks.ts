@@ -102,7 +102,7 @@ async function encryptNetwork(ledger: Ledger, { id, name, options, driverState }
   });
 }
 
-/** Encrypts a plain network, or copies the policies. Nothing else can change. */
+/** Encrypts a plain network, or copies the policies and Compose's names. Nothing else can change. */
 export async function changeNetwork(ledger: Ledger, { before, after }: NetworkChange): Promise<void> {
   if (isEncrypted(after) && !isEncrypted(before)) return await encryptNetwork(ledger, after);
   const { id, name } = before;
@@ -111,7 +111,8 @@ export async function changeNetwork(ledger: Ledger, { before, after }: NetworkCh
     const current = ledger.replica.networks.get(id);
     if (current === undefined) throw notFound(`network ${name} was removed from the cluster`);
     const { policies: _, ...rest } = current;
-    const changed: NetworkRecord = after.policies === undefined ? rest : { ...rest, policies: after.policies };
+    const { policies, project, composeName } = after;
+    const changed: NetworkRecord = { ...rest, ...(policies && { policies }), ...(project && composeName && { project, composeName }) };
     // A client repeats the call if the answer was lost.
     const isDone = isDeepStrictEqual(current, changed);
     if (!isDone && !isDeepStrictEqual(current.policies, before.policies))

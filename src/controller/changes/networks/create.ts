@@ -154,6 +154,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
       ipam: subnets,
       options: { ...request.options },
       labels: { ...request.labels },
+      ...requested.names,
     };
     const network = await storeAndApply(context, driver, draft, puts);
     if (silent.size > 0) unaskedHostsOf(context).set(id, { hosts: [...silent].sort(), at: context.clock.nowIso() });

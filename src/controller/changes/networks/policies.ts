@@ -5,6 +5,7 @@ import { forbidden, invalidArgument, notFound, unavailable } from "../../../base
 import { containsPrefix, parsePrefix } from "../../../net/prefix.ts";
 import { rulesNeeded } from "../../../policy/shares.ts";
 import { OPERATORS, type PolicyRecord, type PolicyRule, type Selector } from "../../../records/policies.ts";
+import type { ComposeNames } from "../../../records/projects.ts";
 import type { NetworkRecord } from "../../../records/records.ts";
 import { policyOf } from "../../../records/roles.ts";
 import { networkKey } from "../../../store/keys.ts";
@@ -79,19 +80,21 @@ export async function removePolicies(context: Context, reference: string, names:
   return removed;
 }
 
-async function changePolicies(
+/** `names`: the network gets these in the same write. */
+export async function changePolicies(
   context: Context,
   { id }: NetworkRecord,
   reference: string,
   change: (before: readonly PolicyRecord[]) => readonly PolicyRecord[],
+  names?: ComposeNames,
 ): Promise<void> {
   // Adding a sandbox to the network needs the same lock, so none starts in between.
   await context.locks.run([exclusive(networkLock({ id }))], async () => {
     const before = heldNetwork(context, id, reference);
     const policies = change(before.policies ?? []);
-    if (isDeepStrictEqual(policies, before.policies ?? [])) return;
-    const after = withPolicies(before, policies);
-    const unshare = await share(context, before, after);
+    if (isDeepStrictEqual(policies, before.policies ?? []) && names === undefined) return;
+    const after = { ...withPolicies(before, policies), ...names };
+    const unshare = await share(context, before, after, names);
     await commitThenApply(context, {
       what: `the policies of network ${before.name}`,
       commit: async () => {
@@ -115,7 +118,7 @@ async function changePolicies(
       remedy: "run the command again",
     });
     context.cluster?.membersChanged(); // which sends the labels in policies to other hosts
-    context.log("info", "policies changed", { network: before.name, policies: policies.length });
+    if (names === undefined) context.log("info", "policies changed", { network: before.name, policies: policies.length });
   });
 }
 
@@ -124,13 +127,18 @@ function withPolicies({ policies: _, ...network }: NetworkRecord, policies: read
 }
 
 /** Writes the change for all hosts, if it is a cluster network. Returns a function that undoes it. */
-async function share({ cluster }: Context, before: NetworkRecord, after: NetworkRecord): Promise<() => Promise<void>> {
+async function share(
+  { cluster }: Context,
+  before: NetworkRecord,
+  after: NetworkRecord,
+  names?: ComposeNames,
+): Promise<() => Promise<void>> {
   if (!before.cluster || cluster === undefined || cluster.self === null) return async () => {};
   const reason = cluster.whyNoManager();
   if (reason !== null) throw forbidden(`the policies of network ${before.name} can't be changed here: ${reason}`);
   const row = cluster.networks()?.find(({ id }) => id === before.id);
   if (row === undefined) throw unavailable(`the cluster doesn't have network ${before.name} at the moment: try again`);
-  const changed = withPolicies(row, after.policies);
+  const changed = { ...withPolicies(row, after.policies), ...names };
   await cluster.changeNetwork({ before: row, after: changed });
   return () => cluster.changeNetwork({ before: changed, after: row });
 }

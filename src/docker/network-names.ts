@@ -1,0 +1,74 @@
+// Finds out to which project a new Docker network belongs. Docker only gives its drivers an id, and its API doesn't know the network before
+// it has been created. So Weft asks before the first endpoint, when the API answers questions about networks. While dockerd restores its
+// containers, the API doesn't answer at all, but their networks have their names by then.
+import { setTimeout as wait } from "node:timers/promises";
+import { unavailable } from "../base/errors.ts";
+import { shortId } from "../base/text.ts";
+import { race } from "../base/waiting.ts";
+import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
+import { type ComposeNames, PROJECT_LABEL } from "../records/projects.ts";
+import type { DockerApi } from "./api.ts";
+import type { DockerHost } from "./host.ts";
+import type { DockerRecords } from "./records.ts";
+
+/** Docker may be waiting for Weft's answer. */
+const ANSWER_MS = 2000;
+
+interface NetworkAnswer {
+  readonly Name: string;
+  readonly Labels?: Readonly<Record<string, string>> | null;
+}
+
+export const namesOfNetwork = ({ Name, Labels }: NetworkAnswer): ComposeNames => ({
+  project: Labels?.[PROJECT_LABEL] || Name,
+  composeName: Name,
+});
+
+export interface NetworkNamesOptions {
+  readonly api: Pick<DockerApi, "get">;
+  readonly host: DockerHost;
+  readonly records: DockerRecords;
+}
+
+export class NetworkNames {
+  readonly #options: NetworkNamesOptions;
+  readonly #locks = new KeyedLocks();
+
+  constructor(options: NetworkNamesOptions) {
+    this.#options = options;
+  }
+
+  /** Call this before each endpoint. Throws if the network might lack policies that its project has kept. */
+  async require(id: string): Promise<void> {
+    const { host, records } = this.#options;
+    if (records.network(id)?.isNamed !== false) return;
+    await this.#name(id).catch((error: Error) => {
+      if (!host.projects.keepsPolicies()) return;
+      throw unavailable(
+        `Weft can't find out which policies belong to Docker's network ${shortId(id)}: ${error.message}. Start the container again`,
+      );
+    });
+  }
+
+  /** Call this from time to time while Docker is running. Names the networks that have no endpoint yet, and those of earlier versions. */
+  async catchUp(): Promise<void> {
+    // The next call tries again.
+    for (const id of [...this.#options.records.networks.keys()]) await this.#name(id).catch(() => {});
+  }
+
+  #name(id: string): Promise<void> {
+    const { api, host, records } = this.#options;
+    const isDue = (): boolean => {
+      const { isOwn = false, isRemoved, isNamed } = records.network(id) ?? {};
+      return isOwn && !isRemoved && !isNamed;
+    };
+    return this.#locks.run([exclusive(id)], async () => {
+      if (!isDue()) return;
+      const answer = await race([api.get<NetworkAnswer>(`/networks/${id}`), wait(ANSWER_MS, null, { ref: false })]);
+      if (answer === null) throw new Error(`Docker's API hasn't answered for ${ANSWER_MS / 1000} s`);
+      if (!isDue()) return;
+      await host.projects.nameNetwork(records.network(id)!.network, namesOfNetwork(answer));
+      if (isDue()) await records.setNetwork(id, { ...records.network(id)!, isNamed: true });
+    });
+  }
+}
