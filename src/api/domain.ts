@@ -1,9 +1,10 @@
 // DomainService.
 import { invalidArgument } from "../base/errors.ts";
 import { compareText } from "../base/text.ts";
+import type { Controller } from "../controller/controller.ts";
 import type { Held } from "../doors/certificates.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
-import type { Domain } from "../net/domain.ts";
+import { type Domain, domainText } from "../net/domain.ts";
 import type { Domain__Output } from "./generated/weft/v1/Domain.ts";
 import type { DomainCertificate } from "./generated/weft/v1/DomainCertificate.ts";
 import type { AllHandlers } from "./server.ts";
@@ -27,14 +28,18 @@ const certificateMessage = ({ names, source, issuer, serial, notAfter }: Held): 
   notAfter,
 });
 
-export function domainHandlers(doors: DoorAdmin): AllHandlers["domain"] {
+export function domainHandlers(doors: DoorAdmin, { projects }: Pick<Controller, "projects">): AllHandlers["domain"] {
   return {
     async List() {
       const domains = doors.list().map(({ domain, service, certificate, isOpen, isUnchecked, problem }) => ({
         ...{ domain: domainMessage(domain), service, open: isOpen, unchecked: isUnchecked, problem: problem ?? "" },
         certificate: certificate && certificateMessage(certificate),
       }));
-      return { domains };
+      const refused = projects.refusedDomains().map(({ domain, service, host, reason }) => ({
+        ...{ domain: domainMessage(domain), service, open: false, unchecked: false, certificate: null },
+        problem: `${host === "" ? "a label" : `a label on host ${host}`} asks for ${domainText(domain)}, but ${reason}`,
+      }));
+      return { domains, refused };
     },
     async ListCertificates() {
       const sorted = doors.certificates().toSorted((a, b) => compareText(a.names.join(), b.names.join()));

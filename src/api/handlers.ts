@@ -15,6 +15,7 @@ import { keyHandlers } from "./key.ts";
 import { networkHandlers } from "./network.ts";
 import { type NodeFacts, nodeHandlers } from "./node.ts";
 import { policyHandlers } from "./policy.ts";
+import { projectHandlers } from "./project.ts";
 import { routeHandlers } from "./route.ts";
 import { sandboxHandlers } from "./sandbox.ts";
 import type { AllHandlers } from "./server.ts";
@@ -35,9 +36,10 @@ export function allHandlers(
     endpoint: endpointHandlers(controller),
     sandbox: sandboxHandlers(controller, datapath, facts.stateDir),
     service: serviceHandlers(controller, doors),
-    domain: domainHandlers(doors),
+    domain: domainHandlers(doors, controller),
     event: eventHandlers(controller),
     node: nodeHandlers(controller, datapath, keys, cluster, faults, facts),
+    project: projectHandlers(controller, facts),
     route: routeHandlers(controller, facts),
     policy: policyHandlers(controller),
     fault: faultHandlers(faults, controller),

@@ -29,6 +29,7 @@ import type { KeyServiceDefinition } from "./generated/weft/v1/KeyService.ts";
 import type { NetworkServiceDefinition } from "./generated/weft/v1/NetworkService.ts";
 import type { NodeServiceDefinition } from "./generated/weft/v1/NodeService.ts";
 import type { PolicyServiceDefinition } from "./generated/weft/v1/PolicyService.ts";
+import type { ProjectServiceDefinition } from "./generated/weft/v1/ProjectService.ts";
 import type { RouteServiceDefinition } from "./generated/weft/v1/RouteService.ts";
 import type { SandboxServiceDefinition } from "./generated/weft/v1/SandboxService.ts";
 import type { ServiceServiceDefinition } from "./generated/weft/v1/ServiceService.ts";
@@ -120,6 +121,7 @@ export const SERVICES = {
   event: service<EventServiceDefinition>("EventService"),
   node: service<NodeServiceDefinition>("NodeService"),
   route: service<RouteServiceDefinition>("RouteService"),
+  project: service<ProjectServiceDefinition>("ProjectService"),
   policy: service<PolicyServiceDefinition>("PolicyService"),
   fault: service<FaultServiceDefinition>("FaultService"),
   staticPeer: service<StaticPeerServiceDefinition>("StaticPeerService"),

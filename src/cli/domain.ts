@@ -43,13 +43,15 @@ function registerList(parent: Command, host: CliRun): void {
     summary: "List domains with their certificates, and show why any aren't available",
     examples: ["weft domain ls", "weft domain ls --format '{{.Domain}} {{.NotAfter}}'"],
     async run(session) {
-      const rows = (await session.client.call("domain", "List", {})).domains.map(domainRow);
+      const { domains, refused } = await session.client.call("domain", "List", {});
+      // Scripts take each line for a domain that exists.
+      const rows = [...domains, ...(session.format === "table" && !session.quiet ? refused : [])].map(domainRow);
       const isShort = ({ Open, Problem }: (typeof rows)[number]): boolean => !Open && Problem.length <= CELL_MAX;
       session.printList(rows, {
         header: ["DOMAIN", "SERVICE", "CERTIFICATE", "STATE"],
         cells: (row) => [
           row.Domain,
-          row.Redirect === "" ? `${row.Service}:${row.Port}` : `-> ${row.Redirect}`,
+          row.Redirect === "" ? `${row.Service}${row.Port === 0 ? "" : `:${row.Port}`}` : `-> ${row.Redirect}`,
           row.Issuer === "" ? "none" : `${row.Issuer}, until ${day(row.NotAfter)}`,
           isShort(row)
             ? row.Problem

@@ -55,6 +55,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
       summary: "Manage networks: create, ls, inspect, rm, prune, expose, hide, connect, disconnect",
       load: () => import("./network.ts"),
     },
+    project: { summary: "Show Compose projects, and delete their settings: ls, rm", load: () => import("./project.ts") },
     service: { summary: "Manage services: create, ls, inspect, ps, update, rm", load: () => import("./service.ts") },
     domain: { summary: "Show the domains of services, and manage certificates: ls, cert, renew, ca", load: () => import("./domain.ts") },
     route: {

@@ -2,6 +2,7 @@
 // manager restores from it what the cluster has lost, and a host outside a cluster recreates the whole cluster (joining.ts).
 import { z } from "zod";
 import { forbidden, invalidArgument, WeftError } from "../base/errors.ts";
+import { PROJECT_PREFIX, projectIn } from "../projects/records.ts";
 import { readBy } from "../records/read.ts";
 import type { Json, Store } from "../store/store.ts";
 import type { Restored } from "./admin.ts";
@@ -68,13 +69,13 @@ export function replicaOf({ store, rows }: Backup): Replica {
   return replica;
 }
 
-/** Creates the networks and services that the cluster lacks, with their old ids. Anything newer than the backup stays as it is. */
+/** Creates the networks, services and projects that the cluster lacks, with their old ids. Anything newer than the backup stays as it is. */
 export async function bringBack(
   current: Replica,
   call: (request: (link: ManagerLink) => Promise<void>) => Promise<void>,
   document: Backup,
 ): Promise<Restored> {
-  const { networks, services } = replicaOf(document);
+  const { networks, services, projectRows } = replicaOf(document);
   const warnings: string[] = [];
   const create = async (what: string, name: string, request: (link: ManagerLink) => Promise<void>): Promise<string[]> => {
     try {
@@ -94,6 +95,10 @@ export async function bringBack(
   for (const after of services.values()) {
     if (current.services.has(after.service.id)) continue;
     restored.services.push(...(await create("service", after.service.name, (link) => link.changeService({ before: null, after }))));
+  }
+  for (const [key, after] of projectRows) {
+    if (!key.startsWith(PROJECT_PREFIX) || current.projectRows.has(key)) continue;
+    await create("project", projectIn(key), (link) => link.changeProject({ key, before: null, after: after as unknown as Json }));
   }
   return { ...restored, warnings };
 }

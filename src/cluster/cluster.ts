@@ -24,7 +24,7 @@ import {
 } from "./admin.ts";
 import { authorityOf, authorityWarnings, replaceAuthority } from "./authority.ts";
 import { bringBack, makeBackup, readBackup } from "./backup.ts";
-import { ClusterDoorRows } from "./door-rows.ts";
+import { ClusterDoorRows, type ClusterDoorRowsOptions } from "./door-rows.ts";
 import { HostChanges } from "./host-changes.ts";
 import { Joining, type JoiningOptions, type JoinOrder } from "./joining.ts";
 import { checkLeaving, type Handover, handOverAll, signOff } from "./leaving.ts";
@@ -37,6 +37,7 @@ import type { FoundAddresses } from "./member/own-place.ts";
 import { ClusterPools } from "./member/pools.ts";
 import { Operators, roleWarnings, whyNoManager } from "./operators.ts";
 import { OtherHosts } from "./other-hosts.ts";
+import { ClusterProjectRows } from "./project-rows.ts";
 import { ConnectionLost, type ManagerLink } from "./protocol.ts";
 import type { NodeDrain, NodeId, NodeRow, ServiceRow } from "./rows.ts";
 import { statusOf } from "./status.ts";
@@ -80,6 +81,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   readonly #operators: Operators;
   readonly #changes: HostChanges;
   readonly doorRows: ClusterDoorRows;
+  readonly projectRows: ClusterProjectRows;
   readonly #storeMove: StoreMove;
   /** Requests wait while the member restarts. */
   #reopening: Promise<unknown> = Promise.resolve();
@@ -139,10 +141,12 @@ export class Cluster implements ClusterView, ClusterAdmin {
       call: (request, isRepeatable) => this.#call(request, isRepeatable),
       pools: this.#pools,
     });
-    this.doorRows = new ClusterDoorRows({
+    const ofRows: ClusterDoorRowsOptions = {
       agent: () => (this.#isLeaving || this.#agent?.isRemoved ? null : this.#agent),
       call: (request, isRepeatable) => this.#call(request, isRepeatable),
-    });
+    };
+    this.doorRows = new ClusterDoorRows(ofRows);
+    this.projectRows = new ClusterProjectRows(ofRows);
   }
 
   /** Never fails: a host that can't read its membership keeps its networks as they are. */

@@ -38,6 +38,8 @@ export const PUBLIC = "public-addresses";
 export const ENCRYPTS_LATER = "encrypts-later";
 /** A host keeps its containers from sending to other hosts' second ports (src/nat/second-port.ts). Only these hosts may use one. */
 export const SECOND_PORT = "second-port";
+/** Projects and their claims are rows (src/projects/records.ts). Only managers need this. */
+export const PROJECTS = "projects";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -101,6 +103,10 @@ export const FEATURES: readonly Feature[] = [
   },
   {
     ...{ name: SECOND_PORT, what: "TCP to a second UDP port" },
+    userIn: () => null,
+  },
+  {
+    ...{ name: PROJECTS, what: "labels of containers on workers" },
     userIn: () => null,
   },
   {

@@ -255,6 +255,8 @@ export interface ManagerLink {
   changeService(change: ServiceChange): Promise<void>;
   /** All or nothing. Rejects with UNAVAILABLE if a row has changed since `before` was read. */
   changeRows(changes: readonly DoorRowChange[]): Promise<void>;
+  /** Stores the caller's claim, or on managers a project. Rejects with UNAVAILABLE if that project has changed since `before` was read. */
+  changeProject(change: DoorRowChange): Promise<void>;
   /** Returns these rows in the clear, or null for those that don't exist. Rejects with FORBIDDEN unless the caller may run a door. */
   doorKeys(keys: readonly string[]): Promise<readonly Json[]>;
   createToken(request: TokenRequest): Promise<NewToken>;

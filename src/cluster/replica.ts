@@ -6,6 +6,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Timers } from "../base/clock.ts";
 import { nextGeneration } from "../base/generation.ts";
+import { CLAIM_PREFIX, type Claim, PROJECT_PREFIX, type Project, readClaim, readProject } from "../projects/records.ts";
 import { differOnlyInPolicies, type Id, type NetworkRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
 import type { Needs } from "./features.ts";
@@ -70,6 +71,8 @@ export interface ReplicaChanges {
   readonly endpoints: readonly { readonly before: EndpointRow | null; readonly after: EndpointRow | null }[];
   /** Keys of rows that only src/doors reads. */
   readonly doorRows: ReadonlySet<string>;
+  /** Keys of projects and claims. */
+  readonly projects?: ReadonlySet<string>;
 }
 
 /** What is known about a row that can't be read. */
@@ -91,6 +94,8 @@ const READERS: readonly (readonly [prefix: string, read: (value: Json) => unknow
   [IN_USE_PREFIX, readInUse],
   [TOKEN_PREFIX, readToken],
   [GONE_PREFIX, readGone],
+  [PROJECT_PREFIX, readProject],
+  [CLAIM_PREFIX, readClaim],
   [CLUSTER_KEY, readCluster],
   [NEEDS_KEY, readNeeds],
   [STORE_KEY, readStoreId],
@@ -120,6 +125,8 @@ export class Replica {
   readonly tokens = new Map<string, TokenRow>();
   /** Rows that only src/doors reads, as they are stored, by key. */
   readonly doorRows = new Map<string, Json>();
+  /** Projects and claims, by key. */
+  readonly projectRows = new Map<string, Project | Claim>();
   /** Networks and services that were removed. */
   readonly gone = new Set<Id>();
   /** Increases with every change of a host, network, service or endpoint. */
@@ -217,7 +224,7 @@ export class Replica {
   apply({ store, revision, complete, rows, ring, part }: Batch): ReplicaChanges {
     const changes: Collected = {
       ...{ nodes: new Map(), networks: new Set(), policies: new Set(), services: new Set() },
-      ...{ addresses: new Set(), endpoints: [], doorRows: new Set() },
+      ...{ addresses: new Set(), endpoints: [], doorRows: new Set(), projects: new Set() },
     };
     if (complete) {
       const kept = new Set(rows.map(({ key }) => key));
@@ -307,6 +314,11 @@ export class Replica {
       case TOKEN_PREFIX:
         replace(this.tokens, owner, row as TokenRow | null);
         return;
+      case PROJECT_PREFIX:
+      case CLAIM_PREFIX:
+        replace(this.projectRows, key, row as Project | Claim | null);
+        changes.projects.add(key);
+        return;
       case CERTIFICATE_PREFIX:
       case SECRET_PREFIX:
         replace(this.doorRows, key, row as Json);
@@ -378,6 +390,7 @@ interface Collected {
   readonly addresses: Set<Id>;
   readonly endpoints: Change[];
   readonly doorRows: Set<string>;
+  readonly projects: Set<string>;
 }
 
 const NONE: never[] = [];

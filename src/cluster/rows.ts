@@ -13,6 +13,8 @@
 //                               some: see manager/parts.ts
 //   range/<network>/<ip>        the host that assigns addresses from this range by itself: see manager/ranges.ts. <ip> is its first address
 //   service/<id>                a service of all hosts, with its VIPs, as it is stored on each of them
+//   project/<name>              what users have attached to a project that is down: see src/projects/records.ts
+//   claim/<name>/<id>           what a host's containers of that project ask for
 //   in-use/<id>                 the subnets and ports that a host uses for other things. Only managers read it
 //   gone/<id>                   a removed network or service. If one is only missing, it may be newer than a restored store
 //   certificate/<...>           read only by src/doors

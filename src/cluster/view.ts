@@ -3,6 +3,7 @@ import type { NetworkPools } from "../ipam/ipam.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord } from "../records/records.ts";
 import type { NodeState } from "./admin.ts";
 import type { HostPath } from "./host-path.ts";
+import type { ProjectRows } from "./project-rows.ts";
 import type { EndpointUse, LeavingEndpoint, NetworkAddress, NetworkChange, PortAnswer, ServiceChange, SubnetUse } from "./protocol.ts";
 import type { ReplicaChanges } from "./replica.ts";
 import type { EndpointRow, InUse, NodeDrain, NodeId, NodeRow, RangeRow, ServiceRow } from "./rows.ts";
@@ -82,6 +83,8 @@ export interface ClusterView {
   hostChanged(): void;
   /** Call this when encrypted traffic has found or lost a path to some host. */
   pathsChanged(): void;
+  /** Absent: the cluster has no rows for projects. */
+  readonly projectRows?: ProjectRows;
   /** Assigns addresses to endpoints on the cluster's networks. */
   readonly pools: NetworkPools;
   /** The seed of the encryption keys that this host shares with another host. The caller overwrites it after use. */

@@ -9,10 +9,10 @@ import type { CnmController } from "../controller/controller.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
 import { NAME_BYTES_MAX } from "../controller/state/names.ts";
 import type { AttachRequest, SandboxView } from "../controller/types.ts";
-import { SERVICE_LABEL, wantsService } from "../controller/views/domain-labels.ts";
 import type { PortSpec } from "../net/port-spec.ts";
 import { isIpv6 } from "../net/text.ts";
 import type { RateLimit } from "../netns/namespaces.ts";
+import { SERVICE_LABEL, wantsService } from "../projects/labels.ts";
 import type { Id, NetworkRecord, SandboxRecord } from "../records/records.ts";
 import { isEgress, policyOf } from "../records/roles.ts";
 

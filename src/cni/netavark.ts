@@ -4,6 +4,7 @@ import { invalidArgument } from "../base/errors.ts";
 import { DRIVER_OPTION, LIMIT_OPTIONS, NETWORK_OPTION, refuseMisspelt } from "../controller/views/engine-words.ts";
 import { canonicalAddress } from "../net/address.ts";
 import { bareAddress } from "../net/text.ts";
+import { PROJECT_LABEL } from "../records/projects.ts";
 import { parseConfig, publishedPorts } from "./config.ts";
 import { type Attached, type Containers, NO_LIMIT } from "./containers.ts";
 import type { Networks, WantedNetwork } from "./networks.ts";
@@ -37,7 +38,7 @@ const network = z.looseObject({
   id: z.unknown().optional(),
   driver: z.unknown().optional(),
   created: z.unknown().optional(),
-  labels: z.unknown().optional(),
+  labels: options,
   dns_enabled: z.unknown().optional(),
   network_interface: z.string().nullish(),
   subnets: z
@@ -180,7 +181,7 @@ function networkOf(given: PodmanNetwork): WantedNetwork {
   const renamed = Object.entries(rest).map(([key, value]) => [OPTION_NAMES[key] ?? key, value] as const);
   const dhcp = given.ipam_options.driver === "dhcp" ? [[DHCP_OPTION, "true"] as const] : [];
   return {
-    ...{ existing, name, driver, ipv6, internal },
+    ...{ existing, name, driver, ipv6, internal, project: given.labels[PROJECT_LABEL] },
     options: Object.fromEntries([...renamed, ...(bridge ? [[BRIDGE_OPTION, bridge] as const] : []), ...dhcp]),
     subnets: subnets.map(({ subnet, gateway }) => ({ subnet, gateway: gateway ?? undefined })),
   };

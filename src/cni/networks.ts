@@ -13,6 +13,8 @@ export interface WantedNetwork {
   /** The name or id of an existing network. Undefined: the network `name`, which may have to be created. */
   readonly existing: string | undefined;
   readonly name: string;
+  /** Absent: the engine hasn't said that it is Compose's. */
+  readonly project?: string | undefined;
   readonly driver: string | undefined;
   readonly subnets: readonly { readonly subnet: string; readonly gateway?: string | undefined }[];
   readonly ipv6: boolean;
@@ -59,10 +61,11 @@ export class Networks {
     return this.find({ ...wanted, subnets, ipv6: false, internal: false, options: {} }) ?? (await this.ensure(wanted));
   }
 
-  #create({ name, driver, subnets, ipv6, internal, options }: WantedNetwork): Promise<NetworkRecord> {
+  #create({ name, project, driver, subnets, ipv6, internal, options }: WantedNetwork): Promise<NetworkRecord> {
     const request: CreateNetworkRequest = {
       ...{ name, internal, options: { ...options } },
       ...(driver === undefined ? {} : { driver }),
+      ...(project && { names: { project, composeName: name } }),
       ipam: subnets.map(({ subnet, gateway }) => ({ subnet, ...(gateway === undefined ? {} : { gateway }) })),
       enableIpv4: subnets.length === 0 || subnets.some(({ subnet }) => !isIpv6(subnet)),
       enableIpv6: ipv6 || subnets.some(({ subnet }) => isIpv6(subnet)),

@@ -1,8 +1,8 @@
 // Finds the labels of podman's containers, which podman doesn't tell its plugins. Its API only answers once the container has started.
 import type { CnmController } from "../controller/controller.ts";
-import { COMPOSE_LABELS, ONE_OFF_LABEL, SERVICE_LABEL, wantsService } from "../controller/views/domain-labels.ts";
 import type { DockerApi } from "../docker/api.ts";
 import { exposedPorts, type LabelledContainer, type Labels, sortLabels } from "../docker/labels.ts";
+import { COMPOSE_LABELS, ONE_OFF_LABEL, SERVICE_LABEL, wantsService } from "../projects/labels.ts";
 import type { SandboxRecord } from "../records/records.ts";
 
 /** The verdict on each label is stored with the sandbox, and the image can't be removed while the container exists. */
@@ -23,7 +23,7 @@ export async function applyPodmanLabels(
 ): Promise<void> {
   const answer = await api.get<LabelledContainer>(`/containers/${container!.id}/json`);
   const own = ownOf(answer.Config.Labels);
-  if (!Object.keys(own).some(isWefts)) return;
+  if (Object.keys(own).length === 0) return;
   const { labels: given, doubtful } = await sortLabels(api, UNSTORED, container!.id, { ...answer, Config: { Labels: own } });
   const isKept = (key: string): boolean => isWefts(key) || [...COMPOSE_LABELS, ONE_OFF_LABEL].includes(key);
   const labels = Object.fromEntries(Object.entries(given).filter(([key]) => isKept(key)));

@@ -2,10 +2,10 @@
 // starts, falls asleep or wakes, and its events aren't followed. With CNI, only that API can tell whether a container is podman's.
 import { existsSync } from "node:fs";
 import type { CnmController } from "../controller/controller.ts";
-import { isPod } from "../controller/views/domain-labels.ts";
 import { DockerApi, isUnknown } from "../docker/api.ts";
 import { awaitHealth, type HealthConfig } from "../docker/early-health.ts";
 import { EngineSleeper, type StateAnswer, WAKING } from "../docker/engine-sleeper.ts";
+import { isPod } from "../projects/labels.ts";
 import type { Id, SandboxRecord, SleepMode } from "../records/records.ts";
 import { applyPodmanLabels } from "./podman-labels.ts";
 

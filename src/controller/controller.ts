@@ -33,7 +33,6 @@ import { memberChanged } from "./apply/services.ts";
 import { retry, settleFaults, settleRest } from "./apply/settle.ts";
 import { leaseAddress, returnAddress } from "./changes/containers/addresses.ts";
 import { describeContainer, labelContainer } from "./changes/containers/description.ts";
-import { applyDomainLabel, followDomainLabels } from "./changes/containers/domain-labels.ts";
 import {
   addressesInContainer,
   connectContainer,
@@ -48,7 +47,6 @@ import {
   removeContainer,
   unpublishOfContainer,
 } from "./changes/containers/in-place.ts";
-import { vacateNetwork } from "./changes/containers/labelled-services.ts";
 import { drainContainer, enlistContainer, enlistRefused, setContainerNotReady } from "./changes/containers/membership.ts";
 import { attachContainer, detachContainer, endContainer, settleContainers } from "./changes/containers/moved-interfaces.ts";
 import { routeContainer } from "./changes/containers/routes.ts";
@@ -62,7 +60,11 @@ import { ensurePredefined } from "./changes/networks/predefined.ts";
 import { removeRange } from "./changes/networks/ranges.ts";
 import { pruneNetworks, removeUserNetwork } from "./changes/networks/removal.ts";
 import { addPeer, removePeer } from "./changes/peers.ts";
-import { keepsPolicies, nameNetwork, retireNetwork } from "./changes/projects/networks.ts";
+import { admit } from "./changes/projects/admit.ts";
+import { noteListed } from "./changes/projects/claims.ts";
+import { keepsPolicies, nameNetwork, retireNetwork, vacateNetwork } from "./changes/projects/networks.ts";
+import { applyDomainLabel, followDomainLabels, followProjects } from "./changes/projects/reconcile.ts";
+import { removeProject } from "./changes/projects/removal.ts";
 import { createSandbox } from "./changes/sandboxes/create.ts";
 import { removeSandbox } from "./changes/sandboxes/removal.ts";
 import { programStarted, removeUnusedTransient, removeWhenEnded, whileHeld } from "./changes/sandboxes/transient.ts";
@@ -98,6 +100,7 @@ import { allowlistsOf } from "./state/allowlists.ts";
 import { attempt } from "./state/commit.ts";
 import { type Context, type ControllerOptions, createContext, sleepWarning } from "./state/context.ts";
 import { type EnginePlugin, enginesOf, type NetworkHold } from "./state/engines.ts";
+import { projectsOf } from "./state/projects.ts";
 import { State } from "./state/state.ts";
 import type { CreateNetworkRequest, DoorHost, Sizes, Sleeper, StopRequest, UpdateSandboxRequest } from "./types.ts";
 import { followBandwidths } from "./upkeep/bandwidth.ts";
@@ -139,6 +142,7 @@ import { allLabelWarnings, pluginWarnings } from "./views/label-warnings.ts";
 import { listNames } from "./views/names.ts";
 import { inspectNetwork, listNetworks, withAllEndpoints } from "./views/networks.ts";
 import { listPolicies } from "./views/policy-effects.ts";
+import { listProjects } from "./views/projects.ts";
 import { routeNotes, routeWarnings } from "./views/range-routes.ts";
 import { listRanges, listRoutes } from "./views/routes.ts";
 import { sandboxWarnings } from "./views/sandbox-warnings.ts";
@@ -288,7 +292,19 @@ const CONTAINERS = {
   inspect: inspectSandbox,
 };
 
-const PROJECTS = { nameNetwork, retireNetwork, keepsPolicies };
+const PROJECTS = {
+  list: listProjects,
+  remove: removeProject,
+  /** The domains that containers ask for in vain, on any host. */
+  refusedDomains: (context: Context) => projectsOf(context).refusedDomains,
+  follow: followProjects,
+  // For container engines.
+  nameNetwork,
+  retireNetwork,
+  keepsPolicies,
+  admit,
+  noteListed,
+};
 
 const POLICIES = {
   judge,
@@ -443,6 +459,7 @@ export async function openController(options: ControllerOptions): Promise<CnmCon
   openPools(options, state);
   const names = withMachines(options.names, () => context);
   const context = createContext({ ...options, names }, state, memberChanged, yieldsToOthers, createRangeRoutes);
+  await projectsOf(context).load(options.store);
   return new CnmController(context);
 }
 
@@ -453,6 +470,7 @@ export type Controller = Pick<
   | "networks"
   | "sandboxes"
   | "services"
+  | "projects"
   | "peers"
   | "routes"
   | "policies"

@@ -213,7 +213,13 @@ export interface CreateServiceRequest {
   passwords?: Record<string, string>;
   auth?: string;
   sleep?: SleepRequest;
+  fields?: ProjectFields;
 }
+
+/** Fields of a project's service that Weft sets by itself. They are stored as they are, because they come from a record or a claim. */
+export type ProjectFields = Partial<
+  Pick<ServiceRecord, "project" | "composeName" | "givenDomains" | "formerDomains" | "awaitedNetworks" | "createdAt" | "passwords" | "auth">
+>;
 
 /** Absent fields stay as they are, or get their defaults. */
 export interface SleepRequest {
@@ -324,6 +330,7 @@ export interface UpdateServiceRequest extends DomainChanges {
   labelRemove?: string[];
   /** Null: its members never sleep. */
   sleep?: SleepRequest | null;
+  fields?: ProjectFields;
 }
 
 export type ProgramState =
@@ -495,4 +502,20 @@ export interface EventBatch {
   readonly events: readonly ControllerEvent[];
   /** Where a client continues after this batch. */
   readonly sequence: number;
+}
+
+/** See proto/weft/v1/project.proto. */
+export interface ProjectView {
+  readonly name: string;
+  readonly state: "running" | "stopped" | "dormant";
+  /** This host's name is empty. */
+  readonly hosts: readonly string[];
+  readonly services: readonly string[];
+  readonly networks: readonly string[];
+  readonly passwords: number;
+  readonly logins: number;
+  readonly policies: number;
+  readonly settings: number;
+  readonly ownServices: number;
+  readonly problem: string | null;
 }

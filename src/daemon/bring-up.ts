@@ -153,6 +153,8 @@ function followLabels({ log, teardown, stopping }: Startup, controller: CnmContr
     (error) => stopping() || log.error({ err: error }, "cannot apply the labels of containers"),
   );
   teardown.push("labels of containers", () => labels.end());
+  const projects = controller.projects.follow();
+  teardown.push("projects", () => projects.end());
 }
 
 /** Null: this host isn't a Kubernetes node. */

@@ -11,7 +11,7 @@ import { type Caused, paced } from "../base/repeat.ts";
 import { shortId } from "../base/text.ts";
 import { race } from "../base/waiting.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
-import { SERVICE_LABEL, wantsService } from "../controller/views/domain-labels.ts";
+import { SERVICE_LABEL, wantsService } from "../projects/labels.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { DockerApi, type DockerEvent, DockerRefusal } from "./api.ts";
 import type { HealthConfig } from "./early-health.ts";

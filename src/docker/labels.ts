@@ -6,8 +6,9 @@
 //
 // Compose runs a service's `pre_start` hooks in containers that have the service's aliases, but not its labels. They get those from the
 // service's container, so that policies treat both alike.
-import { COMPOSE_LABELS, ONE_OFF_LABEL, SERVICE_LABEL, serviceNameOf, wantsService } from "../controller/views/domain-labels.ts";
+
 import { type Exposed, PORT_MAX, parseExposed } from "../net/port-spec.ts";
+import { COMPOSE_LABELS, ONE_OFF_LABEL, SERVICE_LABEL, serviceNameOf, wantsService } from "../projects/labels.ts";
 import type { Doubtful } from "../records/doubtful.ts";
 import { type DockerApi, DockerRefusal } from "./api.ts";
 import type { DockerRecords } from "./records.ts";

@@ -1,6 +1,5 @@
 // What Docker's list of running containers shows about those that aren't on Weft's networks.
-import { COMPOSE_LABELS, DOMAIN_LABEL, ONE_OFF_LABEL, SERVICE_LABEL } from "../controller/views/domain-labels.ts";
-import { OPTION_LABELS } from "../controller/views/service-labels.ts";
+import { COMPOSE_LABELS, DOMAIN_LABEL, ONE_OFF_LABEL, OPTION_LABELS, SERVICE_LABEL } from "../projects/labels.ts";
 import { SETTING_LABELS } from "../records/settings.ts";
 import type { DockerApi } from "./api.ts";
 import type { DockerRecords } from "./records.ts";

@@ -30,6 +30,7 @@ import * as messages from "./messages.ts";
 import { LEARN_MS } from "./names.ts";
 import { NetworkNames } from "./network-names.ts";
 import { DockerNetworks } from "./networks.ts";
+import { ProjectList } from "./project-list.ts";
 import { DockerRecords } from "./records.ts";
 import { type DockerSettings, settingsOf } from "./settings.ts";
 import { SharedNetworks } from "./shared-networks.ts";
@@ -128,6 +129,7 @@ export class DockerPlugin {
   #listens: Repeated | null = null;
   #review: Caused | null = null;
   #catchUp: CatchUp | null = null;
+  #projects: ProjectList | null = null;
   readonly #closing = new AbortController();
   #containers: DockerContainers | null = null;
   #drivers: Drivers | null = null;
@@ -207,11 +209,21 @@ export class DockerPlugin {
       following: () => {
         catchUp.begin();
         review.cause();
+        projects.refresh();
         gateways.review(true).catch(failed);
       },
       reconnected: (namespacePath) => void gateways.arrange(namespacePath),
-      happened: (...event) => void catchUp.starts.happened(...event).catch(failed),
+      happened: (...event) => {
+        projects.happened(event[0]);
+        catchUp.starts.happened(...event).catch(failed);
+      },
     });
+    const projects: ProjectList = new ProjectList({
+      ...{ api: containers.api, host, records },
+      isDockerRunning: () => containers.isDockerRunning,
+      networkName: (id) => containers.networkName(id),
+    });
+    this.#projects = projects;
     const networkNames: NetworkNames = new NetworkNames({ api: containers.api, host, records });
     host.sleep.attach("docker", containers.sleeper);
     const shared: SharedNetworks = new SharedNetworks({
@@ -265,6 +277,7 @@ export class DockerPlugin {
         ...containers.sleeper.successors.warnings(),
         ...shared.warnings.values(),
       ],
+      labelsOfProject: (project) => projects.labelsOf(project),
       sharingChanged: () => shared.compare().catch(failed),
     });
     // A swarm creates the network on a node with the first task there, and removes it with the last.
@@ -273,6 +286,7 @@ export class DockerPlugin {
     const addresses = new DockerAddresses({ host, log, ask: (path) => containers.ask(path) });
     const look = async (): Promise<void> => {
       catchUp.retry();
+      projects.refresh();
       await network.removeEnded();
       await gateways.review(false);
       await host.containers.settle();
@@ -327,7 +341,7 @@ export class DockerPlugin {
     this.#closing.abort();
     this.#containers?.close();
     this.#drivers?.gateways.end();
-    await Promise.all([this.#looks?.end(), this.#listens?.end(), this.#review?.end(), this.#catchUp?.end()]);
+    await Promise.all([this.#looks?.end(), this.#listens?.end(), this.#review?.end(), this.#catchUp?.end(), this.#projects?.end()]);
     await this.#server?.close();
   }
 }

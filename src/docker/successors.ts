@@ -8,9 +8,8 @@
 import { WeftError } from "../base/errors.ts";
 import type { SleeperPlace } from "../controller/changes/sleep/placeholders.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
-import { isMadeByLabels, SERVICE_LABEL, serviceNameOf, wantsOptions, wantsService } from "../controller/views/domain-labels.ts";
-import { readOptions } from "../controller/views/service-labels.ts";
 import { canonicalAddress } from "../net/address.ts";
+import { isMadeByLabels, readOptions, SERVICE_LABEL, serviceNameOf, wantsOptions, wantsService } from "../projects/labels.ts";
 import type { PublishedPort, SandboxRecord } from "../records/records.ts";
 import type { DockerApi } from "./api.ts";
 import { isUnknown } from "./api.ts";

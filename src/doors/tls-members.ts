@@ -5,9 +5,9 @@
 import { request } from "node:http";
 import { Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
-import { DOMAIN_LABEL, labelledDomains } from "../controller/views/domain-labels.ts";
 import { type Domain, domainSpec } from "../net/domain.ts";
 import type { Connector } from "../netns/health-probe.ts";
+import { DOMAIN_LABEL, labelledDomains } from "../projects/labels.ts";
 import { portOf } from "../records/domains.ts";
 import type { Id, ServiceRecord } from "../records/records.ts";
 

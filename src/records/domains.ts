@@ -61,7 +61,8 @@ export interface Gap {
   readonly warning: string;
 }
 
-const isGuarded = ({ passwords, auth }: ServiceRecord): boolean => passwords !== undefined || auth !== undefined;
+/** Reports whether visitors need a password or a login. */
+export const isGuarded = ({ passwords, auth }: ServiceRecord): boolean => passwords !== undefined || auth !== undefined;
 
 /** The first match counts: exact names before wildcards, longer paths before shorter ones. */
 export const byPrecedence = (a: Pick<Domain, "name" | "path">, b: Pick<Domain, "name" | "path">): number =>

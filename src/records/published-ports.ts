@@ -1,5 +1,5 @@
 // Which published ports conflict with each other, on one host and across the hosts of a cluster.
-import { formatRange } from "../net/port-spec.ts";
+import { formatRange, type PortRange, type PortSpec } from "../net/port-spec.ts";
 import { ANYWHERE, bracketed, isIpv6 } from "../net/text.ts";
 import type { PublishedPort } from "./records.ts";
 
@@ -24,3 +24,15 @@ export const hostRange = ({ protocol, hostPort, count }: PublishedPort): string 
 /** "192.0.2.1:8000/tcp", or without an address for all of them. */
 export const textOf = (port: PublishedPort): string =>
   `${port.hostAddress === null ? "" : `${bracketed(port.hostAddress)}:`}${hostRange(port)}`;
+
+/** The request that publishes exactly these ports. */
+export function specOf({ protocol, hostAddress, hostPort, port, count, hostMode }: PublishedPort): PortSpec {
+  const range = (first: number): PortRange => ({ first, last: first + count - 1 });
+  return {
+    protocol,
+    hostAddress,
+    hostPorts: hostPort === NO_PORT ? null : range(hostPort),
+    ports: range(port),
+    ...(hostMode && { hostMode }),
+  };
+}

@@ -83,6 +83,8 @@ const policy = row({
   egress: policyRules.exactOptional(),
 }) satisfies z.ZodType<PolicyRecord>;
 
+export const readPolicies = (value: unknown): PolicyRecord[] => readBy(z.array(policy), value);
+
 const storedNetwork = row({
   id,
   name: z.string().min(1),
@@ -287,6 +289,9 @@ const service = row({
   auth: row({ service: z.string(), port: port.nullable(), path: z.string() }).exactOptional(),
   project: z.string().exactOptional(),
   composeName: z.string().exactOptional(),
+  givenDomains: z.record(z.string(), z.array(z.string())).exactOptional(),
+  formerDomains: z.array(z.string()).exactOptional(),
+  awaitedNetworks: z.array(z.object({ name: z.string(), ipv4: address.nullable(), ipv6: address.nullable() })).exactOptional(),
 }) satisfies z.ZodType<ServiceRecord>;
 
 const SCHEMAS = { network, endpoint, sandbox, peer, service } as const;

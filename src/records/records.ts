@@ -334,6 +334,20 @@ export interface ServiceRecord {
   readonly project?: string;
   /** Its name in the Compose file: "web". Absent: it has none, or the label `weft.service` has named it. */
   readonly composeName?: string;
+  /** The domains that each service of a Compose file last gave it, with their options, by "shop/web". */
+  readonly givenDomains?: Readonly<Record<string, readonly string[]>>;
+  /** Domains that labels have taken away while it had a password or a login. No other service gets them from labels. */
+  readonly formerDomains?: readonly string[];
+  /** Of a user's service: the networks of projects that are down, to which it returns. */
+  readonly awaitedNetworks?: readonly AwaitedNetwork[];
+}
+
+export interface AwaitedNetwork {
+  /** Docker's name. */
+  readonly name: string;
+  /** The VIPs that the user chose there. */
+  readonly ipv4: string | null;
+  readonly ipv6: string | null;
 }
 
 export interface SleepSettings {

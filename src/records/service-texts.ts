@@ -52,3 +52,6 @@ export function checkWakeBy(words: readonly string[]): string[] {
   });
   return [...new Set(subnets)];
 }
+
+/** How long a member that is being stopped can finish its connections, unless its service says otherwise. */
+export const DRAIN_MS = 10_000;

@@ -80,6 +80,7 @@ export async function startControlled(
   const bench = await startController({ ...parts, store: host.store, namespaces, datapath, options });
   await bench.controller.restore();
   await cluster.start(bench.controller.clusterHost);
+  bench.controller.projects.follow(host.world.time.timersOf(host.process));
   await faulty.follow(bench.controller, faults, othersOf(host));
   faultyHosts.set(host, faulty);
   return { host, programs, nat, faulty, ...bench };

@@ -389,6 +389,7 @@ class SimConnection implements Connection {
   createNetwork: ManagerLink["createNetwork"] = (network) => this.ask((server) => this.#linkOf(server).createNetwork(network));
   removeNetwork: ManagerLink["removeNetwork"] = (id) => this.ask((server) => this.#linkOf(server).removeNetwork(id));
   changeService: ManagerLink["changeService"] = (change) => this.ask((server) => this.#linkOf(server).changeService(change));
+  changeProject: ManagerLink["changeProject"] = (change) => this.ask((server) => this.#linkOf(server).changeProject(change));
   changeRows: ManagerLink["changeRows"] = (changes) => this.ask((server) => this.#linkOf(server).changeRows(changes));
   doorKeys: ManagerLink["doorKeys"] = (keys) => this.ask((server) => this.#linkOf(server).doorKeys(keys));
 

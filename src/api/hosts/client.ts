@@ -153,6 +153,7 @@ export function connectManager(address: string, identity: () => Identity, sessio
       const text = (row: unknown): string => (row === null ? "" : JSON.stringify(row));
       await caller.call("manager", "ChangeService", { before: text(before), after: text(after) });
     },
+    changeProject: async (change) => void (await caller.call("manager", "ChangeProject", { change: rowChangeMessage(change) })),
     changeRows: async (changes) => void (await caller.call("manager", "ChangeRows", { changes: changes.map(rowChangeMessage) })),
     doorKeys: async (keys) => (await caller.call("manager", "DoorKeys", { keys: [...keys] })).rows.map((row) => JSON.parse(row)),
     async renew(fingerprint) {

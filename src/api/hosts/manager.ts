@@ -41,6 +41,10 @@ const changeHandlers = (linkOf: (context: CallContext) => ManagerLink) =>
       await linkOf(context).changeService({ before: serviceRowOf(before), after: serviceRowOf(after) });
       return {};
     },
+    async ChangeProject({ change }, context) {
+      await linkOf(context).changeProject(rowChangeOf(change ?? { key: "", before: "", after: "" }));
+      return {};
+    },
     async ChangeRows({ changes }, context) {
       await linkOf(context).changeRows(changes.map(rowChangeOf));
       return {};

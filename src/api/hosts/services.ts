@@ -41,6 +41,7 @@ export const ACCESS: Readonly<Record<string, Access | undefined>> = {
   [BETWEEN.manager.ReleaseRanges.path]: { by: "members", at: "managers" },
   [BETWEEN.manager.Publish.path]: { by: "members", at: "managers" },
   [BETWEEN.manager.ReportDrain.path]: { by: "members", at: "managers" },
+  [BETWEEN.manager.ChangeProject.path]: { by: "members", at: "managers" },
   [BETWEEN.manager.ReportInUse.path]: { by: "members", at: "managers" },
   [BETWEEN.manager.Endpoints.path]: { by: "members", at: "managers" },
   [BETWEEN.manager.CountEndpoints.path]: { by: "members", at: "managers" },

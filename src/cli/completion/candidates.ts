@@ -18,6 +18,7 @@ import {
   nodes,
   peers,
   policies,
+  projects,
   removableNetworks,
   routes,
   sandboxes,
@@ -48,6 +49,7 @@ const OBJECTS: Readonly<Record<string, readonly Find[]>> = {
   target: [sandboxes, networks],
   destination: [sandboxes],
   policy: [policies],
+  project: [projects],
   fault: [faults],
   vm: [machines],
   // The two sides of policies and faults.

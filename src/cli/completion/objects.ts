@@ -28,6 +28,8 @@ export const services: Find = async (client) =>
     text: name,
     about: "service",
   }));
+export const projects: Find = async (client) =>
+  (await client.call("project", "List", {}, SOON)).projects.map(({ name, state }) => ({ text: name, about: state }));
 export const peers: Find = async (client) =>
   (await client.call("staticPeer", "List", {}, SOON)).peers.map(({ address }) => ({ text: address, about: "peer" }));
 export const nodes: Find = async (client) =>

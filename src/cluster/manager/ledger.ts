@@ -2,6 +2,7 @@
 // rows as they are, and committed if none of those that it read has changed in between. Otherwise it is computed again. So only the store
 // decides, and any number of calls and managers can make plans at the same time.
 import { notFound, unavailable, WeftError } from "../../base/errors.ts";
+import { CLAIM_PREFIX } from "../../projects/records.ts";
 import type { Change, Check, Json, Store } from "../../store/store.ts";
 import { FEATURES, type Feature } from "../features.ts";
 import type { FollowRequest, RowChange } from "../protocol.ts";
@@ -39,7 +40,7 @@ interface Row {
   readonly revision: number;
 }
 
-const OF_HOSTS = [ADDRESS_PREFIX, ENDPOINT_PREFIX, RANGE_PREFIX, IN_USE_PREFIX];
+const OF_HOSTS = [ADDRESS_PREFIX, ENDPOINT_PREFIX, RANGE_PREFIX, IN_USE_PREFIX, CLAIM_PREFIX];
 
 /** This many failed plans in a row mean that something is wrong with the store's watch. */
 const ATTEMPTS = 100;

@@ -37,6 +37,7 @@ import { Ledger } from "./ledger.ts";
 import { explaining } from "./named-link.ts";
 import { changeNetwork, createNetwork, removeNetwork } from "./networks.ts";
 import { Nodes } from "./nodes.ts";
+import { changeProject } from "./projects.ts";
 import { publish } from "./publications.ts";
 import { claimRanges, releaseRanges } from "./ranges.ts";
 import { RingRotator } from "./ring.ts";
@@ -220,6 +221,7 @@ export class Manager {
       removeNetwork: onManagers("networks of the cluster are removed", (network) => removeNetwork(ledger, network)),
       changeService: onManagers("services of the cluster are changed", (change) => changeService(ledger, member, change)),
       changeRows: onManagers("certificates of the cluster are changed", (changes) => changeRows(ledger, member, changes)),
+      changeProject: async (change) => await changeProject(ledger, member, change),
       doorKeys: async (keys) => doorKeys(ledger, member(), this.#options.managerSecrets().authorityKey, keys),
       createToken: onManagers("tokens are created", (request) => this.createToken(request)),
       removeToken: onManagers("tokens are removed", (reference) => this.removeToken(reference)),

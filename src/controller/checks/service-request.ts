@@ -3,6 +3,7 @@
 import { invalidArgument } from "../../base/errors.ts";
 import { PORT_MAX } from "../../net/port-spec.ts";
 import type { HealthCheck, Id, ServiceMode, ServiceRecord } from "../../records/records.ts";
+import { DRAIN_MS } from "../../records/service-texts.ts";
 import { checkSettings } from "../../records/settings.ts";
 import type { ViewContext } from "../state/context.ts";
 import { checkName } from "../state/names.ts";
@@ -15,7 +16,6 @@ const NAME_MAX = 63;
 const MODES: readonly ServiceMode[] = ["vip", "dnsrr"];
 const AFFINITIES = ["none", "client"];
 
-const DRAIN_MS = 10_000;
 const HEALTH = { path: "", intervalMs: 5000, timeoutMs: 3000, failures: 3, successes: 2 };
 const INTERVAL_MS_MIN = 50;
 /** Longer intervals and timeouts would hide a dead member for more than a day. */

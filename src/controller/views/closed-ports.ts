@@ -6,12 +6,12 @@ import { type Listening, listeningAt } from "../../nat/listeners.ts";
 import type { Diagnosis } from "../../net/diagnosis.ts";
 import { type Domain, domainSpec } from "../../net/domain.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { DOMAIN_LABEL, labelledDomains } from "../../projects/labels.ts";
 import { portOf } from "../../records/domains.ts";
 import type { PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isManaged } from "../../records/traits.ts";
 import { asleepSince, programState } from "../plan/programs.ts";
 import type { ViewContext } from "../state/context.ts";
-import { DOMAIN_LABEL, labelledDomains } from "./domain-labels.ts";
 import { kindOf } from "./sleep.ts";
 
 export interface Arrival {

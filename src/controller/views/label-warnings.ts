@@ -1,14 +1,14 @@
 // Tells the user about labels of containers that don't do what they seem to, and passes on the warnings of their engines' plugins.
 
 import { nearest } from "../../base/nearest.ts";
+import { DOMAIN_LABEL, isPod, OPTION_LABELS, readOptions, SERVICE_LABEL, wantsOptions, wantsService } from "../../projects/labels.ts";
 import { labelKeys } from "../../records/policies.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { BANDWIDTH_LABEL, SETTING_LABELS } from "../../records/settings.ts";
 import { labelWarning, type ViewContext } from "../state/context.ts";
 import { enginesOf } from "../state/engines.ts";
-import { DOMAIN_LABEL, isPod, SERVICE_LABEL, wantsOptions, wantsService } from "./domain-labels.ts";
 import { LIMIT_OPTIONS } from "./engine-words.ts";
-import { OPTION_LABELS, optionFlags, optionsWithoutSleep, readOptions, unmetOptions } from "./service-labels.ts";
+import { optionFlags, optionsWithoutSleep, unmetOptions } from "./service-labels.ts";
 
 type Records = Pick<ViewContext, "state" | "features" | "warnings" | "cluster">;
 

@@ -1,62 +1,31 @@
-// The labels of containers that stand for options of their service, apart from its domains (domain-labels.ts).
+// How a service follows the labels for its options (src/projects/labels.ts).
 //
 // A service that labels made has the label `weft.settings-from-labels`, with the texts that it last took from them. A setting only changes
 // when its text does, so what a user has set by hand stays.
 import { isDeepStrictEqual } from "node:util";
-import { WeftError } from "../../base/errors.ts";
-import { type PortSpec, parsePortSpec } from "../../net/port-spec.ts";
+import type { PortSpec } from "../../net/port-spec.ts";
+import {
+  HEALTH,
+  type Labels,
+  type OptionLabel,
+  type OptionTexts,
+  PUBLISH,
+  portWords,
+  READERS,
+  readOptions,
+  SLEEP,
+  WAKE_BY,
+  WAKE_TIMEOUT,
+  words,
+} from "../../projects/labels.ts";
 import type { PublishedPort, ServiceRecord } from "../../records/records.ts";
-import { checkWakeBy, checkWakeTimeout, parseHealth, parseSleep, parseSleepTimeMs, WAKE_TIMEOUT_MS } from "../../records/service-texts.ts";
+import { parseHealth, WAKE_TIMEOUT_MS } from "../../records/service-texts.ts";
 import type { UpdateServiceRequest } from "../types.ts";
 
-const SLEEP = "weft.sleep";
-const WAKE_BY = "weft.wake-by";
-const WAKE_TIMEOUT = "weft.wake-timeout";
-const HEALTH = "weft.health";
-const PUBLISH = "weft.publish";
 const TAKEN_LABEL = "weft.settings-from-labels";
-
-const words = (text: string): string[] => text.split(/[\s,]+/).filter(Boolean);
-/** The long form of a port has commas of its own. */
-const portWords = (text: string): string[] => text.split(/\s+/).flatMap((word) => (word.includes("=") ? word : words(word)));
-
-const READERS = {
-  [SLEEP]: (text: string) => parseSleep(SLEEP, text),
-  [WAKE_BY]: (text: string) => checkWakeBy(words(text)),
-  [WAKE_TIMEOUT]: (text: string) => checkWakeTimeout(parseSleepTimeMs(WAKE_TIMEOUT, text)),
-  [HEALTH]: parseHealth,
-  [PUBLISH]: (text: string) => portWords(text).map(parsePortSpec),
-};
-
-type OptionLabel = keyof typeof READERS;
-type Labels = Readonly<Record<string, string>>;
-/** Valid values. */
-export type OptionTexts = Readonly<Partial<Record<OptionLabel, string>>>;
-
-export const OPTION_LABELS = Object.keys(READERS) as readonly OptionLabel[];
 
 /** Each group is changed by itself, so that a port in use doesn't keep a service awake. */
 export const OPTION_GROUPS: readonly (readonly OptionLabel[])[] = [[HEALTH], [SLEEP, WAKE_BY, WAKE_TIMEOUT], [PUBLISH]];
-
-/** An empty label counts as absent, because Compose writes that for a variable that isn't set. */
-export function readOptions(labels: Labels): { readonly texts: OptionTexts; readonly mistakes: ReadonlyMap<OptionLabel, string> } {
-  const texts: Partial<Record<OptionLabel, string>> = {};
-  const mistakes = new Map<OptionLabel, string>();
-  for (const label of OPTION_LABELS) {
-    const text = labels[label]?.trim();
-    if (!text) continue;
-    try {
-      READERS[label](text);
-      texts[label] = text;
-    } catch (error) {
-      if (!(error instanceof WeftError)) throw error;
-      mistakes.set(label, error.message.replaceAll("--wake-by", WAKE_BY));
-    }
-  }
-  return { texts, mistakes };
-}
-
-export const hasTakenOptions = ({ labels }: ServiceRecord): boolean => TAKEN_LABEL in labels;
 
 function takenTexts({ labels }: ServiceRecord): OptionTexts {
   try {
@@ -97,6 +66,20 @@ const isPublished = ({ ports }: { readonly ports: readonly PublishedPort[] }, sp
       (spec.hostAddress === null || hostAddress === spec.hostAddress) &&
       (spec.hostPorts === null || (spec.hostPorts.first <= hostPort && hostPort <= spec.hostPorts.last)),
   );
+
+/** The service as it would be if its containers had none of these labels. */
+export function withoutOptions(service: ServiceRecord, groups = OPTION_GROUPS): ServiceRecord {
+  return groups.reduce((before: ServiceRecord, group): ServiceRecord => {
+    const change = optionChange(before, {}, group);
+    if (change === null) return before;
+    const { sleep, ...rest } = before;
+    return {
+      ...{ ...rest, labels: { ...before.labels, ...change.labelAdd }, health: change.health === null ? null : before.health },
+      ...(sleep && change.sleep !== null && { sleep }),
+      ports: before.ports.filter((port) => !change.publishRemove?.some((spec) => isPublished({ ports: [port] }, spec))),
+    };
+  }, service);
+}
 
 /** The labels that the service doesn't obey. */
 export function unmetOptions(service: ServiceRecord, texts: OptionTexts): OptionTexts {

@@ -22,6 +22,7 @@ const ONLY_API = {
   node: "demote inspect ls promote rm update",
   peer: "add ls rm",
   policy: "allow apply explain inspect ls rm",
+  project: "ls rm",
   route: "config ls rm",
   sandbox: "create inspect ls rename rm stop update",
   service: "create inspect ls ps rm update",

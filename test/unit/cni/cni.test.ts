@@ -100,6 +100,11 @@ describe("a network that exists", () => {
 });
 
 describe("podman network create", () => {
+  it("makes a project's network if Compose asks for it", async () => {
+    await create({ name: "blog_default", labels: { "com.docker.compose.project": "blog" } });
+    expect(bench.controller.projects.list()).toMatchObject([{ name: "blog", networks: ["blog_default"] }]);
+  });
+
   it.each([
     [
       "routes",

@@ -126,12 +126,13 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   map: ["api"],
   api: ["controller", "cluster", "trust", "records", "datapath", "keys", "faults", "doors", "remote"],
   // What Docker asks of a driver, over the same controller as the API.
-  docker: ["controller", "records", "store", "netns", "nat"],
+  docker: ["controller", "projects", "records", "store", "netns", "nat"],
   // The same for the runtimes of CNI and for podman, which has Docker's API.
-  cni: ["controller", "records", "dns", "netns", "docker"],
+  cni: ["controller", "projects", "records", "dns", "netns", "docker"],
   // What gvproxy's users and their machines ask, over the same controller.
   gvproxy: ["controller", "records", "dns"],
   controller: [
+    "projects",
     "cluster",
     "records",
     "dns",
@@ -148,15 +149,17 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
     "dhcp",
   ],
   // What hosts have in common. It knows no host's interfaces: what it needs of them is passed in, so that tests can simulate many hosts.
-  cluster: ["trust", "gossip", "records", "store", "ipam"],
+  cluster: ["projects", "trust", "gossip", "records", "store", "ipam"],
   // Domains that lead to services: it runs Caddy in sandboxes of the controller, and keeps certificates in the cluster's rows.
-  doors: ["controller", "cluster", "trust", "records", "store", "netns"],
+  doors: ["controller", "projects", "cluster", "trust", "records", "store", "netns"],
   // When members of services fall asleep and wake, and how programs and machines do. The controller stores it.
   sleep: ["controller", "records", "datapath", "netns", "nat"],
   // A client of the LAN's DHCP server. The controller stores its leases.
   dhcp: ["records"],
   // mDNS and SSDP between networks and the LAN.
   discovery: ["controller"],
+  // What containers ask for with their labels, and which services follow from that. It does no I/O.
+  projects: ["records"],
   // What is stored of the CNM, as plain data: known to whoever computes from it.
   records: [],
   // Names are computed from records that the composition root feeds.

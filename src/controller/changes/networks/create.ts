@@ -28,6 +28,7 @@ import { leftOut, leftOutText } from "../../plan/peers.ts";
 import { ownRecord } from "../../plan/ranges.ts";
 import { attempt, commit, commitThenApply, put, type Revert } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
+import { policiesFor } from "../../state/kept-policies.ts";
 import { exclusive, NETWORKS_LOCK, networkLock } from "../../state/locks.ts";
 import { checkName, refusePredefined } from "../../state/names.ts";
 import { unaskedHostsOf } from "../../state/unasked-hosts.ts";
@@ -116,6 +117,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
     return chooseSubnets(context, driver, ipam, id, { ...request, enableIpv4, enableIpv6 }, puts, used);
   };
   const isShared = isOnAllHosts(context, driver);
+  const policies = requested.names === undefined ? [] : policiesFor(context, requested.names, isShared, false);
   const silent = new Set<string>();
   // Plugins and other hosts may take long to answer. They are queried before the lock is taken, so that other operations don't wait for
   // them.
@@ -155,6 +157,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
       options: { ...request.options },
       labels: { ...request.labels },
       ...requested.names,
+      ...(policies.length > 0 && { policies }),
     };
     const network = await storeAndApply(context, driver, draft, puts);
     if (silent.size > 0) unaskedHostsOf(context).set(id, { hosts: [...silent].sort(), at: context.clock.nowIso() });

@@ -3,6 +3,7 @@
 import { forbidden, WeftError } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
+import { isMadeByLabels } from "../../../projects/labels.ts";
 import type { EndpointRecord, Id, NetworkRecord } from "../../../records/records.ts";
 import { isEgress, isMesh, policyOf } from "../../../records/roles.ts";
 import { networkKey, peerKey } from "../../../store/keys.ts";
@@ -16,12 +17,12 @@ import { attempt, commit, withdrawThenCommit } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import type { NetworkHold } from "../../state/engines.ts";
 import { enginesOf } from "../../state/engines.ts";
+import { keepPolicies } from "../../state/kept-policies.ts";
 import { lastAddressesOf } from "../../state/last-addresses.ts";
 import { keptKey } from "../../state/leases.ts";
 import { exclusive, NETWORKS_LOCK, networkLock } from "../../state/locks.ts";
 import { refusePredefinedRemoval } from "../../state/names.ts";
 import { unaskedHostsOf } from "../../state/unasked-hosts.ts";
-import { isMadeByLabels } from "../../views/domain-labels.ts";
 import { isDoorInUse } from "../../views/doors.ts";
 import { addressSpaceOf, findNetwork, heldNetwork, listNetworks } from "../../views/networks.ts";
 import { forgetKeys } from "../peers.ts";
@@ -39,7 +40,7 @@ export async function removeUserNetwork(
   const remedy = holdOf(context, network)?.remedy;
   if (remedy) throw forbidden(`network ${name} is in use by a container engine: ${remedy}`);
   // Other removals take their locks at once, and so keep their place among concurrent calls.
-  if (isDoorInUse(context) || [...context.state.services.values()].some(isMadeByLabels)) {
+  if (network.composeName !== undefined || isDoorInUse(context) || [...context.state.services.values()].some(isMadeByLabels)) {
     await vacate?.(context, network);
     await context.door.host?.release(network);
   }
@@ -88,6 +89,7 @@ export async function removeNetwork(context: Context, id: Id, reference: string 
     }
     if (network.exposed !== undefined && network.host !== undefined && !isGone)
       throw forbidden(`network ${network.name} is exposed on this host: run \`weft network hide ${network.name}\` first`);
+    if (!isGone) await keepPolicies(context, network);
     if (network.cluster && !isGone) await removeFromCluster(context, network);
     const ownPeers = [...state.peers.values()].filter(({ networkId }) => networkId === id).map(({ address }) => peerKey(id, address));
     const addressSpace = addressSpaceOf(context, network);

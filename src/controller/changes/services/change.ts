@@ -3,7 +3,9 @@
 import { forbidden, invalidArgument, notFound } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
 import type { ServiceRow } from "../../../cluster/rows.ts";
+import { isSamePlace } from "../../../net/domain.ts";
 import { isOwnAddress } from "../../../net/own-addresses.ts";
+import { isSameService, lastingHold } from "../../../projects/holds.ts";
 import { hasDomains, takenDomain } from "../../../records/domains.ts";
 import type { EndpointRecord, Id, ServiceRecord } from "../../../records/records.ts";
 import { checkSettings } from "../../../records/settings.ts";
@@ -32,6 +34,7 @@ import { attempt, commit, commitThenApply, put, withdrawThenCommit } from "../..
 import { type Context, newId, sleepWarning } from "../../state/context.ts";
 import { exclusive, type LockRequest, networkLock, PORTS_LOCK, serviceLock, shared } from "../../state/locks.ts";
 import { PortBook } from "../../state/port-book.ts";
+import { forgetServices, keptServices } from "../../state/projects.ts";
 import type { CreateServiceRequest, ServiceView, UpdateServiceRequest } from "../../types.ts";
 import { servicesWithDomains } from "../../views/doors.ts";
 import {
@@ -65,8 +68,12 @@ export async function createService(context: Context, request: CreateServiceRequ
   checkPublishing(checked.mode, request.publish ?? []);
   refuseTakenServiceName(context, name);
   const planned = await planNetworks(context, checked, request.networks);
-  const { domains: domainAdd = [], passwords: passwordAdd = {}, auth = null } = request;
-  const draft = withDomains(context, { ...checked, cluster: isShared(planned) }, { domainAdd, passwordAdd, auth });
+  const { domains: domainAdd = [], passwords: passwordAdd = {}, auth, fields } = request;
+  const draft = withDomains(
+    context,
+    { ...checked, ...fields, cluster: isShared(planned) },
+    { domainAdd, passwordAdd, ...(auth !== undefined && { auth }) },
+  );
   refuseWorker(context, draft, "created");
   if (domainAdd.length > 0) await checkDoors(context, null, draft);
   await withAgreedPorts(context, draft, atOwnAddresses(context, request.publish, draft.cluster), (publish) =>
@@ -118,7 +125,11 @@ async function changeService(context: Context, id: Id, reference: string, reques
     // The change is computed from these records. If a change of another host arrives in the meantime, the manager refuses this one.
     const row = rowOf(context, id);
     const { kept, left, joined } = changedNetworks(context, service, request);
-    const draft = withDomains(context, { ...withSettings(service, request), cluster: isShared([...kept, ...joined]) }, request);
+    const draft = withDomains(
+      context,
+      { ...withSettings(service, request), ...request.fields, cluster: isShared([...kept, ...joined]) },
+      request,
+    );
     refuseLocalNetwork(service, joined);
     if (request.domainAdd?.length) await checkDoors(context, service, draft);
     const publishRemove = publishedAs(context, request.publishRemove ?? [], service.ports, draft.cluster);
@@ -157,7 +168,17 @@ async function changeService(context: Context, id: Id, reference: string, reques
 
 async function checkDoors(context: Context, before: ServiceRecord | null, after: ServiceRecord): Promise<void> {
   refuseTakenDomain(context, before, after);
+  refuseKeptDomain(context, before, after);
   await context.door.host?.check(after);
+}
+
+/** A project that is down keeps the domains that had a password, or that a user gave it. */
+function refuseKeptDomain(context: Context, before: ServiceRecord | null, after: ServiceRecord): void {
+  const added = (after.domains ?? []).filter((domain) => !before?.domains?.some((one) => isSamePlace(one, domain)));
+  const services = [after, ...context.state.services.values()];
+  const dormant = keptServices(context).filter(({ record }) => !services.some((one) => isSameService(one, record)));
+  const hold = dormant.flatMap((kept) => added.map((domain) => lastingHold(kept, domain))).find((one) => one !== undefined);
+  if (hold !== undefined) throw hold;
 }
 
 function refuseTakenDomain({ state }: Context, before: ServiceRecord | null, after: ServiceRecord): void {
@@ -172,15 +193,31 @@ export async function removeUserService(context: Context, reference: string): Pr
   if (managedAs !== null && servicesWithDomains(context).length > 0) {
     throw forbidden(`service ${service.name} is ${managedAs}, which Weft removes with the last domain: \`weft domain ls\` lists them`);
   }
-  return await removeService(context, reference);
+  // Otherwise it would return from its project's record.
+  return await removeService(context, reference, false, async (last) => {
+    refuseWorker(context, last, "removed");
+    await forgetServices(
+      context,
+      keptServices(context).filter(({ record }) => isSameService(record, last)),
+    );
+  });
 }
 
-/** The members remain as ordinary sandboxes. `isGone`: the cluster no longer has it, so it is removed from this host only. */
-export async function removeService(context: Context, reference: string, isGone = false): Promise<ServiceRecord> {
+/**
+ * The members remain as ordinary sandboxes. `isGone`: the cluster no longer has it, so it is removed from this host only. `keep` gets its
+ * last record, before anything is removed.
+ */
+export async function removeService(
+  context: Context,
+  reference: string,
+  isGone = false,
+  keep?: (service: ServiceRecord) => Promise<void>,
+): Promise<ServiceRecord> {
   const { id } = findService(context, reference);
   return context.locks.run([changeLock({ id })], () =>
     context.locks.run([exclusive(serviceLock({ id }))], async () => {
       const service = heldService(context, id, reference);
+      await keep?.(service);
       if (!isGone) await shareChange(context, rowOf(context, id), null);
       const vips = context.state.endpointsOfService(id).map((endpoint) => viewEndpoint(context, endpoint));
       await withdrawThenCommit(context, {

@@ -5,10 +5,10 @@
 import { addressInUse, alreadyExists, invalidArgument, WeftError } from "../../../base/errors.ts";
 import { isOfHost } from "../../../cluster/rows.ts";
 import { canonicalAddress } from "../../../net/address.ts";
-import type { PortRange, PortSpec, Protocol } from "../../../net/port-spec.ts";
+import type { Protocol } from "../../../net/port-spec.ts";
 import { HTTP_PORT, HTTPS_PORT } from "../../../records/domains.ts";
 import { DOOR, DOOR_LABELS, DOOR_NETWORK, type DoorBinding, isDoor, USUAL_BINDING } from "../../../records/doors.ts";
-import { textOf } from "../../../records/published-ports.ts";
+import { specOf, textOf } from "../../../records/published-ports.ts";
 import type { NetworkRecord, PublishedPort, ServiceRecord } from "../../../records/records.ts";
 import { isElsewhere } from "../../apply/service-ports.ts";
 import { areHostsFar } from "../../plan/own-overlays.ts";
@@ -44,11 +44,6 @@ const http3Ports = (place: DoorBinding): PublishedPort[] =>
 async function ifFree(context: Context, ports: readonly PublishedPort[], isShared: boolean): Promise<readonly PublishedPort[]> {
   return isShared || ports.length === 0 || (await refusalsByHost(context, ports, false))[0]!.refused.length === 0 ? ports : [];
 }
-
-const specOf = ({ protocol, hostAddress, hostPort, port, count }: PublishedPort): PortSpec => {
-  const range = (first: number): PortRange => ({ first, last: first + count - 1 });
-  return { protocol, hostAddress, hostPorts: range(hostPort), ports: range(port) };
-};
 
 const GATEWAY = "br-weft-doors";
 

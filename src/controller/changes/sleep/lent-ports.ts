@@ -4,7 +4,7 @@ import { portsOverlap, textOf } from "../../../records/published-ports.ts";
 import type { SandboxRecord } from "../../../records/records.ts";
 import { lentVip } from "../../plan/lent-ports.ts";
 import { type Context, sleepWarning } from "../../state/context.ts";
-import { hasMembersElsewhere } from "../../views/domain-labels.ts";
+import { hasMembersElsewhere } from "../../views/claims.ts";
 import { serviceOf } from "../../views/services.ts";
 import { wakeMember } from "./members.ts";
 import { sleeperOf, store, warn, withSandbox } from "./steps.ts";

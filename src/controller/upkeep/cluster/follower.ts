@@ -22,6 +22,7 @@ import { becomesEncrypted, lacksEncryption } from "../../plan/own-overlays.ts";
 import { isEncrypted } from "../../plan/peers.ts";
 import { attempt } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
+import { projectsOf } from "../../state/projects.ts";
 import { hasMoved, isReachedAnew } from "../../state/tracked-rows.ts";
 import { Due, isArrival } from "./due.ts";
 import { HostDrain } from "./host-drain.ts";
@@ -74,6 +75,7 @@ export class ClusterFollower {
     const { nodes, networks, policies, services, endpoints } = changes;
     const { cluster, keyPartners, rows } = this.#context;
     rows?.rowsChanged(changes);
+    if (nodes.size + (changes.projects?.size ?? 0) > 0) projectsOf(this.#context).changed();
     const due = this.#due;
     const relays = cluster?.node(cluster.self?.id ?? "")?.relays === true;
     for (const { before, after } of endpoints) {
@@ -179,7 +181,10 @@ export class ClusterFollower {
       if (due.all || due.hosts || due.paths) await this.#paths.follow(cluster);
       await this.#declareEndpoints();
       this.#drain.follow();
-      if (due.all || due.hosts || due.networks.size + due.services.size > 0) void this.#encryptOwnOverlays(cluster);
+      if (due.all || due.hosts || due.networks.size + due.services.size > 0) {
+        void this.#encryptOwnOverlays(cluster);
+        projectsOf(this.#context).changed();
+      }
     } catch (error) {
       this.#due.all = true;
       log("error", "cannot apply the state of the cluster on this host", { error: (error as Error).message });

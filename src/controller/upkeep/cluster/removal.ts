@@ -1,9 +1,13 @@
 // Removes from this host what was removed from the cluster.
-import type { Id } from "../../../records/records.ts";
+
+import type { Id, ServiceRecord } from "../../../records/records.ts";
 import { disconnect } from "../../changes/endpoints/connections.ts";
 import { removeNetwork } from "../../changes/networks/removal.ts";
+import { keepService } from "../../changes/projects/kept-services.ts";
 import { removeService, updateService } from "../../changes/services/change.ts";
 import type { Context } from "../../state/context.ts";
+import { isLeaving, keepPolicies } from "../../state/kept-policies.ts";
+import { projectsOf } from "../../state/projects.ts";
 
 /** Removes a network that the cluster no longer has. Sandboxes and services that are still on it are disconnected. */
 export async function dropNetwork(context: Context, id: Id): Promise<void> {
@@ -11,6 +15,7 @@ export async function dropNetwork(context: Context, id: Id): Promise<void> {
   const network = state.networks.get(id);
   if (network === undefined) return;
   try {
+    if (isLeaving(context) && projectsOf(context).claims.has(network.project ?? "")) await keepPolicies(context, network, true);
     for (const { sandboxId, service } of state.endpointsOfNetwork(id)) {
       if (sandboxId !== null) await disconnect(context, sandboxId, id, true);
       else if (service !== null && state.services.has(service.id)) await updateService(context, service.id, { networkRemove: [id] });
@@ -25,7 +30,9 @@ export async function dropNetwork(context: Context, id: Id): Promise<void> {
 /** Removes a service that the cluster no longer has. Its members remain as ordinary sandboxes. */
 export async function dropService(context: Context, id: Id): Promise<void> {
   try {
-    await removeService(context, id, true);
+    // Its containers may go on with networks of this host.
+    const isUsed = (service: ServiceRecord): boolean => isLeaving(context) && projectsOf(context).claims.has(service.project ?? "");
+    await removeService(context, id, true, async (service) => (isUsed(service) ? await keepService(context, service, false) : undefined));
   } catch (error) {
     // A command may have removed it in the meantime.
     if (context.state.services.has(id)) throw error;

@@ -14,7 +14,7 @@ const FOR_REMOVED = [...FOR_STRANGERS, ...names("peer", "Standing Announce Locat
 const FOR_WORKERS = [
   ...FOR_REMOVED,
   ...names("manager", "Follow Describe Claim Release ClaimRanges ReleaseRanges Publish ReportDrain ReportInUse"),
-  ...names("manager", "Endpoints CountEndpoints Leave DoorKeys Renew"),
+  ...names("manager", "Endpoints CountEndpoints Leave DoorKeys Renew ChangeProject"),
   ...names("peer", "Ping Hail Sync TakeOver Uses RefusedPorts UsedSubnets Wake"),
 ];
 

@@ -3,12 +3,11 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { addressInUse, forbidden } from "../../../../../src/base/errors.ts";
 import type { CnmController } from "../../../../../src/controller/controller.ts";
-import { wantsService } from "../../../../../src/controller/views/domain-labels.ts";
 import { domainSpec, parseDomains } from "../../../../../src/net/domain.ts";
 import { type Exposed, parseExposed, parsePortSpec } from "../../../../../src/net/port-spec.ts";
 import { bareAddress } from "../../../../../src/net/text.ts";
+import { wantsService } from "../../../../../src/projects/labels.ts";
 import { USUAL_BINDING } from "../../../../../src/records/doors.ts";
-import { ControlledCluster } from "../../../../support/cluster-controllers.ts";
 import { type Bench, startController } from "../../../../support/controller.ts";
 import { MemoryNat } from "../../../../support/memory-nat.ts";
 
@@ -302,7 +301,9 @@ describe("a service that labels make", () => {
     await bench.controller.services.update("web", { passwordAdd: PASSWORD });
     await site("other");
     await pass(60);
-    expect(await services()).toEqual([`web on shop: ${SHOP} > `]);
+    expect([await services(), bench.controller.warnings()]).toEqual([[], [expect.stringContaining("`weft project rm web/web`")]]);
+    await site("web");
+    expect((await bench.controller.services.inspect("web")).service.passwords).toEqual(PASSWORD);
   });
 
   it("goes with its network, but not if the removal is refused", async () => {
@@ -395,25 +396,6 @@ describe("a refusal", () => {
     await site("door");
     expect([await services(), bench.controller.warnings()]).toEqual([[], [expect.stringContaining("is the front door itself")]]);
   });
-});
-
-it("tells a worker's user what to run on a manager, and counts members on all hosts", async () => {
-  const cluster = await ControlledCluster.of(1);
-  const [manager, worker] = [cluster.hosts[0]!, await cluster.joinWorker()];
-  const done = async <T>(work: Promise<T>): Promise<T> => await cluster.finish(work).finally(() => cluster.settle());
-  await done(manager.controller.networks.create({ name: "shop", driver: "overlay" }));
-  const first = await done(run("one", { ...WEB, "weft.domain": "*.example.com" }, ["shop"], worker));
-  expect(worker.controller.warnings().join()).toContain("is `weft service create --network shop --domain '*.example.com' web`");
-  const own = await done(run("two", { ...WEB, "weft.domain": SHOP }, ["shop"], manager));
-  await done(worker.controller.containers.followDomainLabels());
-  expect(worker.controller.warnings().join()).toContain("is `weft service update --domain-add '*.example.com' web`");
-  await done(worker.controller.containers.end(first));
-  await done(run("three", { ...WEB, "weft.domain": SHOP }, ["shop"], worker));
-  await done(manager.controller.containers.end(own));
-  // The domain isn't free, although no container on the manager asks for it.
-  await done(run("four", { "weft.domain": SHOP }, ["shop"], manager));
-  expect(await done(services(manager.controller))).toEqual([`web on shop: ${SHOP} > three`]);
-  expect(worker.controller.warnings()).toEqual([]);
 });
 
 it("warns if a label takes a path out of a name with a password", async () => {

@@ -1,9 +1,9 @@
 // Chooses the port for the domains of a container's label that name none: its only exposed port, unless it listens at 80.
 import type { Domain } from "../../../net/domain.ts";
+import { readOptions } from "../../../projects/labels.ts";
 import { HTTP_PORT, httpPort } from "../../../records/domains.ts";
 import type { SandboxRecord, ServiceRecord } from "../../../records/records.ts";
 import type { Context } from "../../state/context.ts";
-import { readOptions } from "../../views/service-labels.ts";
 import { kindOf } from "../../views/sleep.ts";
 
 export interface DomainPort {

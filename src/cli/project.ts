@@ -1,0 +1,56 @@
+// weft project: Compose projects, and the settings that they keep while they are down.
+import type { Command } from "commander";
+import type { Project__Output } from "../api/generated/weft/v1/Project.ts";
+import { addCommand, addGroup } from "./command.ts";
+import type { CliRun } from "./session.ts";
+
+const row = (project: Project__Output) => ({
+  ...{ Name: project.name, State: project.state, Hosts: project.hosts, Services: project.services, Networks: project.networks },
+  ...{ Passwords: project.passwords, Logins: project.logins, Policies: project.policies, Settings: project.settings },
+  ...{ OwnServices: project.ownServices, Problem: project.problem },
+});
+
+/** "1 password, 2 policies" */
+function keepsText({ Passwords, Logins, Policies, Settings, OwnServices }: ReturnType<typeof row>): string {
+  const counts = [
+    [Passwords, "password", "passwords"],
+    [Logins, "login", "logins"],
+    [Policies, "policy", "policies"],
+    [Settings, "setting", "settings"],
+    [OwnServices, "service", "services"],
+  ] as const;
+  return counts.flatMap(([count, one, many]) => (count === 0 ? [] : `${count} ${count === 1 ? one : many}`)).join(", ");
+}
+
+export function register(program: Command, host: CliRun): void {
+  const project = addGroup(program, "project", "Show Compose projects, and delete the settings that they keep");
+  addCommand(project, host, {
+    usage: "ls",
+    summary: "List projects, with the passwords, policies and other settings that they keep",
+    examples: ["weft project ls", "weft project ls --format json"],
+    async run(session) {
+      const rows = (await session.client.call("project", "List", {})).projects.map(row);
+      session.printList(rows, {
+        header: ["NAME", "STATE", "HOSTS", "SERVICES", "KEEPS"],
+        cells: (one) => [one.Name, one.State, one.Hosts.join(", "), one.Services.join(", "), keepsText(one)],
+        id: (one) => one.Name,
+        whole: [0],
+      });
+      for (const { Problem } of rows) if (Problem !== "") session.report(`warning: ${Problem}`);
+    },
+  }).alias("list");
+  addCommand<{ force?: boolean }>(project, host, {
+    usage: "rm <project...>",
+    summary: "Delete the settings that a project keeps, and free its domains",
+    examples: ["weft project rm wiki", "weft project rm shop/admin     # only those of one service"],
+    async run(session, names, { force = false }) {
+      await session.forEach(names, async (name) => {
+        const { warnings } = await session.client.call("project", "Remove", { name, force });
+        for (const warning of warnings) session.report(`warning: ${warning}`);
+        session.print(`${name}\n`);
+      });
+    },
+  })
+    .alias("remove")
+    .option("-f, --force", "also if it has containers; their services and networks stay as they are");
+}

@@ -1,0 +1,51 @@
+// Stores the rows of projects, which only managers may change, and of claims, of which each host writes its own.
+import { isDeepStrictEqual } from "node:util";
+import { forbidden, invalidArgument } from "../../base/errors.ts";
+import { CLAIM_LIMITS, CLAIM_PREFIX, claimKey, projectIn, projectKey, readClaim, readProject } from "../../projects/records.ts";
+import type { Json } from "../../store/store.ts";
+import type { DoorRowChange } from "../protocol.ts";
+import { type NodeRow, nodeKey } from "../rows.ts";
+import { changedElsewhere } from "./door-rows.ts";
+import type { Ledger } from "./ledger.ts";
+
+/** `member` returns the calling host's row, and throws if it was removed. */
+export async function changeProject(ledger: Ledger, member: () => NodeRow, { key, before, after }: DoorRowChange): Promise<void> {
+  await ledger.change(() => {
+    const caller = member();
+    const current = ledger.replica.projectRows.get(key) ?? null;
+    if (key.startsWith(CLAIM_PREFIX)) checkClaim(ledger, caller, key, after);
+    else {
+      checkProject(caller, key, after);
+      // A client repeats the call if the answer was lost.
+      if (![before, after].some((one) => isDeepStrictEqual(current, one))) throw changedElsewhere(key);
+    }
+    const deletes = after === null && ledger.has(key) ? [key] : [];
+    return { checks: [key, nodeKey(caller.id)], puts: after === null ? [] : [[key, after] as const], deletes, result: undefined };
+  });
+}
+
+function checked<T>(key: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw invalidArgument(`invalid row ${key}: ${(error as Error).message}`);
+  }
+}
+
+function checkProject({ name, role }: NodeRow, key: string, row: Json): void {
+  if (role !== "manager") throw forbidden(`host ${name} is a worker, and the cluster's projects are changed only on managers`);
+  if (key !== checked(key, () => projectKey(projectIn(key)))) throw invalidArgument(`row ${key} is neither a project nor a claim`);
+  if (row !== null) checked(key, () => readProject(row));
+}
+
+function checkClaim(ledger: Ledger, { id, name }: NodeRow, key: string, row: Json): void {
+  const project = checked(key, () => projectIn(key));
+  if (key !== claimKey(project, id) || (row !== null && checked(key, () => readClaim(row)).node !== id))
+    throw forbidden(`host ${name} can only write its own claims, not ${key}`);
+  if (row === null) return;
+  if (project.length > 255 || JSON.stringify(row).length > CLAIM_LIMITS.bytes)
+    throw forbidden(`the labels of project ${project.slice(0, 40)} need more than ${CLAIM_LIMITS.bytes} bytes: split the project`);
+  const others = [...ledger.ownedBy(id)].filter((one) => one.startsWith(CLAIM_PREFIX) && one !== key);
+  if (others.length >= CLAIM_LIMITS.projects)
+    throw forbidden(`host ${name} already has ${CLAIM_LIMITS.projects} projects on the cluster's networks: remove some`);
+}

@@ -1,0 +1,89 @@
+// The cluster's rows of projects and claims (src/projects/records.ts), as this host sees and changes them.
+import { isDeepStrictEqual } from "node:util";
+import { CLAIM_PREFIX, type Claim, claimKey, PROJECT_PREFIX, type Project, projectIn, projectKey } from "../projects/records.ts";
+import type { Json } from "../store/store.ts";
+import { PROJECTS } from "./features.ts";
+import type { HostChangesOptions } from "./host-changes.ts";
+import type { Agent } from "./member/agent.ts";
+import { servingNode } from "./status.ts";
+
+export interface ProjectRows {
+  /** Whether this host has no cluster any more, or is about to. It then has no rows. */
+  readonly isLeaving: boolean;
+  /** The names of the managers that would lose these rows. While there are any, nothing is written. */
+  lackingManagers(): readonly string[];
+  /** Reports whether this host is the one manager that sets up the cluster's services. */
+  isLeading(): boolean;
+  /** By name. Null: the row can't be read. */
+  projects(): ReadonlyMap<string, Project | null>;
+  /** Of all hosts, including this one. */
+  claims(): readonly { readonly project: string; readonly claim: Claim }[];
+  /** Null removes this host's claim. */
+  setClaim(project: string, claim: Claim | null): Promise<void>;
+  /** For managers. Rejects with UNAVAILABLE if the row has changed since this host's copy. Null removes it. */
+  setProject(name: string, project: Project | null): Promise<void>;
+}
+
+export interface ClusterProjectRowsOptions extends Pick<HostChangesOptions, "call"> {
+  /** Null: this host isn't in a cluster. */
+  readonly agent: () => Agent | null;
+}
+
+export class ClusterProjectRows implements ProjectRows {
+  readonly #options: ClusterProjectRowsOptions;
+
+  constructor(options: ClusterProjectRowsOptions) {
+    this.#options = options;
+  }
+
+  get isLeaving(): boolean {
+    return this.#options.agent() === null;
+  }
+
+  lackingManagers(): readonly string[] {
+    const managers = [...(this.#options.agent()?.replica.managers.values() ?? [])];
+    return managers.flatMap(({ name, features }) => (features?.includes(PROJECTS) ? [] : name)).sort();
+  }
+
+  isLeading(): boolean {
+    const agent = this.#options.agent();
+    if (agent === null || !agent.isManager || !agent.isConnected) return false;
+    const { id } = agent.membership.self;
+    if (agent.replica.cluster?.store === undefined) return servingNode(agent)?.id === id;
+    // With etcd, all managers serve.
+    const distances = agent.liveness?.distances(false);
+    const up = [...agent.replica.managers.values()].filter((one) => one.id === id || distances?.get(one.id) !== Number.POSITIVE_INFINITY);
+    return up.sort((a, b) => a.number - b.number)[0]?.id === id;
+  }
+
+  projects(): ReadonlyMap<string, Project | null> {
+    const damaged = [...(this.#options.agent()?.replica.unreadable.keys() ?? [])].filter((key) => key.startsWith(PROJECT_PREFIX));
+    const rows = [...this.#rows(PROJECT_PREFIX), ...damaged.map((key) => [key, null] as const)];
+    return new Map(rows.map(([key, row]) => [projectIn(key), row as Project | null]));
+  }
+
+  claims(): ReturnType<ProjectRows["claims"]> {
+    return this.#rows(CLAIM_PREFIX).map(([key, claim]) => ({ project: projectIn(key), claim: claim as Claim }));
+  }
+
+  async setClaim(project: string, claim: Claim | null): Promise<void> {
+    const node = this.#options.agent()?.membership.self.id;
+    if (node !== undefined) await this.#change(claimKey(project, node), claim && { ...claim, node });
+  }
+
+  setProject(name: string, project: Project | null): Promise<void> {
+    return this.#change(projectKey(name), project);
+  }
+
+  #rows(prefix: string): (readonly [string, Claim | Project])[] {
+    return [...(this.#options.agent()?.replica.projectRows ?? [])].filter(([key]) => key.startsWith(prefix));
+  }
+
+  async #change(key: string, row: Claim | Project | null): Promise<void> {
+    const agent = this.#options.agent();
+    if (agent === null) return;
+    const [before, after] = [agent.replica.projectRows.get(key) ?? null, row].map((one): Json => JSON.parse(JSON.stringify(one)));
+    await this.#options.call((link) => link.changeProject({ key, before: before!, after: after! }), true);
+    await agent.known(({ projectRows }) => isDeepStrictEqual(projectRows.get(key) ?? null, after));
+  }
+}

@@ -1,0 +1,127 @@
+// Keeps this host's claims equal to its containers, in its own store and in the cluster's rows.
+import { isDeepStrictEqual } from "node:util";
+import { WeftError } from "../../../base/errors.ts";
+import { type Domain, domainText, isSamePlace, parseDomains } from "../../../net/domain.ts";
+import { claimsOf, type ListedContainer, type RunningContainer } from "../../../projects/claim.ts";
+import {
+  DOMAIN_LABEL,
+  isMadeByLabels,
+  isOneOff,
+  OPTION_LABELS,
+  projectOf,
+  SERVICE_LABEL,
+  serviceNameOf,
+  wantsOptions,
+  wantsService,
+} from "../../../projects/labels.ts";
+import { isMeant, serviceFor } from "../../../projects/matching.ts";
+import type { ServiceClaim } from "../../../projects/records.ts";
+import type { Facts } from "../../../projects/wanted.ts";
+import { composeNamesOf } from "../../../records/projects.ts";
+import type { Id, SandboxRecord } from "../../../records/records.ts";
+import type { Context } from "../../state/context.ts";
+import { featureState } from "../../state/features.ts";
+import { changeProject, projectRows, projectsOf, storeClaims } from "../../state/projects.ts";
+import { liveServices, ownAsk, serviceNetworksOf, sharedClaim } from "../../views/claims.ts";
+import { serviceOf } from "../../views/services.ts";
+import { type DomainPort, domainPortOf, needsPort, withPort } from "./domain-port.ts";
+
+/** Where each container listened at the last look. */
+const portsOf = featureState(() => new WeakMap<SandboxRecord["labels"], DomainPort | null>());
+
+/** What a container's label asks for, or why it can't be read. */
+export function readDomains({ labels }: Pick<SandboxRecord, "labels">): Domain[] | WeftError {
+  try {
+    return labels[DOMAIN_LABEL] ? parseDomains(labels[DOMAIN_LABEL]) : [];
+  } catch (error) {
+    if (error instanceof WeftError) return error;
+    throw error;
+  }
+}
+
+/** Reports whether its labels decide about its service. A user may have moved it to another one, which mustn't become public by that. */
+export function followsLabels(context: Context, sandbox: SandboxRecord): boolean {
+  if (!wantsService(sandbox) || context.pending.has(sandbox.id)) return false;
+  const joined = serviceOf(context, sandbox);
+  return joined === null || joined.name === serviceNameOf(sandbox) || isMadeByLabels(joined);
+}
+
+/** Stores the claims. `looksAt`: whether to look again at which port a container listens. Reports whether a claim has changed. */
+export async function followContainers(context: Context, looksAt: (id: Id) => boolean): Promise<boolean> {
+  const { state } = context;
+  const book = projectsOf(context);
+  const services = liveServices(context);
+  const running: RunningContainer[] = [];
+  for (const sandbox of [...state.sandboxes.values()]) {
+    if (sandbox.engine === undefined || sandbox.isUnnamed || isOneOff(sandbox) || !state.sandboxes.has(sandbox.id)) continue;
+    const names = composeNamesOf(sandbox);
+    const isAsking = followsLabels(context, sandbox);
+    if (names === null && !isAsking) continue;
+    const networks = state.endpointsOfSandbox(sandbox.id).map(({ networkId }) => networkId);
+    const asks = isAsking ? await claimOf(context, services, sandbox, looksAt(sandbox.id)) : null;
+    running.push({ ...names, project: projectOf(sandbox), engine: sandbox.engine, networks, asks });
+  }
+  const sleeping = new Set(Array.from(state.sandboxes.values(), ({ asleep }) => asleep?.container?.name));
+  const isAsleep = ({ container }: ServiceClaim): boolean => sleeping.has(container);
+  const exists = (id: Id): boolean => state.networks.has(id);
+  return await storeClaims(context, claimsOf({ running, listed: book.listed, exists, isAsleep }, book.claims));
+}
+
+async function claimOf(context: Context, services: Facts["services"], sandbox: SandboxRecord, looks: boolean): Promise<ServiceClaim> {
+  const { name, labels, createdAt, engine } = sandbox;
+  const composeName = composeNamesOf(sandbox)?.composeName;
+  const given = readDomains(sandbox);
+  const options = OPTION_LABELS.flatMap((label) => (labels[label] ? [[label, labels[label]] as const] : []));
+  const claim: ServiceClaim = {
+    ...{ name: serviceNameOf(sandbox) || "-", ...(composeName && { composeName }), ...(labels[SERVICE_LABEL] && { isNamed: true }) },
+    ...{ container: name, startedAt: createdAt, engine: engine!, networks: serviceNetworksOf(context, sandbox).map(({ id }) => id) },
+    ...{ domains: given instanceof WeftError ? null : given, options: wantsOptions(sandbox) ? Object.fromEntries(options) : null },
+  };
+  const service = serviceFor(services, ownAsk(context, services, projectOf(sandbox), claim))?.record ?? null;
+  if (!claim.domains?.some(needsPort) || (service !== null && !isMadeByLabels(service))) return claim;
+  const ports = portsOf(context);
+  if (looks || !ports.has(labels)) ports.set(labels, await domainPortOf(context, sandbox, service));
+  const chosen = ports.get(labels);
+  const present = (domain: Domain): Domain | undefined => service?.domains?.find((one) => isSamePlace(one, domain));
+  return chosen ? { ...claim, domains: claim.domains.map((one) => withPort(one, chosen, present(one))) } : claim;
+}
+
+/** Sends what differs from the rows. Returns why a project's claim was refused, by its name. */
+export async function publishClaims(context: Context, facts: Facts): Promise<ReadonlyMap<string, string>> {
+  const [rows, { cluster }] = [projectRows(context), context];
+  const refusals = new Map<string, string>();
+  if (rows === undefined || !cluster?.isConnected) return refusals;
+  const { claims } = projectsOf(context);
+  const sent = new Map(
+    rows.claims().flatMap(({ project, claim: { node, ...rest } }) => (node === cluster.self?.id ? [[project, rest] as const] : [])),
+  );
+  for (const project of new Set([...claims.keys(), ...sent.keys()])) {
+    const claim = claims.has(project) ? sharedClaim(context, facts, project, claims.get(project)!) : null;
+    if (isDeepStrictEqual(claim, sent.get(project) ?? null)) continue;
+    await rows.setClaim(project, claim).catch((error: Error) => {
+      if (!(error instanceof WeftError)) throw error;
+      refusals.set(project, error.message);
+    });
+  }
+  return refusals;
+}
+
+/** Remembers which domains this host serves as a replica of a Compose project, for `admit` after its next `down`. */
+export async function rememberDomains(context: Context, { asks, services }: Facts): Promise<void> {
+  for (const ask of asks) {
+    const { project, composeName, domains } = ask;
+    const service =
+      ask.isOwn && ask.isShared && composeName ? services.find(({ record }) => record.cluster && isMeant(record, ask)) : undefined;
+    const served = domains?.filter((one) => service?.record.domains?.some((other) => isSamePlace(one, other))).map(domainText) ?? [];
+    if (served.length > 0)
+      await changeProject(context, project, false, (before) => ({ ...before, domains: { ...before.domains, [composeName!]: served } }));
+  }
+}
+
+/** Call this with each complete list of Docker's Compose containers. Null: the last one is outdated. */
+export function noteListed(context: Context, listed: readonly ListedContainer[] | null): void {
+  const book = projectsOf(context);
+  if (isDeepStrictEqual(book.listed, listed)) return;
+  book.listed = listed;
+  if (listed !== null) book.changed();
+}

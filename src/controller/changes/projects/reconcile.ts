@@ -1,0 +1,222 @@
+// Compares what containers ask for with the services that exist, and applies the differences.
+//
+//   containers ─> this host's claims ─> rows ─> wanted.ts ─> this host's services, and on one manager the cluster's ─> members, warnings
+//
+// Everything follows from stored state, so a pass can be repeated at any time, and the next daemon continues after a crash. A refusal
+// becomes a warning, the container runs anyway, and the next pass tries again.
+import { systemTimers, type Timers } from "../../../base/clock.ts";
+import { WeftError } from "../../../base/errors.ts";
+import { paced, type Repeated } from "../../../base/repeat.ts";
+import { domainText } from "../../../net/domain.ts";
+import { DOMAIN_LABEL, isMadeByLabels, OPTION_LABELS, projectOf, serviceNameOf } from "../../../projects/labels.ts";
+import { type Ask, giverOf } from "../../../projects/matching.ts";
+import { type Wanted, type WantedService, wanted } from "../../../projects/wanted.ts";
+import { composeNamesOf } from "../../../records/projects.ts";
+import type { Id, SandboxRecord } from "../../../records/records.ts";
+import { SANDBOX_PREFIX } from "../../../store/keys.ts";
+import { type Context, labelWarning } from "../../state/context.ts";
+import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
+import { allProjects, changeProject, projectRows, projectsOf } from "../../state/projects.ts";
+import { factsOf, leadsCluster } from "../../views/claims.ts";
+import { serviceNamed } from "../../views/doors.ts";
+import { enlistRefused } from "../containers/membership.ts";
+import { updateSandbox } from "../sandboxes/update.ts";
+import { followContainers, followsLabels, publishClaims, readDomains, rememberDomains } from "./claims.ts";
+import { forgetOutdated, retireService, returns } from "./kept-services.ts";
+import { refusalOf, setUp, takeDomains } from "./services.ts";
+
+/** The key of a warning about a user's service that can't return. */
+const RETURN = "return of service ";
+const PAUSE_MS = 50;
+
+/** Call this when a container has started, or joined a network. */
+export function applyDomainLabel(context: Context, id: Id): Promise<void> {
+  return context.locks.run([exclusive(LABELS_LOCK)], () => pass(context, (one) => one === id));
+}
+
+/** Call this every few seconds. */
+export function followDomainLabels(context: Context): Promise<void> {
+  return context.locks.run([exclusive(LABELS_LOCK)], () => pass(context, () => true));
+}
+
+/** From now on, passes also follow changes of containers and of the cluster's rows. */
+export function followProjects(context: Context, timers: Timers = systemTimers): Repeated {
+  const book = projectsOf(context);
+  const failed = ({ message: error }: Error): void => context.log("error", "cannot apply the labels of containers", { error });
+  const passes = paced(() => context.locks.run([exclusive(LABELS_LOCK)], () => pass(context, () => false)), PAUSE_MS, failed, timers);
+  book.changed = () => passes.cause();
+  const unwatch = context.store.watch(SANDBOX_PREFIX, (changes) => {
+    const isOfContainer = (value: unknown): boolean => (value as Partial<SandboxRecord> | null)?.engine !== undefined;
+    if (changes.some(({ deleted, value }) => (deleted ? book.claims.size > 0 : isOfContainer(value)))) passes.cause();
+  });
+  return {
+    end() {
+      unwatch();
+      return passes.end();
+    },
+  };
+}
+
+/** The caller holds `LABELS_LOCK`. */
+async function pass(context: Context, looksAt: (id: Id) => boolean): Promise<void> {
+  await followContainers(context, looksAt);
+  await bringBack(context);
+  if (isIdle(context)) {
+    projectsOf(context).refusedDomains = [];
+    return;
+  }
+  const unsent = await publishClaims(context, factsOf(context));
+  const leads = leadsCluster(context);
+  const isOurs = (isShared: boolean): boolean => leads || !isShared;
+  let plan = planOf(context);
+  const retired = [...plan.retired, ...inTheWay(context)].filter(({ record }) => isOurs(record.cluster));
+  const failures = new Map<string, string>();
+  const created = new Set<WantedService>();
+  const apply = async (): Promise<void> => {
+    for (const { record } of retired) await tidy(context, record.name, retireService(context, record.id));
+    if (retired.length > 0) plan = planOf(context);
+    for (const service of plan.services.filter(({ isShared }) => isOurs(isShared))) {
+      const isFree = context.state.serviceByName(service.name) === undefined;
+      const reason = await refusalOf(setUp(context, service));
+      if (isFree) created.add(service);
+      if (reason !== null) failures.set(service.name, reason);
+    }
+  };
+  // A service that moves to another network is gone for a moment, in which the door would close its ports.
+  await ((retired.length > 0 && context.door.host?.unchangedDuring(apply)) || apply());
+  for (const { from, domains } of plan.expired)
+    if (isOurs(from.record.cluster)) await tidy(context, from.record.name, takeDomains(context, from.record.id, domains));
+  await tidy(context, "", forgetOutdated(context));
+  if (leads) await tidy(context, "", shareFailures(context, plan, failures));
+  const whyNot = (ask: Ask): string | null => {
+    const service = plan.services.find(({ asks }) => asks.includes(ask));
+    const own = plan.refusals.get(ask) ?? failures.get(service?.name ?? "") ?? (ask.isOwn ? unsent.get(ask.project) : undefined);
+    return own ?? (service === undefined || isOurs(service.isShared) ? null : whyWaiting(context, service, ask));
+  };
+  await followMembers(context, plan, created, whyNot);
+  await enlistRefused(context);
+  await rememberDomains(context, factsOf(context));
+  noteRefusedDomains(context, plan, whyNot);
+}
+
+/** Most hosts without Compose have nothing to compare. */
+const isIdle = (context: Context): boolean =>
+  projectsOf(context).claims.size + allProjects(context).length + (projectRows(context)?.claims().length ?? 0) === 0 &&
+  ![...context.state.services.values()].some(isMadeByLabels);
+
+function planOf(context: Context): Wanted {
+  const facts = factsOf(context);
+  const plan = wanted(facts);
+  const { unusedSince } = projectsOf(context);
+  for (const id of unusedSince.keys()) if (!plan.unused.has(id)) unusedSince.delete(id);
+  for (const id of plan.unused) if (!unusedSince.has(id)) unusedSince.set(id, facts.nowMs);
+  return plan;
+}
+
+/** This host's services of Compose files whose name the cluster now has too. They return with a suffix, unless a login names them. */
+function inTheWay(context: Context): Wanted["retired"] {
+  const rows = context.cluster?.services() ?? [];
+  if (rows.length === 0) return [];
+  const { services } = factsOf(context);
+  const isInTheWay = ({ record: { id, name, cluster, composeName } }: Wanted["retired"][number]): boolean =>
+    !cluster &&
+    composeName !== undefined &&
+    rows.some(({ service }) => service.name === name && service.id !== id) &&
+    !context.state.membersOfService(id).some(({ asleep }) => asleep !== undefined) &&
+    !services.some(({ record }) => record.auth?.service === name);
+  return services.filter(isInTheWay);
+}
+
+/** Another manager may have been faster, or may not answer. */
+async function tidy(context: Context, service: string, work: Promise<unknown>): Promise<void> {
+  const reason = await refusalOf(work);
+  if (reason !== null) context.log("info", "cannot clean up after a project's containers: retrying", { service, reason });
+}
+
+async function bringBack(context: Context): Promise<void> {
+  const failed = new Map<string, string>();
+  for (const [name, step] of returns(context)) {
+    const reason = await refusalOf(step());
+    if (reason !== null) failed.set(RETURN + name, `service ${name} can't return to the network of its project yet: ${reason}`);
+  }
+  for (const key of context.warnings.keys()) if (key.startsWith(RETURN)) context.warnings.delete(key);
+  for (const [key, text] of failed) context.warnings.set(key, text);
+}
+
+/** Tells the other hosts why their services couldn't be set up. They find out the rest by themselves. */
+async function shareFailures(context: Context, { services }: Wanted, failures: ReadonlyMap<string, string>): Promise<void> {
+  const rows = projectRows(context);
+  if (rows === undefined) return;
+  const failed = services.flatMap(({ name, isShared, asks }) =>
+    isShared && failures.has(name) ? asks.filter(({ isOwn }) => !isOwn).map((ask) => [ask, failures.get(name)!] as const) : [],
+  );
+  for (const name of new Set([...failed.map(([{ project }]) => project), ...rows.projects().keys()])) {
+    const own = failed.flatMap(([ask, reason]) => (ask.project === name ? [[giverOf(ask), reason] as const] : []));
+    await changeProject(context, name, true, ({ refusals: _, ...rest }) => ({
+      ...rest,
+      ...(own.length > 0 && { refusals: Object.fromEntries(own) }),
+    }));
+  }
+}
+
+/** Why a service that a manager sets up lacks what the claim asks for. Null: it doesn't, or only for a moment. */
+function whyWaiting(context: Context, { live, domainAdd }: WantedService, ask: Ask): string | null {
+  const { cluster } = context;
+  const refusal = cluster?.projectRows?.projects().get(ask.project)?.refusals?.[giverOf(ask)];
+  if (refusal !== undefined || (live !== null && domainAdd.length === 0)) return refusal ?? null;
+  const lacking = cluster?.projectRows?.lackingManagers() ?? [];
+  if (lacking.length > 0)
+    return `labels on the cluster's networks only work on managers, until you upgrade Weft on ${lacking.join(" and ")}`;
+  return cluster?.isConnected ? null : "no manager of the cluster can be reached";
+}
+
+/** Lets this host's containers join or leave their services, and warns about those whose labels have no effect. */
+async function followMembers(
+  context: Context,
+  plan: Wanted,
+  created: ReadonlySet<WantedService>,
+  whyNot: (ask: Ask) => string | null,
+): Promise<void> {
+  const { state } = context;
+  const asks = [...plan.services.flatMap((one) => one.asks), ...plan.refusals.keys()].filter(({ isOwn }) => isOwn);
+  for (const { id } of [...state.sandboxes.values()]) {
+    const sandbox = state.sandboxes.get(id);
+    if (sandbox === undefined || sandbox.isUnnamed || !followsLabels(context, sandbox)) continue;
+    const [project, composeName] = [projectOf(sandbox), composeNamesOf(sandbox)?.composeName];
+    const ask = asks.find((one) => one.project === project && one.composeName === composeName);
+    const planned = plan.services.find((one) => ask !== undefined && one.asks.includes(ask));
+    // A service that a manager has just created may be another one of that name. The next pass finds out.
+    const isKnown = planned !== undefined && (planned.live !== null || created.has(planned));
+    const service = isKnown ? state.serviceByName(planned.name) : undefined;
+    const mistake = readDomains(sandbox);
+    const mayJoin = service !== undefined && (!(mistake instanceof WeftError) || isMadeByLabels(service) || ask!.isNamed);
+    const leaves = ask !== undefined && plan.diverged.has(ask) && sandbox.service !== null;
+    const change = leaves ? "" : mayJoin && sandbox.service?.id !== service.id ? service.id : null;
+    const failure = change === null ? null : await refusalOf(updateSandbox(context, id, { service: change }));
+    if (state.sandboxes.has(id))
+      report(context, sandbox, (mistake instanceof WeftError && mistake.message) || (ask && whyNot(ask)) || failure);
+  }
+}
+
+function report(context: Context, sandbox: SandboxRecord, reason: string | null): void {
+  const { id, name } = sandbox;
+  if (reason === null) return void context.warnings.delete(labelWarning(id));
+  const given = [DOMAIN_LABEL, ...OPTION_LABELS].filter((label) => sandbox.labels[label]);
+  const warning = `${given.length === 1 ? `the label ${given[0]}` : "a label"} of container ${name} has no effect yet: ${reason}`;
+  if (context.warnings.get(labelWarning(id)) === warning) return;
+  context.warnings.set(labelWarning(id), warning);
+  const service = serviceNameOf(sandbox);
+  context.log("warn", "cannot set up the service that a container's labels define", { sandbox: name, service, reason });
+  context.memberEvents.report("refuse", id, { name, service, serviceId: serviceNamed(context, service)?.id ?? "", reason });
+}
+
+function noteRefusedDomains(context: Context, plan: Wanted, whyNot: (ask: Ask) => string | null): void {
+  const served = new Set([...context.state.services.values()].flatMap(({ domains = [] }) => domains.map(domainText)));
+  const asks = new Set([...plan.services.flatMap((one) => one.asks), ...plan.refusals.keys()]);
+  projectsOf(context).refusedDomains = [...asks].flatMap((ask) => {
+    const reason = ask.isStopped ? null : whyNot(ask);
+    const service = ask.composeName === undefined ? ask.name : giverOf(ask);
+    const domains = reason === null ? [] : (ask.domains ?? []).filter((one) => !served.has(domainText(one)));
+    return domains.map((domain) => ({ domain, service, host: ask.hostName, reason: reason! }));
+  });
+}

@@ -1,0 +1,74 @@
+// Deletes what a project keeps, or one of its services.
+import { forbidden, notFound } from "../../../base/errors.ts";
+import { isMadeByLabels } from "../../../projects/labels.ts";
+import type { ServiceRecord } from "../../../records/records.ts";
+import type { Context } from "../../state/context.ts";
+import { enginesOf } from "../../state/engines.ts";
+import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
+import { allProjects, changeProject, forgetServices, keptServices, projectsOf } from "../../state/projects.ts";
+import { hasMembers } from "../../views/claims.ts";
+import { allClaims, listProjects } from "../../views/projects.ts";
+import { changePolicies } from "../networks/policies.ts";
+import { removeService } from "../services/change.ts";
+import { followContainers } from "./claims.ts";
+
+/**
+ * `reference`: "shop" or "shop/web". `force`: also while it has containers. Their services and networks then stay as they are, so nothing
+ * opens. Returns what this host can't delete.
+ */
+export function removeProject(context: Context, reference: string, force: boolean): Promise<readonly string[]> {
+  const [, name = reference, service] = /^([^/]+)\/(.+)$/.exec(reference) ?? [];
+  const isMeant = (record: ServiceRecord): boolean => service === undefined || [record.composeName, record.name].includes(service);
+  return context.locks.run([exclusive(LABELS_LOCK)], async () => {
+    const { state, cluster } = context;
+    await followContainers(context, () => false);
+    refuseUnknown(context, name, service);
+    const hosts = hostsWith(context, name, service);
+    if (hosts.length > 0 && !force)
+      throw forbidden(
+        `${service === undefined ? "project" : "service"} ${reference} has containers on ${hosts.join(" and ")}: remove them first, with \`docker compose down\``,
+      );
+    const kept = keptServices(context).filter(({ project, record }) => project === name && isMeant(record));
+    const unused = [...state.services.values()].filter((one) => one.project === name && isMadeByLabels(one) && isMeant(one));
+    const services = hosts.length > 0 ? [] : unused.filter((one) => !hasMembers(context, one));
+    const networks =
+      hosts.length > 0 || service !== undefined ? [] : [...state.networks.values()].filter((one) => one.project === name && one.policies);
+    const stored = service !== undefined ? [] : allProjects(context).filter((one) => one.name === name);
+    const whyNoManager = cluster?.whyNoManager() ?? null;
+    const parts = [...[...services, ...networks].map((one) => one.cluster), ...[...kept, ...stored].map(({ isShared }) => isShared)];
+    if (whyNoManager !== null && parts.length > 0 && parts.every(Boolean))
+      throw forbidden(`${reference} can't be removed here: ${whyNoManager}`);
+    const may = (isShared: boolean): boolean => !isShared || whyNoManager === null;
+    for (const { id, cluster: isShared } of services) if (may(isShared)) await removeService(context, id);
+    for (const network of networks)
+      if (may(network.cluster) && isEmpty(context, network.id)) await changePolicies(context, network, network.id, () => []);
+    await forgetServices(context, kept);
+    for (const { isShared } of stored) if (may(isShared)) await changeProject(context, name, isShared, () => null);
+    if (service === undefined) for (const plugin of enginesOf(context).plugins) await plugin.forgetProject?.(name);
+    context.log("info", "project removed", { name: reference });
+    projectsOf(context).changed();
+    return parts.every(may)
+      ? []
+      : [`the cluster still keeps settings of ${reference}: run \`weft project rm ${reference}\` on a manager too`];
+  });
+}
+
+/** Containers of other projects may be on it, which its policies protect. */
+const isEmpty = ({ state, cluster }: Context, id: string): boolean =>
+  state.endpointsOfNetwork(id).length === 0 && (cluster?.endpointsOf(id).length ?? 0) === 0;
+
+function refuseUnknown(context: Context, name: string, service: string | undefined): void {
+  const project = listProjects(context).find((one) => one.name === name);
+  if (project === undefined && !(service === undefined && projectsOf(context).projects.has(name)))
+    throw notFound(`project ${name} not found; list all projects with \`weft project ls\``);
+  if (service !== undefined && !project!.services.includes(service))
+    throw notFound(`project ${name} has no service ${service}: it has ${project!.services.join(", ") || "none"}`);
+}
+
+function hostsWith(context: Context, name: string, service: string | undefined): string[] {
+  const found = allClaims(context).filter(
+    ({ project, claim }) =>
+      project === name && (service === undefined || claim.names.includes(service) || claim.services.some((one) => one.name === service)),
+  );
+  return found.map(({ hostName }) => (hostName === "" ? "this host" : `host ${hostName}`));
+}

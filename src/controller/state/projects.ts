@@ -1,0 +1,138 @@
+// This host's records of projects and its claims (src/projects/records.ts) in memory, beside the cluster's rows of them.
+import { isDeepStrictEqual } from "node:util";
+import { forbidden, type WeftError } from "../../base/errors.ts";
+import { SerialQueue } from "../../base/serial-queue.ts";
+import type { ProjectRows } from "../../cluster/project-rows.ts";
+import type { Domain } from "../../net/domain.ts";
+import type { ListedContainer } from "../../projects/claim.ts";
+import type { Kept } from "../../projects/holds.ts";
+import {
+  CLAIM_PREFIX,
+  type Claim,
+  claimKey,
+  isEmptyProject,
+  NO_PROJECT,
+  PROJECT_PREFIX,
+  type Project,
+  projectIn,
+  projectKey,
+  readClaim,
+  readProject,
+} from "../../projects/records.ts";
+import type { Id } from "../../records/records.ts";
+import type { Json, Store } from "../../store/store.ts";
+import type { ViewContext } from "./context.ts";
+import { featureState } from "./features.ts";
+
+export class ProjectBook {
+  /** By name. Null: its record is damaged. */
+  readonly projects = new Map<string, Project | null>();
+  claims: ReadonlyMap<string, Claim> = new Map();
+  /** Docker's Compose containers. Null: it hasn't listed them since a container last started. */
+  listed: readonly ListedContainer[] | null = null;
+  /** Since when services have had something that no container asks for, in milliseconds. It begins again with each daemon. */
+  readonly unusedSince = new Map<Id, number>();
+  /** The domains that containers ask for in vain, on any host. */
+  refusedDomains: readonly { readonly domain: Domain; readonly service: string; readonly host: string; readonly reason: string }[] = [];
+  /** The networks that are being removed. No service returns to them. */
+  readonly retiring = new Set<Id>();
+  /** Makes the controller compare claims and services soon. */
+  changed: () => void = () => {};
+  readonly writes = new SerialQueue();
+
+  async load(store: Store): Promise<void> {
+    const { entries, damaged } = await store.survey(PROJECT_PREFIX);
+    for (const { key } of damaged) this.projects.set(projectIn(key), null);
+    for (const { key, value } of entries) this.projects.set(projectIn(key), readOrNull(readProject, value));
+    // A damaged claim is written again from the containers.
+    const claims = (await store.survey(CLAIM_PREFIX)).entries.map(
+      ({ key, value }) => [projectIn(key), readOrNull(readClaim, value)] as const,
+    );
+    this.claims = new Map(claims.filter((one): one is readonly [string, Claim] => one[1] !== null));
+  }
+}
+
+function readOrNull<T>(read: (value: Json) => T, value: Json): T | null {
+  try {
+    return read(value);
+  } catch {
+    return null;
+  }
+}
+
+export const projectsOf = featureState(() => new ProjectBook());
+
+export type HasProjects = Pick<ViewContext, "features" | "cluster">;
+type Writer = HasProjects & { readonly store: Store };
+
+/** Undefined: this host isn't in a cluster, or one of its managers doesn't know projects. */
+export function projectRows({ cluster }: Pick<HasProjects, "cluster">): ProjectRows | undefined {
+  const rows = cluster?.self ? cluster.projectRows : undefined;
+  return rows?.lackingManagers().length === 0 ? rows : undefined;
+}
+
+/** This host's records, and then the cluster's. Null: it is damaged. */
+export const allProjects = (context: HasProjects): { name: string; project: Project | null; isShared: boolean }[] => [
+  ...Array.from(projectsOf(context).projects, ([name, project]) => ({ name, project, isShared: false })),
+  ...Array.from(context.cluster?.projectRows?.projects() ?? [], ([name, project]) => ({ name, project, isShared: true })),
+];
+
+export const keptServices = (context: HasProjects): Kept[] =>
+  allProjects(context).flatMap(({ name, project, isShared }) =>
+    (project?.services ?? []).map((one) => ({ ...one, project: name, isShared })),
+  );
+
+/** The error if what the project has kept can't be read. Its networks and sites then stay closed. */
+export function damageOf(context: HasProjects, name: string): WeftError | undefined {
+  if (!allProjects(context).some((one) => one.name === name && one.project === null)) return undefined;
+  return forbidden(
+    `the stored settings of project ${name} are damaged, and may have had passwords or policies: restore the store from a backup, or delete them with \`weft project rm --force ${name}\``,
+  );
+}
+
+const asJson = (value: object): Json => JSON.parse(JSON.stringify(value));
+
+/** Changes the cluster's row, or else this host's record. `change` returns null to delete it. */
+export function changeProject(
+  context: Writer,
+  name: string,
+  isShared: boolean,
+  change: (before: Project) => Project | null,
+): Promise<void> {
+  const book = projectsOf(context);
+  const rows = isShared ? context.cluster?.projectRows : undefined;
+  return book.writes.run(async () => {
+    const before = (rows?.projects() ?? book.projects).get(name);
+    const changed = change(before ?? NO_PROJECT);
+    const after = changed === null || isEmptyProject(changed) ? undefined : readProject(asJson(changed));
+    // Only a user's command replaces a damaged record.
+    if (isDeepStrictEqual(before, after) || (before === null && changed !== null)) return;
+    if (rows !== undefined) return await rows.setProject(name, after ?? null);
+    const key = projectKey(name);
+    await context.store.commit(after === undefined ? { deletes: [key] } : { puts: [{ key, value: asJson(after) }] });
+    if (after === undefined) book.projects.delete(name);
+    else book.projects.set(name, after);
+  });
+}
+
+/** Replaces this host's claims. Reports whether any has changed. */
+export async function storeClaims(context: Writer, claims: ReadonlyMap<string, Claim>): Promise<boolean> {
+  const book = projectsOf(context);
+  const changed = [...claims].filter(([name, claim]) => !isDeepStrictEqual(book.claims.get(name), claim));
+  const deletes = [...book.claims.keys()].filter((name) => !claims.has(name)).map((name) => claimKey(name));
+  if (changed.length + deletes.length === 0) return false;
+  await context.store.commit({ puts: changed.map(([name, claim]) => ({ key: claimKey(name), value: asJson(claim) })), deletes });
+  book.claims = claims;
+  return true;
+}
+
+/** Deletes these kept services, as far as this host can. */
+export async function forgetServices(context: Writer, all: readonly Kept[]): Promise<void> {
+  for (const { project, record, isShared } of all) {
+    if (isShared && context.cluster?.whyNoManager() !== null) continue;
+    await changeProject(context, project, isShared, (before) => ({
+      ...before,
+      services: before.services.filter((one) => one.record.id !== record.id),
+    }));
+  }
+}

@@ -1,0 +1,112 @@
+// Collects what src/projects/wanted.ts decides from: the claims of all hosts, and the services that exist or are kept.
+import { mayDeploy } from "../../cluster/deploy.ts";
+import { OPTION_LABELS, SERVICE_LABEL } from "../../projects/labels.ts";
+import { type Ask, isMeant, type LiveService, serviceFor } from "../../projects/matching.ts";
+import type { Claim, ServiceClaim } from "../../projects/records.ts";
+import type { Facts } from "../../projects/wanted.ts";
+import { sharesDockersRange } from "../../records/docker-ranges.ts";
+import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import { policyOf } from "../../records/roles.ts";
+import type { ViewContext } from "../state/context.ts";
+import { byName } from "../state/names.ts";
+import { keptServices, projectRows, projectsOf } from "../state/projects.ts";
+import { networksOf } from "./membership.ts";
+
+type Records = Pick<ViewContext, "state" | "cluster" | "features" | "clock">;
+
+/** The container's networks that can have a service. Only those of the cluster if it has any, because a service can't have both kinds. */
+export function serviceNetworksOf(
+  { state, drivers }: Pick<ViewContext, "state" | "drivers">,
+  { id, labels }: SandboxRecord,
+): NetworkRecord[] {
+  const all = state.endpointsOfSandbox(id).map(({ networkId }) => state.networks.get(networkId)!);
+  const own = all.filter((network) => !policyOf(network).isAutomatic).sort(byName);
+  const able = own.filter(({ driver }) => drivers.get(driver).domain !== undefined && drivers.get(driver).withRanges === undefined);
+  // The door is the only client of a service that just has domains, and needs no addresses of a LAN if there is another way.
+  const hasOtherClients = [SERVICE_LABEL, ...OPTION_LABELS].some((label) => labels[label]);
+  const needed = able.filter((network) => hasOtherClients || !sharesDockersRange(network));
+  // If none can, the service's refusal says why.
+  return [able.filter(({ cluster }) => cluster), needed, able].find((some) => some.length > 0) ?? own;
+}
+
+export const hasMembersElsewhere = ({ cluster }: Pick<ViewContext, "cluster">, { id }: ServiceRecord): boolean =>
+  (cluster?.membersOf(id).length ?? 0) > 0;
+
+export const hasMembers = (context: Pick<ViewContext, "state" | "cluster">, service: ServiceRecord): boolean =>
+  context.state.membersOfService(service.id).length > 0 || hasMembersElsewhere(context, service);
+
+const selfOf = ({ cluster }: Pick<Records, "cluster">): string => cluster?.self?.id ?? "";
+
+/** Reports whether this host sets up the cluster's services. Until all managers know claims, each does that for its own containers. */
+export function leadsCluster(context: Pick<Records, "cluster">): boolean {
+  const { cluster } = context;
+  if (!cluster?.self || !cluster.isConnected || cluster.services() === null) return false;
+  return projectRows(context)?.isLeading() ?? cluster.whyNoManager() === null;
+}
+
+export function liveServices(context: Records): LiveService[] {
+  const { state, cluster, clock } = context;
+  const [self, nowMs, leads] = [selfOf(context), Date.parse(clock.nowIso()), leadsCluster(context)];
+  return Array.from(state.services.values(), (record) => {
+    const members = state.membersOfService(record.id);
+    const others = (cluster?.membersOf(record.id) ?? []).map(({ node }) => node);
+    return {
+      ...{ record, networks: networksOf(context, record).map(({ id }) => id), isChangeable: leads || !record.cluster },
+      hosts: new Set([...others, ...(members.length > 0 ? [self] : [])]),
+      unlabelled: new Set([...others, ...(members.some(({ asleep }) => asleep?.container !== undefined) ? [self] : [])]),
+      unusedMs: nowMs - (projectsOf(context).unusedSince.get(record.id) ?? nowMs),
+    };
+  });
+}
+
+const isOfCluster = ({ state }: Pick<Records, "state">, id: Id): boolean => state.networks.get(id)?.cluster === true;
+
+/** A claim of this host. */
+export function ownAsk(context: Records, services: readonly LiveService[], project: string, claim: ServiceClaim): Ask {
+  const node = context.cluster?.node(selfOf(context));
+  const networks = claim.networks.filter((id) => context.state.networks.has(id));
+  const isShared = networks.length > 0 && networks.every((id) => isOfCluster(context, id));
+  const ask = { ...claim, networks, project, host: selfOf(context), hostName: node?.name ?? "", isOwn: true, isShared };
+  const isForCluster = serviceFor(services, ask)?.record.cluster ?? isShared;
+  return { ...ask, isShared: isShared && isForCluster, mayDeploy: !isForCluster || node === undefined || mayDeploy(node) };
+}
+
+/** The claims of the cluster's other hosts, each with its host's name. */
+export function otherClaims(context: Pick<Records, "cluster">): { project: string; claim: Claim; hostName: string; mayDeploy: boolean }[] {
+  return (projectRows(context)?.claims() ?? []).flatMap(({ project, claim }) => {
+    const node = claim.node === selfOf(context) ? undefined : context.cluster?.node(claim.node ?? "");
+    return node === undefined ? [] : { project, claim, hostName: node.name, mayDeploy: mayDeploy(node) };
+  });
+}
+
+export function factsOf(context: Records): Facts {
+  const services = liveServices(context);
+  const own = [...projectsOf(context).claims].flatMap(([project, claim]) =>
+    claim.services.map((one) => ownAsk(context, services, project, one)),
+  );
+  const others = otherClaims(context).flatMap(({ claim, ...whose }) =>
+    claim.services.map((one): Ask => {
+      const networks = one.networks.filter((id) => isOfCluster(context, id));
+      return { ...one, ...whose, networks, host: claim.node!, isOwn: false, isShared: true };
+    }),
+  );
+  // Other hosts have no say in a service that only this host has.
+  const isLocal = (ask: Ask): boolean => !ask.isOwn && serviceFor(services, ask)?.record.cluster === false;
+  const asks = [...own, ...others].filter((ask) => ask.networks.length > 0 && !isLocal(ask));
+  const reserved = context.cluster?.services()?.map(({ service }) => service.name) ?? [];
+  return { asks, services, reserved, kept: keptServices(context), nowMs: Date.parse(context.clock.nowIso()) };
+}
+
+/** What the cluster gets of this host's claim. Null: nothing of it is on the cluster's networks. */
+export function sharedClaim(context: Records, { asks, services, kept }: Facts, project: string, claim: Claim): Claim | null {
+  const shared = claim.services.flatMap((one): ServiceClaim | [] => {
+    const ask = asks.find((other) => other.isOwn && other.project === project && other.composeName === one.composeName);
+    if (!ask?.isShared) return [];
+    const own = serviceFor(services, ask) ? undefined : kept.find(({ record, isShared }) => !isShared && isMeant(record, ask));
+    return { ...one, networks: [...ask.networks], ...(own && { kept: own.record }) };
+  });
+  const networks = claim.networks.filter((id) => isOfCluster(context, id));
+  return networks.length + shared.length === 0
+    ? null
+    : { names: networks.length === 0 ? [] : claim.names, networks, services: shared, ...(claim.isRunning && { isRunning: true }) };
+}

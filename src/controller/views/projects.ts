@@ -1,0 +1,59 @@
+// What users see of projects: where they run, and what they keep.
+import { compareText } from "../../base/text.ts";
+import { isSameService } from "../../projects/holds.ts";
+import { isMadeByLabels } from "../../projects/labels.ts";
+import type { Claim } from "../../projects/records.ts";
+import { settingsOf } from "../../projects/settings.ts";
+import { composeNamesOf } from "../../records/projects.ts";
+import type { ServiceRecord } from "../../records/records.ts";
+import type { ViewContext } from "../state/context.ts";
+import { allProjects, damageOf, keptServices, projectsOf } from "../state/projects.ts";
+import type { ProjectView } from "../types.ts";
+import { otherClaims } from "./claims.ts";
+import { withoutOptions } from "./service-labels.ts";
+
+type Records = Pick<ViewContext, "state" | "cluster" | "features">;
+
+const sorted = (texts: Iterable<string>): string[] => [...new Set(texts)].sort(compareText);
+
+/** The claims of all hosts. This host's name is empty. */
+export const allClaims = (context: Records): { project: string; claim: Claim; hostName: string }[] => [
+  ...Array.from(projectsOf(context).claims, ([project, claim]) => ({ project, claim, hostName: "" })),
+  ...otherClaims(context),
+];
+
+export function listProjects(context: Records): ProjectView[] {
+  const { state } = context;
+  const [claims, stored, live] = [allClaims(context), allProjects(context), [...state.services.values()]];
+  const dormant = keptServices(context).filter(({ record }) => !live.some((one) => isSameService(one, record)));
+  const running = new Set([...state.sandboxes.values()].flatMap((sandbox) => composeNamesOf(sandbox)?.project ?? []));
+  const named = [...state.networks.values(), ...live].flatMap(({ project }) => project ?? []);
+  const keeping = stored.filter(({ project }) => project === null || project.networks.length > 0).map(({ name }) => name);
+  return sorted([...claims, ...dormant].map(({ project }) => project).concat(named, keeping)).map((name): ProjectView => {
+    const own = claims.filter(({ project }) => project === name);
+    const networks = [...state.networks.values()].filter(({ project }) => project === name);
+    const kept = dormant.filter(({ project }) => project === name).map(({ record }) => record);
+    const services = [...live.filter(({ project }) => project === name), ...kept];
+    const policies = new Map<string, number>();
+    for (const one of stored.flatMap((each) => (each.name === name ? (each.project?.networks ?? []) : [])))
+      policies.set(one.name, Math.max(one.policies.length, policies.get(one.name) ?? 0));
+    for (const one of networks) policies.set(one.composeName!, one.policies?.length ?? 0);
+    const runs = running.has(name) || own.some(({ claim }) => claim.isRunning);
+    return {
+      ...{ name, state: runs ? "running" : own.length > 0 ? "stopped" : "dormant", hosts: sorted(own.map(({ hostName }) => hostName)) },
+      services: sorted([...own.flatMap(({ claim }) => claim.names), ...services.map((one) => one.composeName ?? one.name)]),
+      networks: sorted(policies.keys()),
+      ...{ ...countSettings(services), policies: [...policies.values()].reduce((sum, count) => sum + count, 0) },
+      problem: damageOf(context, name)?.message ?? null,
+    };
+  });
+}
+
+function countSettings(services: readonly ServiceRecord[]): Pick<ProjectView, "passwords" | "logins" | "settings" | "ownServices"> {
+  const all = services.map((one) => ({ ...settingsOf(withoutOptions(one)), isOwn: !isMadeByLabels(one) }));
+  const sum = (count: (one: (typeof all)[number]) => number): number => all.reduce((total, one) => total + count(one), 0);
+  return {
+    ...{ passwords: sum(({ passwords }) => passwords), logins: sum(({ logins }) => logins) },
+    ...{ settings: sum(({ others, isOwn }) => (isOwn ? 0 : others)), ownServices: sum(({ isOwn }) => Number(isOwn)) },
+  };
+}

@@ -1,0 +1,44 @@
+// Tells a replica of a project from another deployment with the same name, such as a staging copy.
+//
+// Compose names a project after its folder, so equal names on two hosts are common. On the cluster's networks they are one project, whose
+// containers share visitors and find each other's database. A copy is refused if one of its services has domains, and none of those that
+// the same service has elsewhere. Copies without differing domains can't be told from replicas.
+import { forbidden, type WeftError } from "../base/errors.ts";
+
+/** Domains as texts, by Compose's name of their service. */
+export type DomainsByService = Readonly<Record<string, readonly string[]>>;
+
+export interface Deployment {
+  /** Empty: the project is down, but its domains are still kept. */
+  readonly hostName: string;
+  readonly domains: DomainsByService;
+}
+
+const overlap = (one: readonly string[] = [], other: readonly string[] = []): boolean => one.some((text) => other.includes(text));
+
+/**
+ * The error for a host that has no claim for the project yet. `earlier`: the domains that it had before its last `down`. If the others
+ * still serve those, the host is a replica that gets a changed file first.
+ */
+export function otherDeployment(
+  project: string,
+  copy: DomainsByService,
+  earlier: DomainsByService,
+  others: readonly Deployment[],
+): WeftError | undefined {
+  if (others.some(({ domains }) => Object.entries(domains).some(([service, texts]) => overlap(texts, earlier[service])))) return undefined;
+  for (const [service, own] of Object.entries(copy)) {
+    const serving = others.filter(({ domains }) => domains[service]?.length);
+    if (own.length === 0 || serving.length === 0 || serving.some(({ domains }) => overlap(own, domains[service]))) continue;
+    const theirs = [...new Set(serving.flatMap(({ domains }) => domains[service]!))].join(" and ");
+    const hosts = serving.flatMap(({ hostName }) => hostName || []).sort();
+    const [state, more] =
+      hosts.length > 0
+        ? [`serves ${theirs} on ${hosts.join(" and ")}`, ""]
+        : [`is down, but keeps ${theirs}`, `, or delete the other one's settings with \`weft project rm ${project}\``];
+    return forbidden(
+      `project ${project} ${state}, but this copy asks for ${own.join(" and ")}: give it another name, with \`name:\` or \`-p\`${more}`,
+    );
+  }
+  return undefined;
+}

@@ -1,0 +1,53 @@
+// Which domains a service holds although no container asks for them, so that no other service gets its visitors by accident.
+//
+//   a user has added the domain, or a password or login protects it     until `weft project rm`
+//   otherwise, for a service of a Compose file                          five minutes after its last container, but not against its project
+import { alreadyExists, type WeftError } from "../base/errors.ts";
+import { type Domain, domainText } from "../net/domain.ts";
+import { isGuarded } from "../records/domains.ts";
+import { shownServiceName } from "../records/projects.ts";
+import type { ServiceRecord } from "../records/records.ts";
+import { labelledDomains } from "./labels.ts";
+import type { KeptService } from "./records.ts";
+
+/** How long a service and its domains wait for the next container. One that restarts or is created again is gone in between. */
+export const GRACE_MS = 5 * 60_000;
+
+export interface Kept extends KeptService {
+  readonly project: string;
+  /** Whether it is in the cluster's rows. */
+  readonly isShared: boolean;
+}
+
+/** A service that is created from a kept one keeps its time of creation. */
+export const isSameService = (one: ServiceRecord, other: ServiceRecord): boolean =>
+  one.createdAt === other.createdAt &&
+  (one.name === other.name || (one.composeName !== undefined && one.composeName === other.composeName && one.project === other.project));
+
+/** What `weft project rm` takes to remove only this service. */
+export const referenceOf = (project: string, { name, composeName }: ServiceRecord): string => `${project}/${composeName ?? name}`;
+
+const has = ({ domains = [] }: ServiceRecord, domain: Domain): boolean => domains.some((one) => domainText(one) === domainText(domain));
+
+/** Reports whether the domain was protected on this service. It would be open to everyone on another. */
+export const guards = (service: ServiceRecord, domain: Domain): boolean =>
+  isGuarded(service) && (has(service, domain) || (service.formerDomains?.includes(domainText(domain)) ?? false));
+
+/** The error if a kept service holds the domain until a user frees it. */
+export function lastingHold({ project, record }: Kept, domain: Domain): WeftError | undefined {
+  const text = domainText(domain);
+  const isByUser = has(record, domain) && !labelledDomains(record).some((one) => domainText(one) === text);
+  if (!isByUser && !guards(record, domain)) return undefined;
+  const what = isGuarded(record) ? `, with its ${record.passwords === undefined ? "login" : "password"}` : "";
+  return alreadyExists(
+    `${text} is kept for service ${shownServiceName(record)}${what}: start that service again, or delete its settings with \`weft project rm ${referenceOf(project, record)}\``,
+  );
+}
+
+/** The error if the service had a container so recently that another project can't have its domain yet. */
+export function briefHold(holder: ServiceRecord, unusedMs: number, domain: Domain, project: string): WeftError | undefined {
+  if (holder.composeName === undefined || holder.project === project || unusedMs >= GRACE_MS || !has(holder, domain)) return undefined;
+  return alreadyExists(
+    `${domainText(domain)} is kept for service ${shownServiceName(holder)} for five minutes after its last container: wait, or run \`weft project rm ${shownServiceName(holder)}\``,
+  );
+}

@@ -1,0 +1,106 @@
+// What is stored of projects, on each host and as rows of the cluster. Earlier versions ignore both kinds of key.
+//
+//   project/NAME        what users have attached to networks and services that don't exist at the moment. Only a user's command deletes it
+//   claim/NAME[/NODE]   what a host's containers ask for. A host rewrites it from its containers, and it doesn't expire
+//
+// While a network or service exists, its own record has the settings. So all commands work as for other objects, also on earlier versions.
+import { z } from "zod";
+import { DOMAIN_PROTOCOLS } from "../net/domain.ts";
+import { readBy, readPolicies, readRecord, row } from "../records/read.ts";
+import type { ServiceRecord } from "../records/records.ts";
+
+export const PROJECT_PREFIX = "project/";
+export const CLAIM_PREFIX = "claim/";
+
+/** A label can contain any text. */
+export const projectKey = (project: string): string => `${PROJECT_PREFIX}${encodeURIComponent(project)}`;
+export const claimKey = (project: string, node?: string): string =>
+  `${CLAIM_PREFIX}${encodeURIComponent(project)}${node === undefined ? "" : `/${node}`}`;
+export const projectIn = (key: string): string => decodeURIComponent(key.split("/")[1] ?? "");
+
+/** Every host of a cluster gets all claims, and may write its own. */
+export const CLAIM_LIMITS = { projects: 500, services: 200, bytes: 65_536 } as const;
+
+const text = z.string().min(1).max(255);
+const time = z.iso.datetime({ offset: true });
+const serviceRecord = z.looseObject({}).transform((value): ServiceRecord => readRecord("service", value));
+
+const serviceClaim = row({
+  /** The name that it wants for the service: "shop-web". */
+  name: text,
+  /** Its name in the Compose file. Absent: it has no such labels. */
+  composeName: text.exactOptional(),
+  /** Set if the label `weft.service` has chosen `name`. Containers of any project can then share the service. */
+  isNamed: z.literal(true).exactOptional(),
+  /** The name of the newest container, and when it started. */
+  container: text,
+  startedAt: time,
+  engine: text,
+  /** Set if all its containers on this host are stopped. They keep their service, but don't create one. */
+  isStopped: z.literal(true).exactOptional(),
+  networks: z.array(z.string()),
+  /** Null: the label can't be read, so it may mean any. */
+  domains: z
+    .array(
+      z.object({
+        ...{ name: text, path: z.string(), port: z.int().nullable() },
+        ...{ protocol: z.enum(DOMAIN_PROTOCOLS), redirect: z.string().nullable() },
+      }),
+    )
+    .nullable(),
+  /** The labels for the service's options. Null: they don't count, as for pods. */
+  options: z.record(z.string(), z.string()).nullable(),
+  /** Only in rows: what this host has kept of the service from the time when its networks weren't the cluster's. */
+  kept: serviceRecord.exactOptional(),
+});
+/** What the containers of one service of a Compose file ask for on one host, or a container outside of Compose. */
+export type ServiceClaim = Readonly<z.infer<typeof serviceClaim>>;
+
+const claim = row({
+  /** Absent: it is this host's own record. */
+  node: z.string().exactOptional(),
+  /** Compose's names of the services that have containers on Weft's networks, including stopped ones. */
+  names: z.array(text).max(CLAIM_LIMITS.services),
+  /** The networks of these containers. */
+  networks: z.array(z.string()),
+  /** Set if any of its containers runs. */
+  isRunning: z.literal(true).exactOptional(),
+  /** Set if their engine lists stopped containers. Otherwise only running ones count. */
+  isListed: z.literal(true).exactOptional(),
+  services: z.array(serviceClaim).max(CLAIM_LIMITS.services),
+});
+export type Claim = Readonly<z.infer<typeof claim>>;
+
+const keptNetwork = row({
+  /** Docker's name. */
+  name: text,
+  /** Of the network that had these policies. An older one may be removed later, and then mustn't replace them. */
+  createdAt: z.string(),
+  policies: z.unknown().transform(readPolicies),
+  /** Set in a host's record if that network was the cluster's. The cluster then has the policies that count there. */
+  isOfCluster: z.literal(true).exactOptional(),
+});
+export type KeptNetwork = Readonly<z.infer<typeof keptNetwork>>;
+
+/** `since`: from when it had no container. */
+const keptService = row({ record: serviceRecord, since: time });
+export type KeptService = Readonly<z.infer<typeof keptService>>;
+
+const project = row({
+  networks: z.array(keptNetwork).default([]),
+  services: z.array(keptService).default([]),
+  /** Only on hosts: the domains that this host last had on the cluster's networks, by Compose's name. See deployments.ts. */
+  domains: z.record(z.string(), z.array(z.string())).exactOptional(),
+  /** Only in rows: why a manager couldn't set up a service, by `giverOf`. */
+  refusals: z.record(z.string(), z.string()).exactOptional(),
+});
+export type Project = Readonly<z.infer<typeof project>>;
+
+export const NO_PROJECT: Project = { networks: [], services: [] };
+
+export const isEmptyProject = ({ networks, services, domains = {}, refusals = {} }: Project): boolean =>
+  networks.length + services.length + Object.keys({ ...domains, ...refusals }).length === 0;
+
+/** Each function throws an error that names the invalid field. */
+export const readClaim = (value: unknown): Claim => readBy(claim, value);
+export const readProject = (value: unknown): Project => readBy(project, value);

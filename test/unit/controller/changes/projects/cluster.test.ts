@@ -1,0 +1,154 @@
+// Projects on the cluster's networks: labels on workers, replicas, and copies that aren't replicas.
+import { beforeEach, describe, expect, it } from "vitest";
+import { domainSpec } from "../../../../../src/net/domain.ts";
+import { ControlledCluster, type ControlledHost } from "../../../../support/cluster-controllers.ts";
+import { type ComposeServices, SimCompose } from "../../../../support/sim-compose.ts";
+
+const SHOP = "shop.example.com";
+const site = (domain: string): ComposeServices => ({ db: {}, web: { "weft.domain": domain } });
+const PASSWORD = { ann: `$2b$04$${"a".repeat(53)}` };
+const SHARED = { external: "apps" };
+
+let cluster: ControlledCluster;
+let [manager, b, c]: ControlledHost[] = [];
+let composes: Map<ControlledHost, SimCompose>;
+
+const done = async <T>(work: Promise<T>): Promise<T> => await cluster.finish(work).finally(() => cluster.settle());
+const up = (
+  host: ControlledHost | undefined,
+  file: ComposeServices,
+  on: string | typeof SHARED = SHARED,
+  project = "shop",
+): Promise<void> => done(composes.get(host!)!.up(project, file, on));
+const down = (host: ControlledHost | undefined): Promise<void> => done(composes.get(host!)!.down("shop"));
+const permit = (host: ControlledHost | undefined): Promise<unknown> =>
+  done(manager!.host.cluster!.updateNode(host!.host.nodeId, { labelsAdd: { "weft.door": "on" } }));
+const warnings = (host: ControlledHost | undefined): string => host!.controller.warnings().join("\n");
+
+async function pass(minutes: number): Promise<void> {
+  for (const wait of [0, minutes]) {
+    await cluster.world.time.pass(wait * 60_000);
+    for (const { controller, host } of cluster.hosts) if (host.isRunning) await done(controller.containers.followDomainLabels());
+  }
+}
+
+/** "NAME: DOMAINS > NUMBER OF MEMBERS" */
+const services = async (host = manager): Promise<string[]> =>
+  (await done(host!.controller.services.list())).map(
+    ({ service: { name, domains = [] }, members }) => `${name}: ${domains.map(domainSpec).join(" ")} > ${members.length}`,
+  );
+
+beforeEach(async () => {
+  cluster = await ControlledCluster.of(1);
+  [manager, b, c] = [cluster.hosts[0]!, await cluster.joinWorker(), await cluster.joinWorker()];
+  composes = new Map(cluster.hosts.map((host) => [host, new SimCompose(host)]));
+  await done(manager.controller.networks.create({ name: "apps", driver: "overlay" }));
+});
+
+describe("a worker without deploy", () => {
+  it("gets no domain and no port, which both hosts say, until it may", async () => {
+    await up(b, { web: { "weft.domain": SHOP, "weft.publish": "8080:80" } });
+    const command = `\`weft node update --deploy on ${b!.host.name}\``;
+    expect([await services(), warnings(b)]).toEqual([[], expect.stringContaining(command)]);
+    expect(manager!.controller.projects.refusedDomains()).toMatchObject([{ host: b!.host.name, reason: expect.stringContaining(command) }]);
+    await permit(b);
+    expect([await services(), warnings(b)]).toEqual([[`shop-web: ${SHOP} > 1`], ""]);
+    expect((await manager!.controller.services.inspect("shop-web")).service.ports).toMatchObject([{ hostPort: 8080 }]);
+  });
+
+  it("gets a plain service, but no say in it once a host with deploy has one of that name", async () => {
+    await up(b, { web: { "weft.health": "tcp:81" } });
+    const health = async () => (await done(manager!.controller.services.inspect("shop-web"))).service.health;
+    expect(await health()).toMatchObject({ port: 81 });
+    await up(manager, { web: { "weft.domain": SHOP, "weft.health": "tcp:80" } });
+    await up(b, { web: { "weft.health": "tcp:82" } });
+    expect(await health()).toMatchObject({ port: 80 });
+  });
+});
+
+describe("a project on workers with deploy", () => {
+  beforeEach(async () => {
+    for (const host of [b, c]) await permit(host);
+    await up(b, site(SHOP));
+  });
+
+  it("keeps its site while the host is off, and loses it with the host", async () => {
+    b!.host.crash();
+    await pass(6);
+    expect((await services()).map((line) => line.split(" >")[0])).toEqual([`shop-web: ${SHOP}`]);
+    expect(c!.controller.projects.list()).toMatchObject([{ name: "shop", hosts: [b!.host.name], services: ["db", "web"] }]);
+    await done(manager!.host.cluster!.removeNode(b!.host.nodeId, true));
+    await pass(6);
+    expect([await services(), c!.controller.projects.list()]).toEqual([[], []]);
+  });
+
+  it("returns on another host with its password, long after `down`", async () => {
+    await done(manager!.controller.services.update("shop-web", { passwordAdd: PASSWORD }));
+    await down(b);
+    await pass(6);
+    expect(await services()).toEqual([]);
+    await expect(done(c!.controller.projects.remove("shop", false))).rejects.toThrow("can't be removed here");
+    expect(await done(b!.controller.projects.remove("shop", false))).toEqual([expect.stringContaining("on a manager too")]);
+    await up(c, site(SHOP));
+    expect([await services(), (await c!.controller.services.inspect("shop-web")).service.passwords]).toEqual([
+      [`shop-web: ${SHOP} > 1`],
+      PASSWORD,
+    ]);
+  });
+
+  it("takes a replica, but refuses a staging copy with its database, however often it tries", async () => {
+    for (const _ of [1, 2])
+      await expect(up(c, site("staging.example.com"))).rejects.toThrow(
+        `project shop serves ${SHOP} on ${b!.host.name}, but this copy asks for staging.example.com: give it another name`,
+      );
+    expect(c!.controller.sandboxes.list()).toEqual([]);
+    await down(b);
+    await expect(up(c, site("staging.example.com"))).rejects.toThrow("is down, but keeps");
+    await up(b, site(SHOP));
+    await up(c, site(SHOP));
+    expect([await services(), warnings(b), warnings(c)]).toEqual([[`shop-web: ${SHOP} > 2`], "", ""]);
+  });
+
+  it("changes its domain when the last replica has the new file", async () => {
+    await up(c, site(SHOP));
+    await down(b);
+    await up(b, site("new.example.com"));
+    expect([await services(), warnings(b)]).toEqual([[`shop-web: ${SHOP} > 1`], expect.stringContaining("so it gets no visitors")]);
+    await up(c, site("new.example.com"));
+    expect([await services(), warnings(b)]).toEqual([["shop-web: new.example.com > 2"], ""]);
+  });
+
+  it("tells the worker why the manager can't set up its service", async () => {
+    await done(manager!.controller.services.create({ name: "other", networks: [{ network: "apps" }] }));
+    await done(manager!.controller.services.update("other", { aliasAdd: ["blog-web"] }));
+    await up(c, site("blog.example.com"), SHARED, "blog");
+    expect(warnings(c)).toContain("service other");
+    await done(manager!.controller.services.remove("other"));
+    await pass(0);
+    expect(warnings(c)).toBe("");
+  });
+});
+
+it("keeps a password when the file moves a worker's project to the cluster, and back", async () => {
+  await permit(b);
+  await up(b, site(SHOP), "bridge");
+  await done(b!.controller.services.update("shop-web", { passwordAdd: PASSWORD }));
+  await down(b);
+  await up(b, site(SHOP));
+  const web = async () => (await done(b!.controller.services.list())).map(({ service }) => service);
+  expect(await web()).toMatchObject([{ cluster: true, passwords: PASSWORD }]);
+  await down(b);
+  await pass(6);
+  await up(b, site(SHOP), "bridge");
+  expect(await web()).toMatchObject([{ cluster: false, passwords: PASSWORD }]);
+});
+
+it("lets a host's own project keep running when the cluster gets one of the same name", async () => {
+  await up(b, site("home.example.com"), "bridge");
+  await done(b!.controller.services.update("shop-web", { passwordAdd: PASSWORD }));
+  await up(manager, site(SHOP));
+  await pass(0);
+  await cluster.compare();
+  expect(await services(b)).toEqual([`shop-web: ${SHOP} > 1`, "shop-web-2: home.example.com > 1"]);
+  expect([(await b!.controller.services.inspect("shop-web-2")).service.passwords, b!.controller.warnings()]).toEqual([PASSWORD, []]);
+});

@@ -1,0 +1,216 @@
+// What a Compose project keeps on a single host. test/nightly/docker-projects.test.ts has a real Docker and a real door.
+import { beforeEach, describe, expect, it } from "vitest";
+import { domainSpec, parseDomains } from "../../../../../src/net/domain.ts";
+import { parsePortSpec } from "../../../../../src/net/port-spec.ts";
+import type { ServiceRecord } from "../../../../../src/records/records.ts";
+import { type Bench, startController } from "../../../../support/controller.ts";
+import { MemoryNat } from "../../../../support/memory-nat.ts";
+import { SimCompose } from "../../../../support/sim-compose.ts";
+
+const SHOP = "shop.example.com";
+const SITE = { web: { "weft.domain": SHOP }, db: {} };
+const PASSWORD = { ann: `$2b$04$${"a".repeat(53)}` };
+const POLICY = { name: "db", subject: { name: "db" }, ingress: [] };
+
+let bench: Bench;
+let compose: SimCompose;
+let nowMs: number;
+
+async function startDaemon(earlier: Partial<Pick<Bench, "store" | "namespaces">> = {}): Promise<Bench> {
+  bench = await startController({
+    ...earlier,
+    options: { nat: new MemoryNat(), clock: { nowIso: () => new Date(++nowMs).toISOString() } },
+  });
+  await bench.controller.restore();
+  return bench;
+}
+const restart = async (): Promise<void> => compose.attach(await startDaemon({ store: bench.store, namespaces: bench.namespaces }));
+
+async function pass(minutes: number): Promise<void> {
+  await bench.controller.containers.followDomainLabels();
+  nowMs += minutes * 60_000;
+  await bench.controller.containers.followDomainLabels();
+}
+
+const service = async (name: string): Promise<ServiceRecord> => (await bench.controller.services.inspect(name)).service;
+const network = (project: string) => bench.controller.networks.list().find((one) => one.project === project)!;
+const warnings = (): string => bench.controller.warnings().join("\n");
+/** "NAME: DOMAINS > MEMBERS" */
+const services = async (): Promise<string[]> =>
+  (await bench.controller.services.list()).map(
+    ({ service: { name, domains = [] }, members }) =>
+      `${name}: ${domains.map(domainSpec).join(" ")} > ${members.map(({ sandbox }) => sandbox.name)}`,
+  );
+
+beforeEach(async () => {
+  nowMs = 0;
+  compose = new SimCompose(await startDaemon());
+});
+
+describe("a project with a password and a policy", () => {
+  beforeEach(async () => {
+    await compose.up("shop", SITE);
+    await bench.controller.services.update("shop-web", { passwordAdd: PASSWORD });
+    await bench.controller.policies.apply(network("shop").id, [POLICY], false);
+  });
+
+  it("has no network or service while it is down, and gets both back with them, also from another daemon", async () => {
+    await compose.down("shop");
+    await restart();
+    await pass(600);
+    expect([await services(), bench.controller.networks.list()]).toEqual([[], []]);
+    expect(bench.controller.projects.list()).toMatchObject([
+      { name: "shop", state: "dormant", services: ["web"], passwords: 1, policies: 1 },
+    ]);
+    const written: ServiceRecord[] = [];
+    bench.store.watch("service/", (changes) => written.push(...changes.map(({ value }) => value as unknown as ServiceRecord)));
+    await compose.up("shop", SITE);
+    expect(written.map(({ passwords }) => passwords)).toEqual(written.map(() => PASSWORD));
+    expect([await services(), network("shop").policies]).toMatchObject([[`shop-web: ${SHOP} > shop-web-1`], [POLICY]]);
+    expect(bench.controller.projects.list()).toMatchObject([{ state: "running", services: ["db", "web"], passwords: 1, policies: 1 }]);
+  });
+
+  it("doesn't get back what a user has removed since", async () => {
+    for (const _ of [1, 2]) {
+      await compose.down("shop");
+      await compose.up("shop", SITE);
+    }
+    await bench.controller.services.update("shop-web", { passwordRemove: ["ann"] });
+    await bench.controller.policies.remove(network("shop").id, ["db"]);
+    await compose.down("shop");
+    await pass(5);
+    expect([bench.controller.projects.list(), (await bench.store.survey("project/")).entries]).toEqual([[], []]);
+    await compose.up("shop", SITE);
+    expect([(await service("shop-web")).passwords, network("shop").policies]).toEqual([undefined, undefined]);
+  });
+
+  it("keeps its domain from labels and commands, until it is removed", async () => {
+    await expect(bench.controller.projects.remove("shop", false)).rejects.toThrow("has containers on this host");
+    await compose.down("shop");
+    await compose.up("copy", SITE);
+    await pass(600);
+    expect([await services(), warnings()]).toEqual([[], expect.stringContaining("with its password: start that service again")]);
+    expect(bench.controller.projects.refusedDomains()).toMatchObject([{ domain: { name: SHOP }, service: "copy/web" }]);
+    const request = { name: "mine", networks: [{ network: network("copy").id }], domains: parseDomains(SHOP) };
+    await expect(bench.controller.services.create(request)).rejects.toThrow("`weft project rm shop/web`");
+    await bench.controller.projects.remove("shop/web", false);
+    await pass(0);
+    expect([await services(), warnings()]).toEqual([[`copy-web: ${SHOP} > copy-web-1`], ""]);
+    expect(bench.controller.projects.list()).toMatchObject([{ name: "copy" }, { name: "shop", passwords: 0, policies: 1 }]);
+    await bench.controller.projects.remove("shop", false);
+    await expect(bench.controller.projects.remove("shop", false)).rejects.toThrow("project shop not found");
+  });
+
+  it.each([
+    ["is renamed", { app: SITE.web }],
+    ["gives its domain to another", { web: { "weft.domain": "other.example.com" }, app: SITE.web }],
+  ])("stays closed if the service %s", async (_, changed) => {
+    await compose.up("shop", changed);
+    await pass(0);
+    expect(await services()).not.toContain(`shop-app: ${SHOP} > shop-app-1`);
+    expect(warnings()).toContain("shop/web");
+    await compose.down("shop");
+    await compose.up("shop", changed);
+    await pass(600);
+    expect(await services()).not.toContain(`shop-app: ${SHOP} > shop-app-1`);
+  });
+
+  it("stays closed if its record is damaged", async () => {
+    await compose.down("shop");
+    await bench.store.commit({ puts: [{ key: "project/shop", value: { services: 7 } }] });
+    await restart();
+    await expect(compose.up("shop", SITE)).rejects.toThrow("`weft project rm --force shop`");
+    await bench.controller.projects.remove("shop", true);
+    await compose.down("shop");
+    await compose.up("shop", SITE);
+    expect(await services()).toEqual([`shop-web: ${SHOP} > shop-web-1`]);
+  });
+});
+
+it("keeps other settings, but takes the ports and domains of labels from the new file", async () => {
+  await compose.up("shop", { web: { "weft.domain": SHOP, "weft.publish": "8080:80", "weft.sleep": "10m" } });
+  const mine = {
+    affinity: "client",
+    aliasAdd: ["store"],
+    publishAdd: [parsePortSpec("9090:90")],
+    domainAdd: parseDomains("mine.example.com"),
+  };
+  await bench.controller.services.update("shop-web", mine);
+  await compose.down("shop");
+  await compose.up("shop", { web: { "weft.domain": "new.example.com", "weft.publish": "8081:80" } });
+  const { affinity, aliases, ports, sleep } = await service("shop-web");
+  expect([affinity, aliases, ports.map(({ hostPort }) => hostPort), sleep]).toEqual([true, ["store"], [9090, 8081], undefined]);
+  expect(await services()).toEqual(["shop-web: mine.example.com new.example.com > shop-web-1"]);
+});
+
+it("takes a user's service off the network at `down`, and brings it back with its members", async () => {
+  const file = { app: { "weft.service": "site" } };
+  await compose.up("shop", file);
+  const networks = [{ network: network("shop").id }];
+  await bench.controller.networks.create({ name: "back" });
+  await bench.controller.services.create({ name: "site", networks, domains: parseDomains(SHOP), passwords: PASSWORD });
+  await bench.controller.services.create({ name: "both", networks: [...networks, { network: "back" }] });
+  await bench.controller.sandboxes.create({ name: "box", networks });
+  await compose.down("shop");
+  expect([await services(), network("shop"), bench.controller.sandboxes.inspect("box").endpoints]).toEqual([["both:  > "], undefined, []]);
+  await compose.up("shop", file);
+  expect([await services(), (await service("site")).passwords]).toEqual([["both:  > ", `site: ${SHOP} > shop-app-1`], PASSWORD]);
+  expect((await bench.controller.services.inspect("both")).networks).toHaveLength(2);
+  await bench.controller.services.remove("site");
+  await compose.down("shop");
+  await compose.up("shop", file);
+  expect(await services()).toEqual(["both:  > "]);
+});
+
+describe("a domain without a password", () => {
+  beforeEach(() => compose.up("shop", SITE));
+
+  it("isn't taken by a waiting copy during `down` and `up`, but five minutes after `down`", async () => {
+    await compose.up("copy", SITE);
+    await compose.down("shop");
+    await pass(4);
+    await compose.up("shop", SITE);
+    await pass(60);
+    expect(await services()).toEqual([`shop-web: ${SHOP} > shop-web-1`]);
+    await compose.down("shop");
+    await pass(5);
+    expect(await services()).toEqual([`copy-web: ${SHOP} > copy-web-1`]);
+  });
+
+  it("goes at once to another service of the project", async () => {
+    await compose.up("shop", { app: SITE.web });
+    expect(await services()).toEqual([`shop-app: ${SHOP} > shop-app-1`]);
+  });
+
+  it("stays with stopped containers, also while Docker doesn't answer, but not with removed ones", async () => {
+    await compose.stop("shop");
+    await compose.up("copy", SITE);
+    await pass(600);
+    await restart();
+    await pass(600);
+    expect([await services(), bench.controller.projects.list()]).toMatchObject([[`shop-web: ${SHOP} > `], [{}, { state: "stopped" }]]);
+    bench.controller.projects.noteListed([]);
+    await pass(5);
+    expect(await services()).toEqual([`copy-web: ${SHOP} > copy-web-1`]);
+  });
+});
+
+it("keeps two services apart whose names would be equal, in whichever order they return", async () => {
+  const files = { "a-b": { c: { "weft.domain": "one.example.com" } }, a: { "b-c": { "weft.domain": "two.example.com" } } };
+  await compose.up("a-b", files["a-b"]);
+  await bench.controller.services.update("a-b-c", { passwordAdd: PASSWORD });
+  await compose.down("a-b");
+  await compose.up("a", files.a);
+  await compose.up("a-b", files["a-b"]);
+  expect((await services()).map((line) => line.split(" >")[0])).toEqual(["a-b-c: one.example.com", "a-b-c-2: two.example.com"]);
+  expect([(await service("a-b-c")).passwords, (await service("a-b-c-2")).passwords]).toEqual([PASSWORD, undefined]);
+});
+
+it("adopts a service that an earlier version made from labels, with its password", async () => {
+  await compose.up("shop", { db: {} });
+  const request = { name: "shop-web", networks: [{ network: network("shop").id }], domains: parseDomains(SHOP), passwords: PASSWORD };
+  await bench.controller.services.create({ ...request, labels: { "weft.from-labels": SHOP } });
+  await compose.down("shop");
+  await compose.up("shop", SITE);
+  expect(await service("shop-web")).toMatchObject({ project: "shop", composeName: "web", passwords: PASSWORD });
+});
