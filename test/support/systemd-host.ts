@@ -89,6 +89,14 @@ export class SystemdHost {
     await this.#booted(before);
   }
 
+  /** Kills all processes at once, and boots again. The machine has no network until `unplugged` resolves. */
+  async cutPower(unplugged?: Promise<unknown>): Promise<void> {
+    const before = this.#init();
+    await this.run("systemctl", "reboot", "--force", "--force");
+    await unplugged;
+    await this.#booted(before);
+  }
+
   /** Returns the command line that runs a program on the host, without the test's environment. */
   argv(argv: readonly string[]): string[] {
     const enter = ["nsenter", "-t", String(this.#init()), "-m", "-p", "-n", "-u", "-i", "-C", "-r", "-w", "--"];
