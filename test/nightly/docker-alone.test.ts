@@ -43,11 +43,12 @@ it("advises what Docker's command can do", async () => {
   // Without weft.driver, the network starts anyway.
   expect(await create("--subnet", subnet)).toMatchObject({ code: 0 });
   await a!.docker("start", "first", "--network", "app");
-  await expect.poll(() => a!.weft("status")).toContain("Docker's network app is a bridge on this host instead of an overlay");
+  expect(await a!.weft("status")).not.toContain("is a bridge on this host");
   await a!.docker("remove", "first");
   await a!.docker("network", "rm", "app");
+  await a!.weft("network", "create", "-d", "overlay", "--subnet", "10.79.0.0/24", "taken");
   for (const [options, refused, advice] of [
-    [["-o", "weft.driver=overlay"], ["--subnet", subnet], /as in `(--subnet \S+)`/],
+    [["-o", "weft.driver=overlay"], ["--subnet", "10.79.0.0/24"], /as in `(--subnet \S+)`/],
     [["--subnet", "10.78.0.0/24"], ["-o", "macvlan_mode=bridge"], /add (-o weft\.driver=macvlan), or leave it out/],
   ] as const) {
     const { stderr } = await create(...options, ...refused);

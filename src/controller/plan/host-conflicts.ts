@@ -27,6 +27,7 @@ import {
 import { PrefixSet } from "../../net/prefix-set.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { isDoor } from "../../records/doors.ts";
+import { isOfProject } from "../../records/project-networks.ts";
 import { divisionsOf, wholeSubnets } from "../../records/ranges.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { isMadeForDocker, isMesh } from "../../records/roles.ts";
@@ -132,11 +133,11 @@ const parsedSubnets = new WeakMap<NetworkRecord, readonly TakenSubnet[]>();
 export const takenSubnets = ({ state }: Pick<PlanContext, "state">): TakenSubnet[] => subnetsOf([...state.networks.values()]);
 
 /**
- * Reports whether a manager's Docker has created this overlay, and this host has nothing on it but a front door. All Dockers choose the
- * same subnets, so this host's Docker may use that subnet for a network of its own.
+ * Reports whether this is a project's overlay, and this host has nothing on it but a front door. All Dockers choose the same subnets,
+ * so this host may use that subnet for a network of its own.
  */
 export function isUsedElsewhereOnly({ state }: Pick<PlanContext, "state">, network: NetworkRecord): boolean {
-  if (!network.cluster || !isMadeForDocker(network) || network.host !== undefined) return false;
+  if (!network.cluster || !isOfProject(network) || network.host !== undefined) return false;
   return state
     .endpointsOfNetwork(network.id)
     .flatMap(({ sandboxId }) => state.sandboxes.get(sandboxId ?? "") ?? [])
@@ -221,7 +222,7 @@ function* hiddenSubnets(records: Records, networks: readonly NetworkRecord[]): G
   const anywhere = new PrefixSet([...own, ...(records.cluster?.self?.isManager ? attachedElsewhere(records) : [])]);
   for (const network of networks) {
     if (!network.cluster || isUsedElsewhereOnly(records, network)) continue;
-    const attached = isMadeForDocker(network) ? here : anywhere;
+    const attached = isOfProject(network) ? here : anywhere;
     const [found] = network.ipam.flatMap(({ subnet }) => attached.overlapping(parsePrefix(subnet)) ?? []);
     if (found === undefined) continue;
     const lost = isMesh(network) ? "published ports aren't open there" : "its sandboxes there can't reach anything else in that subnet";

@@ -9,10 +9,10 @@ import { parsePrefix, prefixSize } from "../../net/prefix.ts";
 import { PrefixSet } from "../../net/prefix-set.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { type EndpointRecord, isServedByEngine, type NetworkRecord, type SandboxRecord } from "../../records/records.ts";
-import { EGRESS_NETWORK } from "../../records/roles.ts";
+import { EGRESS_NETWORK, isMesh } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import type { PlanContext } from "../state/plan-context.ts";
-import { attachedSubnets, hostNeeds, takenSubnets } from "./host-conflicts.ts";
+import { attachedSubnets, hostNeeds, subnetsOf } from "./host-conflicts.ts";
 
 /**
  * Of a `weft_gwbridge` that is only for what sandboxes don't have by this host's own endpoints. Without the label, it provides egress for
@@ -48,9 +48,11 @@ export async function hiddenBy(
   network: NetworkRecord,
 ): Promise<string | null> {
   const attached = (await attachedSubnets(context)).map((prefix) => ({ prefix, what: ", which this host is attached to" }));
-  const others = takenSubnets(context)
-    .filter(({ name }) => name !== network.name)
-    .map(({ name, prefix }) => ({ prefix, what: ` of network ${name}` }));
+  // A project's overlay from before the cluster may have the subnet of one of the cluster's, and then gets the routes.
+  const isApart = (one: NetworkRecord): boolean => !network.cluster && one.cluster && one.host === undefined && !isMesh(one);
+  const others = subnetsOf([...context.state.networks.values()].filter((one) => one.id !== network.id && !isApart(one))).map(
+    ({ name, prefix }) => ({ prefix, what: ` of network ${name}` }),
+  );
   const taken = new PrefixSet([...attached, ...others, ...reservedPrefixes(await hostNeeds(context))]);
   for (const { subnet } of network.ipam) {
     const found = taken.overlapping(parsePrefix(subnet));

@@ -16,6 +16,7 @@ import type { HostEndpoint, Id, NetworkRecord } from "../../../records/records.t
 import { networkKey } from "../../../store/keys.ts";
 import { applyNetwork } from "../../apply/networks.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
+import { isUsedElsewhereOnly } from "../../plan/host-conflicts.ts";
 import { hiddenBy, hostAddresses, joinsByItself, mayLeaveByHost, sharesWithPeers, takenAddresses } from "../../plan/host-endpoints.ts";
 import { getsHostClients } from "../../plan/return-routes.ts";
 import { attempt, commit, commitThenApply, put } from "../../state/commit.ts";
@@ -239,6 +240,8 @@ export async function leaveUnused(context: Context, ids: Iterable<Id>): Promise<
   const departures = departuresOf(context);
   for (const id of ids) {
     const found = state.networks.get(id);
+    // A front door needs no address of the host there.
+    if (found !== undefined && isUsedElsewhereOnly(context, found) && !hostUsersOf(context).has(id)) warnings.delete(WARNING_KEY + id);
     if (found === undefined || isUsed(context, found)) continue;
     warnings.delete(WARNING_KEY + id);
     // Another call may have started. The user's next command may remove the network, which a manager refuses until that has finished.

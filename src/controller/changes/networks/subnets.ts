@@ -7,14 +7,14 @@ import { type HostNeeds, type ReservedPrefix, reservedPrefixes } from "../../../
 import { checkSubnets } from "../../../ipam/subnets.ts";
 import { parsePrefix } from "../../../net/prefix.ts";
 import type { Id, IpamConfig, NetworkRecord } from "../../../records/records.ts";
-import { isMadeForDocker } from "../../../records/roles.ts";
 import { ULA_KEY } from "../../../store/keys.ts";
 import type { Put } from "../../../store/store.ts";
 import { configurationSubnets } from "../../checks/network-request.ts";
-import { attachedElsewhere, hostNeeds, isUsedElsewhereOnly, subnetsOf, takenSubnets } from "../../plan/host-conflicts.ts";
+import { attachedElsewhere, hostNeeds, subnetsOf, takenSubnets } from "../../plan/host-conflicts.ts";
 import { withLanGateways } from "../../plan/lan.ts";
 import type { Context } from "../../state/context.ts";
 import type { CreateNetworkRequest } from "../../types.ts";
+import { sharesSubnet } from "./shared-subnets.ts";
 
 export async function findIpamDriver(context: Pick<Context, "ipam">, driver: Driver, request: CreateNetworkRequest): Promise<IpamDriver> {
   const ipam = await context.ipam.driver(request.ipamDriver ?? "");
@@ -77,13 +77,12 @@ export async function chooseSubnets(
 
 /** The networks of this host whose subnets the one with this id can't have. */
 function networksInTheWay(
-  context: Pick<Context, "state">,
+  context: Pick<Context, "state" | "features">,
   { scope }: Driver,
   id: Id,
-  { labels = {} }: CreateNetworkRequest,
+  request: CreateNetworkRequest,
 ): NetworkRecord[] {
-  const all = [...context.state.networks.values()].filter((one) => one.id !== id);
-  return scope === "local" && isMadeForDocker({ labels }) ? all.filter((one) => !isUsedElsewhereOnly(context, one)) : all;
+  return [...context.state.networks.values()].filter((one) => one.id !== id && !(scope === "local" && sharesSubnet(context, one, request)));
 }
 
 /** Networks of the cluster that this host doesn't have, or doesn't have yet. Those of local drivers may have the same subnets. */
