@@ -2,10 +2,10 @@
 //
 //   a host without an underlay, or a worker       a bridge
 //   options that need a bridge, or allowlists     a bridge
+//   a network with its name was a bridge before   a bridge (network-kinds.ts)
 //   otherwise                                     an overlay, or a bridge if the overlay is refused
 //
-// A manager's overlay is often refused. Docker has chosen its subnet, and the Docker of another host chooses the same ones.
-import type { WeftError } from "../base/errors.ts";
+// The overlay of a second manager is often refused, because all Dockers choose the same subnets.
 import { DRIVER_OPTION, limitIn } from "../controller/views/engine-words.ts";
 import { ENCRYPTED_OPTION } from "../records/roles.ts";
 import type { DockerHost } from "./host.ts";
@@ -44,14 +44,6 @@ export function hasValidOptions(engines: Engines, { driver, rest }: Choice): boo
   }
 }
 
-/** Why a network is a bridge, and how it becomes an overlay. `freeSubnet`: null if none is known. */
-export function whyBridge(refusal: WeftError, freeSubnet: string | null): string {
-  if (refusal.code !== "ADDRESS_IN_USE") return `${refusal.message}. Once that is solved, recreate the network`;
-  const overlap = refusal.message.split(";")[0]!.replace(/^Pool overlaps[^:]*: /, "");
-  const example = freeSubnet === null ? "" : `, as in \`ipam: { config: [{ subnet: ${freeSubnet} }] }\``;
-  return `${overlap}. For an overlay, recreate the network with a free subnet${example}`;
-}
-
-/** For `weft status`. `why`: the result of `whyBridge`. */
+/** For `weft status`. `why`: the reason, with its remedy. */
 export const bridgeWarning = (name: string, why: string): string =>
   `Docker's network ${name} is a bridge on this host instead of an overlay, so other hosts can't reach its containers or answer for their domains: ${why}. To keep the bridge, set \`${DRIVER_OPTION}: bridge\` in its driver_opts`;

@@ -1,14 +1,19 @@
 // Finds out to which project a new Docker network belongs. Docker only gives its drivers an id, and its API doesn't know the network before
 // it has been created. So Weft asks before the first endpoint, when the API answers questions about networks. While dockerd restores its
 // containers, the API doesn't answer at all, but their networks have their names by then.
+//
+// The name also tells which kind of network the project had (network-kinds.ts).
 import { setTimeout as wait } from "node:timers/promises";
 import { unavailable } from "../base/errors.ts";
 import { shortId } from "../base/text.ts";
 import { race } from "../base/waiting.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
+import { DRIVER_OPTION } from "../controller/views/engine-words.ts";
 import { type ComposeNames, PROJECT_LABEL } from "../records/projects.ts";
 import type { DockerApi } from "./api.ts";
 import type { DockerHost } from "./host.ts";
+import type { NetworkKinds } from "./network-kinds.ts";
+import type { DockerNetworks } from "./networks.ts";
 import type { DockerRecords } from "./records.ts";
 
 /** Docker may be waiting for Weft's answer. */
@@ -28,6 +33,8 @@ export interface NetworkNamesOptions {
   readonly api: Pick<DockerApi, "get">;
   readonly host: DockerHost;
   readonly records: DockerRecords;
+  readonly kinds: NetworkKinds;
+  readonly networks: Pick<DockerNetworks, "replaceWithBridge">;
 }
 
 export class NetworkNames {
@@ -38,11 +45,16 @@ export class NetworkNames {
     this.#options = options;
   }
 
-  /** Call this before each endpoint. Throws if the network might lack policies that its project has kept. */
+  /** Call this before each endpoint. Throws if the network might lack policies that its project has kept, or be of the wrong kind. */
   async require(id: string): Promise<void> {
-    const { host, records } = this.#options;
+    const { host, records, kinds } = this.#options;
     if (records.network(id)?.isNamed !== false) return;
     await this.#name(id).catch((error: Error) => {
+      if (records.network(id)?.request !== undefined && kinds.hasBridges) {
+        throw unavailable(
+          `Weft can't give Docker's network ${shortId(id)} the driver that it had before: ${error.message}. Start the container again, or set \`${DRIVER_OPTION}\` in the network's driver_opts`,
+        );
+      }
       if (!host.projects.keepsPolicies()) return;
       throw unavailable(
         `Weft can't find out which policies belong to Docker's network ${shortId(id)}: ${error.message}. Start the container again`,
@@ -57,7 +69,7 @@ export class NetworkNames {
   }
 
   #name(id: string): Promise<void> {
-    const { api, host, records } = this.#options;
+    const { api, host, records, kinds, networks } = this.#options;
     const isDue = (): boolean => {
       const { isOwn = false, isRemoved, isNamed } = records.network(id) ?? {};
       return isOwn && !isRemoved && !isNamed;
@@ -67,8 +79,17 @@ export class NetworkNames {
       const answer = await race([api.get<NetworkAnswer>(`/networks/${id}`), wait(ANSWER_MS, null, { ref: false })]);
       if (answer === null) throw new Error(`Docker's API hasn't answered for ${ANSWER_MS / 1000} s`);
       if (!isDue()) return;
-      await host.projects.nameNetwork(records.network(id)!.network, namesOfNetwork(answer));
-      if (isDue()) await records.setNetwork(id, { ...records.network(id)!, isNamed: true });
+      const names = namesOfNetwork(answer);
+      const wasBridge = kinds.wasBridge(names.composeName);
+      if (wasBridge || records.network(id)!.isReplaced) await networks.replaceWithBridge(id);
+      if (!isDue()) return;
+      const { network, whyBridge } = records.network(id)!;
+      await host.projects.nameNetwork(network, names);
+      // A bridge that only stands in while no manager answers isn't the project's kind.
+      if (whyBridge === undefined) await kinds.note(names, host.networks.inspect(network).network.driver);
+      if (!isDue()) return;
+      const { request: _, isReplaced: __, whyBridge: why, ...rest } = records.network(id)!;
+      await records.setNetwork(id, { ...rest, ...(why !== undefined && !wasBridge && { whyBridge: why }), isNamed: true });
     });
   }
 }

@@ -24,7 +24,7 @@ import { isOnLan, unknownRange } from "../records/docker-ranges.ts";
 import { laptopOf } from "../records/laptops.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import { DOCKER_NETWORK_LABEL } from "../records/roles.ts";
-import { bridgeChoice, type Choice, defaultChoice, hasValidOptions, whyBridge } from "./default-driver.ts";
+import { bridgeChoice, type Choice, defaultChoice, hasValidOptions } from "./default-driver.ts";
 import type { DockerHost } from "./host.ts";
 import { ADDRESS_SPACES, findNetwork, HOW_TO_JOIN } from "./ipam.ts";
 import type * as messages from "./messages.ts";
@@ -90,6 +90,30 @@ export class DockerNetworks {
     });
   }
 
+  /**
+   * Replaces the overlay that a network has got by default with a bridge, unless something is on it already. After a failure or a crash,
+   * the next call continues.
+   */
+  replaceWithBridge(id: string): Promise<void> {
+    return this.#inTurn(async () => {
+      const { host, records } = this.#options;
+      const record = records.network(id);
+      if (record?.request === undefined || record.isRemoved || records.endpointsOf(id).length > 0) return;
+      const message: CreateNetworkMessage = JSON.parse(record.request);
+      const asked = this.#withDefaults(readNetworkOptions(message.Options));
+      const bridge = bridgeChoice(host.engines, asked.rest);
+      const found = this.#madeFor(id);
+      if (!hasValidOptions(host.engines, bridge) || (found !== undefined && host.networks.inspect(found.id).endpoints.length > 0)) return;
+      await records.setNetwork(id, { ...record, isReplaced: true });
+      if (found?.driver === "overlay") await host.networks.remove(found.id);
+      await this.#createOwn(id, { ...asked, ...bridge }, poolsOf(message), record.request);
+    });
+  }
+
+  #madeFor(id: string): NetworkRecord | undefined {
+    return this.#options.host.networks.list().find(({ labels }) => labels[DOCKER_NETWORK_LABEL] === id);
+  }
+
   /** Removes networks that Docker removed while sandboxes were on them, if that is possible by now. */
   removeLeft(): Promise<void> {
     return this.#inTurn(() => this.#removeLeft());
@@ -138,7 +162,8 @@ export class DockerNetworks {
     return this.#locks.run([exclusive("networks")], work);
   }
 
-  async #create({ NetworkID: id, Options, IPv4Data, IPv6Data }: CreateNetworkMessage): Promise<object> {
+  async #create(message: CreateNetworkMessage): Promise<object> {
+    const { NetworkID: id, Options } = message;
     const { records } = this.#options;
     const known = records.network(id);
     if (known !== undefined) {
@@ -147,13 +172,10 @@ export class DockerNetworks {
       return {};
     }
     const options = this.#withDefaults(readNetworkOptions(Options));
-    const pools = [...(IPv4Data ?? []), ...(IPv6Data ?? [])].flatMap(({ AddressSpace: space, Pool: subnet, Gateway, AuxAddresses }) => {
-      const reserved = Object.fromEntries(Object.entries(AuxAddresses ?? {}).map(([name, text]) => [name, bareAddress(text)]));
-      return subnet ? [{ space, subnet, gateway: Gateway ? bareAddress(Gateway) : undefined, reserved }] : [];
-    });
+    const pools = poolsOf(message);
     if (options.existing !== undefined) await this.#lead(id, options.existing, options, pools);
     else if (isOfSwarm(id)) throw withoutNetwork();
-    else await this.#createOwn(id, options, pools);
+    else await this.#createOwn(id, options, pools, JSON.stringify(message));
     return {};
   }
 
@@ -215,11 +237,11 @@ export class DockerNetworks {
     }
   }
 
-  async #createOwn(id: string, options: NetworkOptions, pools: readonly Pool[]): Promise<void> {
+  async #createOwn(id: string, options: NetworkOptions, pools: readonly Pool[], request: string): Promise<void> {
     const { host, records } = this.#options;
     await this.#removeLeft();
     // The daemon may have crashed before it stored the record.
-    const found = host.networks.list().find(({ labels }) => labels[DOCKER_NETWORK_LABEL] === id);
+    const found = this.#madeFor(id);
     const { network, ...why } = found === undefined ? await this.#createOrFallBack(id, options, pools) : { network: found };
     const gateway = await this.#gatewayOn(id, network, options).catch(async (error) => {
       await host.networks.remove(network.id);
@@ -228,26 +250,34 @@ export class DockerNetworks {
     const ipv6 = this.#settings().bridgeOptions[ENABLE_IPV6];
     const lacksIpv6 = ipv6 !== undefined && !isFalse(ipv6) && !options.enableIpv6 && ["bridge", "overlay"].includes(network.driver);
     const gateways = network.driver === "overlay" ? pools.flatMap(({ gateway }) => gateway ?? []) : [];
-    const notes = { ...why, ...(lacksIpv6 && { lacksIpv6 }), ...(gateways.length > 0 && { gateways }) };
+    const isDefault = options.driver === undefined && network.driver === "overlay";
+    const notes = { ...why, ...(lacksIpv6 && { lacksIpv6 }), ...(gateways.length > 0 && { gateways }), ...(isDefault && { request }) };
     await records.setNetwork(id, { network: network.id, isOwn: true, name: "", isRemoved: false, isNamed: false, ...gateway, ...notes });
   }
 
   /** If the default overlay and the bridge are both refused, the user gets the overlay's reason. */
   async #createOrFallBack(id: string, options: NetworkOptions, pools: readonly Pool[]): Promise<Created> {
-    const { networks, engines } = this.#options.host;
+    const {
+      host: { networks, engines },
+      log,
+    } = this.#options;
     const first = this.#chosen(options);
     try {
       return { network: await networks.create(requestFor(id, first, options, pools)) };
     } catch (refusal) {
       if (!(refusal instanceof WeftError)) throw refusal;
       const taken = refusal.code === "ADDRESS_IN_USE" ? pools.find(({ subnet }) => refusal.message.includes(subnet)) : undefined;
-      const free = taken === undefined ? null : await this.#freeSubnet(first.driver, taken);
       if (options.driver === undefined && first.driver === "overlay") {
         const bridge = requestFor(id, bridgeChoice(engines, options.rest), options, pools);
         const network = await networks.create(bridge).catch(() => null);
-        if (network !== null) return { network, whyBridge: whyBridge(refusal, free) };
+        if (network !== null && taken === undefined)
+          return { network, whyBridge: `${refusal.message}. Once that is solved, recreate the network` };
+        if (network !== null) {
+          log.info({ network: network.name, reason: refusal.message.split(";")[0] }, "created a bridge instead of an overlay");
+          return { network };
+        }
       }
-      throw taken === undefined ? refusal : this.#explained(refusal, pools, free);
+      throw taken === undefined ? refusal : this.#explained(refusal, pools, await this.#freeSubnet(first.driver, taken));
     }
   }
 
@@ -286,7 +316,8 @@ export class DockerNetworks {
 
   async #removeOwn(id: string): Promise<void> {
     const { host, records, log } = this.#options;
-    const { network } = records.network(id)!;
+    const { network: stored, isReplaced } = records.network(id)!;
+    const network = (isReplaced && this.#madeFor(id)?.id) || stored;
     // They would keep the subnet from the project's next network, to which they then connect by themselves.
     const laptops = host.sandboxes
       .list()
@@ -294,7 +325,7 @@ export class DockerNetworks {
     // A session that sees its forwarder end removes its sandbox, too.
     await Promise.allSettled(laptops.map(({ sandbox }) => host.sandboxes.remove(sandbox.id, true)));
     try {
-      await host.projects.retireNetwork(network);
+      await (isReplaced ? host.networks.remove(network) : host.projects.retireNetwork(network));
     } catch (error) {
       if (!(error instanceof WeftError)) throw error;
       if (error.code !== "NOT_FOUND") {
@@ -308,6 +339,12 @@ export class DockerNetworks {
     await records.setNetwork(id, null);
   }
 }
+
+const poolsOf = ({ IPv4Data, IPv6Data }: CreateNetworkMessage): Pool[] =>
+  [...(IPv4Data ?? []), ...(IPv6Data ?? [])].flatMap(({ AddressSpace: space, Pool: subnet, Gateway, AuxAddresses }) => {
+    const reserved = Object.fromEntries(Object.entries(AuxAddresses ?? {}).map(([name, text]) => [name, bareAddress(text)]));
+    return subnet ? [{ space, subnet, gateway: Gateway ? bareAddress(Gateway) : undefined, reserved }] : [];
+  });
 
 function requestFor(id: string, { driver, rest }: Choice, options: NetworkOptions, pools: readonly Pool[]): CreateNetworkRequest {
   const { enableIpv4, enableIpv6, internal } = options;

@@ -28,12 +28,14 @@ import type { DockerHost } from "./host.ts";
 import { ADDRESS_SPACES, DockerIpam } from "./ipam.ts";
 import * as messages from "./messages.ts";
 import { LEARN_MS } from "./names.ts";
+import { NetworkKinds } from "./network-kinds.ts";
 import { NetworkNames } from "./network-names.ts";
 import { DockerNetworks } from "./networks.ts";
 import { ProjectList } from "./project-list.ts";
 import { DockerRecords } from "./records.ts";
 import { type DockerSettings, settingsOf } from "./settings.ts";
 import { SharedNetworks } from "./shared-networks.ts";
+import { StrandedContainers } from "./stranded.ts";
 import { isOfSwarm } from "./swarm.ts";
 
 export interface DockerPluginOptions {
@@ -185,6 +187,7 @@ export class DockerPlugin {
     const { path, api, clusterPort, log, lookMs = LOOK_MS } = this.#options;
     const records = await DockerRecords.open(store);
     this.#records = records;
+    const kinds = await NetworkKinds.open(store);
     const { kernel = containerKernel } = this.#options;
     const findDockerd = (): number | null => dockerdPid(api);
     const settings = (): DockerSettings => settingsOf(findDockerd());
@@ -198,6 +201,7 @@ export class DockerPlugin {
       await containers.lanRanges.learn();
       await containers.gatewayBridge.check();
       await shared.compare();
+      if (containers.isDockerRunning) await stranded.look();
     };
     const review = paced(reviewNetworks, PAUSE_MS, failed);
     this.#review = review;
@@ -224,19 +228,20 @@ export class DockerPlugin {
       networkName: (id) => containers.networkName(id),
     });
     this.#projects = projects;
-    const networkNames: NetworkNames = new NetworkNames({ api: containers.api, host, records });
+    const networkNames: NetworkNames = new NetworkNames({ api: containers.api, host, records, kinds, networks });
     host.sleep.attach("docker", containers.sleeper);
     const shared: SharedNetworks = new SharedNetworks({
       ...{ api: containers.api, host, records, log, driver },
       isDockerRunning: () => containers.isDockerRunning,
     });
+    const stranded: StrandedContainers = new StrandedContainers({ api: containers.api, host, records });
     const listen = async (): Promise<void> => {
       containers.listen();
       this.#catchUp?.followManager();
     };
     this.#listens = repeat(listen, LISTEN_MS, failed);
     const followNetworks = async (): Promise<void> => {
-      for await (const _ of host.events.follow(undefined, this.#closing.signal)) if (shared.isBehind) review.cause();
+      for await (const _ of host.events.follow(undefined, this.#closing.signal)) if (shared.isBehind || stranded.isBehind) review.cause();
     };
     // After a burst of more events than Weft keeps, the next search catches up.
     followNetworks().catch(failed);
@@ -254,7 +259,9 @@ export class DockerPlugin {
     });
     this.#catchUp = catchUp;
     host.engines.holdNetworks(({ id }) => {
-      const all = [...records.networks].flatMap(([other, { network, isRemoved }]) => (network === id && !isRemoved ? other : []));
+      const all = [...records.networks].flatMap(([other, { network, isRemoved, isReplaced }]) =>
+        network === id && !isRemoved && !isReplaced ? other : [],
+      );
       const leading = all.find((one) => !records.created.has(one));
       if (leading === undefined) return all.length === 0 ? null : { remedy: null };
       const remedy = `remove Docker's network first, with \`docker network rm ${containers.networkName(leading)}\``;
@@ -276,8 +283,10 @@ export class DockerPlugin {
         ...containers.sleeper.warnings(),
         ...containers.sleeper.successors.warnings(),
         ...shared.warnings.values(),
+        ...stranded.warnings(),
       ],
       labelsOfProject: (project) => projects.labelsOf(project),
+      forgetProject: (name) => kinds.forget(name),
       sharingChanged: () => shared.compare().catch(failed),
     });
     // A swarm creates the network on a node with the first task there, and removes it with the last.
@@ -301,6 +310,7 @@ export class DockerPlugin {
       await containers.forgetRemoved();
       await containers.gatewayBridge.check();
       await shared.compare();
+      if (containers.isDockerRunning) await stranded.look();
       if (containers.isDockerRunning) await containers.sleeper.successors.review();
     };
     this.#looks = repeat(look, lookMs, failed);

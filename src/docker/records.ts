@@ -28,6 +28,10 @@ const network = z.object({
   lacksIpv6: z.literal(true).exactOptional(),
   /** Whether its Weft network has got Docker's name (network-names.ts). Absent: an earlier version has created it, so it hasn't. */
   isNamed: z.boolean().exactOptional(),
+  /** Of an overlay that the user hasn't asked for, until it is named: Docker's request as JSON, from which a bridge can be made instead. */
+  request: z.string().exactOptional(),
+  /** Set while that happens. `network` may be gone then. */
+  isReplaced: z.literal(true).exactOptional(),
 });
 export type DockerNetwork = Readonly<z.infer<typeof network>>;
 

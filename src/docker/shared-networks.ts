@@ -2,6 +2,7 @@
 //
 //   missing                              it is created, and stopped containers that remember an earlier one are connected to it
 //   leads to the same Weft network       nothing to do, whoever has created it
+//   created here for an earlier one      it leads to the successor with that name and those subnets, as after a cluster was replaced
 //   another network has the name         a warning
 //   created here, but no longer wanted   it is removed
 //
@@ -23,7 +24,9 @@ export interface ListedNetwork {
   readonly Id: string;
   readonly Name: string;
   readonly Driver: string;
+  readonly Internal?: boolean;
   readonly Labels?: Readonly<Record<string, string>> | null;
+  readonly IPAM?: { readonly Config?: readonly { readonly Subnet?: string }[] | null } | null;
 }
 
 interface EndpointSettings {
@@ -48,6 +51,13 @@ export interface SharedNetworksOptions {
   /** The name by which Docker knows the plugin. */
   readonly driver: string;
   isDockerRunning(): boolean;
+}
+
+/** Reports whether Docker's network is as Weft would create it for this one. */
+function fits({ IPAM, Internal = false }: ListedNetwork, { ipam, internal }: NetworkRecord): boolean {
+  const subnets = (IPAM?.Config ?? []).map(({ Subnet }) => Subnet);
+  const wanted = [false, true].flatMap((family) => ipam.find(({ subnet }) => isIpv6(subnet) === family)?.subnet ?? []);
+  return Internal === internal && subnets.length === wanted.length && wanted.every((subnet) => subnets.includes(subnet));
 }
 
 export class SharedNetworks {
@@ -84,22 +94,31 @@ export class SharedNetworks {
     return this.#locks.run([exclusive("networks")], async () => {
       const { api, records, isDockerRunning, log } = this.#options;
       const warnings = new Map<Id, string>();
-      const attempt = (id: Id, what: string, work: Promise<unknown>): Promise<unknown> =>
+      const attempt = (id: Id, what: string, work: Promise<unknown>, remedy = ""): Promise<unknown> =>
         work.catch((error: Error) => {
           if (!(error instanceof DockerRefusal)) throw error;
           // Docker puts "remote:" before the errors of its plugins.
-          if (!warnings.has(id)) warnings.set(id, `${what}: ${error.message.replace(/^remote: /, "")}`);
+          if (!warnings.has(id)) warnings.set(id, `${what}: ${error.message.replace(/^remote: /, "")}${remedy}`);
           if (this.#warnings.get(id) !== warnings.get(id)) log.warn({ reason: error.message }, what);
         });
       this.#compared = this.#wanted.map(({ id }) => id).join();
       if (this.#isInUse && isDockerRunning()) {
         let listed = await api.get<ListedNetwork[]>("/networks");
         const wanted = this.#wanted;
-        for (const { Id, Name, Labels, Driver } of listed) {
+        for (const one of listed) {
+          const { Id, Name, Labels, Driver } = one;
           const owner = Driver === this.#options.driver ? Labels?.[CREATED_LABEL] : undefined;
           if (owner === undefined || wanted.some(({ id }) => id === owner)) continue;
-          const removal = api.send("DELETE", `/networks/${Id}`).then(() => (listed = listed.filter((one) => one.Id !== Id)));
-          await attempt(owner, `cannot remove Docker's network ${Name}, whose Weft network is gone`, removal);
+          const successor = wanted.find(({ name }) => name === Name);
+          const record = records.network(Id);
+          if (successor !== undefined && record !== undefined && fits(one, successor)) {
+            if (record.network !== successor.id) await records.setNetwork(Id, { ...record, network: successor.id });
+            continue;
+          }
+          const removal = api.send("DELETE", `/networks/${Id}`).then(() => (listed = listed.filter((other) => other.Id !== Id)));
+          const remedy = successor === undefined ? "stop its containers" : "stop its containers, and start them when Weft has recreated it";
+          const why = successor === undefined ? "whose Weft network is gone" : "whose Weft network now has other subnets or options";
+          await attempt(owner, `cannot remove Docker's network ${Name}, ${why}`, removal, `. To continue, ${remedy}`);
         }
         for (const network of wanted) await attempt(network.id, `Docker can't use network ${network.name}`, this.#keep(network, listed));
         for (const [id, name] of [...records.created])

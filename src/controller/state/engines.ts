@@ -23,6 +23,8 @@ export interface EnginePlugin {
   forgetProject?(name: string): Promise<void>;
   /** Called when a user has created or removed a network with `--docker`. Never rejects. */
   sharingChanged?(): Promise<void>;
+  /** Forgets what the plugin remembers of a project that a user has removed. */
+  forgetProject?(name: string): Promise<void>;
 }
 
 interface Engines {

@@ -1,6 +1,8 @@
 // `driver: weft` without further options starts on any host.
 import pino from "pino";
 import { describe, expect, it } from "vitest";
+import { NetworkKinds } from "../../../src/docker/network-kinds.ts";
+import { NetworkNames } from "../../../src/docker/network-names.ts";
 import { DockerNetworks } from "../../../src/docker/networks.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
 import { DockerWarnings } from "../../../src/docker/warnings.ts";
@@ -16,6 +18,11 @@ const MTU = "com.docker.network.driver.mtu";
 interface Docker {
   /** Creates the network of a project, as `docker compose up` does. */
   up(options?: Record<string, string>, subnet?: string): Promise<NetworkRecord>;
+  /** The same, up to the first container of the network with this name. */
+  start(name: string, options?: Record<string, string>, subnet?: string): Promise<NetworkRecord>;
+  /** Asks for the last network's first endpoint. Null: Docker's API fails. */
+  attach(name: string | null): Promise<NetworkRecord>;
+  readonly kinds: NetworkKinds;
   down(): Promise<object>;
   /** What `weft status` shows after a restart of the daemon. */
   warnings(): Promise<string[]>;
@@ -25,9 +32,23 @@ let projects = 0;
 
 async function dockerOf({ controller: host, store }: Bench, finish = <T>(work: Promise<T>): Promise<T> => work): Promise<Docker> {
   const open = (): Promise<DockerRecords> => finish(DockerRecords.open(partOf(store, "docker/")));
-  const networks = new DockerNetworks({ host, records: await open(), log: pino({ level: "silent" }), clusterPort: 7946 });
+  const [records, kinds] = [await open(), await finish(NetworkKinds.open(partOf(store, "docker/")))];
+  const networks = new DockerNetworks({ host, records, log: pino({ level: "silent" }), clusterPort: 7946 });
   let id = "";
   return {
+    kinds,
+    async start(name, options, subnet) {
+      await this.up(options, subnet);
+      return await this.attach(name);
+    },
+    async attach(Name) {
+      const get = async <T>(): Promise<T> => {
+        if (Name === null) throw new Error("Docker is busy");
+        return { Name, Labels: { "com.docker.compose.project": Name.split("_")[0] } } as T;
+      };
+      await finish(new NetworkNames({ api: { get }, host, records, kinds, networks }).require(id));
+      return await networks.find(id);
+    },
     async up(options = {}, Pool = FIRST) {
       id = String(++projects).padEnd(64, "a");
       await finish(networks.create({ NetworkID: id, Options: { "com.docker.network.generic": options }, IPv4Data: [{ Pool }] }));
@@ -95,7 +116,7 @@ describe("a cluster", () => {
     expect(kindOf(await other.up())).toBe("bridge");
     await cluster.compare();
     expect(cluster.hosts.flatMap(({ controller }) => controller.warnings())).toEqual([]);
-    expect(await other.warnings()).toEqual(second === "join" ? [expect.stringContaining("is a bridge on this host")] : []);
+    expect(await other.warnings()).toEqual([]);
   });
 
   it("keeps that subnet from the second host while it has a sandbox on the overlay", async () => {
@@ -106,21 +127,76 @@ describe("a cluster", () => {
     await expect(worker.up()).rejects.toThrow(`can't use ${FIRST}, because Weft network ${name} uses it`);
   });
 
-  it("gives a manager a bridge if a worker has the subnet, and advises one that works", async () => {
+  it("gives a manager its overlay although a worker has the subnet", async () => {
     const [cluster, manager, worker] = await hosts("joinWorker");
     await worker.up();
     await cluster.compare();
-    expect(kindOf(await manager.up({ encrypted: "true" }))).toBe("bridge");
-    const [warning = ""] = await manager.warnings();
-    expect(warning).toMatch(
-      /^Docker's network shop_default is a bridge on this host .*: 172\.18\.0\.0\/16 overlaps .* on host host2\. For an/,
-    );
+    expect(kindOf(await manager.up())).toBe("encrypted overlay");
+    await cluster.compare();
+    expect([...cluster.hosts.flatMap(({ controller }) => controller.warnings()), ...(await manager.warnings())]).toEqual([]);
+    // Other networks of the cluster are meant for all hosts.
     await manager.down();
-    expect(kindOf(await manager.up({}, /subnet: ([\d./]+)/.exec(warning)![1]))).toBe("encrypted overlay");
-    await manager.down();
-    expect([kindOf(await manager.up({ "weft.driver": "bridge" })), await manager.warnings()]).toEqual(["bridge", []]);
-    await manager.down();
-    await expect(manager.up({ "weft.driver": "overlay" })).rejects.toThrow(/overlaps .*; choose another subnet, as in `--subnet /);
+    const request = { name: "all", driver: "overlay", ipam: [{ subnet: FIRST }] };
+    await expect(cluster.finish(cluster.hosts[0]!.controller.networks.create(request))).rejects.toThrow("on host host2");
+  });
+
+  it("lets any network of a host have the subnet of a project elsewhere", async () => {
+    const [cluster, manager] = await hosts("joinWorker");
+    await manager.up();
+    await cluster.compare();
+    await cluster.finish(cluster.hosts[1]!.controller.networks.create({ name: "lab", ipam: [{ subnet: FIRST }] }));
+    await cluster.compare();
+    expect(cluster.hosts.flatMap(({ controller }) => controller.warnings())).toEqual([]);
+  });
+
+  it("advises a free subnet for an overlay that the user names", async () => {
+    const [cluster, first, second] = await hosts("join");
+    await first.up();
+    await cluster.compare();
+    await expect(second.up({ "weft.driver": "overlay" })).rejects.toThrow(/choose another subnet, as in `--subnet /);
+  });
+
+  describe("whose manager had a project on a bridge", () => {
+    async function afterDown(): Promise<[ControlledCluster, Docker]> {
+      const [cluster, before] = await hosts("joinWorker");
+      await before.start("shop_default", { "weft.driver": "bridge" });
+      await before.down();
+      // The next daemon.
+      return [cluster, await dockerOf(cluster.hosts[0]!, (work) => cluster.finish(work))];
+    }
+    const ofDocker = ({ hosts }: ControlledCluster): string[][] =>
+      hosts.map(({ controller }) => controller.networks.list().flatMap((one) => (one.name.startsWith("docker-") ? one.driver : [])));
+
+    it("gives it a bridge again, and leaves no overlay", async () => {
+      const [cluster, manager] = await afterDown();
+      expect(await manager.start("shop_default")).toMatchObject({ driver: "bridge", cluster: false, composeName: "shop_default" });
+      await cluster.settle();
+      expect([ofDocker(cluster), await manager.warnings()]).toEqual([[["bridge"], []], []]);
+      expect(kindOf(await manager.start("wiki_default", {}, "172.19.0.0/16"))).toBe("encrypted overlay");
+    });
+
+    it("lets weft.driver change that, for good", async () => {
+      const [, manager] = await afterDown();
+      expect(kindOf(await manager.start("shop_default", { "weft.driver": "overlay" }))).toBe("encrypted overlay");
+      await manager.down();
+      expect(kindOf(await manager.start("shop_default"))).toBe("encrypted overlay");
+    });
+
+    it("forgets it with the project", async () => {
+      const [cluster, manager] = await afterDown();
+      await cluster.finish(manager.kinds.forget("wiki"));
+      expect(manager.kinds.wasBridge("shop_default")).toBe(true);
+      await cluster.finish(manager.kinds.forget("shop"));
+      const next = await dockerOf(cluster.hosts[0]!, (work) => cluster.finish(work));
+      expect(kindOf(await next.start("shop_default"))).toBe("encrypted overlay");
+    });
+
+    it("starts no container before Docker has told the name", async () => {
+      const [, manager] = await afterDown();
+      await manager.up();
+      await expect(manager.attach(null)).rejects.toThrow(/the driver that it had before: Docker is busy\. Start the container again/);
+      expect(kindOf(await manager.attach("shop_default"))).toBe("bridge");
+    });
   });
 
   it("gives a manager a bridge while no manager serves", async () => {
