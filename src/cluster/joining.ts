@@ -4,6 +4,7 @@ import { pause, waitUntil } from "../base/clock.ts";
 import { forbidden, invalidArgument, unavailable, WeftError } from "../base/errors.ts";
 import { race } from "../base/waiting.ts";
 import { canonicalAddress, tryParseAddress } from "../net/address.ts";
+import type { NetworkRecord } from "../records/records.ts";
 import { partOf } from "../store/part.ts";
 import type { Json, Store } from "../store/store.ts";
 import { certificateFor, createAuthority, createNodeKey, fingerprint, issueCertificate, signText } from "../trust/authority.ts";
@@ -69,6 +70,12 @@ const ROAMING =
   "other hosts can't connect to this one, because it is behind a NAT or a firewall: it can only use encrypted networks, and reaches hosts behind other NATs directly or through a relay";
 /** How long a manager can take to answer. */
 const ANSWER_MS = 2000;
+
+/** The host's overlays whose names, subnets and VNIs the cluster mustn't have. */
+function mustBeUnique(host: ClusterHost): NetworkRecord[] {
+  const kept = host.keptOverlays?.() ?? [];
+  return host.overlays().filter(({ id }) => !kept.includes(id));
+}
 
 export class Joining {
   readonly #options: JoiningOptions;
@@ -159,7 +166,7 @@ export class Joining {
     const lack = refuseLacking("this host", replica.needs, namesOf(this.#options.features ?? FEATURES));
     if (lack !== null) throw lack;
     if (cluster === null) throw invalidArgument("the backup contains no cluster: use another backup");
-    const conflicts = host.overlays().flatMap((network) => conflictsWith(networks.values(), claimsOf(network)));
+    const conflicts = mustBeUnique(host).flatMap((network) => conflictsWith(networks.values(), claimsOf(network)));
     if (conflicts.length > 0) {
       const reasons = conflicts.map(({ message }) => message).join("; ");
       throw forbidden(`this host's networks conflict with the cluster's: ${reasons}. Remove them from this host first`);
@@ -252,7 +259,7 @@ export class Joining {
     const asking = {
       ...this.#description(addresses),
       ...{ secret, publicKey: nodeKey.publicKey, exchangeKey: exchange.publicKey },
-      networks: host.overlays().map(({ name, ipam, driverState }) => ({
+      networks: mustBeUnique(host).map(({ name, ipam, driverState }) => ({
         ...{ name, subnets: ipam.map(({ subnet }) => subnet) },
         vnis: (driverState.vnis ?? []) as readonly number[],
       })),

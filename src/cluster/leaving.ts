@@ -1,7 +1,6 @@
 // How this host leaves its cluster: what prevents that, what it hands over, and what it reports to the managers.
 
 import { forbidden } from "../base/errors.ts";
-import { isManaged } from "../records/traits.ts";
 import type { Agent } from "./member/agent.ts";
 import { hostSandboxId, type NodeRow } from "./rows.ts";
 import type { ClusterHost } from "./view.ts";
@@ -11,10 +10,7 @@ import type { ClusterHost } from "./view.ts";
  * manager.
  */
 export function checkLeaving(host: ClusterHost, agent: Agent, others: readonly NodeRow[], force: boolean): boolean {
-  const door = [...agent.replica.services.values()].find(({ service }) => isManaged(service))?.service.id ?? "";
-  const own = host
-    .ownEndpoints()
-    .filter((one) => one.sandbox.id !== hostSandboxId(agent.membership.self.id) && one.member?.service !== door);
+  const own = host.ownEndpoints().filter((one) => one.sandbox.id !== hostSandboxId(agent.membership.self.id) && !one.isManaged);
   if (own.length > 0 && !force) {
     const names = [...new Set(own.map(({ sandbox }) => sandbox.name))].sort().join(", ");
     throw forbidden(

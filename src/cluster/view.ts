@@ -98,6 +98,8 @@ export interface OwnEndpoint {
     "id" | "networkId" | "name" | "aliases" | "mac" | "ipv4" | "ipv6" | "interfaceName" | "requested"
   >;
   readonly sandbox: Pick<SandboxRecord, "id" | "name" | "hostname" | "exposed" | "ports" | "sysctls" | "doubtful">;
+  /** Whether Weft has created the sandbox, and removes it by itself. */
+  readonly isManaged?: true;
   /** Whether the sandbox's program has ended. */
   readonly hasEnded?: boolean;
   /** The sandbox's labels that the network's policies use. See `toldLabels`. */
@@ -139,4 +141,6 @@ export interface ClusterHost {
   inUse(): Promise<InUse>;
   /** This host's overlay networks, including those that aren't the cluster's. */
   overlays(): readonly NetworkRecord[];
+  /** Those of them that can stay on this host, whatever networks a cluster has. */
+  keptOverlays?(): readonly Id[];
 }

@@ -106,7 +106,6 @@ import type { CreateNetworkRequest, DoorHost, Sizes, Sleeper, StopRequest, Updat
 import { followBandwidths } from "./upkeep/bandwidth.ts";
 import { ControllerHost } from "./upkeep/cluster/host.ts";
 import { yieldsToOthers } from "./upkeep/cluster/host-drain.ts";
-import { leaveClustersDoor } from "./upkeep/cluster/own-door.ts";
 import { renewLeases } from "./upkeep/dhcp.ts";
 import { discardNetwork, discardPeer, discardSandbox, discardService, storedSandboxIds } from "./upkeep/discard.ts";
 import { EventLog } from "./upkeep/events.ts";
@@ -125,9 +124,9 @@ import { discoveringNetworks, discoveryWarnings } from "./views/discovery.ts";
 import {
   addressesOfService,
   attachedHere,
+  doorNetwork,
   doorSandboxes,
   doorService,
-  isClustersDoorInUse,
   isDoorInUse,
   isServedByLaptop,
   serviceNamed,
@@ -345,14 +344,14 @@ const FAULTS = { stations: placedStations, follow: settleFaults };
 const DOORS = {
   attach: ({ door }: Context, host: DoorHost): void => void Object.assign(door, { host }),
   isInUse: isDoorInUse,
-  isClustersInUse: isClustersDoorInUse,
   servicesWithDomains,
   serviceNamed,
   addressesOfService,
   service: doorService,
+  network: doorNetwork,
   /** The warning about a firewall on this host that drops visitors. */
-  firewall(context: Context): string | null {
-    const service = doorService(context);
+  firewall(context: Context, isShared?: boolean): string | null {
+    const service = doorService(context, isShared);
     return service && firewallBefore(context, service);
   },
   sandboxes: doorSandboxes,
@@ -363,7 +362,6 @@ const DOORS = {
   whileHeld,
   checkService: checkDoorService,
   refuseLeftPorts,
-  leaveClusters: leaveClustersDoor,
   openService: openDoorService,
   closeService: closeDoorService,
 };

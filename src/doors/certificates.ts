@@ -139,10 +139,14 @@ export class Certificates {
     return [this.#change(CERTIFICATE_PREFIX + which, publicPart), this.#change(SECRET_PREFIX + which, key)];
   }
 
-  /** What `other` has and this lacks. */
-  adopt(other: Certificates): DoorRowChange[] {
-    const pairs = other.held.flatMap((one) => {
-      const pair = this.#byId.has(one.id) ? null : other.pairOf(one);
+  /**
+   * What `other` has for these names and this lacks, with the account and the authority if this has none. Certificates for private names
+   * stay behind, because the two may have different authorities.
+   */
+  adopt(other: Certificates, names: Iterable<string>): DoorRowChange[] {
+    const theirs = new Set([...names].flatMap((name) => other.forName(name) ?? []));
+    const pairs = [...theirs].flatMap((one) => {
+      const pair = one.source === "private" || (this.#byId.get(one.id)?.notAfter ?? "") >= one.notAfter ? null : other.pairOf(one);
       return pair === null ? [] : this.put(one, pair);
     });
     const singles = (["account", "authority"] as const).flatMap((which) => {

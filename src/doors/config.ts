@@ -19,14 +19,16 @@ import { notedRoute, UNNOTED, VISIT_LOGGING } from "./visits.ts";
 export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosures">, Handshakes {
   /** Names that have a certificate now. Others get 503 by HTTP and a TLS alert by HTTPS. */
   readonly ready: ReadonlySet<string>;
-  /** The account's thumbprint, and the names that the issuer asks for: these answer challenges. Null: no issuer. */
-  readonly challenge: { readonly thumbprint: string; readonly names: readonly string[] } | null;
+  /** For each issuer, its account's thumbprint, and the names that it asks for: these answer challenges. */
+  readonly challenges: readonly { readonly thumbprint: string; readonly names: readonly string[] }[];
   /** Whether the hosts pass on its port. */
   readonly hasHttp3: boolean;
   /** The hosts' ports for HTTP and HTTPS. Absent: 80 and 443. */
   readonly ports?: readonly [http: number, https: number];
   /** Who may visit private names: prefixes. */
   readonly insiders: readonly string[];
+  /** Services whose private names are open to fewer than those. */
+  readonly narrowed?: { readonly services: readonly string[]; readonly insiders: readonly string[] };
 }
 
 export const NOTHING_HERE = "No site is configured for this name.";
@@ -60,7 +62,7 @@ function siteRoute(site: Site, isReady: boolean): Route {
 }
 
 /** An answer to HTTP-01 needs the account's thumbprint, which is public, so each door can give it. */
-const challengeRoute = ({ thumbprint, names }: NonNullable<DoorSettings["challenge"]>): Route => ({
+const challengeRoute = ({ thumbprint, names }: DoorSettings["challenges"][number]): Route => ({
   match: [{ host: [...new Set(names)], path_regexp: { name: "token", pattern: "^/\\.well-known/acme-challenge/([A-Za-z0-9_-]+)$" } }],
   handle: [{ handler: "static_response", status_code: 200, body: `{http.regexp.token.1}.${thumbprint}` }],
 });
@@ -152,7 +154,7 @@ function tlsProxies({ name, service, wakeTimeoutMs }: Site): Route[] {
 
 /** What `POST /load` gets, and `GET /config/` answers. */
 export function doorConfig(settings: DoorSettings): Json {
-  const { sites, guards, enclosures, ports, ready, challenge, hasHttp3, trust, insiders } = settings;
+  const { sites, guards, enclosures, ports, ready, challenges, hasHttp3, trust, insiders, narrowed } = settings;
   const sleepy = [...new Set(sites.flatMap(({ service, wakeTimeoutMs }) => (wakeTimeoutMs === undefined ? [] : service)))];
   const sleeps = sleepy.length > 0;
   const door = {
@@ -167,10 +169,11 @@ export function doorConfig(settings: DoorSettings): Json {
     routes: [
       ...(sleeps ? [UNNOTED] : []),
       LEAVING,
-      ...(challenge === null || challenge.names.length === 0 ? [] : [challengeRoute(challenge)]),
+      ...challenges.filter(({ names }) => names.length > 0).map(challengeRoute),
       ...[...sites].sort(byPrecedence).map((site) => siteRoute(site, ready.has(site.name))),
       ...enclosures.map(enclosureRoute),
       ...(sites.some(({ name }) => isPrivateName(name)) ? [privateRoute(insiders)] : []),
+      ...(narrowed === undefined ? [] : [privateRoute(narrowed.insiders, narrowed.services)]),
       ...(ports === undefined ? [] : portRoutes(ports)),
       ...REDIRECTS,
       ...pathRoutes(sites),

@@ -1,4 +1,4 @@
-// This host's door: a sandbox with Caddy, which is a member of the service `door`. It survives the daemon, as other programs do.
+// One of this host's doors: a sandbox with Caddy, which is a member of a service `door`. It survives the daemon, as other programs do.
 //
 // A Caddy that has ended starts again in the same sandbox, which needs no manager. A new version of Caddy gets a second sandbox. When that
 // serves, the first one drains and stops, while its answers tell clients to open new connections.
@@ -15,7 +15,8 @@ import { processOf, SANDBOX_ID_VARIABLE } from "../netns/process.ts";
 import type { ProgramHost } from "../netns/programs.ts";
 import { inScope } from "../netns/scope.ts";
 import { type Detached, type ShimFailure, startShim } from "../netns/shim.ts";
-import { DOOR, DOOR_LABELS, DOOR_NETWORK } from "../records/doors.ts";
+import { DOOR, DOOR_LABELS, isDoor } from "../records/doors.ts";
+import { subnetsOverlap } from "../records/project-networks.ts";
 import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
 import { policyOf } from "../records/roles.ts";
 import type { Json } from "../store/store.ts";
@@ -40,6 +41,8 @@ const MIGRATE = "net.ipv4.tcp_migrate_req";
 export interface DoorOptions {
   readonly controller: Pick<CnmController, "doors" | "sandboxes" | "services">;
   readonly programs: Pick<ProgramHost, "kill">;
+  /** Whether it is a member of the cluster's service, or of this host's own. */
+  readonly isShared: boolean;
   readonly own: HostRows;
   readonly stateDir: string;
   /** The daemon's socket, which Caddy mustn't see. */
@@ -52,6 +55,8 @@ export interface DoorOptions {
 
 export interface WantedDoor extends Pick<Sites, "networks" | "egress"> {
   readonly service: ServiceRecord;
+  /** The service's. */
+  readonly network: NetworkRecord;
   readonly hostName: string;
   /** Null: the host has none that will do. One that runs goes on: the package may be in the middle of its upgrade. */
   readonly caddy: Caddy | null;
@@ -69,22 +74,29 @@ export class Door {
     this.#options = options;
   }
 
-  /** The networks that doors on this host are on. */
-  get joined(): ReadonlySet<Id> {
-    return new Set(this.#options.controller.doors.sandboxes().flatMap((sandbox) => this.#networksOf(sandbox).map(({ id }) => id)));
+  /** All but the members of the other kind of door. Either removes those whose service is gone. */
+  get sandboxes(): SandboxRecord[] {
+    const { controller, isShared } = this.#options;
+    const other = controller.doors.service(!isShared);
+    return controller.doors.sandboxes().filter(({ service }) => other === null || service?.id !== other.id);
   }
 
-  /** The folders of the doors on this host. */
+  /** The networks that they are on. */
+  get joined(): ReadonlySet<Id> {
+    return new Set(this.sandboxes.flatMap((sandbox) => this.#networksOf(sandbox).map(({ id }) => id)));
+  }
+
+  /** Their folders. */
   get folders(): string[] {
-    return this.#options.controller.doors.sandboxes().map((sandbox) => this.#folderOf(sandbox));
+    return this.sandboxes.map((sandbox) => this.#folderOf(sandbox));
   }
 
   /** Throws why the door isn't as wanted. Null: this host has no door. */
   async keep(wanted: WantedDoor | null): Promise<void> {
-    const { doors } = this.#options.controller;
-    const serviceId = doors.service()?.id;
+    const { controller, isShared } = this.#options;
+    const serviceId = controller.doors.service(isShared)?.id;
     const members: SandboxRecord[] = [];
-    for (const sandbox of doors.sandboxes()) {
+    for (const sandbox of this.sandboxes) {
       const isMember = serviceId !== undefined && sandbox.service?.id === serviceId;
       if (isMember && wanted !== null && !sandbox.service?.draining) members.push(sandbox);
       else await this.#retire(sandbox, isMember);
@@ -109,29 +121,29 @@ export class Door {
   }
 
   /** Reports whether the door has passed its health check. */
-  async #isChecked({ id }: SandboxRecord): Promise<boolean> {
-    const { members } = await this.#options.controller.services.inspect(DOOR);
+  async #isChecked({ id, service }: SandboxRecord): Promise<boolean> {
+    const { members } = await this.#options.controller.services.inspect(service!.id);
     return members.some(({ sandbox, state }) => sandbox.id === id && (state === "serving" || state === "draining"));
   }
 
   #networksOf({ id }: SandboxRecord): NetworkRecord[] {
     const networks = this.#options.controller.sandboxes.inspect(id).endpoints.map(({ network }) => network);
-    return networks.filter((network) => network.name !== DOOR_NETWORK && !policyOf(network).isAutomatic);
+    return networks.filter((network) => !isDoor(network) && !policyOf(network).isAutomatic);
   }
 
   #folderOf({ id }: Pick<SandboxRecord, "id">): string {
     return join(this.#options.stateDir, "doors", shortId(id));
   }
 
-  async #create({ service, hostName, egress }: WantedDoor): Promise<SandboxRecord> {
+  async #create({ service, network, hostName, egress }: WantedDoor): Promise<SandboxRecord> {
     const { sandboxes } = this.#options.controller;
     const taken = new Set(sandboxes.list().map(({ sandbox }) => sandbox.name));
-    let name = `${DOOR}-${hostName}`;
-    for (let number = 2; taken.has(name); number++) name = `${DOOR}-${hostName}-${number}`;
+    let name = `${service.name}-${hostName}`;
+    for (let number = 2; taken.has(name); number++) name = `${service.name}-${hostName}-${number}`;
     const { sandbox } = await sandboxes.create({
       ...{ name, labels: DOOR_LABELS, service: service.id, egress: [...egress] },
       // Answers to visitors leave by the default route.
-      networks: [{ network: DOOR_NETWORK, gwPriority: 1 }],
+      networks: [{ network: network.id, gwPriority: 1 }],
       sysctls: existsSync(`/proc/sys/${MIGRATE.replaceAll(".", "/")}`) ? { [MIGRATE]: "1" } : {},
     });
     return sandbox;
@@ -140,6 +152,9 @@ export class Door {
   /** A network that can't be joined doesn't keep the other sites from opening. */
   async #serve(sandbox: SandboxRecord, { caddy, networks, egress, config }: WantedDoor, mayStart: boolean): Promise<void> {
     const { sandboxes } = this.#options.controller;
+    const isUnwanted = ({ id }: NetworkRecord): boolean => !networks.some((one) => one.id === id);
+    for (const old of this.#networksOf(sandbox))
+      if (isUnwanted(old) && networks.some((one) => subnetsOverlap(one, old))) await sandboxes.disconnect(sandbox.id, old.id, true);
     const joined = this.#networksOf(sandbox);
     const failures: string[] = [];
     for (const network of networks.filter(({ id }) => !joined.some((one) => one.id === id))) {
@@ -155,7 +170,7 @@ export class Door {
       else if (mayStart && caddy !== null) await this.#start(sandbox, caddy, config);
     } finally {
       if (both.length > 0 && !isDeepStrictEqual(both, egress)) await sandboxes.update(sandbox.id, { egress });
-      for (const { id } of joined) if (!networks.some((one) => one.id === id)) await sandboxes.disconnect(sandbox.id, id, true);
+      for (const { id } of joined.filter(isUnwanted)) await sandboxes.disconnect(sandbox.id, id, true);
     }
     if (failures.length > 0) throw unavailable(failures.join("; "));
   }
@@ -246,11 +261,11 @@ export class Door {
     const { controller, own, stateDir } = this.#options;
     const ids = controller.doors.sandboxes().map(({ id }) => id);
     const gone = [...own.list(STARTED).keys()].filter((key) => !ids.includes(key.slice(STARTED.length)));
+    for (const id of this.#loaded.keys()) if (!ids.includes(id)) this.#loaded.delete(id);
     if (gone.length === 0) return;
     const folder = join(stateDir, "doors");
     for (const name of existsSync(folder) ? readdirSync(folder) : [])
       if (!ids.some((id) => shortId(id) === name)) rmSync(join(folder, name), { recursive: true, force: true });
-    for (const key of gone) this.#loaded.delete(key.slice(STARTED.length));
     await own.change(gone.map((key) => ({ key, before: own.get(key), after: null })));
   }
 }

@@ -3,7 +3,8 @@
 //   visitor ─> any host, ports 80 and 443 ─> a door: Caddy in a sandbox ─> the service's VIP ─> a member
 //
 // Doors are the members of an ordinary service, `door`. So published ports, health checks, draining and the visitor's address need no code
-// of their own. reconciler.ts starts and configures them.
+// of their own. reconciler.ts starts and configures them. A domain on a host-only network is served by its own host alone (kinds.ts).
+import { X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
@@ -11,19 +12,19 @@ import { forbidden, invalidArgument, unavailable, WeftError } from "../base/erro
 import { SerialQueue } from "../base/serial-queue.ts";
 import type { NodeRow } from "../cluster/rows.ts";
 import type { DomainPorts, DoorHost } from "../controller/types.ts";
-import { isPrivateName } from "../net/domain.ts";
-import { DOOR, DOOR_LABEL, isDoor, mayBeDoor } from "../records/doors.ts";
+import { checkDomainName, covers, isPrivateName } from "../net/domain.ts";
+import { DOOR, DOOR_LABEL, mayBeDoor } from "../records/doors.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
 import { permits } from "../trust/site-authority.ts";
-import { apartText, notForwardedText, servicesApart } from "./apart.ts";
+import { whyApart } from "./apart.ts";
 import { INITIAL_CONFIG, isUsable, objection } from "./caddy.ts";
-import type { Held, Pair } from "./certificates.ts";
+import { type Held, namesIn, type Pair } from "./certificates.ts";
 import { clusterHosts, installCaddy, issuerOf, lackOfCaddy, serviceManagerOf } from "./hosts.ts";
 import { siteAuthority } from "./issuer.ts";
 import { checkOwnCertificate } from "./own-certificate.ts";
 import { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
-import { removeOwn, renew, storeOwn } from "./requests.ts";
-import { type DomainView, domainWarnings, viewDomains } from "./states.ts";
+import { ownWith, removeOwn, renew, storeOwn } from "./requests.ts";
+import { byZone, type DomainView, domainWarnings, viewDomains } from "./states.ts";
 import { trustsLoopback } from "./visitors.ts";
 
 /** How long the removal of a network waits for the doors of other hosts to leave it. */
@@ -57,14 +58,7 @@ export class Doors implements DoorHost {
     const { controller, cluster, whyUnavailable } = this.#options;
     const { reconciler } = this;
     if (whyUnavailable !== null) throw forbidden(whyUnavailable);
-    // A host runs its own door for its own networks, unless the cluster's door needs this host.
-    const isNeeded = controller.doors.isClustersInUse() && !reconciler.mayLeaveClustersDoor;
-    const isShared = reconciler.isShared && (service.cluster || isNeeded);
-    if (isShared && !service.cluster) {
-      throw forbidden(
-        `service ${service.name} exists only on this host, but the front door belongs to the cluster: use networks of the cluster, as created by \`weft network create -d overlay\`, with --docker for containers`,
-      );
-    }
+    const isShared = service.cluster;
     if (service.cluster) cluster.doorRows.checkServing();
     await reconciler.lookForCaddy();
     const lack = lackOfCaddy(reconciler.hosts(isShared));
@@ -106,66 +100,61 @@ export class Doors implements DoorHost {
   // ── for the API ──
 
   list(): DomainView[] {
+    const kinds = this.reconciler.kinds();
+    // On a worker with its own door, the cluster's domains have that door's certificates.
+    const isBeside = kinds.has(false) && !kinds.hasKeys;
+    const views = [true, false].flatMap((isShared) => {
+      const services = this.#options.controller.doors.servicesWithDomains().filter(({ cluster }) => (cluster && !isBeside) === isShared);
+      return services.length === 0 ? [] : this.#view(services, isShared);
+    });
+    return views.sort(byZone).map((view) => {
+      const problem = kinds.whyNotHere(view);
+      return problem === null ? view : { ...view, isOpen: false, isUnchecked: false, problem, needsAttention: kinds.concernsStatus(view) };
+    });
+  }
+
+  #view(services: readonly ServiceRecord[], isShared: boolean): DomainView[] {
     const { controller, cluster } = this.#options;
     const { reconciler } = this;
-    const services = controller.doors.servicesWithDomains();
-    if (services.length === 0) return [];
-    const summaries = controller.services.summarize().filter(({ states }) => states.includes("serving") || states.includes("asleep"));
-    const hosts = reconciler.hosts();
-    const isServed = summaries.some(({ service }) => isDoor(service));
+    const door = controller.doors.service(isShared);
+    const isServed = door !== null && controller.services.members(door).some(({ state }) => state === "serving");
+    const hosts = reconciler.hosts(isShared);
     const lack = lackOfCaddy(hosts);
-    const hasIssuer = issuerOf(hosts) !== undefined && (!reconciler.isShared || cluster.isConnected);
-    const views = viewDomains({
-      ...{
-        services,
-        whyUnanswered: (service, port) => reconciler.whyNotJoined(service) ?? controller.doors.whyUnanswered(service, port),
-        whyUnchecked: (service, port) => reconciler.reports.whyUnchecked(service, port),
-        certificates: reconciler.certificates(),
-        nowMs: Date.now(),
-      },
+    const hasIssuer = issuerOf(hosts) !== undefined && (!isShared || cluster.isConnected);
+    const starting = `no front door is serving yet: see \`weft service ps ${door?.name ?? DOOR}\``;
+    return viewDomains({
+      ...{ services, certificates: reconciler.certificates(isShared), nowMs: Date.now() },
+      whyUnanswered: (service, port) => reconciler.whyNotJoined(service, isShared) ?? controller.doors.whyUnanswered(service, port),
+      whyUnchecked: (service, port) => reconciler.reports.whyUnchecked(service, port),
       whyNoDoor: isServed
-        ? (controller.doors.firewall() ?? reconciler.reports.firewallElsewhere())
-        : (lack ?? reconciler.errors[0] ?? this.#whyApart() ?? `no front door is serving yet: see \`weft service ps ${DOOR}\``),
+        ? (controller.doors.firewall() ?? (isShared ? reconciler.reports.firewallElsewhere() : null))
+        : (lack ?? reconciler.errors[0] ?? (isShared ? this.#whyApart() : null) ?? starting),
       whyNoIssuer: hasIssuer ? null : (lack ?? "no manager with Caddy can change the cluster: see `weft cluster status`"),
     });
-    const elsewhere = this.#servedElsewhere(views);
-    const problem = notForwardedText([...new Set(elsewhere.map(({ domain }) => domain.name))]);
-    return views.map((view) => (elsewhere.includes(view) ? { ...view, problem, needsAttention: false } : view));
   }
 
-  /** Whether this is a worker that runs its own door instead of the cluster's. */
-  get #isBeside(): boolean {
-    return !this.reconciler.isShared && this.reconciler.mayLeaveClustersDoor;
-  }
-
-  /** The cluster's domains for which such a worker has no certificate, because DNS leads their visitors to other hosts. */
-  #servedElsewhere(views: readonly DomainView[]): DomainView[] {
-    const { doors } = this.#options.controller;
-    return this.#isBeside ? views.filter(({ service, certificate }) => certificate === null && doors.serviceNamed(service)?.cluster) : [];
-  }
-
-  /** Why only one host of the cluster answers for domains. Null: that isn't so. */
+  /** Why only another host of the cluster answers for its domains. Null: that isn't so. */
   #whyApart(): string | null {
     const { controller, cluster } = this.#options;
-    const { doors } = controller;
-    if (cluster.self === null || cluster.nodes().length < 2) return null;
-    const own = doors.servicesWithDomains().filter((service) => !service.cluster);
-    if (own.length > 0) {
-      const networks = doors.addressesOfService(own[0]!.id).flatMap(({ network }) => (network.cluster ? [] : network));
-      return apartText(
-        null,
-        own.map(({ name }) => name),
-        networks,
-      );
-    }
-    const host = doors.service() === null ? serviceManagerOf(this.reconciler.hosts()) : undefined;
+    if (!this.reconciler.kinds().has(true) || controller.doors.service(true) !== null) return null;
+    const host = serviceManagerOf(this.reconciler.hosts(true));
     const row = host?.isSelf === false ? cluster.nodes().find(({ node }) => node.name === host.name) : undefined;
-    const services = row === undefined ? [] : servicesApart(cluster.doorRows, row.node.id);
-    return services.length === 0 ? null : apartText(host!.name, services);
+    return row === undefined ? null : whyApart(cluster.doorRows, row.node);
   }
 
+  /** The cluster's, and this host's own. */
   certificates(): readonly Held[] {
-    return this.reconciler.certificates().held;
+    const all = [false, true].flatMap((isShared) => this.reconciler.certificates(isShared).held);
+    return [...new Map(all.map((one) => [`${one.id} ${one.serial}`, one])).values()];
+  }
+
+  /** Returns the kinds of domain whose certificates this host can change, of those that `isMeant` selects, or else its usual kind. */
+  #changeable(isMeant: (isShared: boolean) => boolean): boolean[] {
+    const { cluster } = this.#options;
+    const meant = [true, false].filter(isMeant);
+    // A worker is told to use a manager, unless it has something to do itself.
+    if (meant.length === 2) return cluster.doorRows.mayChange ? meant : [false];
+    return meant.length === 1 ? meant : [cluster.self !== null && (cluster.doorRows.mayChange || !this.reconciler.kinds().has(false))];
   }
 
   /** Stores a user's own certificate for all names that it has. */
@@ -173,10 +162,16 @@ export class Doors implements DoorHost {
     const { pair, warnings } = checkOwnCertificate(given, Date.now());
     return await this.#change(async () => {
       await this.#tryWithCaddy(pair);
-      const rows = this.reconciler.certificates();
-      const { stored, changes } = storeOwn(rows, pair, systemClock.nowIso());
-      await rows.commit(changes);
-      return { stored, warnings };
+      const [kinds, names] = [this.reconciler.kinds(), namesIn(new X509Certificate(pair.certificate))];
+      const isUsed = (isShared: boolean): boolean => [...kinds.certified(isShared)].some((name) => names.some((one) => covers(one, name)));
+      const all: Held[] = [];
+      for (const isShared of this.#changeable(isUsed)) {
+        const rows = this.reconciler.certificates(isShared);
+        const { stored, changes } = storeOwn(rows, pair, systemClock.nowIso());
+        await rows.commit(changes);
+        all.push(stored);
+      }
+      return { stored: all[0]!, warnings };
     });
   }
 
@@ -191,28 +186,55 @@ export class Doors implements DoorHost {
 
   remove(name: string): Promise<void> {
     return this.#change(async () => {
-      const rows = this.reconciler.certificates();
-      await rows.commit(removeOwn(rows, name));
+      await this.reconciler.withoutSharing(async () => {
+        for (const isShared of this.#changeable((one) => ownWith(this.reconciler.certificates(one), name).length > 0)) {
+          const rows = this.reconciler.certificates(isShared);
+          await rows.commit(removeOwn(rows, name));
+        }
+      });
     });
   }
 
   /** Makes the issuer get new certificates with new keys. `given`: null for all. Returns the names. */
   renew(given: readonly string[] | null): Promise<readonly string[]> {
     return this.#change(async () => {
-      const rows = this.reconciler.certificates();
-      const { names, changes } = renew(rows, given, this.reconciler.names());
+      const kinds = this.reconciler.kinds();
+      const asked = given?.map(checkDomainName) ?? null;
+      const isOwn = (name: string): boolean => kinds.certified(false).has(name);
+      const namesOf = (isShared: boolean): string[] | null => asked?.filter((name) => isOwn(name) !== isShared) ?? null;
+      const isMeant = (isShared: boolean): boolean =>
+        asked === null ? this.reconciler.certificates(isShared).held.length > 0 || kinds.has(isShared) : namesOf(isShared)!.length > 0;
+      const sides = asked === null || asked.length === 0 ? this.#changeable(isMeant) : [true, false].filter(isMeant);
+      // All names are checked before anything changes.
+      const planned = sides.map((isShared) => {
+        const rows = this.reconciler.certificates(isShared);
+        return { rows, ...renew(rows, namesOf(isShared), kinds.certified(isShared)) };
+      });
       this.reconciler.hurry();
-      await rows.commit(changes);
-      return names;
+      for (const { rows, changes } of planned) await rows.commit(changes);
+      return planned.flatMap(({ names }) => names);
     });
   }
 
-  /** The root for private names, as PEM. */
+  /** The root for private names, as PEM. Two, if this host has private names of its own under another root than the cluster's. */
   async authority(): Promise<string> {
-    const known = (): string | null => this.reconciler.certificates().publicPart("authority");
-    const names = [...this.reconciler.names()].filter(isPrivateName);
+    const kinds = this.reconciler.kinds();
+    const namesOf = (isShared: boolean): string[] => [...kinds.certified(isShared)].filter(isPrivateName);
+    const hasRoot = this.reconciler.certificates(true).publicPart("authority") !== null;
+    const isOfHost = this.#options.cluster.self === null || namesOf(false).length > 0;
+    const sides = isOfHost ? [...(hasRoot && namesOf(true).length > 0 ? [true] : []), false] : [true];
+    // A manager's two kinds of domain get the same root.
+    await this.reconciler.share(kinds).catch(() => {});
+    const roots = new Set<string>();
+    for (const isShared of sides) roots.add(await this.#authorityOf(isShared, namesOf(isShared)));
+    return [...roots].join("");
+  }
+
+  async #authorityOf(isShared: boolean, names: readonly string[]): Promise<string> {
+    const known = (): string | null => this.reconciler.certificates(isShared).publicPart("authority");
     if (known() !== null && permits(known()!, names)) return known()!;
-    const create = async (): Promise<string> => (await siteAuthority(this.reconciler.certificates(), names, Date.now())).certificate;
+    const create = async (): Promise<string> =>
+      (await siteAuthority(this.reconciler.certificates(isShared), names, Date.now())).certificate;
     // The issuer may have created it at the same time.
     return await this.#change(create).catch((error: Error) => known() ?? Promise.reject(error));
   }
@@ -232,16 +254,18 @@ export class Doors implements DoorHost {
     const { reconciler } = this;
     const domains = this.list();
     if (domains.length === 0) return [...reconciler.errors];
-    const hosts = reconciler.hosts();
+    const hosts = reconciler.hosts(reconciler.kinds().has(true));
     const isAsked = cluster.self !== null && cluster.nodes().some(({ isSelf, node }) => isSelf && node.labels[DOOR_LABEL] === "on");
     const lack =
       lackOfCaddy(hosts) ?? (isAsked && !isUsable(reconciler.caddy?.version) ? installCaddy(hosts, ({ isSelf }) => isSelf) : null);
     const isBesidePackage = existsSync(PACKAGE_SERVICE) && controller.warnings().some((text) => text.includes(`of service ${DOOR} can't`));
-    const apart = this.#isBeside ? this.#servedElsewhere(domains)[0]?.problem : this.#whyApart();
+    const apart = this.#whyApart();
     return [
       ...[...reconciler.errors, ...(lack === null ? [] : [lack]), ...(isBesidePackage ? [STOP_PACKAGE] : [])],
       ...(apart ? [apart] : []),
-      ...(trustsLoopback(this.#options.config.door.trust) && controller.doors.attached().atDoor === null ? [RELAYED] : []),
+      ...(trustsLoopback(this.#options.config.door.trust) && controller.doors.attached(!reconciler.kinds().has(false)).atDoor === null
+        ? [RELAYED]
+        : []),
       ...domainWarnings(domains),
     ];
   }
@@ -249,7 +273,7 @@ export class Doors implements DoorHost {
   /** What an administrator should know after changing a host. `after`: null if it was removed. */
   warningsAboutHost(before: NodeRow, after: NodeRow | null): string[] {
     const hasKeys = (node: NodeRow | null): boolean => node !== null && (node.role === "manager" || mayBeDoor(node));
-    if (hasKeys(before) && !hasKeys(after) && this.certificates().length > 0) {
+    if (hasKeys(before) && !hasKeys(after) && this.reconciler.certificates(true).held.length > 0) {
       return [
         `host ${before.name} had the private keys of the domains' certificates: if you don't trust it, run \`weft domain renew --all\` and replace your own certificates`,
       ];

@@ -5,39 +5,38 @@
 //                         ─> this host's door     by each host that may run one (door.ts)
 //                         ─> certificates         by the issuer (issuer.ts), in rounds of its own, because an authority takes its time
 //
-// The front door belongs to the cluster. Only a host that had domains on its own networks before it entered the cluster keeps its own.
+// All of that exists twice: for the cluster's networks, and for this host's own (kinds.ts).
 import { join } from "node:path";
 import { systemTimers } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
 import { type Repeated, repeat } from "../base/repeat.ts";
 import { Rounds } from "../base/rounds.ts";
+import { SerialQueue } from "../base/serial-queue.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { CERTIFICATE_PREFIX, SECRET_PREFIX } from "../cluster/rows.ts";
 import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { ControllerEvent } from "../controller/types.ts";
 import type { Connector } from "../netns/health-probe.ts";
 import type { ProgramHost } from "../netns/programs.ts";
-import { HTTP_PORT, HTTPS_PORT, hasDomains } from "../records/domains.ts";
+import { hasDomains } from "../records/domains.ts";
 import { isDoor, mayBeDoor } from "../records/doors.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { order } from "./acme.ts";
-import { noteApart } from "./apart.ts";
+import { forgetApart } from "./apart.ts";
 import { type Caddy, isUsable, type User, userWith } from "./caddy.ts";
-import { Certificates, type Held, type Pair } from "./certificates.ts";
-import { doorConfig } from "./config.ts";
+import { Certificates, type Pair } from "./certificates.ts";
 import { Door, type WantedDoor } from "./door.ts";
 import { CaddyFinder } from "./find-caddy.ts";
-import { placeholderOf } from "./handshakes.ts";
 import type { HostRows } from "./host-rows.ts";
 import { clusterHosts, type DoorHostView, issuerOf, lackOfCaddy, loneHost, serviceManagerOf } from "./hosts.ts";
-import { Issuer, needsChallenge } from "./issuer.ts";
+import { Issuer } from "./issuer.ts";
 import { KeyCopies } from "./key-copies.ts";
+import { DomainKinds } from "./kinds.ts";
 import { Reports } from "./reports.ts";
-import { type Sites, sitesOf } from "./sites.ts";
+import { shareCertificates } from "./sharing.ts";
 import { type Asked, TlsMembers } from "./tls-members.ts";
-import { privateVisitors, trustsLoopback } from "./visitors.ts";
 import { Visits } from "./visits.ts";
+import { wantedDoor } from "./wanted.ts";
 
 /** For what has no event: a new Caddy, the end of a certificate, something to try again. */
 const ROUND_MS = 5000;
@@ -59,6 +58,16 @@ export interface ReconcilerOptions {
 
 type Part = "caddy" | "sharing" | "service" | "door" | "keys" | "issuer" | "report";
 
+/** What the cluster's domains have, and this host's own. */
+interface Side {
+  readonly isShared: boolean;
+  readonly door: Door;
+  readonly issuer: Issuer;
+}
+
+/** Each side has its own errors. */
+const keyOf = (part: Part, isShared = false): string => (isShared ? `shared ${part}` : part);
+
 const ERRORS: Readonly<Record<Part, string>> = {
   caddy: "this host can't run a front door",
   sharing: "this host's certificates can't be given to the cluster",
@@ -77,14 +86,15 @@ export class Reconciler {
   readonly reports: Reports;
   readonly #options: ReconcilerOptions;
   readonly #finder: CaddyFinder;
-  readonly #door: Door;
-  readonly #issuer: Issuer;
+  /** The cluster's first: when a host's last domain becomes the cluster's, the new door opens before the old one closes. */
+  readonly #sides: readonly Side[];
   readonly #copies: KeyCopies;
+  readonly #sharing = new SerialQueue();
   readonly #visits = new Visits();
   readonly #ending = new AbortController();
-  readonly #errors = new Map<Part, string>();
+  readonly #errors = new Map<string, string>();
   readonly #rounds = new Rounds(() => this.#round());
-  readonly #issuerRounds = new Rounds(() => this.#attempt("issuer", () => this.#issuerRound()));
+  readonly #issuerRounds = new Rounds(() => this.#issuerRound());
   readonly #reportRounds = new Rounds(() => this.#attempt("report", async () => this.#report()));
   #cancelReport = (): void => {};
   #ticks: Repeated | null = null;
@@ -97,22 +107,28 @@ export class Reconciler {
     this.#options = options;
     this.user = userWith(config.door.uid);
     this.#finder = new CaddyFinder(config.door.caddy);
-    this.#door = new Door({ ...options, stateDir, socket, user: this.user, changed: () => void this.follow() });
     this.tlsMembers = new TlsMembers(options.native);
     this.reports = new Reports(options.controller);
     this.#copies = new KeyCopies(own, cluster.doorRows);
     const ordering = { ...acme, user: this.user, folder: join(stateDir, "clerk"), signal: this.#ending.signal };
-    this.#issuer = new Issuer({
-      ...{ log, directory: acme.directory, endings: acme.endings, nowMs: Date.now, certificates: () => this.certificates() },
-      whyUnreachable: async (name, thumbprint) => {
-        // Node's modules for DNS and HTTPS would delay each start.
-        const { whyUnreachable } = await import("./reach.ts");
-        const hosts = this.hosts().map((host) => (host.isSelf ? { ...host, firewall: options.controller.doors.firewall() } : host));
-        return acme.check ? await whyUnreachable(name, thumbprint, { nameServers: nameServers(), hosts }) : null;
-      },
-      askWindow: async (certificate) => await (await import("./renewal-info.ts")).askWindow(certificate, ordering),
-      order: (names, accountKey, take) => order(names, { ...ordering, caddy: this.caddy!, accountKey }, take),
-    });
+    const issuerFor = (isShared: boolean): Issuer =>
+      new Issuer({
+        ...{ log, directory: acme.directory, endings: acme.endings, nowMs: Date.now, certificates: () => this.certificates(isShared) },
+        whyUnreachable: async (name, thumbprint) => {
+          // Node's modules for DNS and HTTPS would delay each start.
+          const { whyUnreachable } = await import("./reach.ts");
+          const hosts = this.hosts(isShared).map((host) =>
+            host.isSelf ? { ...host, firewall: options.controller.doors.firewall() } : host,
+          );
+          return acme.check ? await whyUnreachable(name, thumbprint, { nameServers: nameServers(), hosts }) : null;
+        },
+        askWindow: async (certificate) => await (await import("./renewal-info.ts")).askWindow(certificate, ordering),
+        order: (names, accountKey, take) => order(names, { ...ordering, caddy: this.caddy!, accountKey }, take),
+      });
+    this.#sides = [true, false].map((isShared) => ({
+      ...{ isShared, issuer: issuerFor(isShared) },
+      door: new Door({ ...options, isShared, stateDir, socket, user: this.user, changed: () => void this.follow() }),
+    }));
   }
 
   start(): void {
@@ -140,47 +156,58 @@ export class Reconciler {
     return this.#rounds.between(work);
   }
 
+  /** On a manager, gives each kind of domain the certificates that the other has for it. */
+  share(kinds: DomainKinds): Promise<void> {
+    const { own, cluster } = this.#options;
+    return this.#sharing.run(async () => {
+      if (!cluster.doorRows.mayChange || !cluster.isConnected) return;
+      await forgetApart(cluster.doorRows, cluster.self!.id);
+      await shareCertificates(own, cluster.doorRows, kinds);
+    });
+  }
+
+  /** Runs `work`, which removes certificates, while nothing copies them back. */
+  withoutSharing(work: () => Promise<void>): Promise<void> {
+    return this.#sharing.run(work);
+  }
+
   /** Makes the issuer look at all names at once, if it is on this host. */
   hurry(): void {
-    this.#issuer.lookAgain();
+    for (const { issuer } of this.#sides) issuer.lookAgain();
   }
 
   /** Without the one that `lackOfCaddy` gives as the reason why domains are closed. */
   get errors(): readonly string[] {
-    const lack = this.#errors.has("caddy") && this.names().size > 0 ? lackOfCaddy(this.hosts()) : null;
-    return [...this.#errors.values()].filter((text) => text !== lack);
+    const used = this.#errors.has("caddy") ? [true, false].filter((isShared) => this.kinds().has(isShared)) : [];
+    const lacks = used.map((isShared) => lackOfCaddy(this.hosts(isShared)));
+    return [...new Set(this.#errors.values())].filter((text) => !lacks.includes(text));
   }
 
-  /** Whether the front door is the cluster's. */
-  get isShared(): boolean {
+  /** The domains as they are now. */
+  kinds(): DomainKinds {
     const { cluster, controller } = this.#options;
-    return cluster.self !== null && controller.doors.servicesWithDomains().every((service) => service.cluster);
-  }
-
-  /** Whether this is a worker that only passes visitors on. The cluster's domains depend on managers, and on hosts with its doors. */
-  get mayLeaveClustersDoor(): boolean {
-    const { cluster } = this.#options;
-    return cluster.self?.isManager === false && cluster.nodes().some(({ isSelf, node }) => isSelf && !mayBeDoor(node));
+    const hasKeys = cluster.self !== null && cluster.nodes().some(({ isSelf, node }) => isSelf && mayBeDoor(node));
+    return new DomainKinds(controller.doors, hasKeys);
   }
 
   /** Why this host's door isn't on any network of the service. Null: it is, or no reason is known. */
-  whyNotJoined({ id }: ServiceRecord): string | null {
-    const { doors } = this.#options.controller;
-    const error = this.#errors.get("door");
-    if (error === undefined || doors.sandboxes().length === 0) return null;
-    const { joined } = this.#door;
-    return doors.addressesOfService(id).some(({ network }) => joined.has(network.id)) ? null : error;
+  whyNotJoined({ id }: ServiceRecord, isShared: boolean): string | null {
+    const { door } = this.#sides.find((side) => side.isShared === isShared)!;
+    const error = this.#errors.get(keyOf("door", isShared));
+    if (error === undefined || door.sandboxes.length === 0) return null;
+    const { joined } = door;
+    return this.#options.controller.doors.addressesOfService(id).some(({ network }) => joined.has(network.id)) ? null : error;
   }
 
-  hosts(isShared = this.isShared): DoorHostView[] {
+  hosts(isShared: boolean): DoorHostView[] {
     const { cluster, config } = this.#options;
     const hosts = isShared ? clusterHosts(cluster.nodes(), this.caddy?.version) : [loneHost(config.nodeName, this.caddy?.version)];
     // A copy would read a lone host's addresses.
     return hosts.map((host) => (host.isSelf ? Object.assign(host, { caddyError: this.#errors.get("caddy") }) : host));
   }
 
-  certificates(): Certificates {
-    return new Certificates(this.isShared ? this.#options.cluster.doorRows : this.#options.own);
+  certificates(isShared: boolean): Certificates {
+    return new Certificates(isShared ? this.#options.cluster.doorRows : this.#options.own);
   }
 
   names(): Set<string> {
@@ -220,15 +247,16 @@ export class Reconciler {
     }
   }
 
-  async #attempt(part: Part, work: () => Promise<void>): Promise<void> {
+  async #attempt(part: Part, work: () => Promise<void>, isShared = false): Promise<void> {
+    const key = keyOf(part, isShared);
     try {
       await work();
-      this.#errors.delete(part);
+      this.#errors.delete(key);
     } catch (error) {
       if (this.#ending.signal.aborted) return;
       const text = `${ERRORS[part]}: ${(error as Error).message}`;
-      const isNew = this.#errors.get(part) !== text;
-      this.#errors.set(part, text);
+      const isNew = this.#errors.get(key) !== text;
+      this.#errors.set(key, text);
       if (!isNew) return;
       this.#options.log.warn(text);
       systemTimers.after(RETRY_MS, () => void this.follow());
@@ -237,19 +265,22 @@ export class Reconciler {
 
   async #round(): Promise<void> {
     await this.lookForCaddy();
-    await this.#attempt("sharing", () => this.#shareRows());
+    await this.#attempt("sharing", () => this.share(this.kinds()));
     const wasInUse = this.#isInUse;
     this.#isInUse = this.#options.controller.doors.isInUse();
     // One more round removes what remains of the last door.
     if (!wasInUse && !this.#isInUse && this.#errors.size === 0) return;
-    await this.#attempt("service", () => this.#keepService());
+    for (const side of this.#sides) await this.#attempt("service", () => this.#keepService(side), side.isShared);
     void this.#issuerRounds.next();
     this.#askMembers();
     for (const service of this.#readVisits()) this.#noteSleep(service, false);
-    await this.#attempt("door", async () => await this.#door.keep(await this.#wantedDoor()));
+    const pairs = await this.#clustersPairs();
+    for (const side of this.#sides)
+      await this.#attempt("door", async () => await side.door.keep(await this.#wantedDoor(side, pairs)), side.isShared);
     void this.#reportRounds.next();
     // The network can only be removed when the doors have left it.
-    if (this.names().size === 0) await this.#attempt("service", () => this.#keepService());
+    for (const side of this.#sides)
+      if (!this.kinds().has(side.isShared)) await this.#attempt("service", () => this.#keepService(side), side.isShared);
   }
 
   /** The visitors of a service that sleeps, at this host's doors. `first`: since it last fell asleep. */
@@ -263,7 +294,7 @@ export class Reconciler {
   #readVisits(): ServiceRecord[] {
     const sleepy = this.#options.controller.doors.servicesWithDomains().filter(({ sleep }) => sleep !== undefined);
     this.#visits.read(
-      sleepy.length === 0 ? [] : this.#door.folders,
+      sleepy.length === 0 ? [] : this.#sides.flatMap(({ door }) => door.folders),
       sleepy.map(({ name }) => name),
     );
     return sleepy;
@@ -297,114 +328,56 @@ export class Reconciler {
     this.tlsMembers.follow(doors.servicesWithDomains().map((service) => [service, membersOf(service)]));
   }
 
-  /**
-   * A manager keeps its certificates, and the authority that browsers already trust, when its door becomes the cluster's or its own again.
-   * Both happen during the redeployment of a project on a bridge.
-   */
-  async #shareRows(): Promise<void> {
-    const { own, cluster, controller } = this.#options;
-    const apart = controller.doors.servicesWithDomains().flatMap((service) => (service.cluster ? [] : service.name));
-    if (cluster.self !== null && cluster.isConnected) await noteApart(cluster.doorRows, cluster.self.id, apart);
-    const hasOwn = own.list(CERTIFICATE_PREFIX).size > 0;
-    if (hasOwn !== this.isShared || !cluster.doorRows.mayChange) return;
-    const [shared, local] = [new Certificates(cluster.doorRows), new Certificates(own)];
-    if (!hasOwn) return await local.commit(local.adopt(shared));
-    await shared.commit(shared.adopt(local));
-    await own.replace(SECRET_PREFIX, new Map());
-    await own.replace(CERTIFICATE_PREFIX, new Map());
-  }
-
-  async #keepService(): Promise<void> {
+  async #keepService({ isShared }: Side): Promise<void> {
     const { controller, cluster, config } = this.#options;
-    const { doors } = controller;
-    const { isShared } = this;
-    const isWanted = this.names().size > 0;
-    if (isShared || !isWanted) {
-      const hadOwn = doors.service()?.cluster === false;
-      if (hadOwn) {
-        await doors.closeService(false);
-        await this.#door.keep(null);
-      }
-      await doors.closeService(false);
-      // This host takes the cluster's door now, if there is one. That may wait for this round.
-      if (hadOwn && cluster.self !== null) void controller.clusterHost.follow();
-    }
-    if (!isShared && this.mayLeaveClustersDoor) await doors.leaveClusters();
-    if (isShared && !(cluster.isConnected && serviceManagerOf(this.hosts())?.isSelf)) return;
+    if (isShared && !(cluster.self !== null && cluster.isConnected && serviceManagerOf(this.hosts(true))?.isSelf)) return;
     // A host that comes back takes the cluster's services one by one, and may have the door before any domain.
-    const isWantedElsewhere = isShared && (cluster.services()?.some(({ service }) => hasDomains(service)) ?? true);
-    if (!isWanted && !isWantedElsewhere) await doors.closeService(isShared);
-    else if (isWantedElsewhere || !isShared) await doors.openService(isShared, config.door);
+    const isWanted = isShared ? (cluster.services()?.some(({ service }) => hasDomains(service)) ?? true) : this.kinds().has(false);
+    if (isWanted) await controller.doors.openService(isShared, config.door);
+    else if (!this.kinds().has(isShared)) await controller.doors.closeService(isShared);
   }
 
-  async #wantedDoor(): Promise<WantedDoor | null> {
-    const { controller, config } = this.#options;
-    const service = controller.doors.service();
-    const names = [...this.names()];
-    const self = service === null || names.length === 0 ? undefined : this.hosts().find(({ isSelf }) => isSelf);
-    if (service === null || !self?.mayBeDoor) {
-      if (names.length === 0 || self !== undefined) await this.#copies.follow([]);
-      this.#errors.delete("keys");
-      return null;
-    }
-    const rows = this.certificates();
-    const held = [...new Set(names.flatMap((name) => rows.forName(name) ?? []))];
-    const pairs = await this.#pairsOf(held, rows, self);
-    // A new door would take visitors from others that have certificates for them.
-    if (pairs.size === 0 && this.#errors.has("keys") && controller.doors.sandboxes().length === 0) return null;
-    const sites = sitesOf(controller.doors, this.#door.joined, config.door.private);
-    const thumbprint = rows.publicPart("account");
-    const shown = new Map<string, string[]>();
-    for (const name of names) shown.set(rows.forName(name)?.id ?? "", [...(shown.get(rows.forName(name)?.id ?? "") ?? []), name]);
-    const certificates = held.flatMap(({ id, names }) => (pairs.has(id) ? { ...pairs.get(id)!, id, names, shownFor: shown.get(id)! } : []));
-    const atDoor = trustsLoopback(config.door.trust) ? controller.doors.attached().atDoor : null;
-    // In a cluster, the host's programs get its own address, because the door may be on another host.
-    const trust = [...config.door.trust, ...(atDoor === null ? [] : [...atDoor, ...(this.isShared ? self.addresses : [])])];
-    const hostPort = (port: number): number => service.ports.find((one) => one.protocol === "tcp" && one.port === port)?.hostPort ?? port;
-    const settings = {
-      ...(trust.length > 0 && { placeholder: await placeholderOf(this.#options.own) }),
-      ports: [hostPort(HTTP_PORT), hostPort(HTTPS_PORT)] as const,
-      ...{ ...sites, certificates, trust, insiders: this.#insiders(service, sites) },
-      hasHttp3: service.ports.some(({ protocol }) => protocol === "udp"),
-      ready: new Set(names.filter((name) => pairs.has(rows.forName(name)?.id ?? ""))),
-      challenge: thumbprint === null ? null : { thumbprint, names: names.filter((name) => needsChallenge(name, rows.forName(name))) },
-    };
-    return {
-      ...sites,
-      service,
-      hostName: self.name,
-      caddy: isUsable(this.caddy?.version) ? this.caddy : null,
-      config: doorConfig(settings),
-    };
-  }
-
-  /** Visitors may come through any host of the cluster, so the surroundings of all count. */
-  #insiders(door: ServiceRecord, { networks }: Sites): string[] {
-    const { controller, cluster, config } = this.#options;
-    const here = controller.doors.attached();
-    const nodes = this.isShared ? cluster.nodes().map(({ node }) => node) : [];
-    const joined = [...networks, ...controller.doors.addressesOfService(door.id).map(({ network }) => network)];
-    const subnets = joined.flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet));
-    return privateVisitors(config.door.private, {
-      attached: [...here.subnets, ...nodes.flatMap(({ attached = [] }) => attached)],
-      own: [...here.addresses, ...nodes.flatMap(({ addresses }) => addresses), ...subnets, ...config.door.trust],
-    });
-  }
-
-  /** By the ids of the certificates. */
-  async #pairsOf(wanted: readonly Held[], rows: Certificates, self: DoorHostView): Promise<Map<string, Pair>> {
+  /** The keys of the cluster's certificates that this host's doors show, by their ids. */
+  async #clustersPairs(): Promise<Map<string, Pair>> {
+    const { cluster, controller } = this.#options;
+    const kinds = this.kinds();
+    const rows = this.certificates(true);
+    const wanted = kinds.hasKeys ? [...new Set([...kinds.certified(true)].flatMap((name) => rows.forName(name) ?? []))] : [];
     // A worker that has just been promoted can't open secrets yet, and a new authority's key reaches a manager a moment late.
-    const unread = wanted.filter((one) => !self.isManager || rows.pairOf(one) === null);
-    await this.#attempt("keys", () => this.#copies.follow(this.isShared ? unread : []));
+    const unread = wanted.filter((one) => !cluster.self?.isManager || rows.pairOf(one) === null);
+    // After a reboot, the host may know its domains before its role.
+    const isKnown = !kinds.has(true) || (controller.doors.service(true) !== null && this.hosts(true).some(({ isSelf }) => isSelf));
+    if (isKnown) await this.#attempt("keys", () => this.#copies.follow(unread));
     const pairs = wanted.map((one) => [one.id, rows.pairOf(one) ?? this.#copies.pairOf(one)] as const);
     return new Map(pairs.flatMap(([id, pair]) => (pair === null ? [] : [[id, pair] as const])));
   }
 
+  async #wantedDoor({ isShared, door }: Side, pairs: ReadonlyMap<string, Pair>): Promise<WantedDoor | null> {
+    const kinds = this.kinds();
+    if (!kinds.has(isShared) || (isShared && !kinds.hasKeys)) return null;
+    // A new door would take visitors from others that have certificates for them.
+    if (isShared && pairs.size === 0 && this.#errors.has("keys") && door.sandboxes.length === 0) return null;
+    return await wantedDoor(this.#options, {
+      ...{ isShared, kinds, pairs, joined: door.joined, self: this.hosts(isShared).find(({ isSelf }) => isSelf)! },
+      caddy: isUsable(this.caddy?.version) ? this.caddy : null,
+    });
+  }
+
+  /** One after the other, because their orders use the same folder. */
   async #issuerRound(): Promise<void> {
     const { cluster } = this.#options;
-    if (this.names().size === 0 || !isUsable(this.caddy?.version) || !issuerOf(this.hosts())?.isSelf) return;
-    if (this.isShared && !(cluster.isConnected && cluster.doorRows.mayChange)) return;
-    const nextMs = await this.#issuer.work(this.names());
+    let nextMs = ROUND_MS;
+    for (const { isShared, issuer } of this.#sides) {
+      const work = async (): Promise<void> => {
+        const kinds = this.kinds();
+        if (!kinds.has(isShared) || !isUsable(this.caddy?.version) || !issuerOf(this.hosts(isShared))?.isSelf) return;
+        if (isShared && !(cluster.isConnected && cluster.doorRows.mayChange)) return;
+        // A domain may have changed its kind since the last round, which reports failures.
+        await this.share(kinds).catch(() => {});
+        nextMs = Math.min(nextMs, await issuer.work(kinds.certified(isShared)));
+      };
+      await this.#attempt("issuer", work, isShared);
+    }
     this.#cancelIssuer();
     if (nextMs < ROUND_MS) this.#cancelIssuer = systemTimers.after(nextMs, () => void this.#issuerRounds.next());
   }

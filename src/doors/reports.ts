@@ -38,7 +38,7 @@ export class Reports {
         note(sandbox.id, state === "serving" || state === "asleep" ? domainPorts(service).map(ask) : this.of(sandbox.id));
       }
     }
-    const failure = doors.firewall();
+    const failure = doors.firewall(true);
     if (failure !== null) for (const { id } of doors.sandboxes()) note(id, [{ port: HTTPS_PORT, failure }]);
     this.#reports = reports;
     const failing = [...reports.values()].filter(({ ports }) => ports.some((one) => one.failure !== null));
@@ -60,7 +60,7 @@ export class Reports {
 
   /** The warning about a firewall that drops visitors, if only other hosts have doors, and all of them report one. */
   firewallElsewhere(): string | null {
-    const service = this.#controller.doors.service();
+    const service = this.#controller.doors.service(true);
     const doors = service === null ? [] : this.#reached(service);
     if (doors.length === 0 || !doors.every((one) => failureOf(one, HTTPS_PORT))) return null;
     return `host ${doors[0]!.host}: ${failureOf(doors[0]!, HTTPS_PORT)}`;

@@ -18,10 +18,15 @@ export function storeOwn(rows: Certificates, pair: Pair, nowIso: string): { stor
   return { stored, changes: [...replaced.flatMap((one) => rows.remove(one)), ...rows.put(stored, pair)] };
 }
 
-/** Removes the user's own certificates that have this name. */
-export function removeOwn(rows: Certificates, given: string): DoorRowChange[] {
+/** The user's own certificates that have this name. */
+export function ownWith(rows: Certificates, given: string): Held[] {
   const name = checkDomainName(given);
-  const removed = rows.held.filter(({ source, names }) => source === "own" && names.includes(name));
+  return rows.held.filter(({ source, names }) => source === "own" && names.includes(name));
+}
+
+/** Removes them. */
+export function removeOwn(rows: Certificates, given: string): DoorRowChange[] {
+  const removed = ownWith(rows, given);
   if (removed.length === 0) throw notFound(`none of your own certificates has the name ${given}: \`weft domain cert\` lists them`);
   return removed.flatMap((one) => rows.remove(one));
 }

@@ -42,7 +42,7 @@ export interface Sites {
   readonly egress: readonly string[];
 }
 
-type Services = Pick<
+export type Services = Pick<
   CnmController["doors"],
   "servicesWithDomains" | "serviceNamed" | "addressesOfService" | "visitingWakers" | "whyUnanswered" | "isServedByLaptop"
 >;
@@ -74,7 +74,9 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>, listed: rea
         service: name,
         dial: domain.redirect === null ? dial(service, portOf(service, domain)) : null,
       });
-    const judge = auth === undefined ? null : services.serviceNamed(auth.service);
+    const named = auth === undefined ? null : services.serviceNamed(auth.service);
+    // One of this host's services may have the name of the cluster's.
+    const judge = service.cluster && !named?.cluster ? null : named;
     const asked =
       auth === undefined ? null : { ...auth, ...(judge && waits(judge)), dial: judge && dial(judge, auth.port ?? httpPort(judge)) };
     const wakers = services.visitingWakers(service) ?? undefined;

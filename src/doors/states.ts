@@ -60,10 +60,13 @@ export function viewDomains(situation: Situation): DomainView[] {
       };
     }),
   );
-  // Names of one zone stand together.
-  const key = ({ domain: { name, path } }: DomainView): string => `${name.split(".").reverse().join(" ")}\0${path}`;
-  return views.sort((a, b) => (key(a) < key(b) ? -1 : 1));
+  return views.sort(byZone);
 }
+
+const keyOf = ({ domain: { name, path } }: DomainView): string => `${name.split(".").reverse().join(" ")}\0${path}`;
+
+/** Names of one zone stand together. */
+export const byZone = (a: DomainView, b: DomainView): number => (keyOf(a) < keyOf(b) ? -1 : 1);
 
 function certificateProblem(name: string, held: Held | null, { certificates, whyNoIssuer, nowMs }: Situation): string | null {
   const leftMs = held === null ? 0 : Date.parse(held.notAfter) - nowMs;

@@ -51,11 +51,15 @@ const NOT_PRIVATE =
   "This is a private name, and your address {http.vars.client_ip} isn't allowed to access it. " +
   "The operator can add the address to Weft's setting door.private.";
 
-/** For sites that have noted that they are `private`. Behind a trusted proxy, the address of its client counts. */
-export const privateRoute = (ranges: readonly string[]): Route => ({
-  match: [{ vars: { private: ["true"] }, ...(ranges.length > 0 && { not: [{ client_ip: { ranges } }] }) }],
-  handle: [answer(403, NOT_PRIVATE)],
-});
+/** For sites that have noted that they are `private`. Behind a trusted proxy, the address of its client counts. `services`: only for these. */
+export function privateRoute(ranges: readonly string[], services?: readonly string[]): Route {
+  // Caddy's `vars` matches if any of its variables does, so the services are a matcher of their own.
+  const not = [
+    ...(ranges.length > 0 ? [{ client_ip: { ranges } }] : []),
+    ...(services ? [{ not: [{ vars: { service: services } }] }] : []),
+  ];
+  return { match: [{ vars: { private: ["true"] }, ...(not.length > 0 && { not }) }], handle: [answer(403, NOT_PRIVATE)] };
+}
 
 /** A network that a door is on to reach services. Even a sandbox that may only reach this network can call the door. */
 export interface Enclosure {

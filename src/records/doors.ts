@@ -8,6 +8,9 @@ export const DOOR_LABELS = { [DOOR_LABEL]: "managed" };
 /** The name of the service, and the alias that doors have on other networks. */
 export const DOOR = "door";
 export const DOOR_NETWORK = "doors";
+/** The names of a host's own service and network, if it also has the cluster's. */
+export const HOST_DOOR = "host-door";
+export const HOST_DOOR_NETWORK = "host-doors";
 /** In the setting `door.private`: private addresses, the hosts and their LANs. */
 export const LOCAL_VISITORS = "local";
 

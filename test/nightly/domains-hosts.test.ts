@@ -167,9 +167,6 @@ describe("in a cluster", () => {
     expect((await doors.opened(B, WIKI, "--cacert", root)).member).toBe("web-1");
     expect((await doors.visit("fd79::2", SHOP)).headers["x-forwarded-for"]).toBe("fd79::100");
     expect([doors.orders, (await a.json("status")).Warnings]).toEqual([orders, [expect.stringContaining("between hosts unencrypted")]]);
-    expect((await a.cli(["service", "create", "--domain", "local.internal", "local"])).stderr).toContain(
-      "the front door belongs to the cluster",
-    );
   });
 
   it("both hosts say why a domain fails whose member is on one of them", async () => {

@@ -12,11 +12,11 @@ const [A, B] = [0, 1].map(addressOf) as [string, string];
 
 const lab = new Lab();
 let doors: DoorHosts;
-let [a, b] = [] as unknown as [Daemon, Daemon];
+let a: Daemon;
 
 beforeAll(async () => {
   doors = await DoorHosts.start(lab, 2, { withCaddy: [0] });
-  [a, b] = doors.daemons as [Daemon, Daemon];
+  a = doors.daemons[0]!;
   await a.must("network", "create", "shop");
   await a.must("service", "create", "--network", "shop", "--domain", "first.internal,port=5000", "web");
   await startMember(a, "web-1", "web");
@@ -196,18 +196,28 @@ describe("the door's ports", () => {
 });
 
 describe("a second server", () => {
-  it("says why only the first one answers, until the service has moved", async () => {
+  it("passes on the cluster's domains, and that of a bridge once its service has moved", async () => {
     await joinCluster(doors.cluster);
     await a.must("network", "create", "-d", "overlay", "wide");
-    await a.must("service", "create", "--network", "wide", "--domain", "blog.internal", "blog");
-    const reason = "only host a answers for domains, because its service web isn't cluster-wide";
-    await expect.poll(async () => (await domainRow(b, "blog.internal"))?.Problem).toContain(reason);
-    expect(await b.must("status")).toContain(reason);
-    expect((await a.must("status")).replace(/\s+/g, " ")).toContain("`weft service update --network-add OVERLAY --network-rm shop web`");
+    await a.must("service", "create", "--network", "wide", "--domain", "blog.internal,port=5000", "blog");
+    await startMember(a, "blog-1", "blog");
+    for (const address of [A, B]) await doors.opened(address, "https://blog.internal/", "-k");
+    await doors.opened(A, "https://first.internal/", "-k");
+    expect((await doors.curl(B, "https://first.internal/", "-k")).code).not.toBe(0);
+    await doors.point("own.example.com", A);
+    await doors.point("all.example.com", A, B);
+    await addDomain("own.example.com");
+    await a.must("service", "update", "--domain-add", "all.example.com,port=5000", "blog");
+    for (const address of [A, B]) await doors.opened(address, "https://all.example.com/");
+    await doors.opened(A, "https://own.example.com/");
+    const orders = doors.orders;
+    expect(await doors.daemons[1]!.must("domain", "cert")).not.toContain("own.example.com");
     await a.must("service", "update", "--network-add", "wide", "--network-rm", "shop", "web");
     await a.must("network", "connect", "wide", "web-1");
     await doors.opened(B, "https://first.internal/", "-k");
-    for (const daemon of [a, b]) await eventually("it is silent", async () => !(await daemon.must("status")).includes("cluster-wide"));
+    await doors.opened(B, "https://own.example.com/");
+    expect(doors.orders).toBe(orders);
+    await eventually("its own door is gone", async () => !(await a.must("network", "ls")).includes("host-doors"));
   });
 
   it("changes nothing for a tunnel on the first", async () => {

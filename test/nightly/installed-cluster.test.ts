@@ -49,7 +49,7 @@ it("keeps its site when it founds a cluster", async () => {
   await siteOpens("shop");
   await b.must(/weft cluster join .*/.exec(await a.must("weft cluster init"))![0]);
   await siteOpens("shop");
-  await expect.poll(() => a.must("weft status"), SOON).toMatch(/separate front door.*`docker compose down`/s);
+  await expect.poll(() => a.must("weft status"), SOON).not.toMatch(/^warning/m);
 });
 
 it("starts a worker's project with the same subnet, and serves its domain", async () => {
@@ -60,28 +60,26 @@ it("starts a worker's project with the same subnet, and serves its domain", asyn
   expect([await kindOf(b, "blog"), lan.orders]).toEqual(["bridge", 2]);
 });
 
-it("keeps the manager's site and its certificate when the worker has its subnet", async () => {
+it("keeps the manager's site on its bridge, with its certificate", async () => {
   await redeploy(a, "shop");
   await siteOpens("shop");
   expect([await kindOf(a, "shop"), lan.orders]).toEqual(["bridge", 2]);
-  expect(await a.must("weft status")).toContain("network shop_default is a bridge on this host");
+  expect(await a.must("weft status")).not.toMatch(/^warning/m);
 });
 
-it("makes it an encrypted overlay with the subnet that the status advises", async () => {
-  const [, ipam] = /`(ipam: [^`]+)`/.exec((await a.must("weft status")).replaceAll(/\s+/g, " "))!;
-  await a.write("shop/compose.yaml", PROJECT.replace("driver: weft", `driver: weft, ${ipam}`));
+it("makes it an encrypted overlay when the file asks for that", async () => {
+  await a.write("shop/compose.yaml", PROJECT.replace("driver: weft", "driver: weft, driver_opts: { weft.driver: overlay }"));
   await redeploy(a, "shop");
   await siteOpens("shop");
   expect([await kindOf(a, "shop"), lan.orders]).toEqual(["encrypted overlay", 2]);
   await expect.poll(() => a.must("weft status"), SOON).not.toMatch(/^warning/m);
 });
 
-it("keeps the worker's own site beside the cluster's door, which it has whenever it has no site", async () => {
+it("keeps the worker's own site beside the cluster's door, which gets its ports whenever it has no site", async () => {
   const shopAtWorker = (): Promise<string> => lan.visit(`http://${b.address}/`, "--header", "Host: shop.example.com");
   const warnings = async (host: StockMachine): Promise<string[]> => JSON.parse(await host.must("weft status --format json")).Warnings;
-  const notPassedOn = [expect.stringContaining("doesn't pass on visitors of shop.example.com")];
   await siteOpens("blog");
-  await expect.poll(() => warnings(b), SOON).toEqual(notPassedOn);
+  await expect.poll(() => b.must("weft domain ls"), SOON).toMatch(/point\s+DNS\s+to\s+other\s+hosts\s+only/);
   expect(await b.must("weft domain ls")).not.toContain("point it to");
   await b.must("cd blog && docker compose down");
   await expect.poll(() => b.must("weft network ls"), SOON).toMatch(/doors +overlay/);
@@ -89,7 +87,7 @@ it("keeps the worker's own site beside the cluster's door, which it has whenever
   await b.must("cd blog && docker compose up -d");
   await siteOpens("blog");
   await siteOpens("shop");
-  await expect.poll(() => Promise.all([a, b].map(warnings)), SOON).toEqual([[], notPassedOn]);
+  await expect.poll(() => Promise.all([a, b].map(warnings)), SOON).toEqual([[], []]);
   expect(lan.orders).toBe(2);
 });
 

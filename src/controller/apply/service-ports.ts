@@ -12,6 +12,7 @@ import { isOwnAddress } from "../../net/own-addresses.ts";
 import { NO_PORT, textOf } from "../../records/published-ports.ts";
 import type { Id, PublishedPort, ServiceRecord } from "../../records/records.ts";
 import { traitsOf } from "../../records/traits.ts";
+import { doorServices } from "../plan/door-ports.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { exclusive, PORTS_LOCK } from "../state/locks.ts";
 import { unaskedHostsOf } from "../state/unasked-hosts.ts";
@@ -29,10 +30,13 @@ async function refusals(
   service: Id,
 ): Promise<Refusal[]> {
   const refused: Refusal[] = [];
+  // Front doors share their ports (plan/door-ports.ts).
+  const doors = doorServices({ state }).map(({ id }) => id);
+  const owners = doors.includes(service) ? doors : [service];
   for (const port of ports) {
     const { protocol, hostAddress, hostPort, count } = port;
     if (hostPort === NO_PORT || isElsewhere(port)) continue;
-    const other = state.ports.findConflict(port, service);
+    const other = state.ports.findConflict(port, ...owners);
     if (other !== undefined) {
       const { name } = state.sandboxes.get(other.owner) ?? state.services.get(other.owner)!;
       refused.push({ port, reason: `${state.sandboxes.has(other.owner) ? "sandbox" : "service"} ${name} uses it` });

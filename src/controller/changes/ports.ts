@@ -41,7 +41,7 @@ export interface SandboxNetwork {
 export type PortNat = Pick<HostNat, "reserve" | "ephemeralPorts">;
 
 export interface PortContext {
-  readonly state: Pick<Context["state"], "ports" | "sandboxes" | "services">;
+  readonly state: Pick<Context["state"], "sandboxes" | "services"> & { readonly ports: Pick<Context["state"]["ports"], "findConflict"> };
   readonly nat?: PortNat | undefined;
 }
 

@@ -5,7 +5,7 @@
 // is on the egress network, where its members have their default routes, until the host joins one of them for Docker's containers.
 
 import { bareAddress, isIpv6 } from "../../net/text.ts";
-import { DOOR } from "../../records/doors.ts";
+import { isDoor } from "../../records/doors.ts";
 import {
   type EndpointRecord,
   isServedByEngine,
@@ -61,8 +61,8 @@ export function vipTargets(context: Records, entrance: EndpointRecord | undefine
  * Reports whether a member on this host identifies clients by address. No client of the service's ports may then get this host's address.
  * Doors are attached to networks with such rules, but their visitors don't come through these.
  */
-export const judgesClients = (context: Records, { id, name }: ServiceRecord): boolean =>
-  name !== DOOR && context.state.membersOfService(id).some((sandbox) => isGuarded(context, sandbox));
+export const judgesClients = (context: Records, service: ServiceRecord): boolean =>
+  !isDoor(service) && context.state.membersOfService(service.id).some((sandbox) => isGuarded(context, sandbox));
 
 /** For each port of the service, in order, the addresses and ports where clients reach it. */
 export function entrancePlaces(context: Records, service: ServiceRecord): ReturnType<typeof placesOf> {

@@ -2,14 +2,17 @@
 //
 // Ports with mode=host are open only where a member runs, and lead to the first one that serves.
 
+import { isDoor } from "../../records/doors.ts";
 import type { PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
+import { withoutOtherDoors } from "./door-ports.ts";
 
 type Records = Pick<PlanContext, "state" | "members" | "openPorts">;
 
 /** The ports that this host opens for the service, except those with mode=host. Returns the same list as long as it doesn't change. */
-export function openPortsOf({ openPorts }: Pick<PlanContext, "openPorts">, service: ServiceRecord): readonly PublishedPort[] {
-  const ports = openPorts.get(service.id) ?? service.ports;
+export function openPortsOf(context: Pick<PlanContext, "state" | "openPorts">, service: ServiceRecord): readonly PublishedPort[] {
+  const ports = context.openPorts.get(service.id) ?? service.ports;
+  if (isDoor(service)) return withoutOtherDoors(context, service, ports);
   return ports.some(({ hostMode }) => hostMode) ? listOf(ports, false) : ports;
 }
 

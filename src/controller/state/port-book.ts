@@ -31,10 +31,10 @@ export class PortBook {
     }
   }
 
-  /** An entry that uses the same host port. `except`: an owner whose entries are ignored. */
-  findConflict(wanted: PublishedPort, except: Id | null = null): Entry | undefined {
+  /** An entry that uses the same host port. `except`: owners whose entries are ignored. */
+  findConflict(wanted: PublishedPort, ...except: readonly (Id | null)[]): Entry | undefined {
     for (const page of pagesOf(wanted)) {
-      const found = this.#pages.get(page)?.find(({ owner, port }) => owner !== except && portsOverlap(port, wanted));
+      const found = this.#pages.get(page)?.find(({ owner, port }) => !except.includes(owner) && portsOverlap(port, wanted));
       if (found !== undefined) return found;
     }
     return undefined;

@@ -4,9 +4,10 @@ import { isPrivateName } from "../../net/domain.ts";
 import { formatPrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
 import { domainPorts, gapsAmong, hasDomains, reachedAmong } from "../../records/domains.ts";
-import { DOOR, DOOR_LABEL, DOOR_LABELS, DOOR_NETWORK, isDoor } from "../../records/doors.ts";
+import { DOOR, DOOR_LABEL, DOOR_LABELS, DOOR_NETWORK, HOST_DOOR_NETWORK, isDoor } from "../../records/doors.ts";
 import { laptopOf } from "../../records/laptops.ts";
 import { ASLEEP_PORTS_MAX, type Id, type NetworkRecord, type SandboxRecord, type ServiceRecord } from "../../records/records.ts";
+import { doorServices } from "../plan/door-ports.ts";
 import { membersElsewhere, statusHere } from "../plan/member-states.ts";
 import { isEncrypted } from "../plan/peers.ts";
 import type { Context, ViewContext } from "../state/context.ts";
@@ -28,21 +29,21 @@ export function serviceNamed({ state, pending }: Records, name: string): Service
   return service === undefined || pending.has(service.id) ? null : service;
 }
 
-export function doorService(context: Records): ServiceRecord | null {
-  const service = serviceNamed(context, DOOR);
-  return service !== null && isDoor(service) ? service : null;
+/** The service of the cluster's door, or of this host's own. Without `isShared`: the one that has this host's ports. */
+export function doorService(context: Records, isShared?: boolean): ServiceRecord | null {
+  return doorServices(context).findLast(({ id, cluster }) => !context.pending.has(id) && cluster === (isShared ?? cluster)) ?? null;
+}
+
+/** The same for its network, which is created before the service, and removed after it. */
+export function doorNetwork({ state }: Pick<Records, "state">, isShared: boolean): NetworkRecord | null {
+  const networks = [DOOR_NETWORK, HOST_DOOR_NETWORK].flatMap((name) => state.networkByName(name) ?? []);
+  return networks.find((one) => isDoor(one) && one.cluster === isShared) ?? null;
 }
 
 /** Reports whether there is a domain, or anything that was created for one. */
 export function isDoorInUse(context: Records): boolean {
-  const network = context.state.networkByName(DOOR_NETWORK);
-  return servicesWithDomains(context).length > 0 || (network !== undefined && isDoor(network)) || doorSandboxes(context).length > 0;
-}
-
-/** The same for the cluster's door. */
-export function isClustersDoorInUse(context: Records): boolean {
-  const network = context.state.networkByName(DOOR_NETWORK);
-  return servicesWithDomains(context).some(({ cluster }) => cluster) || (network !== undefined && isDoor(network) && network.cluster);
+  const network = doorNetwork(context, false) ?? doorNetwork(context, true);
+  return servicesWithDomains(context).length > 0 || network !== null || doorSandboxes(context).length > 0;
 }
 
 /** The doors that Weft has started on this host, the oldest first. */
@@ -54,10 +55,11 @@ export const doorSandboxes = ({ state, pending }: Records): SandboxRecord[] =>
 /** This host's addresses and subnets, apart from Weft's networks. `atDoor`: as `loopbackAtDoor`. */
 export const attachedHere = (
   context: ViewContext,
+  isShared: boolean,
 ): Record<"subnets" | "addresses", readonly string[]> & { readonly atDoor: readonly string[] | null } => ({
   subnets: context.attached.subnets.map(formatPrefix),
   addresses: context.attached.addresses,
-  atDoor: loopbackAtDoor(context, doorService(context)),
+  atDoor: loopbackAtDoor(context, doorService(context, isShared)),
 });
 
 /** Reports whether a laptop serves, and so should get every request. */
@@ -162,8 +164,10 @@ function closedNetwork({ name, options }: NetworkRecord, port: number): string |
 
 function closedMember(context: ViewContext, member: SandboxRecord, port: number): string | null {
   const { state, cluster } = context;
-  const door = doorService(context)?.id ?? "";
-  const doors = [...state.membersOfService(door).flatMap(({ id }) => state.endpointsOfSandbox(id)), ...(cluster?.membersOf(door) ?? [])];
+  const doors = doorServices(context).flatMap((door) => [
+    ...state.membersOfService(door.id).flatMap(({ id }) => state.endpointsOfSandbox(id)),
+    ...(cluster?.membersOf(door.id) ?? []),
+  ]);
   for (const endpoint of state.endpointsOfSandbox(member.id)) {
     const caller = doors.find(({ networkId }) => networkId === endpoint.networkId);
     const address = caller?.ipv4 ?? caller?.ipv6 ?? null;

@@ -2,6 +2,7 @@
 // everything it needs; on routed networks each has its own ranges.
 import { alreadyExists } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
+import { shownNetworkName } from "../../../records/projects.ts";
 import { noteParsed } from "../../../records/read.ts";
 import { differOnlyInPolicies, type NetworkRecord, sharedPart } from "../../../records/records.ts";
 import { networkKey } from "../../../store/keys.ts";
@@ -12,11 +13,20 @@ import { commit, commitThenApply, put } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import { exclusive, NETWORKS_LOCK, networkLock } from "../../state/locks.ts";
 import { addressSpaceOf } from "../../views/networks.ts";
+import { keptInTheWay, vacateVnis } from "./kept-overlays.ts";
 
 /** Stores and applies a cluster network. Throws if one of this host's own networks conflicts with it. */
 export async function takeNetwork(context: Context, row: NetworkRecord): Promise<void> {
   const { id } = row;
   if (isSame(context.state.networks.get(id), ownRecord(context, row))) return;
+  const kept = keptInTheWay(context, row);
+  if (kept !== undefined) {
+    const [same, lost] = kept.name === row.name ? ["name", ""] : ["subnet", ", so the cluster's published ports aren't open here"];
+    throw alreadyExists(
+      `this host can't use network ${row.name} of the cluster yet${lost}: its network ${shownNetworkName(kept)} has the same ${same}. Run \`docker compose down\` and \`docker compose up -d\` in that project`,
+    );
+  }
+  await vacateVnis(context, row);
   await context.locks.run([exclusive(NETWORKS_LOCK), exclusive(networkLock({ id }))], () => takeHeld(context, row));
 }
 

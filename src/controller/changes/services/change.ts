@@ -27,6 +27,7 @@ import {
   checkService,
 } from "../../checks/service-request.ts";
 import { withSleep } from "../../checks/sleep-request.ts";
+import { doorServices } from "../../plan/door-ports.ts";
 import { viewEndpoint } from "../../plan/endpoints.ts";
 import { atOwnAddresses, publishedAs } from "../../plan/public-ports.ts";
 import { isShared, refuseLocalNetwork, refuseWorker, rowAfter, rowOf } from "../../plan/shared-services.ts";
@@ -190,7 +191,7 @@ function refuseTakenDomain({ state }: Context, before: ServiceRecord | null, aft
 export async function removeUserService(context: Context, reference: string): Promise<ServiceRecord> {
   const service = findService(context, reference);
   const { managedAs } = traitsOf(service);
-  if (managedAs !== null && servicesWithDomains(context).length > 0) {
+  if (managedAs !== null && servicesWithDomains(context).some(({ cluster }) => cluster === service.cluster)) {
     throw forbidden(`service ${service.name} is ${managedAs}, which Weft removes with the last domain: \`weft domain ls\` lists them`);
   }
   // Otherwise it would return from its project's record.
@@ -260,9 +261,11 @@ function withSettings(service: ServiceRecord, request: UpdateServiceRequest): Se
   };
 }
 
-/** A cluster service may publish ports at addresses of other hosts. The cluster's door may even publish ports that are taken here. */
+/** A cluster service may publish ports at addresses of other hosts. The cluster's door may even publish ports that are taken here, and this host's own door those of the cluster's. */
 function portContext({ state, nat }: Context, service: ServiceRecord): PortContext {
-  if (!service.cluster) return { state, nat };
+  const doors = traitsOf(service).yieldsPorts ? doorServices({ state }).map(({ id }) => id) : [];
+  const ports: PortContext["state"]["ports"] = { findConflict: (port, ...own) => state.ports.findConflict(port, ...own, ...doors) };
+  if (!service.cluster) return { state: { ports, sandboxes: state.sandboxes, services: state.services }, nat };
   return traitsOf(service).yieldsPorts
     ? { state: { ports: new PortBook(), sandboxes: state.sandboxes, services: state.services } }
     : { state, nat: ownAddressesOnly(nat) };

@@ -1,4 +1,4 @@
-// Creates and removes the service `door` with its network. src/doors starts its members.
+// Creates and removes the service `door` with its network: the cluster's, or this host's own. src/doors starts its members.
 //
 // Unlike the ports of other services, its ports needn't be free on all hosts. A host on which another program has one leaves it to that
 // program, and warns about it (apply/service-ports.ts).
@@ -7,18 +7,28 @@ import { isOfHost } from "../../../cluster/rows.ts";
 import { canonicalAddress } from "../../../net/address.ts";
 import type { Protocol } from "../../../net/port-spec.ts";
 import { HTTP_PORT, HTTPS_PORT } from "../../../records/domains.ts";
-import { DOOR, DOOR_LABELS, DOOR_NETWORK, type DoorBinding, isDoor, USUAL_BINDING } from "../../../records/doors.ts";
+import {
+  DOOR,
+  DOOR_LABELS,
+  DOOR_NETWORK,
+  type DoorBinding,
+  HOST_DOOR,
+  HOST_DOOR_NETWORK,
+  isDoor,
+  USUAL_BINDING,
+} from "../../../records/doors.ts";
 import { specOf, textOf } from "../../../records/published-ports.ts";
 import type { NetworkRecord, PublishedPort, ServiceRecord } from "../../../records/records.ts";
-import { isElsewhere } from "../../apply/service-ports.ts";
+import { isElsewhere, refusedPorts } from "../../apply/service-ports.ts";
 import { areHostsFar } from "../../plan/own-overlays.ts";
 import { isEncrypted } from "../../plan/peers.ts";
 import type { Context } from "../../state/context.ts";
-import { addressesOfService, doorService, servicesWithDomains } from "../../views/doors.ts";
+import { addressesOfService, doorNetwork, doorService, servicesWithDomains } from "../../views/doors.ts";
 import { createNetwork } from "../networks/create.ts";
 import { removeNetwork } from "../networks/removal.ts";
 import { refusalsByHost } from "./agreed-ports.ts";
 import { createService, removeService, updateService } from "./change.ts";
+import { renameOwnDoor } from "./door-names.ts";
 
 /** On the service, unless its place is the usual one. Its ports only move when the settings differ from this. */
 const PLACE_LABEL = "weft.door.place";
@@ -41,21 +51,28 @@ export const tcpPorts = (place: DoorBinding): PublishedPort[] => [
 const http3Ports = (place: DoorBinding): PublishedPort[] =>
   place.httpsPort === HTTPS_PORT ? portsAt(place, HTTPS_PORT, HTTPS_PORT, "udp") : [];
 
+/** A port that this host's other door has counts as free. */
+async function refusalsFor(context: Context, ports: readonly PublishedPort[], isShared: boolean): ReturnType<typeof refusalsByHost> {
+  const other = doorService(context, !isShared);
+  if (other === null) return await refusalsByHost(context, ports, isShared);
+  const here = { ...(await refusedPorts(context, ports, other.id)), host: "" };
+  return isShared && here.refused.length > 0 ? await refusalsByHost(context, ports, true) : [here];
+}
+
 async function ifFree(context: Context, ports: readonly PublishedPort[], isShared: boolean): Promise<readonly PublishedPort[]> {
-  return isShared || ports.length === 0 || (await refusalsByHost(context, ports, false))[0]!.refused.length === 0 ? ports : [];
+  return isShared || ports.length === 0 || (await refusalsFor(context, ports, false))[0]!.refused.length === 0 ? ports : [];
 }
 
 const GATEWAY = "br-weft-doors";
 
 /** Throws if the service doesn't exist and couldn't be created. `isShared`: it would belong to the cluster. */
 export async function checkDoorService(context: Context, isShared: boolean, place: DoorBinding = USUAL_BINDING): Promise<void> {
-  const { state } = context;
-  if (doorService(context) !== null) return;
-  refuseTakenNames(context);
+  if (doorService(context, isShared) !== null) return;
+  refuseTakenNames(context, namesFor(context, isShared));
   refuseOtherAddresses(place, isShared);
-  const refusals = await refusalsByHost(context, tcpPorts(place), isShared);
+  const refusals = await refusalsFor(context, tcpPorts(place), isShared);
   // Another host may have created it in the meantime.
-  if (state.serviceByName(DOOR) !== undefined || refusals.some(({ refused }) => refused.length === 0)) return;
+  if (doorService(context, isShared) !== null || refusals.some(({ refused }) => refused.length === 0)) return;
   const reasons = refusals.map(({ host, refused }) => `${isShared ? `host ${host}: ` : ""}port ${refused[0]}`);
   throw addressInUse(
     `domains need ports ${place.httpPort} and ${place.httpsPort}${isShared ? " on at least one host" : ""}: ${reasons.join("; ")}. To move the front door, set door.httpPort, door.httpsPort or door.addresses`,
@@ -68,10 +85,20 @@ function refuseOtherAddresses(place: DoorBinding, isShared: boolean): void {
   if (other !== undefined) throw invalidArgument(`the setting door.addresses has ${other.hostAddress}: use addresses of this host`);
 }
 
-function refuseTakenNames({ state }: Context): void {
+interface Names {
+  readonly service: string;
+  readonly network: string;
+}
+
+function namesFor(context: Context, isShared: boolean): Names {
+  const isSecond = !isShared && (doorService(context, true) ?? doorNetwork(context, true)) !== null;
+  return isSecond ? { service: HOST_DOOR, network: HOST_DOOR_NETWORK } : { service: DOOR, network: DOOR_NETWORK };
+}
+
+function refuseTakenNames({ state }: Context, names: Names): void {
   for (const [kind, other] of [
-    ["service", state.serviceByName(DOOR)],
-    ["network", state.networkByName(DOOR_NETWORK)],
+    ["service", state.serviceByName(names.service)],
+    ["network", state.networkByName(names.network)],
   ] as const) {
     if (other === undefined || isDoor(other)) continue;
     throw alreadyExists(
@@ -82,12 +109,14 @@ function refuseTakenNames({ state }: Context): void {
 
 /** Creates the service, or moves its ports if the settings have changed. */
 export async function openDoorService(context: Context, isShared: boolean, place: DoorBinding = USUAL_BINDING): Promise<void> {
-  const service = doorService(context);
+  const service = doorService(context, isShared);
   if (service !== null) return await movePorts(context, service, place);
   await checkDoorService(context, isShared, place);
-  const network = context.state.networkByName(DOOR_NETWORK) ?? (await createDoorNetwork(context, isShared));
+  if (isShared) await renameOwnDoor(context);
+  const names = namesFor(context, isShared);
+  const network = doorNetwork(context, isShared) ?? (await createDoorNetwork(context, isShared, names.network));
   await createService(context, {
-    ...{ name: DOOR, networks: [{ network: network.id }], prefer: "near", health: { protocol: "tcp", port: 443 } },
+    ...{ name: names.service, networks: [{ network: network.id }], prefer: "near", health: { protocol: "tcp", port: 443 } },
     labels: { ...DOOR_LABELS, ...placeLabel(place) },
     publish: [...tcpPorts(place), ...(await ifFree(context, http3Ports(place), isShared))].map(specOf),
   });
@@ -108,14 +137,14 @@ async function movePorts(context: Context, { id, labels, ports, cluster }: Servi
 }
 
 /** It is also encrypted if a network behind it is, because the network `ingress` may be created after its example. */
-async function createDoorNetwork(context: Context, isShared: boolean): Promise<NetworkRecord> {
-  const behind = servicesWithDomains(context).flatMap(({ id }) => addressesOfService(context, id));
+async function createDoorNetwork(context: Context, isShared: boolean, name: string): Promise<NetworkRecord> {
+  const behind = servicesWithDomains(context).flatMap(({ id, cluster }) => (cluster ? addressesOfService(context, id) : []));
   const options = {
     ...(isShared && (areHostsFar(context) || behind.some(({ network }) => isEncrypted(context, network))) && { encrypted: "" }),
     // Rules that open another firewall for it still apply when the network is created again.
     ...(!isShared && !context.host.hasLink(GATEWAY) && { "com.docker.network.bridge.name": GATEWAY }),
   };
-  const request = { name: DOOR_NETWORK, driver: isShared ? "overlay" : "bridge", labels: DOOR_LABELS, options };
+  const request = { name, driver: isShared ? "overlay" : "bridge", labels: DOOR_LABELS, options };
   try {
     return await createNetwork(context, { ...request, enableIpv6: true });
   } catch (error) {
@@ -130,11 +159,10 @@ async function createDoorNetwork(context: Context, isShared: boolean): Promise<N
  */
 export async function closeDoorService(context: Context, isShared: boolean): Promise<void> {
   const { state, cluster } = context;
-  const service = doorService(context);
-  if (service?.cluster === isShared) await removeService(context, service.id);
-  const network = state.networkByName(DOOR_NETWORK);
-  if (network === undefined || !isDoor(network) || network.cluster !== isShared) return;
-  if (state.endpointsOfNetwork(network.id).length > 0) return;
+  const service = doorService(context, isShared);
+  if (service !== null) await removeService(context, service.id);
+  const network = doorNetwork(context, isShared);
+  if (network === null || state.endpointsOfNetwork(network.id).length > 0) return;
   if (isShared && cluster?.endpointsOf(network.id).some((row) => !isOfHost(row))) return;
   await removeNetwork(context, network.id);
 }

@@ -7,7 +7,9 @@ import { formatPrefix, parsePrefix } from "../../../net/prefix.ts";
 import { bareAddress } from "../../../net/text.ts";
 import { toldLabels } from "../../../policy/stations.ts";
 import { type Id, type NetworkRecord, type PublishedPort, sharedPart } from "../../../records/records.ts";
+import { isManaged } from "../../../records/traits.ts";
 import { refusedPorts } from "../../apply/service-ports.ts";
+import { keptOverlays } from "../../changes/networks/kept-overlays.ts";
 import { wakeMember } from "../../changes/sleep/members.ts";
 import { hostRow } from "../../plan/host-endpoints.ts";
 import { hostPaths } from "../../plan/host-paths.ts";
@@ -63,7 +65,16 @@ export class ControllerHost implements ClusterHost {
         if (sandbox === undefined) return [];
         const labels = policies && toldLabels(policies, sandbox.labels);
         const member = memberPart(this.#context, sandbox);
-        return [{ endpoint, sandbox, hasEnded: hasEnded(this.#context, sandbox), ...(labels && { labels }), member }];
+        return [
+          {
+            endpoint,
+            sandbox,
+            hasEnded: hasEnded(this.#context, sandbox),
+            ...(labels && { labels }),
+            member,
+            ...(isManaged(sandbox) && { isManaged: true }),
+          },
+        ];
       }),
     );
     return [...ofSandboxes, ...networks.flatMap((network) => hostRow(this.#context, network) ?? [])];
@@ -129,5 +140,9 @@ export class ControllerHost implements ClusterHost {
 
   overlays(): readonly NetworkRecord[] {
     return [...this.#context.state.networks.values()].filter(({ scope }) => scope === "global").map(sharedPart);
+  }
+
+  keptOverlays(): readonly Id[] {
+    return keptOverlays(this.#context).map(({ id }) => id);
   }
 }

@@ -1,13 +1,16 @@
 import { notFound, type WeftError } from "../../../base/errors.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
-import type { Id, NetworkRecord, ServiceRecord } from "../../../records/records.ts";
+import { isDoor } from "../../../records/doors.ts";
+import { isOfProject } from "../../../records/project-networks.ts";
+import type { Id, NetworkRecord } from "../../../records/records.ts";
 import { retryPorts } from "../../apply/service-ports.ts";
 import { moveDisplacedHost } from "../../changes/endpoints/displaced.ts";
+import { keptInTheWay } from "../../changes/networks/kept-overlays.ts";
 import { takeNetwork } from "../../changes/networks/take.ts";
 import { shareService } from "../../changes/services/change.ts";
+import { renameOwnDoor } from "../../changes/services/door-names.ts";
 import type { Context } from "../../state/context.ts";
 import type { Due } from "./due.ts";
-import { isReplacedByOwnDoor } from "./own-door.ts";
 import { dropNetwork, dropService } from "./removal.ts";
 import { takeService } from "./services.ts";
 
@@ -37,11 +40,6 @@ export async function followRecords(context: Context, cluster: ClusterView, due:
   if (networks === null || services === null) return;
   // Each change is a reason to try again what has failed.
   const isDue = (id: Id): boolean => due.all || due.networks.has(id) || due.services.has(id) || warnings.has(WARNING_KEY + id);
-  const skips = (record: NetworkRecord | ServiceRecord): boolean => {
-    const isReplaced = isReplacedByOwnDoor(context, record);
-    if (isReplaced) warnings.delete(WARNING_KEY + record.id);
-    return isReplaced;
-  };
   const wanted = new Set([...networks, ...services.map(({ service }) => service)].map(({ id }) => id));
   for (const key of warnings.keys()) {
     const id = key.slice(WARNING_KEY.length);
@@ -61,19 +59,26 @@ export async function followRecords(context: Context, cluster: ClusterView, due:
       await dropNetwork(context, id);
     });
   }
-  for (const network of networks.filter((one) => isDue(one.id) && !skips(one))) {
+  // A project that runs here on its own overlay gets the cluster's with its next `up`, so there is nothing to warn about.
+  const waits = (network: NetworkRecord): boolean => isOfProject(network) && keptInTheWay(context, network) !== undefined;
+  const waiting = new Set(networks.filter(waits).map(({ id }) => id));
+  for (const network of networks.filter(({ id }) => (isDue(id) || !state.networks.has(id)) && !waiting.has(id))) {
     const isNew = !state.networks.has(network.id);
     due.networks.add(network.id);
     await guard(context, network.id, async () => {
+      if (isDoor(network)) await renameOwnDoor(context);
       await takeNetwork(context, network);
       await moveDisplacedHost(context, network.id);
     });
     if (isNew) added(network.id);
   }
   for (const row of services) {
-    if (skips(row.service)) continue;
+    if (!state.services.has(row.service.id) && row.vips.some(({ networkId }) => waiting.has(networkId))) continue;
     if (isDue(row.service.id) || row.vips.some(({ networkId }) => due.networks.has(networkId)))
-      await guard(context, row.service.id, () => takeService(context, row));
+      await guard(context, row.service.id, async () => {
+        if (isDoor(row.service)) await renameOwnDoor(context);
+        await takeService(context, row);
+      });
   }
   await retryPorts(context);
   if (cluster.self === null || cluster.whyNoManager() !== null) return;

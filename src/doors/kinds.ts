@@ -1,0 +1,104 @@
+// The two kinds of domain in a cluster, and which door serves which.
+//
+//   visitor ─> a host without own domains ─> the cluster's doors, here or elsewhere   the cluster's domains
+//   visitor ─> a host with own domains    ─> that host's own door                     its own domains, and the cluster's
+//
+// So a host may run two Caddys. With one, every route and certificate would have to tell this host's visitors from those that other hosts
+// pass on. With two, the cluster's door never learns of a host-only domain. And that domain needs no manager, survives a drain, and keeps its
+// interface in the host's firewall while the cluster's domains come and go.
+//
+// The own door shows the cluster's certificates if the host may have their keys. Otherwise it gets its own for the cluster's names, which
+// succeeds if DNS leads to this host.
+import type { CnmController } from "../controller/controller.ts";
+import type { ServiceAddress } from "../controller/types.ts";
+import { type Domain, domainText, isSamePlace } from "../net/domain.ts";
+import { subnetsOverlap } from "../records/project-networks.ts";
+import { shownNetworkName, shownServiceName } from "../records/projects.ts";
+import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
+import type { Services } from "./sites.ts";
+import type { DomainView } from "./states.ts";
+
+type Source = Services & Pick<CnmController["doors"], "network">;
+
+const namesOf = (services: readonly ServiceRecord[]): string[] => services.flatMap(({ domains = [] }) => domains.map(({ name }) => name));
+
+/** The domains at one moment. `isShared` selects the cluster's door, or this host's own. */
+export class DomainKinds {
+  /** Whether this host may have the keys of the cluster's certificates. */
+  readonly hasKeys: boolean;
+  /** The services with domains on this host's own networks. */
+  readonly own: readonly ServiceRecord[];
+  readonly #shared: readonly ServiceRecord[];
+  readonly #source: Source;
+  #ownNetworks: readonly NetworkRecord[] | undefined;
+
+  constructor(source: Source, hasKeys: boolean) {
+    const all = source.servicesWithDomains();
+    this.hasKeys = hasKeys;
+    this.own = all.filter(({ cluster }) => !cluster);
+    this.#shared = all.filter(({ cluster }) => cluster);
+    this.#source = source;
+  }
+
+  /** Reports whether there is a domain of this kind. */
+  has(isShared: boolean): boolean {
+    return (isShared ? this.#shared : this.own).length > 0;
+  }
+
+  /** The names whose certificates the cluster gets, or this host. */
+  certified(isShared: boolean): Set<string> {
+    const shared = new Set(namesOf(this.#shared));
+    if (isShared) return shared;
+    if (!this.has(false)) return new Set();
+    return new Set(this.hasKeys ? namesOf(this.own).filter((name) => !shared.has(name)) : [...namesOf(this.own), ...shared]);
+  }
+
+  /** The services as a door may know them. */
+  servedBy(isShared: boolean): Services {
+    if (isShared) return { ...this.#source, servicesWithDomains: () => [...this.#shared] };
+    const own = this.own.map((one) => ({ ...one, domains: (one.domains ?? []).filter((domain) => this.#winner(domain) === undefined) }));
+    return { ...this.#source, servicesWithDomains: () => [...own, ...this.#shared], addressesOfService: (id) => this.#reachable(id) };
+  }
+
+  /** Why visitors of this host don't reach the domain, because of the other kind. Null: nothing of that sort. */
+  whyNotHere({ domain, service: name, certificate }: DomainView): string | null {
+    const service = this.#source.serviceNamed(name);
+    if (service === null || !this.has(false) || !this.has(true)) return null;
+    if (!service.cluster) {
+      const winner = this.#winner(domain);
+      if (winner === undefined) return null;
+      return `${domainText(domain)} routes to service ${shownServiceName(winner)} of the cluster, not to ${shownServiceName(service)} on this host: give one of them another domain`;
+    }
+    const [first] = this.#source.addressesOfService(service.id);
+    if (first !== undefined && domain.redirect === null && this.#reachable(service.id).length === 0) {
+      const [theirs, ours] = [first.network, this.#overlapping(first.network)!].map(shownNetworkName);
+      return `this host can't serve it, because network ${theirs} has the subnet of its own network ${ours}: point DNS to other hosts only, or give one of them another subnet, which a Compose file sets in \`ipam.config\``;
+    }
+    if (this.hasKeys || certificate !== null) return null;
+    return "this host serves its own domains, and lacks the keys of the cluster's: point DNS to other hosts only, or run `weft node update --door on` for this host on a manager";
+  }
+
+  /** Reports whether `whyNotHere` is worth a warning. Nobody expects the cluster's domains on a worker that has no keys for them. */
+  concernsStatus({ service }: DomainView): boolean {
+    return this.hasKeys || this.own.some(({ name }) => name === service);
+  }
+
+  /** The cluster's service that has this domain, too. */
+  #winner(domain: Domain): ServiceRecord | undefined {
+    return this.#shared.find(({ domains = [] }) => domains.some((one) => isSamePlace(one, domain)));
+  }
+
+  /** A sandbox can't be on two networks with the same subnet, and only the own door can serve those of this host. */
+  #reachable(service: Id): ServiceAddress[] {
+    return this.#source.addressesOfService(service).filter(({ network }) => !network.cluster || this.#overlapping(network) === undefined);
+  }
+
+  #overlapping(network: NetworkRecord): NetworkRecord | undefined {
+    const source = this.#source;
+    this.#ownNetworks ??= [...this.own, ...this.own.flatMap(({ auth }) => (auth && source.serviceNamed(auth.service)) ?? [])]
+      .flatMap(({ id }) => source.addressesOfService(id).map((one) => one.network))
+      .concat(source.network(false) ?? [])
+      .filter(({ cluster }) => !cluster);
+    return this.#ownNetworks.find((one) => subnetsOverlap(one, network));
+  }
+}

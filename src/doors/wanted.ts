@@ -1,0 +1,89 @@
+// What one of this host's doors should be: its sites, certificates and networks, from the domains, the rows and the settings.
+import { HTTP_PORT, HTTPS_PORT } from "../records/domains.ts";
+import type { Id, NetworkRecord } from "../records/records.ts";
+import type { Caddy } from "./caddy.ts";
+import { Certificates, type Pair } from "./certificates.ts";
+import { type DoorSettings, doorConfig } from "./config.ts";
+import type { WantedDoor } from "./door.ts";
+import { type DoorCertificate, placeholderOf } from "./handshakes.ts";
+import type { DoorHostView } from "./hosts.ts";
+import { needsChallenge } from "./issuer.ts";
+import type { DomainKinds } from "./kinds.ts";
+import type { ReconcilerOptions } from "./reconciler.ts";
+import { sitesOf } from "./sites.ts";
+import { privateVisitors, trustsLoopback } from "./visitors.ts";
+
+type Options = Pick<ReconcilerOptions, "controller" | "cluster" | "config" | "own">;
+
+export interface DoorSituation {
+  /** Whether it is the cluster's door, or this host's own. */
+  readonly isShared: boolean;
+  readonly kinds: DomainKinds;
+  /** The keys that this host has of the cluster's certificates, by their ids. */
+  readonly pairs: ReadonlyMap<string, Pair>;
+  /** The networks that the door is on. */
+  readonly joined: ReadonlySet<Id>;
+  readonly self: DoorHostView;
+  readonly caddy: Caddy | null;
+}
+
+/** Null: the door's service doesn't exist. */
+export async function wantedDoor(options: Options, situation: DoorSituation): Promise<WantedDoor | null> {
+  const { controller, config, own } = options;
+  const { isShared, kinds, joined, self, caddy } = situation;
+  const [service, network] = [controller.doors.service(isShared), controller.doors.network(isShared)];
+  if (service === null || network === null) return null;
+  const sites = sitesOf(kinds.servedBy(isShared), joined, config.door.private);
+  const atDoor = trustsLoopback(config.door.trust) ? controller.doors.attached(isShared).atDoor : null;
+  // At the cluster's door, the host's programs get its own address, because the door may be on another host.
+  const trust = [...config.door.trust, ...(atDoor === null ? [] : [...atDoor, ...(isShared ? self.addresses : [])])];
+  const hostPort = (port: number): number => service.ports.find((one) => one.protocol === "tcp" && one.port === port)?.hostPort ?? port;
+  const networks = [...sites.networks, network];
+  const hasClusters = kinds.has(true) && kinds.hasKeys;
+  const ownNetworks = networks.filter(({ cluster }) => !cluster);
+  const narrowed =
+    hasClusters && !isShared ? { services: kinds.own.map(({ name }) => name), insiders: insiders(options, ownNetworks, false) } : null;
+  const settings: DoorSettings = {
+    ...(trust.length > 0 && { placeholder: await placeholderOf(own) }),
+    ports: [hostPort(HTTP_PORT), hostPort(HTTPS_PORT)],
+    ...{ ...sites, ...certificatesOf(options, situation), trust, insiders: insiders(options, networks, hasClusters) },
+    ...(narrowed && { narrowed }),
+    hasHttp3: service.ports.some(({ protocol }) => protocol === "udp"),
+  };
+  return { ...sites, service, network, hostName: self.name, caddy, config: doorConfig(settings) };
+}
+
+function certificatesOf(
+  { own, cluster }: Options,
+  { isShared, kinds, pairs }: DoorSituation,
+): Pick<DoorSettings, "certificates" | "ready" | "challenges"> {
+  const shown = new Map<string, DoorCertificate>();
+  const sources = [...(kinds.hasKeys ? [true] : []), ...(isShared ? [] : [false])];
+  const challenges = sources.flatMap((isOfCluster) => {
+    const rows = new Certificates(isOfCluster ? cluster.doorRows : own);
+    const names = [...kinds.certified(isOfCluster)];
+    for (const name of names) {
+      const held = rows.forName(name);
+      const pair = held && (isOfCluster ? pairs.get(held.id) : rows.pairOf(held));
+      if (held && pair)
+        shown.set(held.id, { ...pair, id: held.id, names: held.names, shownFor: [...(shown.get(held.id)?.shownFor ?? []), name] });
+    }
+    const thumbprint = rows.publicPart("account");
+    return thumbprint === null ? [] : { thumbprint, names: names.filter((name) => needsChallenge(name, rows.forName(name))) };
+  });
+  const certificates = [...shown.values()];
+  return { certificates, challenges, ready: new Set(certificates.flatMap(({ shownFor }) => shownFor)) };
+}
+
+/** Who may visit private names. `isOfCluster`: visitors may come through any host, so the surroundings of all count. */
+function insiders({ controller, cluster, config }: Options, networks: readonly NetworkRecord[], isOfCluster: boolean): string[] {
+  const here = controller.doors.attached(isOfCluster);
+  const nodes = isOfCluster ? cluster.nodes().map(({ node }) => node) : [];
+  const door = isOfCluster ? controller.doors.service(true) : null;
+  const ofDoor = door === null ? [] : controller.doors.addressesOfService(door.id).map(({ network }) => network);
+  const subnets = [...networks, ...ofDoor].flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet));
+  return privateVisitors(config.door.private, {
+    attached: [...here.subnets, ...nodes.flatMap(({ attached = [] }) => attached)],
+    own: [...here.addresses, ...nodes.flatMap(({ addresses }) => addresses), ...subnets, ...config.door.trust],
+  });
+}
