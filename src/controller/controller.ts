@@ -54,6 +54,7 @@ import { connect, disconnect } from "./changes/endpoints/connections.ts";
 import { takeDockersRanges } from "./changes/endpoints/docker-ranges.ts";
 import { exposeNetwork, hideNetwork } from "./changes/endpoints/expose.ts";
 import { joinAgain, requireGateway } from "./changes/endpoints/host.ts";
+import { withSubnetsLeft } from "./changes/endpoints/left-subnets.ts";
 import { createUserNetwork, freeSubnet } from "./changes/networks/create.ts";
 import { applyPolicies, removePolicies } from "./changes/networks/policies.ts";
 import { ensurePredefined } from "./changes/networks/predefined.ts";
@@ -186,7 +187,10 @@ async function alsoInDocker(context: Context, change: Promise<NetworkRecord>): P
 
 const NETWORKS = {
   create: (context: Context, request: CreateNetworkRequest): Promise<NetworkRecord> =>
-    alsoInDocker(context, createUserNetwork(context, request)),
+    alsoInDocker(
+      context,
+      withSubnetsLeft(context, request, () => createUserNetwork(context, request)),
+    ),
   remove: (context: Context, reference: string): Promise<NetworkRecord> =>
     discardNetwork(context, reference) ?? alsoInDocker(context, removeUserNetwork(context, reference, vacateNetwork)),
   prune: pruneNetworks,

@@ -4,8 +4,8 @@
 //   visitor ─> a host with own domains    ─> that host's own door                     its own domains, and the cluster's
 //
 // So a host may run two Caddys. With one, every route and certificate would have to tell this host's visitors from those that other hosts
-// pass on. With two, the cluster's door never learns of a host-only domain. And that domain needs no manager, survives a drain, and keeps its
-// interface in the host's firewall while the cluster's domains come and go.
+// pass on. With two, the cluster's door never learns of a host-only domain. And that domain needs no manager, survives a drain, and keeps
+// its interface in the host's firewall while the cluster's domains come and go.
 //
 // The own door shows the cluster's certificates if the host may have their keys. Otherwise it gets its own for the cluster's names, which
 // succeeds if DNS leads to this host.

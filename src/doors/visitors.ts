@@ -51,7 +51,7 @@ const NOT_PRIVATE =
   "This is a private name, and your address {http.vars.client_ip} isn't allowed to access it. " +
   "The operator can add the address to Weft's setting door.private.";
 
-/** For sites that have noted that they are `private`. Behind a trusted proxy, the address of its client counts. `services`: only for these. */
+/** For sites that have noted that they are `private`, or only those of `services`. Behind a trusted proxy, its client's address counts. */
 export function privateRoute(ranges: readonly string[], services?: readonly string[]): Route {
   // Caddy's `vars` matches if any of its variables does, so the services are a matcher of their own.
   const not = [

@@ -1,4 +1,7 @@
 // What one of this host's doors should be: its sites, certificates and networks, from the domains, the rows and the settings.
+import type { Cluster } from "../cluster/cluster.ts";
+import type { Config } from "../config/load.ts";
+import type { CnmController } from "../controller/controller.ts";
 import { HTTP_PORT, HTTPS_PORT } from "../records/domains.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
 import type { Caddy } from "./caddy.ts";
@@ -6,14 +9,19 @@ import { Certificates, type Pair } from "./certificates.ts";
 import { type DoorSettings, doorConfig } from "./config.ts";
 import type { WantedDoor } from "./door.ts";
 import { type DoorCertificate, placeholderOf } from "./handshakes.ts";
+import type { HostRows } from "./host-rows.ts";
 import type { DoorHostView } from "./hosts.ts";
 import { needsChallenge } from "./issuer.ts";
 import type { DomainKinds } from "./kinds.ts";
-import type { ReconcilerOptions } from "./reconciler.ts";
 import { sitesOf } from "./sites.ts";
 import { privateVisitors, trustsLoopback } from "./visitors.ts";
 
-type Options = Pick<ReconcilerOptions, "controller" | "cluster" | "config" | "own">;
+interface Options {
+  readonly controller: Pick<CnmController, "doors">;
+  readonly cluster: Pick<Cluster, "nodes" | "doorRows">;
+  readonly config: Pick<Config, "door">;
+  readonly own: HostRows;
+}
 
 export interface DoorSituation {
   /** Whether it is the cluster's door, or this host's own. */

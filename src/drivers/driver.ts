@@ -169,6 +169,10 @@ export interface Driver {
   encrypts?(network: NetworkRecord): boolean;
   /** Returns the same network with encryption, and with an MTU that leaves room for it. Absent: its networks can't change that way. */
   encrypted?(network: NetworkRecord, host: DriverHost): NetworkRecord;
+  /** Returns the same network with VNIs that are free on this host. Absent: its networks have none. */
+  renumbered?(network: NetworkRecord, host: DriverHost): NetworkRecord;
+  /** Reports whether the driver has chosen the network's VNIs, and not the user. */
+  mayRenumber?(network: NetworkRecord): boolean;
   /** Returns options that the driver has chosen. Users see them next to those that they set. */
   chosenOptions?(network: NetworkRecord): Readonly<Record<string, string>>;
   /** Returns warnings for the network's user, in full sentences. */

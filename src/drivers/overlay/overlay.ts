@@ -151,6 +151,15 @@ export class OverlayDriver implements Driver {
     return { ...network, options: { ...network.options, encrypted: "" }, driverState: { ...state, mtuBytes, encrypted: true } };
   }
 
+  renumbered(network: NetworkRecord, host: DriverHost): NetworkRecord {
+    const state = overlayState(network);
+    return { ...network, driverState: { ...state, vnis: freeVnis(state.vnis.length, host) } };
+  }
+
+  mayRenumber({ options }: NetworkRecord): boolean {
+    return !(VNI_KEY in options);
+  }
+
   /** Shows the VNIs, in Docker's form, and the MTU if the network is encrypted or its MTU isn't the one that this host's link suggests. */
   chosenOptions(network: NetworkRecord): Readonly<Record<string, string>> {
     const { vnis, mtuBytes } = overlayState(this.#here(network));

@@ -35,11 +35,11 @@ async function dockerOf({ controller: host, store }: Bench, finish = <T>(work: P
   const [records, kinds] = [await open(), await finish(NetworkKinds.open(partOf(store, "docker/")))];
   const networks = new DockerNetworks({ host, records, log: pino({ level: "silent" }), clusterPort: 7946 });
   let id = "";
-  return {
+  const docker: Docker = {
     kinds,
     async start(name, options, subnet) {
-      await this.up(options, subnet);
-      return await this.attach(name);
+      await docker.up(options, subnet);
+      return await docker.attach(name);
     },
     async attach(Name) {
       const get = async <T>(): Promise<T> => {
@@ -57,6 +57,7 @@ async function dockerOf({ controller: host, store }: Bench, finish = <T>(work: P
     down: () => finish(networks.delete(id)),
     warnings: async () => new DockerWarnings({ host, records: await open(), networkName: () => "shop_default" }).ofNetworks(),
   };
+  return docker;
 }
 
 const kindOf = ({ driver, driverState }: NetworkRecord): string => `${driverState.encrypted ? "encrypted " : ""}${driver}`;

@@ -17,7 +17,7 @@ async function twoSites(shop = "shop.example.com", subnet = "10.71.0.0/24"): Pro
     [worker, "wiki", "wiki.example.com,wiki.example.com/old", { driver: "bridge", ipam: [{ subnet: "10.70.0.0/24" }] }],
     [manager, "shop", shop, { driver: "overlay", ipam: [{ subnet }], labels: { "com.docker.network.id": "1" } }],
   ] as const) {
-    await cluster.finish(controller.networks.create({ name, ...network }));
+    await cluster.finish(controller.networks.create({ name, ...network, ipam: [...network.ipam] }));
     await cluster.finish(controller.services.create({ name, networks: [{ network: name }], domains: parseDomains(domains) }));
   }
   await cluster.settle();

@@ -38,6 +38,7 @@ const IN_SHARED_CODE: readonly Allowed[] = [
 const WITH_UNDERLAY: Readonly<Record<string, string>> = {
   "nightly/cluster-etcd": "a host with overlays starts a cluster",
   "nightly/cluster-founding": "a host with overlays starts a cluster",
+  "nightly/docker-growing": "a host with overlays joins a cluster",
   "nightly/docker-shared": "a host with overlays starts a cluster",
   "nightly/domains-hosts": "a host with overlays starts a cluster",
   "nightly/publish-public": "a host with overlays starts a cluster",

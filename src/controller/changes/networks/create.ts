@@ -35,7 +35,6 @@ import { unaskedHostsOf } from "../../state/unasked-hosts.ts";
 import type { CreateNetworkRequest } from "../../types.ts";
 import { refuseUsed, usedByHosts } from "./agreed-subnets.ts";
 import { vacateSubnets } from "./idle-bridge.ts";
-import { leaveSharedSubnets } from "./shared-subnets.ts";
 import { type ChosenSubnets, chooseSubnets, findIpamDriver, networksElsewhere, refuseOverlaps } from "./subnets.ts";
 
 const DEFAULT_DRIVER = "bridge";
@@ -111,7 +110,6 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
   const request = withPlainLists(withConfiguration(requested, configuration));
   const ipam = requested.configOnly ? null : await findIpamDriver(context, driver, request);
   const { enableIpv4, enableIpv6 } = familiesOf(request);
-  if (driver.scope === "local" && ipam !== null) await leaveSharedSubnets(context, request);
   const id = newId(context);
   const puts: Put[] = [];
   const choose = (used: readonly ReservedPrefix[] = []): Promise<ChosenSubnets> => {

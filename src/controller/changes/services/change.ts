@@ -261,7 +261,10 @@ function withSettings(service: ServiceRecord, request: UpdateServiceRequest): Se
   };
 }
 
-/** A cluster service may publish ports at addresses of other hosts. The cluster's door may even publish ports that are taken here, and this host's own door those of the cluster's. */
+/**
+ * A cluster service may publish ports at addresses of other hosts. The cluster's door may even publish ports that are taken here, and this
+ * host's own door those of the cluster's.
+ */
 function portContext({ state, nat }: Context, service: ServiceRecord): PortContext {
   const doors = traitsOf(service).yieldsPorts ? doorServices({ state }).map(({ id }) => id) : [];
   const ports: PortContext["state"]["ports"] = { findConflict: (port, ...own) => state.ports.findConflict(port, ...own, ...doors) };

@@ -1,4 +1,4 @@
-// The host's own front door and the cluster's have the same names, until a host has both. Its own then gets others, while it goes on serving.
+// The host's own front door and the cluster's have the same names, until a host has both. Its own is then renamed while it serves.
 import { DOOR, DOOR_NETWORK, HOST_DOOR, HOST_DOOR_NETWORK, isDoor } from "../../../records/doors.ts";
 import { networkKey, serviceKey } from "../../../store/keys.ts";
 import { settleRest } from "../../apply/settle.ts";

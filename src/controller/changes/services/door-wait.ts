@@ -13,8 +13,7 @@ import { LEFT_MS, LEFT_REASON } from "../../apply/left-ports.ts";
 import type { Context } from "../../state/context.ts";
 import { featureState } from "../../state/features.ts";
 import { doorService } from "../../views/doors.ts";
-import { refusalsByHost } from "./agreed-ports.ts";
-import { placeText, tcpPorts } from "./door.ts";
+import { placeText, refusalsFor, tcpPorts } from "./door.ts";
 
 /** Since when the ports are free, in milliseconds since 1970. Null: they weren't at the last look. */
 const freeOf = featureState((): { sinceMs: number | null } => ({ sinceMs: null }));
@@ -24,9 +23,10 @@ const stored = z.object({ place: z.string(), networks: z.array(z.string()) });
 
 /** Throws if the door's ports are free on this host, but a container on these networks still has to leave them to their former owner. */
 export async function refuseLeftPorts(context: Context, networks: readonly NetworkRecord[], place: DoorBinding): Promise<void> {
-  if (doorService(context) !== null) return;
+  const isShared = networks.every(({ cluster }) => cluster);
+  if (doorService(context, isShared) !== null || doorService(context, false) !== null) return;
   const { store, state, clock } = context;
-  const [here] = await refusalsByHost(context, tcpPorts(place), false);
+  const [here] = await refusalsFor(context, tcpPorts(place), false);
   const [free, nowMs] = [freeOf(context), Date.parse(clock.nowIso())];
   free.sinceMs = here!.refused.length > 0 ? null : Math.min(free.sinceMs ?? nowMs, nowMs);
   const known = stored.safeParse((await store.get(DOOR_WAIT_KEY))?.value).data;

@@ -52,7 +52,7 @@ const http3Ports = (place: DoorBinding): PublishedPort[] =>
   place.httpsPort === HTTPS_PORT ? portsAt(place, HTTPS_PORT, HTTPS_PORT, "udp") : [];
 
 /** A port that this host's other door has counts as free. */
-async function refusalsFor(context: Context, ports: readonly PublishedPort[], isShared: boolean): ReturnType<typeof refusalsByHost> {
+export async function refusalsFor(context: Context, ports: readonly PublishedPort[], isShared: boolean): ReturnType<typeof refusalsByHost> {
   const other = doorService(context, !isShared);
   if (other === null) return await refusalsByHost(context, ports, isShared);
   const here = { ...(await refusedPorts(context, ports, other.id)), host: "" };
