@@ -19,8 +19,6 @@ export interface EnginePlugin {
   networkCalled?(name: string): Id | undefined;
   /** Returns the labels of the project's containers, including stopped ones. Empty if the engine doesn't answer at once. */
   labelsOfProject?(project: string): Promise<readonly Readonly<Record<string, string>>[]>;
-  /** Called when a user has removed the project. */
-  forgetProject?(name: string): Promise<void>;
   /** Called when a user has created or removed a network with `--docker`. Never rejects. */
   sharingChanged?(): Promise<void>;
   /** Forgets what the plugin remembers of a project that a user has removed. */
