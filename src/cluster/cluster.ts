@@ -32,6 +32,7 @@ import { type ReconcilerView, reconcilerView } from "./managed-etcd/view.ts";
 import { Agent, type AgentEvents } from "./member/agent.ts";
 import { deleteRows } from "./member/copy.ts";
 import { deleteMembership, type Membership, readMembership, writeMembership } from "./member/identity.ts";
+import { OwnNetworkClaims } from "./member/network-claims.ts";
 import { ROWS } from "./member/options.ts";
 import type { FoundAddresses } from "./member/own-place.ts";
 import { ClusterPools } from "./member/pools.ts";
@@ -82,6 +83,11 @@ export class Cluster implements ClusterView, ClusterAdmin {
   readonly #changes: HostChanges;
   readonly doorRows: ClusterDoorRows;
   readonly projectRows: ClusterProjectRows;
+  readonly networkClaims = new OwnNetworkClaims({
+    agent: () => this.#require(),
+    call: (request) => this.#call(request, true),
+    follow: async () => await this.#host?.follow(),
+  });
   readonly #storeMove: StoreMove;
   /** Requests wait while the member restarts. */
   #reopening: Promise<unknown> = Promise.resolve();

@@ -40,6 +40,8 @@ export const ENCRYPTS_LATER = "encrypts-later";
 export const SECOND_PORT = "second-port";
 /** Projects and their claims are rows (src/projects/records.ts). Only managers need this. */
 export const PROJECTS = "projects";
+/** Hosts claim the networks of their projects (manager/network-claims.ts). Only managers need this. */
+export const PROJECT_NETWORKS = "project-networks";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -99,6 +101,10 @@ export const FEATURES: readonly Feature[] = [
   },
   {
     ...{ name: ENCRYPTS_LATER, what: "networks that become encrypted" },
+    userIn: () => null,
+  },
+  {
+    ...{ name: PROJECT_NETWORKS, what: "networks that Compose files claim" },
     userIn: () => null,
   },
   {

@@ -10,6 +10,7 @@
 // between two steps has left.
 
 import { WeftError } from "../base/errors.ts";
+import type { NetworkClaim } from "../records/network-claims.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
 import type {
@@ -234,6 +235,10 @@ export interface ManagerLink {
   reportDrain(drain: NodeDrain): Promise<void>;
   /** Stores for the managers which subnets and ports the host uses. Managers of earlier versions don't support this. */
   reportInUse(inUse: InUse): Promise<void>;
+  /** Returns the id of a project's network, which is created if the cluster lacks it. Managers of earlier versions don't support this. */
+  claimNetwork(claim: NetworkClaim): Promise<Id>;
+  /** Makes these the host's only claims. Networks that no host claims are removed. */
+  keepNetworks(names: readonly string[]): Promise<void>;
   /** The endpoints of networks that the host's copy lacks, for a user who asks about them. */
   endpoints(networks: readonly Id[]): Promise<readonly EndpointRow[]>;
   /** How many endpoints the sandboxes of each host have. */

@@ -27,7 +27,9 @@ import {
   type InUse,
   isOfHost,
   NEEDS_KEY,
+  NETWORK_CLAIM_PREFIX,
   NETWORK_PREFIX,
+  type NetworkClaimsRow,
   NODE_PREFIX,
   type NodeId,
   type NodeRow,
@@ -42,6 +44,7 @@ import {
   readInUse,
   readNeeds,
   readNetwork,
+  readNetworkClaims,
   readNode,
   readRange,
   readRing,
@@ -89,6 +92,7 @@ const READERS: readonly (readonly [prefix: string, read: (value: Json) => unknow
   [ENDPOINT_PREFIX, readEndpoint],
   [NODE_PREFIX, readNode],
   [NETWORK_PREFIX, readNetwork],
+  [NETWORK_CLAIM_PREFIX, readNetworkClaims],
   [RANGE_PREFIX, readRange],
   [SERVICE_PREFIX, readService],
   [IN_USE_PREFIX, readInUse],
@@ -118,6 +122,8 @@ export class Replica {
   /** The hosts with this role. */
   readonly managers = new Map<NodeId, NodeRow>();
   readonly networks = new Map<Id, NetworkRecord>();
+  /** The names of the networks that each host claims, sorted. */
+  readonly networkClaims = new Map<NodeId, readonly string[]>();
   readonly services = new Map<Id, ServiceRow>();
   readonly inUse = new Map<NodeId, InUse>();
   /** How many endpoints the sandboxes of each host have, as far as they are in this copy. */
@@ -303,6 +309,9 @@ export class Replica {
           changes.policies.add(owner);
         else changes.networks.add(owner);
         if (row === null) this.#ids.delete(owner);
+        return;
+      case NETWORK_CLAIM_PREFIX:
+        replace(this.networkClaims, owner, (row as NetworkClaimsRow | null)?.names ?? null);
         return;
       case GONE_PREFIX:
         if (row === null) this.gone.delete(owner);

@@ -16,6 +16,7 @@
 //   project/<name>              what users have attached to a project that is down: see src/projects/records.ts
 //   claim/<name>/<id>           what a host's containers of that project ask for
 //   in-use/<id>                 the subnets and ports that a host uses for other things. Only managers read it
+//   network-claim/<id>          the names of the projects' networks that a host needs: see manager/network-claims.ts
 //   gone/<id>                   a removed network or service. If one is only missing, it may be newer than a restored store
 //   certificate/<...>           read only by src/doors
 //   secret/<...>                the same, for managers only: see door-secrets.ts
@@ -194,6 +195,9 @@ const inUse = row({
 });
 export type InUse = Readonly<z.infer<typeof inUse>>;
 
+const networkClaims = row({ node: nodeId, names: z.array(z.string()) });
+export type NetworkClaimsRow = Readonly<z.infer<typeof networkClaims>>;
+
 const gone = z.object({ revision: z.number() });
 export type GoneRow = Readonly<z.infer<typeof gone>>;
 
@@ -316,6 +320,7 @@ export const ENDPOINT_PREFIX = "endpoint/";
 export const RANGE_PREFIX = "range/";
 export const SERVICE_PREFIX = "service/";
 export const IN_USE_PREFIX = "in-use/";
+export const NETWORK_CLAIM_PREFIX = "network-claim/";
 export const TOKEN_PREFIX = "token/";
 export const CERTIFICATE_PREFIX = "certificate/";
 export const SECRET_PREFIX = "secret/";
@@ -324,6 +329,8 @@ export const DOOR_KEY_PREFIX = `${SECRET_PREFIX}certificate/`;
 const GUARD_PREFIX = "guard/";
 /** Written with each new network: proves that the names, VNIs and subnets of all networks were compared. */
 export const NETWORKS_GUARD = `${GUARD_PREFIX}networks`;
+/** Written with each claim on a network, so that the network can't be removed at the same time. */
+export const NETWORK_CLAIMS_GUARD = `${GUARD_PREFIX}network-claims`;
 /** Written with each new or changed service: proves that the names and ports of all services were compared. */
 export const SERVICES_GUARD = `${GUARD_PREFIX}services`;
 
@@ -337,6 +344,7 @@ export const networkIn = (key: string): Id => key.slice(key.indexOf("/") + 1, ke
 export const rangeKey = (network: Id, first: string): string => `${RANGE_PREFIX}${network}/${first}`;
 export const serviceKey = (service: Id): string => `${SERVICE_PREFIX}${service}`;
 export const inUseKey = (node: NodeId): string => `${IN_USE_PREFIX}${node}`;
+export const networkClaimsKey = (node: NodeId): string => `${NETWORK_CLAIM_PREFIX}${node}`;
 export const tokenKey = (token: string): string => `${TOKEN_PREFIX}${token}`;
 export const JOINING_PREFIX = `${GUARD_PREFIX}joining/`;
 /**
@@ -374,6 +382,7 @@ export const readNeeds = (value: Json): Needs => readBy(needs, value);
 export const readNode = (value: Json): NodeRow => readBy(node, value);
 export const readLocation = (value: Json): HostLocation => readBy(hostLocation, value);
 export const readInUse = (value: Json): InUse => readBy(inUse, value);
+export const readNetworkClaims = (value: Json): NetworkClaimsRow => readBy(networkClaims, value);
 export const readDrain = (value: Json): NodeDrain => readBy(drain, value);
 export const readRemoved = (value: Json): RemovedRow => readBy(removed, value);
 export const readGone = (value: Json): GoneRow => readBy(gone, value);

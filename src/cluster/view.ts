@@ -1,9 +1,11 @@
 // What the controller needs from the cluster, and the cluster from the controller. Neither knows the other's code.
 import type { NetworkPools } from "../ipam/ipam.ts";
+import type { NetworkClaim } from "../records/network-claims.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord } from "../records/records.ts";
 import type { NodeState } from "./admin.ts";
 import type { HostPath } from "./host-path.ts";
 import type { ProjectRows } from "./project-rows.ts";
+import type { Grantor } from "./manager/network-claims.ts";
 import type { EndpointUse, LeavingEndpoint, NetworkAddress, NetworkChange, PortAnswer, ServiceChange, SubnetUse } from "./protocol.ts";
 import type { ReplicaChanges } from "./replica.ts";
 import type { EndpointRow, InUse, NodeDrain, NodeId, NodeRow, RangeRow, ServiceRow } from "./rows.ts";
@@ -73,6 +75,8 @@ export interface ClusterView {
   changeNetwork(change: NetworkChange): Promise<void>;
   /** Removes it from all hosts. Rejects with FORBIDDEN if one of them has an endpoint on it. */
   removeNetwork(network: NetworkRecord): Promise<void>;
+  /** For members only. Absent: the cluster has no managers that could grant a claim. */
+  readonly networkClaims?: ClaimsView;
   /** Creates, changes or removes a service for all hosts. Its addresses were requested from `pools`. */
   changeService(change: ServiceChange): Promise<void>;
   /** Reports to all hosts how far this one has drained. */
@@ -89,6 +93,18 @@ export interface ClusterView {
   readonly pools: NetworkPools;
   /** The seed of the encryption keys that this host shares with another host. The caller overwrites it after use. */
   pairSeed(node: NodeRow): Uint8Array;
+}
+
+/** This host's claims on the networks of projects. */
+export interface ClaimsView {
+  /** Throws if a manager doesn't support claims. */
+  require(): void;
+  /** The names of the hosts that claim the network. */
+  claimants(name: string): readonly string[];
+  /** Returns the network's id, after this host has tried to apply the network. */
+  claim(claim: NetworkClaim): Promise<Id>;
+  /** Makes this host claim the networks of projects among these, and no others. Does nothing while no manager answers. */
+  keep(needed: ReadonlySet<Id>): Promise<void>;
 }
 
 /** An endpoint of this host on a network of the cluster. */
@@ -112,7 +128,7 @@ export interface OwnEndpoint {
 export type NodeAction = "create" | "update" | "remove" | NodeState;
 
 /** The cluster's view of the controller. */
-export interface ClusterHost {
+export interface ClusterHost extends Grantor {
   /** Called after each change of the cluster's rows. */
   changed(changes: ReplicaChanges): void;
   /** Reports a change of another host. */

@@ -66,6 +66,8 @@ import { noteListed } from "./changes/projects/claims.ts";
 import { keepsPolicies, nameNetwork, retireNetwork, vacateNetwork } from "./changes/projects/networks.ts";
 import { applyDomainLabel, followDomainLabels, followProjects } from "./changes/projects/reconcile.ts";
 import { removeProject } from "./changes/projects/removal.ts";
+import { checkNetworkClaim, claimNetwork, keepNetworks } from "./changes/projects/claimed-networks.ts";
+import { keepsPolicies, keptPolicies, nameNetwork, retireNetwork } from "./changes/projects/networks.ts";
 import { createSandbox } from "./changes/sandboxes/create.ts";
 import { removeSandbox } from "./changes/sandboxes/removal.ts";
 import { programStarted, removeUnusedTransient, removeWhenEnded, whileHeld } from "./changes/sandboxes/transient.ts";
@@ -305,6 +307,10 @@ const PROJECTS = {
   nameNetwork,
   retireNetwork,
   keepsPolicies,
+  keptPolicies: (context: Context, names: ComposeNames) => ownPolicies(context, names),
+  checkNetworkClaim,
+  claimNetwork,
+  keepNetworks,
   admit,
   noteListed,
 };

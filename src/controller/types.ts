@@ -50,6 +50,8 @@ export interface CreateNetworkRequest {
   labels?: Record<string, string>;
   /** For a project's network. It gets the policies that the project has kept for that name. */
   names?: ComposeNames;
+  /** Checked policies that a claim has brought. They are stored together with the network. */
+  policies?: readonly PolicyRecord[];
 }
 
 export type NewPolicy = Omit<PolicyRecord, "createdAt">;

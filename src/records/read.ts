@@ -75,7 +75,7 @@ const policyRules = z.array(
     ports: z.array(z.object({ protocol: z.enum(["any", ...PROTOCOLS]), first: anyPort, last: anyPort })),
   }),
 );
-const policy = row({
+export const policy = row({
   name: z.string().min(1),
   createdAt: z.string(),
   subject: selector,

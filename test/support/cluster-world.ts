@@ -285,6 +285,8 @@ const serviceRow = (service: Pick<ServiceRecord, "id" | "name">, vip: Partial<En
   );
 
 export class SimController implements ClusterHost {
+  grantNetwork: ClusterHost["grantNetwork"] = () => Promise.reject(new Error("only the real controller grants claims"));
+  retireNetwork: ClusterHost["retireNetwork"] = () => Promise.reject(new Error("only the real controller grants claims"));
   readonly #host: SimHost;
   readonly #store: Store;
   readonly #cluster: Cluster;

@@ -381,6 +381,8 @@ class SimConnection implements Connection {
   releaseRanges: ManagerLink["releaseRanges"] = (ranges) => this.ask((server) => this.#linkOf(server).releaseRanges(ranges));
   publish: ManagerLink["publish"] = (publication) => this.ask((server) => this.#linkOf(server).publish(publication));
   reportDrain: ManagerLink["reportDrain"] = (drain) => this.ask((server) => this.#linkOf(server).reportDrain(drain));
+  claimNetwork: ManagerLink["claimNetwork"] = (claim) => this.ask((server) => this.#linkOf(server).claimNetwork(claim));
+  keepNetworks: ManagerLink["keepNetworks"] = (names) => this.ask((server) => this.#linkOf(server).keepNetworks(names));
   reportInUse: ManagerLink["reportInUse"] = (inUse) => this.ask((server) => this.#linkOf(server).reportInUse(inUse));
   endpoints: ManagerLink["endpoints"] = (networks) => this.ask((server) => this.#linkOf(server).endpoints(networks));
   countEndpoints: ManagerLink["countEndpoints"] = () => this.ask((server) => this.#linkOf(server).countEndpoints());

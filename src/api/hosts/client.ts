@@ -130,6 +130,8 @@ export function connectManager(address: string, identity: () => Identity, sessio
     publish: async (publication) => void (await caller.call("manager", "Publish", publicationMessage(publication, revision))),
     reportDrain: async (drain) => void (await caller.call("manager", "ReportDrain", { drain: JSON.stringify(drain) })),
     reportInUse: async (inUse) => void (await caller.call("manager", "ReportInUse", { inUse: JSON.stringify(inUse) })),
+    claimNetwork: async (claim) => (await caller.call("manager", "ClaimNetwork", { claim: JSON.stringify(claim) })).networkId,
+    keepNetworks: async (names) => void (await caller.call("manager", "KeepNetworks", { names: [...names] })),
     async endpoints(networks) {
       const rows: EndpointRow[] = [];
       for await (const { endpoints, more } of caller.stream(

@@ -12,6 +12,7 @@ import {
   endpointMessages,
   inUseOf,
   locationIn,
+  networkClaimOf,
   networkOf,
   partOf,
   publicationOf,
@@ -109,6 +110,11 @@ export function managerHandlers(manager: () => Manager | null, log: Logger): Han
     },
     async ReportInUse({ inUse }, context) {
       await linkOf(context).reportInUse(inUseOf(inUse));
+      return {};
+    },
+    ClaimNetwork: async ({ claim }, context) => ({ networkId: await linkOf(context).claimNetwork(networkClaimOf(claim)) }),
+    async KeepNetworks({ names }, context) {
+      await linkOf(context).keepNetworks(names);
       return {};
     },
     async *Endpoints({ networkIds }, context) {

@@ -32,6 +32,7 @@ import {
   type TokenRow,
 } from "../../cluster/rows.ts";
 import type { CurrentHost, ReachedAt } from "../../cluster/wire.ts";
+import { type NetworkClaim, readNetworkClaim } from "../../records/network-claims.ts";
 import { address, readPorts } from "../../records/read.ts";
 import type { Id, NetworkRecord, PublishedPort } from "../../records/records.ts";
 import type { EndpointsResponse } from "../generated/weft/v1/EndpointsResponse.ts";
@@ -146,6 +147,8 @@ export const publicationOf = ({ endpoints, removed, complete, addresses, revisio
 export const drainOf = (text: string): NodeDrain => read("the state of the drain", text, readDrain);
 
 export const inUseOf = (text: string): InUse => read("what the host uses", text, readInUse);
+
+export const networkClaimOf = (text: string): NetworkClaim => read("the claim on a network", text, readNetworkClaim);
 
 export const networkOf = (text: string): NetworkRecord => read("the network", text, readNetwork);
 

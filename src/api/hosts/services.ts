@@ -43,6 +43,8 @@ export const ACCESS: Readonly<Record<string, Access | undefined>> = {
   [BETWEEN.manager.ReportDrain.path]: { by: "members", at: "managers" },
   [BETWEEN.manager.ChangeProject.path]: { by: "members", at: "managers" },
   [BETWEEN.manager.ReportInUse.path]: { by: "members", at: "managers" },
+  [BETWEEN.manager.ClaimNetwork.path]: { by: "members", at: "managers" },
+  [BETWEEN.manager.KeepNetworks.path]: { by: "members", at: "managers" },
   [BETWEEN.manager.Endpoints.path]: { by: "members", at: "managers" },
   [BETWEEN.manager.CountEndpoints.path]: { by: "members", at: "managers" },
   [BETWEEN.manager.Leave.path]: { by: "members", at: "managers" },

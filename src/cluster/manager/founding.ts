@@ -1,6 +1,7 @@
 // The first rows of a new cluster: its only host, and the networks, addresses and endpoints that the host already has.
 import { alreadyExists } from "../../base/errors.ts";
 import { canonicalAddress } from "../../net/address.ts";
+import { isProjectNetwork } from "../../records/network-claims.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import type { Json, Put, Store } from "../../store/store.ts";
 import type { NetworkAddress } from "../protocol.ts";
@@ -14,6 +15,7 @@ import {
   GOSSIP_KEYS,
   type NodeId,
   type NodeRow,
+  networkClaimsKey,
   networkKey,
   nodeKey,
   RING_KEY,
@@ -59,6 +61,7 @@ export async function found(store: Store, options: AdmissionOptions, first: Foun
     store: first.sharedStore,
   };
   const put = (key: string, value: unknown): Put => ({ key, value: value as Json });
+  const claimed = first.networks.filter(isProjectNetwork).map(({ name }) => name);
   const result = await store.commit({
     checks: [
       { key: STORE_KEY, revision: 0 },
@@ -70,6 +73,7 @@ export async function found(store: Store, options: AdmissionOptions, first: Foun
       put(nodeKey(id), node),
       put(RING_KEY, turned(null, GOSSIP_KEYS, createdAt, randomBytes)),
       ...first.networks.map((network) => put(networkKey(network.id), network)),
+      ...(claimed.length === 0 ? [] : [put(networkClaimsKey(id), { node: id, names: claimed.sort() })]),
       ...first.addresses.map(({ networkId, address }) => put(addressKey(networkId, canonicalAddress(address)), { node: id })),
       ...first.endpoints.map((endpoint) => put(endpointKey(endpoint.networkId, endpoint.id), { ...endpoint, node: id })),
     ],

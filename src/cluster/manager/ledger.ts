@@ -14,6 +14,7 @@ import {
   ENDPOINT_PREFIX,
   GONE_PREFIX,
   IN_USE_PREFIX,
+  NETWORK_CLAIM_PREFIX,
   type NodeId,
   OPENINGS_KEY,
   RANGE_PREFIX,
@@ -40,7 +41,7 @@ interface Row {
   readonly revision: number;
 }
 
-const OF_HOSTS = [ADDRESS_PREFIX, ENDPOINT_PREFIX, RANGE_PREFIX, IN_USE_PREFIX, CLAIM_PREFIX];
+const OF_HOSTS = [ADDRESS_PREFIX, ENDPOINT_PREFIX, RANGE_PREFIX, IN_USE_PREFIX, CLAIM_PREFIX, NETWORK_CLAIM_PREFIX];
 
 /** This many failed plans in a row mean that something is wrong with the store's watch. */
 const ATTEMPTS = 100;

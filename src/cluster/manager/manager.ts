@@ -35,6 +35,7 @@ import { type Founded, type Founder, found } from "./founding.ts";
 import { ownAddresses, placeAt } from "./holders.ts";
 import { Ledger } from "./ledger.ts";
 import { explaining } from "./named-link.ts";
+import { NetworkClaims } from "./network-claims.ts";
 import { changeNetwork, createNetwork, removeNetwork } from "./networks.ts";
 import { Nodes } from "./nodes.ts";
 import { changeProject } from "./projects.ts";
@@ -93,6 +94,7 @@ interface Following {
 export class Manager {
   /** Follows the store. The manager's own host uses it directly. */
   readonly replica: Replica;
+  readonly networkClaims: NetworkClaims;
   readonly #options: ManagerOptions;
   readonly #ledger: Ledger;
   readonly #addresses: Addresses;
@@ -140,13 +142,14 @@ export class Manager {
     this.replica = ledger.replica;
     this.newestStore = ledger.storeId;
     this.#addresses = new Addresses(ledger);
+    this.networkClaims = new NetworkClaims(ledger, options.log);
     this.#followers = new Followers(ledger, options);
     this.#nodes = new Nodes(ledger);
     this.#tokens = new Tokens(ledger, options);
     const ring = new RingRotator(ledger, options.clock, options.randomBytes);
     this.#authorities = new Authorities(ledger, options);
     this.#checks = repeat(
-      () => Promise.all([ring.check(), this.#authorities.check()]),
+      () => Promise.all([ring.check(), this.#authorities.check(), this.isBehind || this.networkClaims.sweep()]),
       CHECK_MS,
       (error) => options.log.warn({ err: error }, "cannot rotate the gossip keys"),
       options.timers,
@@ -206,6 +209,11 @@ export class Manager {
       publish: async (publication) => await publish(ledger, member, publication),
       reportDrain: async (drain) => await nodes.reportDrain(member().id, drain),
       reportInUse: async (inUse) => await nodes.reportInUse(member().id, inUse),
+      claimNetwork: async (claim) => {
+        refuseIfSetBack();
+        return await this.networkClaims.claim(member, claim);
+      },
+      keepNetworks: async (names) => await this.networkClaims.keep(member, names),
       endpoints: async (networks) => {
         member();
         return [...new Set(networks)].flatMap((network) => [...ledger.replica.endpointsOf(network).values()]);
@@ -326,6 +334,7 @@ export class Manager {
     const { clock, randomBytes, log } = this.#options;
     const removed = await this.#nodes.remove(id, clock.nowIso(), randomBytes);
     log.info({ node: id, name: removed.name }, "host removed from the cluster");
+    await this.networkClaims.sweep();
     return removed;
   }
 

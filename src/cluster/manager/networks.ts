@@ -5,14 +5,16 @@ import { addressInUse, alreadyExists, forbidden, invalidArgument, notFound, unav
 import { someOf } from "../../base/text.ts";
 import { DEFAULT_IPAM, NULL_IPAM } from "../../ipam/ipam.ts";
 import { parsePrefix, prefixesOverlap } from "../../net/prefix.ts";
+import { isProjectNetwork } from "../../records/network-claims.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import type { Json } from "../../store/store.ts";
 import { ENCRYPTS_LATER } from "../features.ts";
 import type { JoinRequest, NetworkChange } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
-import { CLUSTER_KEY, NETWORKS_GUARD, networkGuard, networkKey, nodeKey, rangeKey } from "../rows.ts";
+import { CLUSTER_KEY, NETWORK_CLAIMS_GUARD, NETWORKS_GUARD, networkGuard, networkKey, nodeKey, rangeKey } from "../rows.ts";
 import type { Ledger } from "./ledger.ts";
+import { claimantsOf, howToUnclaim } from "./network-claims.ts";
 import { forgottenMarks, markGone, markOf } from "./removal-marks.ts";
 
 type Claims = JoinRequest["networks"][number];
@@ -121,12 +123,14 @@ export async function changeNetwork(ledger: Ledger, { before, after }: NetworkCh
   });
 }
 
-/** Rejects with FORBIDDEN, naming the hosts that have addresses or endpoints on the network. */
+/** Rejects with FORBIDDEN, naming the hosts that claim the network, or have addresses or endpoints on it. */
 export async function removeNetwork(ledger: Ledger, id: Id): Promise<void> {
   await ledger.change(() => {
     const { replica } = ledger;
     const network = replica.networks.get(id);
     if (network === undefined) throw notFound(`network ${id} not found in the cluster`);
+    const claimants = isProjectNetwork(network) ? claimantsOf(replica, network.name) : [];
+    if (claimants.length > 0) throw forbidden(`network ${network.name} is in use: ${howToUnclaim(claimants)}`);
     const users = hostsOn(replica, id);
     if (users.length > 0) {
       throw forbidden(
@@ -142,7 +146,7 @@ export async function removeNetwork(ledger: Ledger, id: Id): Promise<void> {
     }
     const guard = networkGuard(id);
     return {
-      checks: [guard],
+      checks: [guard, NETWORK_CLAIMS_GUARD],
       puts: [markGone(ledger, id)],
       deletes: [
         networkKey(id),

@@ -132,7 +132,7 @@ export class Agent {
       newest: () => this.liveness?.newest() ?? null,
       successorsFollower: () => this.liveness?.successorsFollower() ?? null,
     });
-    if (manager !== null) manager.self = membership.self.id;
+    if (manager !== null) this.#lendController(manager).self = membership.self.id;
     this.#link = manager?.linkFor(membership.self.id) ?? null;
     this.session = manager === null ? this.#newSession() : null;
     this.#description = new Description({
@@ -196,10 +196,20 @@ export class Agent {
       self: this.membership.self.id,
       inherits: this.#events.inherits,
       open: async () => withSealedRing(await openSharedStore(store, this.membership.self.id), this.membership.secrets.authorityKey!),
-      serve: (opened) => Manager.open({ ...managerOptions(this.#options, this.#keys), store: opened, isStoreShared: true }),
+      serve: async (opened) =>
+        this.#lendController(await Manager.open({ ...managerOptions(this.#options, this.#keys), store: opened, isStoreShared: true })),
       serves: () => this.session?.seekManager(this.#ownPlaces),
       ...{ copy: this.replica, clock, timers, randomBytes, log },
     });
+  }
+
+  /** This host's copy follows a shared store a little later than its manager does. */
+  #lendController(manager: Manager): Manager {
+    manager.networkClaims.hostAt = async (revision) => {
+      await this.known((replica) => replica.revision >= revision);
+      return this.#started();
+    };
+    return manager;
   }
 
   /** Uses this host's current addresses, which its row lacks until it follows a manager. */

@@ -16,6 +16,7 @@ import { parseAddress } from "../../net/address.ts";
 import { macFromAddress, randomMac } from "../../net/mac.ts";
 import { parseInterfaceAddress } from "../../net/prefix.ts";
 import { innerLength } from "../../net/tunnel-length.ts";
+import { isProjectNetwork } from "../../records/network-claims.ts";
 import type { EndpointRecord, NetworkRecord, PeerRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import { checkMacIsFree, gatewayWithLength, pairIndex } from "../declarations.ts";
@@ -109,7 +110,8 @@ export class OverlayDriver implements Driver {
 
   async createNetwork(draft: NetworkDraft, host: DriverHost): Promise<DriverState> {
     const options = readOverlayOptions(draft.options);
-    if (host.underlay.addresses.length === 0) {
+    // A project's overlay is the same on a single host, where it has no peers.
+    if (host.underlay.addresses.length === 0 && !isProjectNetwork(draft)) {
       throw unavailable(
         "overlay networks need an address of this host that other hosts can reach: create a cluster with `weft cluster init`, or start the daemon with --underlay-address",
       );

@@ -158,6 +158,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
       labels: { ...request.labels },
       ...requested.names,
       ...(policies.length > 0 && { policies }),
+      ...(requested.policies?.length ? { policies: requested.policies } : {}),
     };
     const network = await storeAndApply(context, driver, draft, puts);
     if (silent.size > 0) unaskedHostsOf(context).set(id, { hosts: [...silent].sort(), at: context.clock.nowIso() });

@@ -32,11 +32,8 @@ export async function applyPolicies(
   isTrial: boolean,
 ): Promise<AppliedPolicies> {
   if (requested.length === 0) throw invalidArgument("no policy: specify at least one");
-  if (requested.length > POLICIES_MAX) throw tooMany();
-  for (const policy of requested) checkPolicy(policy);
+  checkPolicies(requested);
   const names = requested.map(({ name }) => name);
-  const twice = names.find((name, index) => names.indexOf(name) !== index);
-  if (twice !== undefined) throw invalidArgument(`two policies are named ${twice}: use a different name for each`);
   const outcomes: PolicyOutcome[] = [];
   const changed = (before: readonly PolicyRecord[]): PolicyRecord[] => {
     outcomes.length = 0;
@@ -62,6 +59,14 @@ export async function applyPolicies(
   };
   if (!isTrial) await changePolicies(context, before, reference, changed);
   return result;
+}
+
+/** Throws unless one network can have all of them. */
+export function checkPolicies(policies: readonly NewPolicy[]): void {
+  if (policies.length > POLICIES_MAX) throw tooMany();
+  for (const policy of policies) checkPolicy(policy);
+  const twice = policies.map(({ name }) => name).find((name, index, names) => names.indexOf(name) !== index);
+  if (twice !== undefined) throw invalidArgument(`two policies are named ${twice}: use a different name for each`);
 }
 
 /** Returns what was removed. */

@@ -2,8 +2,10 @@
 
 import { forbidden, WeftError } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
+import { howToUnclaim } from "../../../cluster/manager/network-claims.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
 import { isMadeByLabels } from "../../../projects/labels.ts";
+import { isProjectNetwork } from "../../../records/network-claims.ts";
 import type { EndpointRecord, Id, NetworkRecord } from "../../../records/records.ts";
 import { isEgress, isMesh, policyOf } from "../../../records/roles.ts";
 import { networkKey, peerKey } from "../../../store/keys.ts";
@@ -47,10 +49,16 @@ export async function removeUserNetwork(
   return removeNetwork(context, id, reference);
 }
 
-const holdOf = (context: Pick<Context, "features">, network: NetworkRecord): NetworkHold | null =>
+const holdOf = (context: Pick<Context, "features" | "cluster">, network: NetworkRecord): NetworkHold | null =>
   enginesOf(context)
     .networkHolds.map((hold) => hold(network))
-    .find((one) => one !== null) ?? null;
+    .find((one) => one !== null) ?? claimOn(context, network);
+
+/** The engines of other hosts hold a project's network too, even while its containers are stopped. */
+function claimOn({ cluster }: Pick<Context, "cluster">, network: NetworkRecord): NetworkHold | null {
+  const hosts = network.cluster && cluster?.self && isProjectNetwork(network) ? (cluster.networkClaims?.claimants(network.name) ?? []) : [];
+  return hosts.length === 0 ? null : { remedy: howToUnclaim(hosts) };
+}
 
 /** Removes the unused networks that `match` accepts. Skips those that get an endpoint or are removed in the meantime. */
 export async function pruneNetworks(context: Context, match: (network: NetworkRecord) => boolean): Promise<NetworkRecord[]> {

@@ -49,6 +49,9 @@ export async function retireNetwork(context: Context, id: Id): Promise<NetworkRe
   }
 }
 
+/** The policies that this host has kept for a network that was only here. They travel with its claim on the cluster's network. */
+export const keptPolicies = (_: Context, _names: ComposeNames): readonly PolicyRecord[] => [];
+
 /** Reports whether any project has kept policies, which a network must get before its first endpoint. */
 export const keepsPolicies = (context: Context): boolean =>
   allProjects(context).some(({ project }) => project?.networks.some(({ policies }) => policies.length > 0) ?? true);

@@ -6,10 +6,13 @@ import type { ClusterHost, NodeAction, OwnEndpoint } from "../../../cluster/view
 import { formatPrefix, parsePrefix } from "../../../net/prefix.ts";
 import { bareAddress } from "../../../net/text.ts";
 import { toldLabels } from "../../../policy/stations.ts";
+import type { Claimant, NetworkClaim } from "../../../records/network-claims.ts";
 import { type Id, type NetworkRecord, type PublishedPort, sharedPart } from "../../../records/records.ts";
 import { isManaged } from "../../../records/traits.ts";
 import { refusedPorts } from "../../apply/service-ports.ts";
 import { keptOverlays } from "../../changes/networks/kept-overlays.ts";
+import { grantNetwork } from "../../changes/projects/claimed-networks.ts";
+import { retireNetwork } from "../../changes/projects/networks.ts";
 import { wakeMember } from "../../changes/sleep/members.ts";
 import { hostRow } from "../../plan/host-endpoints.ts";
 import { hostPaths } from "../../plan/host-paths.ts";
@@ -110,6 +113,14 @@ export class ControllerHost implements ClusterHost {
 
   async wake(sandbox: Id, call: WakeCall): Promise<void> {
     void wakeMember(this.#context, sandbox, call);
+  }
+
+  grantNetwork(claim: NetworkClaim, claimant: Claimant): Promise<Id> {
+    return grantNetwork(this.#context, claim, claimant);
+  }
+
+  async retireNetwork(id: Id): Promise<void> {
+    await retireNetwork(this.#context, id);
   }
 
   inUse(): Promise<InUse> {

@@ -15,6 +15,7 @@ const FOR_WORKERS = [
   ...FOR_REMOVED,
   ...names("manager", "Follow Describe Claim Release ClaimRanges ReleaseRanges Publish ReportDrain ReportInUse"),
   ...names("manager", "Endpoints CountEndpoints Leave DoorKeys Renew ChangeProject"),
+  ...names("manager", "ClaimNetwork KeepNetworks"),
   ...names("peer", "Ping Hail Sync TakeOver Uses RefusedPorts UsedSubnets Wake"),
 ];
 
