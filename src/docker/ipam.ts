@@ -13,7 +13,7 @@ import type * as messages from "./messages.ts";
 import { readPoolOptions } from "./options.ts";
 import type { DockerRecords } from "./records.ts";
 
-const GATEWAY = "com.docker.network.gateway";
+export const GATEWAY = "com.docker.network.gateway";
 /** These distinguish this driver's pools from Docker's own in its requests. */
 export const ADDRESS_SPACES = { LocalDefaultAddressSpace: "weft", GlobalDefaultAddressSpace: "weft-global" } as const;
 
@@ -58,7 +58,7 @@ export class DockerIpam {
     const name = readPoolOptions(request.Options) ?? this.#nameOf(request.Pool);
     if (!name) {
       throw invalidArgument(
-        `the IPAM driver weft assigns addresses of a Weft network, but none is specified: run \`${HOW_TO_JOIN("shop")}\`, or leave --ipam-driver out. Compose doesn't pass the name on: run the command first, and mark the network "external: true" in the Compose file`,
+        `the IPAM driver weft assigns addresses of a Weft network, but none is specified: run \`${HOW_TO_JOIN("shop")}\`, or leave --ipam-driver out`,
       );
     }
     const network = findNetwork(this.#host, name);

@@ -40,7 +40,7 @@ export const join = endpoint.extend({ SandboxKey: z.string(), Options: portOptio
 export const publish = endpoint.extend({ Options: portOptions });
 
 /** `SubPool`: `--ip-range` */
-export const requestPool = z.object({ Pool: text, SubPool: text, Options: texts, V6: flag });
+export const requestPool = z.object({ AddressSpace: text, Pool: text, SubPool: text, Options: texts, V6: flag });
 export const requestAddress = z.object({ PoolID: z.string(), Address: text, Options: texts });
 export const releaseAddress = z.object({ PoolID: z.string(), Address: z.string() });
 

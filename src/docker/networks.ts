@@ -207,12 +207,12 @@ export class DockerNetworks {
       isOwn: false,
       name: network.name,
       isRemoved: false,
-      ...(await this.#gatewayOn(id, network, options)),
+      ...(await this.gatewayOn(id, network, options)),
     });
   }
 
   /** Throws if containers can't have the gateway that they need. */
-  async #gatewayOn(
+  async gatewayOn(
     id: string,
     network: NetworkRecord,
     options: NetworkOptions,
@@ -243,7 +243,7 @@ export class DockerNetworks {
     // The daemon may have crashed before it stored the record.
     const found = this.#madeFor(id);
     const { network, ...why } = found === undefined ? await this.#createOrFallBack(id, options, pools) : { network: found };
-    const gateway = await this.#gatewayOn(id, network, options).catch(async (error) => {
+    const gateway = await this.gatewayOn(id, network, options).catch(async (error) => {
       await host.networks.remove(network.id);
       throw error;
     });

@@ -19,6 +19,7 @@ import type { EngineNames } from "../records/engine-names.ts";
 import type { Store } from "../store/store.ts";
 import { DockerAddresses } from "./addresses.ts";
 import { CatchUp } from "./catch-up.ts";
+import { ClaimedNetworks } from "./claimed-networks.ts";
 import { DockerContainers } from "./containers.ts";
 import { DockerDriver } from "./driver.ts";
 import { INTERRUPTED, STILL_STARTING } from "./failed-starts.ts";
@@ -62,12 +63,14 @@ const LOOK_MS = 60_000;
 const LISTEN_MS = 2000;
 const PAUSE_MS = 50;
 const PATIENCE_MS = 10_000;
+/** How long the removal of a network waits for a manager. */
+const UNCLAIM_MS = 3000;
 
 interface Drivers {
   readonly networks: DockerNetworks;
   readonly networkNames: NetworkNames;
   readonly network: DockerDriver;
-  readonly ipam: DockerIpam;
+  readonly ipam: ClaimedNetworks;
   readonly gateways: Gateways;
   readonly containers: DockerContainers;
 }
@@ -97,13 +100,17 @@ const read =
 
 const WORK: Readonly<Record<string, Reader>> = {
   "/NetworkDriver.GwAllocCheck": read(messages.gatewayCheck, ({ networks }, message) => networks.skippedGateways(message)),
-  "/NetworkDriver.CreateNetwork": read(messages.createNetwork, async ({ networks, containers }, message) => {
-    const answer = await networks.create(message);
+  "/NetworkDriver.CreateNetwork": read(messages.createNetwork, async ({ ipam, containers }, message) => {
+    const answer = await ipam.createNetwork(message);
     // Its containers may start before Docker's events are followed. A swarm also creates networks while Docker starts.
     if (!isOfSwarm(message.NetworkID)) await containers.learnVersion();
     return answer;
   }),
-  "/NetworkDriver.DeleteNetwork": read(messages.network, ({ network }, message) => network.deleteNetwork(message)),
+  "/NetworkDriver.DeleteNetwork": read(messages.network, async ({ network, ipam }, message) => {
+    const answer = await network.deleteNetwork(message);
+    await race([ipam.review(), wait(UNCLAIM_MS, null, { ref: false })]);
+    return answer;
+  }),
   "/NetworkDriver.CreateEndpoint": read(messages.createEndpoint, async ({ network, networkNames }, message) => {
     await networkNames.require(message.NetworkID);
     return await network.createEndpoint(message);
@@ -229,6 +236,14 @@ export class DockerPlugin {
     });
     this.#projects = projects;
     const networkNames: NetworkNames = new NetworkNames({ api: containers.api, host, records, kinds, networks });
+    const ipam = new ClaimedNetworks({
+      api: containers.api,
+      host,
+      records,
+      log,
+      networks,
+      ipam: new DockerIpam(host, records, removeEnded),
+    });
     host.sleep.attach("docker", containers.sleeper);
     const shared: SharedNetworks = new SharedNetworks({
       ...{ api: containers.api, host, records, log, driver },
@@ -296,6 +311,7 @@ export class DockerPlugin {
     const look = async (): Promise<void> => {
       catchUp.retry();
       projects.refresh();
+      await ipam.review();
       await network.removeEnded();
       await gateways.review(false);
       await host.containers.settle();
@@ -315,7 +331,7 @@ export class DockerPlugin {
     };
     this.#looks = repeat(look, lookMs, failed);
     this.#containers = containers;
-    this.#drivers = { networks, networkNames, network, gateways, containers, ipam: new DockerIpam(host, records, removeEnded) };
+    this.#drivers = { networks, networkNames, network, gateways, containers, ipam };
     this.#served(this.#drivers);
     // The last daemon may have left containers closed, and Docker's API may not answer yet.
     gateways.review(false).catch(failed);

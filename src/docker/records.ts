@@ -1,12 +1,17 @@
 // What Docker has reported about its networks and endpoints. It reports this only once, and expects the plugin to remember it across
 // restarts.
 import { z } from "zod";
+import { claimedSubnet } from "../records/network-claims.ts";
 import { readBy } from "../records/read.ts";
 import type { Json, Store } from "../store/store.ts";
 import { ReleasedAddresses } from "./released.ts";
 
+/** See open-pools.ts. `config` absent: Docker has a placeholder instead of a subnet. */
+const openPool = z.object({ id: z.string(), isIpv6: z.boolean(), config: claimedSubnet.exactOptional() });
+export type OpenPool = Readonly<z.infer<typeof openPool>>;
+
 const network = z.object({
-  /** The id of the Weft network. */
+  /** The id of the Weft network. Empty: it has yet to be claimed. */
   network: z.string(),
   /** Whether it was created for this Docker network, and is removed with it. */
   isOwn: z.boolean(),
@@ -18,6 +23,15 @@ const network = z.object({
   hasGateway: z.boolean().default(false),
   /** Whether containers use the router of a macvlan network as their gateway. Absent: an earlier version has created it, so they don't. */
   leavesByLan: z.boolean().exactOptional(),
+  /** Those of its pools that Docker got before Weft knew the network. */
+  pools: z.array(openPool).exactOptional(),
+  /** Set if it leads to its project's overlay (claimed-networks.ts): its `driver_opts`, and its names after the first claim. */
+  claim: z
+    .object({
+      options: z.record(z.string(), z.string()),
+      names: z.object({ project: z.string(), composeName: z.string() }).exactOptional(),
+    })
+    .exactOptional(),
   /** Set if it is a bridge because the default overlay was refused: the reason, with its remedy. */
   whyBridge: z.string().exactOptional(),
   /** Of an overlay that was created for it: Docker's gateway addresses, which this host takes. */

@@ -108,8 +108,8 @@ it("answers what needs no state before Weft has started, and then the rest", asy
 });
 
 it("gives addresses of Weft's networks, each once", async () => {
-  expect((await ask("IpamDriver.RequestPool", { Options: {} })).Error).toMatch(
-    /none is specified: run `docker network create -d weft --ipam-driver weft.* mark the network "external: true"/,
+  expect((await ask("IpamDriver.RequestPool", { AddressSpace: "weft-global", Options: {} })).Error).toMatch(
+    /none is specified: run `docker network create -d weft --ipam-driver weft/,
   );
   expect((await ask("IpamDriver.RequestPool", { ...POOL, Pool: "10.9.0.0/24" })).Error).toMatch(
     /has the subnets 10\.1\.0\.0\/29: leave --subnet out/,
@@ -147,7 +147,8 @@ it("gives each recorded request of Docker the same answer again", async () => {
   for (const line of recorded) {
     // The plugin that was recorded had options of its own, and gave addresses of its own.
     const { path, body } = JSON.parse(line.replace(/(network\.generic":)\{[^}]*\}/, "$1{}")) as { path: string; body: object | null };
-    const answer = await twice(path.slice(1), body ?? {});
+    // Each network gets a pool of its own.
+    const answer = await (path === "/IpamDriver.RequestPool" ? ask : twice)(path.slice(1), body ?? {});
     if (path.startsWith("/NetworkDriver.")) expect(answer, line).not.toHaveProperty("Err");
   }
   expect(sandboxes()).toEqual([]);
