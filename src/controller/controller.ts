@@ -62,12 +62,11 @@ import { removeRange } from "./changes/networks/ranges.ts";
 import { pruneNetworks, removeUserNetwork } from "./changes/networks/removal.ts";
 import { addPeer, removePeer } from "./changes/peers.ts";
 import { admit } from "./changes/projects/admit.ts";
+import { checkNetworkClaim, claimNetwork, keepNetworks } from "./changes/projects/claimed-networks.ts";
 import { noteListed } from "./changes/projects/claims.ts";
 import { keepsPolicies, nameNetwork, retireNetwork, vacateNetwork } from "./changes/projects/networks.ts";
 import { applyDomainLabel, followDomainLabels, followProjects } from "./changes/projects/reconcile.ts";
 import { removeProject } from "./changes/projects/removal.ts";
-import { checkNetworkClaim, claimNetwork, keepNetworks } from "./changes/projects/claimed-networks.ts";
-import { keepsPolicies, keptPolicies, nameNetwork, retireNetwork } from "./changes/projects/networks.ts";
 import { createSandbox } from "./changes/sandboxes/create.ts";
 import { removeSandbox } from "./changes/sandboxes/removal.ts";
 import { programStarted, removeUnusedTransient, removeWhenEnded, whileHeld } from "./changes/sandboxes/transient.ts";
@@ -307,7 +306,6 @@ const PROJECTS = {
   nameNetwork,
   retireNetwork,
   keepsPolicies,
-  keptPolicies: (context: Context, names: ComposeNames) => ownPolicies(context, names),
   checkNetworkClaim,
   claimNetwork,
   keepNetworks,

@@ -84,7 +84,7 @@ export class ProjectList {
     const containers = listed.flatMap(({ Labels, NetworkSettings }): ListedContainer | [] => {
       const names = composeNamesOf({ engine: "docker", labels: Labels ?? {} });
       const networks = Object.entries(NetworkSettings?.Networks ?? {}).flatMap(
-        ([name, { NetworkID }]) => records.network(NetworkID || (ids.get(name) ?? ""))?.network ?? [],
+        ([name, { NetworkID }]) => records.network(NetworkID || (ids.get(name) ?? ""))?.network || [],
       );
       return names === null ? [] : { ...names, networks };
     });

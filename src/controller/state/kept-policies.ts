@@ -15,7 +15,7 @@ export async function keepPolicies(context: Context, network: NetworkRecord, onl
   if (project === undefined || name === undefined) return;
   const keep = (entry: KeptNetwork) => (before: Project) => {
     const others = before.networks.filter((one) => one.name !== name);
-    const isOlder = before.networks.some((one) => one.name === name && one.createdAt > createdAt);
+    const isOlder = before.networks.some((one) => one.name === name && one.isOfCluster === entry.isOfCluster && one.createdAt > createdAt);
     return isOlder ? before : { ...before, networks: policies.length === 0 ? others : [...others, entry] };
   };
   const entry = { name, createdAt, policies: [...policies] };

@@ -117,7 +117,9 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
     return chooseSubnets(context, driver, ipam, id, { ...request, enableIpv4, enableIpv6 }, puts, used);
   };
   const isShared = isOnAllHosts(context, driver);
-  const policies = requested.names === undefined ? [] : policiesFor(context, requested.names, isShared, false);
+  const { names, policies: brought = [] } = requested;
+  const kept = names === undefined ? [] : policiesFor(context, names, isShared, false);
+  const policies = [...brought, ...kept.filter((one) => !brought.some((other) => other.name === one.name))];
   const silent = new Set<string>();
   // Plugins and other hosts may take long to answer. They are queried before the lock is taken, so that other operations don't wait for
   // them.
@@ -158,7 +160,6 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
       labels: { ...request.labels },
       ...requested.names,
       ...(policies.length > 0 && { policies }),
-      ...(requested.policies?.length ? { policies: requested.policies } : {}),
     };
     const network = await storeAndApply(context, driver, draft, puts);
     if (silent.size > 0) unaskedHostsOf(context).set(id, { hosts: [...silent].sort(), at: context.clock.nowIso() });

@@ -20,6 +20,7 @@ import {
   nameTaken,
 } from "../../checks/network-claim.ts";
 import type { Context } from "../../state/context.ts";
+import { keepPolicies } from "../../state/kept-policies.ts";
 import { createUserNetwork } from "../networks/create.ts";
 import { applyPolicies, checkPolicies } from "../networks/policies.ts";
 import { takeNetwork } from "../networks/take.ts";
@@ -59,8 +60,11 @@ export async function claimNetwork(context: Context, asked: Omit<NetworkClaim, "
   // This throws the reason why the follower couldn't apply it.
   if (row !== undefined && !state.networks.has(id)) await takeNetwork(context, row);
   const network = state.networks.get(id);
-  if (network !== undefined && lacking(network, policies).length === 0) return network;
-  throw unavailable(`network ${composeName} hasn't arrived from the manager yet: start the container again`);
+  if (network === undefined || lacking(network, policies).length > 0)
+    throw unavailable(`network ${composeName} hasn't arrived from the manager yet: start the container again`);
+  // From now on, the cluster's policies count. The next claim mustn't bring back one that a user removes there.
+  await keepPolicies(context, network, true);
+  return network;
 }
 
 /**
@@ -75,7 +79,12 @@ export async function keepNetworks(context: Context, needed: ReadonlySet<Id>): P
       if (!(error instanceof WeftError)) throw error;
     });
   }
-  if (cluster?.self) await cluster.networkClaims?.keep(needed);
+  if (!cluster?.self) return;
+  // The file may give the project a network of this host next.
+  const self = cluster.node(cluster.self.id)?.name ?? "";
+  for (const network of networks.filter((one) => one.cluster && !needed.has(one.id)))
+    if (cluster.networkClaims?.claimants(network.name).includes(self)) await keepPolicies(context, network, true);
+  await cluster.networkClaims?.keep(needed);
 }
 
 const lacking = (network: NetworkRecord | undefined, policies: readonly PolicyRecord[]): PolicyRecord[] =>

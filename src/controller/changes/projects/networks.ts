@@ -7,7 +7,7 @@ import type { ComposeNames } from "../../../records/projects.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../../../records/records.ts";
 import { isManaged } from "../../../records/traits.ts";
 import type { Context } from "../../state/context.ts";
-import { keepPolicies, policiesFor } from "../../state/kept-policies.ts";
+import { keepPolicies, ownPolicies, policiesFor } from "../../state/kept-policies.ts";
 import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
 import { allProjects, projectsOf } from "../../state/projects.ts";
 import { hasMembers } from "../../views/claims.ts";
@@ -49,8 +49,8 @@ export async function retireNetwork(context: Context, id: Id): Promise<NetworkRe
   }
 }
 
-/** The policies that this host has kept for a network that was only here. They travel with its claim on the cluster's network. */
-export const keptPolicies = (_: Context, _names: ComposeNames): readonly PolicyRecord[] => [];
+/** The policies that this host has kept of its own network with this name. A claim brings them to the cluster's. */
+export const keptPolicies = (context: Context, names: ComposeNames): readonly PolicyRecord[] => ownPolicies(context, names);
 
 /** Reports whether any project has kept policies, which a network must get before its first endpoint. */
 export const keepsPolicies = (context: Context): boolean =>
