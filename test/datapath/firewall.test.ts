@@ -210,6 +210,25 @@ describe.each(BUILDS)("limits (%s)", (build) => {
       expect(passes(engine, "box", "neighbor", later(2))).toBe(false);
     });
 
+    it("tells nobody while the sender or the receiver is silent, and again afterwards", () => {
+      const engine = guarded(build);
+      const errors = (): number =>
+        engine.run([{ port: 2, frame: frameOf("neighbor", "box", from("neighbor", segment(40000, 81))) }]).length;
+      const callers = 1 << abi.RULE_LIST_CALLERS;
+      const set = (port: number, bits: number): void => expect(engine.exports.limitSet(port, bits, 0, port)).toBe(0);
+      set(1, callers | abi.LIMIT_SILENT);
+      expect(errors()).toBe(0);
+      set(1, callers);
+      for (const lists of [1, 0]) {
+        set(2, lists | abi.LIMIT_SILENT);
+        expect(errors()).toBe(0);
+      }
+      expect(passes(engine, "neighbor", "box", from("neighbor", segment(40000, 80)))).toBe(true);
+      engine.exports.limitDelete(2);
+      expect(errors()).toBe(1);
+      expect(engine.drops()).toEqual({ "ingress-denied": 3, "egress-denied": 1 });
+    });
+
     it("tells a program at once that it may not", () => {
       const engine = network(build);
       const frame = frameOf("box", "other", to("other", segment(40000, 443)));

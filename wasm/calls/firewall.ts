@@ -1,8 +1,8 @@
 // Calls for node firewall: they write limits and rules of ports, save and restore connections, and tell what was refused.
 //
 import {
-  CONNECTION_RECORD_LENGTH, DONE, REFUSED_FULL, REFUSED_RANGE, REFUSED_UNKNOWN, RULE_LENGTH_GROUP, RULE_LENGTH_PORT, RULE_LIST_UNREACHABLE,
-  RULE_LISTS,
+  CONNECTION_RECORD_LENGTH, DONE, LIMIT_SILENT, REFUSED_FULL, REFUSED_RANGE, REFUSED_UNKNOWN, RULE_LENGTH_GROUP, RULE_LENGTH_PORT,
+  RULE_LIST_UNREACHABLE, RULE_LISTS,
 } from "../shared/abi";
 import { ARGUMENTS, ARGUMENTS_LENGTH, RULE_KEY } from "../shared/layout";
 import { PORT_MAX, SLOTS_PER_CALL } from "../shared/limits";
@@ -18,20 +18,23 @@ const RECORDS: u32 = ARGUMENTS_LENGTH / CONNECTION_RECORD_LENGTH;
 let nextBucket: u32 = 0;
 
 /**
- * `lists`: one bit for each list that applies to the port's sandbox. `ownerHigh`, `ownerLow`: identify the sandbox, whichever port it has.
+ * `bits`: one for each list that applies to the port's sandbox, and LIMIT_SILENT. `ownerHigh`, `ownerLow`: identify the sandbox, whichever
+ * port it has.
  */
-export function limitSet(port: u32, lists: u32, ownerHigh: u32, ownerLow: u32): u32 {
-  if (port >= <u32>PORT_MAX || lists == 0 || lists >> RULE_LISTS != 0) return REFUSED_RANGE;
+export function limitSet(port: u32, bits: u32, ownerHigh: u32, ownerLow: u32): u32 {
+  const lists = bits & ~<u32>LIMIT_SILENT;
+  if (port >= <u32>PORT_MAX || bits == 0 || lists >> RULE_LISTS != 0) return REFUSED_RANGE;
   if (!ports.isSet(port) || !ports.isBridged(ports.at(port).kind)) return REFUSED_UNKNOWN;
   connections.prepare();
-  ports.limit(port, lists, (<u64>ownerHigh << 32) | ownerLow);
+  if (lists == 0) limitDelete(port);
+  ports.limit(port, lists, (<u64>ownerHigh << 32) | ownerLow, bits != lists);
   return DONE;
 }
 
 /** Also forgets the connections of the port's sandbox. */
 export function limitDelete(port: u32): void {
-  if (port >= <u32>PORT_MAX || ports.at(port).lists == 0) return;
-  connections.forgetPort(port);
+  if (port >= <u32>PORT_MAX) return;
+  if (ports.at(port).lists != 0) connections.forgetPort(port);
   ports.limit(port, 0, 0);
 }
 

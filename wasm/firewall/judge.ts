@@ -330,15 +330,16 @@ function refuse(packet: Packet, protocol: u32, destination: u32, errors: u32): b
 function refuseCaller(packet: Packet, errors: u32, reason: u32 = DROP_INGRESS_DENIED): bool {
   const sender = ports.at(packet.port);
   const isNeighbor = (packet.flags & FROM_UNDERLAY) == 0 && sender.kind != PORT_UPLINK && (sender.flags & PORT_FLAG_HOST) == 0;
-  if (errors != 0 && isNeighbor) tell(packet, errors);
+  if (errors != 0 && isNeighbor && ports.at(limitedReceiver(packet)).silent == 0) tell(packet, errors);
   if (reason == <u32>DROP_INGRESS_DENIED) refusals.noteCaller(packet, limitedReceiver(packet));
   drop(packet, reason);
   return false;
 }
 
-/** Sends an ICMP error or a reset to tell the sender that the packet was refused. Reports whether it did. */
+/** Tells the sender with an ICMP error or a reset that the packet was refused, unless its port is silent. Reports whether one was due. */
 export function tell(packet: Packet, errors: u32): bool {
   if (!deservesError(packet, 0) || room(errors) == 0 || !ports.takeErrorAllowance(packet.port)) return false;
+  if (ports.at(packet.port).silent != 0) return true;
   const flags = tcpFlagsOf(packet);
   if ((flags & (tcp.ACK | tcp.SYN | tcp.RST)) == tcp.ACK) sendReset(errors, packet, <usize>packet.offset + packet.l4);
   else if ((flags & tcp.RST) == 0) sendProhibited(errors, packet);

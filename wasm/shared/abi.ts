@@ -1,7 +1,7 @@
 // Layouts and numbers that engine and host share. They travel in captures, traces and metrics, so the lists are APPEND ONLY.
 
 /** Raised whenever a layout or a call changes. The host refuses a module with another number. */
-export const ABI_VERSION = 23;
+export const ABI_VERSION = 24;
 
 // ── Returns of calls that set something ──────────────────────────────────────────────────────────────────────────────
 export const DONE = 0;
@@ -276,6 +276,7 @@ export const PORT_TX_BYTES = 48;
 export const PORT_SERVES = 72; // u16: of a machine, its service interface + 1, and the reverse; 0: none
 export const PORT_MTU = 74; // u16: of a machine
 export const PORT_LISTS = 76; // u16
+export const PORT_SILENT = 78; // u16: 1 if the firewall refuses its packets, and those to it, without an error
 export const PORT_OWNER = 80; // u64
 export const PORT_SHARED_MAC = 104; // u64: of an uplink, the MAC that its stations have outside; 0: their own
 export const PORT_DROPS = 56; // of frames that it received, or that the kernel refused to send by it
@@ -396,6 +397,8 @@ export const RULE_LAST = 24;
 /** The first list of clients that may connect to the sandbox. Its rules have the client's address, and ports of the sandbox. */
 export const RULE_LIST_CALLERS = 8;
 export const RULE_LISTS = 16;
+/** Beside the bits of a port's lists: sets PORT_SILENT. */
+export const LIMIT_SILENT = 0x1000000;
 /** A further list, which allows nothing: addresses of members. The sandbox's open TCP connections through VIPs to them are reset. */
 export const RULE_LIST_UNREACHABLE = 16;
 /** The rule excludes the addresses in the rules of RULE_PORT_INSIDE. */

@@ -21,7 +21,7 @@
 import {
   DOMAIN_FLAG_CAPTURE, PORT_DOMAIN, PORT_DROPS, PORT_ESP, PORT_FLAG_CAPTURE, PORT_FLAGS, PORT_HANDOVER, PORT_KIND, PORT_LENGTH, PORT_LISTS,
   PORT_MTU, PORT_NONE, PORT_OWNER, PORT_PACKET, PORT_PARENT, PORT_PATH_MTU, PORT_RX_BYTES, PORT_RX_PACKETS, PORT_SERVES, PORT_SERVICE,
-  PORT_SHARED_MAC, PORT_SOCKETS,
+  PORT_SHARED_MAC, PORT_SILENT, PORT_SOCKETS,
   PORT_TX_BYTES, PORT_TX_PACKETS, PORT_UDP_PORT, PORT_UNDERLAY, PORT_VID, RX_PORT,
 } from "../shared/abi";
 import { PORTS, PORTS_LENGTH } from "../shared/layout";
@@ -55,6 +55,7 @@ import * as domains from "./bridge-domain";
   serves: u16; // machine: its service interface + 1; service interface: its machine + 1; 0: none
   mtuBytes: u16; // machine
   lists: u16; // 0: it may send to anyone, and anyone to it
+  silent: u16; // 1: its sandbox may be admitted in a moment, so senders aren't told of refusals, and try again
   owner: u64;
   callers: u32; // refused callers recorded in `callersSecond`
   callersSecond: u32;
@@ -66,6 +67,7 @@ import * as domains from "./bridge-domain";
 if (offsetof<Port>() != 112) ERROR("Port's fields must end at 112 bytes");
 if (offsetof<Port>("sharedMac") != PORT_SHARED_MAC) ERROR("sharedMac is not at PORT_SHARED_MAC");
 if (offsetof<Port>("lists") != PORT_LISTS) ERROR("lists is not at PORT_LISTS");
+if (offsetof<Port>("silent") != PORT_SILENT) ERROR("silent is not at PORT_SILENT");
 if (offsetof<Port>("owner") != PORT_OWNER) ERROR("owner is not at PORT_OWNER");
 if (offsetof<Port>("serves") != PORT_SERVES) ERROR("serves is not at PORT_SERVES");
 if (offsetof<Port>("mtuBytes") != PORT_MTU) ERROR("mtuBytes is not at PORT_MTU");
@@ -188,7 +190,7 @@ export function set(port: u32, kind: u32, domain: u32, flags: u32): void {
 }
 
 /** Sets which lists apply to the port's sandbox; 0: none. */
-export function limit(port: u32, lists: u32, owner: u64): void {
+export function limit(port: u32, lists: u32, owner: u64, isSilent: bool = false): void {
   const entry = at(port);
   const list = domains.at(entry.domain);
   if (isBridged(entry.kind) && (entry.lists != 0) != (lists != 0)) {
@@ -198,6 +200,7 @@ export function limit(port: u32, lists: u32, owner: u64): void {
   // A sandbox created with limits hasn't sent anything yet.
   if (entry.lists == 0 && lists != 0 && entry.rxPackets != 0) entry.answersUntil = clock.seconds() + ANSWERS_S;
   entry.lists = <u16>lists;
+  entry.silent = <u16>isSilent;
   entry.owner = owner;
   if (lists != 0) narrow(port);
 }

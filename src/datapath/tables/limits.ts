@@ -1,6 +1,15 @@
 // Limits: which ports' sandboxes may only send to some addresses, or only accept connections from some. Their rules (rules.ts) list these.
 import { createHash } from "node:crypto";
-import { PORT_KIND, PORT_LENGTH, PORT_LISTS, PORT_NONE, PORT_OWNER, RULE_LISTS } from "../../../wasm/shared/abi.ts";
+import {
+  LIMIT_SILENT,
+  PORT_KIND,
+  PORT_LENGTH,
+  PORT_LISTS,
+  PORT_NONE,
+  PORT_OWNER,
+  PORT_SILENT,
+  RULE_LISTS,
+} from "../../../wasm/shared/abi.ts";
 import { PORTS } from "../../../wasm/shared/layout.ts";
 import { invalidArgument } from "../../base/errors.ts";
 import { PORT_INDEXES, ports } from "./ports.ts";
@@ -12,12 +21,14 @@ export const LIMIT_DELETE = 27;
 
 export interface LimitDeclaration {
   readonly port: string;
-  /** The numbers of its lists, as in rules: "0", "0 1". */
+  /** The numbers of its lists, as in rules: "0", "0 1". It only has none if it is silent. */
   readonly lists: string;
+  /** Whether refused packets from and to it are dropped without an error, so that their senders repeat them. */
+  readonly isSilent?: true;
 }
 
 export interface LimitCalls {
-  /** `lists`: a bit for each. The owner identifies the sandbox to the next engine, where its port may have another number. */
+  /** `lists`: a bit for each, and LIMIT_SILENT. The owner identifies the sandbox to the next engine, which has other ports. */
   limitSet(port: number, lists: number, ownerHigh: number, ownerLow: number): number;
   /** Also forgets the sandbox's connections. */
   limitDelete(port: number): void;
@@ -29,7 +40,7 @@ export function ownerOf(port: string): [high: number, low: number] {
   return [hash.readUInt32BE(0), hash.readUInt32BE(4)];
 }
 
-const listsOf = ({ lists }: LimitDeclaration): number[] => lists.split(" ").map(Number);
+const listsOf = ({ lists, isSilent }: LimitDeclaration): number[] => (lists === "" && isSilent ? [] : lists.split(" ").map(Number));
 
 const engineTable: EngineTable<LimitCalls> = {
   name: "limit",
@@ -42,7 +53,7 @@ const engineTable: EngineTable<LimitCalls> = {
     regions: [{ start: PORTS, entryBytes: PORT_LENGTH, indexes: PORT_INDEXES }],
     *rowsIn(ports): Generator<Row> {
       for (const [at, index] of entriesOf(ports!, PORT_LENGTH)) {
-        const lists = ports!.getUint16(at + PORT_LISTS, true);
+        const lists = ports!.getUint16(at + PORT_LISTS, true) | (ports!.getUint16(at + PORT_SILENT, true) === 0 ? 0 : LIMIT_SILENT);
         if (lists === 0 || ports!.getUint8(at + PORT_KIND) === PORT_NONE) continue;
         const owner = [ports!.getUint32(at + PORT_OWNER + 4, true), ports!.getUint32(at + PORT_OWNER, true)];
         yield [LIMIT_SET, index, lists, ...owner];
@@ -61,7 +72,7 @@ export const limits: Table<"limits", LimitDeclaration, LimitCalls> = {
   key: ({ port }) => port,
   references: ({ port }) => [[ports, port]],
   rows(limit, { index }) {
-    const lists = listsOf(limit).reduce((bits, list) => bits | (1 << list), 0);
+    const lists = listsOf(limit).reduce((bits, list) => bits | (1 << list), limit.isSilent ? LIMIT_SILENT : 0);
     return [[LIMIT_SET, index(PORT_INDEXES, limit.port), lists, ...ownerOf(limit.port)]];
   },
   engineTables: [engineTable],
