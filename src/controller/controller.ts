@@ -32,7 +32,7 @@ import { retryPorts } from "./apply/service-ports.ts";
 import { memberChanged } from "./apply/services.ts";
 import { retry, settleFaults, settleRest } from "./apply/settle.ts";
 import { leaseAddress, returnAddress } from "./changes/containers/addresses.ts";
-import { describeContainer, labelContainer } from "./changes/containers/description.ts";
+import { describeContainer, identifyContainer, labelContainer } from "./changes/containers/description.ts";
 import {
   addressesInContainer,
   connectContainer,
@@ -271,6 +271,7 @@ const CONTAINERS = {
   hasEnded: hasContainerEnded,
   end: endContainer,
   route: routeContainer,
+  identify: identifyContainer,
   describe: describeContainer,
   label: labelContainer,
   drain: drainContainer,

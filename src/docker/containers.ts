@@ -1,6 +1,6 @@
 // What Docker doesn't tell its drivers: the names, aliases and labels of containers, their health, and that it is about to stop one.
-// Docker's own API provides this. It is asked after a container has joined, and never during a request from Docker, which would then wait
-// for itself.
+// Docker's own API provides this. It is asked after a container has joined, because Docker would otherwise wait for itself. Until then, the
+// container has what Docker's files say (identity.ts).
 //
 //   joined ─> rounds, until Docker lists the container ─> name, aliases, labels, service
 //                                                      └─> events: a container is renamed, paused, unhealthy, or about to stop
@@ -16,10 +16,11 @@ import type { SandboxRecord } from "../records/records.ts";
 import { DockerApi, type DockerEvent, DockerRefusal } from "./api.ts";
 import type { HealthConfig } from "./early-health.ts";
 import type { StateAnswer } from "./engine-sleeper.ts";
-import { extraHosts } from "./extra-hosts.ts";
+import { bridgeGateways, extraHosts } from "./extra-hosts.ts";
 import { GatewayBridge } from "./gateway/bridge.ts";
 import type { DockerHost } from "./host.ts";
-import { exposedPorts, type LabelledContainer, sortLabels } from "./labels.ts";
+import { bare, beforeService, descriptionOf } from "./identity.ts";
+import { type LabelledContainer, sortLabels } from "./labels.ts";
 import { LanRanges } from "./lan-ranges.ts";
 import { DockerListing, labelsAmong } from "./listing.ts";
 import { DockerNames } from "./names.ts";
@@ -27,7 +28,6 @@ import { notReadyIn } from "./readiness.ts";
 import type { DockerNetwork, DockerRecords } from "./records.ts";
 import type { DockerSettings } from "./settings.ts";
 import { DockerSleeper } from "./sleeper.ts";
-import { serviceNames } from "./swarm.ts";
 import { DockerWarnings } from "./warnings.ts";
 
 const PAUSE_FIRST_MS = 20;
@@ -315,7 +315,7 @@ export class DockerContainers {
     const { Name, Config, HostConfig, NetworkSettings } = answer;
     const sorted = await sortLabels(this.#api, records, container, answer);
     const { labels } = sorted;
-    const hosts = await extraHosts(this.#api, HostConfig?.ExtraHosts ?? [], this.#options.settings);
+    const hosts = await extraHosts(HostConfig?.ExtraHosts ?? [], this.#options.settings, () => bridgeGateways(this.#api));
     // Docker answers as soon as it has started the container, which is earlier than the next search for its interface.
     await host.containers.settle();
     const endpoint = records.endpoint(id);
@@ -337,12 +337,9 @@ export class DockerContainers {
     await this.#learnState(container);
     this.sleeper.started(container);
     this.sleeper.replaced(bare(Name));
-    // `docker ps` shows it, and Docker's own resolver answers to it. Without `--hostname`, it is the host name.
-    const shownId = Config.Hostname === shortId(container) ? [] : [shortId(container)];
-    const reason = await host.containers.describe(sandbox.id, {
-      ...{ name: bare(Name), hostname: Config.Hostname, ...sorted, extraHosts: hosts, exposed: exposedPorts(answer) },
-      ...{ network, aliases: [...new Set([...(Aliases ?? []), ...shownId, ...serviceNames(labels)])] },
-    });
+    const description = descriptionOf({ id: container, container: answer, sorted, hosts, network, aliases: Aliases });
+    const first = endpoint.stopSignal === null ? beforeService(description) : description;
+    const reason = await host.containers.describe(sandbox.id, first);
     if (reason === null) this.#unnamed.delete(id);
     else if (!this.#unnamed.has(id)) {
       this.#unnamed.add(id);
@@ -352,8 +349,12 @@ export class DockerContainers {
     if (endpoint.stopSignal !== null) return;
     // Only once, because users can choose another service later.
     const service = labels[SERVICE_LABEL];
-    if (wantsService({ engine: "docker", labels })) await host.containers.applyDomainLabel(sandbox.id);
-    else if (service && !(await host.containers.enlist(sandbox.id, service))) return;
+    try {
+      if (wantsService({ engine: "docker", labels })) await host.containers.applyDomainLabel(sandbox.id);
+      else if (service && !(await host.containers.enlist(sandbox.id, service))) return;
+    } finally {
+      if (first !== description) await host.containers.describe(sandbox.id, description);
+    }
     // Clients of a service that sleeps wait for the first result.
     if (answer.State?.Health?.Status === "starting") void this.#followState(container);
     const now = records.endpoint(id);
@@ -455,9 +456,6 @@ export class DockerContainers {
 }
 
 const isOfDocker = ({ engine }: SandboxRecord): boolean => engine === "docker";
-
-/** Docker's API writes "/web" in some places. */
-const bare = (name: string): string => name.replace(/^\//, "");
 
 /** Reports whether Docker uses this signal to stop containers. Other signals may mean anything to the program. */
 function ends(signal: number, stopSignal: string | null): boolean {

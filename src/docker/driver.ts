@@ -22,6 +22,7 @@ import type { PortBinding } from "./files/container.ts";
 import type { Gateways } from "./gateway/gateways.ts";
 import { planJoin } from "./gateway/join.ts";
 import type { DockerHost } from "./host.ts";
+import type { Identity } from "./identity.ts";
 import type * as messages from "./messages.ts";
 import { PORT_MAP } from "./messages.ts";
 import type { DockerNetworks } from "./networks.ts";
@@ -38,6 +39,8 @@ export interface DockerDriverOptions {
   readonly log: Logger;
   /** Called with the endpoint's id when a container has joined. */
   readonly joined: (endpointId: string) => void;
+  /** See identity.ts. Absent: containers are unnamed until they run. */
+  readonly identify?: (namespacePath: string, networkId: string, network: string) => Promise<Identity | null>;
   /** Creates docker_gwbridge. Absent: Docker does. */
   readonly createGatewayBridge?: () => Promise<void>;
   /** Returns the path under which this daemon finds a namespace that Docker names. Default: the same path. */
@@ -82,20 +85,25 @@ export class DockerDriver {
   }
 
   async join({ NetworkID: networkId, EndpointID: id, SandboxKey, Options }: messages.Message<typeof messages.join>): Promise<object> {
-    const { host, records, networks, gateways, joined, locate } = this.#options;
+    const { host, records, networks, gateways, joined, locate, identify } = this.#options;
     const namespacePath = locate?.(SandboxKey) ?? SandboxKey;
     const [endpoint, network] = [records.endpoint(id), await networks.find(networkId)];
     if (endpoint === undefined) throw forbidden(`endpoint ${shortId(id)} was removed`);
+    const identity = (await identify?.(namespacePath, networkId, network.id)) ?? null;
+    const name = `docker-${shortId(id)}`;
+    await host.projects.admit({ name: identity?.description.name ?? name, labels: identity?.labels ?? {}, network: network.id });
     const { prefix, mustClose, ...planned } = await planJoin(this.#options, { id, endpoint, network, namespacePath, Options });
     // Stored before the interface exists, so a crash leaves nothing unknown behind.
     await records.setEndpoint(id, { ...endpoint, ...planned, joined: namespacePath });
     const attach = { network: network.id, mac: endpoint.mac, ...addressesOf(endpoint) };
     const leavesByHost = planned.path === "stub" || planned.path === "gateway";
     const leavesByLan = network.driver === "ipvlan" || records.network(networkId)?.leavesByLan === true;
-    const request = { engine: ENGINE, namespacePath, name: `docker-${shortId(id)}`, attach, leavesByHost } as const;
+    const request = { engine: ENGINE, namespacePath, name, attach, leavesByHost } as const;
     const SrcName = await this.#inTurn(namespacePath, () => host.containers.attach(request)).catch((error) =>
       this.#withHolder(error, network, endpoint).then((reason) => Promise.reject(reason)),
     );
+    // The interface is still on the host: Docker moves it into the container when it has the answer.
+    if (identity !== null) await host.containers.identify(this.#containerIn(namespacePath)!.sandbox.id, identity.description);
     if (endpoint.egressAddress !== undefined) {
       const settings = { [EGRESS_ADDRESS_LABEL]: endpoint.egressAddress };
       await host.sandboxes.update(this.#containerIn(namespacePath)!.sandbox.id, { settings });

@@ -12,20 +12,26 @@ interface BridgeAnswer {
   readonly IPAM?: { readonly Config?: readonly { readonly Gateway?: string }[] | null };
 }
 
-/** `given`: "registry.local:192.0.2.7", as in Docker's API. */
-export async function extraHosts(api: DockerApi, given: readonly string[], settings: () => DockerSettings): Promise<ExtraHost[]> {
+/** `given`: "registry.local:192.0.2.7", as in Docker's API. `ofBridge` returns the host's addresses on the network `bridge`. */
+export async function extraHosts(
+  given: readonly string[],
+  settings: () => DockerSettings,
+  ofBridge: () => Promise<readonly string[]>,
+): Promise<ExtraHost[]> {
   const hosts = given.flatMap((text) => {
     const [, name, address] = /^([^:=]+)[:=]\[?([^\]]+)\]?$/.exec(text) ?? [];
     return name === undefined || address === undefined ? [] : { name, address };
   });
-  const gateways = hosts.some(({ address }) => address === HOST_GATEWAY) ? await hostGateways(api, settings()) : [];
+  if (!hosts.some(({ address }) => address === HOST_GATEWAY)) return hosts;
+  const { hostGateways } = settings();
+  const gateways = hostGateways.length > 0 ? hostGateways : await ofBridge();
   return hosts.flatMap(({ name, address }) =>
     address === HOST_GATEWAY ? gateways.map((one) => ({ name, address: one })) : [{ name, address }],
   );
 }
 
-async function hostGateways(api: DockerApi, settings: DockerSettings): Promise<readonly string[]> {
-  if (settings.hostGateways.length > 0) return settings.hostGateways;
+/** Asks Docker's API for the host's addresses on the network `bridge`. */
+export async function bridgeGateways(api: DockerApi): Promise<readonly string[]> {
   try {
     const { IPAM } = await api.get<BridgeAnswer>("/networks/bridge");
     return (IPAM?.Config ?? []).flatMap(({ Gateway }) => (Gateway ? bareAddress(Gateway) : []));

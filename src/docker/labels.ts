@@ -53,12 +53,17 @@ export interface SortedLabels {
   readonly doubtful?: Doubtful;
 }
 
+type Api = Pick<DockerApi, "get">;
+/** Returns another container by Docker's id. Null: there is none. */
+type FindContainer = (id: string) => Promise<LabelledContainer | null>;
+
 /** `id`: Docker's id of the container. */
 export async function sortLabels(
-  api: DockerApi,
+  api: Api,
   records: Pick<DockerRecords, "givenLabels" | "setGivenLabels">,
   id: string,
   container: LabelledContainer,
+  find: FindContainer = (other) => api.get<LabelledContainer>(`/containers/${encodeURIComponent(other)}/json`).catch(ifRefused),
 ): Promise<SortedLabels> {
   const all = container.Config.Labels ?? {};
   if (Object.keys(all).length === 0) return { labels: {} };
@@ -68,7 +73,7 @@ export async function sortLabels(
     if (given !== null) await records.setGivenLabels(id, given);
   }
   const own = divide(all, given);
-  const ofService = own.labels[COMPOSE_HOOK_LABEL] ? await labelsForHook(api, records, container) : divide({}, null);
+  const ofService = own.labels[COMPOSE_HOOK_LABEL] ? await labelsForHook(api, records, container, find) : divide({}, null);
   const labels = { ...ofService.labels, ...own.labels };
   const others = divide({ ...ofService.others, ...own.others }, Object.keys(labels)).others;
   if (Object.keys(others).length === 0) return { labels };
@@ -88,9 +93,14 @@ function divide(all: Labels, given: readonly string[] | null): Divided {
 }
 
 /** The labels of the service's container, whose volumes Compose gives to the hook. */
-async function labelsForHook(api: DockerApi, records: Pick<DockerRecords, "givenLabels">, hook: HookContainer): Promise<Divided> {
+async function labelsForHook(
+  api: Api,
+  records: Pick<DockerRecords, "givenLabels">,
+  hook: HookContainer,
+  find: FindContainer,
+): Promise<Divided> {
   const [id] = hook.HostConfig?.VolumesFrom ?? [];
-  const service = id === undefined ? null : await api.get<LabelledContainer>(`/containers/${encodeURIComponent(id)}/json`).catch(ifRefused);
+  const service = id === undefined ? null : await find(id);
   const all = service?.Config.Labels ?? {};
   if (service === null || COMPOSE_LABELS.some((key) => all[key] !== hook.Config.Labels?.[key])) return divide({}, null);
   const shared = Object.fromEntries(Object.entries(all).filter(([key]) => !NOT_FOR_HOOKS.test(key)));
@@ -123,7 +133,7 @@ function namesBy({ Name }: LabelledContainer, labels: Labels): string[] {
 }
 
 /** Null: Docker doesn't say which labels the image has. */
-async function givenKeys(api: DockerApi, container: LabelledContainer): Promise<string[] | null> {
+async function givenKeys(api: Api, container: LabelledContainer): Promise<string[] | null> {
   const image = await imageOf(api, container);
   if (image === null) return null;
   const labels = Object.entries(container.Config.Labels ?? {});
@@ -134,7 +144,7 @@ async function givenKeys(api: DockerApi, container: LabelledContainer): Promise<
   return given.includes(COMPOSE_HOOK_LABEL) ? [...new Set([...given, ...COMPOSE_LABELS])] : given;
 }
 
-async function imageOf(api: DockerApi, { Image, ImageManifestDescriptor }: LabelledContainer): Promise<ImageAnswer | null> {
+async function imageOf(api: Api, { Image, ImageManifestDescriptor }: LabelledContainer): Promise<ImageAnswer | null> {
   // podman's `--rootfs` needs none.
   if (Image === "" || Image === "sha256:") return {};
   const { platform } = ImageManifestDescriptor ?? {};

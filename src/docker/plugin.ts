@@ -26,6 +26,7 @@ import { INTERRUPTED, STILL_STARTING } from "./failed-starts.ts";
 import { DataRoot } from "./files/data-root.ts";
 import { Gateways } from "./gateway/gateways.ts";
 import type { DockerHost } from "./host.ts";
+import { identify } from "./identity.ts";
 import { ADDRESS_SPACES, DockerIpam } from "./ipam.ts";
 import * as messages from "./messages.ts";
 import { LEARN_MS } from "./names.ts";
@@ -55,6 +56,8 @@ export interface DockerPluginOptions {
   readonly lookMs?: number;
   /** Default: the real one. */
   readonly kernel?: ContainerKernel;
+  /** Returns dockerd's pid. Default: that of the process behind `api`. */
+  readonly findDockerd?: () => number | null;
 }
 
 export const CONTENT_TYPE = "application/vnd.docker.plugins.v1.2+json";
@@ -196,9 +199,10 @@ export class DockerPlugin {
     this.#records = records;
     const kinds = await NetworkKinds.open(store);
     const { kernel = containerKernel } = this.#options;
-    const findDockerd = (): number | null => dockerdPid(api);
+    const { findDockerd = () => dockerdPid(api) } = this.#options;
     const settings = (): DockerSettings => settingsOf(findDockerd());
-    const gateways = new Gateways({ host, records, log, kernel, settings, files: new DataRoot(findDockerd) });
+    const files = new DataRoot(findDockerd);
+    const gateways = new Gateways({ host, records, log, kernel, settings, files });
     const networks = new DockerNetworks({ host, records, log, clusterPort, settings });
     const failed = (error: Error): void =>
       log.warn({ err: error }, "cannot check Docker's containers and networks: retrying within a minute");
@@ -263,6 +267,7 @@ export class DockerPlugin {
     const network: DockerDriver = new DockerDriver({
       ...{ host, records, networks, gateways, log },
       createGatewayBridge: () => containers.gatewayBridge.create(),
+      identify: (...joining) => identify({ api: containers.api, files, records, settings }, ...joining),
       joined: (endpoint) => containers.joined(endpoint),
       locate: (key) => namespaceOfDocker(api, key),
     });

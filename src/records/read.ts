@@ -202,6 +202,7 @@ const storedSandbox = z.object({
   engine: z.enum(ENGINES).exactOptional(),
   doubtful: z.object({ labels: texts, names: z.array(z.string()) }).exactOptional(),
   isUnnamed: z.literal(true).exactOptional(),
+  isProvisional: z.literal(true).exactOptional(),
   container: z.object({ id: z.string(), inode: z.number().int(), boot: z.string() }).exactOptional(),
   egress: z.array(z.string()).exactOptional(),
   ingress: z.array(z.string()).exactOptional(),

@@ -210,6 +210,8 @@ export interface SandboxRecord {
   readonly engine?: Engine;
   /** Set until the engine has reported its labels. Until then, Docker's containers have a temporary name. */
   readonly isUnnamed?: true;
+  /** Set while its service, or some of its labels or aliases, are still to follow. What policies refuse until then is dropped silently. */
+  readonly isProvisional?: true;
   /** Set if the engine creates the namespace before it asks for interfaces, as CNI and podman do. */
   readonly container?: Container;
   /** What it can connect to, in the words of `--egress`. Absent: everything. */

@@ -23,9 +23,12 @@ export const held = new Map<string, () => Promise<void>>();
 /** The response on which Docker's API sends events. */
 export let events: ServerResponse | null;
 
-/** Call this at the top of a test file. */
-export function useDocker(): void {
+let hasFiles = false;
+
+/** Call this at the top of a test file. `isDockerd`: this process counts as dockerd, so Weft reads the files that it has open. */
+export function useDocker(isDockerd = false): void {
   beforeEach(async () => {
+    hasFiles = isDockerd;
     folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-docker-`));
     known = {};
     events = null;
@@ -60,6 +63,7 @@ export async function listen(times: { patienceMs?: number; lookMs?: number } = {
     clusterPort: 7946,
     log: pino({ level: "silent" }),
     kernel: NO_KERNEL,
+    ...(hasFiles && { findDockerd: () => process.pid }),
     ...times,
   });
 }

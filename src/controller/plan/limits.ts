@@ -25,7 +25,7 @@ import { withoutFalseDoor } from "./door-name.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { isInside } from "./inside.ts";
 import { withLaptopHoles } from "./laptop-holes.ts";
-import { type ClosingPolicies, closingPolicies, hasIngressPolicy } from "./policies.ts";
+import { type ClosingPolicies, closingPolicies, hasIngressPolicy, isUnsure } from "./policies.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
 type HostsContext = Records & Pick<PlanContext, "cluster" | "names" | "overShare">;
@@ -121,10 +121,12 @@ export function endpointDeclaration(context: HostsContext, sandbox: SandboxRecor
   const declaration = driver.declareEndpoint(network, endpoint, sandbox.namespacePath);
   const isDeclared = declaration.ports?.some(({ id }) => id === endpoint.id);
   const lists = isDeclared ? [EGRESS, INGRESS].flatMap((direction) => numberedRules(context, sandbox, view, direction)) : [];
-  if (lists.length === 0) return declaration;
+  // A neighbour's policy may refuse it too.
+  const isSilent = isDeclared && isUnsure(sandbox) && (lists.length > 0 || network.policies !== undefined);
+  if (lists.length === 0 && !isSilent) return declaration;
   return {
     ...declaration,
-    limits: [{ port: endpoint.id, lists: lists.map(({ list }) => list).join(" ") }],
+    limits: [{ port: endpoint.id, lists: lists.map(({ list }) => list).join(" "), ...(isSilent && { isSilent }) }],
     rules: lists.flatMap(({ rules }) => rules),
   };
 }

@@ -110,11 +110,14 @@ export function groupDeclaration(
   return { declaration: left === policies ? declaration : policyGroups(own, left, others), over };
 }
 
+/** Reports whether the container's engine has yet to report something by which lists and policies may admit it. */
+export const isUnsure = ({ isUnnamed, isProvisional }: SandboxRecord): boolean => isUnnamed === true || isProvisional === true;
+
 /** This host's sandboxes that one of the policies would close on the network. */
 export const sandboxesClosedBy = ({ state }: Pick<Records, "state">, network: Id, policies: readonly PolicyRecord[]): Id[] =>
   (policies.length === 0 ? [] : state.endpointsOfNetwork(network)).flatMap((endpoint) => {
     const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
-    return sandbox !== undefined && (sandbox.isUnnamed || isClosed(policies, ownStation({ state }, sandbox, endpoint))) ? sandbox.id : [];
+    return sandbox !== undefined && (isUnsure(sandbox) || isClosed(policies, ownStation({ state }, sandbox, endpoint))) ? sandbox.id : [];
   });
 
 const isClosed = (policies: readonly PolicyRecord[], station: Station): boolean =>
@@ -130,13 +133,19 @@ const stationsHere = ({ state }: Pick<Records, "state">, network: Id): Station[]
 export function ownStation({ state }: Pick<Records, "state">, sandbox: SandboxRecord, endpoint: EndpointRecord): Station {
   const service = state.services.get(sandbox.service?.id ?? "");
   const claimed = claimedServices({ state }, sandbox);
-  const make = (): Station => withDoubts(makeStation(sandbox, endpoint, service), sandbox.doubtful, claimed);
+  const make = (): Station => withDoubts(makeStation(sandbox, endpoint, service), doubtsOf(sandbox), claimed);
   return kept(ownStations, endpoint, [sandbox, service, claimed.length, ...claimed], make);
 }
 
 /** The services that doubtful labels name. The container isn't a member, but what closes and limits members applies to it too. */
 export const claimedServices = ({ state }: Pick<Records, "state">, { doubtful }: Pick<SandboxRecord, "doubtful">): ServiceRecord[] =>
   (doubtful?.names ?? []).flatMap((name) => state.serviceByName(name) ?? []);
+
+/** The last doubtful name of a provisional container is that of its future service, which policies can also select by a label. */
+function doubtsOf({ doubtful, isProvisional }: SandboxRecord): Doubtful | undefined {
+  const service = isProvisional && doubtful?.names.at(-1);
+  return service ? { names: doubtful!.names, labels: { [SERVICE_LABEL]: service, ...doubtful!.labels } } : doubtful;
+}
 
 function withDoubts(station: Station, doubtful: Doubtful | undefined, claimed: readonly ServiceRecord[] = []): Station {
   if (doubtful === undefined) return station;

@@ -8,7 +8,7 @@ import pino from "pino";
 import { describe, expect, it } from "vitest";
 import type { DockerApi } from "../../../src/docker/api.ts";
 import { DockerDriver } from "../../../src/docker/driver.ts";
-import { extraHosts } from "../../../src/docker/extra-hosts.ts";
+import { bridgeGateways, extraHosts } from "../../../src/docker/extra-hosts.ts";
 import { GatewayBridge } from "../../../src/docker/gateway/bridge.ts";
 import { DockerNetworks } from "../../../src/docker/networks.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
@@ -102,7 +102,13 @@ it.each<[Partial<DockerSettings>, string | null, number[]]>([
 it("host-gateway has the addresses of the setting, or else those of Docker's bridge", async () => {
   const api = { get: async () => ({ IPAM: { Config: [{ Gateway: "172.17.0.1" }] } }) } as unknown as DockerApi;
   const addresses = async (hostGateways: string[]): Promise<string[]> =>
-    (await extraHosts(api, ["pc:host-gateway"], () => ({ ...DEFAULT_SETTINGS, hostGateways }))).map(({ address }) => address);
+    (
+      await extraHosts(
+        ["pc:host-gateway"],
+        () => ({ ...DEFAULT_SETTINGS, hostGateways }),
+        () => bridgeGateways(api),
+      )
+    ).map(({ address }) => address);
   expect(await addresses(["192.0.2.9", "2001:db8::9"])).toEqual(["192.0.2.9", "2001:db8::9"]);
   expect(await addresses([])).toEqual(["172.17.0.1"]);
 });

@@ -1,4 +1,4 @@
-// Applies what a container engine reports about a container when it runs. Until then, its sandbox has a made-up name.
+// Applies what a container engine reports about a container. Until then, its sandbox has a made-up name.
 import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../../base/errors.ts";
 import type { ExtraHost, Id, SandboxRecord } from "../../../records/records.ts";
@@ -12,7 +12,7 @@ import { exclusive, sandboxLock } from "../../state/locks.ts";
 import { checkName } from "../../state/names.ts";
 import { refuseTakenName } from "../../views/sandboxes.ts";
 
-export interface ContainerDescription extends Pick<SandboxRecord, "name" | "hostname" | "labels" | "doubtful"> {
+export interface ContainerDescription extends Pick<SandboxRecord, "name" | "hostname" | "labels" | "doubtful" | "isProvisional"> {
   /** Other names that the network's members can use for it. */
   readonly aliases: readonly string[];
   readonly network: Id;
@@ -25,30 +25,57 @@ export interface ContainerDescription extends Pick<SandboxRecord, "name" | "host
  * Returns why the container can't have its name, for example because a sandbox has it; everything else is applied anyway. Null: it has its
  * name, or has ended.
  */
-export async function describeContainer(context: Context, id: Id, description: ContainerDescription): Promise<string | null> {
-  const { hostname, labels, doubtful, aliases, network, extraHosts = [], exposed = [] } = description;
-  const reason = await context.locks.run([exclusive(`sandbox-name/${description.name}`), exclusive(sandboxLock({ id }))], async () => {
+export function describeContainer(context: Context, id: Id, description: ContainerDescription): Promise<string | null> {
+  return change(context, id, description, (sandbox, isNameFree) => described(sandbox, description, isNameFree));
+}
+
+/**
+ * The same while the container joins a network, before it can send anything there. One that can't have its name stays unnamed and closed.
+ * One that has been described only gets its aliases, because the earlier description may say more.
+ */
+export async function identifyContainer(context: Context, id: Id, description: ContainerDescription): Promise<void> {
+  await change(context, id, description, (sandbox, isNameFree) => {
+    if (!sandbox.isUnnamed) return { ...sandbox, ...(description.isProvisional && { isProvisional: true }) };
+    return isNameFree ? described(sandbox, description, true) : null;
+  });
+}
+
+function described(sandbox: SandboxRecord, description: ContainerDescription, isNameFree: boolean): SandboxRecord {
+  const { hostname, labels, doubtful, isProvisional, extraHosts = [], exposed = [] } = description;
+  const { isUnnamed: _, doubtful: __, isProvisional: ___, ...known } = sandbox;
+  const name = isNameFree ? description.name : sandbox.name;
+  // The engine is asked again after each restart of the daemon, and doesn't know about `weft sandbox update`.
+  const settings = Object.entries(sandbox.labels).filter(([key]) => SETTING_LABELS.some((one) => one === key));
+  return {
+    ...{ ...known, name, hostname, labels: { ...labels, ...Object.fromEntries(settings) }, extraHosts: [...extraHosts], exposed },
+    ...(doubtful && { doubtful }),
+    ...(isProvisional && { isProvisional }),
+  };
+}
+
+/** Stores the result of `next` with the description's aliases, unless it is null. Returns why the container can't have its name. */
+async function change(
+  context: Context,
+  id: Id,
+  { name, network, aliases }: ContainerDescription,
+  next: (sandbox: SandboxRecord, isNameFree: boolean) => SandboxRecord | null,
+): Promise<string | null> {
+  const reason = await context.locks.run([exclusive(`sandbox-name/${name}`), exclusive(sandboxLock({ id }))], async () => {
     const sandbox = context.state.sandboxes.get(id);
     if (sandbox === undefined) return null;
-    const refused = refusal(context, sandbox, description.name);
-    const name = refused === null ? description.name : sandbox.name;
-    const { isUnnamed: _, doubtful: __, ...known } = sandbox;
-    // The engine is asked again after each restart of the daemon, and doesn't know about `weft sandbox update`.
-    const settings = Object.entries(sandbox.labels).filter(([key]) => SETTING_LABELS.some((one) => one === key));
-    const described: SandboxRecord = {
-      ...{ ...known, name, hostname, labels: { ...labels, ...Object.fromEntries(settings) }, extraHosts: [...extraHosts], exposed },
-      ...(doubtful && { doubtful }),
-    };
+    const refused = refusal(context, sandbox, name);
+    const record = next(sandbox, refused === null);
+    if (record === null) return refused;
     const endpoints = context.state.endpointsOfSandbox(id).map((endpoint) => ({
       before: endpoint,
       after: {
         ...endpoint,
-        ...(endpoint.name === sandbox.name ? { name } : {}),
+        ...(endpoint.name === sandbox.name ? { name: record.name } : {}),
         ...(endpoint.networkId === network ? { aliases: [...aliases] } : {}),
       },
     }));
     const puts = [
-      ...(isDeepStrictEqual(described, sandbox) ? [] : [put(sandboxKey(id), described)]),
+      ...(isDeepStrictEqual(record, sandbox) ? [] : [put(sandboxKey(id), record)]),
       ...endpoints.flatMap(({ before, after }) => (isDeepStrictEqual(after, before) ? [] : [put(endpointKey(after.id), after)])),
     ];
     if (puts.length > 0) await commit(context, puts);
