@@ -1,7 +1,8 @@
 // ClusterService over the cluster of this host.
 
-import { invalidArgument } from "../base/errors.ts";
+import { invalidArgument, WeftError } from "../base/errors.ts";
 import type { ClusterAdmin, ClusterAuthority, ClusterStatus, NodeView, TokenRequest } from "../cluster/admin.ts";
+import { admittedTo, mayDeploy } from "../cluster/deploy.ts";
 import { findNode } from "../cluster/find-node.ts";
 import type { HostPath } from "../cluster/host-path.ts";
 import { holderOf, tunnelAddresses } from "../cluster/node-places.ts";
@@ -9,6 +10,7 @@ import type { Availability, NodeRole, NodeRow, TokenRow } from "../cluster/rows.
 import { isStationary } from "../cluster/sites.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
 import { roamingAddress } from "../net/roaming-address.ts";
+import { hasFounded, hasJoined } from "./cluster-repeats.ts";
 import type { ClusterAuthorityResponse } from "./generated/weft/v1/ClusterAuthorityResponse.ts";
 import type { ClusterNode } from "./generated/weft/v1/ClusterNode.ts";
 import type { ClusterStatusResponse } from "./generated/weft/v1/ClusterStatusResponse.ts";
@@ -109,6 +111,8 @@ const nodeMessage = ({
   publicAddress: node.public ?? null,
   elsewhere: isElsewhere,
   relays: node.relays ?? false,
+  deploy: mayDeploy(node) ? "on" : "off",
+  admitted: admittedTo(node),
 });
 
 export const clusterStatusMessage = (status: ClusterStatus): ClusterStatusResponse => ({
@@ -125,13 +129,14 @@ const authorityMessage = ({ waiting, former, ...authority }: ClusterAuthority): 
   waiting: waiting.map(({ node, state, remedy }) => ({ node: node.id, name: node.name, state, remedy })),
 });
 
-const tokenMessage = ({ id, role, createdAt, expiresAt, usesLeft }: TokenRow): JoinToken => ({
+const tokenMessage = ({ id, role, createdAt, expiresAt, usesLeft, deploy }: TokenRow): JoinToken => ({
   ...{ id, role, createdAt },
   expiresAt: expiresAt ?? "",
   usesLeft: usesLeft ?? -1,
+  deploy: deploy ?? role === "manager",
 });
 
-function tokenRequest({ role, ttlS, uses }: CreateTokenRequest__Output): TokenRequest {
+function tokenRequest({ role, ttlS, uses, deploy }: CreateTokenRequest__Output): TokenRequest {
   const seconds = Number(ttlS);
   if (seconds < -1 || seconds > TTL_MAX_S) {
     throw invalidArgument(`invalid ttl_s ${ttlS}: use at most ${TTL_MAX_S} seconds, 0 for a day, or -1 for a token that never expires`);
@@ -141,6 +146,7 @@ function tokenRequest({ role, ttlS, uses }: CreateTokenRequest__Output): TokenRe
     role: oneOf("role", ROLES, role || "worker"),
     ttlS: seconds === -1 ? null : seconds || DAY_S,
     uses: uses || null,
+    ...(deploy && role !== "manager" && { deploy }),
   };
 }
 
@@ -183,10 +189,11 @@ function hostHandlers(
     async InspectNode({ node }) {
       return { node: nodeMessage(findNode(await cluster.countedNodes(), node)) };
     },
-    async UpdateNode({ node, role, availability, labelsAdd, labelsRemove }) {
+    async UpdateNode({ node, role, availability, labelsAdd, labelsRemove, deploy }) {
       const update = {
         ...(role === "" ? {} : { role: oneOf("role", ROLES, role) }),
         ...(availability === "" ? {} : { availability: oneOf("availability", AVAILABILITIES, availability) }),
+        ...(deploy === "" ? {} : { deploy: oneOf("deploy", ["on", "off"], deploy) === "on" }),
         ...{ labelsAdd, labelsRemove },
       };
       const before = find(node).node;
@@ -203,17 +210,28 @@ function hostHandlers(
 export function clusterHandlers(cluster: ClusterAdmin, doors: Pick<DoorAdmin, "warningsAboutHost">): AllHandlers["cluster"] {
   const status = (): ClusterStatusResponse => clusterStatusMessage(cluster.status());
   return {
-    async Init({ advertiseAddress, advertiseEspPort, store }) {
-      const token = await cluster.init({ advertiseAddress, advertiseEspPort, ...(store === null ? {} : { store }) });
+    async Init({ advertiseAddress, advertiseEspPort, store, ifMissing }) {
+      const request = { advertiseAddress, advertiseEspPort, ...(store === null ? {} : { store }) };
+      const existed = ifMissing && (await hasFounded(cluster, request));
+      const usual = { role: "worker", ttlS: DAY_S, uses: null } as const;
+      const token = existed ? (await cluster.createToken(usual)).token : await cluster.init(request);
+      const forServers = await cluster.createToken({ ...usual, deploy: true }).catch((error: Error) => {
+        // A manager of an earlier version serves the cluster, and lets all hosts deploy.
+        if (error instanceof WeftError && error.code === "FORBIDDEN") return null;
+        throw error;
+      });
       const founded = status();
-      const advice = advertiseAddress === "" ? choiceAdvice(founded.managerAddresses ?? [], cluster.otherAddresses()) : [];
-      return { status: { ...founded, warnings: [...(founded.warnings ?? []), ...advice] }, token };
+      const advice = advertiseAddress === "" && !existed ? choiceAdvice(founded.managerAddresses ?? [], cluster.otherAddresses()) : [];
+      const warnings = [...(founded.warnings ?? []), ...advice];
+      return { status: { ...founded, warnings }, token, deployToken: forServers?.token ?? "", existed };
     },
-    async Join({ token, managers, roaming: isRoaming, ...advertising }) {
+    async Join({ token, managers, roaming: isRoaming, ifMissing, ...advertising }) {
       if (managers.length === 0) throw invalidArgument("no manager address: specify at least one, such as 192.0.2.1:7946");
-      const warnings = await cluster.join({ token: token.trim(), managers, isRoaming, ...advertising });
+      const request = { token: token.trim(), managers, isRoaming, ...advertising };
+      const existed = ifMissing && hasJoined(cluster, request);
+      const warnings = existed ? [] : await cluster.join(request);
       const joined = status();
-      return { status: { ...joined, warnings: [...(joined.warnings ?? []), ...warnings] } };
+      return { status: { ...joined, warnings: [...(joined.warnings ?? []), ...warnings] }, existed };
     },
     async Leave({ force }) {
       return { warnings: [...(await cluster.leave(force))] };

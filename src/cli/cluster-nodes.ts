@@ -8,6 +8,7 @@ import { shortId } from "../base/text.ts";
 import { bracketed } from "../net/text.ts";
 import { DOOR_LABEL } from "../records/doors.ts";
 import { pathText } from "./cluster-state.ts";
+import { daemonIgnoresDeploy } from "./cluster-tokens.ts";
 import { addCommand, addGroup, collect } from "./command.ts";
 import { withoutEmpty } from "./documents.ts";
 import { UsageError } from "./errors.ts";
@@ -53,6 +54,7 @@ const row = (node: ClusterNode__Output) => ({
   Endpoints: node.endpoints,
   // Empty: its availability isn't "drain".
   Drain: capital(node.drain?.state ?? ""),
+  Deploy: node.deploy === "on",
 });
 
 /** The leader is also a manager, so it doesn't need a separate column. */
@@ -72,10 +74,21 @@ function registerList(parent: Command, host: CliRun): void {
       // The status already shows hosts without a path.
       const pathCell = (one: ReturnType<typeof row>): string => (one.Status === UNREACHABLE ? "" : one.Scope || one.Way);
       const areAllDirect = nodes.every((one) => ["", "direct"].includes(pathCell(row(one))));
+      // Managers always may, so the column only tells something about workers.
+      const showsDeploy = nodes.some(({ role, deploy }) => role === "worker" && deploy === "on");
       session.printList(
         nodes.map((one) => (flags.trunc && !session.quiet ? { ...row(one), ID: shortId(one.id) } : row(one))),
         {
-          header: ["ID", "HOSTNAME", "STATUS", "AVAILABILITY", "ROLE", "ROUND TRIP", ...(areAllDirect ? [] : ["WAY"])],
+          header: [
+            "ID",
+            "HOSTNAME",
+            "STATUS",
+            "AVAILABILITY",
+            "ROLE",
+            "ROUND TRIP",
+            ...(areAllDirect ? [] : ["WAY"]),
+            ...(showsDeploy ? ["DEPLOY"] : []),
+          ],
           cells: (one) => [
             `${one.ID}${one.Self ? " *" : ""}`,
             one.Hostname,
@@ -84,6 +97,7 @@ function registerList(parent: Command, host: CliRun): void {
             roleText(one),
             one.RoundTrip,
             ...(areAllDirect ? [] : [pathCell(one)]),
+            ...(showsDeploy ? [one.Deploy ? "yes" : "no"] : []),
           ],
           id: (one) => one.ID,
           whole: [0, 1, 2, 6],
@@ -147,9 +161,14 @@ function document(node: ClusterNode__Output) {
     Roaming: node.roaming,
     PublicAddress: node.publicAddress && publicDocument(node.publicAddress),
     Drain: node.drain === null ? null : drainDocument(node.drain),
+    Deploy: node.deploy === "on",
+    Admitted: node.admitted,
   };
   return withoutEmpty(whole, ["ManagerStatus", "Drain", "PublicAddress"]);
 }
+
+const deployText = ({ deploy, admitted }: ClusterNode__Output): string =>
+  deploy === "on" || admitted.length === 0 ? deploy : `off, except for the services that it served at the upgrade: ${admitted.join(", ")}`;
 
 const nodeFacts = (node: ClusterNode__Output, nowMs: number): string =>
   facts([
@@ -157,6 +176,7 @@ const nodeFacts = (node: ClusterNode__Output, nowMs: number): string =>
     ["hostname", node.name],
     ["state", `${node.state}${node.stateSince === "" ? "" : `, since ${ago(node.stateSince, nowMs).toLowerCase()}`}`],
     ["role", node.role !== "manager" ? node.role : node.serves ? "manager, serving the cluster" : "manager, standby"],
+    ...(node.deploy === "" ? [] : [["deploy", deployText(node)] as [string, string]]),
     ["availability", `${node.availability}${node.drain === null ? "" : `: ${drainText(node.drain)}`}`],
     ["addresses", `${node.addresses.join(", ")}, port ${node.clusterPort}${node.roaming ? ", not reachable from other hosts" : ""}`],
     ...(node.publicAddress === null ? [] : [publicFact(node.publicAddress)]),
@@ -200,25 +220,33 @@ interface UpdateFlags {
   readonly labelAdd?: string[];
   readonly labelRm?: string[];
   readonly door?: string;
+  readonly deploy?: string;
   readonly detach?: boolean;
 }
 
 function registerUpdate(parent: Command, host: CliRun): void {
   addCommand<UpdateFlags>(parent, host, {
     usage: "update <node>",
-    summary: "Change a host's availability, labels or role",
-    examples: ["weft node update --availability drain db-1", "weft node update --label-add rack=7 --label-rm old db-1"],
-    async run(session, [node], { availability = "", role = "", labelAdd, labelRm = [], door, detach = false }) {
+    summary: "Change a host's availability, labels, role or permission to deploy",
+    examples: [
+      "weft node update --availability drain db-1",
+      "weft node update --deploy on db-1",
+      "weft node update --label-add rack=7 --label-rm old db-1",
+    ],
+    async run(session, [node], { availability = "", role = "", labelAdd, labelRm = [], door, deploy, detach = false }) {
       if (door !== undefined && door !== "on" && door !== "off") throw new UsageError(`invalid --door "${door}": use on or off`);
+      if (deploy !== undefined && deploy !== "on" && deploy !== "off") throw new UsageError(`invalid --deploy "${deploy}": use on or off`);
       const changes = {
         role,
+        deploy: deploy ?? "",
         availability,
         labelsAdd: { ...labels(labelAdd), ...(door && { [DOOR_LABEL]: door }) },
         labelsRemove: labelRm,
       };
-      if (availability === "" && role === "" && door === undefined && labelAdd === undefined && labelRm.length === 0) {
-        throw new UsageError("nothing to change: use --availability, --door, --label-add, --label-rm or --role");
+      if (availability === "" && role === "" && (door ?? deploy) === undefined && labelAdd === undefined && labelRm.length === 0) {
+        throw new UsageError("nothing to change: use --availability, --deploy, --door, --label-add, --label-rm or --role");
       }
+      if (deploy !== undefined && (await find(session, node!)).deploy === "") throw daemonIgnoresDeploy();
       const { warnings } = await session.client.call("cluster", "UpdateNode", { node: node!, ...changes });
       session.reportWarnings(warnings);
       session.print(`${node}\n`);
@@ -228,6 +256,10 @@ function registerUpdate(parent: Command, host: CliRun): void {
     .option(
       "--availability <availability>",
       "active; pause: no new endpoints on the cluster's networks; drain: like pause, and services stop using the host",
+    )
+    .option(
+      "--deploy <on|off>",
+      "whether its containers can get visitors, and be login services (default: on for managers and front doors)",
     )
     .option("-d, --detach", "don't wait for a draining host to finish its connections")
     .option(

@@ -2,6 +2,7 @@
 // created.
 import type { Command } from "commander";
 import type { JoinToken__Output } from "../api/generated/weft/v1/JoinToken.ts";
+import { forbidden, type WeftError } from "../base/errors.ts";
 import { addCommand, addGroup, integer } from "./command.ts";
 import type { CliRun } from "./session.ts";
 import { ago, roughly } from "./text.ts";
@@ -16,6 +17,10 @@ const quoted = (word: string): string => (/^[\w.:-]+$/.test(word) ? word : `'${w
 export const joinLine = (token: string, managers: readonly string[]): string =>
   ["weft cluster join --token", token, ...managers.map(quoted)].join(" ");
 
+/** A daemon of an earlier version ignores the fields of a request that it doesn't know. */
+export const daemonIgnoresDeploy = (): WeftError =>
+  forbidden("--deploy would have no effect, because the daemon has an earlier version of Weft: upgrade its host, and restart the daemon");
+
 const row = (token: JoinToken__Output) => ({
   ID: token.id,
   Role: token.role,
@@ -23,6 +28,7 @@ const row = (token: JoinToken__Output) => ({
   ExpiresAt: token.expiresAt,
   /** Null: any number. */
   UsesLeft: token.usesLeft < 0 ? null : token.usesLeft,
+  Deploy: token.deploy,
 });
 
 const MINUTE_S = 60;
@@ -46,20 +52,26 @@ export function registerTokens(cluster: Command, host: CliRun): void {
 interface CreateFlags {
   readonly ttl?: string;
   readonly uses?: number;
+  readonly deploy?: boolean;
 }
 
 function registerCreate(parent: Command, host: CliRun, role: string): void {
-  addCommand<CreateFlags>(parent, host, {
+  const create = addCommand<CreateFlags>(parent, host, {
     usage: role,
     summary: `Create a token, and print the command for a ${role} to join`,
     examples: [
       `weft cluster token ${role}`,
       `weft cluster token ${role} --ttl 1h --uses 1       # for one host, within an hour`,
+      ...(role === "worker" ? ["weft cluster token worker --deploy                # for servers that run your sites"] : []),
       `weft cluster token ${role} -q                      # prints only the token`,
     ],
-    async run(session, _, { ttl = "24h", uses = 0 }) {
+    async run(session, _, { ttl = "24h", uses = 0, deploy = false }) {
       const ttlS = lifetimeS("--ttl", ttl) ?? -1;
-      const { token, info, managerAddresses } = await session.client.call("cluster", "CreateToken", { role, ttlS, uses });
+      const { token, info, managerAddresses } = await session.client.call("cluster", "CreateToken", { role, ttlS, uses, deploy });
+      if (deploy && !info!.deploy) {
+        await session.client.call("cluster", "RemoveToken", { token: info!.id });
+        throw daemonIgnoresDeploy();
+      }
       if (session.quiet) {
         session.print(`${token}\n`);
         return;
@@ -71,13 +83,14 @@ function registerCreate(parent: Command, host: CliRun, role: string): void {
       session.printObject(
         document,
         () =>
-          `To add a ${role}, run this command on it:\n\n    ${command}\n\n` +
+          `To add a ${role}${deploy ? " that may deploy" : ""}, run this command on it:\n\n    ${command}\n\n` +
           `The token is for ${hosts} and expires ${expiryText(ExpiresAt, Date.now())}. To revoke it earlier: weft cluster token rm ${ID}\n`,
       );
     },
   })
     .option("--ttl <duration>", "how long the token is valid: 1h, 7d, never (default: 24h)")
     .option("--uses <number>", "how many hosts can join with it (default: any number)", integer("--uses", 1, USES_MAX));
+  if (role === "worker") create.option("--deploy", "let these hosts deploy: their containers can get visitors, and be login services");
 }
 
 function registerList(parent: Command, host: CliRun): void {
@@ -89,10 +102,11 @@ function registerList(parent: Command, host: CliRun): void {
       const { tokens } = await session.client.call("cluster", "ListTokens", {});
       const nowMs = Date.now();
       session.printList(tokens.map(row), {
-        header: ["TOKEN ID", "ROLE", "CREATED", "EXPIRES", "USES LEFT"],
+        header: ["TOKEN ID", "ROLE", "CREATED", "EXPIRES", "USES LEFT", "DEPLOY"],
         cells: (one) => [
           ...[one.ID, one.Role, ago(one.CreatedAt, nowMs), expiryText(one.ExpiresAt, nowMs)],
           one.UsesLeft === null ? "any" : String(one.UsesLeft),
+          one.Deploy ? "yes" : "no",
         ],
         id: (one) => one.ID,
         whole: [0],

@@ -1,8 +1,12 @@
 // weft cluster: creates, joins and leaves a cluster, and shows its state. cluster-tokens.ts has the tokens, cluster-store.ts the place of
 // its state, cluster-authority.ts the key that signs certificates, and keys.ts the keys of encrypted networks.
 
+import { setTimeout as wait } from "node:timers/promises";
 import type { Command } from "commander";
 import type { ClusterStatusResponse__Output } from "../api/generated/weft/v1/ClusterStatusResponse.ts";
+import type { JoinClusterRequest } from "../api/generated/weft/v1/JoinClusterRequest.ts";
+import type { JoinClusterResponse__Output } from "../api/generated/weft/v1/JoinClusterResponse.ts";
+import { unavailable, WeftError } from "../base/errors.ts";
 import { decodeText } from "../base/text-input.ts";
 import { type AddressFlags, advertisingOf, reachText, withAddress } from "./cluster-address.ts";
 import { registerAuthority } from "./cluster-authority.ts";
@@ -15,6 +19,7 @@ import { registerKeys } from "./keys.ts";
 import { readSecretFile } from "./secret-file.ts";
 import type { CliRun, CliSession } from "./session.ts";
 import { facts } from "./text.ts";
+import { durationMs } from "./values.ts";
 
 export function register(program: Command, host: CliRun): void {
   const cluster = addGroup(program, "cluster", "Manage this host's cluster: hosts that share networks, addresses and names");
@@ -34,41 +39,50 @@ export function register(program: Command, host: CliRun): void {
 
 interface InitFlags extends AddressFlags, EtcdFlags {
   readonly store?: string;
+  readonly ifMissing?: boolean;
 }
 
 function registerInit(parent: Command, host: CliRun): void {
   const command = addCommand<InitFlags>(parent, host, {
     usage: "init",
-    summary: "Create a cluster with this host as its first manager, and print the command for other hosts to join",
+    summary: "Create a cluster with this host as its first manager, and print the commands for other hosts to join",
     examples: [
       "weft cluster init",
       "weft cluster init --advertise-address 198.51.100.7      # a local address, or a cloud VM's public one",
       "weft cluster init --advertise-address home.example:17946 --advertise-esp-port 14500",
+      "weft cluster init --if-missing             # for scripts that may run again",
       "weft cluster init --store managed-etcd     # automatic failover, with three managers",
       "weft cluster init --store https://192.0.2.1:2379,https://192.0.2.2:2379 --store-ca ca.pem --store-cert weft.pem --store-key weft.key",
     ],
     async run(session, _, flags) {
-      const { status, token } = await session.client.call("cluster", "Init", {
+      const { status, token, deployToken, existed } = await session.client.call("cluster", "Init", {
         ...advertisingOf(flags),
         store: etcdOf(flags.store, "--store", flags),
+        ifMissing: flags.ifMissing ?? false,
       });
       const { managerAddresses, warnings } = status!;
       const command = joinLine(token, managerAddresses);
+      const forServers = deployToken && joinLine(deployToken, managerAddresses);
+      const invitation = forServers
+        ? `To add a server, which may deploy sites, run this command on it within a day:\n\n    ${forServers}\n\n` +
+          `To add a laptop, or another host that shouldn't get their visitors:\n\n    ${command}\n\n` +
+          "After that, `weft cluster token worker` prints a new one, with --deploy for servers.\n"
+        : `To add another host, run this command on it within a day:\n\n    ${command}\n\nAfter that, \`weft cluster token worker\` prints a new one.\n`;
       session.reportWarnings(warnings);
       if (session.quiet) session.print(`${token}\n`);
       else
         session.printObject(
-          { ...clusterDocument(status!), Token: token, JoinCommand: command },
+          { ...clusterDocument(status!), Token: token, JoinCommand: command, DeployToken: deployToken, DeployJoinCommand: forServers },
           () =>
-            `This host is the first manager of a new cluster. To add another host, run this command on it within a day:\n\n    ${command}\n\n` +
-            "After that, `weft cluster token worker` prints a new one.\n" +
-            reachText(managerAddresses, token, flags),
+            `This host is ${existed ? "already a manager of a cluster" : "the first manager of a new cluster"}.\n${invitation}` +
+            reachText(managerAddresses, deployToken || token, flags),
         );
     },
   }).option(
     "--store <urls>",
     "store the cluster state in etcd, so that all managers serve at the same time: `managed-etcd` to let the managers run etcd, or the comma-separated URLs of your own etcd",
   );
+  command.option("--if-missing", "succeed if this host is already a manager with this address and store, and print new tokens");
   withEtcdFiles(command);
   withAddress(command);
 }
@@ -77,6 +91,8 @@ interface JoinFlags extends AddressFlags {
   readonly roaming?: boolean;
   readonly token?: string;
   readonly tokenFile?: string;
+  readonly ifMissing?: boolean;
+  readonly wait?: string;
 }
 
 async function tokenIn(session: CliSession, file: string): Promise<string> {
@@ -95,6 +111,26 @@ async function tokenOf(session: CliSession, { token, tokenFile }: JoinFlags): Pr
   throw new UsageError("the join token is missing: `weft cluster token worker` on a manager prints the whole command");
 }
 
+const JOIN_PAUSE_MS = 1000;
+
+/** Repeats the request while no manager answers, for at most `waitMs`. */
+async function join(session: CliSession, request: JoinClusterRequest, waitMs: number): Promise<JoinClusterResponse__Output> {
+  const endMs = performance.now() + waitMs;
+  for (let isRepeated = false; ; isRepeated = true) {
+    try {
+      // An attempt may have failed after this host was admitted.
+      const answer = await session.client.call("cluster", "Join", { ...request, ifMissing: request.ifMissing || isRepeated });
+      if (waitMs === 0 || answer.status!.state === "following") return { ...answer, existed: answer.existed && !isRepeated };
+      throw unavailable("this host is in the cluster, but no manager answers: it keeps trying, see `weft cluster status`");
+    } catch (error) {
+      const leftMs = endMs - performance.now();
+      if (!(error instanceof WeftError) || error.code !== "UNAVAILABLE" || leftMs <= 0) throw error;
+      if (!isRepeated && !session.quiet) session.report(`waiting for a manager: ${error.message}`);
+      await wait(Math.min(JOIN_PAUSE_MS, leftMs));
+    }
+  }
+}
+
 function registerJoin(parent: Command, host: CliRun): void {
   const command = addCommand<JoinFlags>(parent, host, {
     usage: "join <host[:port]...>",
@@ -102,21 +138,30 @@ function registerJoin(parent: Command, host: CliRun): void {
     examples: [
       "weft cluster join --token WEFT-1-... 192.0.2.1:7946",
       "weft cluster join --token-file token 192.0.2.1 192.0.2.2     # the token isn't in the shell's history",
+      "weft cluster join --if-missing --wait 5m --token-file token db-1     # for scripts that may run again, or before db-1 is up",
       "ssh db-1 weft cluster token worker -q | weft cluster join --token-file - db-1",
     ],
     async run(session, managers, flags) {
-      const { status } = await session.client.call("cluster", "Join", {
+      const waitMs = flags.wait === undefined ? 0 : durationMs(flags.wait);
+      const request = {
         token: await tokenOf(session, flags),
         managers: [...managers],
         ...advertisingOf(flags),
         roaming: flags.roaming ?? false,
-      });
+        ifMissing: flags.ifMissing ?? false,
+      };
+      const { status, existed } = await join(session, request, waitMs);
       session.reportWarnings(status!.warnings);
-      session.printObject(clusterDocument(status!), () => `This host has joined the cluster as a ${status!.role}.\n`);
+      session.printObject(
+        clusterDocument(status!),
+        () => `This host ${existed ? "is already in" : "has joined"} the cluster as a ${status!.role}.\n`,
+      );
     },
   })
     .option("--token <text>", "join token, printed by `weft cluster token` on a manager")
     .option("--token-file <file>", "file with the token; - for stdin")
+    .option("--if-missing", "succeed if this host is already in the token's cluster, even if the token has expired")
+    .option("--wait <duration>", "keep trying until a manager answers, at most this long: 30s, 5m")
     .option(
       "--roaming",
       "for a laptop or another host that others can't always reach; not needed for NAT, which is detected automatically",

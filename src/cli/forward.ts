@@ -122,6 +122,7 @@ async function forward(session: CliSession, wanted: Wanted): Promise<void> {
     listening.push(web);
     await link.open();
     if (link.hello.servedByOther !== null) throw forbidden(link.hello.servedByOther);
+    session.reportWarnings(link.hello.warnings ?? []);
     const { targets } = link.hello;
     const refused = targets && forwarded.find(({ name, port }) => !isGranted(targets, withoutNetwork(name, network), port));
     if (refused !== undefined) throw forbidden(notGranted(link.hello, refused));

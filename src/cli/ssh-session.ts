@@ -104,11 +104,14 @@ async function serve(session: CliSession, asked: SessionRequest, isGrant: boolea
   try {
     // `weft grant --end` may have listed the sessions just before this one existed.
     checkLogin();
-    const other = service === null ? null : servedByOther(await usableService(client, service, names, network), sandbox.id, hostname());
+    const served = service === null ? null : await usableService(client, service, names, network);
+    const other = served && servedByOther(served, sandbox.id, hostname());
+    const warnings = served?.warnings.filter((text) => text.includes(sandbox.name) && text.includes("may not deploy")) ?? [];
     const { targets } = asked;
     const hello: Hello = {
       ...{ user, sandbox: sandbox.name, network, zone, service, servedByOther: other, takesAddresses: !isGrant },
       names: visibleNames(names, targets),
+      ...(warnings.length > 0 && { warnings }),
       ...(targets && { targets, subnets: found.ipam.map(({ subnet }) => subnet) }),
     };
     isEnded = await runForwarder(session, sandbox, hello);

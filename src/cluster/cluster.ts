@@ -310,6 +310,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   membersOf: ClusterView["membersOf"] = (...request) => this.#others.membersOf(...request);
+  withheld: ClusterView["withheld"] = () => [...(this.#agent?.replica.withheld.values() ?? [])];
   otherNodes: ClusterView["otherNodes"] = (...request) => this.#others.otherNodes(...request);
   otherNode: ClusterView["otherNode"] = (...request) => this.#others.otherNode(...request);
   node: ClusterView["node"] = (...request) => this.#others.node(...request);
@@ -492,7 +493,9 @@ export class Cluster implements ClusterView, ClusterAdmin {
     if (!isForMembers && this.#options.whyUnavailable !== undefined) throw forbidden(this.#options.whyUnavailable);
     if (!isForMembers && this.#isLacking) throw forbidden(this.#damage!);
     if (!isForMembers && this.#agent !== null) {
-      throw alreadyExists("this host is already in a cluster: leave it first with `weft cluster leave`");
+      throw alreadyExists(
+        "this host is already in a cluster: add --if-missing to accept that if it is the right one, or leave it with `weft cluster leave`",
+      );
     }
     this.#isChanging = true;
     try {

@@ -42,6 +42,8 @@ export const SECOND_PORT = "second-port";
 export const PROJECTS = "projects";
 /** Hosts claim the networks of their projects (manager/network-claims.ts). Only managers need this. */
 export const PROJECT_NETWORKS = "project-networks";
+/** Only some hosts may deploy (deploy.ts). Only the managers that serve need this. */
+export const DEPLOY = "deploy";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -93,6 +95,10 @@ export const FEATURES: readonly Feature[] = [
   },
   {
     ...{ name: DOORS, what: "certificates of domains" },
+    userIn: () => null,
+  },
+  {
+    ...{ name: DEPLOY, what: "permissions to deploy" },
     userIn: () => null,
   },
   {

@@ -278,6 +278,8 @@ export interface TokenRequest {
   readonly ttlS: number | null;
   /** Null: any number of hosts can join with it. */
   readonly uses: number | null;
+  /** Whether they may deploy. Absent: only if they are managers. */
+  readonly deploy?: true;
 }
 
 export interface NewToken {
@@ -362,6 +364,8 @@ export interface NodeUpdate {
   readonly labelsAdd?: Readonly<Record<string, string>>;
   readonly labelsRemove?: readonly string[];
   readonly role?: NodeRole;
+  /** See deploy.ts. */
+  readonly deploy?: boolean;
 }
 
 export type { NodeId };

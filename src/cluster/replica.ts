@@ -128,6 +128,8 @@ export class Replica {
   readonly inUse = new Map<NodeId, InUse>();
   /** How many endpoints the sandboxes of each host have, as far as they are in this copy. */
   readonly endpointCounts = new Map<NodeId, number>();
+  /** The endpoints with the field `withheld`, by key. */
+  readonly withheld = new Map<string, EndpointRow>();
   readonly tokens = new Map<string, TokenRow>();
   /** Rows that only src/doors reads, as they are stored, by key. */
   readonly doorRows = new Map<string, Json>();
@@ -280,6 +282,7 @@ export class Replica {
         // A substring of the key would keep the whole key in memory.
         replaceInner(this.#endpoints, owner, after?.id === name ? after.id : name, after);
         this.#indexMember(before as EndpointRow | null, after);
+        replace(this.withheld, key, after?.withheld === undefined ? null : after);
         if (before !== null) this.#count(before as EndpointRow, -1);
         if (after !== null) this.#count(after, 1);
         changes.endpoints.push({ before: before as EndpointRow | null, after });

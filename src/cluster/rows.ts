@@ -5,6 +5,7 @@
 //   meta/cluster                the cluster's id, its authorities, and the number for the next host
 //   meta/needs                  what every host must support: see features.ts. Managers of earlier versions would drop a field of
 //                               meta/cluster
+//   meta/deploy                 exists once hosts need a permission to deploy: see manager/deploy-rule.ts. Only managers read it
 //   node/<id>                   a host
 //   network/<id>                a network of all hosts, as it is stored on each of them
 //   address/<network>/<ip>      the host or service that has this address. No two can get it, because the row exists only once. Only
@@ -171,8 +172,6 @@ const node = row({
   mtuBytes: z.int().min(1).exactOptional(),
   /** How far the host has drained, if its availability is "drain". Absent: it isn't, or there is no report yet. */
   drain: drain.exactOptional(),
-  /** Whether an administrator lets its containers' labels have domains and ports. Absent: only if it is a manager or a front door. */
-  deploy: z.literal(true).exactOptional(),
 });
 export type NodeRow = Readonly<z.infer<typeof node>>;
 
@@ -212,6 +211,29 @@ const range = row({ node: nodeId, length: z.int().min(1).max(128) });
 /** The host that has the range, and the range's prefix length. */
 export type RangeRow = Readonly<z.infer<typeof range>>;
 
+const member = row({
+  service: id,
+  weight: z.int().min(0).max(WEIGHT_MAX),
+  state: z.enum(MEMBER_STATES),
+  /** The families over which it gets connections to published ports. */
+  reach: z.array(z.literal([4, 6])),
+  /** Increases with each change of the state, so that hosts can tell which of two reports is newer. Absent: 0. */
+  since: z.int().min(0).exactOptional(),
+  /** Why its last health check failed. Absent: it didn't, or the host's daemon doesn't report it. */
+  failure: z.string().exactOptional(),
+  /** Absent: it isn't asleep. */
+  asleepSince: z.string().exactOptional(),
+  /** Who has woken it last. Absent: it is asleep, or hasn't slept since its daemon started. */
+  wokenBy: z.string().exactOptional(),
+  /** Why the front door gets no answer at the ports of the service's domains; null: it does. Absent: its host hasn't reported that. */
+  domainPorts: z
+    .array(row({ port, failure: z.string().nullable() }))
+    .readonly()
+    .exactOptional(),
+  /** Absent: it isn't a laptop's. See records/laptops.ts. */
+  laptop: row({ user: z.string(), since: z.string() }).exactOptional(),
+});
+
 const endpoint = row({
   id,
   networkId: id,
@@ -236,27 +258,12 @@ const endpoint = row({
   project: z.string().exactOptional(),
   composeName: z.string().exactOptional(),
   /** The service that it is a member of. Absent: none. */
-  member: row({
-    service: id,
-    weight: z.int().min(0).max(WEIGHT_MAX),
-    state: z.enum(MEMBER_STATES),
-    /** The families over which it gets connections to published ports. */
-    reach: z.array(z.literal([4, 6])),
-    /** Increases with each change of the state, so that hosts can tell which of two reports is newer. Absent: 0. */
-    since: z.int().min(0).exactOptional(),
-    /** Why its last health check failed. Absent: it didn't, or the host's daemon doesn't report it. */
-    failure: z.string().exactOptional(),
-    /** Absent: it isn't asleep. */
-    asleepSince: z.string().exactOptional(),
-    /** Who has woken it last. Absent: it is asleep, or hasn't slept since its daemon started. */
-    wokenBy: z.string().exactOptional(),
-    /** Why the front door gets no answer at the ports of the service's domains; null: it does. Absent: its host hasn't reported that. */
-    domainPorts: z
-      .array(row({ port, failure: z.string().nullable() }))
-      .readonly()
-      .exactOptional(),
-    /** Absent: it isn't a laptop's. See records/laptops.ts. */
-    laptop: row({ user: z.string(), since: z.string() }).exactOptional(),
+  member: member.exactOptional(),
+  /** The fields above that don't count, because its host may not deploy. Only managers write it: see manager/deploy-rule.ts. */
+  withheld: row({
+    member: member.exactOptional(),
+    project: z.string().exactOptional(),
+    composeName: z.string().exactOptional(),
   }).exactOptional(),
 });
 export type EndpointRow = Readonly<z.infer<typeof endpoint>>;
@@ -288,6 +295,8 @@ const token = z.object({
   expiresAt: z.string().nullable(),
   /** Null: any number. */
   usesLeft: z.int().min(0).nullable(),
+  /** Whether hosts that join with it may deploy: see deploy.ts. */
+  deploy: z.literal(true).exactOptional(),
 });
 export type TokenRow = Readonly<z.infer<typeof token>>;
 
@@ -313,6 +322,8 @@ export const CLUSTER_KEY = "meta/cluster";
 export const RING_KEY = "ring/gossip";
 /** What every host must support. */
 export const NEEDS_KEY = "meta/needs";
+/** Written again with each change of which hosts may be members of which services. */
+export const DEPLOY_KEY = "meta/deploy";
 export const NODE_PREFIX = "node/";
 export const NETWORK_PREFIX = "network/";
 export const ADDRESS_PREFIX = "address/";
@@ -333,6 +344,8 @@ export const NETWORKS_GUARD = `${GUARD_PREFIX}networks`;
 export const NETWORK_CLAIMS_GUARD = `${GUARD_PREFIX}network-claims`;
 /** Written with each new or changed service: proves that the names and ports of all services were compared. */
 export const SERVICES_GUARD = `${GUARD_PREFIX}services`;
+/** Written with each endpoint of a service or a project: proves that the permissions of all their hosts were checked. */
+export const MEMBERS_GUARD = `${GUARD_PREFIX}members`;
 
 export const nodeKey = (node: NodeId): string => `${NODE_PREFIX}${node}`;
 export const networkKey = (network: Id): string => `${NETWORK_PREFIX}${network}`;
@@ -370,6 +383,7 @@ const OF_MANAGERS = [
   RING_KEY,
   STORE_KEY,
   OPENINGS_KEY,
+  DEPLOY_KEY,
 ];
 /** Reports whether hosts that aren't managers get the row too. They get the ring separately. */
 export const isForAll = (key: string): boolean => !OF_MANAGERS.some((prefix) => key.startsWith(prefix));

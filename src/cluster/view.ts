@@ -31,6 +31,8 @@ export interface ClusterView {
   isGone(id: Id): boolean;
   /** The endpoints of members that the service has on other hosts. */
   membersOf(serviceId: Id): readonly EndpointRow[];
+  /** The endpoints of hosts that may not deploy, including this one, of which the managers withhold something. */
+  withheld(): readonly EndpointRow[];
   /** All hosts except this one. */
   otherNodes(): readonly NodeRow[];
   /** The host with this id, if `otherNodes` lists it. */

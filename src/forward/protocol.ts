@@ -52,6 +52,8 @@ export interface Hello {
   readonly service: string | null;
   /** Why it can't serve now. Null: it can. */
   readonly servedByOther: string | null;
+  /** Why the laptop would miss some of the service's clients. Absent: the host's version doesn't say. */
+  readonly warnings?: readonly string[];
   /** Whether it may connect to addresses, and not only to names. */
   readonly takesAddresses: boolean;
   /** All that its grant lets it connect to. Absent: the whole network. */

@@ -142,6 +142,10 @@ export class KubernetesView implements ClusterView {
     return [];
   }
 
+  withheld(): readonly EndpointRow[] {
+    return [];
+  }
+
   otherNodes(): readonly NodeRow[] {
     return [...this.#nodes.values()].filter(({ id }) => id !== this.self.id);
   }

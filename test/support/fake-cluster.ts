@@ -12,6 +12,7 @@ import {
   notInCluster,
   type TokenRequest,
 } from "../../src/cluster/admin.ts";
+import { withDeploy } from "../../src/cluster/deploy.ts";
 import type { NodeUpdate } from "../../src/cluster/protocol.ts";
 import type { NodeRole, TokenRow } from "../../src/cluster/rows.ts";
 
@@ -128,6 +129,7 @@ export class FakeCluster implements ClusterAdmin {
       createdAt: CREATED_AT,
       expiresAt: request.ttlS === null ? null : new Date(Date.parse(CREATED_AT) + request.ttlS * 1000).toISOString(),
       usesLeft: request.uses,
+      ...(request.deploy && { deploy: true }),
     };
     this.tokenRows.set(row.id, row);
     return { token: SECRET, row };
@@ -167,7 +169,8 @@ export class FakeCluster implements ClusterAdmin {
     const view = this.views.get(id)!;
     const { role = view.node.role, availability = view.node.availability, labelsAdd = {}, labelsRemove = [] } = update;
     const kept = Object.entries({ ...view.node.labels, ...labelsAdd }).filter(([name]) => !labelsRemove.includes(name));
-    const node = { ...view, node: { ...view.node, role, availability, labels: Object.fromEntries(kept) } };
+    const labels = update.deploy === undefined ? Object.fromEntries(kept) : withDeploy(Object.fromEntries(kept), update.deploy);
+    const node = { ...view, node: { ...view.node, role, availability, labels } };
     this.views.set(id, node);
     return { node, warnings: this.warned };
   }

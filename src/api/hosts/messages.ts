@@ -171,7 +171,12 @@ export const rowChangeOf = ({ key, before, after }: RowChangeMessage__Output): D
 
 const role = z.enum(["manager", "worker"]);
 
-const tokenRequest = z.object({ role, ttlS: z.number().positive().nullable(), uses: z.int().min(1).nullable() });
+const tokenRequest = z.object({
+  role,
+  ttlS: z.number().positive().nullable(),
+  uses: z.int().min(1).nullable(),
+  deploy: z.literal(true).exactOptional(),
+});
 export const tokenRequestOf = (text: string): TokenRequest => read("the token", text, (value) => tokenRequest.parse(value));
 
 const update = z.object({
@@ -179,6 +184,7 @@ const update = z.object({
   labelsAdd: z.record(z.string(), z.string()).optional(),
   labelsRemove: z.array(z.string()).optional(),
   role: role.optional(),
+  deploy: z.boolean().optional(),
 });
 export const updateOf = (text: string): NodeUpdate => read("the change to the host", text, (value) => update.parse(value) as NodeUpdate);
 

@@ -8,6 +8,7 @@ import { addressInUse, alreadyExists, forbidden, invalidArgument, WeftError } fr
 import { canonicalAddress } from "../../net/address.ts";
 import type { Json } from "../../store/store.ts";
 import { isSigned } from "../../trust/authority.ts";
+import { withDeploy } from "../deploy.ts";
 import { refuseLacking } from "../features.ts";
 import { managerAddresses } from "../node-places.ts";
 import { type Admission, type JoinRequest, type ManagerSecrets, signedPart } from "../protocol.ts";
@@ -86,13 +87,15 @@ export async function admit(ledger: Ledger, tokens: Tokens, options: AdmissionOp
     const { before, token, isRepeated } = place();
     const cluster = replica.cluster!;
     const named = { ...request, name: before?.name ?? freeName(replica, request.name) };
-    const row = rowOf(named, {
+    const plain = rowOf(named, {
       id,
       role,
       number: before?.number ?? cluster.nextNumber,
       fingerprints: [...(isRepeated ? before!.fingerprints : []), issued.fingerprint],
       joinedAt: before?.joinedAt ?? options.clock.nowIso(),
     });
+    // Asking again mustn't undo what an administrator has changed since.
+    const row = { ...plain, labels: isRepeated ? before!.labels : withDeploy({}, token.deploy === true) };
     // It gets the addresses of hosts that are down in the same way as members: as soon as it answers there with its certificate.
     const others = othersAt(replica, row.addresses, id);
     const taken = request.isRoaming ? [] : row.addresses.filter((address) => holdersOf(others, address, request).length > 0);

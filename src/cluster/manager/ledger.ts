@@ -4,7 +4,7 @@
 import { notFound, unavailable, WeftError } from "../../base/errors.ts";
 import { CLAIM_PREFIX } from "../../projects/records.ts";
 import type { Change, Check, Json, Store } from "../../store/store.ts";
-import { FEATURES, type Feature } from "../features.ts";
+import { DEPLOY, FEATURES, type Feature } from "../features.ts";
 import type { FollowRequest, RowChange } from "../protocol.ts";
 import { Replica } from "../replica.ts";
 import {
@@ -23,6 +23,7 @@ import {
   STORE_KEY,
   type StoreMark,
 } from "../rows.ts";
+import { withDeployRule } from "./deploy-rule.ts";
 import { type Changed, Journal } from "./journal.ts";
 import { withNeeds } from "./needs.ts";
 import { isPast, type Openings, opened, readOpenings } from "./store-openings.ts";
@@ -45,6 +46,8 @@ const OF_HOSTS = [ADDRESS_PREFIX, ENDPOINT_PREFIX, RANGE_PREFIX, IN_USE_PREFIX, 
 
 /** This many failed plans in a row mean that something is wrong with the store's watch. */
 const ATTEMPTS = 100;
+/** See `withDeployRule`. */
+const ATOMIC_ATTEMPTS = 20;
 
 export class Ledger {
   readonly replica = new Replica();
@@ -96,6 +99,11 @@ export class Ledger {
   /** The store's own description. */
   get mark(): StoreMark {
     return this.#mark;
+  }
+
+  /** Whether this host's version has the rule of deploy-rule.ts. */
+  get knowsDeploy(): boolean {
+    return this.#features.some(({ name }) => name === DEPLOY);
   }
 
   get storeId(): string {
@@ -195,7 +203,8 @@ export class Ledger {
   async change<T>(plan: () => Plan<T>): Promise<T> {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       const current = plan();
-      if (await this.commit(withNeeds(this.#features, this, current))) return current.result;
+      const judged = this.knowsDeploy ? withDeployRule(this, current, attempt < ATOMIC_ATTEMPTS) : current;
+      if (await this.commit(withNeeds(this.#features, this, judged))) return current.result;
     }
     throw unavailable(`other hosts are changing the cluster state in ${this.#store.description} too quickly: try again`);
   }

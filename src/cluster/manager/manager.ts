@@ -29,6 +29,7 @@ import { isNewerStore } from "../store-id.ts";
 import { Addresses } from "./addresses.ts";
 import { admit, type Issue, type Issued, isJoining, refuseToken } from "./admission.ts";
 import { Authorities } from "./authorities.ts";
+import { DeployReview } from "./deploy-review.ts";
 import { changeRows, doorKeys } from "./door-rows.ts";
 import { Followers } from "./followers.ts";
 import { type Founded, type Founder, found } from "./founding.ts";
@@ -103,6 +104,7 @@ export class Manager {
   readonly #sessions = new Sessions();
   readonly #tokens: Tokens;
   readonly #authorities: Authorities;
+  readonly #deployReview: DeployReview | null;
   readonly #checks: Repeated;
   #closed = false;
   /**
@@ -133,6 +135,7 @@ export class Manager {
     const manager = new Manager(options, ledger);
     await manager.#nodes.removeOrphans();
     await manager.#authorities.check();
+    await manager.#deployReview?.check();
     return manager;
   }
 
@@ -148,8 +151,11 @@ export class Manager {
     this.#tokens = new Tokens(ledger, options);
     const ring = new RingRotator(ledger, options.clock, options.randomBytes);
     this.#authorities = new Authorities(ledger, options);
+    const failed = (error: Error): void =>
+      options.log.warn({ err: error }, "cannot check which hosts may deploy: retrying within a minute");
+    this.#deployReview = ledger.knowsDeploy ? new DeployReview(ledger, { ...options, failed }) : null;
     this.#checks = repeat(
-      () => Promise.all([ring.check(), this.#authorities.check(), this.isBehind || this.networkClaims.sweep()]),
+      () => Promise.all([ring.check(), this.#authorities.check(), this.#deployReview?.check(), this.isBehind || this.networkClaims.sweep()]),
       CHECK_MS,
       (error) => options.log.warn({ err: error }, "cannot rotate the gossip keys"),
       options.timers,
@@ -399,6 +405,7 @@ export class Manager {
     this.#followers.close();
     await this.#checks.end();
     await this.#authorities.end();
+    await this.#deployReview?.end();
     this.#ledger.close();
   }
 

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { forbidden, notFound, unavailable, WeftError } from "../../base/errors.ts";
 import { formatPrefix, tryParsePrefix } from "../../net/prefix.ts";
 import type { Holder } from "../../trust/credentials.ts";
+import { mayDeploy, withDeploy } from "../deploy.ts";
 import type { HostFacts, NodeUpdate } from "../protocol.ts";
 import type { RandomBytes } from "../random-id.ts";
 import {
@@ -23,6 +24,7 @@ import {
 import { canCall, knowsSites, locationOf } from "../sites.ts";
 import { acceptable, acceptableLocation, isWord, namesIn } from "../texts.ts";
 import { refuseRoaming } from "./admission.ts";
+import { losesPlaces } from "./deploy-rule.ts";
 import { othersAt, ownAddresses, settled } from "./holders.ts";
 import type { Ledger } from "./ledger.ts";
 import { turned } from "./ring.ts";
@@ -85,7 +87,7 @@ export class Nodes {
     return isRemoved ? notMember() : unknownHost();
   }
 
-  async update(id: NodeId, { availability, labelsAdd = {}, labelsRemove = [], role }: NodeUpdate): Promise<NodeRow> {
+  async update(id: NodeId, { availability, labelsAdd = {}, labelsRemove = [], role, deploy }: NodeUpdate): Promise<NodeRow> {
     return await this.#ledger.change(() => {
       const before = this.#known(id);
       if (role === "manager" && before.role !== "manager") this.#refuseUnreachable(before);
@@ -93,10 +95,11 @@ export class Nodes {
       const labels = Object.fromEntries([...kept, ...Object.entries(labelsAdd)]);
       const { drain, ...rest } = before;
       const isSame = availability === undefined || availability === before.availability;
-      const after = {
+      const asked = {
         ...(isSame ? before : rest),
         ...{ labels, availability: availability ?? before.availability, role: role ?? before.role },
       };
+      const after = this.#permitted(before, asked, deploy);
       const checks = after.role === "worker" ? this.#otherManagers(before, "can't become a worker") : [];
       return { checks: [nodeKey(id), ...checks], puts: changed(before, after), deletes: [], result: after };
     });
@@ -215,6 +218,18 @@ export class Nodes {
       const gone = [...this.#ledger.owners()].filter((id) => !nodes.has(id) && !services.has(id));
       return { checks: [], puts: [], deletes: gone.flatMap((id) => [...this.#ledger.ownedBy(id)]), result: undefined };
     });
+  }
+
+  /** A host that stops being a manager or a front door keeps the permission to deploy if a site needs it there. */
+  #permitted(before: NodeRow, after: NodeRow, deploy: boolean | undefined): NodeRow {
+    const set = (node: NodeRow, isOn: boolean): NodeRow => ({ ...node, labels: withDeploy(node.labels, isOn) });
+    const hasDuties = (node: NodeRow): boolean => mayDeploy(set(node, false));
+    if (deploy === false && hasDuties(after)) {
+      const [what, flag] = after.role === "manager" ? ["a manager", "--role worker"] : ["a front door", "--door off"];
+      throw forbidden(`host ${after.name} is ${what}, and these may always deploy: add ${flag}`);
+    }
+    if (deploy !== undefined) return set(after, deploy);
+    return hasDuties(before) && !mayDeploy(after) && losesPlaces(this.#ledger.replica, after) ? set(after, true) : after;
   }
 
   /** A manager must accept connections from the first site and from all other managers. */

@@ -8,6 +8,7 @@ import { bareAddress } from "../../net/text.ts";
 import { divisionsOf } from "../../records/ranges.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import type { Json } from "../../store/store.ts";
+import { asPublished } from "../deploy.ts";
 import type { Publication } from "../protocol.ts";
 import {
   ADDRESS_PREFIX,
@@ -52,7 +53,7 @@ export async function publish(ledger: Ledger, member: () => NodeRow, publication
       return [];
     };
     try {
-      const endpoint = readable(readEndpoint(row as unknown as Json));
+      const { withheld: _, ...endpoint } = readable(readEndpoint(row as unknown as Json));
       const reason = whyInvalid(endpoint, Buffer.byteLength(JSON.stringify(row)));
       return reason === null ? [endpoint] : refuse("stored", reason);
     } catch (error) {
@@ -114,7 +115,7 @@ class Publishing {
     const isFree = own.map((text) => this.#address(network, canonicalAddress(bareAddress(text)), what));
     if (isFree.includes(false)) return;
     this.#named.add(key);
-    if (!isDeepStrictEqual(before, endpoint)) this.#put(network.id, key, endpoint as unknown as Json);
+    if (!isDeepStrictEqual(before && asPublished(before), endpoint)) this.#put(network.id, key, endpoint as unknown as Json);
   }
 
   #network(id: Id, what: string): NetworkRecord | null {

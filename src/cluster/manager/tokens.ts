@@ -34,7 +34,7 @@ export class Tokens {
     this.#hashSecret = hashSecret;
   }
 
-  async create({ role, ttlS, uses }: TokenRequest): Promise<NewToken> {
+  async create({ role, ttlS, uses, deploy }: TokenRequest): Promise<NewToken> {
     const secret = this.#randomBytes(SECRET_BYTES);
     const createdAt = this.#clock.nowIso();
     const row: TokenRow = {
@@ -44,6 +44,7 @@ export class Tokens {
       createdAt,
       expiresAt: ttlS === null ? null : new Date(Date.parse(createdAt) + ttlS * 1000).toISOString(),
       usesLeft: uses,
+      ...(deploy && { deploy }),
     };
     const key = tokenKey(row.id);
     await this.#ledger.change(() => {

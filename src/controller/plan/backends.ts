@@ -21,6 +21,7 @@ import { viewEndpoint } from "./endpoints.ts";
 import { awayOn } from "./host-paths.ts";
 import { leaves } from "./member-states.ts";
 import { reachedAt } from "./other-hosts.ts";
+import { untrustedLogins } from "./own-logins.ts";
 import { publishTargets, translationOf } from "./publications.ts";
 import { returningAddresses } from "./return-routes.ts";
 
@@ -83,7 +84,8 @@ function membersOf(context: BackendContext, service: ServiceRecord): Members {
     isAway: false,
     hasEnded: members.state(sandbox, service.health) === "ended",
   }));
-  const rows = cluster?.membersOf(service.id) ?? [];
+  const untrusted = new Set(untrustedLogins(context, service).map(({ id }) => id));
+  const rows = cluster?.membersOf(service.id).filter(({ id }) => !untrusted.has(id)) ?? [];
   const isAway = awayOn(context);
   const elsewhere = rows.map((row) => ({
     row,

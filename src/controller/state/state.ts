@@ -39,6 +39,7 @@ export interface StoredRecords
     | "endpointsOfSandbox"
     | "endpointsOfService"
     | "membersOfService"
+    | "isOwnLogin"
   > {
   readonly networks: ReadonlyMap<Id, NetworkRecord>;
   readonly endpoints: ReadonlyMap<Id, EndpointRecord>;
@@ -157,6 +158,12 @@ export class State {
 
   membersOfService(id: Id): SandboxRecord[] {
     return [...(this.#members.get(id)?.values() ?? [])];
+  }
+
+  /** Reports whether a service that only this host has names that service in its `--auth`. */
+  isOwnLogin(name: string): boolean {
+    for (const { cluster, auth } of this.services.values()) if (!cluster && auth?.service === name) return true;
+    return false;
   }
 
   #apply(changes: readonly Change[]): void {

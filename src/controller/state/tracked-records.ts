@@ -2,7 +2,14 @@
 // removed are left out.
 import { Input, KeyedInputs } from "../../base/tracked.ts";
 import type { PolicyRecord } from "../../records/policies.ts";
-import { differOnlyInPolicies, type EndpointRecord, type Id, type NetworkRecord, type SandboxRecord } from "../../records/records.ts";
+import {
+  differOnlyInPolicies,
+  type EndpointRecord,
+  type Id,
+  type NetworkRecord,
+  type SandboxRecord,
+  type ServiceRecord,
+} from "../../records/records.ts";
 import { ENDPOINT_PREFIX, NETWORK_PREFIX, PEER_PREFIX, SANDBOX_PREFIX, SERVICE_PREFIX } from "../../store/keys.ts";
 import type { State, StoredRecord, StoredRecords } from "./state.ts";
 
@@ -17,6 +24,7 @@ export type PlanRecords = Pick<
   | "endpointsOfSandbox"
   | "endpointsOfService"
   | "membersOfService"
+  | "isOwnLogin"
 > & { readonly peers: Pick<StoredRecords["peers"], "values"> };
 
 /** The records of one kind. */
@@ -93,6 +101,8 @@ export class TrackedRecords {
   /** By the id of a network, sandbox or service. */
   readonly #endpointsOf = new KeyedInputs<Id>();
   readonly #membersOf = new KeyedInputs<Id>();
+  /** By the name of a service. */
+  readonly #ownLogins = new KeyedInputs<string>();
 
   constructor(state: State) {
     this.#state = state;
@@ -120,6 +130,10 @@ export class TrackedRecords {
       endpointsOfSandbox: (id) => shown(state.endpointsOfSandbox(id), this.#endpointsOf, id),
       endpointsOfService: (id) => shown(state.endpointsOfService(id), this.#endpointsOf, id),
       membersOfService: (id) => shown(state.membersOfService(id), this.#membersOf, id),
+      isOwnLogin: (name) => {
+        this.#ownLogins.read(name);
+        return state.isOwnLogin(name);
+      },
     };
   }
 
@@ -167,6 +181,8 @@ export class TrackedRecords {
         const { networkId, sandboxId, service } = record as EndpointRecord;
         for (const holder of [networkId, sandboxId, service?.id]) if (holder) this.#endpointsOf.changed(holder);
       }
+      const login = prefix === SERVICE_PREFIX ? (record as ServiceRecord).auth : undefined;
+      if (login !== undefined) this.#ownLogins.changed(login.service);
       const service = prefix === SANDBOX_PREFIX ? (record as SandboxRecord).service : null;
       if (service !== null) this.#membersOf.changed(service.id);
     }

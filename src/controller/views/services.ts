@@ -11,6 +11,7 @@ import type { ViewContext } from "../state/context.ts";
 import { exclusive, type LockRequest } from "../state/locks.ts";
 import { byName, resolve } from "../state/names.ts";
 import type { ServiceMemberView, ServiceSummary, ServiceView } from "../types.ts";
+import { deployWarnings } from "./deploy.ts";
 import { domainWarnings } from "./doors.ts";
 import { faultsOf, unhealthyMember } from "./member-faults.ts";
 import { unaskedWarning } from "./networks.ts";
@@ -144,6 +145,7 @@ export function viewService(context: ViewContext, service: ServiceRecord, figure
       ...ofIngress,
       ...entranceWarnings(context, service, members),
       ...domainWarnings(context, service, members),
+      ...deployWarnings(context, service),
       ...members.flatMap((sandbox) => faultsOf(context, sandbox).map(({ text }) => text)),
       ...elsewhere.flatMap(({ status }) => unhealthyMember(service, status)?.text ?? []),
       ...sleepWarnings(context, service, members),

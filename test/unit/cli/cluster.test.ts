@@ -32,6 +32,15 @@ describe("weft cluster", () => {
     expect(api.cluster.requests[0]).toEqual({ init: { advertiseEspPort: 0, advertiseAddress: "192.0.2.1" } });
   });
 
+  it("init prints a command for servers, and one for laptops", async () => {
+    expect((await weft("cluster init")).stdout).toMatch(
+      /To add a server, .*\n\n {4}weft cluster join .*\n\nTo add a laptop, .*\n\n {4}weft/,
+    );
+    expect((await weft("cluster token ls --format {{.Deploy}}")).stdout).toBe("false\ntrue\n");
+    expect((await weft("cluster token worker --deploy")).stdout).toContain("To add a worker that may deploy");
+    expect(api.cluster.requests.at(-1)).toMatchObject({ createToken: { role: "worker", deploy: true } });
+  });
+
   it("init takes Docker's flag, and prints JSON or the token alone", async () => {
     const { stdout } = await weft("cluster init --advertise-addr 192.0.2.1 --format json");
     expect(JSON.parse(stdout)).toMatchObject({ State: "following", Role: "manager", Nodes: 1, Token: SECRET, JoinCommand: JOIN });
@@ -99,7 +108,7 @@ describe("weft cluster", () => {
   it("ca shows the authority, and replaces it by --rotate", async () => {
     await weft("cluster init");
     expect((await weft("cluster ca")).stdout).toMatch(/^fingerprint +7f0c\nstate +all hosts have certificates from this CA\n$/);
-    expect(api.cluster.requests).toHaveLength(2);
+    expect(api.cluster.requests).toHaveLength(3);
     const view = api.cluster.add("db-1", { state: "down" });
     Object.assign(api.cluster.signer, { waiting: [{ ...view, remedy: "start it" }] });
     api.cluster.warned = ["tokens are void"];
@@ -290,17 +299,17 @@ describe("weft cluster token", () => {
 
   it("ls and rm", async () => {
     await weft("cluster token worker --ttl never --uses 5");
-    const [first, second] = [...api.cluster.tokenRows.keys()];
+    const [first, other, second] = [...api.cluster.tokenRows.keys()];
     const { stdout } = await weft("cluster token ls", { columns: 80 });
-    expect(stdout).toMatch(/^TOKEN ID {6}ROLE {4}CREATED .*EXPIRES +USES LEFT\n/);
-    expect(stdout).toMatch(new RegExp(`\n${second}  worker .* never +5\n$`));
+    expect(stdout).toMatch(/^TOKEN ID {6}ROLE {4}CREATED .*EXPIRES +USES LEFT {2}DEPLOY\n/);
+    expect(stdout).toMatch(new RegExp(`\n${second}  worker .* never +5  no\n$`));
     expect(Math.max(...stdout.split("\n").map(({ length }) => length))).toBeLessThanOrEqual(80);
     expect(stdout).not.toContain(SECRET);
-    expect((await weft("cluster token ls -q")).stdout).toBe(`${first}\n${second}\n`);
+    expect((await weft("cluster token ls -q")).stdout).toBe(`${first}\n${other}\n${second}\n`);
     expect(await weft(`cluster token rm nosuch ${second}`)).toMatchObject({
       ...{ code: 1, stdout: `${second}\n`, stderr: "weft: token nosuch not found; `weft cluster token ls` lists all\n" },
     });
-    expect([...api.cluster.tokenRows.keys()]).toEqual([first]);
+    expect([...api.cluster.tokenRows.keys()]).toEqual([first, other]);
   });
 });
 
@@ -320,6 +329,16 @@ describe("weft node", () => {
     expect(lines[3]).toMatch(/ worker {6}0\.26 ms$/);
     expect(Math.max(...lines.map(({ length }) => length))).toBeLessThanOrEqual(80);
     expect(stderr).toBe("weft: warning: web-1: UDP port 7946 is closed\n");
+  });
+
+  it("sets and shows who may deploy", async () => {
+    expect(await weft("node update --deploy yes web-1")).toMatchObject({ stderr: expect.stringContaining("use on or off") });
+    expect(await weft("node update --deploy on web-1")).toMatchObject({ code: 0, stdout: "web-1\n" });
+    expect((await weft("node ls")).stdout).toMatch(/ DEPLOY\n.* yes\n.* yes\n.* yes\n$/);
+    await weft("node update --deploy off web-1");
+    expect((await weft("node inspect -f {{.Deploy}} web-1 self")).stdout).toBe("false\ntrue\n");
+    await weft("node update --label-add weft.admitted=login,web web-1");
+    expect((await weft("node inspect --pretty web-1")).stdout).toMatch(/\ndeploy +off, except for .*: login, web\n/);
   });
 
   it("shows by which host another one is reached, and why", async () => {
