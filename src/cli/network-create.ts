@@ -6,7 +6,9 @@ import { tryParseAddress } from "../net/address.ts";
 import { comparePrefixes, containsAddress, containsPrefix, parsePrefix, tryParsePrefix } from "../net/prefix.ts";
 import { bareAddress } from "../net/text.ts";
 import { DOCKER_LABEL } from "../records/roles.ts";
+import type { CreateNetworkRequest } from "../api/generated/weft/v1/CreateNetworkRequest.ts";
 import { addCommand, collect, collectList } from "./command.ts";
+import { createNetworkIfMissing } from "./if-missing.ts";
 import type { CliRun, CliSession } from "./session.ts";
 import { labels, pairs, strictPairs } from "./values.ts";
 
@@ -34,6 +36,7 @@ interface CreateFlags extends IpamFlags {
   readonly ipamOpt?: readonly string[];
   readonly hostPrefix?: string;
   readonly encapsulate?: string;
+  readonly ifMissing?: boolean;
 }
 
 interface IpamEntry {
@@ -106,7 +109,7 @@ async function create(session: CliSession, name: string, flags: CreateFlags): Pr
   const { ipv4, ipv6 } = flags;
   if (flags.opt?.includes("parent"))
     throw invalidArgument("--opt parent needs a value: name an interface of the host, such as --opt parent=eth0");
-  const { network, warnings } = await session.client.call("network", "Create", {
+  const request: CreateNetworkRequest = {
     name,
     driver: flags.driver ?? "",
     ipam: ipamEntries(flags),
@@ -126,7 +129,10 @@ async function create(session: CliSession, name: string, flags: CreateFlags): Pr
       ...(flags.encapsulate === undefined ? {} : { "weft.encapsulate": flags.encapsulate }),
     },
     labels: { ...labels(flags.label), ...(flags.docker && { [DOCKER_LABEL]: "true" }) },
-  });
+  };
+  const { network, warnings } = await (flags.ifMissing
+    ? createNetworkIfMissing(session, request)
+    : session.client.call("network", "Create", request));
   session.reportWarnings(warnings);
   session.print(`${network!.id}\n`);
 }
@@ -171,6 +177,7 @@ export function registerCreate(parent: Command, host: CliRun): void {
     .option("--ipv6", "assign IPv6 addresses; without an IPv6 --subnet, Weft chooses one")
     .option("--no-ipv6", "assign no IPv6 addresses (default)")
     .option("--docker", "also create it in Docker, on every host that has the network")
+    .option("--if-missing", "succeed if a network of this name already has these settings, and print its id")
     .option("--internal", "block traffic to and from the outside")
     .addOption(new Option("--no-internal").hideHelp())
     .option("--attachable", "accepted for compatibility with Docker: sandboxes can join any network")

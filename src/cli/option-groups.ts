@@ -22,7 +22,7 @@ export const SANDBOX_GROUPS: OptionGroups = {
 export const SERVICE_GROUPS: OptionGroups = {
   "Common options:": [
     ...["name", "network", "publish", "publish-add", "publish-rm", "domain", "domain-add", "domain-rm"],
-    ...["network-add", "network-rm"],
+    ...["network-add", "network-rm", "if-missing"],
   ],
   "Health checks:": ["health", "no-health", "health-interval", "health-timeout", "health-retries"],
   "Authentication for domains:": ["password", "password-add", "password-rm", "auth", "no-auth"],

@@ -1,5 +1,6 @@
 // weft service.
 import { type Command, Option } from "commander";
+import type { CreateServiceRequest } from "../api/generated/weft/v1/CreateServiceRequest.ts";
 import type { HealthCheck, HealthCheck__Output } from "../api/generated/weft/v1/HealthCheck.ts";
 import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import { shortId } from "../base/text.ts";
@@ -7,6 +8,7 @@ import { parseHealth } from "../records/service-texts.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
 import { announceDomains, DOMAIN_FORM, domainFields, domains, passwords } from "./domain-flags.ts";
 import { UsageError } from "./errors.ts";
+import { createServiceIfMissing } from "./if-missing.ts";
 import { groupOptions, SERVICE_GROUPS } from "./option-groups.ts";
 import { briefPorts, portsText } from "./ports.ts";
 import { portSpecs, refuseBoth } from "./sandbox-flags.ts";
@@ -203,6 +205,7 @@ interface CreateFlags extends HealthFlags, SleepFlags, SettingFlags {
   readonly domain?: readonly string[];
   readonly password?: readonly string[];
   readonly auth?: string;
+  readonly ifMissing?: boolean;
 }
 
 function registerCreate(parent: Command, host: CliRun): void {
@@ -228,7 +231,7 @@ function registerCreate(parent: Command, host: CliRun): void {
       }
       if (flags.auth === "") throw new UsageError("--auth is empty: write http://SERVICE[:PORT][/PATH]");
       const added = domains(flags.domain);
-      const { service } = await session.client.call("service", "Create", {
+      const request: CreateServiceRequest = {
         name,
         networks: (flags.network ?? []).map(network),
         endpointMode: flags.endpointMode ?? "",
@@ -243,7 +246,10 @@ function registerCreate(parent: Command, host: CliRun): void {
         passwords: await passwords(session, "--password", flags.password),
         auth: flags.auth ?? "",
         sleep: sleepRequest(flags),
-      });
+      };
+      const { service } = await (flags.ifMissing
+        ? createServiceIfMissing(session, request)
+        : session.client.call("service", "Create", request));
       session.reportWarnings([...service!.warnings, ...sleepWarnings(service!, flags, false)]);
       session.print(`${service!.id}\n`);
       announceDomains(session, added);
@@ -251,6 +257,7 @@ function registerCreate(parent: Command, host: CliRun): void {
   })
     .addOption(new Option("--name <name>", "same as the argument"))
     .addOption(detach())
+    .option("--if-missing", "succeed if a service of this name already has these settings, and print its id")
     .option("--network <network>", "connect to a network: NET[,ip=ADDRESS][,ip6=ADDRESS]; repeatable (default: bridge)", collect)
     .option(
       "--endpoint-mode <mode>",
