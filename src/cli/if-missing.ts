@@ -111,13 +111,13 @@ function isPublished({ ports }: Service__Output, spec: PortSpec): boolean {
 }
 
 /** "auth.shop:4180" and "http://auth:4180/" are the same. */
-const plainAuth = (text = ""): string => text && text.replace(/^(?:http:\/\/)?([\w-]+)(?:\.[\w.-]+)?(:\d+)?\/?/, "$1$2/");
+const plainAuth = (text = ""): string => text.replace(/^(?:http:\/\/)?([\w-]+)(?:\.[\w.-]+)?(:\d+)?\/?/, "$1$2/");
 
 function serviceDifferences(asked: CreateServiceRequest, service: Service__Output): string[] {
   const { health, sleep } = asked;
   const networks = (asked.networks ?? []).flatMap(({ network: reference = "", ipv4, ipv6 }) => {
     const present = service.networks.find(({ network }) => network!.id === reference);
-    const flag = `--network ${present?.network!.name ?? reference}`;
+    const flag = `--network ${present?.network?.name ?? reference}`;
     if (present === undefined) return flag;
     return [
       ...differing(`${flag},ip=${ipv4}`, address(ipv4), present.ipv4),

@@ -1,12 +1,12 @@
 // weft network create.
 
 import { type Command, Option } from "commander";
+import type { CreateNetworkRequest } from "../api/generated/weft/v1/CreateNetworkRequest.ts";
 import { invalidArgument } from "../base/errors.ts";
 import { tryParseAddress } from "../net/address.ts";
 import { comparePrefixes, containsAddress, containsPrefix, parsePrefix, tryParsePrefix } from "../net/prefix.ts";
 import { bareAddress } from "../net/text.ts";
 import { DOCKER_LABEL } from "../records/roles.ts";
-import type { CreateNetworkRequest } from "../api/generated/weft/v1/CreateNetworkRequest.ts";
 import { addCommand, collect, collectList } from "./command.ts";
 import { createNetworkIfMissing } from "./if-missing.ts";
 import type { CliRun, CliSession } from "./session.ts";

@@ -4,7 +4,9 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { serverImage } from "../support/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { unpackPartner } from "../support/partners.ts";
 
+const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOON = { timeout: 40_000, interval: 500 };
 
 let world: DockerHosts;
@@ -13,6 +15,8 @@ let [a, b] = [] as unknown as [DockerHost, DockerHost];
 beforeAll(async () => {
   world = await dockerHosts(2);
   [a, b] = world.hosts as [DockerHost, DockerHost];
+  a.machine.environment = { ...a.machine.environment, PATH: `/opt/bin:${a.machine.environment.PATH}` };
+  await a.machine.do(["install", "-D", CADDY, "/opt/bin/caddy"]);
   await Promise.all([a.startWeft(), b.startWeft(), b.startDocker()]);
   await serverImage(b, "server", 80);
 }, 180_000);

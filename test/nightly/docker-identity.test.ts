@@ -1,5 +1,5 @@
-// A container's first packet is judged by its name, with the real Docker. The clients send a single SYN or give up before the second, so a
-// connection that only works when TCP repeats it counts as a failure.
+// A container's first packet is judged by its name, with the real Docker. The clients report how many SYNs they have repeated, so a
+// connection that only works at the second attempt counts as a failure.
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -61,6 +61,13 @@ it("admits `compose run`", async () => {
     `services:\n  migrate: ${service}\nnetworks:\n  default: { external: true, name: shop }\n`,
   );
   expect(await project.run("run", "--rm", "-T", "migrate")).toMatch(AT_ONCE);
+}, 180_000);
+
+it("admits a container like those of Compose's pre_start hooks by the labels of its service", async () => {
+  const labels = (...pairs: string[]): string[] =>
+    ["project=jobs", "service=app", ...pairs].flatMap((pair) => ["--label", `com.docker.compose.${pair}`]);
+  const service = await host.command("create", "--label", "app=web", ...labels("config-hash=1"), BUSYBOX, "/bin/busybox");
+  expect(await job(DB, "--network", "shop", "--volumes-from", service, ...labels("hook=pre_start"))).toMatch(AT_ONCE);
 }, 180_000);
 
 it("opens the extra hosts of an allowlist", async () => {

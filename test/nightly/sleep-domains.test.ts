@@ -94,6 +94,7 @@ it("wakes it when another service's visitor has to be checked by it", async () =
   await startMember(a!, "web-1", "web");
   await doors.point("shop.example.com", addressOf(0));
   await doors.opened(addressOf(0), "https://shop.example.com/");
+  await a!.must("node", "update", "--deploy", "on", "b");
   await a!.must("service", "update", "--auth", "http://wiki:5000/verify", "web");
   await fallenAsleep(b!, "wiki-1");
   expect(await doors.visit(addressOf(0), "https://shop.example.com/", "-b", "in=1")).toMatchObject({ headers: { "remote-user": "bert" } });

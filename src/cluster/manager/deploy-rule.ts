@@ -78,6 +78,14 @@ export class Rule {
     return this.#services;
   }
 
+  /** All that the rule reads of the services. */
+  get inputs(): unknown {
+    const { all, restricted } = this.services;
+    const projects = new Set(restricted.flatMap(({ project }) => project ?? []));
+    const ofProjects = [...all.values()].filter(({ project }) => project !== undefined && projects.has(project));
+    return [restricted, ofProjects].map((some) => some.map(({ id, name, project }) => [id, name, project]));
+  }
+
   /** Returns the row as it should be stored. */
   judge(row: EndpointRow): EndpointRow {
     const whole = asPublished(row);
@@ -137,10 +145,8 @@ export function withDeployRule(rows: Rows, changes: Changes, isAtomic: boolean):
   }
   const causes = [...changed].filter((row) => changesRule(replica, row));
   if (causes.length === 0) return { checks, puts, deletes };
-  const restrictions = ({ services }: Rule): unknown => services.restricted.map(({ id, name, project }) => [id, name, project]);
   const corrections = [...rule.corrections()].filter(([key]) => !changed.has(key));
-  const isSame =
-    causes.every(([key]) => key.startsWith(SERVICE_PREFIX)) && isDeepStrictEqual(restrictions(rule), restrictions(new Rule(replica)));
+  const isSame = causes.every(([key]) => key.startsWith(SERVICE_PREFIX)) && isDeepStrictEqual(rule.inputs, new Rule(replica).inputs);
   if (isSame && corrections.length === 0) return { checks, puts, deletes };
   // Publications that were judged by the former rule are judged again.
   puts.set(DEPLOY_KEY, {});
