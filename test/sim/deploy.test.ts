@@ -1,6 +1,6 @@
-// A host that may not deploy never gets a project's visitors or checks logins, unless it was admitted at the upgrade. Hosts publish whatever
-// they like while administrators change services and permissions, and managers crash and change their version. Every revision of the store
-// is checked, without the product's functions.
+// A host that may not deploy never gets a project's visitors or checks logins, unless it was admitted at the upgrade. Hosts publish
+// whatever they like while administrators change services and permissions, and managers crash and change their version. Every revision of
+// the store is checked, without the product's functions.
 import { describe, expect, it } from "vitest";
 import { WeftError } from "../../src/base/errors.ts";
 import { FEATURES, namesOf } from "../../src/cluster/features.ts";

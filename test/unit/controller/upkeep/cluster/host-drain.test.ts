@@ -19,6 +19,7 @@ beforeEach(async () => {
   const node = (id: string) => ({ id, name: id, availability: hosts[id], drain: reports.at(-1) }) as NodeRow;
   const cluster: Partial<ClusterView> = {
     ...{ self: { id: "a", isManager: false }, generation: 0, node, distances: () => distances },
+    withheld: () => [],
     ...{ membersOf: () => others, endpointsOf: () => [], otherNodes: () => [], whyNoManager: () => null },
     reportDrain: async (drain) => void reports.push(drain),
   };
