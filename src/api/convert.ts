@@ -15,7 +15,9 @@ import {
   rangeSize,
 } from "../net/port-spec.ts";
 import { formatPrefix, parsePrefix } from "../net/prefix.ts";
+import { composeReference } from "../records/compose-references.ts";
 import { ownFiles } from "../records/own-files.ts";
+import { composeNamesOf, shownNetworkName } from "../records/projects.ts";
 import { divisionsOf } from "../records/ranges.ts";
 import type {
   EndpointRecord,
@@ -67,6 +69,8 @@ export function networkMessage(record: NetworkRecord): Network {
   return {
     id: record.id,
     name: record.name,
+    displayName: shownNetworkName(record),
+    project: record.project ?? "",
     createdAt: record.createdAt,
     driver: record.driver,
     scope: record.scope,
@@ -165,9 +169,12 @@ export function sandboxMessage(
   stateDir: string,
   { endpoints, portPlaces }: Surroundings = { endpoints: [], portPlaces: [] },
 ): Sandbox {
+  const compose = composeNamesOf(record);
   return {
     id: record.id,
     name: record.name,
+    project: compose?.project ?? "",
+    composeService: compose === null ? "" : composeReference(compose),
     createdAt: record.createdAt,
     hostname: record.hostname,
     namespacePath: namespacePath(record),

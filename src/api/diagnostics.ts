@@ -108,6 +108,9 @@ async function captureTarget(request: CaptureRequest__Output, controller: Contro
       return networkDomains(request.network ?? "", controller, datapath);
     case "name": {
       const name = request.name ?? "";
+      const { kinds, containers } = controller.names.meaning(name, ["sandbox", "network"]);
+      if (containers !== undefined || kinds?.join() === "sandbox") return sandboxPorts(name, controller);
+      if (kinds === undefined || kinds.join() === "network") return networkDomains(name, controller, datapath);
       const sandbox = found(() => controller.sandboxes.inspect(name).sandbox);
       const network = found(() => controller.networks.inspect(name).network);
       if (sandbox === null && network === null) throw notFound(`no sandbox or network is named ${name}`);

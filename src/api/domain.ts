@@ -5,6 +5,7 @@ import type { Controller } from "../controller/controller.ts";
 import type { Held } from "../doors/certificates.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
 import { type Domain, domainText } from "../net/domain.ts";
+import { shownServiceName } from "../records/projects.ts";
 import type { Domain__Output } from "./generated/weft/v1/Domain.ts";
 import type { DomainCertificate } from "./generated/weft/v1/DomainCertificate.ts";
 import type { AllHandlers } from "./server.ts";
@@ -28,11 +29,13 @@ const certificateMessage = ({ names, source, issuer, serial, notAfter }: Held): 
   notAfter,
 });
 
-export function domainHandlers(doors: DoorAdmin, { projects }: Pick<Controller, "projects">): AllHandlers["domain"] {
+export function domainHandlers(doors: DoorAdmin, controller: Pick<Controller, "projects" | "services">): AllHandlers["domain"] {
   return {
     async List() {
+      const shown = new Map(controller.services.summarize().map(({ service }) => [service.name, shownServiceName(service)]));
       const domains = doors.list().map(({ domain, service, certificate, isOpen, isUnchecked, problem }) => ({
         ...{ domain: domainMessage(domain), service, open: isOpen, unchecked: isUnchecked, problem: problem ?? "" },
+        serviceDisplayName: shown.get(service) ?? service,
         certificate: certificate && certificateMessage(certificate),
       }));
       const refused = projects.refusedDomains().map(({ domain, service, host, reason }) => ({

@@ -4,6 +4,7 @@ import { invalidArgument } from "../base/errors.ts";
 import { linkedController } from "../base/waiting.ts";
 import type { Controller } from "../controller/controller.ts";
 import { type ControllerEvent, EVENT_ACTIONS, type EventAction, type EventBatch } from "../controller/types.ts";
+import { withComposeFilters } from "./compose-filters.ts";
 import type { Event } from "./generated/weft/v1/Event.ts";
 import { filtered, hasLabel, type Matchers, pointInTime } from "./lists.ts";
 import type { AllHandlers } from "./server.ts";
@@ -14,7 +15,8 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** Events of objects with this name, or whose id starts with it. Connections are events of their network, as in Docker. */
 const named = (type: string) => (value: string) => (event: ControllerEvent) =>
-  event.type === type && (event.attributes.name === value || (value !== "" && event.id.startsWith(value)));
+  event.type === type &&
+  ([event.attributes.name, event.attributes.displayName].includes(value) || (value !== "" && event.id.startsWith(value)));
 
 const MATCHERS: Matchers<ControllerEvent> = {
   type(value) {
@@ -32,11 +34,15 @@ const MATCHERS: Matchers<ControllerEvent> = {
   // Events of policies are also events of their network.
   network: (value) => (event) =>
     named("network")(value)(event) ||
-    (event.type === "policy" && (event.attributes.network === value || (value !== "" && event.attributes.networkId!.startsWith(value)))),
+    (event.type === "policy" &&
+      ([event.attributes.network, event.attributes.networkDisplayName].includes(value) ||
+        (value !== "" && event.attributes.networkId!.startsWith(value)))),
   // Events of members are also events of their service.
   service: (value) => (event) =>
     named("service")(value)(event) ||
-    (event.type === "member" && (event.attributes.service === value || (value !== "" && event.attributes.serviceId!.startsWith(value)))),
+    (event.type === "member" &&
+      ([event.attributes.service, event.attributes.serviceDisplayName].includes(value) ||
+        (value !== "" && event.attributes.serviceId!.startsWith(value)))),
   member: named("member"),
   peer: named("peer"),
   node: named("node"),
@@ -52,7 +58,8 @@ const eventMessage = ({ sequence, attributes, ...event }: ControllerEvent): Even
 
 export function eventHandlers(controller: Controller): AllHandlers["event"] {
   return {
-    async *Watch({ after, filters, since, until }, { signal }) {
+    async *Watch({ after, filters: given, since, until }, { signal }) {
+      const filters = withComposeFilters(controller, given);
       const select = ({ events, sequence }: EventBatch) => ({
         events: filtered(events, filters, MATCHERS).map(eventMessage),
         sequence: String(sequence),

@@ -20,6 +20,7 @@ import { routeHandlers } from "./route.ts";
 import { sandboxHandlers } from "./sandbox.ts";
 import type { AllHandlers } from "./server.ts";
 import { serviceHandlers } from "./service.ts";
+import { withShownNames } from "./shown-names.ts";
 import { staticPeerHandlers } from "./static-peer.ts";
 
 export function allHandlers(
@@ -31,7 +32,7 @@ export function allHandlers(
   doors: DoorAdmin,
   facts: NodeFacts,
 ): AllHandlers {
-  return {
+  const handlers: AllHandlers = {
     network: networkHandlers(controller),
     endpoint: endpointHandlers(controller),
     sandbox: sandboxHandlers(controller, datapath, facts.stateDir),
@@ -48,4 +49,5 @@ export function allHandlers(
     cluster: clusterHandlers(cluster, doors),
     diagnostics: diagnosticsHandlers(controller, datapath, keys, cluster, faults),
   };
+  return withShownNames(handlers, controller.names.shown);
 }

@@ -125,12 +125,12 @@ function compiled(pattern: string): RegExp {
 }
 
 /**
- * Returns a test of the objects whose text equals `wanted`, or matches it as a regular expression, at least in part. As in Docker:
+ * Returns a test of the objects with a text that equals `wanted`, or matches it as a regular expression, at least in part. As in Docker:
  * `--filter name=^web-`. Throws INVALID_ARGUMENT.
  */
-export function matching<T>(wanted: string, textOf: (object: T) => string): (object: T) => boolean {
+export function matching<T>(wanted: string, ...texts: readonly ((object: T) => string)[]): (object: T) => boolean {
   const matches = textMatcher(wanted);
-  return (object) => matches(textOf(object));
+  return (object) => texts.some((textOf) => matches(textOf(object)));
 }
 
 function textMatcher(wanted: string): (text: string) => boolean {

@@ -5,17 +5,21 @@
 import type { Controller } from "../controller/controller.ts";
 import type { SandboxView } from "../controller/types.ts";
 import type { PortStats } from "../datapath/datapath-api.ts";
+import type { NetworkRecord } from "../records/records.ts";
 import type { PortName__Output } from "./generated/weft/v1/PortName.ts";
 
 export { DEFAULT_NETWORK } from "../records/roles.ts";
 
 const UNDERLAY = "underlay/";
 
+/** The name that users know for the port's network. */
+export const networkOfPort = (port: PortName__Output): string => port.networkDisplayName || port.networkName;
+
 /** Names a port in tables and traces: "a/eth0", "web gateway br-web", "underlay 192.0.2.1". */
 export function portText(port: PortName__Output): string {
   if (port.sandboxName !== "") return `${port.sandboxName}/${port.interfaceName}`;
   if (port.id.startsWith(UNDERLAY)) return `underlay ${port.id.slice(UNDERLAY.length)}`;
-  if (port.networkName !== "") return `${port.networkName} gateway${port.interfaceName === "" ? "" : ` ${port.interfaceName}`}`;
+  if (port.networkName !== "") return `${networkOfPort(port)} gateway${port.interfaceName === "" ? "" : ` ${port.interfaceName}`}`;
   return port.interfaceName || port.id;
 }
 
@@ -23,11 +27,11 @@ type SandboxEndpoint = SandboxView["endpoints"][number];
 
 export class PortNames {
   readonly #endpoints = new Map<string, { view: SandboxView; one: SandboxEndpoint }>();
-  readonly #networks: ReadonlyMap<string, string>;
+  readonly #networks: ReadonlyMap<string, NetworkRecord>;
 
   constructor(controller: Controller) {
     for (const view of controller.sandboxes.list()) for (const one of view.endpoints) this.#endpoints.set(one.endpoint.id, { view, one });
-    this.#networks = new Map(controller.networks.list().map((network) => [network.id, network.name]));
+    this.#networks = new Map(controller.networks.list().map((network) => [network.id, network]));
   }
 
   /** Replaces the ids of ports and networks in a text with their names. */
@@ -35,7 +39,7 @@ export class PortNames {
     return text.replace(/[0-9a-f]{64}(\/\w+)?/g, (id) => {
       const port = this.name(id);
       if (port.sandboxName !== "" || id.endsWith("/gateway")) return portText(port);
-      return port.networkName === "" ? id : `${port.networkName}${id.slice(port.networkId.length)}`;
+      return port.networkName === "" ? id : `${networkOfPort(port)}${id.slice(port.networkId.length)}`;
     });
   }
 
@@ -48,7 +52,8 @@ export class PortNames {
       id: port,
       kind: stats?.kind ?? (port.startsWith(UNDERLAY) ? "underlay" : "tap"),
       networkId: network === undefined ? "" : owner,
-      networkName: network ?? "",
+      networkName: network?.name ?? "",
+      networkDisplayName: network?.composeName ?? "",
       sandboxId: found?.view.sandbox.id ?? "",
       sandboxName: found?.view.sandbox.name ?? "",
       interfaceName: stats?.interfaceName || (found?.one.endpoint.interfaceName ?? ""),

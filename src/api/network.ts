@@ -4,6 +4,7 @@ import { invalidArgument } from "../base/errors.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { CreateNetworkRequest } from "../controller/types.ts";
 import { idleLabels } from "../records/idle-labels.ts";
+import { shownNetworkName } from "../records/projects.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import { checkDockerLabel, policyOf } from "../records/roles.ts";
 import { networkEndpointMessage, networkMessage, present } from "./convert.ts";
@@ -37,7 +38,7 @@ function createRequest(message: CreateNetworkRequest__Output): CreateNetworkRequ
 
 function matchers(controller: Controller): Matchers<NetworkRecord> {
   return {
-    name: (value) => matching(value, ({ name }) => name),
+    name: (value) => matching(value, ({ name }) => name, shownNetworkName),
     id: (value) => matching(value, ({ id }) => id),
     driver: (value) => (network) => network.driver === value,
     // Docker's name for this scope is "swarm".
@@ -67,7 +68,7 @@ export function networkHandlers(controller: Controller): AllHandlers["network"] 
     },
     async List(request) {
       const networks = filtered(controller.networks.list(), request.filters, matchers(controller));
-      return { networks: inNaturalOrder(networks, ({ name }) => name).map(networkMessage) };
+      return { networks: inNaturalOrder(networks, shownNetworkName).map(networkMessage) };
     },
     async Inspect(request) {
       const view = await controller.withAllEndpoints(request.network, (warnings) => {

@@ -4,7 +4,9 @@ import { compareText } from "../base/text.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { ListedPolicy, NewPolicy } from "../controller/types.ts";
 import { PORT_MAX, parseProtocol } from "../net/port-spec.ts";
+import { withComposeLabels } from "../records/compose-references.ts";
 import type { LabelExpression, PolicyPeer, PolicyPorts, PolicyRule, Selector } from "../records/policies.ts";
+import { shownNetworkName } from "../records/projects.ts";
 import type { Policy, Policy__Output } from "./generated/weft/v1/Policy.ts";
 import type { PolicyPeer__Output } from "./generated/weft/v1/PolicyPeer.ts";
 import type { PolicyPorts__Output } from "./generated/weft/v1/PolicyPorts.ts";
@@ -15,7 +17,7 @@ import type { AllHandlers } from "./server.ts";
 
 const listedMessage = ({ policy, network, closes }: ListedPolicy): Policy => ({
   ...policyMessage(policy),
-  ...{ createdAt: policy.createdAt, network: network.name, closes: [...closes] },
+  ...{ createdAt: policy.createdAt, network: network.name, networkDisplayName: shownNetworkName(network), closes: [...closes] },
 });
 
 export const selectorOf = (message: PolicySelector__Output | null): Selector => ({
@@ -30,7 +32,11 @@ function peerOf(policy: string, { sandboxes, networks, prefix, except }: PolicyP
   if (prefix !== "") return { kind: "prefix", prefix, except };
   if (sandboxes === null && networks === null)
     throw invalidArgument(`policy ${policy}: empty peer: specify sandboxes, networks or a prefix`);
-  return { kind: "sandboxes", selector: selectorOf(sandboxes), ...(networks === null ? {} : { networks: selectorOf(networks) }) };
+  return {
+    kind: "sandboxes",
+    selector: withComposeLabels(selectorOf(sandboxes)),
+    ...(networks === null ? {} : { networks: selectorOf(networks) }),
+  };
 }
 
 export const portsOf = ({ protocol, first, last }: PolicyPorts__Output): PolicyPorts => ({
@@ -45,7 +51,7 @@ const rulesOf = (policy: string, rules: readonly PolicyRule__Output[]): PolicyRu
   }));
 
 const policyOf = ({ name, subject, ingress, egress }: Policy__Output): NewPolicy => ({
-  ...{ name, subject: selectorOf(subject) },
+  ...{ name, subject: withComposeLabels(selectorOf(subject)) },
   ...(ingress && { ingress: rulesOf(name, ingress.rules) }),
   ...(egress && { egress: rulesOf(name, egress.rules) }),
 });
@@ -61,7 +67,9 @@ export const policyHandlers = (controller: Controller): AllHandlers["policy"] =>
   },
   async List({ network }) {
     const found = await controller.withAllEndpoints(network, () => controller.policies.list(network || undefined));
-    const sorted = [...found].sort((a, b) => compareText(a.network.name, b.network.name) || compareText(a.policy.name, b.policy.name));
+    const sorted = [...found].sort(
+      (a, b) => compareText(shownNetworkName(a.network), shownNetworkName(b.network)) || compareText(a.policy.name, b.policy.name),
+    );
     return { policies: sorted.map(listedMessage) };
   },
   async Remove({ network, names }) {
@@ -81,12 +89,13 @@ export const policyHandlers = (controller: Controller): AllHandlers["policy"] =>
     const allowed = explained.isAllowed && !isAboutPath && diagnosis?.cause !== "fault";
     const { bypass } = explained;
     const steps = explained.steps.map(({ isAllowed, ...step }) => ({ ...step, allowed: isAllowed }));
+    const place = { network: explained.network.name, networkDisplayName: shownNetworkName(explained.network) };
     if (bypass !== undefined && (bypass.isOnly || !allowed))
-      return { allowed: true, network: explained.network.name, bypass: bypass.network, bypassed: steps.filter((step) => !step.allowed) };
+      return { allowed: true, ...place, bypass: bypass.network, bypassed: steps.filter((step) => !step.allowed) };
     return {
       allowed,
       diagnosis: explained.isAllowed || isAboutPath ? diagnosis : null,
-      network: explained.network.name,
+      ...place,
       steps,
     };
   },

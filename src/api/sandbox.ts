@@ -4,8 +4,11 @@ import { invalidArgument } from "../base/errors.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { CreateSandboxRequest, SandboxView } from "../controller/types.ts";
 import type { DatapathService } from "../datapath/datapath-api.ts";
+import { isSameService, parseComposeReference } from "../records/compose-references.ts";
 import { idleLabels } from "../records/idle-labels.ts";
+import { composeNamesOf } from "../records/projects.ts";
 import type { SandboxRecord, ServiceRecord } from "../records/records.ts";
+import { withComposeFilters } from "./compose-filters.ts";
 import { attachRequest, exposedPorts, filePaths, portSpec, present, processId, programMessage, sandboxMessage } from "./convert.ts";
 import type { CreateSandboxRequest__Output } from "./generated/weft/v1/CreateSandboxRequest.ts";
 import type { VirtualMachine__Output } from "./generated/weft/v1/VirtualMachine.ts";
@@ -21,12 +24,17 @@ function statusOf({ sandboxes }: Controller, sandbox: SandboxRecord): string {
 }
 
 const matchers = (controller: Controller): Matchers<SandboxView> => ({
-  name: (value) => matching(value, ({ sandbox }) => sandbox.name),
+  name: (value) => {
+    const [isNamed, service] = [matching(value, ({ name }: SandboxRecord) => name), parseComposeReference(value)];
+    return ({ sandbox }) => isNamed(sandbox) || isSameService(service, composeNamesOf(sandbox));
+  },
   id: (value) => matching(value, ({ sandbox }) => sandbox.id),
   network:
     (value) =>
     ({ endpoints }) =>
-      endpoints.some(({ network }) => network.name === value || (value !== "" && network.id.startsWith(value))),
+      endpoints.some(
+        ({ network }) => [network.name, network.composeName].includes(value) || (value !== "" && network.id.startsWith(value)),
+      ),
   label:
     (value) =>
     ({ sandbox }) =>
@@ -105,7 +113,7 @@ export function sandboxHandlers(
       return { sandbox: message({ ...view, discarded: [...(view.discarded ?? []), ...idleLabels("sandbox", request.labels)] }) };
     },
     async List(request) {
-      const views = filtered(controller.sandboxes.list(), request.filters, matchers(controller));
+      const views = filtered(controller.sandboxes.list(), withComposeFilters(controller, request.filters), matchers(controller));
       return { sandboxes: inNaturalOrder(views, ({ sandbox }) => sandbox.name).map(message) };
     },
     async Inspect(request) {

@@ -15,7 +15,9 @@ import type {
 import type { DoorAdmin } from "../doors/doors.ts";
 import { bareAddress } from "../net/text.ts";
 import { idleLabels } from "../records/idle-labels.ts";
+import { shownServiceName } from "../records/projects.ts";
 import { type ForwardAuth, type HealthCheck, MEMBER_STATES as OWN_STATES } from "../records/records.ts";
+import { withComposeFilters } from "./compose-filters.ts";
 import { networkMessage, portSpec, present } from "./convert.ts";
 import { domainMessage, domainOf } from "./domain.ts";
 import type { HealthCheck__Output } from "./generated/weft/v1/HealthCheck.ts";
@@ -28,7 +30,12 @@ import { filtered, hasLabel, inNaturalOrder, type Matchers, matching } from "./l
 import type { AllHandlers } from "./server.ts";
 
 const MATCHERS: Matchers<ServiceSummary | ServiceView> = {
-  name: (value) => matching(value, ({ service }) => service.name),
+  name: (value) =>
+    matching(
+      value,
+      ({ service }) => service.name,
+      ({ service }) => shownServiceName(service),
+    ),
   id: (value) => matching(value, ({ service }) => service.id),
   mode: (value) => {
     if (value !== "vip" && value !== "dnsrr") throw invalidArgument(`invalid filter 'mode=${value}': use vip or dnsrr`);
@@ -37,7 +44,7 @@ const MATCHERS: Matchers<ServiceSummary | ServiceView> = {
   network:
     (value) =>
     ({ networks }) =>
-      networks.some(({ network }) => network.name === value || (value !== "" && network.id.startsWith(value))),
+      networks.some(({ network }) => [network.name, network.composeName].includes(value) || (value !== "" && network.id.startsWith(value))),
   label:
     (value) =>
     ({ service }) =>
@@ -110,6 +117,8 @@ function serviceMessage(
   return {
     id: record.id,
     name: record.name,
+    displayName: shownServiceName(record),
+    project: record.project ?? "",
     createdAt: record.createdAt,
     labels: { ...record.labels },
     endpointMode: record.mode,
@@ -183,7 +192,7 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
     });
   /** The views that match the filters, in listing order. */
   const selected = <T extends ServiceSummary | ServiceView>(views: readonly T[], filters: readonly string[]): T[] =>
-    inNaturalOrder(filtered(views, filters, MATCHERS), ({ service }) => service.name);
+    inNaturalOrder(filtered(views, withComposeFilters(controller, filters), MATCHERS), ({ service }) => shownServiceName(service));
   return {
     async Create(request) {
       const { name, endpointMode: mode, affinity, prefer, aliases, health, drainMs, publish, labels } = request;

@@ -46,13 +46,15 @@ function endpointsOn(view: SandboxView, controller: Controller, network: string)
 }
 
 /** `destination`: an address, or a reference to a sandbox on one of the same networks. */
-function resolveAddress(destination: string, from: readonly SandboxEndpoint[], controller: Controller): string {
+function resolveAddress(destination: string, client: SandboxView, from: readonly SandboxEndpoint[], controller: Controller): string {
   const given = tryParseAddress(destination);
   if (given !== null) return formatAddress(given);
   // Nobody names a sandbox like this, though it is allowed. An id may start with digits only.
   const isMeantAsAddress = /^\d*\.[\d.]*$|:/.test(destination);
   if (isMeantAsAddress && !controller.sandboxes.list().some(({ sandbox }) => sandbox.name === destination)) parseAddress(destination);
   const networks = from.map(({ network }) => network.id);
+  const composed = controller.names.composeAddress(client.sandbox, networks, destination);
+  if (composed !== null) return composed;
   const elsewhere = controller.sandboxes.addressElsewhere(networks, destination);
   if (elsewhere !== null && !controller.sandboxes.list().some(({ sandbox }) => sandbox.name === destination)) return elsewhere;
   const target = stackOf(controller, destination);
@@ -100,7 +102,7 @@ async function echoRequest(
   const view = stackOf(controller, request.sandbox);
   const from = endpointsOn(view, controller, request.network).filter(({ endpoint }) => endpoint.interfaceName !== null);
   if (from.length === 0) throw invalidArgument(`sandbox ${view.sandbox.name} isn't on any network: there is nothing to trace`);
-  const destination = resolveAddress(request.destination, from, controller);
+  const destination = resolveAddress(request.destination, view, from, controller);
   const { one, nextHop } = route(view, from, destination);
   const sourceMac = one.endpoint.mac;
   if (sourceMac === null) throw invalidArgument(`sandbox ${view.sandbox.name} has no interface on network ${one.network.name}`);

@@ -29,6 +29,11 @@ export class WeftError extends Error {
 }
 
 export const invalidArgument = (message: string): WeftError => new WeftError("INVALID_ARGUMENT", message);
+/** For a name that fits several objects. `candidates`: a name for each that only it has. */
+export function ambiguous(name: string, candidates: readonly string[]): WeftError {
+  const sorted = [...new Set(candidates)].sort();
+  return invalidArgument(`${name} is ambiguous: use ${sorted.slice(0, -1).join(", ")} or ${sorted.at(-1)}`);
+}
 export const notFound = (message: string): WeftError => new WeftError("NOT_FOUND", message);
 export const alreadyExists = (message: string): WeftError => new WeftError("ALREADY_EXISTS", message);
 export const forbidden = (message: string): WeftError => new WeftError("FORBIDDEN", message);

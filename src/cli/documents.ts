@@ -29,6 +29,28 @@ export function withoutEmpty<T extends object>(object: T, fields: readonly (keyo
 /** Reports whether the endpoint is on `weft_gwbridge`. Docker shows such endpoints with the network, not with the sandbox. */
 const isEgress = ({ network }: Pick<SandboxEndpoint__Output, "network">): boolean => network!.role === "NETWORK_ROLE_EGRESS";
 
+type Named = Pick<Network__Output, "name" | "displayName" | "project">;
+
+/** The name that users know for a network or service. Daemons of earlier versions send none. */
+export const displayName = (one: Named): string => one.displayName || one.name;
+
+/** `Name` keeps Weft's own name, for scripts. */
+export const composeFields = (one: Named): { DisplayName: string; Project: string } => ({
+  DisplayName: displayName(one),
+  Project: one.project,
+});
+
+/** A container has its name from Compose, and shares that of its service with its replicas. */
+const containerFields = ({
+  name,
+  project,
+  composeService,
+}: Sandbox__Output): Record<"DisplayName" | "Project" | "ComposeService", string> => ({
+  DisplayName: name,
+  Project: project,
+  ComposeService: composeService,
+});
+
 /** `verbose` adds fields that Docker doesn't have. */
 export function networkDocument(response: InspectNetworkResponse__Output, verbose = false) {
   const network = response.network!;
@@ -49,6 +71,7 @@ export function networkDocument(response: InspectNetworkResponse__Output, verbos
   ]);
   const document = {
     Name: network.name,
+    ...composeFields(network),
     Id: network.id,
     Created: network.createdAt,
     Scope: network.scope,
@@ -99,6 +122,7 @@ export function networkRow(network: Network__Output) {
   return {
     ID: shortId(network.id),
     Name: network.name,
+    ...composeFields(network),
     Driver: network.driver,
     Scope: network.scope,
     Subnets: network.ipam.map(({ subnet }) => subnet).join(", "),
@@ -214,6 +238,7 @@ export function sandboxDocument(sandbox: Sandbox__Output) {
   return {
     Id: sandbox.id,
     Name: sandbox.name,
+    ...containerFields(sandbox),
     Created: sandbox.createdAt,
     State: stateDocument(sandbox),
     Path: sandbox.program?.argv[0] ?? "",
@@ -266,17 +291,20 @@ export function sandboxRow(sandbox: Sandbox__Output, nowMs: number) {
   const addresses = ownEndpoints(sandbox).flatMap(({ endpoint }) =>
     [endpoint!.ipv4, endpoint!.ipv6].filter((cidr) => cidr !== "").map(bareAddress),
   );
+  const networks = (nameOf: (network: Network__Output) => string): string =>
+    sandbox.joinedTo === ""
+      ? ownEndpoints(sandbox)
+          .map(({ network }) => nameOf(network!))
+          .join(", ")
+      : `sandbox:${shortId(sandbox.joinedTo)}`;
   return {
     ID: shortId(sandbox.id),
     Name: sandbox.name,
     // Docker's field.
     Names: sandbox.name,
-    Networks:
-      sandbox.joinedTo === ""
-        ? ownEndpoints(sandbox)
-            .map(({ network }) => network!.name)
-            .join(", ")
-        : `sandbox:${shortId(sandbox.joinedTo)}`,
+    ...containerFields(sandbox),
+    Networks: networks(({ name }) => name),
+    DisplayNetworks: networks(displayName),
     Addresses: addresses.join(", "),
     Ports: portsText(sandbox),
     Command: JSON.stringify(sandbox.program?.argv.join(" ") ?? ""),

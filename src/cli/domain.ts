@@ -20,9 +20,10 @@ export function register(program: Command, host: CliRun): void {
 const day = (iso: string): string => iso.slice(0, "2026-01-01".length);
 const nameText = (name: string): string => domainText({ name, path: "" });
 
-const domainRow = ({ domain, service, certificate, open, unchecked, problem }: DomainState__Output) => ({
+const domainRow = ({ domain, service, serviceDisplayName, certificate, open, unchecked, problem }: DomainState__Output) => ({
   Domain: domainText(domain!),
   Service: service,
+  ServiceDisplayName: serviceDisplayName || service,
   Port: domain!.port,
   Protocol: domain!.protocol,
   Redirect: nameText(domain!.redirect),
@@ -51,7 +52,7 @@ function registerList(parent: Command, host: CliRun): void {
         header: ["DOMAIN", "SERVICE", "CERTIFICATE", "STATE"],
         cells: (row) => [
           row.Domain,
-          row.Redirect === "" ? `${row.Service}${row.Port === 0 ? "" : `:${row.Port}`}` : `-> ${row.Redirect}`,
+          row.Redirect === "" ? `${row.ServiceDisplayName}${row.Port === 0 ? "" : `:${row.Port}`}` : `-> ${row.Redirect}`,
           row.Issuer === "" ? "none" : `${row.Issuer}, until ${day(row.NotAfter)}`,
           isShort(row)
             ? row.Problem

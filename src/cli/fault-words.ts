@@ -10,7 +10,7 @@ import { durationMs, wholeNumber } from "./values.ts";
 const BETWEEN =
   "a fault affects traffic between sandboxes, or between a sandbox and single addresses: use a name, an address, a label (app=web), a host (host:db-1), or `host` for everything reached through this host";
 
-/** "api", "app=web", "192.0.2.7", "host:db-1" for all sandboxes on that host */
+/** "api", "shop/api", "app=web", "192.0.2.7", "host:db-1" for all sandboxes on that host */
 export function selectorOf(option: string, text: string): PolicySelector {
   const address = tryParseAddress(text);
   if (address !== null) return { name: formatAddress(address) };

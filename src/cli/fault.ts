@@ -83,6 +83,7 @@ export function register(program: Command, host: CliRun): void {
       "weft fault add --from api --to db --cut                  # until ctrl-c",
       "weft fault add --from api --to db --cut --port 5432      # api still reaches db's other ports",
       "weft fault add --from app=web --to db --loss 2% --delay 200ms --for 30s    # by label; the command returns immediately",
+      "weft fault add --from shop/web --to shop/db --cut        # services of a Compose project",
       "weft fault add --from host:db-1 --to host:db-2 --both --cut    # on a manager: all sandboxes of two hosts",
     ],
     async run(session, _, { from = [], to = [], ...flags }) {

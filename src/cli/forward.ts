@@ -13,6 +13,7 @@ import { serve } from "../forward/laptop/serving.ts";
 import { findName, listSites, siteUrl } from "../forward/laptop/sites.ts";
 import { checkTogether, type PortPair, parseForward, parseServe } from "../forward/laptop/specs.ts";
 import { serveWeb, WEB_PORT } from "../forward/laptop/web.ts";
+import { refuseAmbiguous, withoutProject } from "../forward/projects.ts";
 import { withoutNetwork } from "../forward/protocol.ts";
 import { isGranted, portsText } from "../forward/targets.ts";
 import { openLocalWeft } from "../remote/local.ts";
@@ -123,7 +124,8 @@ async function forward(session: CliSession, wanted: Wanted): Promise<void> {
     await link.open();
     if (link.hello.servedByOther !== null) throw forbidden(link.hello.servedByOther);
     session.reportWarnings(link.hello.warnings ?? []);
-    const { targets } = link.hello;
+    const { names, targets } = link.hello;
+    for (const { name } of forwarded) refuseAmbiguous(names, withoutNetwork(name, network));
     const refused = targets && forwarded.find(({ name, port }) => !isGranted(targets, withoutNetwork(name, network), port));
     if (refused !== undefined) throw forbidden(notGranted(link.hello, refused));
     printSummary(session, link, { ...wanted, forwarded: forwarded.map((pair, at) => ({ ...pair, local: listening[at]!.port })) }, web.port);
@@ -157,8 +159,9 @@ function wantedOf([network = "", ...ports]: readonly string[], { serve: serves =
     throw new UsageError(
       `invalid network ${JSON.stringify(network)}: its name comes before the ports, as in \`weft forward shop db:5432\``,
     );
+  const plain = (words: readonly string[]): string[] => words.map((word) => withoutProject(word, [network]));
   try {
-    const wanted = { network, forwarded: ports.map(parseForward), served: serves.map(parseServe), webPort: port };
+    const wanted = { network, forwarded: plain(ports).map(parseForward), served: plain(serves).map(parseServe), webPort: port };
     checkTogether(wanted.forwarded, wanted.served, port);
     return wanted;
   } catch (error) {

@@ -13,6 +13,7 @@ import { DEFAULT_SOCKET } from "../config/socket.ts";
 import { type Grant, grantLine, isPlainName, isUserName, looksLikeKey, publicKey, userNameFor } from "../forward/grant.ts";
 import { noteEnd } from "../forward/host/endings.ts";
 import { endSession, isTaken, namesOn, sessionsOf, takenError, usableNetwork, usableService } from "../forward/host/sandbox.ts";
+import { refuseAmbiguous, withoutProject } from "../forward/projects.ts";
 import type { Name, PortsOf } from "../forward/protocol.ts";
 import { egressWord, holderOf, parseTarget, portsText, targetsOn } from "../forward/targets.ts";
 import { readEgress } from "../policy/words.ts";
@@ -78,6 +79,7 @@ function checkTargets({ networks, services, targets = [] }: Grant, names: Readon
     throw notFound(
       `--to ${portsText(unknown)}: no sandbox or service on network ${networks.join(" or ")} has this name: start it first, or correct the name`,
     );
+  for (const [network, all] of names) for (const { name } of targetsOn(network, targets, networks)) refuseAmbiguous(all, name);
   const isUsed = (network: string): boolean =>
     targets.some((target) => isOn(network, target)) || services.some((name) => holderOf(names.get(network)!, name.toLowerCase()));
   const unused = targets.length === 0 ? undefined : networks.find((network) => !isUsed(network));
@@ -150,8 +152,10 @@ function checkedTargets(words: readonly string[]): PortsOf[] {
   }
 }
 
-function checkedGrant(user: string, { network: networks = [], serve: services = [], to }: Flags): Grant {
+function checkedGrant(user: string, { network: networks = [], serve = [], to: given }: Flags): Grant {
   if (networks.length === 0) throw new UsageError("a grant needs a network: add --network");
+  const plain = (words: readonly string[]): string[] => words.map((word) => withoutProject(word, networks));
+  const [services, to] = [plain(serve), given && plain(given)];
   const special = [...networks, ...services].find((name) => !isPlainName(name));
   if (special !== undefined)
     throw new UsageError(`invalid name ${JSON.stringify(special)}: --network and --serve take names, without ports`);

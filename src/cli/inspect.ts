@@ -1,13 +1,14 @@
 // weft inspect: finds sandboxes, networks and services by name, as `docker inspect` finds all kinds of objects.
 import type { Command } from "commander";
-import { notFound, WeftError } from "../base/errors.ts";
+import { ambiguous, notFound, WeftError } from "../base/errors.ts";
 import { addCommand } from "./command.ts";
 import { networkDocument, sandboxDocument } from "./documents.ts";
 import { UsageError } from "./errors.ts";
 import { serviceDocument } from "./service.ts";
 import type { CliRun, CliSession } from "./session.ts";
 
-type Find = (session: CliSession, reference: string) => Promise<object>;
+type Document = Readonly<Record<"Name" | "DisplayName" | "Project", string>>;
+type Find = (session: CliSession, reference: string) => Promise<Document>;
 
 /** By the name of the type, in the order in which they are tried. */
 const TYPES: Readonly<Record<string, Find>> = {
@@ -16,16 +17,33 @@ const TYPES: Readonly<Record<string, Find>> = {
   service: async (session, service) => serviceDocument((await session.client.call("service", "Inspect", { service })).service!),
 };
 
-/** Returns the first object that has this name. */
-async function find(session: CliSession, reference: string): Promise<object> {
-  for (const inspect of Object.values(TYPES)) {
+/** Returns the first object that has this very name, or else what Compose's names or the start of an id mean. */
+async function find(session: CliSession, reference: string): Promise<Document> {
+  const found = new Map<string, Document>();
+  const refusals: WeftError[] = [];
+  for (const [type, inspect] of Object.entries(TYPES)) {
     try {
-      return await inspect(session, reference);
+      const document = await inspect(session, reference);
+      if ([document.Name, document.DisplayName].includes(reference)) return document;
+      found.set(type, document);
     } catch (error) {
-      if (!(error instanceof WeftError) || error.code !== "NOT_FOUND") throw error;
+      if (!(error instanceof WeftError) || !["NOT_FOUND", "INVALID_ARGUMENT"].includes(error.code)) throw error;
+      if (error.code !== "NOT_FOUND") refusals.push(error);
     }
   }
-  throw notFound(`no such object: ${reference}: \`weft sandbox ls\`, \`weft network ls\` and \`weft service ls\` list them`);
+  const [refusal] = refusals;
+  if (refusal !== undefined) throw refusal;
+  const [first] = found.values();
+  if (first === undefined)
+    throw notFound(`no such object: ${reference}: \`weft sandbox ls\`, \`weft network ls\` and \`weft service ls\` list them`);
+  // A service with its only container isn't ambiguous, but a project with a service of its name is.
+  const network = found.get("network");
+  if (network?.Project === reference && found.size > 1)
+    throw ambiguous(
+      reference,
+      Array.from(found.values(), ({ DisplayName }) => DisplayName),
+    );
+  return first;
 }
 
 /** Docker's word for a sandbox is container. */

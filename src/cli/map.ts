@@ -29,9 +29,10 @@ async function listDomains(client: CliSession["client"]): Promise<MapDomain[]> {
     if (error instanceof WeftError && error.code === "UNAVAILABLE") return { domains: [] };
     throw error;
   });
-  return domains.map(({ domain, service, open, problem }) => {
+  return domains.map(({ domain, service, serviceDisplayName, open, problem }) => {
     const { name, path, port, redirect } = domain!;
-    return { text: domainText({ name, path }), service, port, redirect: domainText({ name: redirect, path: "" }), open, problem };
+    const shown = ![service, ""].includes(serviceDisplayName) && { shownService: serviceDisplayName };
+    return { text: domainText({ name, path }), service, ...shown, port, redirect: domainText({ name: redirect, path: "" }), open, problem };
   });
 }
 

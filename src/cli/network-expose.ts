@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { isIpv6 } from "../net/text.ts";
 import { addCommand, collectList } from "./command.ts";
+import { displayName } from "./documents.ts";
 import type { CliRun } from "./session.ts";
 
 export function registerExpose(parent: Command, host: CliRun): void {
@@ -23,7 +24,7 @@ export function registerExpose(parent: Command, host: CliRun): void {
         from.length === 0
           ? ["All clients with a route to this host", ". To limit that, repeat the command with --from 192.0.2.0/24"]
           : [network!.exposedTo.join(" and "), ""];
-      const where = network!.scope === "global" ? ` of all hosts on ${network!.name}` : ` on ${network!.name}`;
+      const where = network!.scope === "global" ? ` of all hosts on ${displayName(network!)}` : ` on ${displayName(network!)}`;
       const lines = routes.map(
         ({ destination, gateway }) => `    ip ${isIpv6(gateway) ? "-6 " : ""}route add ${destination} via ${gateway}\n`,
       );
@@ -45,7 +46,7 @@ export function registerHide(parent: Command, host: CliRun): void {
     run: (session, references) =>
       session.forEach(references, async (reference) => {
         const { network } = await session.client.call("network", "Hide", { network: reference });
-        session.print(`${network!.name}\n`);
+        session.print(`${displayName(network!)}\n`);
       }),
   });
 }

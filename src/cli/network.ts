@@ -4,7 +4,7 @@ import { pruneMatcher } from "../api/lists.ts";
 import { notFound, WeftError } from "../base/errors.ts";
 import { addCommand, addGroup, collect, collectList } from "./command.ts";
 import { withDhcpNotice } from "./dhcp-wait.ts";
-import { networkDocument, networkRow } from "./documents.ts";
+import { displayName, networkDocument, networkRow } from "./documents.ts";
 import { ReportedError } from "./errors.ts";
 import { registerCreate } from "./network-create.ts";
 import { registerExpose, registerHide } from "./network-expose.ts";
@@ -32,7 +32,7 @@ function registerList(parent: Command, host: CliRun): void {
         networks.map((one) => (flags.trunc ? networkRow(one) : { ...networkRow(one), ID: one.id })),
         {
           header: ["NETWORK ID", "NAME", "DRIVER", "SCOPE", "SUBNETS"],
-          cells: (row) => [row.ID, row.Name, row.Driver, row.Scope, row.Subnets],
+          cells: (row) => [row.ID, row.DisplayName, row.Driver, row.Scope, row.Subnets],
           id: (row) => row.ID,
           whole: [0, 1],
         },
@@ -67,7 +67,7 @@ function registerRemove(parent: Command, host: CliRun): void {
       session.forEach(references, async (reference) => {
         try {
           const { network } = await session.client.call("network", "Remove", { network: reference });
-          session.print(`${network!.name}\n`);
+          session.print(`${displayName(network!)}\n`);
         } catch (error) {
           if (!force || !(error instanceof WeftError) || error.code !== "NOT_FOUND") throw error;
         }
@@ -89,7 +89,7 @@ async function prune(session: CliSession, { filter = [], force }: { readonly for
   }
   const { networks } = await session.client.call("network", "Prune", { filters: filter });
   if (session.format === "json") session.print(`${JSON.stringify({ NetworksDeleted: networks.map(({ name }) => name) })}\n`);
-  else if (networks.length > 0) session.print(`Deleted Networks:\n${networks.map(({ name }) => `${name}\n`).join("")}\n`);
+  else if (networks.length > 0) session.print(`Deleted Networks:\n${networks.map((one) => `${displayName(one)}\n`).join("")}\n`);
 }
 
 function registerPrune(parent: Command, host: CliRun): void {

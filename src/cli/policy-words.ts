@@ -1,4 +1,4 @@
-// Reads and writes the words of `weft policy`: web, app=web, 192.0.2.0/24, each with an optional port.
+// Reads and writes the words of `weft policy`: web, shop/web, app=web, 192.0.2.0/24, each with an optional port.
 import type { Policy } from "../api/generated/weft/v1/Policy.ts";
 import type { PolicyPeer, PolicyPeer__Output } from "../api/generated/weft/v1/PolicyPeer.ts";
 import type { PolicyPorts } from "../api/generated/weft/v1/PolicyPorts.ts";
@@ -6,6 +6,7 @@ import type { PolicyRules__Output } from "../api/generated/weft/v1/PolicyRules.t
 import type { PolicySelector__Output } from "../api/generated/weft/v1/PolicySelector.ts";
 import { formatPorts, PORT_MAX } from "../net/port-spec.ts";
 import { type Allowed, meansEverything, readEgress, requestedWords } from "../policy/words.ts";
+import { labelWords, parseComposeReference, withComposeLabels } from "../records/compose-references.ts";
 import { UsageError } from "./errors.ts";
 
 interface Word {
@@ -21,17 +22,31 @@ const WORDS = "use a sandbox, a service, a label (app=web) or an address";
 
 /** Reads a word of `option`, for its errors. */
 export function readWord(option: string, text: string): Word {
+  const [, target = "", ofService = ""] = /^([^:]*)(:.+)?$/.exec(text) ?? [];
+  if (parseComposeReference(target) !== null) {
+    const { labels } = withComposeLabels({ name: target });
+    return { text, peer: { sandboxes: { labels: { ...labels } } }, ports: portsAfter(option, text, ofService) };
+  }
   const [, key, value = "", port = ""] = LABEL.exec(text) ?? [];
-  const refuse = (what: string): never => {
+  if (key !== undefined) return { text, peer: { sandboxes: { labels: { [key]: value } } }, ports: portsAfter(option, text, port) };
+  const refuse = refusal(option, text);
+  const read = readOne(text, refuse) ?? refuse(WORDS);
+  return { text, peer: peerOf(read, refuse), ports: portsOf(read) };
+}
+
+const refusal =
+  (option: string, text: string) =>
+  (what: string): never => {
     throw new UsageError(`${option} "${text}": ${what}`);
   };
-  // A label's port is parsed like a name's.
-  const read = readOne(key === undefined ? text : `label${port}`, refuse);
-  if (read === undefined) return refuse(WORDS);
-  const { protocol, first, last } = read;
-  const ports = first === 0 && last === PORT_MAX ? null : { protocol, first, last };
-  if (key !== undefined) return { text, peer: { sandboxes: { labels: { [key]: value } } }, ports };
-  return { text, peer: peerOf(read, refuse), ports };
+
+const portsOf = ({ protocol, first, last }: Allowed): PolicyPorts | null =>
+  first === 0 && last === PORT_MAX ? null : { protocol, first, last };
+
+/** Parses the end of a word, such as ":5432", like that of a name. */
+function portsAfter(option: string, text: string, end: string): PolicyPorts | null {
+  const refuse = refusal(option, text);
+  return portsOf(readOne(`label${end}`, refuse) ?? refuse(WORDS));
 }
 
 /** The list's errors mention --egress. Those about ports also apply here. */
@@ -89,7 +104,7 @@ export function selectorText(selector: PolicySelector__Output | null, all: strin
   const { name = "", labels = {}, expressions = [] } = selector ?? {};
   const words = [
     ...(name === "" ? [] : [name]),
-    ...Object.entries(labels).map(([key, value]) => `${key}=${value}`),
+    ...labelWords(labels),
     ...expressions.map(({ key, operator, values }) => {
       if (operator === "Exists") return key;
       if (operator === "DoesNotExist") return `!${key}`;

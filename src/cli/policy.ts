@@ -92,8 +92,8 @@ function registerApply(parent: Command, host: CliRun): void {
     .option("-f, --filename <path>", "YAML or JSON file, or a folder with such files; - for standard input; repeatable", collect);
 }
 
-const document = ({ network, name, createdAt, closes, subject, ingress, egress }: Policy__Output) => ({
-  ...{ Network: network, Name: name, CreatedAt: createdAt },
+const document = ({ network, networkDisplayName, name, createdAt, closes, subject, ingress, egress }: Policy__Output) => ({
+  ...{ Network: network, NetworkDisplayName: networkDisplayName || network, Name: name, CreatedAt: createdAt },
   ...{ For: selectorText(subject, "all"), From: rulesText(ingress), To: rulesText(egress), Sandboxes: closes },
 });
 
@@ -109,7 +109,7 @@ export function register(program: Command, host: CliRun): void {
       const { policies } = await session.client.call("policy", "List", { network });
       session.printList(policies.map(document), {
         header: ["NETWORK", "NAME", "FOR", "ACCEPTS", "SENDS TO", "SANDBOXES"],
-        cells: (one) => [one.Network, one.Name, one.For, one.From || "-", one.To || "-", one.Sandboxes.join(", ")],
+        cells: (one) => [one.NetworkDisplayName, one.Name, one.For, one.From || "-", one.To || "-", one.Sandboxes.join(", ")],
         id: ({ Name }) => Name,
         whole: [0, 1],
       });
@@ -159,16 +159,24 @@ export function register(program: Command, host: CliRun): void {
         return `  ${Sandbox} ${Allowed ? "accepts" : "refuses"} ${from} (${By})\n`;
       };
       const { cause = "", text = "" } = answer.diagnosis ?? {};
-      const fields = { Allowed: answer.allowed, Network: answer.network, Steps: steps, Cause: cause, Diagnosis: text };
+      const place = answer.networkDisplayName || answer.network;
+      const fields = {
+        Allowed: answer.allowed,
+        Network: answer.network,
+        NetworkDisplayName: place,
+        Steps: steps,
+        Cause: cause,
+        Diagnosis: text,
+      };
       session.printObject({ ...fields, ...(answer.bypass !== "" && { Bypass: answer.bypass, Bypassed: bypassed }) }, () => {
         if (answer.bypass !== "") {
           const missed = bypassed.map(({ Sandbox, By }) => `  the connection bypasses ${By}, which restricts ${Sandbox}\n`);
-          return `allowed on network ${answer.bypass}, where the rules of network ${answer.network} don't apply\n${missed.join("")}`;
+          return `allowed on network ${answer.bypass}, where the rules of network ${place} don't apply\n${missed.join("")}`;
         }
         const lines = steps.map(line).join("");
-        if (cause !== "") return `${answer.allowed ? "fails" : "refused"} on network ${answer.network}: ${cause}\n${lines}  ${text}\n`;
+        if (cause !== "") return `${answer.allowed ? "fails" : "refused"} on network ${place}: ${cause}\n${lines}  ${text}\n`;
         const why = steps.length === 0 ? ": nothing limits either of them" : "";
-        return `${answer.allowed ? "allowed" : "refused"} on network ${answer.network}${why}\n${lines}`;
+        return `${answer.allowed ? "allowed" : "refused"} on network ${place}${why}\n${lines}`;
       });
       if (!answer.allowed) session.host.exitCode = 1;
     },
@@ -178,7 +186,9 @@ export function register(program: Command, host: CliRun): void {
 function find(policies: readonly Policy__Output[], name: string): Policy__Output {
   const found = policies.filter((one) => one.name === name);
   if (found.length > 1)
-    throw notFound(`networks ${found.map(({ network }) => network).join(" and ")} each have a policy ${name}: choose one with --network`);
+    throw notFound(
+      `networks ${found.map((one) => one.networkDisplayName || one.network).join(" and ")} each have a policy ${name}: choose one with --network`,
+    );
   if (found[0] === undefined) throw notFound(`no policy has the name ${name}: \`weft policy ls\` lists them`);
   return found[0];
 }

@@ -71,7 +71,7 @@ function registerList(parent: Command, host: CliRun): void {
       const rows = shown.map((one) => (flags.trunc ? sandboxRow(one, nowMs) : { ...sandboxRow(one, nowMs), ID: one.id }));
       session.printList(rows, {
         header: ["SANDBOX ID", "NAME", "NETWORKS", "ADDRESSES", "PORTS", "STATUS", "CREATED"],
-        cells: (row) => [row.ID, row.Name, row.Networks, row.Addresses, row.Ports, row.Status, row.RunningFor],
+        cells: (row) => [row.ID, row.Name, row.DisplayNetworks, row.Addresses, row.Ports, row.Status, row.RunningFor],
         id: (row) => row.ID,
         whole: [0, 1],
       });

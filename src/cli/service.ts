@@ -6,6 +6,7 @@ import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import { shortId } from "../base/text.ts";
 import { parseHealth } from "../records/service-texts.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
+import { composeFields, displayName } from "./documents.ts";
 import { announceDomains, DOMAIN_FORM, domainFields, domains, passwords } from "./domain-flags.ts";
 import { UsageError } from "./errors.ts";
 import { createServiceIfMissing } from "./if-missing.ts";
@@ -104,10 +105,12 @@ function serviceRow(service: Service__Output) {
   return {
     ID: shortId(service.id),
     Name: service.name,
+    ...composeFields(service),
     Mode: service.endpointMode,
     Members: `${countServing(service)}/${service.members.length}`,
     Sleep: sleepersText(service, Date.now()),
     Networks: service.networks.map(({ network }) => network!.name).join(", "),
+    DisplayNetworks: service.networks.map(({ network }) => displayName(network!)).join(", "),
     Addresses: addresses.join(", "),
     Ports: briefPorts(service),
     CreatedAt: service.createdAt,
@@ -143,6 +146,7 @@ export function serviceDocument(service: Service__Output) {
   return {
     ID: service.id,
     Name: service.name,
+    ...composeFields(service),
     CreatedAt: service.createdAt,
     Spec: { Name: service.name, Labels: textMap(service.labels), EndpointSpec: endpoint },
     Cluster: service.cluster,
@@ -289,10 +293,10 @@ function registerList(parent: Command, host: CliRun): void {
           header: ["SERVICE ID", "NAME", "MODE", "MEMBERS", "NETWORKS", "ADDRESSES", "PORTS"],
           cells: (row) => [
             row.ID,
-            row.Name,
+            row.DisplayName,
             row.Mode,
             [row.Members, row.Sleep].filter(Boolean).join(", "),
-            row.Networks,
+            row.DisplayNetworks,
             row.Addresses,
             row.Ports,
           ],

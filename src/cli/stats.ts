@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import type { PortStats__Output } from "../api/generated/weft/v1/PortStats.ts";
 import type { StatsResponse__Output } from "../api/generated/weft/v1/StatsResponse.ts";
-import { portText } from "../api/names.ts";
+import { networkOfPort, portText } from "../api/names.ts";
 import { addCommand } from "./command.ts";
 import type { CliRun, CliSession } from "./session.ts";
 import { amount, figure, table } from "./text.ts";
@@ -73,7 +73,7 @@ function alarms(stats: StatsResponse__Output): string {
 function statsText(session: CliSession, stats: StatsResponse__Output): string {
   const rows = stats.ports.map((one) => [
     portText(one.port!),
-    one.port!.networkName,
+    networkOfPort(one.port!),
     ...[one.rxPackets, one.rxBytes, one.txPackets, one.txBytes, one.drops],
   ]);
   const header = ["PORT", "NETWORK", "RX PACKETS", "RX BYTES", "TX PACKETS", "TX BYTES", "DROPS"];
@@ -111,7 +111,7 @@ function ratesText(session: CliSession, now: StatsResponse__Output, before: Stat
     const per = (key: Parameters<typeof rate>[2]): number => rate(one, old, key, seconds);
     return [
       portText(one.port!),
-      one.port!.networkName,
+      networkOfPort(one.port!),
       ...[
         amount(per("rxPackets")),
         amount(per("rxBytes") * BITS_PER_BYTE, "bit"),

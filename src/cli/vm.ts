@@ -168,7 +168,7 @@ function registerList(parent: Command, host: CliRun): void {
       const rows = (await listVms(session)).map((one) => ({ ...sandboxRow(one, nowMs), Owner: one.machine!.ownerUid }));
       session.printList(rows, {
         header: ["ID", "NAME", "NETWORKS", "ADDRESSES", "PORTS", "OWNER", "CREATED"],
-        cells: (row) => [row.ID, row.Name, row.Networks, row.Addresses, row.Ports, String(row.Owner), row.RunningFor],
+        cells: (row) => [row.ID, row.Name, row.DisplayNetworks, row.Addresses, row.Ports, String(row.Owner), row.RunningFor],
         id: (row) => row.ID,
         whole: [0, 1],
       });

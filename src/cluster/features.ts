@@ -7,6 +7,8 @@
 // To add a feature, add an entry to FEATURES. The manager looks for its users in each change of the rows, and refuses the first user while
 // a host lacks the feature (manager/needs.ts).
 import { forbidden, type WeftError } from "../base/errors.ts";
+import { listWords } from "../base/text.ts";
+import { parseComposeReference } from "../records/compose-references.ts";
 import { SETTING_LABELS } from "../records/settings.ts";
 import type { Json } from "../store/store.ts";
 
@@ -77,6 +79,15 @@ export const FEATURES: readonly Feature[] = [
   {
     ...{ name: "ingress", what: "networks with option weft.ingress" },
     userIn: networksWith(INGRESS),
+  },
+  {
+    // Earlier versions can't read such a list.
+    ...{ name: "compose-names", what: "networks with PROJECT/SERVICE in weft.egress or weft.ingress" },
+    userIn: (key, value) => {
+      const { options, name } = ((key.startsWith("network/") && value) || {}) as { options?: Record<string, string>; name?: unknown };
+      const words = [EGRESS, INGRESS].flatMap((option) => listWords(options?.[option] ?? ""));
+      return words.some((word) => parseComposeReference(word.replace(/:.*/, "")) !== null) ? `network ${name}` : null;
+    },
   },
   {
     ...{ name: "policies", what: "networks with policies" },

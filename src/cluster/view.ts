@@ -115,7 +115,8 @@ export interface OwnEndpoint {
     EndpointRecord,
     "id" | "networkId" | "name" | "aliases" | "mac" | "ipv4" | "ipv6" | "interfaceName" | "requested"
   >;
-  readonly sandbox: Pick<SandboxRecord, "id" | "name" | "hostname" | "exposed" | "ports" | "sysctls" | "doubtful">;
+  readonly sandbox: Pick<SandboxRecord, "id" | "name" | "hostname" | "exposed" | "ports" | "sysctls" | "doubtful"> &
+    Partial<Pick<SandboxRecord, "engine" | "labels">>;
   /** Whether Weft has created the sandbox, and removes it by itself. */
   readonly isManaged?: true;
   /** Whether the sandbox's program has ended. */

@@ -120,7 +120,9 @@ import { auditHost, configureAgain } from "./upkeep/repair.ts";
 import { type RestoreReport, restore } from "./upkeep/restore.ts";
 import { faultBypasses } from "./views/bypasses.ts";
 import { missedPorts } from "./views/closed-ports.ts";
+import { withComposeNames } from "./views/compose-names.ts";
 import { type EngineTask, hasContainerEnded, refuseContainer } from "./views/containers.ts";
+import { declaredNames } from "./views/declared-names.ts";
 import { diagnose, diagnoseCounted } from "./views/diagnosis.ts";
 import { discoveringNetworks, discoveryWarnings } from "./views/discovery.ts";
 import {
@@ -145,6 +147,7 @@ import { inspectNetwork, listNetworks, withAllEndpoints } from "./views/networks
 import { listPolicies } from "./views/policy-effects.ts";
 import { listProjects } from "./views/projects.ts";
 import { routeNotes, routeWarnings } from "./views/range-routes.ts";
+import { composeAddress, meaningOf } from "./views/references.ts";
 import { listRanges, listRoutes } from "./views/routes.ts";
 import { sandboxWarnings } from "./views/sandbox-warnings.ts";
 import { addressElsewhere, countObjects, findShownSandbox, inspectSandbox, listSandboxes, stackOwner } from "./views/sandboxes.ts";
@@ -210,6 +213,8 @@ const NETWORKS = {
   /** The name of an end that has none there. */
   outsideName,
 };
+
+const NAMES = { meaning: meaningOf, composeAddress, shown: withComposeNames };
 
 const SANDBOXES = {
   create: createSandbox,
@@ -474,6 +479,7 @@ export async function openController(options: ControllerOptions): Promise<CnmCon
 export type Controller = Pick<
   CnmController,
   | "withAllEndpoints"
+  | "names"
   | "networks"
   | "sandboxes"
   | "services"
@@ -497,6 +503,7 @@ export class CnmController {
   readonly sandboxes: Bound<typeof SANDBOXES>;
   readonly services: Bound<typeof SERVICES>;
   readonly peers: Bound<typeof PEERS>;
+  readonly names: Bound<typeof NAMES>;
   readonly routes: Bound<typeof ROUTES>;
   readonly containers: Bound<typeof CONTAINERS>;
   readonly engines: Bound<typeof ENGINES>;
@@ -518,6 +525,7 @@ export class CnmController {
     this.sandboxes = bind(context, SANDBOXES);
     this.services = bind(context, SERVICES);
     this.peers = bind(context, PEERS);
+    this.names = bind(context, NAMES);
     this.routes = bind(context, ROUTES);
     this.containers = bind(context, CONTAINERS);
     this.engines = bind(context, ENGINES);
@@ -535,7 +543,7 @@ export class CnmController {
 
   /** The records that the name service computes names from. It needs them before `restore`. */
   get nameRecords(): NameRecords {
-    return nameRecords(this.#context);
+    return nameRecords(this.#context, (project) => declaredNames(this.#context, project));
   }
 
   /** Returns the result of `view`, which sees all endpoints of the network, or without one of all networks. */

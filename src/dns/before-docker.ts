@@ -4,6 +4,7 @@
 //   the name or alias of a local container      ─> Docker
 //   Weft's other names: services, other hosts'  ─> Weft, after it has asked Docker's API who the container's neighbours are
 //     containers, sandboxes
+//   a name of the client's Compose project      ─> Weft, if Docker would also answer with another project's containers (project-view.ts)
 import { encodeAnswer } from "./answer.ts";
 import type { DockerResolver } from "./docker-resolver.ts";
 import { CLASS, isBad, parseQuery, type Query, RCODE, rcodeOf, UDP_BYTES_MIN } from "./message.ts";
@@ -24,14 +25,16 @@ export interface BeforeDockerOptions {
   readonly informed: Pick<Resolver, "answerLocally">;
   /** Reports whether Docker has told who the neighbours are. */
   learn(): Promise<boolean>;
+  /** Reports whether Docker's answer would lead out of the client's project. */
+  isContested?(name: string): boolean;
 }
 
-export function beforeDocker({ docker, networks, own, informed, learn }: BeforeDockerOptions): Answering {
+export function beforeDocker({ docker, networks, own, informed, learn, isContested }: BeforeDockerOptions): Answering {
   const passed = async (query: Query, bytes: Uint8Array, overTcp: boolean): Promise<Uint8Array> =>
     (await docker.ask(bytes, overTcp)) ?? encodeAnswer(query, RCODE.SERVFAIL, 0, [], [], UDP_BYTES_MIN);
 
   const known = async (query: Query, bytes: Uint8Array, overTcp: boolean, isDockers: boolean): Promise<Uint8Array | null> => {
-    if (isDockers || !(await learn())) {
+    if (isDockers || !((await learn()) || isContested?.(query.name))) {
       const answer = await docker.ask(bytes, overTcp, OWN_NAME_MS);
       if (answer !== null && rcodeOf(answer) === RCODE.NOERROR) return answer;
     }

@@ -324,6 +324,7 @@ export class EmbeddedDns implements NameService {
     return beforeDocker({
       ...{ docker, own: this.#resolvers.local(id), informed: this.#resolvers.local(id, known) },
       networks: () => (sandbox() === undefined ? null : this.#resolvers.view(id).networks),
+      isContested: (name) => sandbox() !== undefined && this.#resolvers.view(id).project?.isContested(name) === true,
       learn: async () => {
         await this.#engine?.learn(sandbox()!);
         return known() !== undefined;

@@ -5,7 +5,7 @@ import type { SandboxRecord } from "../records/records.ts";
 import { isResolver } from "./upstream.ts";
 import { type Host, type Member, type NetworkNames, networkNames, withLinks } from "./zone.ts";
 
-const memberOf = ({ id, hostname, ...endpoint }: Neighbour): Member => ({
+const memberOf = ({ id, hostname, project: _, ...endpoint }: Neighbour): Member => ({
   endpoint: { ...endpoint, interfaceName: null },
   sandbox: { id, hostname, exposed: [], ports: [], sysctls: {}, engine: "docker" },
 });

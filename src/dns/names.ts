@@ -22,6 +22,8 @@ export interface NameRecords {
   members(networkId: Id): readonly Member[];
   /** The services on the network. Absent: there are none. */
   services?(networkId: Id): readonly NamedService[];
+  /** The names of a Compose project's services, in lower case. Absent: only its containers' aliases count. */
+  declared?(project: string): ReadonlySet<string>;
   /** The predefined network `bridge`, whose gateway is the address for `host-gateway`; undefined if this host has none. */
   defaultBridge?(): NetworkRecord | undefined;
   /** Lines for linked sandboxes in this sandbox's /etc/hosts. */

@@ -49,6 +49,8 @@ export interface View {
   readonly networks: readonly NetworkNames[];
   /** Whether the sandbox is cut off from the outside, where no server would answer. */
   readonly isClosed?: boolean;
+  /** Reports whether a name that the networks lack exists nowhere else either. */
+  readonly isReserved?: (name: string) => boolean;
 }
 
 export interface ResolverOptions {
@@ -138,7 +140,7 @@ export class Resolver {
   }
 
   #local(query: Query, limit: number): Uint8Array | null {
-    const { networks, sandbox, isClosed = false } = this.#options.view();
+    const { networks, sandbox, isClosed = false, isReserved } = this.#options.view();
     const { name, type } = query;
     const say = (answers: readonly Resource[], additional: readonly Resource[] = []): Uint8Array =>
       encodeAnswer(query, RCODE.NOERROR, LOCAL_TTL_S, answers, additional, limit);
@@ -152,6 +154,8 @@ export class Resolver {
         ...(wanted(TYPE.AAAA) ? this.#shuffled(addressesOf(found, "ipv6")).map((data) => ({ type: TYPE.AAAA, data })) : []),
       ]);
     }
+
+    if (isReserved?.(name)) return encodeAnswer(query, RCODE.NXDOMAIN, 0, [], [], limit);
 
     if (name.endsWith(".arpa")) {
       const host = findAddress(networks, name);

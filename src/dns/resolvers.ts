@@ -9,12 +9,22 @@ import { descriptorLimit } from "../config/defaults.ts";
 import { bareAddress } from "../net/text.ts";
 import type { EngineView } from "../records/engine-names.ts";
 import { ipv6Of } from "../records/ipv6.ts";
+import { composeNamesOf } from "../records/projects.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../records/records.ts";
 import { AnswerCache } from "./cache.ts";
 import { withEngineDns, withEngineNames } from "./engine-view.ts";
 import type { Outlook } from "./helper/snapshot.ts";
 import { LookedUpNames } from "./looked-up.ts";
 import type { LookupLimits, NamedAttachment, NameRecords } from "./names.ts";
+import {
+  type ProjectNames,
+  type ProjectParts,
+  type ProjectZone,
+  projectEngine,
+  projectNames,
+  projectZone,
+  withProject,
+} from "./project-view.ts";
 import { SharedLimit } from "./query-limits.ts";
 import { type HostConf, patienceMs } from "./resolv-conf.ts";
 import { hasNdots, Resolver, type ResolverOptions, type View } from "./resolver.ts";
@@ -48,6 +58,8 @@ export class Resolvers {
   /** A query in progress needs one socket, or up to three if servers are silent. */
   readonly #upstreamLimit = new SharedLimit(Math.floor(descriptorLimit() / 4), IO_TIMEOUT_MS);
   readonly #zones = new Map<Id, Zone>();
+  /** By the name of a Compose project: the names of its services, and its part of each network. */
+  readonly #projects = new Map<string, { readonly services: ReadonlySet<string>; readonly zones: Map<Id, ProjectZone> }>();
   #zonesGeneration = -1;
   /** Names visible to all sandboxes, looked up before those of their networks. */
   readonly #added: NetworkNames[] = [];
@@ -100,18 +112,43 @@ export class Resolvers {
     return { upstream: this.#upstream, cache: this.#cache, lookedUp: this.lookedUp, shared: this.#upstreamLimit.of(id), random };
   }
 
-  #zoneOf(network: NetworkRecord): Zone {
+  /** Returns the records, after it has dropped what was computed from earlier ones. */
+  #current(): NameRecords {
     const records = this.#options.records();
     if (this.#zonesGeneration !== records.generation) {
       this.#zones.clear();
+      this.#projects.clear();
       this.#zonesGeneration = records.generation;
     }
+    return records;
+  }
+
+  #zoneOf(network: NetworkRecord): Zone {
+    const records = this.#current();
     let zone = this.#zones.get(network.id);
     if (zone === undefined) {
       zone = networkNames(network, records.members(network.id), records.services?.(network.id));
       this.#zones.set(network.id, zone);
     }
     return zone;
+  }
+
+  /** Null: the sandbox isn't a container of a Compose project. */
+  #projectOf(id: Id, engine: EngineView | undefined): ProjectParts | null {
+    const records = this.#current();
+    const project = composeNamesOf(records.sandbox(id)!)?.project;
+    if (project === undefined) return null;
+    const known = this.#projects.get(project) ?? { services: records.declared?.(project) ?? new Set(), zones: new Map() };
+    this.#projects.set(project, known);
+    const named = this.#named(id);
+    for (const { network } of named.filter((one) => !known.zones.has(one.network.id)))
+      known.zones.set(network.id, projectZone(project, network, records.members(network.id), records.services?.(network.id)));
+    const links = [...named.map(({ endpoint }) => endpoint), ...(engine?.networks ?? [])].flatMap((one) => one.links);
+    return {
+      ...{ project, services: known.services, linkAliases: links.map(({ alias }) => alias) },
+      zones: named.map(({ network }) => this.#zoneOf(network)),
+      own: named.map(({ network }) => known.zones.get(network.id)!),
+    };
   }
 
   #named(id: Id): NamedAttachment[] {
@@ -129,9 +166,10 @@ export class Resolvers {
   /** What the DNS helper needs to answer for the sandbox. `inFront`: its resolver is in front of Docker's, which has this view. */
   outlook(id: Id, inFront: { readonly engine: EngineView | undefined } | null): Outlook {
     const engine = inFront === null ? this.#options.engineView(id) : inFront.engine;
-    const { networks, sandbox } = this.view(id, engine);
+    const { networks, sandbox, project } = this.view(id, engine);
     return {
       ...{ zones: this.zones(id), networks, engine, isBeforeDocker: inFront !== null },
+      ...(project && { project }),
       linkAliases: this.#named(id).flatMap(({ endpoint }) => endpoint.links.map(({ alias }) => alias)),
       isLimited: this.#options.limits(id) !== null,
       hasNdots: hasNdots(sandbox),
@@ -139,13 +177,18 @@ export class Resolvers {
     };
   }
 
-  view(id: Id, engine = this.#options.engineView(id)): View {
-    const networks = this.#named(id).map(({ network, endpoint }) => withLinks(seenFrom(this.#zoneOf(network), endpoint), endpoint.links));
-    return {
-      sandbox: this.#sandbox(id),
-      networks: withEngineNames(engine, [...this.#added, ...networks]),
-      isClosed: this.#isClosed(id),
-    };
+  view(id: Id, engine = this.#options.engineView(id)): View & { readonly project?: ProjectNames } {
+    const [sandbox, named] = [this.#sandbox(id), this.#named(id)];
+    const networks = named.map(({ network, endpoint }) => withLinks(seenFrom(this.#zoneOf(network), endpoint), endpoint.links));
+    const view = { sandbox, networks: withEngineNames(engine, [...this.#added, ...networks]), isClosed: this.#isClosed(id) };
+    const parts = this.#projectOf(id, engine);
+    if (parts === null) return view;
+    const project = projectNames(parts);
+    const own = parts.own.map((zone, at) => seenFrom(zone, named[at]!.endpoint));
+    const ofProject = withEngineNames(engine && projectEngine(engine, parts.project), [...this.#added, ...own]);
+    // The service may run on a network of another driver, which Docker knows best.
+    const isReserved = (name: string): boolean => (sandbox.foreign?.length ? project.isContested(name) : project.isDeclared(name));
+    return { ...view, networks: withProject(view.networks, ofProject, project), isReserved, project };
   }
 
   upstreamServers(id: Id): Server[] {

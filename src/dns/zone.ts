@@ -17,7 +17,7 @@ import { ipv6Of } from "../records/ipv6.ts";
 import type { EndpointRecord, NetworkRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
 
 export interface Member {
-  readonly endpoint: Pick<EndpointRecord, "name" | "aliases" | "interfaceName" | "ipv4" | "ipv6">;
+  readonly endpoint: Pick<EndpointRecord, "name" | "aliases" | "addedAlias" | "interfaceName" | "ipv4" | "ipv6">;
   readonly sandbox: Pick<SandboxRecord, "id" | "hostname" | "exposed" | "ports" | "sysctls" | "engine" | "asleep">;
   /**
    * How far away its host is; infinite if that host is down. Of several members with the same name, the nearest come first. Absent: it is
@@ -28,6 +28,10 @@ export interface Member {
   readonly hasEnded?: boolean;
   /** Its name as a member of services. Absent: the sandbox's id. */
   readonly key?: string;
+  /** Its Compose project. */
+  readonly project?: string;
+  /** Of a replica on this host: the name of its Compose service. */
+  readonly composeName?: string;
 }
 
 /** A service on a network. */
@@ -51,6 +55,7 @@ export interface Host {
   /** Ports that the sandbox publishes or exposes. */
   readonly serves: readonly { readonly protocol: string; readonly first: number; readonly last: number }[];
   readonly isElsewhere?: true;
+  readonly project?: string;
   /** Of a container on this host: its name. */
   readonly container?: string;
   /** Of Docker's container on this host: the names that Docker's resolver has for it, in lower case. */
@@ -66,6 +71,8 @@ export interface NetworkNames {
   readonly network: string;
   /** In lower case. */
   readonly hosts: { get(name: string): readonly Host[] | undefined };
+  /** For names that end with the network's. Absent: the same as `hosts`. */
+  readonly qualified?: NetworkNames["hosts"];
   /** By address bytes as hexadecimal digits. */
   readonly addresses: ReadonlyMap<string, Host>;
 }
@@ -111,6 +118,7 @@ export function networkNames(
       serves: servedBy(sandbox),
       ...asContainer(member),
       ...(member.distance !== undefined && { isElsewhere: true }),
+      ...(member.project !== undefined && { project: member.project }),
     };
     if (distance > 0 || hasEnded) places.set(host, { distance, hasEnded });
     for (const name of new Set(memberNames(member).map((one) => one.toLowerCase()))) {
@@ -139,7 +147,8 @@ const lower = (names: readonly string[]): string[] => names.map((name) => name.t
 
 function asContainer({ endpoint, sandbox: { engine, asleep } }: Member): Pick<Host, "container" | "dockerNames"> {
   if (engine === undefined) return asleep?.container === undefined ? {} : { container: asleep.container.name };
-  return { container: endpoint.name, ...(engine === "docker" && { dockerNames: lower([endpoint.name, ...endpoint.aliases]) }) };
+  const known = endpoint.aliases.filter((alias) => alias !== endpoint.addedAlias);
+  return { container: endpoint.name, ...(engine === "docker" && { dockerNames: lower([endpoint.name, ...known]) }) };
 }
 
 function vipOf(network: Pick<NetworkRecord, "name">, named: NamedService, bySandbox: ReadonlyMap<string, Listed>): Host {
@@ -243,7 +252,7 @@ export function findHosts(networks: readonly NetworkNames[], name: string): read
     const network = name.slice(dot + 1);
     for (const one of networks) {
       if (one.network !== network) continue;
-      const all = one.hosts.get(name.slice(0, dot));
+      const all = (one.qualified ?? one.hosts).get(name.slice(0, dot));
       if (all !== undefined) found.push(all);
     }
   }

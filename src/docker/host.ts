@@ -3,5 +3,5 @@ import type { CnmController } from "../controller/controller.ts";
 
 export type DockerHost = Pick<
   CnmController,
-  "networks" | "sandboxes" | "containers" | "engines" | "projects" | "doors" | "sleep" | "events"
+  "networks" | "sandboxes" | "containers" | "engines" | "projects" | "doors" | "sleep" | "events" | "names"
 >;

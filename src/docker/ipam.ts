@@ -22,7 +22,10 @@ export const HOW_TO_JOIN = (network: string): string =>
 
 export function findNetwork(host: DockerHost, name: string): NetworkRecord {
   try {
-    return host.networks.inspect(name).network;
+    const { network } = host.networks.inspect(name);
+    // A project's own network mustn't stand in for a missing one that has the project's name.
+    if (network.project === name && ![network.name, network.composeName].includes(name)) throw notFound(name);
+    return network;
   } catch (error) {
     if (!(error instanceof WeftError) || error.code !== "NOT_FOUND") throw error;
     throw notFound(

@@ -7,6 +7,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { announceChange, nextGeneration } from "../base/generation.ts";
 import { race } from "../base/waiting.ts";
 import type { EngineNames, EngineNetwork, EngineView, Neighbour } from "../records/engine-names.ts";
+import { PROJECT_LABEL } from "../records/projects.ts";
 import type { Id, SandboxRecord } from "../records/records.ts";
 import type { DockerRecords } from "./records.ts";
 
@@ -42,7 +43,7 @@ interface EndpointAnswer {
 }
 
 interface ContainerAnswer {
-  readonly Config: { readonly Hostname: string };
+  readonly Config: { readonly Hostname: string; readonly Labels?: Readonly<Record<string, string>> | null };
   readonly HostConfig?: { readonly Dns?: readonly string[] | null; readonly DnsOptions?: readonly string[] | null };
   readonly NetworkSettings: { readonly Networks: Readonly<Record<string, EndpointAnswer>> };
 }
@@ -53,7 +54,7 @@ interface StoppedAnswer {
   readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, EndpointAnswer>> | null } | null;
 }
 
-type OtherNames = Pick<Neighbour, "aliases" | "hostname">;
+type OtherNames = Pick<Neighbour, "aliases" | "hostname" | "project">;
 
 interface Known {
   view?: EngineView;
@@ -219,7 +220,9 @@ export class DockerNames implements EngineNames {
   async #otherNames(container: string, endpoint: string): Promise<OtherNames | null> {
     const answer = await this.#options.ask<ContainerAnswer>(`/containers/${container}/json`);
     const place = Object.values(answer?.NetworkSettings.Networks ?? {}).find(({ EndpointID }) => EndpointID === endpoint);
-    return answer === null || place === undefined ? null : { aliases: place.Aliases ?? [], hostname: answer.Config.Hostname };
+    if (answer === null || place === undefined) return null;
+    const project = answer.Config.Labels?.[PROJECT_LABEL];
+    return { aliases: place.Aliases ?? [], hostname: answer.Config.Hostname, ...(project && { project }) };
   }
 }
 

@@ -162,6 +162,8 @@ export class DockerPlugin {
     },
   };
 
+  #shown = (text: string): string => text;
+
   /** Reports whether Docker gives the container with this namespace a veth that leads to the host. */
   givesVeth(namespacePath: string): boolean {
     return this.#records?.endpointsIn(namespacePath).some(([, { hasDockersVeth }]) => hasDockersVeth) ?? false;
@@ -182,7 +184,10 @@ export class DockerPlugin {
       failed: (method, error) => {
         if (!(error instanceof WeftError)) log.error({ err: error, method }, "a request from Docker failed");
         if (error.message.includes(NO_MANAGER)) plugin.#catchUp?.begin();
-        return { status: 200, body: { [method.startsWith("/IpamDriver.") ? "Error" : "Err"]: inWordsOf("docker", error.message) } };
+        return {
+          status: 200,
+          body: { [method.startsWith("/IpamDriver.") ? "Error" : "Err"]: inWordsOf("docker", plugin.#shown(error.message)) },
+        };
       },
     });
     return plugin;
@@ -195,6 +200,7 @@ export class DockerPlugin {
   /** `store` only contains what the plugin stores. */
   async serve(host: DockerHost, store: Store): Promise<void> {
     const { path, api, clusterPort, log, lookMs = LOOK_MS } = this.#options;
+    this.#shown = host.names.shown;
     const records = await DockerRecords.open(store);
     this.#records = records;
     const kinds = await NetworkKinds.open(store);

@@ -23,6 +23,7 @@ import { checkEnds, notesOf } from "./check.ts";
 import { type Connection, cuts } from "./cuts.ts";
 import { doTalk, type Hits, hitsOf, type PlacedStation, type Side, spelled, withHosts } from "./hits.ts";
 import { byLabels, checkLabels, type Found, foundHere, unlabelled, withNames } from "./labels.ts";
+import { withinProjects } from "./projects.ts";
 import { checkEffect, type FaultRequest, LONGEST_MS } from "./request.ts";
 
 export interface Fault extends FaultRequest {
@@ -151,7 +152,7 @@ export class Faults {
   async #named(given: FaultRequest): Promise<FaultRequest> {
     const { others } = this.#sandboxes;
     const stations = this.#stations();
-    const request = spelled(given, stations);
+    const request = withinProjects(spelled(given, stations), stations);
     const hosts = new Map(unlabelled(request, stations).map(({ elsewhere }) => [elsewhere!.node, elsewhere!.host]));
     if (hosts.size === 0 || others.whyUnreachable() !== null) return request;
     const selectors = byLabels(request);

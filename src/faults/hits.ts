@@ -2,6 +2,7 @@
 import { compareText } from "../base/text.ts";
 import { tryParseAddress } from "../net/address.ts";
 import { HOST, isSelected, type PlacedStation as Placed } from "../policy/stations.ts";
+import { labelWords } from "../records/compose-references.ts";
 import type { Selector } from "../records/policies.ts";
 
 export interface PlacedStation extends Placed {
@@ -131,9 +132,7 @@ export function hitsOf({ from, to }: Ends, inside: readonly PlacedStation[]): Hi
 
 /** "api", "app=web" */
 export const textOf = ({ name, labels = {}, expressions = [] }: Selector): string =>
-  [...(name ? [name] : []), ...Object.entries(labels).map(([key, value]) => `${key}=${value}`), ...expressions.map(({ key }) => key)].join(
-    " ",
-  );
+  [...(name ? [name] : []), ...labelWords(labels), ...expressions.map(({ key }) => key)].join(" ");
 
 /** Reports whether two of the selected sandboxes can exchange packets. */
 export function doTalk(ends: Ends, inside: readonly PlacedStation[]): boolean {

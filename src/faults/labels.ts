@@ -1,8 +1,9 @@
 // Labels in faults between hosts. Hosts only tell each other the labels that policies use, so each host is asked which of its sandboxes are
 // selected. When the fault starts, their names replace the labels.
 import { forbidden, invalidArgument, notFound } from "../base/errors.ts";
-import { isSelected } from "../policy/stations.ts";
+import { hasName, isSelected } from "../policy/stations.ts";
 import type { Selector } from "../records/policies.ts";
+import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../records/projects.ts";
 import { type Ends, type PlacedStation, textOf } from "./hits.ts";
 
 /** Names of a host's sandboxes, for each selector. */
@@ -25,13 +26,19 @@ export const foundHere = (selectors: readonly Selector[], all: readonly PlacedSt
     return [...new Set(own.map(nameOf))];
   });
 
+/** Reports whether the answer depends on a label that this host doesn't know. Compose gives containers their service's name as an alias. */
+function isUnknown(selector: Selector, { station }: PlacedStation): boolean {
+  const { labels = {} } = selector;
+  const name = selector.name ?? (PROJECT_LABEL in labels ? labels[COMPOSE_SERVICE_LABEL] : undefined);
+  return (name === undefined || hasName(station.names, name)) && keysOf(selector).some((key) => station.label(key) === undefined);
+}
+
 /** Sandboxes on other hosts that may have the labels, and are on a network of the other side. */
 export function unlabelled({ from, to }: Ends, all: readonly PlacedStation[]): PlacedStation[] {
   const onSide = (side: readonly Selector[], other: readonly Selector[]): PlacedStation[] => {
-    const keys = side.flatMap(keysOf);
     const near = new Set(all.flatMap(({ network, station }) => (other.some((one) => isSelected(one, station)) ? network : [])));
     const isNear = ({ network }: PlacedStation): boolean => near.has(network) || other.some(hasLabels);
-    return all.filter((one) => one.elsewhere !== undefined && isNear(one) && keys.some((key) => one.station.label(key) === undefined));
+    return all.filter((one) => one.elsewhere !== undefined && isNear(one) && side.some((selector) => isUnknown(selector, one)));
   };
   return [...onSide(from, to), ...onSide(to, from)];
 }

@@ -25,6 +25,8 @@ export interface Name {
   readonly memberOf: string;
   readonly ports: readonly number[];
   readonly httpPort: number;
+  /** "shop/web". Absent or empty: none. */
+  readonly composeService?: string;
 }
 
 /** A name in lower case, with a range of TCP ports. */

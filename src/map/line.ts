@@ -8,6 +8,8 @@ export interface MapDomain {
   /** As people write it: "shop.example.com/api". */
   readonly text: string;
   readonly service: string;
+  /** The name that users know for it, if that is another: "shop/web". */
+  readonly shownService?: string;
   /** The members' port. 0: it redirects. */
   readonly port: number;
   /** Visitors are sent to this name instead. Empty: they aren't. */

@@ -2,12 +2,19 @@
 import { memo } from "../base/memo.ts";
 import type { Doubtful } from "../records/doubtful.ts";
 import { type LabelExpression, labelKeys, negatedKeys, type PolicyPeer, type PolicyRecord, type Selector } from "../records/policies.ts";
+import type { ComposeNames } from "../records/projects.ts";
+
+/** Labels that every sandbox has automatically. */
+export const NAME_LABEL = "weft.name";
+export const SERVICE_LABEL = "weft.service";
 
 /** A sandbox on a network, on this host or another, or the address of a service. */
 export interface Station {
   readonly isService: boolean;
-  /** Its own first, then its aliases, and those of its service. */
+  /** Its own first, then its aliases, those of its service, and "shop/web". */
   readonly names: readonly string[];
+  /** Absent: it doesn't belong to a Compose project, or its host doesn't say. */
+  readonly compose?: ComposeNames;
   /**
    * Null: it has no such label. Undefined: its host hasn't reported the label, or it is doubtful, so nothing that depends on the label
    * selects it.

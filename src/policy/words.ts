@@ -3,6 +3,7 @@
 //   github.com              a name, on all ports and with all protocols
 //   *.example.com:443       all names below example.com, but not example.com itself
 //   db:5432                 a sandbox or service
+//   shop/db:5432            a service of a Compose project
 //   10.1.0.0/16             a subnet, or a single address
 //   [2001:db8::1]:53/udp    an IPv6 address with a port has brackets
 //   internet                everything except private addresses and the host's own
@@ -19,6 +20,7 @@ import { addressBits, tryParseAddress } from "../net/address.ts";
 import { isEncodable } from "../net/dns-name.ts";
 import { PORT_MAX, PROTOCOLS, type Protocol } from "../net/port-spec.ts";
 import { containsAddress, formatPrefix, parsePrefix, prefixOf } from "../net/prefix.ts";
+import { parseComposeReference } from "../records/compose-references.ts";
 
 /** Destination ports. All from 0 on: protocols without ports are allowed as well. */
 export interface Ports {
@@ -37,6 +39,9 @@ export type Allowed = Ports &
 
 export const ANY_PORT: Ports = { protocol: "any", first: 0, last: PORT_MAX };
 
+/** Reports whether it has the form "shop/db". */
+export const isComposeName = (name: string): boolean => name.includes("/") && parseComposeReference(name) !== null;
+
 /** Starts messages. */
 type ListName = "egress" | "ingress";
 
@@ -53,7 +58,7 @@ export function readIngress(given: readonly string[]): readonly Allowed[] {
   const words = given.flatMap(listWords);
   const callers = readList("ingress", words);
   for (const [index, one] of callers.entries()) {
-    if (one.kind !== "name" || !(one.below || one.name.includes("."))) continue;
+    if (one.kind !== "name" || !(one.below || one.name.includes(".")) || isComposeName(one.name)) continue;
     throw invalidArgument(
       `invalid ingress "${words[index]}": clients outside can only be identified by address, so use ${EXAMPLES.ingress}`,
     );
@@ -96,7 +101,7 @@ function refuseMistaken(list: ListName, word: string): void {
   if (address !== null) return;
   if (tryParseAddress(target.replace(/-.*$/, "")) !== null)
     refuse("write a range of addresses as subnets, such as 192.0.2.0/28 or 2001:db8::/124");
-  if (NO_NAME.test(target)) throw invalidWord(list, word);
+  if (NO_NAME.test(target) && !isComposeName(target)) throw invalidWord(list, word);
 }
 
 const invalidWord = (list: ListName, word: string): Error => invalidArgument(`invalid ${list} "${word}": use ${EXAMPLES[list]}`);
@@ -139,6 +144,7 @@ function splitPorts(list: ListName, word: string): { readonly target: string; re
 const LABEL = /^[a-z0-9_](?:[a-z0-9_-]*[a-z0-9_])?$/;
 
 function readName(list: ListName, target: string, word: string): { name: string; below: boolean } {
+  if (isComposeName(target)) return { name: target.toLowerCase(), below: false };
   const below = target.startsWith("*.");
   const plain = (below ? target.slice(2) : target).replace(/\.$/, "");
   const name = /^[\x21-\x7e]*$/.test(plain) ? plain.toLowerCase() : domainToASCII(plain);
@@ -151,6 +157,8 @@ function readName(list: ListName, target: string, word: string): { name: string;
 export function allowedFor(allowed: readonly Allowed[], name: string, isLocal: boolean): readonly Ports[] {
   return allowed.filter((one) => {
     if (one.kind !== "name") return false;
+    // No query is for such a name, and other servers must not open anything with it.
+    if (isComposeName(one.name)) return isLocal && name === one.name;
     if (one.below) return name.endsWith(`.${one.name}`);
     // A sandbox can also be looked up with the name of its network: db.shop.
     return name === one.name || (isLocal && !one.name.includes(".") && name.startsWith(`${one.name}.`));

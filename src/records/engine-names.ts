@@ -6,6 +6,8 @@ export interface Neighbour extends Pick<EndpointRecord, "name" | "aliases" | "ip
   /** The engine's id of the container. */
   readonly id: string;
   readonly hostname: string;
+  /** Its Compose project. */
+  readonly project?: string;
 }
 
 export interface EngineNetwork {

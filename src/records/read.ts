@@ -138,6 +138,7 @@ const endpoint = z.object({
   driverState: z.record(z.string(), z.unknown()),
   service: z.object({ id, entrance: z.boolean() }).nullable().default(null),
   guest: z.object({ hostName: z.string(), isMoved: z.boolean(), rank: z.int().min(0).exactOptional() }).exactOptional(),
+  addedAlias: z.string().exactOptional(),
   cniNetwork: z.string().exactOptional(),
   dhcp: z
     .object({

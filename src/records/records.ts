@@ -107,6 +107,8 @@ export interface EndpointRecord {
   readonly ipv6: string | null;
   readonly requested: RequestedAddresses;
   readonly aliases: readonly string[];
+  /** The alias that Weft has taken from Compose's labels, because the container's engine doesn't know it. */
+  readonly addedAlias?: string;
   readonly links: readonly EndpointLink[];
   /** The name of the interface in the sandbox: "eth0". */
   readonly interfaceName: string | null;

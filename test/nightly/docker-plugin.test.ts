@@ -154,7 +154,7 @@ it("makes networks of its own, and leaves nothing of them", async () => {
   expect(code, stderr).toBe(0);
   await b!.docker("remove", "four", "five");
   await b!.docker("network", "rm", "own");
-  expect(await b!.weft("network", "ls")).not.toContain("docker-");
+  expect(await b!.weft("network", "ls", "--format", "{{.Name}}")).not.toContain("docker-");
   expect((await b!.machine.do(["ip", "-br", "link"])).stdout).not.toMatch(/^wf(?!cable|trunk)/m);
 });
 

@@ -220,8 +220,8 @@ it("follows the default route of a container on two Weft networks", async () => 
   const [front, back] = [await network("a-front", 81), await network("b-back", 82)];
   await paths.start("app", ["b-back 10.82.0.2", "a-front 10.81.0.2"], "-p", "8080:80");
   await paths.named("app");
-  expect(await allow(back, "app", `${FAR}:80`)).toContain(`container app sends its outbound traffic through network ${front}, past`);
-  expect(await allow(back, FAR, "app:80")).toContain(`clients reach the ports of container app through network ${front}, past`);
+  expect(await allow(back, "app", `${FAR}:80`)).toContain(`container app sends its outbound traffic through network a-front, past`);
+  expect(await allow(back, FAR, "app:80")).toContain(`clients reach the ports of container app through network a-front, past`);
   const cases = (verdict: Case[0], option: string): Case[] => [
     [verdict, `app ${OUTSIDE_ADDRESS}:80${option}`, "app", OUTSIDE_ADDRESS],
     [verdict, `${OUTSIDE_ADDRESS} app:80${option}`, OUTSIDE, HOST_ADDRESS, 8080],
@@ -286,7 +286,7 @@ it("keeps an allowlist beside an internal Weft network, and warns of one that le
   host.machine.serveOutside(["python3", join(ROOT, "test/support/dns-double.py"), OUTSIDE_ADDRESS, `*=${FAR}`], "dns");
   await network("cell", 81, "-o", "weft.egress=allowed.test");
   await network("back", 82, "--internal");
-  const open = await network("open", 83);
+  await network("open", 83);
   await paths.start("app", ["cell 10.81.0.2", "back 10.82.0.2"]);
   await paths.named("app");
   const lookUp = async (name: string): Promise<string> => (await host.try("exec", "app", "nslookup", "-type=a", `${name}.`)).stdout;
@@ -294,6 +294,6 @@ it("keeps an allowlist beside an internal Weft network, and warns of one that le
   expect(await lookUp("secret.test")).toContain("NXDOMAIN");
   expect(await bypasses()).toEqual([]);
   await paths.connect("app", "open 10.83.0.2");
-  expect(await bypasses()).toEqual([expect.stringContaining(`container app can leave through network ${open}, past weft.egress`)]);
+  expect(await bypasses()).toEqual([expect.stringContaining("container app can leave through network open, past weft.egress")]);
   await agree(["refused", `app ${OUTSIDE_ADDRESS}:80`, "app", OUTSIDE_ADDRESS]);
 }, 180_000);

@@ -49,9 +49,9 @@ it("takes the names of the Compose file, and follows the project through `down` 
   host.machine.serve([WEFT, "forward", "shop_default", "db.shop_default:5432", "--serve", "site:3000:4000"], "forward");
   await expect.poll(output, SOON).toContain("new connections to site:3000 come to localhost:4000");
   expect(output()).toMatch(
-    /^Connected to shop_default .*\n +shop-site +http:\/\/shop-site.localhost:9480\n +admin +http:\/\/admin.localhost:9480\n/,
+    /^Connected to shop_default .*\n +(shop-)?site +http:\/\/(shop-)?site.shop-default.localhost:9480\n +admin +http:\/\/admin.shop-default.localhost:9480\n/,
   );
-  const urls = ["localhost:5432", "admin.localhost:9480", "admin.shop_default.localhost:9480"];
+  const urls = ["localhost:5432", "admin.localhost:9480", "admin.shop-default.localhost:9480"];
   const answers = (): Promise<string[]> => Promise.all(urls.map((place) => curl(`http://${place}/hostname`)));
   expect(await answers()).toEqual(["postgres", "admin", "admin"]);
   expect(await fromDb("site:3000/hostname")).toBe("laptop");

@@ -67,6 +67,7 @@ export interface ServedApi {
   /** The controller's time. It stands still until a test changes it. */
   readonly clock: { now: string };
   readonly namespaces: MemoryNamespaces;
+  readonly store: MemoryStore;
   /** The parsed lines of the log. */
   readonly logged: Record<string, unknown>[];
   close(): Promise<void>;
@@ -106,7 +107,8 @@ export async function serveApi(): Promise<ServedApi> {
   const clock = { now: "2026-01-31T12:00:00.000Z" };
   const underlay = { addresses: ["192.0.2.1", "2001:db8::1"], mtuBytes: 1500, vxlanPort: 4789 };
   const options = { underlay, clock: { nowIso: () => clock.now }, nat: new MemoryNat(), machines, healthProbe: async () => {} };
-  const controller = observe((await startController({ namespaces, datapath, keys, options })).controller);
+  const store = new MemoryStore();
+  const controller = observe((await startController({ store, namespaces, datapath, keys, options })).controller);
   const cluster = new FakeCluster();
   const logged: Record<string, unknown>[] = [];
   const log = createLogger({ level: "debug", format: "json", to: { write: (line) => logged.push(JSON.parse(line)) } });
@@ -131,7 +133,7 @@ export async function serveApi(): Promise<ServedApi> {
   const server = await startApi({ socketPath, handlers, log });
   const client = new ApiClient(socketPath);
   return {
-    ...{ controller, datapath, keys, clock, namespaces, cluster, client, server, socketPath, folder, logged },
+    ...{ controller, datapath, keys, clock, namespaces, store, cluster, client, server, socketPath, folder, logged },
     async close() {
       client.close();
       await server.close();

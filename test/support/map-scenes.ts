@@ -41,6 +41,10 @@ export class MapScene {
       host: "",
       services: [],
       homeNetworkName: "",
+      project: "",
+      composeService: "",
+      networkDisplayName: "",
+      homeNetworkDisplayName: "",
       ...more,
     });
     return number;

@@ -4,6 +4,7 @@
 // connection or a drop refers to them. An end is gone one reading after the last one that refers to it, so clients also see an end whose
 // only connection opened and closed between two readings.
 import type { EndView } from "../../controller/views/ends.ts";
+import { composeReference } from "../../records/compose-references.ts";
 import type { ConnectionEnd } from "../generated/weft/v1/ConnectionEnd.ts";
 
 export interface NumberedEnd {
@@ -25,6 +26,8 @@ const isSame = (a: EndView, b: EndView): boolean =>
   a.name === b.name &&
   a.host === b.host &&
   a.network?.name === b.network?.name &&
+  a.network?.composeName === b.network?.composeName &&
+  a.compose?.composeName === b.compose?.composeName &&
   a.services.join() === b.services.join();
 
 export class Ends {
@@ -151,10 +154,13 @@ const keyOf = (network: Network, address: string): string => `${network.id} ${ad
 const mapKeyOf = ({ network, address, id, host }: EndView): string =>
   address === "" ? `${host} ${id} ${network?.id}` : keyOf(network!, address);
 
-const endMessage = ({ number, view: { kind, id, name, network, home, address, host, services } }: NumberedEnd): ConnectionEnd => ({
+const endMessage = ({ number, view: { kind, id, name, network, home, address, host, services, compose } }: NumberedEnd): ConnectionEnd => ({
   ...{ number, kind, id, name, address, host },
   networkId: network?.id ?? "",
   networkName: network?.name ?? "",
   homeNetworkName: home?.name ?? "",
   services: [...services],
+  ...(compose && { project: compose.project, composeService: composeReference(compose) }),
+  ...(network?.composeName && { networkDisplayName: network.composeName }),
+  ...(home?.composeName && { homeNetworkDisplayName: home.composeName }),
 });

@@ -2,6 +2,8 @@
 import { notFound, WeftError } from "../../base/errors.ts";
 import type { Controller } from "../../controller/controller.ts";
 import type { EndView } from "../../controller/views/ends.ts";
+import { isSameService } from "../../records/compose-references.ts";
+import type { ComposeNames } from "../../records/projects.ts";
 import type { WatchConnectionsRequest__Output } from "../generated/weft/v1/WatchConnectionsRequest.ts";
 
 type IsSelected = (end: EndView) => boolean;
@@ -16,7 +18,15 @@ const isNotFound = (error: unknown): boolean => error instanceof WeftError && er
 
 type Find = (controller: Controller, reference: string) => IsSelected | Promise<IsSelected>;
 
-const sandbox: Find = ({ sandboxes }, reference) => {
+/** A Compose service with its containers on all hosts. */
+const ofCompose =
+  (names: ComposeNames): IsSelected =>
+  ({ compose }) =>
+    isSameService(names, compose);
+
+const sandbox: Find = ({ sandboxes, names }, reference) => {
+  const { containers } = names.meaning(reference, ["sandbox"]);
+  if (containers !== undefined) return ofCompose(containers);
   const { id } = sandboxes.inspect(reference).sandbox;
   return (end) => end.id === id;
 };
@@ -43,7 +53,11 @@ const elsewhere: Find = ({ networks }, reference) => {
 
 /** Finds what has the name, in this order: a sandbox, a network, a service. */
 async function named(controller: Controller, reference: string): Promise<IsSelected> {
-  for (const find of [sandbox, network, service]) {
+  const finders = { sandbox, network, service };
+  const meaning = controller.names.meaning(reference, ["sandbox", "network", "service"]);
+  if (meaning.containers !== undefined) return ofCompose(meaning.containers);
+  const [kind] = meaning.kinds ?? (["network"] as const);
+  for (const find of kind === undefined ? Object.values(finders) : [finders[kind]]) {
     try {
       return await find(controller, reference);
     } catch (error) {

@@ -14,8 +14,8 @@ export type Find = (client: ApiClient) => Promise<Candidate[]>;
 const networksBy =
   (...filters: string[]): Find =>
   async (client) =>
-    (await client.call("network", "List", { filters }, SOON)).networks.map(({ name, driver }) => ({
-      text: name,
+    (await client.call("network", "List", { filters }, SOON)).networks.map(({ name, displayName, driver }) => ({
+      text: displayName || name,
       about: `${driver} network`,
     }));
 export const networks = networksBy();
@@ -24,8 +24,8 @@ export const removableNetworks = networksBy("type=custom");
 export const sandboxes: Find = async (client) =>
   (await client.call("sandbox", "List", { filters: [] }, SOON)).sandboxes.map(({ name }) => ({ text: name, about: "sandbox" }));
 export const services: Find = async (client) =>
-  (await client.call("service", "List", { filters: [], brief: true }, SOON)).services.map(({ name }) => ({
-    text: name,
+  (await client.call("service", "List", { filters: [], brief: true }, SOON)).services.map(({ name, displayName }) => ({
+    text: displayName || name,
     about: "service",
   }));
 export const projects: Find = async (client) =>

@@ -23,6 +23,9 @@ export interface Row {
   readonly Network: string;
   /** The service that the client connected to. */
   readonly Service: string;
+  /** The names that users know for both: "shop_default", "shop/web". */
+  readonly NetworkDisplayName: string;
+  readonly ServiceDisplayName: string;
   /** The host port that leads there. */
   readonly PublishedPort: number;
   readonly SentBytes: number | string;
@@ -118,6 +121,7 @@ export class Listing {
       Port: one.serverPort,
       Protocol: one.protocol,
       Service: this.#ends.get(one.service)?.name ?? "",
+      ServiceDisplayName: this.#ends.get(one.service)?.composeService ?? "",
       PublishedPort: one.publishedPort,
       SentBytes: figure(one.clientBytes),
       ReceivedBytes: figure(one.serverBytes),
@@ -161,6 +165,8 @@ export class Listing {
       Protocol: one.Protocol ?? "",
       Network: (from ?? to)?.networkName ?? "",
       Service: one.Service ?? "",
+      NetworkDisplayName: (from ?? to)?.networkDisplayName || ((from ?? to)?.networkName ?? ""),
+      ServiceDisplayName: one.ServiceDisplayName || (one.Service ?? ""),
       PublishedPort: one.PublishedPort ?? 0,
       SentBytes: one.SentBytes ?? 0,
       ReceivedBytes: one.ReceivedBytes ?? 0,

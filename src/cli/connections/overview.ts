@@ -59,7 +59,7 @@ function verdictText({ row: { Verdict, Rule, Reason, Cause }, dropped }: Line): 
 
 function cells(line: Line, nowMs: number): string[] {
   const { row, open, sent, received, beganMs, isOlder } = line;
-  const ends = [row.Client, row.Service === "" ? row.Server : `${row.Server} of ${row.Service}`, portText(row)];
+  const ends = [row.Client, row.Service === "" ? row.Server : `${row.Server} of ${row.ServiceDisplayName}`, portText(row)];
   if (row.Verdict === "dropped") return [...ends, "", "", "", "", verdictText(line)];
   const age = `${isOlder ? ">" : ""}${span((nowMs - beganMs) / 1000)}`;
   return [...ends, String(open), amount(sent, "bit"), amount(received, "bit"), age, verdictText(line)];

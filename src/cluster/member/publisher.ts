@@ -7,6 +7,7 @@ import { WeftError } from "../../base/errors.ts";
 import { type Doubtful, toldDoubts } from "../../records/doubtful.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import type { PolicyRecord } from "../../records/policies.ts";
+import { composeNamesOf } from "../../records/projects.ts";
 import type { Id } from "../../records/records.ts";
 import { ENDPOINT_PREFIX, NETWORK_PREFIX, SANDBOX_PREFIX } from "../../store/keys.ts";
 import type { Store } from "../../store/store.ts";
@@ -196,6 +197,7 @@ function endpointRow(node: NodeId, { endpoint, sandbox, hasEnded = false, labels
     ...(hasEnded ? { hasEnded } : {}),
     ...(sure.length === 0 ? {} : { labels: Object.fromEntries(sure) }),
     ...(doubtful === undefined ? {} : { doubtful }),
+    ...composeNamesOf({ labels: {}, ...sandbox }),
     ...(member === null ? {} : { member }),
   };
 }

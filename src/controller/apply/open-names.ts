@@ -4,7 +4,7 @@ import { race } from "../../base/waiting.ts";
 import type { NameQuestion } from "../../policy/name-checks.ts";
 import { NameChecks } from "../../policy/name-checks.ts";
 import type { LookedUp, OpenAddress } from "../../policy/open-names.ts";
-import { readEgress } from "../../policy/words.ts";
+import { isComposeName, readEgress } from "../../policy/words.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { belongsTo, nameRules, opensName } from "../plan/limits.ts";
@@ -76,7 +76,10 @@ export async function openListed(
   { id, name: sandbox, egress = [] }: SandboxRecord,
 ): Promise<void> {
   const words = egress.filter((word) => before.egress?.includes(word) !== true);
-  const listed = words.length === 0 ? [] : readEgress(words).flatMap((one) => (one.kind === "name" && !one.below ? one.name : []));
+  const listed =
+    words.length === 0
+      ? []
+      : readEgress(words).flatMap((one) => (one.kind === "name" && !one.below && !isComposeName(one.name) ? one.name : []));
   if (listed.length === 0 || names.lookUp === undefined) return;
   const held = state.endpointsOfSandbox(id).flatMap((endpoint) => [endpointOwner(endpoint.id), neighboursOwner(endpoint.id)]);
   for (const owner of held) inputs.held.add(owner);

@@ -1,11 +1,12 @@
 // Checks the domains of a service, and what protects them.
-import { forbidden, invalidArgument, notFound } from "../../base/errors.ts";
+import { ambiguous, forbidden, invalidArgument, notFound } from "../../base/errors.ts";
 import { checkDomain, type Domain, domainText, isSamePlace } from "../../net/domain.ts";
 import { PORT_MAX } from "../../net/port-spec.ts";
 import { DOOR } from "../../records/doors.ts";
 import type { ForwardAuth, ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import type { DomainChanges } from "../types.ts";
+import { composeServices } from "../views/compose-names.ts";
 
 const USER = /^[\w.@+-]{1,128}$/;
 /** Each check of a password with a higher cost would take the door more than a second. */
@@ -66,12 +67,23 @@ function checkAuth({ state }: Pick<ViewContext, "state">, service: ServiceRecord
   const form = "name a service, as in http://SERVICE[:PORT][/PATH]";
   const [, name, network, port, path = "/"] = AUTH.exec(text) ?? [];
   if (name === undefined || Number(port) < 1 || Number(port) > PORT_MAX) throw wrong(form);
-  const judge = state.serviceByName(name);
+  const candidates = state.serviceByName(name) === undefined ? composeServices({ state }, name) : [state.serviceByName(name)!];
+  // As in DNS, the service's own project comes first.
+  const own = candidates.filter(({ project }) => project === service.project);
+  if (own.length !== 1 && candidates.length > 1)
+    throw ambiguous(
+      `service ${name}`,
+      candidates.map((one) => one.name),
+    );
+  const judge = own[0] ?? candidates[0];
   const isOn = (id: string): boolean =>
-    state.endpointsOfService(id).some(({ networkId }) => state.networks.get(networkId)?.name === network);
+    state.endpointsOfService(id).some(({ networkId }) => {
+      const one = state.networks.get(networkId);
+      return [one?.name, one?.composeName, one?.project].includes(network);
+    });
   if (judge === undefined || (network !== undefined && !isOn(judge.id)))
     throw wrong(`there is no service ${name}${network === undefined ? "" : ` on network ${network}`}: ${form}`);
   if (judge.mode === "dnsrr") throw wrong(`service ${name} has no address in endpoint mode dnsrr: use one in mode vip`);
   if (service.cluster && !judge.cluster) throw wrong(`service ${name} exists only on this host: use a service of the cluster`);
-  return { service: name, port: port === undefined ? null : Number(port), path };
+  return { service: judge.name, port: port === undefined ? null : Number(port), path };
 }

@@ -2,6 +2,7 @@
 import { type EndpointRow, isOfHost } from "../../cluster/rows.ts";
 import { domainOf } from "../../datapath/declarations.ts";
 import { HOST, type PlacedStation } from "../../policy/stations.ts";
+import { composeLabel } from "../../records/compose-references.ts";
 import { labelKeys } from "../../records/policies.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { networkOwner } from "../state/declared.ts";
@@ -36,7 +37,7 @@ function stationElsewhere({ cluster, drivers, state }: Records, network: Network
   const told = remoteStation(row, state.services.get(row.member?.service ?? ""));
   // Its host would have told a label that the network's policies use.
   const label = (key: string): string | null | undefined =>
-    told.label(key) ?? (labelKeys(network.policies ?? []).includes(key) ? null : told.label(key));
+    told.label(key) ?? composeLabel(key, row) ?? (labelKeys(network.policies ?? []).includes(key) ? null : told.label(key));
   const station = { ...told, label };
   const elsewhere = { node: row.node, host, domain: driver.domain(network, row), addresses };
   return [{ station, network: network.id, endpoint: null, elsewhere }];

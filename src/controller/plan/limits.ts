@@ -16,7 +16,7 @@ import { policyRules } from "../../policy/policies.ts";
 import { addressRule, CALLER_LISTS, LISTS_MAX, SENDER_LISTS, staticRules } from "../../policy/rules.ts";
 import { policiesWithout } from "../../policy/shares.ts";
 import { hasName } from "../../policy/stations.ts";
-import { type Allowed, ANY_PORT, allowedFor, mayAsk, type Ports, readEgress, readIngress } from "../../policy/words.ts";
+import { type Allowed, ANY_PORT, allowedFor, isComposeName, mayAsk, type Ports, readEgress, readIngress } from "../../policy/words.ts";
 import { isDoor } from "../../records/doors.ts";
 import type { ExtraHost, Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { isEgress, policyOf } from "../../records/roles.ts";
@@ -26,6 +26,7 @@ import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { isInside } from "./inside.ts";
 import { withLaptopHoles } from "./laptop-holes.ts";
 import { type ClosingPolicies, closingPolicies, hasIngressPolicy, isUnsure } from "./policies.ts";
+import { type ClosingPolicies, closingPolicies, composeStations, hasIngressPolicy } from "./policies.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
 type HostsContext = Records & Pick<PlanContext, "cluster" | "names" | "overShare">;
@@ -238,6 +239,10 @@ export function callerRules(
 function addressesOfCaller(context: Records & Pick<PlanContext, "cluster">, sandbox: Limited, name: string): string[] {
   const { state, cluster } = context;
   const networks = viewEndpoints(context, sandbox).filter(({ network }) => !isEgress(network));
+  if (isComposeName(name)) {
+    const stations = networks.flatMap(({ network }) => composeStations(context, network, name));
+    return stations.flatMap(({ isService, addresses }) => (isService ? [] : addresses));
+  }
   const callers = networks.flatMap(({ network: { id } }) => {
     const others = state.endpointsOfNetwork(id).filter(({ sandboxId, aliases }) => {
       const sandbox = state.sandboxes.get(sandboxId ?? "");

@@ -4,8 +4,10 @@
 // created.
 import { type EndpointRow, isOfHost, sandboxOf } from "../../cluster/rows.ts";
 import type { Member, NamedService, NameRecords } from "../../dns/names.ts";
+import { replicaNamesOf } from "../../records/compose-references.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { laptopOf } from "../../records/laptops.ts";
+import { composeNamesOf } from "../../records/projects.ts";
 import { DEFAULT_BRIDGE, isEgress, policyOf } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import { viewEndpoints } from "./endpoints.ts";
@@ -16,7 +18,10 @@ import { linkedSandboxes, linkNames } from "./links.ts";
 import { isEncrypted } from "./peers.ts";
 import { hasEnded } from "./programs.ts";
 
-export function nameRecords(context: Pick<ViewContext, "state" | "pending" | "running" | "drivers" | "members" | "cluster">): NameRecords {
+export function nameRecords(
+  context: Pick<ViewContext, "state" | "pending" | "running" | "drivers" | "members" | "cluster">,
+  declared: (project: string) => ReadonlySet<string>,
+): NameRecords {
   const { state, pending, running, members, cluster } = context;
   return {
     get generation() {
@@ -36,12 +41,14 @@ export function nameRecords(context: Pick<ViewContext, "state" | "pending" | "ru
         ipv4: link.endpoint.ipv4,
         ipv6: ipv6Of(link.sandbox, link.endpoint),
       })),
+    declared,
     defaultBridge: () => state.networkByName(DEFAULT_BRIDGE),
     members: (networkId) => {
       const own = state.endpointsOfNetwork(networkId).flatMap((endpoint): Member[] => {
         const sandbox = endpoint.sandboxId === null ? undefined : state.sandboxes.get(endpoint.sandboxId);
         if (sandbox === undefined || pending.has(endpoint.id) || pending.has(sandbox.id)) return [];
-        return [{ endpoint, sandbox, hasEnded: hasEnded(context, sandbox) }];
+        const project = composeNamesOf(sandbox)?.project;
+        return [{ endpoint, sandbox, hasEnded: hasEnded(context, sandbox), ...(project && { project }), ...replicaNamesOf(sandbox) }];
       });
       const remote = (cluster?.endpointsOf(networkId) ?? []).filter((row) => !isOfHost(row));
       if (remote.length === 0) return own;
@@ -74,12 +81,13 @@ export function nameRecords(context: Pick<ViewContext, "state" | "pending" | "ru
 
 /** A sandbox on another host. Its row lacks addresses that are disabled in the sandbox. */
 function remoteMember(row: EndpointRow, distance: number): Member {
-  const { name, aliases, ipv4, ipv6, sandboxId, hostname, serves, hasEnded = false } = row;
+  const { name, aliases, ipv4, ipv6, sandboxId, hostname, serves, project, hasEnded = false } = row;
   const exposed = serves.map(({ protocol, first, last }) => ({ protocol, ports: { first, last } }));
   return {
     endpoint: { name, aliases, interfaceName: null, ipv4, ipv6 },
     sandbox: { id: sandboxId, hostname, exposed, ports: [], sysctls: {} },
     key: sandboxOf(row),
     ...{ hasEnded, distance },
+    ...(project !== undefined && { project }),
   };
 }

@@ -5,13 +5,14 @@ import { isOfHost } from "../../cluster/rows.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import { addressRule } from "../../policy/rules.ts";
 import { hasName } from "../../policy/stations.ts";
+import { isComposeName } from "../../policy/words.ts";
 import type { EndpointRecord, Id, SandboxRecord } from "../../records/records.ts";
 import { isEgress, policyOf } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { withoutFalseDoor } from "./door-name.ts";
 import { type EndpointView, viewEndpoint } from "./endpoints.ts";
 import { listsOf, withoutDuplicates } from "./limits.ts";
-import { addressesOf } from "./policies.ts";
+import { addressesOf, composeStations } from "./policies.ts";
 
 type Records = Pick<PlanContext, "cluster" | "drivers" | "state">;
 type Named = Pick<EndpointRecord, "name" | "aliases">;
@@ -22,11 +23,17 @@ export function neighbourDeclaration(context: Records, endpoint: EndpointRecord,
   if (isEgress(view.network) || !policyOf(view.network).resolvesNames) return null;
   const rules = listsOf(context, sandbox, view).flatMap(({ list, allowed }) =>
     allowed.flatMap((one) => {
-      const name = one.kind === "name" && !one.below ? neighbourName(view, one.name) : null;
-      return name === null ? [] : addressesNamed(context, view.network.id, name).map((to) => addressRule(endpoint.id, list, to, one));
+      const addresses = one.kind === "name" && !one.below ? addressesListed(context, view, one.name) : [];
+      return addresses.map((to) => addressRule(endpoint.id, list, to, one));
     }),
   );
   return rules.length === 0 ? null : { rules: withoutDuplicates(rules) };
+}
+
+function addressesListed(context: Records, view: EndpointView, listed: string): string[] {
+  if (isComposeName(listed)) return composeStations(context, view.network, listed).flatMap(({ addresses }) => addresses);
+  const name = neighbourName(view, listed);
+  return name === null ? [] : addressesNamed(context, view.network.id, name);
 }
 
 /**

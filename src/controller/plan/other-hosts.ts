@@ -2,10 +2,12 @@
 
 import { someOf } from "../../base/text.ts";
 import { isLost, overlayAddress, peerAddress, placeOf } from "../../cluster/node-places.ts";
-import type { EndpointRow, NodeRow } from "../../cluster/rows.ts";
+import type { EndpointRow } from "../../cluster/rows.ts";
 import { callAddresses, isSameSite } from "../../cluster/sites.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import type { RemoteHost } from "../../drivers/driver.ts";
+import { composeNamesIn, isSameService } from "../../records/compose-references.ts";
+import { type ComposeNames, composeNamesOf } from "../../records/projects.ts";
 import type { Id, NetworkRecord, PeerRecord, SandboxRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import type { PlanContext } from "../state/plan-context.ts";
@@ -108,10 +110,10 @@ export function clusterPeers(context: Pick<ViewContext, "cluster" | "drivers" | 
 
 type Cluster = NonNullable<ViewContext["cluster"]>;
 
-/** The hosts that have an endpoint with a name, by network and name. Computed once for each state of the rows. */
-const namesByRows = new WeakMap<Cluster, { readonly generation: number; readonly names: Map<Id, ReadonlyMap<string, NodeRow>> }>();
+/** Other hosts' running endpoints, by network and name. Computed once for each state of the rows. */
+const namesByRows = new WeakMap<Cluster, { readonly generation: number; readonly names: Map<Id, Map<string, EndpointRow[]>> }>();
 
-function hostWithName(cluster: Cluster, networkId: Id, name: string): NodeRow | undefined {
+function rowsWithName(cluster: Cluster, networkId: Id, name: string): readonly EndpointRow[] {
   let known = namesByRows.get(cluster);
   if (known?.generation !== cluster.generation) {
     known = { generation: cluster.generation, names: new Map() };
@@ -119,24 +121,31 @@ function hostWithName(cluster: Cluster, networkId: Id, name: string): NodeRow | 
   }
   let names = known.names.get(networkId);
   if (names === undefined) {
-    names = new Map(
-      cluster
-        .endpointsOf(networkId)
-        .flatMap((row) => (cluster.node(row.node) && !row.hasEnded ? [[row.name, cluster.node(row.node)!]] : [])),
-    );
+    names = new Map();
+    for (const row of cluster.endpointsOf(networkId))
+      if (cluster.node(row.node) && !row.hasEnded) names.set(row.name, [...(names.get(row.name) ?? []), row]);
     known.names.set(networkId, names);
   }
-  return names.get(name);
+  return names.get(name) ?? [];
+}
+
+/** Compose numbers a service's containers on each host. Hosts of earlier versions report no project, but the service's name as an alias. */
+function isReplica(row: EndpointRow, own: ComposeNames | null): boolean {
+  if (own === null) return false;
+  if (row.project !== undefined) return isSameService(own, composeNamesIn(row));
+  return row.name.startsWith(own.project) && row.aliases.includes(own.composeName);
 }
 
 /**
  * Warns about names that sandboxes on other hosts have too. They aren't refused: the other host may be gone for good, and this sandbox may
- * be its replacement.
+ * be its replacement. Replicas of a Compose service are meant to share their names.
  */
 export function sharedNames({ cluster, state }: Pick<ViewContext, "cluster" | "state">, sandbox: Pick<SandboxRecord, "id">): string[] {
   if (cluster === undefined || cluster.self === null) return [];
+  const own = composeNamesOf(state.sandboxes.get(sandbox.id) ?? { labels: {} });
   return state.endpointsOfSandbox(sandbox.id).flatMap(({ networkId, name }) => {
-    const host = hostWithName(cluster, networkId, name);
+    const other = rowsWithName(cluster, networkId, name).findLast((row) => !isReplica(row, own));
+    const host = other && cluster.node(other.node);
     const network = state.networks.get(networkId)?.name;
     return host === undefined
       ? []

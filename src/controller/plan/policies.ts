@@ -5,9 +5,11 @@ import type { Declaration } from "../../datapath/declarations.ts";
 import { bareAddress } from "../../net/text.ts";
 import { type Direction, policiesOn, policyGroups } from "../../policy/policies.ts";
 import { type Need, needsOf, overShare, policiesWithout } from "../../policy/shares.ts";
-import type { Station, StationNetwork } from "../../policy/stations.ts";
+import { hasName, NAME_LABEL, SERVICE_LABEL, type Station, type StationNetwork } from "../../policy/stations.ts";
+import { composeLabel, composeNamesIn, composeReference, isSameService } from "../../records/compose-references.ts";
 import type { Doubtful } from "../../records/doubtful.ts";
 import type { PolicyRecord } from "../../records/policies.ts";
+import { type ComposeNames, composeNamesOf } from "../../records/projects.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
@@ -16,10 +18,7 @@ import { type EndpointView, viewEndpoint, viewEndpoints } from "./endpoints.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers"> & Partial<Pick<PlanContext, "cluster">>;
 
-/** Labels that every sandbox and network has automatically. */
-const NAME_LABEL = "weft.name";
-const SERVICE_LABEL = "weft.service";
-/** As in Kubernetes, where every namespace has it. */
+/** Every network has this label automatically, as every namespace has in Kubernetes. */
 const NETWORK_NAME_LABEL = "kubernetes.io/metadata.name";
 
 const own = (labels: Readonly<Record<string, string>>, key: string): string | null => (Object.hasOwn(labels, key) ? labels[key]! : null);
@@ -28,6 +27,9 @@ export const addressesOf = ({ ipv4, ipv6 }: Pick<EndpointRecord, "ipv4" | "ipv6"
   [ipv4, ipv6].flatMap((text) => (text ? bareAddress(text) : []));
 
 const namesOfService = (service: ServiceRecord | undefined): string[] => (service === undefined ? [] : [service.name, ...service.aliases]);
+
+const withCompose = (station: Station, compose: ComposeNames | null): Station =>
+  compose === null ? station : { ...station, compose, names: [...station.names, composeReference(compose)] };
 
 export function stationNetwork(context: Records, network: NetworkRecord): StationNetwork {
   let stations: readonly Station[] | undefined;
@@ -40,6 +42,10 @@ export function stationNetwork(context: Records, network: NetworkRecord): Statio
     },
   };
 }
+
+/** The containers and VIPs that "shop/web" means on the network. */
+export const composeStations = (context: Records, network: NetworkRecord, name: string): Station[] =>
+  allStations(context, network).filter(({ compose }) => compose !== undefined && hasName([composeReference(compose)], name));
 
 // Stations are cached as long as the records that they come from, so that whatever follows from one is computed once (policy/policies.ts).
 const ownStations = new WeakMap<EndpointRecord, { readonly from: readonly unknown[]; readonly station: Station }>();
@@ -160,19 +166,22 @@ function withDoubts(station: Station, doubtful: Doubtful | undefined, claimed: r
 function makeStation(sandbox: SandboxRecord, endpoint: EndpointRecord, service: ServiceRecord | undefined): Station {
   // Its container's engine reports these as soon as it is running.
   if (sandbox.isUnnamed) return { isService: false, names: [sandbox.name], label: () => undefined, addresses: addressesOf(endpoint) };
-  return {
+  // The placeholder of a container that sleeps lacks the container's labels.
+  const ofSleeper = sandbox.asleep?.container === undefined ? null : composeNamesIn(service);
+  const station: Station = {
     isService: false,
     names: [sandbox.name, ...endpoint.aliases, ...namesOfService(service)],
     label: (key) => {
       if (key === NAME_LABEL) return sandbox.name;
-      return key === SERVICE_LABEL ? (service?.name ?? null) : own(sandbox.labels, key);
+      return key === SERVICE_LABEL ? (service?.name ?? null) : (composeLabel(key, ofSleeper) ?? own(sandbox.labels, key));
     },
     addresses: addressesOf(endpoint),
   };
+  return withCompose(station, ofSleeper ?? composeNamesOf(sandbox));
 }
 
 export const remoteStation = (row: EndpointRow, service: ServiceRecord | undefined): Station =>
-  kept(remoteStations, row, [service], () => withDoubts(makeRemoteStation(row, service), row.doubtful));
+  kept(remoteStations, row, [service], () => withDoubts(withCompose(makeRemoteStation(row, service), composeNamesIn(row)), row.doubtful));
 
 function makeRemoteStation(row: EndpointRow, service: ServiceRecord | undefined): Station {
   const { name, aliases, labels } = row;
@@ -189,15 +198,15 @@ function makeRemoteStation(row: EndpointRow, service: ServiceRecord | undefined)
 }
 
 /** The address of a service leads to any of its members, so it has what all of them have in common. */
-const vipStation = (service: ServiceRecord, endpoint: EndpointRecord, members: readonly Station[]): Station => ({
-  isService: true,
-  names: namesOfService(service),
-  label: (key) => {
-    const values = new Set(members.map(({ label }) => label(key)));
-    return values.size === 1 ? [...values][0] : undefined;
-  },
-  addresses: addressesOf(endpoint),
-});
+function vipStation(service: ServiceRecord, endpoint: EndpointRecord, members: readonly Station[]): Station {
+  const first = members[0]?.compose ?? null;
+  const compose = composeNamesIn(service) ?? (members.every((one) => isSameService(first, one.compose)) ? first : null);
+  const label: Station["label"] = (key) => {
+    const values = new Set(members.map((one) => one.label(key)));
+    return composeLabel(key, compose) ?? (values.size === 1 ? [...values][0] : undefined);
+  };
+  return withCompose({ isService: true, names: namesOfService(service), label, addresses: addressesOf(endpoint) }, compose);
+}
 
 export interface ClosingPolicies {
   readonly network: NetworkRecord;

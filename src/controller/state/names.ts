@@ -1,5 +1,13 @@
-// Checks the names that users give to objects, and finds the object that a name, an id or the start of an id refers to.
-import { forbidden, invalidArgument, notFound } from "../../base/errors.ts";
+// Checks the names that users give to objects, and finds the object that a reference means. The first step with a match decides, and
+// several matches are an error:
+//
+//   1. a name or a full id: shop-web-1
+//   2. Docker's name for a network, shop/web, or Kubernetes' NAMESPACE/POD
+//   3. shop, for its default or only network; web, for the only Compose service of that name
+//   4. the start of an id
+//
+// views/compose-names.ts finds the matches of steps 2 and 3. Commands that take a name for many sandboxes use policy/meant.ts.
+import { ambiguous, forbidden, invalidArgument, notFound } from "../../base/errors.ts";
 import { nearest } from "../../base/nearest.ts";
 import type { Id } from "../../records/records.ts";
 import { POLICIES, roleOf } from "../../records/roles.ts";
@@ -59,20 +67,35 @@ export function refusePredefinedRemoval(name: string): void {
 
 const PLURALS = { network: "networks", sandbox: "sandboxes", service: "services" } as const;
 
-/**
- * Finds the object with this id, or else with this name, or else the only one whose id starts with the text. Throws NOT_FOUND with the most
- * similar name, or INVALID_ARGUMENT if several ids match. `elsewhere`: describes what else has this name; null: nothing.
- */
+export interface OtherNames<T> {
+  /** The objects that the reference may mean in steps 2 and 3. */
+  readonly matches?: (reference: string) => readonly T[];
+  /** The name that users know. */
+  readonly shown?: (object: T) => string;
+  /** Describes what else has this name. Null: nothing. */
+  readonly elsewhere?: (reference: string) => string | null;
+}
+
+/** Throws NOT_FOUND with the most similar name, or INVALID_ARGUMENT if the reference is ambiguous. */
 export function resolve<T extends { readonly id: Id; readonly name: string }>(
   what: keyof typeof PLURALS,
   reference: string,
   objects: ReadonlyMap<Id, T>,
   findByName: (name: string) => T | undefined,
-  elsewhere: (reference: string) => string | null = () => null,
+  { matches: matchesOf = () => [], shown = ({ name }) => name, elsewhere = () => null }: OtherNames<T> = {},
 ): T {
   if (reference === "") throw invalidArgument(`invalid ${what} name or ID: value is empty`);
   const exact = objects.get(reference) ?? findByName(reference);
   if (exact !== undefined) return exact;
+  const found = matchesOf(reference);
+  if (found.length === 1) return found[0]!;
+  if (found.length > 1) {
+    const isUnique = (one: T): boolean => found.every((other) => other === one || shown(other) !== shown(one));
+    throw ambiguous(
+      `${what} ${reference}`,
+      found.map((one) => (isUnique(one) ? shown(one) : one.name)),
+    );
+  }
   if (/^[0-9a-f]{1,63}$/.test(reference)) {
     const matches = [...objects.values()].filter(({ id }) => id.startsWith(reference));
     if (matches.length === 1) return matches[0]!;
@@ -82,7 +105,7 @@ export function resolve<T extends { readonly id: Id; readonly name: string }>(
   }
   const other = elsewhere(reference);
   if (other !== null) throw notFound(`${what} ${reference} not found: ${other}`);
-  const names = [...objects.values()].map(({ name }) => name);
+  const names = [...objects.values()].flatMap((one) => [shown(one), one.name]);
   const similar = nearest(reference, names, Math.floor(reference.length / 3));
   throw notFound(
     `${what} ${reference} not found; ${similar === null ? `list all ${PLURALS[what]} with \`weft ${what} ls\`` : `did you mean ${similar}?`}`,

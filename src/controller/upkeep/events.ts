@@ -6,7 +6,9 @@
 import { once } from "node:events";
 import { isDeepStrictEqual } from "node:util";
 import { notFound } from "../../base/errors.ts";
+import { composeNamesIn, composeReference } from "../../records/compose-references.ts";
 import type { PolicyRecord } from "../../records/policies.ts";
+import { type ComposeNames, composeNamesOf } from "../../records/projects.ts";
 import type { Id, ProcessId, ProgramRecord } from "../../records/records.ts";
 import { ENDPOINT_PREFIX, NETWORK_PREFIX, PEER_PREFIX, SANDBOX_PREFIX, SERVICE_PREFIX } from "../../store/keys.ts";
 import type { Context } from "../state/context.ts";
@@ -31,6 +33,12 @@ interface Reported {
 type Needs = Pick<Context, "state" | "store" | "pending" | "clock" | "programs" | "log" | "memberEvents" | "running">;
 
 const CREATED = { begins: "create", ends: "destroy", program: null } as const;
+
+const composeAttributes = (project?: string, displayName?: string): Reported["attributes"] =>
+  project === undefined || displayName === undefined ? {} : { project, displayName };
+
+const ofService = (names: ComposeNames | null): Reported["attributes"] =>
+  composeAttributes(names?.project, names ? composeReference(names) : undefined);
 
 const idOf = (key: string): Id => key.slice(key.indexOf("/") + 1);
 
@@ -61,7 +69,10 @@ export class EventLog {
       if (program !== null && !this.#follow(id, program)) this.#context.running.delete(id);
     }
     store.watch("", (changes) => this.#compare(changes.map(({ key }) => key)));
-    context.memberEvents.report = (...event) => this.#add("member", ...event);
+    context.memberEvents.report = (action, id, attributes) => {
+      const names = composeNamesIn(state.services.get(attributes.serviceId ?? ""));
+      this.#add("member", action, id, { ...attributes, ...(names && { serviceDisplayName: composeReference(names) }) });
+    };
     pending.onApplied = (id) => {
       const keys = this.#held.get(id);
       if (keys === undefined) return;
@@ -179,8 +190,14 @@ export class EventLog {
   #addPolicies(before: Reported | null, now: Reported | null): void {
     const network = (now ?? before)!;
     const [known, current] = [before?.policies ?? [], now?.policies ?? []];
+    const { displayName } = network.attributes;
     const add = (action: EventAction, { name }: PolicyRecord): void =>
-      this.#add("policy", action, name, { name, network: network.attributes.name!, networkId: network.id });
+      this.#add("policy", action, name, {
+        name,
+        network: network.attributes.name!,
+        networkId: network.id,
+        ...(displayName && { networkDisplayName: displayName }),
+      });
     for (const policy of known) if (!current.some(({ name }) => name === policy.name)) add("remove", policy);
     for (const policy of current) {
       const former = known.find(({ name }) => name === policy.name);
@@ -235,18 +252,31 @@ export class EventLog {
         const record = state.networks.get(id);
         if (record === undefined) return null;
         const { name, driver, policies = [] } = record;
-        return { ...CREATED, type: "network", id, record, attributes: { name, type: driver }, policies };
+        return {
+          ...CREATED,
+          type: "network",
+          id,
+          record,
+          attributes: { name, type: driver, ...composeAttributes(record.project, record.composeName) },
+          policies,
+        };
       }
       case SANDBOX_PREFIX: {
         const record = state.sandboxes.get(id);
         if (record === undefined) return null;
-        return { ...CREATED, type: "sandbox", id, record, program: record.program, attributes: { ...record.labels, name: record.name } };
+        const attributes = { ...ofService(composeNamesOf(record)), ...record.labels, name: record.name };
+        return { ...CREATED, type: "sandbox", id, record, program: record.program, attributes };
       }
       case ENDPOINT_PREFIX: {
         const record = state.endpoints.get(id);
         const network = record && state.networks.get(record.networkId);
         if (!network || record.sandboxId === null) return null;
-        const attributes = { container: record.sandboxId, name: network.name, type: network.driver };
+        const attributes = {
+          container: record.sandboxId,
+          name: network.name,
+          type: network.driver,
+          ...composeAttributes(network.project, network.composeName),
+        };
         // Changes to the network itself aren't events, as in Docker.
         return { type: "network", id: network.id, record: {}, program: null, begins: "connect", ends: "disconnect", attributes };
       }
@@ -254,7 +284,14 @@ export class EventLog {
         const record = state.services.get(id);
         return record === undefined
           ? null
-          : { ...CREATED, type: "service", id, record, ends: "remove", attributes: { ...record.labels, name: record.name } };
+          : {
+              ...CREATED,
+              type: "service",
+              id,
+              record,
+              ends: "remove",
+              attributes: { ...ofService(composeNamesIn(record)), ...record.labels, name: record.name },
+            };
       }
       case PEER_PREFIX: {
         const record = state.peers.get(key);

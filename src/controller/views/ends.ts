@@ -3,7 +3,9 @@ import { isOfHost } from "../../cluster/rows.ts";
 import { PROTOCOL_NAMES } from "../../net/port-spec.ts";
 import { bareAddress } from "../../net/text.ts";
 import type { TcpConnection } from "../../netns/tcp-table.ts";
+import { composeNamesIn } from "../../records/compose-references.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
+import { type ComposeNames, composeNamesOf } from "../../records/projects.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -17,10 +19,12 @@ export interface EndView {
   /** The id of the sandbox, service or host, unique on its host. Empty: it is a gateway. */
   readonly id: Id;
   readonly name: string;
+  /** Of a Compose service or its container. */
+  readonly compose?: ComposeNames;
   /** Null: the sandbox is on no network. */
-  readonly network: Pick<NetworkRecord, "id" | "name"> | null;
+  readonly network: Pick<NetworkRecord, "id" | "name" | "composeName"> | null;
   /** The network on which it has its address, if that is another one. */
-  readonly home?: Pick<NetworkRecord, "id" | "name">;
+  readonly home?: Pick<NetworkRecord, "id" | "name" | "composeName">;
   /** Empty: it has none there. */
   readonly address: string;
   /** The name of its host. Empty: this host. */
@@ -53,6 +57,8 @@ function kindOf({ machine, engine, labels }: SandboxRecord): EndKind {
   return engine === undefined ? "sandbox" : "container";
 }
 
+const inProject = (compose: ComposeNames | null): Pick<EndView, "compose"> => (compose === null ? {} : { compose });
+
 /** The others use another sandbox's namespace. */
 const hasOwnEnds = ({ stack }: SandboxRecord): boolean => ["own", "given"].includes(stack.kind);
 
@@ -79,6 +85,7 @@ function endsOf({ state, pending }: Records, sandbox: SandboxRecord): EndView[] 
     host: "",
     services: service === undefined ? [] : [service.name],
     ports: sandbox.ports,
+    ...inProject(composeNamesOf(sandbox)),
   };
   const endpoints = state.endpointsOfSandbox(sandbox.id).filter(({ id, mac }) => mac !== null && !pending.has(id));
   if (endpoints.length === 0) return [{ ...one, network: null, address: "" }];
@@ -132,7 +139,14 @@ function othersOn({ state, pending, cluster }: Records, network: NetworkRecord):
     const service = state.services.get(endpoint.service?.id ?? "");
     if (service === undefined || pending.has(service.id)) return [];
     const { id, name, ports } = service;
-    return each([endpoint.ipv4, endpoint.ipv6]).map((address) => ({ kind: "service" as const, id, name, ports, address }));
+    return each([endpoint.ipv4, endpoint.ipv6]).map((address) => ({
+      kind: "service" as const,
+      id,
+      name,
+      ports,
+      address,
+      ...inProject(composeNamesIn(service)),
+    }));
   });
   const { host, ipam } = network;
   const gateways = [...ipam.map(({ gateway }) => gateway), host?.ipv4 ?? null, host?.ipv6 ?? null]
@@ -145,7 +159,7 @@ function othersOn({ state, pending, cluster }: Records, network: NetworkRecord):
     const service = state.services.get(row.member?.service ?? "");
     const one = isHost
       ? { kind: "host" as const, id: row.node, name: node }
-      : { kind: "sandbox" as const, id: row.sandboxId, name: row.name };
+      : { kind: "sandbox" as const, id: row.sandboxId, name: row.name, ...inProject(composeNamesIn(row)) };
     const services = service === undefined ? [] : [service.name];
     return each([row.ipv4, row.ipv6]).map((address) => ({ ...one, network, address, host: node, services }));
   });

@@ -6,24 +6,20 @@ import type { NetworkRecord } from "../../records/records.ts";
 import { stationNetwork } from "../plan/policies.ts";
 import { isRunning } from "../plan/programs.ts";
 import type { ViewContext } from "../state/context.ts";
-import { podReference } from "../state/names.ts";
 import { cutByFault, diagnose, type Party } from "./diagnosis.ts";
 import { listEnds } from "./ends.ts";
-import type { ExplainRequest } from "./explain.ts";
+import { type ExplainRequest, explainedEnds } from "./explain.ts";
 import { covers } from "./host-ports.ts";
 
 /** `network`: the one that `explain` has chosen. Null: nothing is known that would make it fail. */
-export async function explainFailure(
-  context: ViewContext,
-  { from, to, port }: ExplainRequest,
-  network: NetworkRecord,
-): Promise<Diagnosis | null> {
+export async function explainFailure(context: ViewContext, request: ExplainRequest, network: NetworkRecord): Promise<Diagnosis | null> {
+  const [{ port }, [from, to]] = [request, explainedEnds(context, request)];
   const ends = listEnds(context);
   const stations = stationNetwork(context, network).stations();
   /** A name may lead to several addresses. */
   const partiesOf = (text: string): Party[] => {
     const parsed = tryParseAddress(text);
-    const named = stations.filter(({ names }) => hasName(names, podReference(text)));
+    const named = stations.filter(({ names }) => hasName(names, text));
     // Members also have the name of their service.
     const service = named.find(({ isService, addresses }) => isService && addresses.length > 0);
     const addresses = parsed ? [formatAddress(parsed)] : (service ? [service] : named).flatMap((one) => one.addresses);

@@ -1,6 +1,6 @@
 // Reports whether a sandbox may reach another or an address, and by which list or policy. It follows the connection to the
 // network that carries it (paths.ts).
-import { invalidArgument, notFound } from "../../base/errors.ts";
+import { ambiguous, invalidArgument, notFound } from "../../base/errors.ts";
 import { IS_ROOTLESS } from "../../base/rootless.ts";
 import { parseAddress, tryParseAddress } from "../../net/address.ts";
 import type { Protocol } from "../../net/port-spec.ts";
@@ -8,6 +8,7 @@ import { containsAddress, formatPrefix, parsePrefix } from "../../net/prefix.ts"
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { withAzure } from "../../policy/clouds.ts";
 import { decide, type Peer } from "../../policy/decide.ts";
+import { fromProjectOf, isOwnName, meantBy } from "../../policy/meant.ts";
 import type { Direction } from "../../policy/policies.ts";
 import { insideRules, placeOf } from "../../policy/rules.ts";
 import { isOf } from "../../policy/shares.ts";
@@ -40,8 +41,29 @@ export interface ExplainRequest {
 
 type Records = Pick<ViewContext, "attached" | "cluster" | "drivers" | "overShare" | "state">;
 
-export function explain(context: ViewContext, { from: caller, to: called, port, network: reference }: ExplainRequest): Explanation {
-  const [from, to] = [podReference(caller), podReference(called)];
+const stationsOn = (context: Records, networks: Iterable<NetworkRecord>): Station[] =>
+  [...networks].flatMap((network) => stationNetwork(context, network).stations());
+
+/** Returns both ends in the form in which stations have them. Throws INVALID_ARGUMENT if one is ambiguous. */
+export function explainedEnds(context: ViewContext, { from, to, network }: ExplainRequest): [from: string, to: string] {
+  const networks = network === undefined ? [...context.state.networks.values()] : [findNetwork(context, network)];
+  const all = stationsOn(context, networks);
+  const spelled = (text: string): string => {
+    const [composed, pod] = [text, podReference(text)].map((name) => all.find(({ names }) => hasName(names, name)));
+    if (composed && pod && composed !== pod) throw ambiguous(text, [composed.names[0]!, pod.names[0]!]);
+    return composed === undefined ? podReference(text) : text;
+  };
+  const client = spelled(from);
+  const [first] = meantBy(client, all);
+  const server = fromProjectOf(first, spelled(to), all);
+  const isNear = (one: NetworkRecord): boolean => first === undefined || peerAt(stationNetwork(context, one), client) !== null;
+  meantBy(server, stationsOn(context, networks.filter(isNear)));
+  return [client, server];
+}
+
+export function explain(context: ViewContext, request: ExplainRequest): Explanation {
+  const { port, network: reference } = request;
+  const [from, to] = explainedEnds(context, request);
   if (from === "" || to === "") throw invalidArgument("specify two sandboxes, or a sandbox and an address: web db:5432");
   const network = reference === undefined ? commonNetwork(context, from, to) : findNetwork(context, reference);
   const [client, server] = [from, to].map((text) => namedSandbox(context, network, text));
@@ -166,7 +188,9 @@ export function stepsAt(
 /** Null: the text is neither an address nor a name on the network. */
 function peerAt(own: StationNetwork, text: string): Peer | null {
   const isAddress = tryParseAddress(text) !== null;
-  const station = own.stations().find((one) => (isAddress ? one.addresses.includes(text) : hasName(one.names, text)));
+  const named = own.stations().filter((one) => (isAddress ? one.addresses.includes(text) : hasName(one.names, text)));
+  // Another sandbox's own name comes before the alias of a Compose container.
+  const station = (named[0]?.compose && named.find((one) => isOwnName(one, text))) ?? named[0];
   if (station !== undefined) return { station, network: own, addresses: station.addresses };
   return isAddress ? { station: null, network: null, addresses: [text] } : null;
 }
@@ -213,10 +237,11 @@ function stepsOf(context: Records, { network, own, direction, subject, peer, por
 /** Throws NOT_FOUND unless both are on one network, if they are sandboxes. */
 function commonNetwork(context: ViewContext, from: string, to: string): NetworkRecord {
   const networks = [...context.state.networks.values()].filter((one) => !policyOf(one).isAutomatic && !one.ingress).sort(byName);
-  const has = (network: NetworkRecord, name: string): boolean =>
-    stationNetwork(context, network)
-      .stations()
-      .some((station) => hasName(station.names, name));
+  const all = stationsOn(context, networks);
+  const owned = [from, to].filter((name) => all.some((one) => isOwnName(one, name)));
+  const isMeant = (one: Station, name: string): boolean =>
+    hasName(one.names, name) && (one.compose === undefined || !owned.includes(name) || isOwnName(one, name));
+  const has = (network: NetworkRecord, name: string): boolean => stationsOn(context, [network]).some((one) => isMeant(one, name));
   const isKnown = (name: string): boolean => networks.some((network) => has(network, name));
   // A name with a dot that no network has is a name on the internet.
   const names = [from, to].filter((text) => tryParseAddress(text) === null && (text !== to || !text.includes(".") || isKnown(text)));

@@ -1,7 +1,9 @@
 // The services and sandboxes that have names on a network, with their ports.
 import { isOfHost } from "../../cluster/rows.ts";
 import type { ProtocolPorts } from "../../net/port-spec.ts";
+import { composeNamesIn, composeReference } from "../../records/compose-references.ts";
 import { domainPorts, HTTP_PORT, httpPort } from "../../records/domains.ts";
+import { type ComposeNames, composeNamesOf } from "../../records/projects.ts";
 import type { PublishedPort, ServiceRecord } from "../../records/records.ts";
 import { policyOf } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -15,6 +17,7 @@ export interface NetworkName {
   readonly memberOf: string;
   readonly ports: readonly number[];
   readonly httpPort: number;
+  readonly composeService?: string;
 }
 
 type Ports = Pick<ProtocolPorts, "protocol" | "first">;
@@ -23,9 +26,17 @@ const sorted = (ports: readonly number[]): number[] => [...new Set(ports)].sort(
 const ofTcp = (all: readonly Ports[]): number[] => all.flatMap(({ protocol, first }) => (protocol === "tcp" ? first : []));
 const published = (ports: readonly PublishedPort[]): Ports[] => ports.map(({ protocol, port }) => ({ protocol, first: port }));
 
-function ofSandbox({ name, aliases }: Pick<NetworkName, "name" | "aliases">, memberOf: string, served: readonly Ports[]): NetworkName {
+const inProject = (names: ComposeNames | null): Pick<NetworkName, "composeService"> =>
+  names === null ? {} : { composeService: composeReference(names) };
+
+function ofSandbox(
+  { name, aliases }: Pick<NetworkName, "name" | "aliases">,
+  memberOf: string,
+  served: readonly Ports[],
+  compose: ComposeNames | null,
+): NetworkName {
   const ports = sorted(ofTcp(served));
-  return { name, aliases, isService: false, memberOf, ports, httpPort: ports.length === 1 ? ports[0]! : HTTP_PORT };
+  return { name, aliases, isService: false, memberOf, ports, httpPort: ports.length === 1 ? ports[0]! : HTTP_PORT, ...inProject(compose) };
 }
 
 /** `ofMembers`: the ports of its members, which tell the port of a service that has no others. */
@@ -33,7 +44,10 @@ function ofService(service: ServiceRecord, ofMembers: readonly number[]): Networ
   const own = [...domainPorts(service), ...ofTcp(published(service.ports)), ...(service.health === null ? [] : [service.health.port])];
   const ports = sorted(own.length > 0 ? own : ofMembers);
   const chosen = domainPorts(service)[0] ?? httpPort(service, ports.length === 1 ? ports[0] : HTTP_PORT);
-  return { name: service.name, aliases: service.aliases, isService: true, memberOf: "", ports, httpPort: chosen };
+  const compose = composeNamesIn(service);
+  // Its containers answer to that name.
+  const aliases = [...new Set([...service.aliases, ...(compose === null ? [] : [compose.composeName])])];
+  return { name: service.name, aliases, isService: true, memberOf: "", ports, httpPort: chosen, ...inProject(compose) };
 }
 
 export function listNames(context: ViewContext, reference: string): NetworkName[] {
@@ -46,11 +60,11 @@ export function listNames(context: ViewContext, reference: string): NetworkName[
     const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
     if (sandbox === undefined) return [];
     const exposed = sandbox.exposed.map(({ protocol, ports }) => ({ protocol, first: ports.first }));
-    return ofSandbox(endpoint, nameOf(sandbox.service?.id), [...exposed, ...published(sandbox.ports)]);
+    return ofSandbox(endpoint, nameOf(sandbox.service?.id), [...exposed, ...published(sandbox.ports)], composeNamesOf(sandbox));
   });
   const elsewhere = (cluster?.endpointsOf(network.id) ?? [])
     .filter((row) => !isOfHost(row))
-    .map((row) => ofSandbox(row, nameOf(row.member?.service), row.serves));
+    .map((row) => ofSandbox(row, nameOf(row.member?.service), row.serves, composeNamesIn(row)));
   const sandboxes = [...here, ...elsewhere];
   const services = endpoints.flatMap(({ service: part }) => {
     const service = part?.entrance ? undefined : state.services.get(part?.id ?? "");

@@ -4,6 +4,7 @@ import { notFound, WeftError } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
 import type { AddressSpace } from "../../ipam/default-pools.ts";
+import { shownNetworkName } from "../../records/projects.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { DEFAULT_BRIDGE, DEFAULT_NETWORK } from "../../records/roles.ts";
 import { overlapWarning } from "../plan/host-conflicts.ts";
@@ -15,21 +16,20 @@ import { enginesOf } from "../state/engines.ts";
 import { byName, resolve } from "../state/names.ts";
 import { unaskedHostsOf } from "../state/unasked-hosts.ts";
 import type { NetworkView } from "../types.ts";
+import { composeNetworks, networkCalled } from "./compose-names.ts";
 import { firewallWarnings } from "./firewalls.ts";
 import { plainWarnings } from "./plain-networks.ts";
 
-/** `reference`: a name, an id, the name that the network has in Docker, or the unique start of an id. */
+/** `reference`: see state/names.ts. */
 export function findNetwork(
   context: Pick<ViewContext, "state"> & Partial<Pick<ViewContext, "features">>,
   reference: string,
 ): NetworkRecord {
-  const { state, features } = context;
-  const inEngine = (name: string): NetworkRecord | undefined =>
-    (features === undefined ? [] : enginesOf({ features }).plugins).flatMap(
-      (one) => state.networks.get(one.networkCalled?.(name) ?? "") ?? [],
-    )[0];
   const name = reference === DEFAULT_NETWORK ? DEFAULT_BRIDGE : reference;
-  return resolve("network", name, state.networks, (exactName) => state.networkByName(exactName) ?? inEngine(exactName));
+  return resolve("network", name, context.state.networks, (exact) => networkCalled(context, exact), {
+    matches: (text) => composeNetworks(context, text),
+    shown: shownNetworkName,
+  });
 }
 
 /**
@@ -53,7 +53,7 @@ const INCOMPLETE = "no manager answers, so this host only knows the sandboxes on
  * those of all networks. If some are missing, `view` gets a warning, and its error for an unknown sandbox gives the reason.
  */
 export async function withAllEndpoints<T>(
-  context: Pick<ViewContext, "cluster" | "state">,
+  context: Pick<ViewContext, "cluster" | "features" | "state">,
   reference: string | undefined,
   view: (warnings: readonly string[]) => T,
 ): Promise<T> {

@@ -1,6 +1,7 @@
 // What policies do to the sandboxes of a network, for users who are about to change them.
 import { isMeant } from "../../policy/decide.ts";
 import { isSubject } from "../../policy/doubts.ts";
+import { meantBy } from "../../policy/meant.ts";
 import { type Direction, policiesOn } from "../../policy/policies.ts";
 import { type Station, type StationNetwork, stationsOf } from "../../policy/stations.ts";
 import type { PolicyPeer, PolicyRecord } from "../../records/policies.ts";
@@ -8,7 +9,7 @@ import type { NetworkRecord } from "../../records/records.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { sandboxesClosedBy, stationNetwork } from "../plan/policies.ts";
 import type { ViewContext } from "../state/context.ts";
-import type { ListedPolicy, LosingAccess } from "../types.ts";
+import type { ListedPolicy, LosingAccess, NewPolicy } from "../types.ts";
 import { ruleBypasses } from "./bypasses.ts";
 import { findNetwork, listNetworks } from "./networks.ts";
 
@@ -43,6 +44,19 @@ export function losingAccess(context: Records, before: NetworkRecord, after: Net
       return others.length === 0 ? [] : [{ sandbox: nameOf(subject), direction, others: others.map(nameOf).sort() }];
     }),
   );
+}
+
+/** Throws INVALID_ARGUMENT if a policy has a name that several Compose projects use on the network. */
+export function refuseAmbiguous(context: Records, network: NetworkRecord, policies: readonly NewPolicy[]): void {
+  const selectors = policies.flatMap(({ subject, ingress = [], egress = [] }) => [
+    subject,
+    ...[...ingress, ...egress].flatMap(({ peers }) =>
+      peers.flatMap((one) => (one.kind === "sandboxes" && !one.networks ? one.selector : [])),
+    ),
+  ]);
+  const names = new Set(selectors.flatMap(({ name, labels, expressions }) => (labels || expressions ? [] : (name ?? []))));
+  const own = stationNetwork(context, network);
+  for (const name of names) meantBy(name, own.stations());
 }
 
 /** `reference` undefined: the policies of all networks. */

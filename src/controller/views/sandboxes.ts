@@ -15,18 +15,22 @@ import { portPlaces } from "../plan/publications.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName, podReference, resolve } from "../state/names.ts";
 import type { SandboxView, Sizes } from "../types.ts";
+import { composeSandboxes, composeServices } from "./compose-names.ts";
 import { unhealthyMember } from "./member-faults.ts";
 
 export const namespaceFolder = ({ stateDir }: Pick<ViewContext, "stateDir">): string => join(stateDir, "netns");
 
-/** `reference`: a name, an id, or the unique start of an id. */
+/** `reference`: see state/names.ts. */
 export function findSandbox({ state }: Pick<ViewContext, "state">, reference: string): SandboxRecord {
   const asService = (name: string): string | null =>
-    state.serviceByName(name) === undefined
+    state.serviceByName(name) === undefined && composeServices({ state }, name).length !== 1
       ? null
       : `${name} is a service: \`weft service ps ${name}\` lists its sandboxes, \`weft service ls\` shows its ports, and ` +
         `\`weft service rm ${name}\` removes it`;
-  return resolve("sandbox", podReference(reference), state.sandboxes, (name) => state.sandboxByName(name), asService);
+  return resolve("sandbox", reference, state.sandboxes, (name) => state.sandboxByName(name), {
+    matches: (text) => composeSandboxes({ state }, text),
+    elsewhere: asService,
+  });
 }
 
 /** Like `findSandbox`, without sandboxes that are being created. */

@@ -2,6 +2,7 @@
 import { alreadyExists, notFound } from "../../base/errors.ts";
 import { bareAddress } from "../../net/text.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
+import { shownServiceName } from "../../records/projects.ts";
 import { textOf } from "../../records/published-ports.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { entrancePlaces, entranceWarnings } from "../plan/entrance.ts";
@@ -12,6 +13,7 @@ import { exclusive, type LockRequest } from "../state/locks.ts";
 import { byName, resolve } from "../state/names.ts";
 import type { ServiceMemberView, ServiceSummary, ServiceView } from "../types.ts";
 import { deployWarnings } from "./deploy.ts";
+import { composeServices } from "./compose-names.ts";
 import { domainWarnings } from "./doors.ts";
 import { faultsOf, unhealthyMember } from "./member-faults.ts";
 import { unaskedWarning } from "./networks.ts";
@@ -19,9 +21,12 @@ import { ingressWarnings } from "./plain-networks.ts";
 import { sleepWarnings } from "./sleep.ts";
 import { type Figures, readFigures, trafficAt, trafficOf } from "./traffic.ts";
 
-/** `reference`: a name, an id, or the unique start of an id. */
+/** `reference`: see state/names.ts. */
 export function findService({ state, pending }: Pick<ViewContext, "state" | "pending">, reference: string): ServiceRecord {
-  const service = resolve("service", reference, state.services, (name) => state.serviceByName(name));
+  const service = resolve("service", reference, state.services, (name) => state.serviceByName(name), {
+    matches: (text) => composeServices({ state }, text),
+    shown: shownServiceName,
+  });
   if (pending.has(service.id)) throw notFound(`service ${reference} not found`);
   return service;
 }

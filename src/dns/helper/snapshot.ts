@@ -1,12 +1,14 @@
 // The names that the DNS helper answers while the daemon is away (native/src/programs/shim/dns/names.rs).
 //
 // A network's names are sent once for all its sandboxes. The few that mean something else in one sandbox are resolved here, by the daemon's
-// own functions, and sent as its own names: links, its aliases if they lead others to a VIP, and the names of Docker's containers.
+// own functions, and sent as its own names: links, its aliases if they lead others to a VIP, the names of Docker's containers, and
+// those that its Compose project shares with others.
 import { memo } from "../../base/memo.ts";
 import type { EngineView } from "../../records/engine-names.ts";
 import type { Id } from "../../records/records.ts";
 import { areOfDocker } from "../before-docker.ts";
 import { TYPE } from "../message.ts";
+import type { ProjectNames } from "../project-view.ts";
 import type { Server } from "../upstream.ts";
 import { addressesOf, encodedFullName, findHosts, type Host, type NetworkNames, SHORT_ID_DIGITS, type Zone } from "../zone.ts";
 import { Frame, TO_HELPER } from "./frames.ts";
@@ -27,6 +29,7 @@ export interface Outlook {
   readonly networks: readonly NetworkNames[];
   readonly linkAliases: readonly string[];
   readonly engine: EngineView | undefined;
+  readonly project?: ProjectNames;
   readonly isBeforeDocker: boolean;
   readonly isLimited: boolean;
   readonly hasNdots: boolean;
@@ -84,17 +87,19 @@ const engineNames = memo((engine: EngineView): readonly string[] =>
     .map((name) => name.toLowerCase()),
 );
 
-export function ownNamesFrame(key: number, { zones, networks, linkAliases, engine, isBeforeDocker }: Outlook): Buffer {
+export function ownNamesFrame(key: number, { zones, networks, linkAliases, engine, project, isBeforeDocker }: Outlook): Buffer {
   const all = [...zones.values()];
   // Docker's resolver answers the others itself.
   const isNeeded = (name: string): boolean => !isBeforeDocker || all.some((zone) => namesBeyondDocker(zone).has(name));
   const ofEngine = engine === undefined ? [] : engineNames(engine).filter(isNeeded);
   const names = new Set([...linkAliases.map((name) => name.toLowerCase()), ...all.flatMap((zone) => [...sharedNames(zone)]), ...ofEngine]);
+  for (const name of project?.names().filter(project.isSpecial) ?? []) names.add(name);
   const suffixes = new Set(networks.map(({ network }) => (network === "" ? "" : `.${network}`))).add("");
   const frame = new Frame(TO_HELPER.OWN_NAMES).number(key);
   for (const name of [...names].flatMap((one) => [...suffixes].map((suffix) => one + suffix))) {
     const found = findHosts(networks, name);
-    if (found === null) addName(frame, name, HIDDEN, []);
+    // A hidden name is passed on to Docker's resolver.
+    if (found === null) addName(frame, name, project?.isContested(name) ? 0 : HIDDEN, []);
     else addHosts(frame, name, found);
   }
   return frame.finish();

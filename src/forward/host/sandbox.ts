@@ -14,6 +14,7 @@ import { bareAddress } from "../../net/text.ts";
 import { processOf } from "../../netns/process.ts";
 import { GRANT_LABEL, LAPTOP_LABEL } from "../../records/laptops.ts";
 import { isSessionOf, type SessionRequest } from "../grant.ts";
+import { refuseAmbiguous } from "../projects.ts";
 import { END_SIGNAL, type Name } from "../protocol.ts";
 import { allPortsOf, egressWord } from "../targets.ts";
 
@@ -25,12 +26,19 @@ const [END_MS, POLL_MS] = [1000, 20];
 /** On other networks, the subnet has the host's neighbours. */
 const GRANTED_DRIVERS = ["bridge", "overlay"];
 
-/** Returns the reference if it is a name, which may be Docker's, and otherwise the network's own. */
-export const nameFor = ({ id, name }: Network__Output, reference: string): string => (id.startsWith(reference) ? name : reference);
+/** Returns the reference if it is a name, which may be Docker's or a project's, and otherwise the name that users know. */
+export const nameFor = ({ id, name, displayName, project }: Network__Output, reference: string): string =>
+  id.startsWith(reference) && reference !== project ? displayName || name : reference;
+
+/** Weft doesn't know a project on one of Docker's own networks. */
+function withDriverHint(error: unknown): never {
+  const isUnknown = error instanceof WeftError && error.code === "NOT_FOUND" && error.message.endsWith("`weft network ls`");
+  throw isUnknown ? notFound(`${error.message}. A Compose project must be up, and its network needs \`driver: weft\``) : error;
+}
 
 /** Throws unless a laptop can use the network. `isGrant`: the rules are stricter, and the name can't be the beginning of an id. */
 export async function usableNetwork(client: ApiClient, reference: string, isGrant: boolean): Promise<Network__Output> {
-  const network = (await client.call("network", "Inspect", { network: reference })).network!;
+  const network = (await client.call("network", "Inspect", { network: reference }).catch(withDriverHint)).network!;
   const { driver, role } = network;
   const name = nameFor(network, reference);
   if (isGrant && name !== reference) throw notFound(`network ${reference} not found: a grant needs the network's name`);
@@ -45,6 +53,7 @@ export async function usableNetwork(client: ApiClient, reference: string, isGran
 
 /** Returns the name of the service that clients reach under this name. In a Compose project, that is an alias of its members. */
 function serviceCalled(wanted: string, names: readonly Name[], network: string): string {
+  refuseAmbiguous(names, wanted);
   const holders = names.filter(({ name, aliases }) => [name, ...aliases].includes(wanted));
   const service = holders.find(({ isService }) => isService)?.name ?? holders.find(({ aliases }) => aliases.includes(wanted))?.memberOf;
   if (service) return service;

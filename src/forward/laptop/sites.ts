@@ -4,7 +4,8 @@
 //   http://5000.web.shop.localhost:9480   port 5000. The network's name may be left out in both
 //   http://web.shop:5000                  with localhost:9480 as proxy
 import { compareText } from "../../base/text.ts";
-import type { Name } from "../protocol.ts";
+import { isAmbiguous } from "../projects.ts";
+import { type Name, withoutNetwork } from "../protocol.ts";
 import type { Target } from "./specs.ts";
 
 /** Ports of common programs that don't speak HTTP: mail, DNS, LDAP, TLS, databases and brokers. */
@@ -29,25 +30,35 @@ export function parseLocalName(host: string): { readonly name: string; readonly 
 
 /**
  * Returns the address for a browser. `labels`: "web", "5000.web" or a pattern. Django and Tomcat refuse hosts with "_", which Compose's
- * networks have.
+ * networks have. Without the network's name, browsers would take each site for another's, and withhold its cookies from the others.
  */
 export const siteUrl = (labels: string, network: string, webPort: number): string =>
-  `http://${labels}${network.includes("_") ? "" : `.${network}`}.localhost:${webPort}`;
+  `http://${labels}.${asLabel(network)}.localhost:${webPort}`;
+
+const asLabel = (network: string): string => network.replaceAll("_", "-");
+
+/** Reverses `siteUrl`: "web.shop-default" -> "web.shop_default". */
+export function withNetworkName(name: string, network: string): string {
+  const bare = withoutNetwork(name, asLabel(network));
+  return bare === name ? name : `${bare}.${network}`;
+}
 
 export interface Site extends Target {
   readonly url: string;
 }
 
 /** Compose gives a container the name of its service as an alias. */
-const shortestName = ({ name, aliases, isService }: Name): string =>
-  isService ? name : [name, ...aliases.filter((alias) => !CONTAINER_ID.test(alias))].sort((a, b) => a.length - b.length)[0]!;
+function shortestName({ name, aliases, isService, composeService }: Name, names: readonly Name[]): string {
+  const usable = aliases.filter((alias) => (isService ? composeService?.endsWith(`/${alias}`) : !CONTAINER_ID.test(alias)));
+  return [name, ...usable.filter((alias) => !composeService || !isAmbiguous(names, alias))].sort((a, b) => a.length - b.length)[0]!;
+}
 
 /** The sites that are worth listing, services first. `forwarded`: what has its own port. */
 export function listSites(names: readonly Name[], network: string, webPort: number, forwarded: readonly Target[]): Site[] {
   const sites = new Map<string, Site>();
-  const order = (a: Name, b: Name): number => Number(b.isService) - Number(a.isService) || compareText(shortestName(a), shortestName(b));
-  for (const entry of names.filter(({ memberOf }) => memberOf === "").sort(order)) {
-    const name = shortestName(entry);
+  const listed = names.filter(({ memberOf }) => memberOf === "").map((entry) => ({ entry, name: shortestName(entry, names) }));
+  listed.sort((a, b) => Number(b.entry.isService) - Number(a.entry.isService) || compareText(a.name, b.name));
+  for (const { entry, name } of listed) {
     const isForwarded = (port: number): boolean =>
       forwarded.some((one) => findName([entry], network, one.name) !== undefined && (one.port === port || entry.ports.length === 0));
     const ports = entry.ports.length === 0 && entry.isService ? [entry.httpPort] : entry.ports;

@@ -2,6 +2,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import { WeftError } from "../../base/errors.ts";
+import { isAmbiguous } from "../projects.ts";
 import { withoutNetwork } from "../protocol.ts";
 import { reset, splice } from "../splice.ts";
 import type { Connection, Dialer } from "./dialer.ts";
@@ -9,7 +10,7 @@ import type { Link } from "./link.ts";
 import { FOREIGN, type IsOwnName, isForeign, websocketCheck } from "./origins.ts";
 import { type Listening, listenLocally } from "./ports.ts";
 import { HEADER_BYTES_MAX, type Refusal, refuseRequest, relayRequest, TEXT_HEADERS, upgradeHead } from "./relay.ts";
-import { findName, listSites, parseLocalName, proxyScript, siteUrl } from "./sites.ts";
+import { findName, listSites, parseLocalName, proxyScript, siteUrl, withNetworkName } from "./sites.ts";
 import type { Target } from "./specs.ts";
 
 export const WEB_PORT = 9480;
@@ -61,7 +62,7 @@ class WebFront {
     // Programs with http_proxy send .localhost names here, too.
     const local = parseLocalName(authority ?? headers.host ?? "");
     const [, proxied, digits = "80"] = (local === null && /^([\w.-]+?)\.?(?::(\d{1,5}))?$/.exec(authority ?? "")) || [];
-    const name = local?.name ?? proxied;
+    const name = local === null ? proxied : withNetworkName(local.name, network);
     if (name === undefined)
       return { status: 403, text: `this port only serves names such as ${siteUrl("NAME", network, socket.localPort!)}` };
     if (find(name) === undefined) await link.refreshNames();
@@ -72,6 +73,8 @@ class WebFront {
     if (isForeign(request, isOwnName)) return { status: 403, text: this.#dialer.report(FOREIGN) };
     if (local === null && name.includes(".") && find(name) === undefined && withoutNetwork(name, network) === name)
       return { status: 403, text: `this proxy only reaches network ${network}: add ${name} to no_proxy` };
+    if (isAmbiguous(link.names, withoutNetwork(name, network)))
+      return { status: 404, text: `several projects on network ${network} have a service ${name}: use the name of its container` };
     if (local === null || local.port !== null) return { target: { name, port: local?.port ?? Number(digits) }, path, isOwnName };
     const { httpPort = 80, ports = [] } = find(name) ?? {};
     const other = siteUrl(`PORT.${withoutNetwork(name, network)}`, network, socket.localPort!);

@@ -15,14 +15,14 @@ function rowsOf({ graph }: Shown, domains: readonly MapDomain[], most: number): 
   const rows = [...domains]
     .sort((a, b) => rank(a) - rank(b))
     .slice(0, most)
-    .map(({ text, service, port, redirect, open, problem }) =>
+    .map(({ text, service, shownService = service, port, redirect, open, problem }) =>
       make(
         "li",
         {},
         make(
           "button",
           { type: "button", "data-go": keys.get(service) },
-          pair(text, redirect || `${service}:${port}`),
+          pair(text, redirect || `${shownService}:${port}`),
           redirect !== "" && make("span", { class: "soft" }, "Requests are redirected."),
           problem !== "" && make("span", { class: open ? "soft" : "why bad" }, sentence(`${open ? "open, but" : "closed:"} ${problem}`)),
         ),

@@ -15,7 +15,7 @@ export function domainsOf({ domains }: Graph, boxes: readonly Box[]): MapDomain[
 /** Returns the key of the group or box of each service, by name. Other hosts may have services of their own with these names. */
 export function serviceKeys({ boxes }: Graph): Map<string, string> {
   const services = [...boxes.values()].filter(({ kind, isHere }) => kind === "service" && isHere);
-  return new Map(services.map(({ name, group, key }) => [name, group || key]));
+  return new Map(services.map(({ ends, group, key }) => [ends[0]!.name, group || key]));
 }
 
 /** "shop.example.com +2": the text on a line. */

@@ -83,8 +83,12 @@ function keyOf({ kind, id, host, name, networkId, address }: End): string {
   return kind === "outside" ? `outside ${name || address}` : `${kind} ${networkId} ${kind === "gateway" ? "" : address}`;
 }
 
-const nameOf = ({ kind, name, address }: End, here: string): string =>
-  kind === "gateway" ? here || "this host" : name || address || "unnamed";
+const nameOf = ({ kind, name, composeService, address }: End, here: string): string =>
+  kind === "gateway" ? here || "this host" : (kind === "service" && composeService) || name || address || "unnamed";
+
+/** The name that users know for the network on which the end has its address. */
+export const networkOf = (end: End): string =>
+  end.homeNetworkDisplayName || end.homeNetworkName || end.networkDisplayName || end.networkName;
 
 /** Reports whether an end is on one host. */
 const isPlaced = ({ kind }: End): boolean => !["outside", "service", "gateway", "host"].includes(kind);
@@ -176,7 +180,7 @@ export class GraphMaker {
   /** The names of networks by id. Each host may have a network with the same name. */
   #networkNames(): Map<string, string> {
     const all = [...this.#traffic.ends.values()].filter(({ kind }) => kind !== "outside");
-    const names = new Map(all.map(({ networkId, networkName }) => [networkId, networkName]));
+    const names = new Map(all.map((end) => [end.networkId, end.networkDisplayName || end.networkName]));
     const hosts = new Map(all.flatMap((end) => (isPlaced(end) ? [[end.networkId, end.host || this.#traffic.here]] : [])));
     const shared = [...names.values()].sort().filter((name, n, sorted) => name === sorted[n - 1]);
     return new Map([...names].map(([id, name]) => [id, shared.includes(name) && hosts.has(id) ? `${name} on ${hosts.get(id)}` : name]));
@@ -289,8 +293,12 @@ export class GraphMaker {
       for (const box of own) box.group = key;
     }
     // A service is drawn as the frame around its members.
-    for (const box of boxes.values())
-      if (box.kind === "service" && groups.has(`service ${box.network} ${box.name}`)) box.group = `service ${box.network} ${box.name}`;
+    for (const box of boxes.values()) {
+      const group = box.kind === "service" ? groups.get(`service ${box.network} ${box.ends[0]!.name}`) : undefined;
+      if (group === undefined) continue;
+      box.group = group.key;
+      groups.set(group.key, { ...group, name: box.name });
+    }
     this.#foldRest(boxes, size, groups);
     this.#open = new Map([...groups].map(([key, { open }]) => [key, open]));
     return groups;

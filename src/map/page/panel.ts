@@ -2,7 +2,7 @@
 // key of a box, a group or a line.
 import { make } from "./dom.ts";
 import { domainList, domainsAt } from "./domains.ts";
-import { type Box, type Group, iconOf, type Link } from "./graph.ts";
+import { type Box, type Group, iconOf, type Link, networkOf } from "./graph.ts";
 import { endNames, type Line } from "./lines.ts";
 import { faultView, overview } from "./overview.ts";
 import { dropText, fact, head, linkRow, pair, ROWS_MAX, rateOf, type Shown } from "./parts.ts";
@@ -21,9 +21,7 @@ function boxView(shown: Shown, box: Box): HTMLElement {
       make("h3", {}, title),
       make("ul", {}, ...own.slice(0, ROWS_MAX).map((link) => linkRow(shown, link, make("b", {}, other(link).name)))),
     );
-  const facts = [
-    ...new Set(box.ends.map((end) => [end.address, end.homeNetworkName || end.networkName].filter((one) => one !== "").join(" on "))),
-  ];
+  const facts = [...new Set(box.ends.map((end) => [end.address, networkOf(end)].filter((one) => one !== "").join(" on ")))];
   const services = [...new Set(box.ends.flatMap((end) => end.services))];
   const drops = links.filter((link) => link.drops.length > 0 && (link.from === box || link.to === box));
   const calls = links.filter((link) => link.from === box);

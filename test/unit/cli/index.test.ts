@@ -311,6 +311,8 @@ describe("inspect", () => {
     expect(stdout).toMatch(/^\[\n {4}\{\n {8}"Name": "prod",\n/);
     expect(network).toEqual({
       Name: "prod",
+      DisplayName: "prod",
+      Project: "",
       Id: expect.stringMatching(/^[0-9a-f]{64}$/),
       Created: "2026-01-31T12:00:00.000Z",
       Scope: "global",
@@ -385,7 +387,7 @@ describe("inspect", () => {
   it("refuses a field that is not there", async () => {
     const result = await weft(["network", "inspect", "--format", "{{.Nmae}}", "prod"]);
     expect(result).toMatchObject({ code: 2, stdout: "" });
-    expect(result.stderr).toContain("weft: template: can't evaluate field Nmae in object with fields Name, Id,");
+    expect(result.stderr).toContain("weft: template: can't evaluate field Nmae in object with fields Name, DisplayName,");
   });
 
   it("prints what it found and says what it didn't", async () => {

@@ -1,6 +1,7 @@
 // Applies what a container engine reports about a container. Until then, its sandbox has a made-up name.
 import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../../base/errors.ts";
+import { withServiceAlias } from "../../../records/compose-references.ts";
 import type { ExtraHost, Id, SandboxRecord } from "../../../records/records.ts";
 import { SETTING_LABELS } from "../../../records/settings.ts";
 import { endpointKey, sandboxKey } from "../../../store/keys.ts";
@@ -71,7 +72,7 @@ async function change(
       after: {
         ...endpoint,
         ...(endpoint.name === sandbox.name ? { name: record.name } : {}),
-        ...(endpoint.networkId === network ? { aliases: [...aliases] } : {}),
+        ...(endpoint.networkId === network ? withServiceAlias(described, context.state.networks.get(network), aliases) : {}),
       },
     }));
     const puts = [

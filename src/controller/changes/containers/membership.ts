@@ -1,12 +1,13 @@
 // Containers as members of services. Their engine starts and stops them, and reports it.
 
-import { WeftError } from "../../../base/errors.ts";
+import { notFound, WeftError } from "../../../base/errors.ts";
 import type { Id } from "../../../records/records.ts";
 import { drain } from "../../apply/drain.ts";
 import { memberChanged } from "../../apply/services.ts";
 import type { Context } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
 import type { NotReady } from "../../state/members.ts";
+import { composeServices } from "../../views/compose-names.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
 
 /**
@@ -18,6 +19,9 @@ export async function enlistContainer(context: Context, id: Id, service: string)
   const sandbox = context.state.sandboxes.get(id);
   if (sandbox === undefined) return true;
   try {
+    // The label `weft.service: web` must not lead into another project's `web`.
+    if (context.state.serviceByName(service) === undefined && !service.includes("/") && composeServices(context, service).length > 0)
+      throw notFound(`service ${service} not found; list all services with \`weft service ls\``);
     await updateSandbox(context, id, { service });
     refusedContainers.delete(id);
     return true;

@@ -16,7 +16,7 @@ import { exclusive, networkLock } from "../../state/locks.ts";
 import { checkName } from "../../state/names.ts";
 import type { AppliedPolicies, NewPolicy, PolicyOutcome } from "../../types.ts";
 import { findNetwork, heldNetwork } from "../../views/networks.ts";
-import { losingAccess, policyWarnings } from "../../views/policy-effects.ts";
+import { losingAccess, policyWarnings, refuseAmbiguous } from "../../views/policy-effects.ts";
 
 /** With more, each new sandbox would wait noticeably for the rules. */
 const POLICIES_MAX = 1000;
@@ -50,6 +50,7 @@ export async function applyPolicies(
   };
   const before = findNetwork(context, reference);
   refuseUnsuitable(context, before);
+  refuseAmbiguous(context, before, requested);
   const planned = { ...before, policies: changed(before.policies ?? []) };
   const result = {
     network: before,

@@ -15,6 +15,10 @@ const end = (number: number, name: string, more: Partial<ConnectionEnd__Output> 
   ...{ number, kind: "sandbox", id: `id-${name}`, name, networkId: "shop", networkName: "shop", address: `10.0.0.${name}`, host: "" },
   services: [],
   homeNetworkName: "",
+  project: "",
+  composeService: "",
+  networkDisplayName: "",
+  homeNetworkDisplayName: "",
   ...more,
 });
 const connection = (number: number, client: number, server: number, more: Partial<Connection__Output> = {}): Connection__Output => ({

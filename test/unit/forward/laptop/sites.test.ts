@@ -15,5 +15,5 @@ it("lists services and containers by their short names, without members, databas
   ];
   const urls = (network: string): string[] => listSites(names, network, 9480, [{ name: "api", port: 9000 }]).map(({ url }) => url);
   expect(urls("shop")).toEqual(["web.shop", "admin.shop", "8025.mail.shop"].map((name) => `http://${name}.localhost:9480`));
-  expect(urls("app_default")).toEqual(["web", "admin", "8025.mail"].map((name) => `http://${name}.localhost:9480`));
+  expect(urls("app_default")).toEqual(["web", "admin", "8025.mail"].map((name) => `http://${name}.app-default.localhost:9480`));
 });
