@@ -38,7 +38,7 @@ export function domainHandlers(doors: DoorAdmin, controller: Pick<Controller, "p
         serviceDisplayName: shown.get(service) ?? service,
         certificate: certificate && certificateMessage(certificate),
       }));
-      const refused = projects.refusedDomains().map(({ domain, service, host, reason }) => ({
+      const refused = controller.projects.refusedDomains().map(({ domain, service, host, reason }) => ({
         ...{ domain: domainMessage(domain), service, open: false, unchecked: false, certificate: null },
         problem: `${host === "" ? "a label" : `a label on host ${host}`} asks for ${domainText(domain)}, but ${reason}`,
       }));

@@ -7,8 +7,7 @@
 import { systemTimers, within } from "../base/clock.ts";
 import { shortId } from "../base/text.ts";
 import type { ContainerDescription } from "../controller/changes/containers/description.ts";
-import { DOMAIN_LABEL, SERVICE_LABEL, serviceNameOf, wantsService } from "../controller/views/domain-labels.ts";
-import { OPTION_LABELS } from "../controller/views/service-labels.ts";
+import { DOMAIN_LABEL, OPTION_LABELS, SERVICE_LABEL, serviceNameOf, wantsService } from "../projects/labels.ts";
 import type { ExtraHost, Id } from "../records/records.ts";
 import { type DockerApi, DockerRefusal } from "./api.ts";
 import { extraHosts } from "./extra-hosts.ts";

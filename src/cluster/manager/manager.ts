@@ -155,7 +155,8 @@ export class Manager {
       options.log.warn({ err: error }, "cannot check which hosts may deploy: retrying within a minute");
     this.#deployReview = ledger.knowsDeploy ? new DeployReview(ledger, { ...options, failed }) : null;
     this.#checks = repeat(
-      () => Promise.all([ring.check(), this.#authorities.check(), this.#deployReview?.check(), this.isBehind || this.networkClaims.sweep()]),
+      () =>
+        Promise.all([ring.check(), this.#authorities.check(), this.#deployReview?.check(), this.isBehind || this.networkClaims.sweep()]),
       CHECK_MS,
       (error) => options.log.warn({ err: error }, "cannot rotate the gossip keys"),
       options.timers,

@@ -241,7 +241,7 @@ export async function hidesSubnet(
 }
 
 function remedyFor({ options, labels }: NetworkRecord): string {
-  if (isMadeForDocker({ labels })) return "recreate Docker's network with another subnet, which a Compose file sets in `ipam.config`";
+  if (isOfProject({ labels })) return "recreate Docker's network with another subnet, which a Compose file sets in `ipam.config`";
   return options["com.docker.network.bridge.default_bridge"] === "true"
     ? "set another subnet with bridge.ipv4 or bridge.ipv6"
     : "remove the network and create it with another --subnet";

@@ -25,8 +25,7 @@ import { withoutFalseDoor } from "./door-name.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { isInside } from "./inside.ts";
 import { withLaptopHoles } from "./laptop-holes.ts";
-import { type ClosingPolicies, closingPolicies, hasIngressPolicy, isUnsure } from "./policies.ts";
-import { type ClosingPolicies, closingPolicies, composeStations, hasIngressPolicy } from "./policies.ts";
+import { type ClosingPolicies, closingPolicies, composeStations, hasIngressPolicy, isUnsure } from "./policies.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
 type HostsContext = Records & Pick<PlanContext, "cluster" | "names" | "overShare">;

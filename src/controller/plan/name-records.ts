@@ -10,6 +10,7 @@ import { laptopOf } from "../../records/laptops.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import { DEFAULT_BRIDGE, isEgress, policyOf } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
+import { projectsOf } from "../state/projects.ts";
 import { viewEndpoints } from "./endpoints.ts";
 import { awayOn } from "./host-paths.ts";
 import { routeOrder } from "./interfaces.ts";
@@ -19,13 +20,15 @@ import { isEncrypted } from "./peers.ts";
 import { hasEnded } from "./programs.ts";
 
 export function nameRecords(
-  context: Pick<ViewContext, "state" | "pending" | "running" | "drivers" | "members" | "cluster">,
+  context: Pick<ViewContext, "state" | "pending" | "running" | "drivers" | "members" | "cluster" | "features">,
   declared: (project: string) => ReadonlySet<string>,
 ): NameRecords {
   const { state, pending, running, members, cluster } = context;
+  const projects = projectsOf(context);
   return {
     get generation() {
-      return state.generation + pending.generation + running.generation + members.generation + (cluster?.generation ?? 0);
+      const own = state.generation + pending.generation + running.generation + members.generation + projects.generation;
+      return own + (cluster?.generation ?? 0);
     },
     sandbox: (id) => state.sandboxes.get(id),
     sandboxes: () => state.sandboxes.values(),

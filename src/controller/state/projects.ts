@@ -1,6 +1,7 @@
 // This host's records of projects and its claims (src/projects/records.ts) in memory, beside the cluster's rows of them.
 import { isDeepStrictEqual } from "node:util";
 import { forbidden, type WeftError } from "../../base/errors.ts";
+import { nextGeneration } from "../../base/generation.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
 import type { ProjectRows } from "../../cluster/project-rows.ts";
 import type { Domain } from "../../net/domain.ts";
@@ -28,6 +29,8 @@ export class ProjectBook {
   /** By name. Null: its record is damaged. */
   readonly projects = new Map<string, Project | null>();
   claims: ReadonlyMap<string, Claim> = new Map();
+  /** Changes with `claims`. */
+  generation = 0;
   /** Docker's Compose containers. Null: it hasn't listed them since a container last started. */
   listed: readonly ListedContainer[] | null = null;
   /** Since when services have had something that no container asks for, in milliseconds. It begins again with each daemon. */
@@ -123,6 +126,7 @@ export async function storeClaims(context: Writer, claims: ReadonlyMap<string, C
   if (changed.length + deletes.length === 0) return false;
   await context.store.commit({ puts: changed.map(([name, claim]) => ({ key: claimKey(name), value: asJson(claim) })), deletes });
   book.claims = claims;
+  book.generation = nextGeneration(book.generation);
   return true;
 }
 

@@ -1,15 +1,23 @@
 // The names of a Compose project's services. In its containers, DNS leads them to that project or nowhere (src/dns/project-view.ts).
 import { composeNamesOf } from "../../records/projects.ts";
 import type { ViewContext } from "../state/context.ts";
+import { projectsOf } from "../state/projects.ts";
+import { otherClaims } from "./claims.ts";
 
 /**
  * In lower case. DNS keeps the result until the `generation` of plan/name-records.ts changes, so that has to count everything that is read
  * here.
  */
-export function declaredNames({ state, cluster }: Pick<ViewContext, "state" | "cluster">, project: string): ReadonlySet<string> {
+export function declaredNames(context: Pick<ViewContext, "state" | "cluster" | "features">, project: string): ReadonlySet<string> {
+  const { state, cluster } = context;
   const here = Array.from(state.sandboxes.values(), composeNamesOf);
   const elsewhere = [...state.networks.keys()].flatMap((id) => cluster?.endpointsOf(id) ?? []);
   // A container that sleeps has lost its labels, but its service has them.
-  const all = [...here, ...elsewhere, ...state.services.values()];
-  return new Set(all.flatMap((one) => (one?.project === project ? (one.composeName?.toLowerCase() ?? []) : [])));
+  const running = [...here, ...elsewhere, ...state.services.values()].flatMap((one) =>
+    one?.project === project ? (one.composeName ?? []) : [],
+  );
+  // Claims also have the stopped ones. A host that may not deploy could otherwise take any name away from the project.
+  const claims = otherClaims(context).flatMap((one) => (one.project === project && one.mayDeploy ? one.claim.names : []));
+  const own = projectsOf(context).claims.get(project)?.names ?? [];
+  return new Set([...running, ...claims, ...own].map((name) => name.toLowerCase()));
 }

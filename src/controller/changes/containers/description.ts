@@ -72,7 +72,7 @@ async function change(
       after: {
         ...endpoint,
         ...(endpoint.name === sandbox.name ? { name: record.name } : {}),
-        ...(endpoint.networkId === network ? withServiceAlias(described, context.state.networks.get(network), aliases) : {}),
+        ...(endpoint.networkId === network ? withServiceAlias(record, context.state.networks.get(network), aliases) : {}),
       },
     }));
     const puts = [
