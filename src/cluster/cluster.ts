@@ -133,6 +133,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
       replica: () => this.#agent?.replica ?? null,
       endpointsOf: (networkId) => this.endpointsOf(networkId),
       stored: () => this.#host?.ownAddresses() ?? [],
+      disputed: async (addresses) => (await this.#host?.forgetKept?.(addresses)) ?? false,
       // When a host leaves, its rows are removed with it.
       isConnected: () => !this.#isLeaving && this.isConnected,
       call: (request) => this.#call(request, true),
@@ -337,6 +338,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
 
   createNetwork: ClusterView["createNetwork"] = (network) => this.#changes.createNetwork(network);
   changeNetwork: ClusterView["changeNetwork"] = (change) => this.#changes.changeNetwork(change);
+  announceKept: NonNullable<ClusterView["announceKept"]> = (addresses) => this.#pools.announceKept(addresses);
   removeNetwork: ClusterView["removeNetwork"] = (network) => this.#changes.removeNetwork(network);
   changeService: ClusterView["changeService"] = (change) => this.#changes.changeService(change);
   claimRanges: ClusterView["claimRanges"] = (networkId, known) => this.#changes.claimRanges(networkId, known);

@@ -46,6 +46,8 @@ export const PROJECTS = "projects";
 export const PROJECT_NETWORKS = "project-networks";
 /** Only some hosts may deploy (deploy.ts). Only the managers that serve need this. */
 export const DEPLOY = "deploy";
+/** A manager removes a network on which hosts only keep addresses for stopped containers. Only managers need this. */
+export const KEPT_ADDRESSES = "kept-addresses";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -130,6 +132,10 @@ export const FEATURES: readonly Feature[] = [
   },
   {
     ...{ name: PROJECTS, what: "labels of containers on workers" },
+    userIn: () => null,
+  },
+  {
+    ...{ name: KEPT_ADDRESSES, what: "addresses of stopped containers" },
     userIn: () => null,
   },
   {

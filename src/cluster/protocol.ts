@@ -101,7 +101,7 @@ export interface AddressClaim {
   /** A particular address, or null for the next free one. */
   readonly ipv4: string | null;
   readonly ipv6: string | null;
-  /** Services get addresses even on drained hosts. */
+  /** Services and spares get addresses even on drained hosts. */
   readonly forService?: boolean;
 }
 
@@ -127,6 +127,8 @@ export interface NetworkAddress {
   readonly networkId: Id;
   /** Without prefix length. */
   readonly address: string;
+  /** In a publication: the host keeps it for a container that may be stopped, so it doesn't prevent the network's removal. */
+  readonly isKept?: boolean;
 }
 
 export interface Publication {

@@ -93,6 +93,8 @@ export interface ClusterView {
   readonly projectRows?: ProjectRows;
   /** Assigns addresses to endpoints on the cluster's networks. */
   readonly pools: NetworkPools;
+  /** Tells the managers that this host only keeps these addresses, which are all that it keeps on their network. */
+  announceKept?(addresses: readonly NetworkAddress[]): Promise<void>;
   /** The seed of the encryption keys that this host shares with another host. The caller overwrites it after use. */
   pairSeed(node: NodeRow): Uint8Array;
 }
@@ -150,6 +152,8 @@ export interface ClusterHost extends Grantor {
   link(): Pick<NodeRow, "attached" | "mtuBytes">;
   /** All addresses that this host has on the cluster's networks, including those of its own services. */
   ownAddresses(): readonly NetworkAddress[];
+  /** Stops keeping these addresses, because others have them. Reports whether it kept any. */
+  forgetKept?(addresses: readonly NetworkAddress[]): Promise<boolean>;
   /** Notes that endpoints of other hosts are leaving, and returns how this host's engine uses each. */
   uses(endpoints: readonly LeavingEndpoint[]): Promise<readonly EndpointUse[]>;
   refusedPorts(service: Id, ports: readonly PublishedPort[]): Promise<PortAnswer>;

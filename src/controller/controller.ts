@@ -31,8 +31,8 @@ import { auditOverlaps } from "./apply/overlaps.ts";
 import { retryPorts } from "./apply/service-ports.ts";
 import { memberChanged } from "./apply/services.ts";
 import { retry, settleFaults, settleRest } from "./apply/settle.ts";
-import { leaseAddress, returnAddress } from "./changes/containers/addresses.ts";
 import { describeContainer, identifyContainer, labelContainer } from "./changes/containers/description.ts";
+import { keptAddresses, leaseAddress, leaseKept, returnAddress } from "./changes/containers/addresses.ts";
 import {
   addressesInContainer,
   connectContainer,
@@ -55,6 +55,8 @@ import { takeDockersRanges } from "./changes/endpoints/docker-ranges.ts";
 import { exposeNetwork, hideNetwork } from "./changes/endpoints/expose.ts";
 import { joinAgain, requireGateway } from "./changes/endpoints/host.ts";
 import { withSubnetsLeft } from "./changes/endpoints/left-subnets.ts";
+import { keepAddresses, keptFrom } from "./changes/endpoints/kept.ts";
+import { hasSpareForAnother, noteContainers, reviewReservations } from "./changes/endpoints/spares.ts";
 import { createUserNetwork, freeSubnet } from "./changes/networks/create.ts";
 import { applyPolicies, removePolicies } from "./changes/networks/policies.ts";
 import { ensurePredefined } from "./changes/networks/predefined.ts";
@@ -103,6 +105,7 @@ import { attempt } from "./state/commit.ts";
 import { type Context, type ControllerOptions, createContext, sleepWarning } from "./state/context.ts";
 import { type EnginePlugin, enginesOf, type NetworkHold } from "./state/engines.ts";
 import { projectsOf } from "./state/projects.ts";
+import { isClaimed } from "./state/reservations.ts";
 import { State } from "./state/state.ts";
 import type { CreateNetworkRequest, DoorHost, Sizes, Sleeper, StopRequest, UpdateSandboxRequest } from "./types.ts";
 import { followBandwidths } from "./upkeep/bandwidth.ts";
@@ -433,6 +436,9 @@ const ENGINES = {
   /** The addresses that engines have requested and that no endpoint has. */
   leasedAddresses: ({ leases }: Context): Context["leases"]["asked"] => leases.asked,
   returnAddress,
+  ...{ leaseKept, keptAddresses, keptFrom, keepAddresses, noteContainers, reviewReservations, hasSpareForAnother },
+  /** Reports whether the managers assign the network's addresses. */
+  isClaimed,
   takeDockersRanges,
   freeSubnet,
   /** The families in which a new network of this driver has no gateway address, unless the user sets one. */
@@ -461,7 +467,7 @@ const ENGINES = {
   keepRoutesOff: (context: Context, isRouteless: (id: Id) => boolean): void => void enginesOf(context).routelessNetworks.push(isRouteless),
   /** `addresses` returns where an engine's containers expect this host on an overlay. */
   expectHostAt: (context: Context, addresses: (id: Id) => readonly string[]): void => void enginesOf(context).gateways.push(addresses),
-  /** Reports whether this host is in a cluster, and reaches no manager. Containers on the cluster's networks can't start then. */
+  /** Reports whether this host is in a cluster, and reaches no manager. Only kept addresses and spares are available then. */
   lacksManager: ({ cluster }: Context): boolean => cluster?.isConnected === false,
 };
 

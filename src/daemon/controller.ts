@@ -6,6 +6,7 @@ import { systemClock } from "../base/clock.ts";
 import { repeat } from "../base/repeat.ts";
 import type { ClusterView } from "../cluster/view.ts";
 import { DOCKER_PLUGIN, openNamesPath } from "../config/defaults.ts";
+import { REVIEW_RESERVATIONS_MS } from "../controller/changes/endpoints/spares.ts";
 import { type CnmController, openController } from "../controller/controller.ts";
 import type { ContainerRights } from "../controller/state/rights.ts";
 import { RECONCILE_INTERVAL_MS } from "../controller/upkeep/pools.ts";
@@ -137,6 +138,8 @@ export async function startUpkeep(
     (error) => stopping() || log.error({ err: error }, "cannot reconcile addresses"),
   );
   teardown.push("reconciliation of addresses", () => void reconciliation.end());
+  const spares = repeat(controller.engines.reviewReservations, REVIEW_RESERVATIONS_MS, () => {});
+  teardown.push("spare addresses", () => void spares.end());
   const audits = host.follow(
     ["links", "addresses", "routes", "resolver"],
     "what other programs change on the host",

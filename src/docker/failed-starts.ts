@@ -4,6 +4,8 @@
 //   Docker would have kept it running ─> Weft starts it, once ─ fails again ─┐
 //   any other ───────────────────────────────────────────────────────────────┴─> `weft status` names it, until it runs or is removed
 //
+// A container for which Weft had no address is only named: its host is drained, or the subnet is full.
+//
 // The only sign is the text of the container's last error. Each container is stored before Weft starts it, so one that harms the daemon
 // isn't started again by the next.
 //
@@ -28,6 +30,16 @@ const HELD_INTERFACE = /failed to get link by name \\*"wf[0-9a-f]{12}\b/;
 /** How Weft's own refusals begin when it is between two daemons. */
 export const INTERRUPTED = "Weft's daemon stopped while it was answering Docker";
 export const STILL_STARTING = "Weft has been starting for";
+
+/** How Weft refuses a container that would have got the address of another. */
+export const WRONG_ADDRESS = "Weft mistook this container for";
+const REFUSALS = new RegExp(
+  `(host \\S+ accepts no new endpoints on the cluster's networks|[Nn]o available (IPv[46] )?address|${WRONG_ADDRESS}).*`,
+  "s",
+);
+
+/** Returns the part of an error that says why Weft had no address for a container. Null: it failed for another reason. */
+export const refusalIn = (error: string): string | null => REFUSALS.exec(error)?.[0] ?? null;
 
 interface Listed {
   readonly Id: string;
@@ -106,7 +118,8 @@ export class FailedStarts {
   }
 
   #failureWarnings(): string[] {
-    return [...this.#options.records.failedStarts].flatMap(([id, { name, refusal, isPortKept, lackedManager }]) => {
+    return [...this.#options.records.failedStarts].flatMap(([id, { name, refusal, isPortKept, lackedManager, whyRefused }]) => {
+      if (whyRefused !== undefined) return `container ${name} didn't start: ${whyRefused}. Then run \`docker start ${name}\``;
       if (isPortKept)
         return `container ${name} didn't start because Weft was down, and Docker still holds the ports of its last run: run \`systemctl restart docker\`. With live-restore, other containers keep running`;
       const next = refusal === null ? ": start it with" : `, and its next start failed too (${refusal}): fix that, and run`;
@@ -160,9 +173,10 @@ export class FailedStarts {
       const container = await this.#inspect(one.Id);
       if (container !== null && isStopped(container.State.Status)) stopped.push(container);
     }
-    const failed = stopped.filter(({ State }) => isOfOutage(State.Error, driver, names));
+    const failed = stopped.filter(({ State }) => isOfOutage(State.Error, driver, names) || refusalIn(State.Error) !== null);
     const needsFailed = (container: Inspected): boolean =>
-      container.State.Error.includes("cannot join network") && failed.some((owner) => isInside(container, owner));
+      container.State.Error.includes("cannot join network") &&
+      failed.some((owner) => isInside(container, owner) && refusalIn(owner.State.Error) === null);
     return [...failed.sort((a, b) => Date.parse(a.Created) - Date.parse(b.Created)), ...stopped.filter(needsFailed)];
   }
 
@@ -175,6 +189,8 @@ export class FailedStarts {
       isPortKept: false,
       ...(needsManager({ State }) && { lackedManager: true as const }),
     };
+    const whyRefused = refusalIn(State.Error);
+    if (whyRefused !== null) return await records.setFailedStart(Id, { ...failed, whyRefused });
     const hasPolicy = State.Status === "exited" && RESTARTING.includes(HostConfig.RestartPolicy?.Name ?? "");
     const isWanted = hasPolicy && (await api.recentActions(Id, ["start", "stop"])).at(-1) !== "stop";
     // Its user may have started or removed it while Weft started others.

@@ -1,19 +1,23 @@
-// The IPAM driver for Docker: Docker requests addresses of a Weft network, which are unique on all hosts.
+// The IPAM driver for Docker: Docker requests addresses of a Weft network, which are unique on all hosts. kept.ts gives each container
+// the address that it had before.
 
 import { forbidden, invalidArgument, notFound, WeftError } from "../base/errors.ts";
 import { shortId } from "../base/text.ts";
 import { NETWORK_OPTION } from "../controller/views/engine-words.ts";
-import { canonicalAddress, formatAddress, parseAddress } from "../net/address.ts";
-import { containsAddress, formatPrefix, parsePrefix } from "../net/prefix.ts";
+import { canonicalAddress, formatAddress } from "../net/address.ts";
+import { formatPrefix, parsePrefix } from "../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import { divisionsOf } from "../records/ranges.ts";
 import type { IpamConfig, NetworkRecord } from "../records/records.ts";
 import type { DockerHost } from "./host.ts";
+import type { KeptAddresses } from "./kept.ts";
 import type * as messages from "./messages.ts";
 import { readPoolOptions } from "./options.ts";
 import type { DockerRecords } from "./records.ts";
 
 export const GATEWAY = "com.docker.network.gateway";
+/** From Docker 29 on, the container's name. */
+const ENDPOINT_NAME = "com.docker.network.endpoint.name";
 /** These distinguish this driver's pools from Docker's own in its requests. */
 export const ADDRESS_SPACES = { LocalDefaultAddressSpace: "weft", GlobalDefaultAddressSpace: "weft-global" } as const;
 
@@ -47,11 +51,13 @@ export class DockerIpam {
   readonly #host: DockerHost;
   readonly #records: DockerRecords;
   readonly #removeEnded: () => Promise<number>;
+  readonly #kept: KeptAddresses;
   /** The subnet that Docker last asked for, how often, and since when. */
   #asked = { id: "", count: 0, sinceMs: 0 };
 
   /** `removeEnded`: removes ended containers, and returns how many. */
-  constructor(host: DockerHost, records: DockerRecords, removeEnded: () => Promise<number>) {
+  constructor(host: DockerHost, records: DockerRecords, removeEnded: () => Promise<number>, kept: KeptAddresses) {
+    this.#kept = kept;
     this.#host = host;
     this.#records = records;
     this.#removeEnded = removeEnded;
@@ -107,8 +113,7 @@ export class DockerIpam {
   }
 
   async requestAddress({ PoolID, Address, Options }: messages.Message<typeof messages.requestAddress>): Promise<object> {
-    const pool = this.#poolOf(PoolID);
-    const { network, config } = pool;
+    const { network, config } = this.#poolOf(PoolID);
     if (Options?.RequestAddressType === GATEWAY) {
       const gateway = gatewayOf(config);
       if (!Address || canonicalAddress(Address) === canonicalAddress(bareAddress(gateway))) return { Address: gateway, Data: {} };
@@ -116,62 +121,37 @@ export class DockerIpam {
       throw invalidArgument(`Weft network ${network.name} has ${has}, not ${Address}: leave --gateway out`);
     }
     const family = isIpv6(config.subnet) ? "ipv6" : "ipv4";
-    if (!Address) return { Address: (await this.#released(pool, family)) ?? (await this.#free(network.id, family)), Data: {} };
-    const address = await this.#lease(network.id, family, Address);
+    // The address may belong to a container that ended with Docker, and that Docker starts again.
+    await this.#removeEnded();
+    if (!Address) {
+      const name = Options?.[ENDPOINT_NAME] || null;
+      return { Address: await this.#kept.lease(network.id, family, name, () => this.#free(network.id, family)), Data: {} };
+    }
+    const address = await this.#host.engines.leaseAddress(network.id, family, Address, true);
     await this.#records.choose(network.id, address);
     return { Address: address, Data: {} };
   }
 
-  /** Returns what Docker has just released, so that restarted containers keep their addresses. Null: all of that is in use. */
-  async #released({ network, config }: Pool, family: "ipv4" | "ipv6"): Promise<string | null> {
-    const subnet = parsePrefix(config.subnet);
-    const isFor = (one: string): boolean =>
-      containsAddress(subnet, parseAddress(bareAddress(one))) && !this.#records.isChosen(network.id, one);
-    // Docker requests the IPv4 address first, which shows for which container the next IPv6 address is.
-    const asked = this.#host.engines
-      .leasedAddresses()
-      .filter((one) => one.network === network.id)
-      .map(({ address }) => bareAddress(address));
-    const isPartner = (one: string): boolean => isFor(one) && asked.includes(this.#records.partnerOf(bareAddress(one)) ?? "");
-    for (;;) {
-      const address = this.#records.takeReleased(network.id, isPartner) ?? this.#records.takeReleased(network.id, isFor);
-      if (address === null) return null;
-      try {
-        return await this.#host.engines.leaseAddress(network.id, family, bareAddress(address));
-      } catch (error) {
-        if (!(error instanceof WeftError)) throw error;
-      }
-    }
-  }
-
-  /**
-   * Returns an address that no user has chosen, as long as there is one. Docker releases the addresses of stopped containers, and
-   * containers with `--ip` couldn't start again.
-   */
+  /** Returns an address of a network of this host that no stopped container has had, as long as there is one. */
   async #free(network: string, family: "ipv4" | "ipv6"): Promise<string> {
+    const { engines } = this.#host;
+    const kept = new Set(engines.keptAddresses(network, "docker").map(({ address }) => address));
     const passed: string[] = [];
     try {
       for (;;) {
-        const address = await this.#lease(network, family, null);
-        if (!this.#records.isChosen(network, address)) return address;
+        const address = await engines.leaseAddress(network, family, null);
+        if (!this.#records.isChosen(network, address) && !kept.has(address)) return address;
         passed.push(address);
       }
     } catch (error) {
-      const last = passed.pop();
+      // Containers with `--ip` can't do with another one.
+      const last = passed.findLast((one) => !this.#records.isChosen(network, one)) ?? passed.at(-1);
       if (last === undefined) throw error;
+      passed.splice(passed.indexOf(last), 1);
       return last;
     } finally {
-      for (const address of passed) await this.#host.engines.returnAddress(network, address);
+      for (const address of passed) await engines.returnAddress(network, address);
     }
-  }
-
-  async #lease(network: string, family: "ipv4" | "ipv6", wanted: string | null): Promise<string> {
-    const lease = (): Promise<string> => this.#host.engines.leaseAddress(network, family, wanted, wanted !== null);
-    return await lease().catch(async (error: Error) => {
-      // The address may belong to a container that ended with Docker, and that Docker starts again.
-      if ((await this.#removeEnded()) === 0) throw error;
-      return await lease();
-    });
   }
 
   async releaseAddress({ PoolID, Address }: messages.Message<typeof messages.releaseAddress>): Promise<object> {
@@ -180,7 +160,7 @@ export class DockerIpam {
     const { network, config } = pool;
     await this.#host.engines.returnAddress(network.id, Address);
     const address = `${canonicalAddress(bareAddress(Address))}/${parsePrefix(config.subnet).length}`;
-    if (address !== gatewayOf(config)) await this.#records.release(network.id, address);
+    if (address !== gatewayOf(config)) await this.#records.noteUsed(network.id);
     return {};
   }
 

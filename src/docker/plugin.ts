@@ -22,12 +22,14 @@ import { CatchUp } from "./catch-up.ts";
 import { ClaimedNetworks } from "./claimed-networks.ts";
 import { DockerContainers } from "./containers.ts";
 import { DockerDriver } from "./driver.ts";
-import { INTERRUPTED, STILL_STARTING } from "./failed-starts.ts";
+import { INTERRUPTED, refusalIn, STILL_STARTING } from "./failed-starts.ts";
 import { DataRoot } from "./files/data-root.ts";
+import { containerNameIn, listStored } from "./files/stored-containers.ts";
 import { Gateways } from "./gateway/gateways.ts";
 import type { DockerHost } from "./host.ts";
 import { identify } from "./identity.ts";
 import { ADDRESS_SPACES, DockerIpam } from "./ipam.ts";
+import { KeptAddresses } from "./kept.ts";
 import * as messages from "./messages.ts";
 import { LEARN_MS } from "./names.ts";
 import { NetworkKinds } from "./network-kinds.ts";
@@ -74,6 +76,7 @@ interface Drivers {
   readonly networkNames: NetworkNames;
   readonly network: DockerDriver;
   readonly ipam: ClaimedNetworks;
+  readonly kept: KeptAddresses;
   readonly gateways: Gateways;
   readonly containers: DockerContainers;
 }
@@ -119,7 +122,7 @@ const WORK: Readonly<Record<string, Reader>> = {
     return await network.createEndpoint(message);
   }),
   "/NetworkDriver.DeleteEndpoint": read(messages.endpoint, ({ network }, message) => network.deleteEndpoint(message)),
-  "/NetworkDriver.Join": read(messages.join, ({ network }, message) => network.join(message)),
+  "/NetworkDriver.Join": read(messages.join, ({ network, kept }, message) => kept.join(message, () => network.join(message))),
   "/NetworkDriver.ProgramExternalConnectivity": read(messages.publish, ({ network }, message) => network.publish(message)),
   "/NetworkDriver.RevokeExternalConnectivity": read(messages.endpoint, ({ network }, message) => network.unpublish(message)),
   "/NetworkDriver.EndpointOperInfo": read(messages.endpoint, ({ network }, message) => network.inspect(message)),
@@ -183,7 +186,7 @@ export class DockerPlugin {
       unknown: (method) => ({ status: 404, body: { Err: `there is no method ${method}` } }),
       failed: (method, error) => {
         if (!(error instanceof WeftError)) log.error({ err: error, method }, "a request from Docker failed");
-        if (error.message.includes(NO_MANAGER)) plugin.#catchUp?.begin();
+        if (error.message.includes(NO_MANAGER) || refusalIn(error.message) !== null) plugin.#catchUp?.begin();
         return {
           status: 200,
           body: { [method.startsWith("/IpamDriver.") ? "Error" : "Err"]: inWordsOf("docker", plugin.#shown(error.message)) },
@@ -232,12 +235,19 @@ export class DockerPlugin {
         review.cause();
         projects.refresh();
         gateways.review(true).catch(failed);
+        kept.changed();
       },
       reconnected: (namespacePath) => void gateways.arrange(namespacePath),
       happened: (...event) => {
         projects.happened(event[0]);
         catchUp.starts.happened(...event).catch(failed);
+        if (["destroy", "rename"].includes(event[0])) kept.changed();
       },
+    });
+    const storedFiles = new DataRoot(findDockerd);
+    const kept: KeptAddresses = new KeptAddresses({
+      ...{ host, records, failed, api: containers.api, ask: (path) => containers.ask(path) },
+      files: { list: () => listStored(storedFiles), nameIn: (key) => containerNameIn(storedFiles, key) },
     });
     const projects: ProjectList = new ProjectList({
       ...{ api: containers.api, host, records },
@@ -252,7 +262,7 @@ export class DockerPlugin {
       records,
       log,
       networks,
-      ipam: new DockerIpam(host, records, removeEnded),
+      ipam: new DockerIpam(host, records, removeEnded, kept),
     });
     host.sleep.attach("docker", containers.sleeper);
     const shared: SharedNetworks = new SharedNetworks({
@@ -334,6 +344,7 @@ export class DockerPlugin {
       await records.forgetOthers(new Set(host.networks.list().map(({ id }) => id)));
       await containers.lanRanges.learn();
       await addresses.compare();
+      kept.changed();
       await containers.forgetRemoved();
       await containers.gatewayBridge.check();
       await shared.compare();
@@ -342,7 +353,7 @@ export class DockerPlugin {
     };
     this.#looks = repeat(look, lookMs, failed);
     this.#containers = containers;
-    this.#drivers = { networks, networkNames, network, gateways, containers, ipam };
+    this.#drivers = { networks, networkNames, network, gateways, containers, kept, ipam };
     this.#served(this.#drivers);
     // The last daemon may have left containers closed, and Docker's API may not answer yet.
     gateways.review(false).catch(failed);
@@ -378,6 +389,7 @@ export class DockerPlugin {
     this.#closing.abort();
     this.#containers?.close();
     this.#drivers?.gateways.end();
+    this.#drivers?.kept.end();
     await Promise.all([this.#looks?.end(), this.#listens?.end(), this.#review?.end(), this.#catchUp?.end(), this.#projects?.end()]);
     await this.#server?.close();
   }

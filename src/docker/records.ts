@@ -4,7 +4,6 @@ import { z } from "zod";
 import { claimedSubnet } from "../records/network-claims.ts";
 import { readBy } from "../records/read.ts";
 import type { Json, Store } from "../store/store.ts";
-import { ReleasedAddresses } from "./released.ts";
 
 /** See open-pools.ts. `config` absent: Docker has a placeholder instead of a subnet. */
 const openPool = z.object({ id: z.string(), isIpv6: z.boolean(), config: claimedSubnet.exactOptional() });
@@ -87,7 +86,6 @@ export type DockerEndpoint = Readonly<z.infer<typeof endpoint>>;
 
 /** By the id of the Weft network. */
 const chosen = z.object({ addresses: z.array(z.string()) });
-const released = z.object({ groups: z.array(z.array(z.string())) });
 /** By Docker's id of a container: the keys of the labels that come from its user. */
 const given = z.object({ keys: z.array(z.string()) });
 /** By Docker's id of a network that Weft has created there, which Docker may have removed since. */
@@ -103,6 +101,8 @@ const failedStart = z.object({
   isPortKept: z.boolean(),
   /** Set if the daemon ran, but reached no manager. */
   lackedManager: z.literal(true).optional(),
+  /** Set if Weft ran, and had no address for it: the reason, with its remedy. */
+  whyRefused: z.string().optional(),
 });
 export type FailedStart = Readonly<z.infer<typeof failedStart>>;
 const engine = z.object({ version: z.string() });
@@ -120,9 +120,8 @@ export class DockerRecords {
   readonly #given = new Map<string, readonly string[]>();
   readonly #created = new Map<string, string>();
   readonly #failedStarts = new Map<string, FailedStart>();
-  readonly #released = new Map<string, ReleasedAddresses>();
-  /** IPv4 addresses by the IPv6 address that was assigned with them. */
-  readonly #partners = new Map<string, string>();
+  /** The Weft networks of which Docker has released addresses. */
+  readonly #used = new Set<string>();
 
   #version: string | null = null;
 
@@ -140,7 +139,7 @@ export class DockerRecords {
         else if (key.startsWith("created/")) records.#created.set(id, readBy(created, value).name);
         else if (key.startsWith("failed/")) records.#failedStarts.set(id, readBy(failedStart, value));
         else if (key === "engine/docker") records.#version = readBy(engine, value).version;
-        else if (key.startsWith("released/")) records.#released.set(id, new ReleasedAddresses(readBy(released, value).groups));
+        else if (key.startsWith("released/")) records.#used.add(id);
       } catch {
         // Docker removes a network that it can't use, and recreates endpoints when the container next starts.
       }
@@ -174,7 +173,7 @@ export class DockerRecords {
 
   /** Reports whether Docker's containers are or were on this Weft network. */
   knows(network: string): boolean {
-    return this.#chosen.has(network) || this.#released.has(network) || [...this.#networks.values()].some((one) => one.network === network);
+    return this.#chosen.has(network) || this.#used.has(network) || [...this.#networks.values()].some((one) => one.network === network);
   }
 
   /** The addresses at which Docker's containers expect this host on that Weft network. */
@@ -231,16 +230,10 @@ export class DockerRecords {
     return this.#write(`failed/${container}`, record);
   }
 
-  /** The IPv4 address of the container that last had this IPv6 address, if known. */
-  partnerOf(ipv6: string): string | undefined {
-    return this.#partners.get(ipv6);
-  }
-
   /** Changes the memory first, so that no other request restores an endpoint while it is being removed. */
   setEndpoint(id: string, record: DockerEndpoint | null): Promise<void> {
     if (record === null) this.#endpoints.delete(id);
     else this.#endpoints.set(id, record);
-    if (record !== null && record.ipv4 !== "" && record.ipv6 !== "") this.#partners.set(record.ipv6, record.ipv4);
     return this.#write(endpointKey(id), record);
   }
 
@@ -277,28 +270,18 @@ export class DockerRecords {
     await this.#write(`chosen/${network}`, { addresses });
   }
 
-  /**
-   * Notes that Docker has released an address of this Weft network, with its prefix length. An address that a user chose is reserved for
-   * the container that asks for it.
-   */
-  async release(network: string, address: string): Promise<void> {
-    if (this.isChosen(network, address)) return;
-    const addresses = this.#released.get(network) ?? new ReleasedAddresses();
-    this.#released.set(network, addresses);
-    addresses.add(address, performance.now());
-    await this.#write(`released/${network}`, { groups: addresses.groups });
-  }
-
-  /** Returns what Docker has released and should get again, and forgets it. The next `release` stores that. */
-  takeReleased(network: string, match: (address: string) => boolean): string | null {
-    return this.#released.get(network)?.take(match) ?? null;
+  /** Notes that Docker has released an address of this Weft network. The record has the form that earlier versions read. */
+  async noteUsed(network: string): Promise<void> {
+    if (this.#used.has(network)) return;
+    this.#used.add(network);
+    await this.#write(`released/${network}`, { groups: [] });
   }
 
   /**
    * Forgets the addresses on removed Weft networks. Other networks may get their containers back, as after `docker compose down` and `up`.
    */
   async forgetOthers(networks: ReadonlySet<string>): Promise<void> {
-    for (const [kind, known] of [["chosen", this.#chosen] as const, ["released", this.#released] as const]) {
+    for (const [kind, known] of [["chosen", this.#chosen] as const, ["released", this.#used] as const]) {
       for (const network of known.keys()) {
         if (!networks.has(network) && known.delete(network)) await this.#write(`${kind}/${network}`, null);
       }

@@ -4,6 +4,7 @@ import type { StoredContainer, StoredEndpoint, StoredNetwork } from "../../src/d
 import { DataRoot } from "../../src/docker/files/data-root.ts";
 import { Gateways } from "../../src/docker/gateway/gateways.ts";
 import type { DockerHost } from "../../src/docker/host.ts";
+import { KeptAddresses } from "../../src/docker/kept.ts";
 import type { DockerRecords } from "../../src/docker/records.ts";
 import { DEFAULT_SETTINGS } from "../../src/docker/settings.ts";
 import type { ContainerKernel } from "../../src/netns/container-kernel.ts";
@@ -38,3 +39,14 @@ export const startingOn = (networks: readonly StoredNetwork[], names: readonly s
   ...{ isStarting: true, endpoints: [], networks },
   planned: networks.map((network, at) => ({ network, interfaceName: names[at] ?? "" })),
 });
+
+/** Docker's API is silent. `nameIn` returns the container with a namespace, as its files would. */
+export const keptWithoutApi = (
+  host: DockerHost,
+  records: DockerRecords,
+  nameIn: (key: string) => string | null = () => null,
+): KeptAddresses =>
+  new KeptAddresses({
+    ...{ host, records, failed: () => {}, files: { list: () => null, nameIn } },
+    ...{ api: { get: () => Promise.reject(new Error("Docker isn't running")) }, ask: async () => null },
+  });

@@ -12,7 +12,7 @@ import { DockerRecords } from "../../src/docker/records.ts";
 import { parsePortSpec } from "../../src/net/port-spec.ts";
 import { partOf } from "../../src/store/part.ts";
 import type { Bench } from "./controller.ts";
-import { gatewaysWithoutFiles } from "./docker-places.ts";
+import { gatewaysWithoutFiles, keptWithoutApi } from "./docker-places.ts";
 import type { Random } from "./random.ts";
 
 const log = pino({ level: "silent" });
@@ -75,7 +75,11 @@ export class Engines {
       gateways: gatewaysWithoutFiles(controller, records),
       joined: () => {},
     });
-    this.#docker = { driver, networks, ipam: new DockerIpam(controller, records, () => driver.removeEnded()) };
+    this.#docker = {
+      driver,
+      networks,
+      ipam: new DockerIpam(controller, records, () => driver.removeEnded(), keptWithoutApi(controller, records)),
+    };
   }
 
   // ── CNI ──────────────────────────────────────────────────────────────────────────────────────────────────────────────

@@ -3,7 +3,8 @@
 // tried.
 //
 // A claim also writes the network's guard, which removing the network checks. So a network can't disappear while one of its addresses is
-// being claimed, even if different managers serve the two requests.
+// being claimed, even if different managers serve the two requests. Rows that their host has marked as kept for stopped
+// containers are removed with the network.
 import { addressInUse, forbidden, notFound, unavailable } from "../../base/errors.ts";
 import { EmbeddedIpam } from "../../ipam/embedded.ts";
 import { type IpamDriver, NULL_IPAM } from "../../ipam/ipam.ts";
@@ -12,6 +13,7 @@ import { canonicalAddress, formatAddress, parseFamilyAddress, tryParseAddress } 
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
+import type { Json } from "../../store/store.ts";
 import type { AddressClaim, ClaimedAddresses, NetworkAddress, RowChange } from "../protocol.ts";
 import { ADDRESS_PREFIX, addressKey, type NodeId, type NodeRow, networkGuard, networkKey, nodeKey } from "../rows.ts";
 import type { Ledger } from "./ledger.ts";
@@ -127,6 +129,9 @@ export class Addresses {
     }
   }
 }
+
+/** Reports whether an address's row is marked as kept. A container that runs with it also has an endpoint's row. */
+export const isKeptRow = (value: Json): boolean => (value as { readonly isKept?: unknown } | null)?.isKept === true;
 
 export function checkActive({ name, availability }: NodeRow): void {
   if (availability === "active") return;

@@ -13,6 +13,8 @@ import { ENCRYPTS_LATER } from "../features.ts";
 import type { JoinRequest, NetworkChange } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
 import { CLUSTER_KEY, NETWORK_CLAIMS_GUARD, NETWORKS_GUARD, networkGuard, networkKey, nodeKey, rangeKey } from "../rows.ts";
+import { addressKey, CLUSTER_KEY, NETWORKS_GUARD, networkGuard, networkKey, nodeKey, rangeKey } from "../rows.ts";
+import { isKeptRow } from "./addresses.ts";
 import type { Ledger } from "./ledger.ts";
 import { claimantsOf, howToUnclaim } from "./network-claims.ts";
 import { forgottenMarks, markGone, markOf } from "./removal-marks.ts";
@@ -131,7 +133,7 @@ export async function removeNetwork(ledger: Ledger, id: Id): Promise<void> {
     if (network === undefined) throw notFound(`network ${id} not found in the cluster`);
     const claimants = isProjectNetwork(network) ? claimantsOf(replica, network.name) : [];
     if (claimants.length > 0) throw forbidden(`network ${network.name} is in use: ${howToUnclaim(claimants)}`);
-    const users = hostsOn(replica, id);
+    const users = hostsOn(ledger, id);
     if (users.length > 0) {
       throw forbidden(
         `network ${network.name} has active endpoints on ${users.join(", ")}: disconnect the sandboxes there, and run \`weft network hide\` where it is exposed. Start hosts that are down first, or remove those that are gone for good with \`weft node rm --force NAME\``,
@@ -150,6 +152,7 @@ export async function removeNetwork(ledger: Ledger, id: Id): Promise<void> {
       puts: [markGone(ledger, id)],
       deletes: [
         networkKey(id),
+        ...Array.from(replica.addressesOf(id).keys(), (address) => addressKey(id, address)),
         ...Array.from(replica.rangesOf(id).keys(), (first) => rangeKey(id, first)),
         ...(ledger.has(guard) ? [guard] : []),
         ...forgottenMarks(ledger),
@@ -159,9 +162,11 @@ export async function removeNetwork(ledger: Ledger, id: Id): Promise<void> {
   });
 }
 
-function hostsOn(replica: Replica, network: Id): string[] {
+function hostsOn(ledger: Ledger, network: Id): string[] {
+  const { replica } = ledger;
+  const used = [...replica.addressesOf(network)].filter(([address]) => !isKeptRow(ledger.valueOf(addressKey(network, address))));
   const users = new Set([
-    ...[...replica.addressesOf(network).values()].filter((holder) => !replica.services.has(holder)),
+    ...used.map(([, holder]) => holder).filter((holder) => !replica.services.has(holder)),
     ...Array.from(replica.endpointsOf(network).values(), ({ node }) => node),
   ]);
   return Array.from(users, (node) => replica.nodes.get(node)?.name ?? node).sort();

@@ -25,6 +25,7 @@ import {
   readEndpoint,
 } from "../rows.ts";
 import { readable, shortened, whyInvalid } from "../texts.ts";
+import { isKeptRow } from "./addresses.ts";
 import type { Ledger, Plan } from "./ledger.ts";
 import { rangeOf } from "./ranges.ts";
 import { holderName } from "./services.ts";
@@ -90,11 +91,18 @@ class Publishing {
 
   plan({ endpoints, removed, complete, addresses, revision }: Required<Publication>): Plan<readonly RowError[]> {
     for (const endpoint of endpoints) this.#endpoint(endpoint);
-    for (const { networkId, address } of complete ? addresses : []) {
+    for (const { networkId, address, isKept } of complete ? addresses : []) {
+      // The host may not know yet that the network is gone.
+      if (isKept && !this.#ledger.replica.networks.has(networkId)) continue;
       const network = this.#network(networkId, address);
       if (network !== null) this.#address(network, canonicalAddress(address), "this host");
     }
     const owned = this.#ledger.ownedBy(this.#node);
+    for (const { networkId, address, isKept = false } of addresses) {
+      const key = addressKey(networkId, canonicalAddress(address));
+      if ((owned.has(key) || this.#puts.has(key)) && isKept !== isKeptRow(this.#ledger.valueOf(key)))
+        this.#put(networkId, key, { node: this.#node, ...(isKept && { isKept }) });
+    }
     const gone = complete
       ? [...owned].filter((key) => isPublished(key) && !this.#named.has(key) && this.#ledger.revisionOf(key) <= revision)
       : removed.map(({ networkId, id }) => endpointKey(networkId, id)).filter((key) => owned.has(key));

@@ -3,8 +3,10 @@
 //
 // If an address was claimed for an endpoint that was never stored, or its release reached no manager, the next complete publication
 // releases it. That publication must not overlap with a claim, whose answer may still be in flight.
+//
+// An address that the host keeps for a stopped container (controller/state/reservations.ts) isn't released with its endpoint.
 
-import { addressInUse } from "../../base/errors.ts";
+import { addressInUse, WeftError } from "../../base/errors.ts";
 import type { AddressSpace } from "../../ipam/default-pools.ts";
 import { EmbeddedIpam } from "../../ipam/embedded.ts";
 import type { AddressLease, AddressRequest, LeasedAddresses, NetworkPools } from "../../ipam/ipam.ts";
@@ -21,8 +23,10 @@ export interface PoolsOptions {
   readonly call: <T>(request: (link: ManagerLink) => Promise<T>) => Promise<T>;
   /** The endpoints that other hosts have on the network. */
   readonly endpointsOf: (networkId: Id) => readonly LeasedAddresses[];
-  /** The addresses of the endpoints that this host has stored. */
+  /** The addresses that this host has stored: those of its endpoints, and those that it keeps. */
   readonly stored: () => readonly NetworkAddress[];
+  /** Called with published addresses that belong to others. Reports whether this host has given up any. */
+  readonly disputed?: (addresses: readonly NetworkAddress[]) => Promise<boolean>;
   /** Reports whether a manager is available immediately. */
   readonly isConnected: () => boolean;
   /** Resolves when a manager knows which endpoints this host has on the network, or can't be told soon. */
@@ -32,12 +36,16 @@ export interface PoolsOptions {
 }
 
 const SPACE: AddressSpace = "global";
+/** Managers of all versions refuse an address with these words (manager/publications.ts). */
+const DISPUTED = / has (\S+) on network (\S+), which belongs to /g;
 
 export class ClusterPools implements NetworkPools {
   readonly #options: PoolsOptions;
   /** Claimed addresses that aren't released yet. Their endpoints may not be stored yet. */
   readonly #held = new Map<string, NetworkAddress>();
   readonly #claims = new Set<Promise<unknown>>();
+  /** The addresses that the managers know as kept, by network. */
+  readonly #announced = new Map<Id, Set<string>>();
   /** A complete publication in progress. */
   #publication: Promise<unknown> = Promise.resolve();
 
@@ -51,15 +59,48 @@ export class ClusterPools implements NetworkPools {
     const publication = (async () => {
       await before;
       await Promise.allSettled(this.#claims);
-      await publish([...this.#held.values()]);
+      for (;;) {
+        const kept = this.#kept();
+        try {
+          return await publish([...this.#held.values()].filter((one) => !kept.has(keyOf(one))));
+        } catch (error) {
+          if (!(await this.#giveUpDisputed(error))) throw error;
+        }
+      }
     })();
     this.#publication = publication.catch(() => {});
     await publication;
   }
 
+  #kept(): ReadonlySet<string> {
+    return new Set(this.#options.stored().flatMap((one) => (one.isKept ? keyOf(one) : [])));
+  }
+
+  /** A kept address may belong to another host after this host's state directory, or the cluster's, was restored. */
+  async #giveUpDisputed(error: unknown): Promise<boolean> {
+    if (!(error instanceof WeftError)) return false;
+    const networks = [...(this.#options.replica()?.networks.values() ?? [])];
+    const addresses = [...error.message.matchAll(DISPUTED)].flatMap(([, address, name]) =>
+      networks.flatMap((network) => (network.name === name ? { networkId: network.id, address: address! } : [])),
+    );
+    for (const one of addresses) this.#held.delete(keyOf(one));
+    return addresses.length > 0 && (await this.#options.disputed?.(addresses)) === true;
+  }
+
+  /** Sends those that the managers don't know as kept yet. Complete publications repair what gets lost. */
+  async announceKept(addresses: readonly NetworkAddress[]): Promise<void> {
+    const networkId = addresses[0]?.networkId;
+    if (networkId === undefined || !this.#options.isConnected()) return;
+    const fresh = addresses.filter(({ address }) => !this.#announced.get(networkId)?.has(address)).map((one) => ({ ...one, isKept: true }));
+    if (fresh.length > 0)
+      await this.#options.call((link) => link.publish({ endpoints: [], removed: [], complete: false, addresses: fresh }));
+    this.#announced.set(networkId, new Set(addresses.map(({ address }) => address)));
+  }
+
   openNetwork(): void {}
 
   closeNetwork(networkId: Id): void {
+    this.#announced.delete(networkId);
     for (const [key, held] of this.#held) if (held.networkId === networkId) this.#held.delete(key);
   }
 
@@ -81,7 +122,10 @@ export class ClusterPools implements NetworkPools {
    * An endpoint of this host may have an address that is free in the rows, for example after a state directory was restored. The claim
    * reserves the address for this endpoint, and another one is needed.
    */
-  async #claim(link: ManagerLink, networkId: Id, { ipv4, ipv6, forService = false }: AddressRequest): Promise<ClaimedAddresses> {
+  async #claim(link: ManagerLink, networkId: Id, request: AddressRequest): Promise<ClaimedAddresses> {
+    const { ipv4, ipv6 } = request;
+    // Managers of all versions exempt services from a drain.
+    const forService = request.forService === true || request.despiteDrain === true;
     for (;;) {
       const claimed = await link.claim({ networkId, ipv4, ipv6, forService });
       const addresses = addressesOf(networkId, claimed);
@@ -116,8 +160,10 @@ export class ClusterPools implements NetworkPools {
   }
 
   async releaseAddresses(networkId: Id, leased: LeasedAddresses): Promise<void> {
-    const addresses = addressesOf(networkId, leased);
-    for (const one of addresses) this.#held.delete(keyOf(one));
+    for (const one of addressesOf(networkId, leased)) this.#held.delete(keyOf(one));
+    const kept = this.#kept();
+    const addresses = addressesOf(networkId, leased).filter((one) => !kept.has(keyOf(one)));
+    for (const { address } of addresses) this.#announced.get(networkId)?.delete(address);
     // A removed network has no addresses. Without a manager, the next complete publication releases them.
     const { replica, isConnected, call, published, failed } = this.#options;
     if (!replica()?.networks.has(networkId) || !isConnected()) return;

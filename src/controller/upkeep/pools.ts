@@ -7,6 +7,7 @@ import { commit } from "../state/commit.ts";
 import type { Context, ControllerOptions } from "../state/context.ts";
 import { keptAddresses, keptKey } from "../state/leases.ts";
 import { exclusive, NETWORKS_LOCK, networkLock } from "../state/locks.ts";
+import { reservationKey, reservationsOn } from "../state/reservations.ts";
 import type { State } from "../state/state.ts";
 import { addressSpaceOf } from "../views/networks.ts";
 
@@ -129,6 +130,7 @@ async function deleteOrphanedKeys(context: Pick<Context, "state" | "ipam" | "dri
     }),
   );
   for (const one of context.leases.asked) known.add(keptKey(one));
+  for (const id of state.networks.keys()) for (const one of reservationsOn(context, id)) known.add(reservationKey(one));
   const orphans = [...state.ipam.keys()].filter((key) => key !== ULA_KEY && !key.startsWith(LEASE_PREFIX) && !known.has(key));
   if (orphans.length > 0) await commit(context, [], orphans);
   return orphans;

@@ -46,6 +46,11 @@ export class DataRoot {
     return this.#root && join(this.#root, NETWORK_STORE);
   }
 
+  /** Throws if it can't be found. */
+  findRoot(): string {
+    return rootOf(this.#findDockerd());
+  }
+
   /** Changes with Docker's network store. Null: that hasn't been found. */
   get revision(): bigint | null {
     return orNull(() => lastTransaction(this.storePath!));

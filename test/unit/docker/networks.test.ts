@@ -6,11 +6,10 @@ import { DockerDriver } from "../../../src/docker/driver.ts";
 import { DockerIpam } from "../../../src/docker/ipam.ts";
 import { DockerNetworks } from "../../../src/docker/networks.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
-import { ReleasedAddresses } from "../../../src/docker/released.ts";
 import { DOOR_LABELS } from "../../../src/records/doors.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { type Bench, startController } from "../../support/controller.ts";
-import { gatewaysWithoutFiles } from "../../support/docker-places.ts";
+import { gatewaysWithoutFiles, keptWithoutApi } from "../../support/docker-places.ts";
 
 let bench: Bench;
 let networks: DockerNetworks;
@@ -28,7 +27,7 @@ async function serve(): Promise<void> {
   const records = await DockerRecords.open(partOf(store, "docker/"));
   networks = new DockerNetworks({ host, records, log, clusterPort: 7946 });
   driver = new DockerDriver({ host, records, networks, log, gateways: gatewaysWithoutFiles(host, records), joined: () => {} });
-  ipam = new DockerIpam(host, records, () => driver.removeEnded());
+  ipam = new DockerIpam(host, records, () => driver.removeEnded(), keptWithoutApi(host, records));
 }
 
 beforeEach(async () => {
@@ -205,50 +204,38 @@ describe("addresses", () => {
     expect([subnets[SHOP]!.ipsInUse, subnets["fd01::/64"]!.ipsInUse]).toEqual([3 + 3, 2 + 2]);
   });
 
-  it("stay the same when containers are restarted, also after a restart of Weft", async () => {
+  const askFor = async (name: string, PoolID: string, Address = ""): Promise<string> => {
+    const answer = await ipam.requestAddress({ PoolID, Address, Options: { "com.docker.network.endpoint.name": name } });
+    return (answer as { Address: string }).Address;
+  };
+
+  it("stay the same when containers are restarted in another order, also after a restart of Weft", async () => {
     await lead("a");
     const pool = poolOf();
-    const [back, front, job] = [await ask(pool), await ask(pool), await ask(pool)];
-    const release = (Address: string) => ipam.releaseAddress({ PoolID: pool, Address });
-    await release(back);
-    expect(await ask(pool)).toBe(back);
-    for (const one of [back, front]) await release(one);
+    const [back, front, job] = [await askFor("back", pool), await askFor("front", pool), await askFor("job", pool)];
+    for (const Address of [back, front, job]) await ipam.releaseAddress({ PoolID: pool, Address });
     bench = await startController({ store: bench.store, namespaces: bench.namespaces });
     await serve();
-    expect([await ask(pool), await ask(pool)]).toEqual([back, front]);
-    expect([back, front, job]).not.toContain(await ask(pool));
+    expect([back, front, job]).not.toContain(await askFor("new", pool));
+    expect([await askFor("front", pool), await askFor("back", pool)]).toEqual([front, back]);
   });
 
   it("of both families stay together, also if a user has chosen one of them", async () => {
     await lead("a");
     const [four, six] = [poolOf(), poolOf(true)];
-    const chosen = async (Address: string) => ((await ipam.requestAddress({ PoolID: four, Address })) as { Address: string }).Address;
-    const start = async (endpoint: string, Address: string): Promise<string> => {
-      const AddressIPv6 = await ask(six);
+    const start = async (endpoint: string, name: string, chosen?: string): Promise<string> => {
+      const [Address, AddressIPv6] = [await askFor(name, four, chosen), await askFor(name, six)];
       await join(`a${endpoint}`, `/${endpoint}`, { Address, AddressIPv6 });
       return `${Address} ${AddressIPv6}`;
     };
-    const before = [await start("b", await chosen("10.1.0.200")), await start("c", await ask(four))];
+    const before = [await start("b", "db", "10.1.0.200"), await start("c", "web")];
     for (const [at, endpoint] of ["b", "c"].entries()) {
       await driver.deleteEndpoint({ NetworkID: idOf("a"), EndpointID: idOf(endpoint) });
       for (const [of, Address] of before[at]!.split(" ").entries()) await ipam.releaseAddress({ PoolID: [four, six][of]!, Address });
     }
     // In the other order.
-    const again = [await start("d", await ask(four)), await start("e", await chosen("10.1.0.200"))];
+    const again = [await start("d", "web"), await start("e", "db", "10.1.0.200")];
     expect(again.reverse()).toEqual(before);
-  });
-
-  it("are given back in the order of their groups", () => {
-    const addresses = new ReleasedAddresses();
-    for (const [address, nowMs] of [
-      ["job", 0],
-      ["web", 5000],
-      ["db", 5400],
-      ["cache", 6300],
-    ] as const)
-      addresses.add(address, nowMs);
-    const taken = Array.from({ length: 5 }, () => addresses.take(() => true));
-    expect(taken).toEqual(["web", "db", "cache", "job", null]);
   });
 
   it("belong to a network of Docker alone in one half of the subnet, and to sandboxes in the other", async () => {

@@ -368,8 +368,8 @@ it("follows a container from its creation to its end", async () => {
   await twice("NetworkDriver.DeleteEndpoint", ENDPOINT);
   await twice("IpamDriver.ReleaseAddress", { PoolID, Address });
   await twice("NetworkDriver.DeleteNetwork", { NetworkID: SHOP.NetworkID });
-  // As after `docker compose down`: containers that come again get their addresses.
-  expect((await bench.store.list("docker/")).map(({ value }) => value)).toEqual([{ groups: [[Address]] }]);
+  // Weft remembers that Docker uses the network, in a record that earlier versions can read.
+  expect((await bench.store.list("docker/")).map(({ value }) => value)).toEqual([{ groups: [] }]);
   await bench.controller.networks.remove("shop");
   await plugin.close();
   await start(20);

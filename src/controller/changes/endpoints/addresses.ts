@@ -9,13 +9,15 @@ import { divisionsOf } from "../../../records/ranges.ts";
 import type { NetworkRecord } from "../../../records/records.ts";
 import { type Holders, holderOf } from "../../plan/holders.ts";
 import type { Context } from "../../state/context.ts";
+import { idleOn, isClaimed, type ReservationContext, reservationOf } from "../../state/reservations.ts";
 import { besideDocker } from "./docker-ranges.ts";
 import { type LanContext, refuseUsed, requestUnused } from "./lan-addresses.ts";
 import { RangeNeeded } from "./ranges.ts";
+import { requestBesideReserved } from "./reserved.ts";
 
 /** Reserves addresses of the network. An address in use, on the network or on its LAN, is refused, naming its holder. */
 export const requestAddresses = (
-  context: Holders & LanContext & Pick<Context, "cluster" | "features">,
+  context: Holders & LanContext & ReservationContext,
   network: NetworkRecord,
   request: AddressRequest,
 ): Promise<AddressLease> =>
@@ -25,7 +27,7 @@ export const requestAddresses = (
 
 /** The same without regard to the LAN. */
 export async function requestFromPools(
-  context: Holders & Pick<Context, "ipam" | "cluster">,
+  context: Holders & ReservationContext,
   network: Pick<NetworkRecord, "id" | "name" | "driverState" | "ipam">,
   request: AddressRequest,
 ): Promise<AddressLease> {
@@ -39,7 +41,7 @@ export async function requestFromPools(
     for (const wanted of [request.ipv4, request.ipv6]) if (wanted !== null) refuseElsewhere(context, network, wanted);
   }
   try {
-    return await context.ipam.requestAddresses(id, request);
+    return await requestBesideReserved(context, id, request);
   } catch (error) {
     if (isDivided && error instanceof WeftError && error.code === "RESOURCE_EXHAUSTED") throw new RangeNeeded(network, error.message);
     if (!(error instanceof WeftError) || error.code !== "ADDRESS_IN_USE") throw error;
@@ -77,7 +79,7 @@ function refuseElsewhere(
  * each family at a time, so the other one goes back unless another endpoint has asked for it.
  */
 export async function takeLeased(
-  context: LanContext & Pick<Context, "cluster" | "leases">,
+  context: LanContext & ReservationContext,
   network: NetworkRecord,
   request: AddressRequest,
 ): Promise<AddressLease> {
@@ -88,6 +90,11 @@ export async function takeLeased(
     for (const rest of taken.rest) await context.ipam.releaseAddresses(network.id, rest);
     return { ...taken.addresses, puts: [] };
   }
+  // Docker's own IPAM has chosen them, and mostly chooses those that this host had before.
+  const [four, six] = [ipv4, ipv6].map((address) => (address ? reservationOf(context, { network: network.id, address }) : undefined));
+  const isIdle = idleOn(context, network.id);
+  const areReserved = [four, six].every((one) => one === undefined || (one !== null && one.use !== "host" && isIdle(one)));
+  if (areReserved && isClaimed(context, network)) return { ipv4: four?.address ?? null, ipv6: six?.address ?? null, puts: [] };
   const lease = await requestFromPools(context, network, request);
   await context.ipam.releaseAddresses(network.id, { ipv4: ipv4 ? null : lease.ipv4, ipv6: ipv6 ? null : lease.ipv6 });
   return { ...lease, ipv4: ipv4 && lease.ipv4, ipv6: ipv6 && lease.ipv6 };

@@ -25,6 +25,7 @@ import { enginesOf } from "../../state/engines.ts";
 import { featureState } from "../../state/features.ts";
 import { exclusive, networkLock } from "../../state/locks.ts";
 import { heldNetwork, withAllEndpoints } from "../../views/networks.ts";
+import { reservedForHost } from "./reserved.ts";
 
 /** How many calls are about to put sandboxes on a network, which keep this host on it. */
 const hostUsersOf = featureState(() => new Map<Id, number>());
@@ -201,6 +202,8 @@ export async function joinHeld(
 }
 
 export async function claimAddresses(context: Context, network: NetworkRecord): Promise<AddressLease> {
+  const reserved = reservedForHost(context, network);
+  if (reserved !== null) return reserved;
   const taken = await withAllEndpoints(context, network.id, () => takenAddresses(context, network));
   const ofEngines = enginesOf(context).plugins.map((one) => one.staticAddresses?.(network.id));
   for (const address of ofEngines.flatMap((some) => some ?? [])) taken.add(canonicalAddress(bareAddress(address)));

@@ -30,10 +30,12 @@ import { commit, put, type Revert } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
 import { featureState } from "../../state/features.ts";
 import { lastAddressesOf } from "../../state/last-addresses.ts";
+import { isClaimed } from "../../state/reservations.ts";
 import type { AttachRequest } from "../../types.ts";
 import { heldNetwork } from "../../views/networks.ts";
 import { requestAddresses, takeLeased } from "./addresses.ts";
 import { DHCP, DHCP_PATIENCE_MS, leaseAddresses, releaseLease, stationOf, storedLease, usesDhcp } from "./dhcp.ts";
+import { ownerOfSandbox, takeKept } from "./kept.ts";
 import { lastingMac } from "./lasting-mac.ts";
 
 /** MAC and link-local addresses of endpoints that aren't stored yet: "<network id or link> <address>". */
@@ -79,7 +81,7 @@ export async function reserveEndpoints(
  */
 async function reserveEndpoint(
   context: Context,
-  sandbox: Pick<SandboxRecord, "id" | "name" | "engine" | "machine">,
+  sandbox: Pick<SandboxRecord, "id" | "name" | "engine" | "machine" | "container" | "labels">,
   network: NetworkRecord,
   request: AttachRequest,
   interfaceNames: Set<string>,
@@ -93,7 +95,11 @@ async function reserveEndpoint(
       `endpoint with name ${sandbox.name} already exists in network ${network.name}: sandbox ${sandbox.name} is attached to it`,
     );
   }
-  const { mac, hostMacs, lease, byDhcp, giveBack } = await takeAddresses(context, sandbox, network, { request, original, requestedMac });
+  const { mac, hostMacs, lease, byDhcp, giveBack, done } = await takeAddresses(context, sandbox, network, {
+    request,
+    original,
+    requestedMac,
+  });
   const reservation = (address: string): string => `${driver.linkOf?.(network) ?? network.id} ${address}`;
   let endpoint: EndpointRecord;
   try {
@@ -140,6 +146,7 @@ async function reserveEndpoint(
   const reservations = [...(endpoint.mac === null ? [] : [endpoint.mac]), ...linkLocal].map(reservation);
   for (const text of reservations) reservationsOf(context).add(text);
   const confirm = (): void => {
+    done();
     for (const text of reservations) reservationsOf(context).delete(text);
   };
   return {
@@ -181,12 +188,14 @@ interface TakenAddresses {
   /** Null: the addresses are from IPAM. */
   readonly byDhcp: Awaited<ReturnType<typeof leaseAddresses>> | null;
   giveBack(): Promise<void>;
+  /** Call this when the endpoint is stored. */
+  done(): void;
 }
 
 /** Takes the endpoint's addresses from IPAM or a DHCP server. Both may need its MAC. */
 async function takeAddresses(
   context: Context,
-  sandbox: Pick<SandboxRecord, "id" | "name" | "engine" | "machine">,
+  sandbox: Pick<SandboxRecord, "id" | "name" | "engine" | "machine" | "container" | "labels">,
   network: NetworkRecord,
   {
     request,
@@ -212,12 +221,16 @@ async function takeAddresses(
   const station = isByDhcp ? stationOf(context, network, mac!, sandbox.name) : null;
   const preferred = { ipv4: request.ipv4 === DHCP ? undefined : request.ipv4, ipv6: wanted.ipv6 };
   const byDhcp = station && (await leaseAddresses(context, network, station, preferred, untilMs));
-  const lease = byDhcp ?? (hasAddresses ? await take(context, network, wanted) : { ipv4: null, ipv6: null, puts: [] });
+  const owner = byDhcp === null && isClaimed(context, network) ? ownerOfSandbox(sandbox) : null;
+  const kept = owner && (await takeKept(context, network, owner, wanted));
+  const done = (): void => kept?.done();
+  const lease = byDhcp ?? kept ?? (hasAddresses ? await take(context, network, wanted) : { ipv4: null, ipv6: null, puts: [] });
   const giveBack = async (): Promise<void> => {
+    done();
     await ipam.releaseAddresses(network.id, lease);
     if (byDhcp !== null) await context.dhcp!.release(station!, byDhcp.leased);
   };
-  return { mac, hostMacs, lease, byDhcp, giveBack };
+  return { mac, hostMacs, lease, byDhcp, giveBack, done };
 }
 
 /** The NIC that attaches a virtual machine to a network with this MTU. */

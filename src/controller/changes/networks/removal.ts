@@ -24,10 +24,12 @@ import { lastAddressesOf } from "../../state/last-addresses.ts";
 import { keptKey } from "../../state/leases.ts";
 import { exclusive, NETWORKS_LOCK, networkLock } from "../../state/locks.ts";
 import { refusePredefinedRemoval } from "../../state/names.ts";
+import { reservationKey, reservationsOn } from "../../state/reservations.ts";
 import { unaskedHostsOf } from "../../state/unasked-hosts.ts";
 import { isDoorInUse } from "../../views/doors.ts";
 import { addressSpaceOf, findNetwork, heldNetwork, listNetworks } from "../../views/networks.ts";
 import { forgetKeys } from "../peers.ts";
+import { letNetworkGo } from "./kept-claims.ts";
 
 /** Removes a network that a user names, unless it is predefined. `vacate` first removes what goes with the network. */
 export async function removeUserNetwork(
@@ -102,7 +104,8 @@ export async function removeNetwork(context: Context, id: Id, reference: string 
     const ownPeers = [...state.peers.values()].filter(({ networkId }) => networkId === id).map(({ address }) => peerKey(id, address));
     const addressSpace = addressSpaceOf(context, network);
     const poolKeys = addressSpace === null ? [] : context.ipam.keysOf(network, addressSpace);
-    const keptKeys = context.leases.asked.filter((one) => one.network === id).map(keptKey);
+    const askedKeys = context.leases.asked.filter((one) => one.network === id).map(keptKey);
+    const keptKeys = [...askedKeys, ...reservationsOn(context, id).map(reservationKey)];
     await withdrawThenCommit(context, {
       ids: [id],
       withdraw: async () => {
@@ -133,13 +136,15 @@ export async function removeNetwork(context: Context, id: Id, reference: string 
  * The other hosts remove it as soon as they learn of it. If this host fails to remove its own part, it does so when it next follows the
  * cluster.
  */
-async function removeFromCluster({ cluster }: Pick<Context, "cluster">, network: NetworkRecord): Promise<void> {
+async function removeFromCluster(context: Context, network: NetworkRecord): Promise<void> {
+  const { cluster } = context;
   if (cluster === undefined || cluster.self === null) return;
   // Hosts can have networks that a restored manager doesn't know.
   if (cluster.networks()?.some(({ id }) => id === network.id) === false) return;
   const whyNoManager = cluster.whyNoManager();
   if (whyNoManager !== null) throw forbidden(`network ${network.name} can't be removed here: ${whyNoManager}`);
   refuseAbsent(cluster, network);
+  await letNetworkGo(context, cluster, network.id);
   await cluster.removeNetwork(network);
 }
 

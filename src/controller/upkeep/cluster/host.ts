@@ -21,6 +21,7 @@ import { encryptedNetworks } from "../../plan/key-pairs.ts";
 import { memberPart } from "../../plan/member-states.ts";
 import { hasEnded } from "../../plan/programs.ts";
 import type { Context } from "../../state/context.ts";
+import { changeReservations, isClaimed, reservationOf, reservationsOn } from "../../state/reservations.ts";
 import type { EventAction, WakeCall } from "../../types.ts";
 import { usesOfOthers } from "../../views/traffic.ts";
 import { ClusterFollower } from "./follower.ts";
@@ -146,7 +147,19 @@ export class ControllerHost implements ClusterHost {
       [ipv4, ipv6].filter((text) => text !== null).map((text) => ({ networkId, address: bareAddress(text) })),
     );
     const asked = leases.asked.filter(({ network }) => state.networks.get(network)?.cluster);
-    return [...stored, ...asked.map(({ network, address }) => ({ networkId: network, address: bareAddress(address) }))];
+    const kept = networks.flatMap((network) => (isClaimed(this.#context, network) ? reservationsOn(this.#context, network.id) : []));
+    return [
+      ...stored,
+      ...asked.map(({ network, address }) => ({ networkId: network, address: bareAddress(address) })),
+      ...kept.map(({ network, address }) => ({ networkId: network, address: bareAddress(address), isKept: true })),
+    ];
+  }
+
+  async forgetKept(addresses: readonly NetworkAddress[]): Promise<boolean> {
+    const { deletes } = await changeReservations(this.#context, () => ({
+      deletes: addresses.flatMap(({ networkId: network, address }) => reservationOf(this.#context, { network, address }) ?? []),
+    }));
+    return deletes.length > 0;
   }
 
   overlays(): readonly NetworkRecord[] {
