@@ -27,8 +27,10 @@ import { Requesters } from "./requester.ts";
 const ENGINE = "docker";
 const NAMING_VERSION = 29;
 const PAUSE_MS = 200;
-/** How long a request without an address waits for the next container to join, and for all of them. Docker gives up after 30 s. */
-const JOIN_MS = 5000;
+/** A request without an address is tried this often while no container joins. A retired address may be on its way to becoming a spare. */
+const TRIES = 5;
+const TRY_MS = 500;
+/** For all tries. Docker gives up after 30 s. */
 const TURN_MS = 18_000;
 
 interface Listed {
@@ -81,7 +83,7 @@ export class KeptAddresses {
     return address;
   }
 
-  /** More containers may start together than there are spares. Each of them that joins retires its last address, which the next one gets. */
+  /** More containers may start together than there are spares. Each that joins retires its last address for the next one. */
   async #leaseUnnamed(network: string, family: Family): Promise<string | null> {
     const { host, timers = systemTimers } = this.#options;
     let isLate = false;
@@ -89,17 +91,19 @@ export class KeptAddresses {
       isLate = true;
     });
     try {
-      for (;;) {
+      for (let vain = 0; ; ) {
         const joined = this.#joined.signal;
         const name = await this.#guess(network, family);
         try {
           return await host.engines.leaseKept(network, family, name === null ? null : { engine: ENGINE, name });
         } catch (error) {
-          const isLacking = error instanceof WeftError && ["RESOURCE_EXHAUSTED", "UNAVAILABLE"].includes(error.code);
-          if (!isLacking || isLate) throw error;
+          const code = error instanceof WeftError ? error.code : null;
+          // Without a manager, the claim has waited already.
+          if (isLate || !(code === "RESOURCE_EXHAUSTED" || (code === "UNAVAILABLE" && joined.aborted))) throw error;
           const mayRetire = host.engines.keptAddresses(network, ENGINE).some(({ isIdle, isChosen }) => isIdle && !isChosen);
-          if (mayRetire && !joined.aborted) await pause(timers, JOIN_MS, joined);
-          if (!joined.aborted) throw error;
+          if (!joined.aborted && (!mayRetire || vain++ >= TRIES)) throw error;
+          await pause(timers, TRY_MS, joined);
+          if (joined.aborted) vain = 0;
         }
       }
     } finally {

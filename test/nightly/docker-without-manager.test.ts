@@ -1,6 +1,7 @@
 // A worker's containers on a cluster network start with addresses that it has kept: without a manager, and while it is drained. Docker tries
 // only once, so Weft names those for which it had no address, and starts the ones that waited for a manager when it is back.
 import { afterAll, beforeAll, expect, it } from "vitest";
+import type { OracleLab } from "../../scripts/oracle/world.mjs";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 import { crash, failedStarts, followAdvice, running, SOON } from "../support/docker-outage.ts";
@@ -35,7 +36,7 @@ async function reboot(): Promise<void> {
   await worker.reboot();
   // The veth between the hosts goes with the worker's namespace, which the kernel may still be removing.
   await manager.machine.do(["ip", "link", "delete", "peer"]);
-  await connectMachines(worker.machine.lab);
+  await connectMachines(worker.machine.lab as OracleLab);
   await worker.startWeft();
   await worker.startDocker();
   await expect.poll(() => running(worker), SOON).toEqual(SITES);

@@ -39,7 +39,13 @@ export async function requestBesideReserved(context: ReservationContext, id: Id,
     return await claim();
   } catch (error) {
     if (!(error instanceof WeftError) || error.code !== "RESOURCE_EXHAUSTED") throw error;
-    const isExtra = ({ use, goneMs }: Reservation): boolean => use === "spare" || use === "retired" || goneMs !== undefined;
+    // A container that has just got an IPv4 address may still need one of the IPv6 spares.
+    const isFull = (one: Reservation): boolean =>
+      network.ipam.some(
+        ({ subnet, ipRange }) => familyOf({ address: subnet }) === familyOf(one) && error.message.includes(ipRange ?? subnet),
+      );
+    const isExtra = (one: Reservation): boolean =>
+      isFull(one) && (one.use === "spare" || one.use === "retired" || one.goneMs !== undefined);
     if ((await releaseReservations(context, id, (idle) => idle.filter(isExtra))) === 0) throw error;
     return await claim();
   }

@@ -98,7 +98,9 @@ async function review(context: Context, id: Id): Promise<void> {
   }
   await changeReservations(context, () => ({ puts: hostReservations(context, state.networks.get(id) ?? network) }));
   if (!cluster?.isConnected) return;
-  const share = shareOf(context, network);
+  const shares = sharesOf(context, network);
+  // A claim takes an address of each family.
+  const share = Math.min(shares.ipv4, shares.ipv6);
   const wanted = (family: Family): number => Math.min(share, sparesNeeded(reservationsOn(context, id), family));
   await releaseReservations(context, id, (idle) => {
     const kept = reservationsOn(context, id).filter(({ use }) => use === "kept");
@@ -123,9 +125,13 @@ async function review(context: Context, id: Id): Promise<void> {
   } finally {
     await releaseReservations(context, id, (idle) => {
       if (!reservationsOn(context, id).some(({ use }) => use === "kept")) return idle;
-      const surplus = FAMILIES.flatMap((family) => spares(family).slice(wanted(family)));
+      // While IPv4 addresses are scarce, IPv6 addresses can't be claimed again either.
+      const useful = (family: Family): number => Math.min(shares[family], sparesNeeded(reservationsOn(context, id), family));
+      const surplus = FAMILIES.flatMap((family) => spares(family).slice(useful(family)));
       // Retired addresses stand in for missing spares.
-      return idle.filter((one) => surplus.includes(one) || (one.use === "retired" && !isShort()));
+      return idle.filter(
+        (one) => surplus.includes(one) || (one.use === "retired" && spares(familyOf(one)).length >= useful(familyOf(one))),
+      );
     });
     await announce(context, cluster, id);
   }
@@ -147,16 +153,17 @@ export function hasSpareForAnother(context: Context, id: Id, family: Family): bo
 }
 
 /** How many addresses of a family this host may hold beyond those of its containers. One share is left for a host that comes later. */
-function shareOf(context: Context, { id, ipam }: NetworkRecord): number {
+function sharesOf(context: Context, { id, ipam }: NetworkRecord): Readonly<Record<Family, number>> {
   const usage = context.ipam.usage(id);
   const extra = reservationsOn(context, id).filter(({ use, goneMs }) => use === "spare" || use === "retired" || goneMs !== undefined);
-  const free = FAMILIES.flatMap((family) => {
+  const others = context.cluster!.nodesOn([id]).length;
+  const shareOf = (family: Family): number => {
     const subnets = ipam.filter(({ subnet }) => familyOf({ address: subnet }) === family);
     const own = extra.filter((one) => familyOf(one) === family).length;
-    return subnets.length === 0 ? [] : subnets.reduce((sum, { subnet }) => sum + (usage[subnet]?.dynamicIpsAvailable ?? 0), own);
-  });
-  const others = context.cluster!.nodesOn([id]).length;
-  return Math.floor(Math.min(...free) / (others + 2));
+    const free = subnets.reduce((sum, { subnet }) => sum + (usage[subnet]?.dynamicIpsAvailable ?? 0), own);
+    return subnets.length === 0 ? Number.POSITIVE_INFINITY : Math.floor(free / (others + 2));
+  };
+  return { ipv4: shareOf("ipv4"), ipv6: shareOf("ipv6") };
 }
 
 /** The addresses of containers that were removed a day ago, and all but the newest `room` of each family. */
