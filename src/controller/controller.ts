@@ -31,8 +31,8 @@ import { auditOverlaps } from "./apply/overlaps.ts";
 import { retryPorts } from "./apply/service-ports.ts";
 import { memberChanged } from "./apply/services.ts";
 import { retry, settleFaults, settleRest } from "./apply/settle.ts";
-import { describeContainer, identifyContainer, labelContainer } from "./changes/containers/description.ts";
 import { keptAddresses, leaseAddress, leaseKept, returnAddress } from "./changes/containers/addresses.ts";
+import { describeContainer, identifyContainer, labelContainer } from "./changes/containers/description.ts";
 import {
   addressesInContainer,
   connectContainer,
@@ -54,8 +54,8 @@ import { connect, disconnect } from "./changes/endpoints/connections.ts";
 import { takeDockersRanges } from "./changes/endpoints/docker-ranges.ts";
 import { exposeNetwork, hideNetwork } from "./changes/endpoints/expose.ts";
 import { joinAgain, requireGateway } from "./changes/endpoints/host.ts";
-import { withSubnetsLeft } from "./changes/endpoints/left-subnets.ts";
 import { keepAddresses, keptFrom } from "./changes/endpoints/kept.ts";
+import { withSubnetsLeft } from "./changes/endpoints/left-subnets.ts";
 import { hasSpareForAnother, noteContainers, reviewReservations } from "./changes/endpoints/spares.ts";
 import { createUserNetwork, freeSubnet } from "./changes/networks/create.ts";
 import { applyPolicies, removePolicies } from "./changes/networks/policies.ts";

@@ -4,7 +4,19 @@ import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
 import { StockLan } from "../support/stock-lan.ts";
 import type { StockMachine } from "../support/stock-machine.ts";
-import { CLUSTER, compose, DOMAIN, expectSite, HOST_ONLY, joinCluster, protect, reachesDb, shopFile, shopMachine, WAITING } from "../support/stock-shop.ts";
+import {
+  CLUSTER,
+  compose,
+  DOMAIN,
+  expectSite,
+  HOST_ONLY,
+  joinCluster,
+  protect,
+  reachesDb,
+  shopFile,
+  shopMachine,
+  WAITING,
+} from "../support/stock-shop.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
 

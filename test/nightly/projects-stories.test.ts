@@ -5,7 +5,18 @@ import { Lab } from "../support/hosts.ts";
 import { random } from "../support/random.ts";
 import { StockLan } from "../support/stock-lan.ts";
 import type { StockMachine } from "../support/stock-machine.ts";
-import { CLUSTER, compose, DOMAIN, expectSite, joinCluster, protect, reachesDb, shopFile, shopMachine, WAITING } from "../support/stock-shop.ts";
+import {
+  CLUSTER,
+  compose,
+  DOMAIN,
+  expectSite,
+  joinCluster,
+  protect,
+  reachesDb,
+  shopFile,
+  shopMachine,
+  WAITING,
+} from "../support/stock-shop.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 400_000 });
 

@@ -15,6 +15,7 @@ import { partOf } from "../../../src/store/part.ts";
 import { ControlledCluster, type ControlledHost, startControlled } from "../../support/cluster-controllers.ts";
 import { SimHost } from "../../support/cluster-world.ts";
 import { countingBytes } from "../../support/controller.ts";
+import { keptWithoutApi } from "../../support/docker-places.ts";
 
 const MTU = "com.docker.network.driver.mtu";
 
@@ -51,7 +52,7 @@ class Docker {
       const [Name, { project }] = [...this.#networks].find(([, { id }]) => path.endsWith(id))!;
       return { Name, Labels: { "com.docker.compose.project": project } } as T;
     };
-    const ipam = new DockerIpam(host, records, async () => 0);
+    const ipam = new DockerIpam(host, records, async () => 0, keptWithoutApi(host, records));
     this.#plugin = { networks, claimed: new ClaimedNetworks({ api: { get }, host, records, log, networks, ipam }) };
     return this;
   }
