@@ -6,7 +6,7 @@ export const AREAS = {
   cluster: /cluster|etcd|^clouds|^(address-returns|closed-ports|host-moves|keys|underlays)$/,
   datapath: /^(flow|path|link)-|^(fast-path|connections|kernel-vxlan|narrow-host|old-kernel|overlay-gateway|whole-frames)/,
   dns: /dns|-names$/,
-  docker: /docker|^lan-containers$/,
+  docker: /docker|^projects-|^lan-containers$/,
   domains: /domains|^door-/,
   encryption: /^(encrypted|esp)-|^keys$/,
   faults: /^fault/,

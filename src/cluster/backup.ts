@@ -69,7 +69,7 @@ export function replicaOf({ store, rows }: Backup): Replica {
   return replica;
 }
 
-/** Creates the networks, services and projects that the cluster lacks, with their old ids. Anything newer than the backup stays as it is. */
+/** Creates the networks, services and projects that the cluster lacks, with their old ids. Anything newer than the backup stays. */
 export async function bringBack(
   current: Replica,
   call: (request: (link: ManagerLink) => Promise<void>) => Promise<void>,

@@ -6,23 +6,7 @@ import { PROJECTS } from "./features.ts";
 import type { HostChangesOptions } from "./host-changes.ts";
 import type { Agent } from "./member/agent.ts";
 import { servingNode } from "./status.ts";
-
-export interface ProjectRows {
-  /** Whether this host has no cluster any more, or is about to. It then has no rows. */
-  readonly isLeaving: boolean;
-  /** The names of the managers that would lose these rows. While there are any, nothing is written. */
-  lackingManagers(): readonly string[];
-  /** Reports whether this host is the one manager that sets up the cluster's services. */
-  isLeading(): boolean;
-  /** By name. Null: the row can't be read. */
-  projects(): ReadonlyMap<string, Project | null>;
-  /** Of all hosts, including this one. */
-  claims(): readonly { readonly project: string; readonly claim: Claim }[];
-  /** Null removes this host's claim. */
-  setClaim(project: string, claim: Claim | null): Promise<void>;
-  /** For managers. Rejects with UNAVAILABLE if the row has changed since this host's copy. Null removes it. */
-  setProject(name: string, project: Project | null): Promise<void>;
-}
+import type { ProjectRows } from "./view.ts";
 
 export interface ClusterProjectRowsOptions extends Pick<HostChangesOptions, "call"> {
   /** Null: this host isn't in a cluster. */

@@ -1,11 +1,11 @@
 // What the controller needs from the cluster, and the cluster from the controller. Neither knows the other's code.
 import type { NetworkPools } from "../ipam/ipam.ts";
+import type { Claim, Project } from "../projects/records.ts";
 import type { NetworkClaim } from "../records/network-claims.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord } from "../records/records.ts";
 import type { NodeState } from "./admin.ts";
 import type { HostPath } from "./host-path.ts";
 import type { Grantor } from "./manager/network-claims.ts";
-import type { ProjectRows } from "./project-rows.ts";
 import type { EndpointUse, LeavingEndpoint, NetworkAddress, NetworkChange, PortAnswer, ServiceChange, SubnetUse } from "./protocol.ts";
 import type { ReplicaChanges } from "./replica.ts";
 import type { EndpointRow, InUse, NodeDrain, NodeId, NodeRow, RangeRow, ServiceRow } from "./rows.ts";
@@ -166,4 +166,21 @@ export interface ClusterHost extends Grantor {
   overlays(): readonly NetworkRecord[];
   /** Those of them that can stay on this host, whatever networks a cluster has. */
   keptOverlays?(): readonly Id[];
+}
+
+export interface ProjectRows {
+  /** Whether this host has no cluster any more, or is about to. It then has no rows. */
+  readonly isLeaving: boolean;
+  /** The names of the managers that would lose these rows. While there are any, nothing is written. */
+  lackingManagers(): readonly string[];
+  /** Reports whether this host is the one manager that sets up the cluster's services. */
+  isLeading(): boolean;
+  /** By name. Null: the row can't be read. */
+  projects(): ReadonlyMap<string, Project | null>;
+  /** Of all hosts, including this one. */
+  claims(): readonly { readonly project: string; readonly claim: Claim }[];
+  /** Null removes this host's claim. */
+  setClaim(project: string, claim: Claim | null): Promise<void>;
+  /** For managers. Rejects with UNAVAILABLE if the row has changed since this host's copy. Null removes it. */
+  setProject(name: string, project: Project | null): Promise<void>;
 }

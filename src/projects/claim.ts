@@ -1,8 +1,8 @@
 // Reduces a host's containers to one claim for each project.
 //
-// Running containers say what they ask for, and the newest of a service counts. What stopped ones ask for is only known from the last claim.
-// It stays until their engine lists its containers without them, so an engine that doesn't answer removes nothing. That only applies to
-// Compose: other containers have no name that lasts, so their claim ends when they stop.
+// Running containers say what they ask for, and the newest of a service counts. What stopped ones ask for is only known from the last
+// claim. It stays until their engine lists its containers without them, so an engine that doesn't answer removes nothing. That only applies
+// to Compose: other containers have no name that lasts, so their claim ends when they stop.
 import { compareText } from "../base/text.ts";
 import type { ComposeNames } from "../records/projects.ts";
 import type { Id } from "../records/records.ts";

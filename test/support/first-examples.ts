@@ -172,6 +172,11 @@ export const EXAMPLES: Readonly<Record<string, Example>> = {
     },
   },
   "ports.md": { before: { "the package dnsmasq-base": ([a]) => a.install("dnsmasq-base") }, after: serves("http://192.0.2.1:8081/") },
+  "projects.md": {
+    asUser: true,
+    before: { "# Compose projects": ([a]) => a.installDocker(), "weft.domain: shop.example.com": pointed("shop.example.com") },
+    after: ([a]) => expect.poll(() => a.lan.visit("https://shop.example.com/"), WAITING).toBe("hello 200"),
+  },
   "rootless.md": {
     asUser: true,
     before: { "curl https://example.com": exampleSite },

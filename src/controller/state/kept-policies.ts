@@ -1,7 +1,7 @@
 // The policies of a project's networks between `docker compose down` and `up`.
 //
-// A host keeps those of every such network that it had, and the cluster those of its own. So they also last when a file moves a network from
-// one host to the cluster, or back.
+// A host keeps those of every such network that it had, and the cluster those of its own. So they also last when a file moves a network
+// from one host to the cluster, or back.
 import type { KeptNetwork, Project } from "../../projects/records.ts";
 import type { PolicyRecord } from "../../records/policies.ts";
 import type { ComposeNames } from "../../records/projects.ts";

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { forbidden, type WeftError } from "../../base/errors.ts";
 import { nextGeneration } from "../../base/generation.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
-import type { ProjectRows } from "../../cluster/project-rows.ts";
+import type { ProjectRows } from "../../cluster/view.ts";
 import type { Domain } from "../../net/domain.ts";
 import type { ListedContainer } from "../../projects/claim.ts";
 import type { Kept } from "../../projects/holds.ts";
