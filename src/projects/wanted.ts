@@ -11,9 +11,9 @@ import { isGuarded } from "../records/domains.ts";
 import { DOOR } from "../records/doors.ts";
 import { shownServiceName } from "../records/projects.ts";
 import type { Id, ServiceRecord } from "../records/records.ts";
-import { briefHold, GRACE_MS, guards, isSameService, type Kept, lastingHold } from "./holds.ts";
+import { briefHold, GRACE_MS, guards, isSameService, type Kept, lastingHold, referenceOf } from "./holds.ts";
 import { isMadeByLabels, type Labels, labelledDomains, PUBLISH, SERVICE_LABEL } from "./labels.ts";
-import { type Ask, giverOf, type LiveService, Matcher } from "./matching.ts";
+import { type Ask, giverOf, isMeant, type LiveService, Matcher } from "./matching.ts";
 
 export interface Facts {
   readonly asks: readonly Ask[];
@@ -117,7 +117,9 @@ class Planner {
       return null;
     }
     const before = live?.record ?? kept;
-    const asks = this.#admitted(name, live, all).sort(byAge);
+    const asks = this.#admitted(name, live, all)
+      .filter((ask) => !isShared || this.#staysGuarded(name, before, ask))
+      .sort(byAge);
     const leading = this.#leading(live, before, asks);
     if (live === null && !leading.some(({ isStopped }) => !isStopped)) return null;
     const isOwn = before === null || isMadeByLabels(before);
@@ -162,6 +164,22 @@ class Planner {
       );
       return false;
     });
+  }
+
+  /** What a user has protected on this host's own network doesn't join an open service of the cluster. Only this host can know. */
+  #staysGuarded(name: string, service: ServiceRecord | null, ask: Ask): boolean {
+    if (!ask.isOwn || (service !== null && isGuarded(service))) return true;
+    const { kept, services } = this.#facts;
+    const own = [...kept.filter(({ isShared }) => !isShared), ...services.filter(({ record }) => !record.cluster)];
+    const guarded = own.find(({ record }) => isMeant(record, ask) && isGuarded(record) && !(service && isSameService(service, record)));
+    if (guarded === undefined) return true;
+    const [what, flag] = guarded.record.passwords === undefined ? ["login", "--auth"] : ["password", "--password"];
+    this.#diverged.add(ask);
+    this.#refuse(
+      [ask],
+      `this host has kept a ${what} for service ${name}, but the cluster's has none, so this copy gets no visitors: add one on a manager with \`weft service update ${flag}\`, or delete this host's with \`weft project rm --force ${referenceOf(ask.project, guarded.record)}\``,
+    );
+    return false;
   }
 
   /** The claims that decide about the service. Those of hosts without `deploy` only do if it is a plain service, and no others exist. */

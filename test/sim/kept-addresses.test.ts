@@ -26,7 +26,7 @@ class Story {
   }
 
   get hasManager(): boolean {
-    return this.site.manager.host.isRunning;
+    return this.site.manager.host.process.isAlive;
   }
 
   /** Starts them at the same time. */

@@ -8,6 +8,9 @@ import type { Bench } from "./controller.ts";
 /** The labels of each service. */
 export type ComposeServices = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
+/** In place of a driver: `ipam: { driver: weft }`. */
+export const SPANNING = "spanning";
+
 interface Container {
   readonly project: string;
   readonly service: string;
@@ -24,7 +27,7 @@ export class SimCompose {
   bench: Bench;
   #containers: Container[] = [];
   /** The networks that were created for projects. */
-  readonly #networks = new Map<string, string>();
+  readonly #networks = new Map<string, { readonly id: string; readonly driver: string }>();
 
   constructor(bench: Bench) {
     this.bench = bench;
@@ -40,13 +43,14 @@ export class SimCompose {
   }
 
   /** `on`: the driver of a network for the project, or `{ external }` with the name of an existing one. Throws if a container is refused. */
-  async up(project: string, services: ComposeServices, on: string | { readonly external: string } = "bridge"): Promise<void> {
+  async up(project: string, services: ComposeServices, on: string | { readonly external: string } = "bridge", replicas = 1): Promise<void> {
     const network =
       typeof on === "string" ? await this.#network(project, on) : this.bench.controller.networks.inspect(on.external).network.id;
     await this.stop(project);
-    const created = Object.entries(services).map(([service, own]): Container => {
+    const created = Object.entries(services).flatMap(([service, own]) => {
       const labels = { "com.docker.compose.project": project, "com.docker.compose.service": service, ...own };
-      return { project, service, name: `${project}-${service}-1`, labels, network, sandbox: null };
+      const names = Array.from({ length: replicas }, (_, at) => `${project}-${service}-${at + 1}`);
+      return names.map((name): Container => ({ project, service, name, labels, network, sandbox: null }));
     });
     this.#containers = [...this.#containers.filter((one) => one.project !== project), ...created];
     this.list();
@@ -69,9 +73,24 @@ export class SimCompose {
     this.#containers = this.#containers.filter((one) => one.project !== project);
     this.list();
     const network = this.#networks.get(project);
-    if (network !== undefined) await this.bench.controller.projects.retireNetwork(network);
+    if (network !== undefined && network.driver !== SPANNING) await this.bench.controller.projects.retireNetwork(network.id);
     this.#networks.delete(project);
+    if (network?.driver === SPANNING) await this.review();
     await this.bench.controller.containers.followDomainLabels();
+  }
+
+  /** Gives up the spanning networks that Docker no longer has, as the plugin does from time to time. */
+  async review(): Promise<void> {
+    await this.bench.controller.projects.keepNetworks(new Set(Array.from(this.#networks.values(), ({ id }) => id)));
+  }
+
+  /** The driver of the project's network, if Docker has one. */
+  driverOf(project: string): string | undefined {
+    return this.#networks.get(project)?.driver;
+  }
+
+  has(project: string): boolean {
+    return this.#of(project).length > 0;
   }
 
   /** Sends Docker's list of containers. */
@@ -88,12 +107,15 @@ export class SimCompose {
 
   async #network(project: string, driver: string): Promise<string> {
     const { networks, projects } = this.bench.controller;
-    if (!this.#networks.has(project)) {
-      const { id } = await networks.create({ name: `docker-${++made}`, driver });
-      this.#networks.set(project, id);
-      await projects.nameNetwork(id, { project, composeName: `${project}_default` });
-    }
-    return this.#networks.get(project)!;
+    const names = { project, composeName: `${project}_default` };
+    if (this.#networks.has(project)) return this.#networks.get(project)!.id;
+    const settings = { options: {}, subnets: [], internal: false, enableIpv4: true, enableIpv6: false };
+    const { id } = await (driver === SPANNING
+      ? projects.claimNetwork({ ...names, ...settings })
+      : networks.create({ name: `docker-${++made}`, driver }));
+    this.#networks.set(project, { id, driver });
+    if (driver !== SPANNING) await projects.nameNetwork(id, names);
+    return id;
   }
 
   async #start(container: Container): Promise<void> {

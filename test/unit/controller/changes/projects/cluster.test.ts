@@ -22,13 +22,13 @@ const up = (
 ): Promise<void> => done(composes.get(host!)!.up(project, file, on));
 const down = (host: ControlledHost | undefined): Promise<void> => done(composes.get(host!)!.down("shop"));
 const permit = (host: ControlledHost | undefined): Promise<unknown> =>
-  done(manager!.host.cluster!.updateNode(host!.host.nodeId, { labelsAdd: { "weft.door": "on" } }));
+  done(manager!.host.cluster!.updateNode(host!.host.nodeId, { deploy: true }));
 const warnings = (host: ControlledHost | undefined): string => host!.controller.warnings().join("\n");
 
 async function pass(minutes: number): Promise<void> {
   for (const wait of [0, minutes]) {
     await cluster.world.time.pass(wait * 60_000);
-    for (const { controller, host } of cluster.hosts) if (host.isRunning) await done(controller.containers.followDomainLabels());
+    for (const { controller, host } of cluster.hosts) if (host.process.isAlive) await done(controller.containers.followDomainLabels());
   }
 }
 
@@ -151,4 +151,23 @@ it("lets a host's own project keep running when the cluster gets one of the same
   await cluster.compare();
   expect(await services(b)).toEqual([`shop-web: ${SHOP} > 1`, "shop-web-2: home.example.com > 1"]);
   expect([(await b!.controller.services.inspect("shop-web-2")).service.passwords, b!.controller.warnings()]).toEqual([PASSWORD, []]);
+});
+
+it.each([
+  ["the cluster gets one too", () => manager!.controller.services.update("shop-web", { passwordAdd: PASSWORD })],
+  ["its host deletes it", () => b!.controller.projects.remove("shop/web", true)],
+])("keeps a site with a password out of the cluster's open one, until %s", async (_, remedy) => {
+  await permit(b);
+  await up(b, site(SHOP), "bridge");
+  await done(b!.controller.services.update("shop-web", { passwordAdd: PASSWORD }));
+  await down(b);
+  await up(manager, site(SHOP));
+  await up(b, site(SHOP));
+  expect([await services(), warnings(b)]).toEqual([
+    [`shop-web: ${SHOP} > 1`],
+    expect.stringContaining("`weft project rm --force shop/web`"),
+  ]);
+  await done<unknown>(remedy());
+  await pass(0);
+  expect([await services(), warnings(b)]).toEqual([[`shop-web: ${SHOP} > 2`], ""]);
 });

@@ -1,4 +1,4 @@
-// What a Compose project keeps on a single host. test/nightly/docker-projects.test.ts has a real Docker and a real door.
+// What a Compose project keeps on a single host. test/nightly/projects-journey.test.ts has a real Docker and a real door.
 import { beforeEach, describe, expect, it } from "vitest";
 import { domainSpec, parseDomains } from "../../../../../src/net/domain.ts";
 import { parsePortSpec } from "../../../../../src/net/port-spec.ts";
