@@ -102,6 +102,9 @@ export function withProject(all: readonly NetworkNames[], own: readonly NetworkN
       const found = own[at]!.hosts.get(name);
       return names.isContested(name) ? found?.map(({ dockerNames: _, ...host }) => host) : found;
     };
-    return { ...network, hosts: { get }, qualified: { get: (name) => get(name) ?? network.hosts.get(name) } };
+    // Docker's names of a network are a list entry of their own, which lacks the containers of other hosts.
+    const isThere = (name: string): boolean => own.some((one) => one.network === network.network && one.hosts.get(name) !== undefined);
+    const qualified = (name: string): readonly Host[] | undefined => get(name) ?? (isThere(name) ? undefined : network.hosts.get(name));
+    return { ...network, hosts: { get }, qualified: { get: qualified } };
   });
 }

@@ -39,8 +39,10 @@ export function lastingHold({ project, record }: Kept, domain: Domain): WeftErro
   const isByUser = has(record, domain) && !labelledDomains(record).some((one) => domainText(one) === text);
   if (!isByUser && !guards(record, domain)) return undefined;
   const what = isGuarded(record) ? `, with its ${record.passwords === undefined ? "login" : "password"}` : "";
+  const renamed = record.composeName === undefined ? "" : ` (\`name: ${project}\` keeps the name of a moved project)`;
+  const opens = isGuarded(record) ? ", after which the domain is open to everyone" : "";
   return alreadyExists(
-    `${text} is kept for service ${shownServiceName(record)}${what}: start that service again, or delete its settings with \`weft project rm ${referenceOf(project, record)}\``,
+    `${text} is kept for service ${shownServiceName(record)}${what}: start that service again${renamed}, or delete its settings with \`weft project rm ${referenceOf(project, record)}\`${opens}`,
   );
 }
 

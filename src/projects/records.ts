@@ -19,9 +19,9 @@ export const claimKey = (project: string, node?: string): string =>
 export const projectIn = (key: string): string => decodeURIComponent(key.split("/")[1] ?? "");
 
 /** Every host of a cluster gets all claims, and may write its own. */
-export const CLAIM_LIMITS = { projects: 500, services: 200, bytes: 65_536 } as const;
+export const CLAIM_LIMITS = { projects: 500, services: 200, bytes: 65_536, characters: 255 } as const;
 
-const text = z.string().min(1).max(255);
+const text = z.string().min(1).max(CLAIM_LIMITS.characters);
 const time = z.iso.datetime({ offset: true });
 const serviceRecord = z.looseObject({}).transform((value): ServiceRecord => readRecord("service", value));
 
@@ -61,6 +61,8 @@ const claim = row({
   node: z.string().exactOptional(),
   /** Compose's names of the services that have containers on Weft's networks, including stopped ones. */
   names: z.array(text).max(CLAIM_LIMITS.services),
+  /** Only in this host's own record: the project's other services, which it has had on any host since the claim began. */
+  otherNames: z.array(text).max(CLAIM_LIMITS.services).exactOptional(),
   /** The networks of these containers. */
   networks: z.array(z.string()),
   /** Set if any of its containers runs. */

@@ -191,7 +191,8 @@ function makeRemoteStation(row: EndpointRow, service: ServiceRecord | undefined)
     label: (key) => {
       if (key === NAME_LABEL) return name;
       if (key === SERVICE_LABEL) return row.member === undefined ? null : service?.name;
-      return labels !== undefined && Object.hasOwn(labels, key) ? labels[key] : undefined;
+      // A host only tells the labels that policies already use.
+      return labels !== undefined && Object.hasOwn(labels, key) ? labels[key] : composeLabel(key, composeNamesIn(row));
     },
     addresses: addressesOf(row),
   };

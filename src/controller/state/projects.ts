@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { forbidden, type WeftError } from "../../base/errors.ts";
 import { nextGeneration } from "../../base/generation.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
+import { mayDeploy } from "../../cluster/deploy.ts";
 import type { ProjectRows } from "../../cluster/view.ts";
 import type { Domain } from "../../net/domain.ts";
 import type { ListedContainer } from "../../projects/claim.ts";
@@ -72,6 +73,16 @@ type Writer = HasProjects & { readonly store: Store };
 export function projectRows({ cluster }: Pick<HasProjects, "cluster">): ProjectRows | undefined {
   const rows = cluster?.self ? cluster.projectRows : undefined;
   return rows?.lackingManagers().length === 0 ? rows : undefined;
+}
+
+/** The claims of the cluster's other hosts, each with its host's name. */
+export function otherClaims(
+  context: Pick<HasProjects, "cluster">,
+): { project: string; claim: Claim; hostName: string; mayDeploy: boolean }[] {
+  return (projectRows(context)?.claims() ?? []).flatMap(({ project, claim }) => {
+    const node = claim.node === context.cluster?.self?.id ? undefined : context.cluster?.node(claim.node ?? "");
+    return node === undefined ? [] : { project, claim, hostName: node.name, mayDeploy: mayDeploy(node) };
+  });
 }
 
 /** This host's records, and then the cluster's. Null: it is damaged. */

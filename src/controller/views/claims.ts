@@ -9,7 +9,7 @@ import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../reco
 import { policyOf } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
-import { keptServices, projectRows, projectsOf } from "../state/projects.ts";
+import { keptServices, otherClaims, projectRows, projectsOf } from "../state/projects.ts";
 import { networksOf } from "./membership.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features" | "clock">;
@@ -69,14 +69,6 @@ export function ownAsk(context: Records, services: readonly LiveService[], proje
   const ask = { ...claim, networks, project, host: selfOf(context), hostName: node?.name ?? "", isOwn: true, isShared };
   const isForCluster = serviceFor(services, ask)?.record.cluster ?? isShared;
   return { ...ask, isShared: isShared && isForCluster, mayDeploy: !isForCluster || node === undefined || mayDeploy(node) };
-}
-
-/** The claims of the cluster's other hosts, each with its host's name. */
-export function otherClaims(context: Pick<Records, "cluster">): { project: string; claim: Claim; hostName: string; mayDeploy: boolean }[] {
-  return (projectRows(context)?.claims() ?? []).flatMap(({ project, claim }) => {
-    const node = claim.node === selfOf(context) ? undefined : context.cluster?.node(claim.node ?? "");
-    return node === undefined ? [] : { project, claim, hostName: node.name, mayDeploy: mayDeploy(node) };
-  });
 }
 
 export function factsOf(context: Records): Facts {

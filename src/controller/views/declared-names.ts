@@ -1,8 +1,8 @@
 // The names of a Compose project's services. In its containers, DNS leads them to that project or nowhere (src/dns/project-view.ts).
 import { composeNamesOf } from "../../records/projects.ts";
+import type { SandboxRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
-import { projectsOf } from "../state/projects.ts";
-import { otherClaims } from "./claims.ts";
+import { otherClaims, projectsOf } from "../state/projects.ts";
 
 /**
  * In lower case. DNS keeps the result until the `generation` of plan/name-records.ts changes, so that has to count everything that is read
@@ -18,6 +18,11 @@ export function declaredNames(context: Pick<ViewContext, "state" | "cluster" | "
   );
   // Claims also have the stopped ones. A host that may not deploy could otherwise take any name away from the project.
   const claims = otherClaims(context).flatMap((one) => (one.project === project && one.mayDeploy ? one.claim.names : []));
-  const own = projectsOf(context).claims.get(project)?.names ?? [];
-  return new Set([...running, ...claims, ...own].map((name) => name.toLowerCase()));
+  const { names = [], otherNames = [] } = projectsOf(context).claims.get(project) ?? {};
+  const needed = [...state.sandboxes.values()].flatMap((one) => (composeNamesOf(one)?.project === project ? dependenciesOf(one) : []));
+  return new Set([...running, ...claims, ...names, ...otherNames, ...needed].map((name) => name.toLowerCase()));
 }
+
+/** Compose writes `depends_on` as "db:service_started:false,cache:service_healthy:true". */
+const dependenciesOf = ({ labels }: Pick<SandboxRecord, "labels">): string[] =>
+  (labels["com.docker.compose.depends_on"] ?? "").split(",").flatMap((one) => one.split(":")[0] || []);

@@ -19,6 +19,7 @@ import type { NetworkView } from "../types.ts";
 import { composeNetworks, networkCalled } from "./compose-names.ts";
 import { firewallWarnings } from "./firewalls.ts";
 import { plainWarnings } from "./plain-networks.ts";
+import { orphanedPolicies } from "./project-policies.ts";
 
 /** `reference`: see state/names.ts. */
 export function findNetwork(
@@ -118,6 +119,7 @@ export function inspectNetwork(context: ViewContext, reference: string): Network
     ...[overlap, late].filter((text) => text !== null),
     ...plainWarnings(context, network),
     ...(driver.warnings?.(network) ?? []),
+    ...orphanedPolicies(context, network),
     ...enginesOf(context).plugins.flatMap((one) => one.networkWarning?.(network) ?? []),
     ...lanWarnings(context, network.id),
     ...firewallWarnings(context, [network]),

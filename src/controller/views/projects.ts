@@ -7,9 +7,8 @@ import { settingsOf } from "../../projects/settings.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import type { ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
-import { allProjects, damageOf, keptServices, projectsOf } from "../state/projects.ts";
+import { allProjects, damageOf, keptServices, otherClaims, projectsOf } from "../state/projects.ts";
 import type { ProjectView } from "../types.ts";
-import { otherClaims } from "./claims.ts";
 import { withoutOptions } from "./service-labels.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features">;

@@ -50,7 +50,7 @@ it("answers with the project's container on another host, although another proje
   const neighbours = [{ ...other, hostname: "h", aliases: ["db"], ipv4: `${other.address}/24`, ipv6: null, project: "blog" }];
   const dns = { servers: [], search: [], options: [] };
   const engine = { networks: [{ name: "shared", neighbours, links: [], stopped: ["db"] }], dns, hasOtherEgress: false };
-  expect(ask(web, "db", engine)).toBe(own.address);
+  expect([ask(web, "db", engine), ask(web, "db.shared", engine)]).toEqual([own.address, own.address]);
   // Docker's resolver must not be asked, and the helper needs the answer for a daemon that is down.
   expect(resolvers.view(web.id).project!.isContested("db")).toBe(true);
   const frame = ownNamesFrame(1, resolvers.outlook(web.id, { engine: undefined }));
@@ -66,7 +66,31 @@ it("denies a name of the project that the client can't reach, unless it names th
   expect([ask(web, "db"), ask(web, "db.shared"), ask(web, "mail")]).toEqual(["NXDOMAIN", other.address, "outside"]);
   await cluster.finish(b.controller.containers.end(own.id));
   await cluster.settle();
-  expect(ask(web, "db")).toBe(other.address);
+  expect(ask(web, "db")).toBe("NXDOMAIN");
+  // After `down` and `up`, the file may no longer have that service.
+  await cluster.finish(a.controller.containers.end(web.id));
+  a.controller.projects.noteListed([]);
+  await cluster.settle();
+  expect(ask(await start(a, "shop/web", "shared"), "db")).toBe(other.address);
+});
+
+it("knows a service of the project from `depends_on`", async () => {
+  await start(a, "blog/db", "shared");
+  await start(a, "shop/api", "shared", {
+    labels: { "com.docker.compose.depends_on": "cache:service_healthy:true,db:service_started:false" },
+  });
+  expect(ask(web, "db")).toBe("NXDOMAIN");
+});
+
+it("warns of a policy for a service that the running project lacks, but not of one on another host", async () => {
+  const apply = async (name: string): Promise<readonly string[]> =>
+    (await cluster.finish(a.controller.policies.apply("shared", [{ name, subject: { name: `shop/${name}` }, ingress: [] }], false)))
+      .warnings;
+  await start(b, "shop/db", "shared");
+  const warnings = (): string[] => a.controller.networks.inspect("shared").warnings.filter((text) => text.includes("policy"));
+  expect([await apply("db"), warnings()]).toEqual([[], []]);
+  await apply("pg");
+  expect(warnings()).toEqual([expect.stringContaining("policy pg is for shop/pg")]);
 });
 
 it("keeps the VIP of a service of the project's containers, but not that of another's", async () => {

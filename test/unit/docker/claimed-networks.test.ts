@@ -219,6 +219,18 @@ describe("in a cluster", () => {
     expect(a.network()).toBeUndefined();
   });
 
+  it("needs no manager for `down` and `up` with the same settings", async () => {
+    await b.up();
+    const { id } = b.network()!;
+    a.on.host.process.kill();
+    await b.down();
+    await b.up();
+    expect(b.network()?.id).toBe(id);
+    await b.down();
+    await expect(b.up({ internal: true })).rejects.toThrow("use the same settings on all hosts");
+    await expect(c.up()).rejects.toThrow("no manager");
+  });
+
   it("keeps an unclaimed network until its last sandbox has left", async () => {
     await b.up();
     const { sandboxes } = c.on.controller;

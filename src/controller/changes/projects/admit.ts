@@ -9,8 +9,7 @@ import { composeNamesOf } from "../../../records/projects.ts";
 import type { Id } from "../../../records/records.ts";
 import type { Context } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
-import { keptServices, projectRows, projectsOf } from "../../state/projects.ts";
-import { otherClaims } from "../../views/claims.ts";
+import { keptServices, otherClaims, projectRows, projectsOf } from "../../state/projects.ts";
 import { readDomains } from "./claims.ts";
 
 export interface StartingContainer {

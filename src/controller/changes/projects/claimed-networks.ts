@@ -55,7 +55,13 @@ export async function claimNetwork(context: Context, asked: Omit<NetworkClaim, "
     await retireNetwork(context, own.id);
   }
   const policies = keptPolicies(context, { project, composeName });
-  const id = await claims.claim({ ...asked, ...(policies.length > 0 && { policies }) });
+  const id = await claims.claim({ ...asked, ...(policies.length > 0 && { policies }) }).catch((error: unknown) => {
+    // A `down` without a manager has left this host's claim in place, so the next `up` needs none either.
+    const [self, hosts] = [cluster!.node(cluster!.self?.id ?? "")?.name ?? "", claims.claimants(composeName)];
+    if (!(error instanceof WeftError && error.code === "UNAVAILABLE") || !own?.cluster || !hosts.includes(self)) throw error;
+    checkSameNetwork(context, own, asked, hosts);
+    return own.id;
+  });
   const row = cluster!.networks()?.find((one) => one.id === id);
   // This throws the reason why the follower couldn't apply it.
   if (row !== undefined && !state.networks.has(id)) await takeNetwork(context, row);

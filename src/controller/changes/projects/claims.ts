@@ -15,7 +15,7 @@ import {
   wantsService,
 } from "../../../projects/labels.ts";
 import { isMeant, serviceFor } from "../../../projects/matching.ts";
-import type { ServiceClaim } from "../../../projects/records.ts";
+import { CLAIM_LIMITS, type Claim, type ServiceClaim } from "../../../projects/records.ts";
 import type { Facts } from "../../../projects/wanted.ts";
 import { composeNamesOf } from "../../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
@@ -23,6 +23,7 @@ import type { Context } from "../../state/context.ts";
 import { featureState } from "../../state/features.ts";
 import { changeProject, projectRows, projectsOf, storeClaims } from "../../state/projects.ts";
 import { liveServices, ownAsk, serviceNetworksOf, sharedClaim } from "../../views/claims.ts";
+import { declaredNames } from "../../views/declared-names.ts";
 import { serviceOf } from "../../views/services.ts";
 import { type DomainPort, domainPortOf, needsPort, withPort } from "./domain-port.ts";
 
@@ -64,7 +65,16 @@ export async function followContainers(context: Context, looksAt: (id: Id) => bo
   const sleeping = new Set(Array.from(state.sandboxes.values(), ({ asleep }) => asleep?.container?.name));
   const isAsleep = ({ container }: ServiceClaim): boolean => sleeping.has(container);
   const exists = (id: Id): boolean => state.networks.has(id);
-  return await storeClaims(context, claimsOf({ running, listed: book.listed, exists, isAsleep }, book.claims));
+  const claims = claimsOf({ running, listed: book.listed, exists, isAsleep }, book.claims);
+  return await storeClaims(context, new Map(Array.from(claims, ([project, claim]) => [project, withOtherNames(context, project, claim)])));
+}
+
+/** A service whose containers are removed stays one of the project's. Otherwise its name would lead to another project's database. */
+function withOtherNames(context: Context, project: string, claim: Claim): Claim {
+  if (claim.names.length === 0) return claim;
+  const own = new Set(claim.names.map((name) => name.toLowerCase()));
+  const otherNames = [...declaredNames(context, project)].filter((name) => !own.has(name) && name.length <= CLAIM_LIMITS.characters).sort();
+  return otherNames.length === 0 ? claim : { ...claim, otherNames: otherNames.slice(0, CLAIM_LIMITS.services) };
 }
 
 async function claimOf(context: Context, services: Facts["services"], sandbox: SandboxRecord, looks: boolean): Promise<ServiceClaim> {
