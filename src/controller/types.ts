@@ -509,7 +509,7 @@ export interface EventBatch {
 /** See proto/weft/v1/project.proto. */
 export interface ProjectView {
   readonly name: string;
-  readonly state: "running" | "stopped" | "dormant";
+  readonly state: "running" | "stopped" | "dormant" | "unknown";
   /** This host's name is empty. */
   readonly hosts: readonly string[];
   readonly services: readonly string[];

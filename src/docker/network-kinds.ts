@@ -53,6 +53,10 @@ export class NetworkKinds {
     await this.#remove([...this.#bridges.keys()].slice(0, -KINDS_MAX));
   }
 
+  knows(project: string): boolean {
+    return [...this.#bridges.values()].some((one) => one.project === project);
+  }
+
   /** The project's next networks get the host's default. */
   forget(project: string): Promise<void> {
     return this.#remove([...this.#bridges].flatMap(([name, one]) => (one.project === project ? name : [])));

@@ -322,6 +322,7 @@ export class DockerPlugin {
         ...stranded.warnings(),
       ],
       labelsOfProject: (project) => projects.labelsOf(project),
+      remembersProject: (name) => kinds.knows(name),
       forgetProject: (name) => kinds.forget(name),
       sharingChanged: () => shared.compare().catch(failed),
     });

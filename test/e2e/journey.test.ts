@@ -6,6 +6,7 @@ import { codeOf, isComposeFile } from "../support/pages.ts";
 import { INTERNET, ROUTER, StockLan } from "../support/stock-lan.ts";
 import { StockMachine } from "../support/stock-machine.ts";
 import { StockMap } from "../support/stock-map.ts";
+import { expectSite } from "../support/stock-shop.ts";
 
 vi.setConfig({ testTimeout: 240_000, hookTimeout: 240_000 });
 
@@ -109,9 +110,19 @@ describe("README.md's Compose file", () => {
     await expectSiteAndMap();
   });
 
+  it("keeps a password through `docker compose down` and `up`", async () => {
+    await host.must("echo secret > password && weft service update --password-add ann=@password shop/web");
+    await host.must("cd shop && docker compose down");
+    expect(await host.must("weft project ls")).toMatch(/^shop +dormant +web +1 password$/m);
+    await host.must("cd shop && docker compose up -d");
+    await expectSite(lan);
+  });
+
   it("is gone after `docker compose down`", async () => {
     await host.must("cd shop && docker compose down");
     await expect.poll(() => host.must("weft domain ls; weft ps; weft network ls"), WAITING).not.toMatch(/shop|docker|door/);
+    await host.must("weft project rm shop");
+    expect(await host.must("weft project ls -q")).toBe("");
   });
 });
 
@@ -137,7 +148,8 @@ describe("programs in sandboxes", () => {
 
 describe.each([
   { where: "a single host", driver: "bridge", command: "true" },
-  { where: "a cluster's manager", driver: "overlay", command: "sudo weft cluster init" },
+  // Networks that were bridges would stay so.
+  { where: "a cluster's manager", driver: "overlay", command: "sudo weft cluster init && weft project rm front other" },
 ])("Docker's containers on $where", ({ driver, command }) => {
   let before: readonly string[];
   /** Returns what containers and their networks could leave behind. */

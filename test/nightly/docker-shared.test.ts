@@ -102,14 +102,22 @@ it("publishes a service's port on both hosts for a worker's container, beside it
     shared("  web: { image: server, hostname: web, ports: ['8080:80'], labels: { weft.publish: '8001:80' } }"),
   );
   await front.run("up", "-d");
-  const advice = async (): Promise<string> => /The command is `weft (service create .*?)`/.exec(await b.weft("status"))?.[1] ?? "";
-  await expect.poll(advice, SOON).toBe("service create --network shop --publish 8001:80 front-web");
+  const advice = async (): Promise<string> => /run `weft (node update .*?)` on a manager/.exec(await b.weft("status"))?.[1] ?? "";
+  await expect.poll(advice, SOON).toMatch(/^node update --deploy on \S+$/);
   await a.weft(...(await advice()).split(" "));
   await expect.poll(() => curl(a, `${b.address}:8001`), SOON).toBe("web");
   await expect.poll(() => curl(b, `${a.address}:8001`), SOON).toBe("web");
   expect(await curl(a, `${b.address}:8080`)).toBe("web");
+  await expect.poll(() => b.weft("status"), SOON).toContain("add `enable_ipv6: true` to it, or publish the ports on 0.0.0.0");
+  await new ComposeProject(b, "front", shared("  web: { image: server, hostname: web, labels: { weft.publish: '0.0.0.0:8001:80' } }")).run(
+    "up",
+    "-d",
+  );
+  await expect.poll(() => b.weft("status"), SOON).not.toContain("published ports");
+  await expect.poll(() => curl(b, `${a.address}:8001`), SOON).toBe("web");
   await front.run("down");
-  await a.weft("service", "rm", "front-web");
+  await expect.poll(() => a.weft("project", "ls", "--format", "{{.Name}} {{.State}}"), SOON).toContain("front dormant");
+  await a.weft("project", "rm", "front");
 }, 120_000);
 
 it("gives a worker's own project a bridge, where its labels work", async () => {

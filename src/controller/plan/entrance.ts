@@ -94,7 +94,9 @@ export function entranceWarnings(context: Records, service: ServiceRecord, membe
  * Warns if the service's published ports don't reach this member in each family, because its answers would leave through another network.
  */
 export function missedEntrance(context: Records, service: ServiceRecord, sandbox: SandboxRecord): string | null {
-  const targets = entranceTargets(context, service);
+  const isPublished = ({ family }: PublishTarget): boolean =>
+    service.ports.length === 0 || service.ports.some(({ hostAddress }) => hostAddress === null || isIpv6(hostAddress) === (family === 6));
+  const targets = entranceTargets(context, service).filter(isPublished);
   if (targets.length === 0) return null;
   const routes = publishTargets(context, sandbox);
   const network = context.state.networks.get(entranceOf(context, service)?.networkId ?? "");
@@ -112,6 +114,8 @@ export function missedEntrance(context: Records, service: ServiceRecord, sandbox
   const [by, route] =
     missed.length === targets.length ? ["", "default route"] : [` over IPv${first.family}`, `IPv${first.family} default route`];
   const ports = `the published ports of service ${service.name} don't reach sandbox ${sandbox.name}${by}, because`;
+  if (isServedByEngine(sandbox) && missed.length < targets.length && first.family === 6)
+    return `${ports} its network has no IPv6: add \`enable_ipv6: true\` to it, or publish the ports on 0.0.0.0`;
   if (isServedByEngine(sandbox))
     return `${ports} this host isn't on a network that they share${by}: use a bridge network, or an overlay that isn't internal`;
   return isOnAllHosts

@@ -21,6 +21,8 @@ export interface EnginePlugin {
   labelsOfProject?(project: string): Promise<readonly Readonly<Record<string, string>>[]>;
   /** Called when a user has created or removed a network with `--docker`. Never rejects. */
   sharingChanged?(): Promise<void>;
+  /** Reports whether there is anything for `forgetProject`. */
+  remembersProject?(name: string): boolean;
   /** Forgets what the plugin remembers of a project that a user has removed. */
   forgetProject?(name: string): Promise<void>;
 }

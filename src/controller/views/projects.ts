@@ -1,5 +1,5 @@
 // What users see of projects: where they run, and what they keep.
-import { compareText } from "../../base/text.ts";
+import { compareText, someOf } from "../../base/text.ts";
 import { isSameService } from "../../projects/holds.ts";
 import { isMadeByLabels } from "../../projects/labels.ts";
 import type { Claim } from "../../projects/records.ts";
@@ -27,6 +27,8 @@ export function listProjects(context: Records): ProjectView[] {
   const dormant = keptServices(context).filter(({ record }) => !live.some((one) => isSameService(one, record)));
   const running = new Set([...state.sandboxes.values()].flatMap((sandbox) => composeNamesOf(sandbox)?.project ?? []));
   const named = [...state.networks.values(), ...live].flatMap(({ project }) => project ?? []);
+  const distances = context.cluster?.distances(true);
+  const isAway = ({ node }: Claim): boolean => node !== undefined && distances?.get(node) === Number.POSITIVE_INFINITY;
   const keeping = stored.filter(({ project }) => project === null || project.networks.length > 0).map(({ name }) => name);
   return sorted([...claims, ...dormant].map(({ project }) => project).concat(named, keeping)).map((name): ProjectView => {
     const own = claims.filter(({ project }) => project === name);
@@ -37,13 +39,16 @@ export function listProjects(context: Records): ProjectView[] {
     for (const one of stored.flatMap((each) => (each.name === name ? (each.project?.networks ?? []) : [])))
       policies.set(one.name, Math.max(one.policies.length, policies.get(one.name) ?? 0));
     for (const one of networks) policies.set(one.composeName!, one.policies?.length ?? 0);
-    const runs = running.has(name) || own.some(({ claim }) => claim.isRunning);
+    const away = sorted(own.filter(({ claim }) => isAway(claim)).map(({ hostName }) => hostName));
+    const runs = running.has(name) || own.some(({ claim }) => claim.isRunning && !isAway(claim));
+    const idle = away.length > 0 ? "unknown" : own.length > 0 ? "stopped" : "dormant";
     return {
-      ...{ name, state: runs ? "running" : own.length > 0 ? "stopped" : "dormant", hosts: sorted(own.map(({ hostName }) => hostName)) },
+      ...{ name, state: runs ? "running" : idle, hosts: sorted(own.map(({ hostName }) => hostName)) },
       services: sorted([...own.flatMap(({ claim }) => claim.names), ...services.map((one) => one.composeName ?? one.name)]),
       networks: sorted(policies.keys()),
       ...{ ...countSettings(services), policies: [...policies.values()].reduce((sum, count) => sum + count, 0) },
-      problem: damageOf(context, name)?.message ?? null,
+      problem:
+        damageOf(context, name)?.message ?? (away.length === 0 ? null : `project ${name} is on ${someOf(away)}, which can't be reached`),
     };
   });
 }

@@ -239,7 +239,8 @@ describe("in a cluster", () => {
     await b.down();
     expect(a.network()).toBeDefined();
     await cluster.finish(sandboxes.remove("probe", true));
-    await cluster.compare();
+    // Without the plugin's review of kept addresses, the manager only learns of them in the first minute.
+    for (const _ of [1, 2]) await cluster.compare();
     expect(a.network()).toBeUndefined();
   });
 

@@ -59,7 +59,8 @@ const isEmpty = ({ state, cluster }: Context, id: string): boolean =>
 
 function refuseUnknown(context: Context, name: string, service: string | undefined): void {
   const project = listProjects(context).find((one) => one.name === name);
-  if (project === undefined && !(service === undefined && projectsOf(context).projects.has(name)))
+  const isRemembered = projectsOf(context).projects.has(name) || enginesOf(context).plugins.some((one) => one.remembersProject?.(name));
+  if (project === undefined && !(service === undefined && isRemembered))
     throw notFound(`project ${name} not found; list all projects with \`weft project ls\``);
   if (service !== undefined && !project!.services.includes(service))
     throw notFound(`project ${name} has no service ${service}: it has ${project!.services.join(", ") || "none"}`);

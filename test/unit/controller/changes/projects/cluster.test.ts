@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { domainSpec } from "../../../../../src/net/domain.ts";
 import { ControlledCluster, type ControlledHost } from "../../../../support/cluster-controllers.ts";
-import { type ComposeServices, SimCompose } from "../../../../support/sim-compose.ts";
+import { type ComposeServices, SimCompose, SPANNING } from "../../../../support/sim-compose.ts";
 
 const SHOP = "shop.example.com";
 const site = (domain: string): ComposeServices => ({ db: {}, web: { "weft.domain": domain } });
@@ -170,4 +170,14 @@ it.each([
   await done<unknown>(remedy());
   await pass(0);
   expect([await services(), warnings(b)]).toEqual([[`shop-web: ${SHOP} > 2`], ""]);
+});
+
+it("doesn't call a project running whose host is down", async () => {
+  cluster = await ControlledCluster.of(1, false, true);
+  [manager, b] = [cluster.hosts[0]!, await cluster.joinWorker()];
+  await done(new SimCompose(b).up("shop", { db: {} }, SPANNING));
+  expect(manager.controller.projects.list()).toMatchObject([{ state: "running", problem: null }]);
+  b.host.crash();
+  await cluster.compare();
+  expect(manager.controller.projects.list()).toMatchObject([{ state: "unknown", problem: expect.stringContaining(b.host.name) }]);
 });

@@ -89,7 +89,10 @@ describe("a project with a password and a policy", () => {
     await compose.down("shop");
     await compose.up("copy", SITE);
     await pass(600);
-    expect([await services(), warnings()]).toEqual([[], expect.stringContaining("with its password: start that service again")]);
+    expect([await services(), warnings()]).toEqual([
+      [],
+      expect.stringContaining("with its password: start that service again (`name: shop`"),
+    ]);
     expect(bench.controller.projects.refusedDomains()).toMatchObject([{ domain: { name: SHOP }, service: "copy/web" }]);
     const request = { name: "mine", networks: [{ network: network("copy").id }], domains: parseDomains(SHOP) };
     await expect(bench.controller.services.create(request)).rejects.toThrow("`weft project rm shop/web`");
