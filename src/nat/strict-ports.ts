@@ -14,7 +14,7 @@ export const isStrictFirewalld = async (list: List): Promise<boolean> => (await 
 
 /** The ports that this setting closes to other machines. Empty without it. */
 export async function strictlyClosed(publications: readonly Publication[], list: List): Promise<ClosedPort[]> {
-  const listing = await list(CHAIN);
+  const listing = publications.length === 0 ? "" : await list(CHAIN);
   if (listing === "") return [];
   // firewalld's rules name neither the protocol nor the family. Older versions of nft print their ports in hex.
   const open = Array.from(
