@@ -75,7 +75,8 @@ export interface ServedApi {
 
 /** The front door of a host outside a cluster. It keeps certificates, but starts no Caddy. */
 async function closedDoors(controller: DoorsOptions["controller"], stateDir: string, log: DoorsOptions["log"]): Promise<Doors> {
-  const cluster = { self: null, nodes: () => [], hostChanged() {} } as unknown as DoorsOptions["cluster"];
+  const doorRows = await HostRows.open(new MemoryStore());
+  const cluster = { self: null, nodes: () => [], hostChanged() {}, doorRows } as unknown as DoorsOptions["cluster"];
   const doors = new Doors({
     ...{ controller, cluster, log, config: loadConfig(undefined, { stateDir }), programs: { async kill() {} } },
     ...{

@@ -14,7 +14,7 @@ async function groupsOf(command: string): Promise<(readonly [string, string[]])[
 describe.each([
   ["run", ["--name", "--network", "--publish", "--detach", "--rm", "--interactive", "--tty", "--env"]],
   ["sandbox create", ["--network", "--publish", "--env"]],
-  ["service create", ["--name", "--network", "--publish", "--domain"]],
+  ["service create", ["--name", "--network", "--publish", "--domain", "--if-missing"]],
   ["service update", ["--publish-add", "--publish-rm", "--domain-add", "--domain-rm", "--network-add", "--network-rm"]],
 ])("weft %s --help", (command, common) => {
   it("starts with the common options", async () => {

@@ -6,6 +6,7 @@ import { parseQuery, type Query } from "../../../src/dns/message.ts";
 import { Resolvers, type ResolversOptions } from "../../../src/dns/resolvers.ts";
 import { findHosts } from "../../../src/dns/zone.ts";
 import { ANY_PORTS, type FaultRequest } from "../../../src/faults/request.ts";
+import { withComposeLabels } from "../../../src/records/compose-references.ts";
 import type { EngineView } from "../../../src/records/engine-names.ts";
 import { ControlledCluster, type ControlledHost } from "../../support/cluster-controllers.ts";
 import { type Container, projectNetwork, startContainer } from "../../support/compose-containers.ts";
@@ -65,6 +66,7 @@ it("denies a name of the project that the client can't reach, unless it names th
   const own = await start(b, "shop/db", "back");
   expect([ask(web, "db"), ask(web, "db.shared"), ask(web, "mail")]).toEqual(["NXDOMAIN", other.address, "outside"]);
   await cluster.finish(b.controller.containers.end(own.id));
+  b.controller.projects.noteListed([]);
   await cluster.settle();
   expect(ask(web, "db")).toBe("NXDOMAIN");
   // After `down` and `up`, the file may no longer have that service.
@@ -84,8 +86,11 @@ it("knows a service of the project from `depends_on`", async () => {
 
 it("warns of a policy for a service that the running project lacks, but not of one on another host", async () => {
   const apply = async (name: string): Promise<readonly string[]> =>
-    (await cluster.finish(a.controller.policies.apply("shared", [{ name, subject: { name: `shop/${name}` }, ingress: [] }], false)))
-      .warnings;
+    (
+      await cluster.finish(
+        a.controller.policies.apply("shared", [{ name, subject: withComposeLabels({ name: `shop/${name}` }), ingress: [] }], false),
+      )
+    ).warnings;
   await start(b, "shop/db", "shared");
   const warnings = (): string[] => a.controller.networks.inspect("shared").warnings.filter((text) => text.includes("policy"));
   expect([await apply("db"), warnings()]).toEqual([[], []]);

@@ -1,9 +1,8 @@
 // Compose files with `ipam: { driver: weft }` on the hosts of a simulated cluster. `Docker` sends the requests that dockerd does.
 import pino from "pino";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { FEATURES, PROJECT_NETWORKS } from "../../../src/cluster/features.ts";
 import { CLAIMS_MAX } from "../../../src/cluster/manager/network-claims.ts";
-import * as projectNetworks from "../../../src/controller/changes/projects/networks.ts";
 import { ClaimedNetworks } from "../../../src/docker/claimed-networks.ts";
 import { DockerIpam, GATEWAY } from "../../../src/docker/ipam.ts";
 import { DockerNetworks } from "../../../src/docker/networks.ts";
@@ -117,7 +116,6 @@ beforeEach(async () => {
   [a, b, c] = cluster.hosts.map((one) => new Docker(one)) as [Docker, Docker, Docker];
   for (const one of [a, b, c]) await one.serve();
 });
-afterEach(() => void vi.restoreAllMocks());
 
 const claimants = (name = "shop_default"): readonly string[] => a.on.host.cluster!.networkClaims.claimants(name);
 const hostAlone = async (features = FEATURES): Promise<Docker> => {
@@ -239,8 +237,7 @@ describe("in a cluster", () => {
     await b.down();
     expect(a.network()).toBeDefined();
     await cluster.finish(sandboxes.remove("probe", true));
-    // Without the plugin's review of kept addresses, the manager only learns of them in the first minute.
-    for (const _ of [1, 2]) await cluster.compare();
+    await cluster.compare();
     expect(a.network()).toBeUndefined();
   });
 
@@ -327,13 +324,19 @@ describe("a manager", () => {
   });
 
   it("adds the policies that a deploying host has kept, unless the network has them", async () => {
-    const kept = vi.spyOn(projectNetworks, "keptPolicies").mockReturnValue([policy("closed")]);
+    /** The host had the project on a bridge, with these policies. */
+    const keep = async ({ on: { controller } }: Docker, policies: PolicyRecord[]): Promise<void> => {
+      const names = { project: "shop", composeName: "shop_default" };
+      const { id } = await cluster.finish(controller.networks.create({ name: "docker-0123456789ab", names, policies }));
+      await cluster.finish(controller.projects.retireNetwork(id));
+    };
     const second = await hostAlone();
     await join(second, "manager");
+    for (const host of [a, b]) await keep(host, [policy("closed")]);
+    for (const host of [c, second]) await keep(host, [{ ...policy("closed"), egress: [] }, policy("more")]);
     await a.up();
     expect(a.network()?.policies).toEqual([policy("closed")]);
     await b.up();
-    kept.mockReturnValue([{ ...policy("closed"), egress: [] }, policy("more")]);
     await expect(c.up()).rejects.toThrow(/\(more\), but host host3 may not add policies/);
     await second.up();
     expect(second.network()?.policies).toEqual([policy("closed"), { ...policy("more"), createdAt: expect.any(String) }]);

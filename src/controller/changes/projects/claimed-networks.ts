@@ -22,6 +22,7 @@ import {
 import type { Context } from "../../state/context.ts";
 import { keepPolicies } from "../../state/kept-policies.ts";
 import { createUserNetwork } from "../networks/create.ts";
+import { letNetworkGo } from "../networks/kept-claims.ts";
 import { applyPolicies, checkPolicies } from "../networks/policies.ts";
 import { takeNetwork } from "../networks/take.ts";
 import { keptPolicies, retireNetwork } from "./networks.ts";
@@ -88,8 +89,11 @@ export async function keepNetworks(context: Context, needed: ReadonlySet<Id>): P
   if (!cluster?.self) return;
   // The file may give the project a network of this host next.
   const self = cluster.node(cluster.self.id)?.name ?? "";
-  for (const network of networks.filter((one) => one.cluster && !needed.has(one.id)))
-    if (cluster.networkClaims?.claimants(network.name).includes(self)) await keepPolicies(context, network, true);
+  for (const network of networks.filter((one) => one.cluster && !needed.has(one.id))) {
+    if (!cluster.networkClaims?.claimants(network.name).includes(self)) continue;
+    await keepPolicies(context, network, true);
+    await letNetworkGo(context, cluster, network.id);
+  }
   await cluster.networkClaims?.keep(needed);
 }
 
