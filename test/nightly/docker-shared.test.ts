@@ -108,6 +108,8 @@ it("publishes a service's port on both hosts for a worker's container, beside it
   await expect.poll(() => curl(a, `${b.address}:8001`), SOON).toBe("web");
   await expect.poll(() => curl(b, `${a.address}:8001`), SOON).toBe("web");
   expect(await curl(a, `${b.address}:8080`)).toBe("web");
+  expect(await b.weft("status")).not.toContain("published ports");
+  await b.machine.do(["ip", "address", "add", "2001:db8::2/64", "dev", "eth0", "nodad"]);
   await expect.poll(() => b.weft("status"), SOON).toContain("add `enable_ipv6: true` to it, or publish the ports on 0.0.0.0");
   await new ComposeProject(b, "front", shared("  web: { image: server, hostname: web, labels: { weft.publish: '0.0.0.0:8001:80' } }")).run(
     "up",

@@ -82,10 +82,13 @@ beforeAll(async () => {
     await worker.write("shop/compose.yaml", shopFile(CLUSTER));
     await up(worker);
   }
+});
+afterAll(() => lab.dispose());
+
+it("begins with a password and a policy", async () => {
   await protect(a!);
   await expect.poll(() => lan.visit(`https://${DOMAIN}/`), WAITING).toMatch(/401$/);
 });
-afterAll(() => lab.dispose());
 
 it.each(story)(`seed ${SEED}: $name on $worker`, async ({ name, worker }) => {
   await STEPS[name]!(worker === "b" ? b! : c!);

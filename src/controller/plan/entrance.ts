@@ -20,6 +20,7 @@ import { type PublishTarget, placesOf, publicationsOf, publishTargets, relaysOf,
 import { returningAddresses } from "./return-routes.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
+type WithUnderlay = Records & Pick<PlanContext, "underlay">;
 
 function entranceOf({ state }: Pick<PlanContext, "state">, { id }: ServiceRecord): EndpointRecord | undefined {
   return state.endpointsOfService(id).find(({ service }) => service?.entrance);
@@ -81,7 +82,7 @@ function unrelayedEntrance(context: Records, service: ServiceRecord): string[] {
 }
 
 /** Warnings about published ports that lead to no members, or not to all. */
-export function entranceWarnings(context: Records, service: ServiceRecord, members: readonly SandboxRecord[]): string[] {
+export function entranceWarnings(context: WithUnderlay, service: ServiceRecord, members: readonly SandboxRecord[]): string[] {
   if (service.ports.length > 0 && entranceTargets(context, service).length === 0) {
     return [
       `the published ports of service ${service.name} are unreachable, because the host has no route to its networks: add a bridge network that isn't internal`,
@@ -93,10 +94,12 @@ export function entranceWarnings(context: Records, service: ServiceRecord, membe
 /**
  * Warns if the service's published ports don't reach this member in each family, because its answers would leave through another network.
  */
-export function missedEntrance(context: Records, service: ServiceRecord, sandbox: SandboxRecord): string | null {
+export function missedEntrance(context: WithUnderlay, service: ServiceRecord, sandbox: SandboxRecord): string | null {
+  // The mesh always has IPv6, even where no client can come that way.
+  const lacksIpv6 = service.cluster && !context.underlay.addresses.some(isIpv6);
   const isPublished = ({ family }: PublishTarget): boolean =>
     service.ports.length === 0 || service.ports.some(({ hostAddress }) => hostAddress === null || isIpv6(hostAddress) === (family === 6));
-  const targets = entranceTargets(context, service).filter(isPublished);
+  const targets = entranceTargets(context, service).filter((one) => isPublished(one) && !(one.family === 6 && lacksIpv6));
   if (targets.length === 0) return null;
   const routes = publishTargets(context, sandbox);
   const network = context.state.networks.get(entranceOf(context, service)?.networkId ?? "");

@@ -149,7 +149,11 @@ function create(context: Context, claim: NetworkClaim, policies: readonly Policy
 }
 
 /** The reader has a Compose file, and may be on another host. */
-function inTermsOfCompose({ cluster }: Pick<Context, "cluster">, { composeName }: NetworkClaim, error: WeftError): WeftError {
+function inTermsOfCompose(
+  { cluster, state }: Pick<Context, "cluster" | "state">,
+  { composeName }: NetworkClaim,
+  error: WeftError,
+): WeftError {
   const manager = cluster?.node(cluster.self?.id ?? "")?.name;
   const here = manager === undefined ? "this host" : `host ${manager}`;
   const message = error.message.replaceAll("this host", here);
@@ -159,7 +163,12 @@ function inTermsOfCompose({ cluster }: Pick<Context, "cluster">, { composeName }
     );
   }
   if (error.code === "ADDRESS_IN_USE") {
-    const overlap = message.split(";")[0]!.replace(/^Pool overlaps[^:]*: /, "");
+    const shown = (text: string, name: string): string => {
+      const other = state.networkByName(name);
+      return other === undefined ? text : `of network ${other.composeName ?? name}${other.cluster ? "" : ` on ${here}`}`;
+    };
+    const [first = ""] = message.split(";");
+    const overlap = first.replace(/^Pool overlaps[^:]*: /, "").replace(/of network (\S+)$/, shown);
     return addressInUse(`${overlap}: choose another subnet in ipam.config, or leave it out to get a free one`);
   }
   if (error.code !== "INVALID_ARGUMENT") return error;
