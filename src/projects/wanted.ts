@@ -266,7 +266,7 @@ class Planner {
   #whyTaken(name: string, live: LiveService | null, before: ServiceRecord | null, domain: Domain, ask: Ask): string | null {
     const { services, kept, nowMs } = this.#facts;
     const routes = (other: string): string =>
-      `${domainText(domain)} already routes to service ${other}: add a path, or join that service with the label ${SERVICE_LABEL}=${other}`;
+      `${domainText(domain)} already routes to service ${other}: use another domain or a path, or join that service with the label ${SERVICE_LABEL}=${other}`;
     const promised = this.#promised.get(domainText(domain)) ?? name;
     if (promised !== name) return routes(promised);
     const holder = this.#holderOf(live, domain);
