@@ -275,6 +275,15 @@ class Planner {
       const isAsked = (one: Ask): boolean =>
         (one.domains === null || isAmong(one.domains, domain)) && !(one.isStopped && one.project === ask.project);
       const isInUse = asks.some(isAsked) || hasUnknownMembers(holder, asks);
+      const { record } = holder;
+      if (
+        isInUse &&
+        holder.hosts.size === 0 &&
+        isMadeByLabels(record) &&
+        record.project !== undefined &&
+        asks.every((one) => one.isStopped)
+      )
+        return `${domainText(domain)} is kept for service ${shownServiceName(record)}: remove its stopped containers, and run \`weft project rm ${referenceOf(record.project, record)}\``;
       if (isInUse || !isAmong(labelledDomains(holder.record), domain) || !holder.isChangeable) return routes(holder.record.name);
       const hold = briefHold(holder.record, holder.unusedMs, domain, ask.project);
       if (hold !== undefined && !isGuarded(holder.record)) return hold.message;

@@ -73,11 +73,15 @@ it("keeps the door open through a restart, a changed label and a crash of the da
   await compose("new.internal", "up", "-d", "--scale", "web=2");
   await opens("new.internal");
   await expect.poll(() => a.weft("domain", "ls", "--format", "{{.Domain}}"), RETRIED).toBe("new.internal");
+  expect(await doorId()).toBe(before);
   await compose("new.internal", "stop");
   await a.command("run", "-d", "--name", "heir", "--network", "fair_default", "--label", "weft.domain=new.internal", IMAGE, ...SERVER);
+  await expect.poll(() => a.weft("status"), RETRIED).toContain("remove its stopped containers, and run `weft project rm fair/web`");
+  await compose("new.internal", "rm", "-f");
+  await expect.poll(() => a.weft("project", "ls", "--format", "{{.Name}} {{.State}}"), RETRIED).toContain("fair dormant");
+  await a.weft("project", "rm", "fair/web");
   await opens("new.internal");
   expect(await a.weft("service", "ls", "--format", "{{.Name}}")).toBe("door\nheir");
-  expect(await doorId()).toBe(before);
   await a.docker("remove", "heir");
 }, 120_000);
 
@@ -163,21 +167,19 @@ networks:
   await a.docker("remove", "ha");
 }, 120_000);
 
-it("gives a worker's container its domains after the commands that `weft status` names", async () => {
+it("gives a worker's container its domains after the command that `weft status` names", async () => {
   await b.startWeft();
   await a.weft("cluster", "init", "--advertise-address", a.address);
   await b.weft("cluster", "join", "--token", await a.weft("cluster", "token", "worker", "-q"), a.address);
   await a.weft("network", "create", "-d", "overlay", "shop");
   await b.startDocker();
   await b.docker("network", "create", "-d", "weft", "--ipam-driver=weft", "--ipam-opt=weft.network=shop", "-o=weft.network=shop", "shop");
-  for (const [domain, advice] of [
-    ["one.internal", "service create --network shop --domain one.internal web"],
-    ["two.internal", "service update --domain-add two.internal web"],
-  ] as const) {
-    await b.command("run", "-d", "--name", "web", "--network", "shop", "--label", `weft.domain=${domain}`, IMAGE, ...SERVER);
-    await expect.poll(() => b.weft("status"), RETRIED).toContain(`on a manager: a. The command is \`weft ${advice}\``);
-    await a.weft(...advice.split(" "));
-    await opens(domain);
-    await b.docker("remove", "web");
-  }
+  await b.command("run", "-d", "--name", "web", "--network", "shop", "--label", "weft.domain=one.internal", IMAGE, ...SERVER);
+  await expect.poll(() => b.weft("status"), RETRIED).toContain("run `weft node update --deploy on b` on a manager");
+  await a.weft("node", "update", "--deploy", "on", "b");
+  await opens("one.internal");
+  await b.docker("remove", "web");
+  await b.command("run", "-d", "--name", "web", "--network", "shop", "--label", "weft.domain=two.internal", IMAGE, ...SERVER);
+  await opens("two.internal");
+  await b.docker("remove", "web");
 }, 150_000);

@@ -30,6 +30,10 @@ afterEach(async () => {
   const containers = await host.command("ps", "-aq");
   if (containers !== "") await host.command("rm", "-f", ...containers.split("\n"));
   await host.command("network", "prune", "-f");
+  // A network of the same name would get the policies back.
+  await expect.poll(() => host.weft("network", "ls", "--format", "{{.Name}}"), { timeout: 20_000 }).not.toContain("docker-");
+  const projects = await host.weft("project", "ls", "-q");
+  if (projects !== "") await host.weft("project", "rm", ...projects.split("\n"));
 }, 60_000);
 afterAll(() => world?.end());
 

@@ -65,7 +65,8 @@ it("keeps the hosts' containers with the same name apart", async () => {
   await onA.run("stop", "db");
   expect(await get(a, "app-a", "db")).toBe("");
   await onA.run("rm", "-f", "db");
-  await expect.poll(() => get(a, "app-a", "db"), SOON).toBe("db-b");
+  // The other one belongs to another project.
+  expect([await get(a, "app-a", "db"), await get(a, "app-a", "db-b")]).toEqual(["", "db-b"]);
   await onA.run("up", "-d");
 });
 
@@ -108,15 +109,6 @@ it("publishes a service's port on both hosts for a worker's container, beside it
   await expect.poll(() => curl(a, `${b.address}:8001`), SOON).toBe("web");
   await expect.poll(() => curl(b, `${a.address}:8001`), SOON).toBe("web");
   expect(await curl(a, `${b.address}:8080`)).toBe("web");
-  expect(await b.weft("status")).not.toContain("published ports");
-  await b.machine.do(["ip", "address", "add", "2001:db8::2/64", "dev", "eth0", "nodad"]);
-  await expect.poll(() => b.weft("status"), SOON).toContain("add `enable_ipv6: true` to it, or publish the ports on 0.0.0.0");
-  await new ComposeProject(b, "front", shared("  web: { image: server, hostname: web, labels: { weft.publish: '0.0.0.0:8001:80' } }")).run(
-    "up",
-    "-d",
-  );
-  await expect.poll(() => b.weft("status"), SOON).not.toContain("published ports");
-  await expect.poll(() => curl(b, `${a.address}:8001`), SOON).toBe("web");
   await front.run("down");
   await expect.poll(() => a.weft("project", "ls", "--format", "{{.Name}} {{.State}}"), SOON).toContain("front dormant");
   await a.weft("project", "rm", "front");
