@@ -4,7 +4,7 @@ import { canonicalAddress } from "./address.ts";
 import { ANYWHERE } from "./text.ts";
 
 /** Interfaces of container engines and hypervisors, which don't lead to other hosts. */
-const VIRTUAL_INTERFACES = /^(lo|weft|docker|br-|veth|virbr|vnet|cni|podman|lxc|lxd|cali|flannel)/;
+const VIRTUAL_INTERFACES = /^(lo|weft|docker|br-|ov-|veth|virbr|vnet|cni|podman|lxc|lxd|cali|flannel)/;
 
 /** The addresses of this host's other interfaces, one for each. */
 export function addressesBeside(chosen: readonly string[]): string[] {
