@@ -147,7 +147,10 @@ class Planner {
     const isNear = (ask: Ask): boolean => sharesNetwork(ask, live ?? first!);
     const far = asks.filter((ask) => !isNear(ask));
     for (const ask of far)
-      this.#refuse([ask], `container ${ask.container} can't serve in service ${name}: it isn't on a network of the service`);
+      this.#refuse(
+        [ask],
+        `container ${ask.container} can't serve in service ${name}: it isn't on a network of the service. Connect it to one, as an external network in its Compose file`,
+      );
     const near = asks.filter(isNear);
     // Before the service exists, the oldest claim stands for it.
     const present = live === null ? (near.find(({ mayDeploy }) => mayDeploy)?.domains ?? []) : labelledDomains(live.record);
@@ -266,7 +269,7 @@ class Planner {
   #whyTaken(name: string, live: LiveService | null, before: ServiceRecord | null, domain: Domain, ask: Ask): string | null {
     const { services, kept, nowMs } = this.#facts;
     const routes = (other: string): string =>
-      `${domainText(domain)} already routes to service ${other}: use another domain or a path, or join that service with the label ${SERVICE_LABEL}=${other}`;
+      `${domainText(domain)} already routes to service ${other}: use another domain or a path, or join that service on one of its networks, with the label ${SERVICE_LABEL}=${other}`;
     const promised = this.#promised.get(domainText(domain)) ?? name;
     if (promised !== name) return routes(promised);
     const holder = this.#holderOf(live, domain);

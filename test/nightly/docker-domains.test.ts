@@ -183,3 +183,26 @@ it("gives a worker's container its domains after the command that `weft status` 
   await opens("two.internal");
   await b.docker("remove", "web");
 }, 150_000);
+
+it("warns of a container with a domain that still listens nowhere after two minutes", async () => {
+  await a.command("network", "create", "-d", "weft", "-o", "weft.driver=bridge", "quiet");
+  await a.command(
+    "run",
+    "-d",
+    "--name",
+    "mute",
+    "--network",
+    "quiet",
+    "--label",
+    "weft.domain=mute.internal",
+    IMAGE,
+    "/bin/busybox",
+    "sleep",
+    "900",
+  );
+  await expect.poll(() => a.weft("service", "ls"), RETRIED).toContain("mute");
+  expect(await a.weft("status")).not.toContain("no program in sandbox mute");
+  await expect
+    .poll(() => a.weft("status"), { timeout: 150_000, interval: 5000 })
+    .toContain("no program in sandbox mute listens on port 80");
+}, 200_000);

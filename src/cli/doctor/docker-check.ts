@@ -57,7 +57,7 @@ function whatItGets({ info }: Answers, version: string, hasNames: boolean): Find
   const network = info.underlay.length === 0 || role === "worker" ? "a bridge on this host" : overlay;
   const names = hasNames ? "Docker's and Weft's names" : "Weft's names only with --dns 127.0.0.12, because Linux is older than 5.12";
   return note(
-    `with \`driver: weft\`, a container of Docker ${version} gets ${network}, ${names}, and its ports and outbound traffic from Docker`,
+    `with \`driver: weft\`, a container of Docker ${version} gets ${network}, ${names}, and its ports and outbound traffic through Weft`,
     "see docs/docker.md for its labels and options",
   );
 }

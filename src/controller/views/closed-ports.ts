@@ -68,6 +68,8 @@ function isElsewhere(pid: number, inode: number | null): boolean {
 const accepts = (socket: Listening, address: string | undefined): boolean =>
   address === undefined ? !isLoopback(socket) : [address, "::", ...(isIpv6(address) ? [] : ["0.0.0.0"])].includes(socket.address);
 
+const STARTING_MS = 120_000;
+
 const serviceOf = ({ state }: ViewContext, { service }: SandboxRecord): ServiceRecord | undefined => state.services.get(service?.id ?? "");
 
 const domainsOf = (service: ServiceRecord | undefined): Domain[] => (service?.domains ?? []).filter(({ redirect }) => redirect === null);
@@ -119,7 +121,7 @@ function remedyOf({ labels }: SandboxRecord, service: ServiceRecord | undefined,
 
 /**
  * The ports to which Weft leads clients or health checks, but at which the sandbox's program doesn't listen. A program that listens nowhere
- * may still be starting, and images publish more ports than they use, so neither counts.
+ * may still be starting, and images publish more ports than they use, so neither counts. A container with a domain only has two minutes.
  */
 export function missedPorts(context: ViewContext, sandbox: SandboxRecord): Diagnosis[] {
   const service = serviceOf(context, sandbox);
@@ -131,8 +133,10 @@ export function missedPorts(context: ViewContext, sandbox: SandboxRecord): Diagn
   const open = sockets.filter((one) => !isLoopback(one));
   const inside = sockets.filter(({ port }) => isAmong(published, port)).map(({ port }) => port);
   const ports = new Set([...needed, ...(inside.length > 0 ? inside : published.slice(0, 1).map(({ port }) => port))]);
+  const isLate = sandbox.engine !== undefined && Date.parse(context.clock.nowIso()) - Date.parse(sandbox.createdAt) > STARTING_MS;
+  const overdue = isLate ? domainsOf(service).map((one) => portOf(service!, one)) : [];
   return [...ports].flatMap((port) => {
-    const isStarting = open.length === 0 && !sockets.some((one) => one.port === port);
+    const isStarting = open.length === 0 && !sockets.some((one) => one.port === port) && !overdue.includes(port);
     return isStarting ? [] : (closedPort(context, sandbox, { protocol: "tcp", port }) ?? []);
   });
 }
