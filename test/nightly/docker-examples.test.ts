@@ -83,6 +83,10 @@ it.each(FILES)(
     }
     expect(await host.weft("status")).not.toMatch(/label|container/);
     await project.run("down");
+    // The next example may have the same domain.
+    const states = (): Promise<string> => host.weft("project", "ls", "--format", "{{.State}}");
+    await expect.poll(states, SOON).not.toMatch(/running|stopped/);
+    if (domains.length > 0) await host.weft("project", "rm", name.toLowerCase().replace(/\W/g, ""));
   },
   180_000,
 );
