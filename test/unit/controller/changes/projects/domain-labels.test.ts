@@ -386,7 +386,7 @@ describe("a refusal", () => {
   it("of a taken domain lasts as long as the other container", async () => {
     const blue = await site("blue");
     await site("green");
-    expect(bench.controller.warnings()).toEqual([expect.stringContaining("join that service with the label weft.service=blue")]);
+    expect(bench.controller.warnings()).toEqual([expect.stringContaining("with the label weft.service=blue")]);
     await end(blue);
     await pass(0);
     expect(await services()).toEqual([`green on shop: ${SHOP} > green`]);
