@@ -169,7 +169,9 @@ function inTermsOfCompose(
     };
     const [first = ""] = message.split(";");
     const overlap = first.replace(/^Pool overlaps[^:]*: /, "").replace(/of network (\S+)$/, shown);
-    return addressInUse(`${overlap}: choose another subnet in ipam.config, or leave it out to get a free one, and run \`docker compose down\` before the next start`);
+    return addressInUse(
+      `${overlap}: choose another subnet in ipam.config, or leave it out to get a free one, and run \`docker compose down\` before the next start`,
+    );
   }
   if (error.code !== "INVALID_ARGUMENT") return error;
   return invalidArgument(message.replace("leave out --ipv6", "leave out enable_ipv6"));
