@@ -171,6 +171,10 @@ print(n, sizes)`;
     expect(bound.stderr).toMatch(/port 8101\/tcp can't .*: host b: .*address already in use/);
     // A host that was away leaves the port to the program that has it, and says so.
     await b!.sigterm();
+    // Until then, its row may say that the port is in use.
+    await eventually("host b is down", async () =>
+      (await a!.must("node", "ls", "--format", "{{.Hostname}} {{.Status}}")).includes("b Down"),
+    );
     await a!.must("service", "update", "--publish-add", `8101:${NAME}`, "web");
     await b!.start();
     await eventually("host b warns", async () =>
