@@ -1,21 +1,26 @@
 // The first example of each page in docs/ works on stock Debian 13, with no preparation that the page doesn't show
-// (test/support/first-examples.ts). Each page gets new machines. `-t dns.md` runs one. pages.test.ts runs the rest of the pages, on hosts
+// (test/support/manual/setups). Each page gets new machines. `-t dns.md` runs one. pages.test.ts runs the rest of the pages, on hosts
 // that are prepared for them.
 import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
-import { EXAMPLES, type Example, type Machines } from "../support/first-examples.ts";
 import { Lab } from "../support/hosts.ts";
+import { OMISSIONS } from "../support/manual/not-run/all.ts";
+import { SETUPS } from "../support/manual/setups/all.ts";
+import type { Example, Machines } from "../support/manual/setups/setup.ts";
 import { type Block, exampleOf, expectShown, isComposeFile, type PageHost, run, type Step } from "../support/pages.ts";
-import { CANNOT_RUN, WITHOUT_EXAMPLE } from "../support/pages-not-run.ts";
 import { StockLan } from "../support/stock-lan.ts";
 import { StockMachine } from "../support/stock-machine.ts";
 
 vi.setConfig({ testTimeout: 400_000 });
 
-const PAGES = readdirSync(join(ROOT, "docs")).filter(
-  (name) => name.endsWith(".md") && !WITHOUT_EXAMPLE.includes(name) && !(name in CANNOT_RUN),
+const PAGES = readdirSync(join(ROOT, "docs")).filter((name) => {
+  const { hasNoExample, cannotRun } = OMISSIONS[`docs/${name}`] ?? {};
+  return name.endsWith(".md") && !hasNoExample && cannotRun === undefined;
+});
+const EXAMPLES: Readonly<Record<string, Example>> = Object.fromEntries(
+  Object.entries(SETUPS).flatMap(([path, { firstExample }]) => (firstExample === undefined ? [] : [[basename(path), firstExample]])),
 );
 
 /** The reader saves a Compose file, and starts it. */

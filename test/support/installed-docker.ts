@@ -4,7 +4,16 @@ import type { SystemdHost } from "./systemd-host.ts";
 
 /** What the images contain besides a shell, and which program each one starts. */
 const TOOLS = ["sh", "sleep", "ping", "wget", "httpd", "nslookup"];
-const IMAGES = { busybox: ["sh"], redis: ["sleep", "100000"], nginx: ["httpd", "-f", "-p", "80"], "my-api": ["httpd", "-f", "-p", "8080"] };
+const serving = (port: number): string[] => ["httpd", "-f", "-p", String(port)];
+const IMAGES = {
+  adminer: serving(8080),
+  busybox: ["sh"],
+  "gitea/gitea": serving(3000),
+  "my-api": serving(8080),
+  nginx: serving(80),
+  "postgres:17": serving(5432),
+  redis: ["sleep", "100000"],
+};
 
 // A real installation would also do everything after the first mount.
 const INSTALL = `set -e

@@ -3,13 +3,13 @@
 //   ```console     `a$` and `b$` are hosts, and `$` is the first one. The lines below a command are its output
 //   ```sh          commands of the first host, which print nothing of interest and have to succeed
 //
-// Commands that can't run are in pages-not-run.ts. After a change, the option -u of vitest writes new output into the pages.
+// Commands that can't run are in manual/not-run. After a change, the option -u of vitest writes new output into the pages.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "./daemon.ts";
-import { NOT_RUN } from "./pages-not-run.ts";
+import { OMISSIONS } from "./manual/not-run/all.ts";
 
 export interface PageHost {
   /** Runs a shell command line. `output` is everything that it printed. */
@@ -77,14 +77,14 @@ export const isComposeFile = ({ language, text }: Block): boolean => language ==
 
 /** Returns the commands on the page at `path`, except for those that can't run. */
 export function blocksOf(path: string): Block[] {
-  const notRun = new Set(NOT_RUN.filter(({ page }) => page === path).flatMap(({ commands }) => commands));
+  const notRun = new Set(OMISSIONS[path]?.notRun?.flatMap(({ commands }) => commands));
   const missing = new Set(notRun);
   const isRun = ({ command }: Step): boolean => {
     missing.delete(command);
     return !notRun.has(command);
   };
   const blocks = codeOf(path).map((block) => ({ ...block, steps: block.steps.filter(isRun) }));
-  expect([...missing], `these commands aren't on ${path}: take them out of pages-not-run.ts`).toEqual([]);
+  expect([...missing], `these commands aren't on ${path}: take them out of manual/not-run`).toEqual([]);
   return blocks.filter(({ steps }) => steps.length > 0);
 }
 

@@ -2,7 +2,16 @@
 // on the port of the real image.
 
 /** The port of each image. */
-const IMAGES: Readonly<Record<string, number>> = { busybox: 80, nginx: 80, postgres: 5432, redis: 6379, wiki: 3000 };
+const IMAGES: Readonly<Record<string, number>> = {
+  adminer: 8080,
+  busybox: 80,
+  "gitea/gitea": 3000,
+  nginx: 80,
+  postgres: 5432,
+  "postgres:17": 5432,
+  redis: 6379,
+  wiki: 3000,
+};
 
 const FILES = `set -e
 folder=$(mktemp -d)
@@ -20,7 +29,8 @@ chmod +x bin/serve`;
 /** Returns a script for root that gives the engine all images. */
 export function importImages(engine: "docker" | "podman"): string {
   const imports = Object.entries(IMAGES).map(
-    ([name, port]) => `tar -c . | ${engine} import -c 'EXPOSE ${port}' -c 'CMD ["/bin/serve", "${port}"]' - docker.io/library/${name}`,
+    ([name, port]) =>
+      `tar -c . | ${engine} import -c 'EXPOSE ${port}' -c 'CMD ["/bin/serve", "${port}"]' - docker.io/${name.includes("/") ? "" : "library/"}${name}`,
   );
   return [FILES, ...imports, 'rm -r "$folder"'].join("\n");
 }

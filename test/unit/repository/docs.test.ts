@@ -4,8 +4,8 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
+import { OMISSIONS } from "../../support/manual/not-run/all.ts";
 import { blocksOf } from "../../support/pages.ts";
-import { NOT_RUN } from "../../support/pages-not-run.ts";
 
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 
@@ -37,7 +37,7 @@ describe("docs/peers.md", () => {
 });
 
 describe("commands in documents", () => {
-  it.each([...new Set(NOT_RUN.map(({ page }) => page))])("that no test runs are on %s", (page) => {
+  it.each(Object.keys(OMISSIONS))("that no test runs are on %s", (page) => {
     expect(() => blocksOf(page)).not.toThrow();
   });
 });

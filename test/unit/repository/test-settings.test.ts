@@ -51,7 +51,6 @@ const WITH_UNDERLAY: Readonly<Record<string, string>> = {
   "nightly/clouds-joining": "`cluster init` advises the setting for a second interface",
   "e2e/daemon-process": "a wrong address is refused",
   "e2e/fast-path-uplinks": "a second daemon on the host competes for the uplink",
-  "nightly/pages": "docs/peers.md describes this step in prose",
   "e2e/old-state": "the state has a static peer",
 };
 
@@ -73,11 +72,11 @@ function settingsIn(code: string): string[] {
   return SETTINGS.map(({ path }) => path).filter((path) => !OF_EVERY_HOST.includes(path) && isPassed(path));
 }
 
-/** Returns each file's name and its code without comments. */
+/** Returns each file's name and its code without comments. The folder `manual` is left out: it repeats what pages prescribe. */
 function sourcesIn(...folders: readonly string[]): (readonly [name: string, code: string])[] {
   return folders.flatMap((folder) =>
     readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" })
-      .filter((path) => /\.(ts|mjs|sh)$/.test(path))
+      .filter((path) => /\.(ts|mjs|sh)$/.test(path) && !path.startsWith("manual/"))
       .map((path) => {
         const code = readFileSync(join(ROOT, folder, path), "utf8").replace(/^\s*(\/\/|\/?\*|#).*$/gm, "");
         return [path.replace(/^.*\/|\..*$/g, ""), code] as const;
@@ -96,8 +95,7 @@ it.each([
 });
 
 it("shared code passes the settings in the table, and no others", () => {
-  // pages-not-run.ts quotes commands that no test runs.
-  const sources = sourcesIn("test/support", "scripts/demo", "scripts/oracle").filter(([name]) => name !== "pages-not-run");
+  const sources = sourcesIn("test/support", "scripts/demo", "scripts/oracle");
   const passed = sources.flatMap(([name, code]) => settingsIn(code).map((setting) => `${name}: ${setting}`));
   const allowed = IN_SHARED_CODE.flatMap(({ settings, files }) => files.flatMap((name) => settings.map((one) => `${name}: ${one}`)));
   expect(passed.sort()).toEqual(allowed.sort());

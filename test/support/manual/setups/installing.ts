@@ -1,0 +1,29 @@
+// What tests prepare for the pages on installing and upgrading.
+import { expect } from "vitest";
+import { earlierPackage, earlierWeft } from "../../earlier.ts";
+import { VERSION } from "../../release.ts";
+import { CLUSTER } from "./preparations.ts";
+import type { Setups } from "./setup.ts";
+
+export const INSTALLING: Setups = {
+  "docs/install.md": {
+    firstExample: {
+      section: { heading: "Debian and Ubuntu", reason: "the build needs compilers and registries; debian-package.ts runs its code" },
+      withoutWeft: true,
+      before: { "The packages land in `build/packages`": ([a]) => a.copyPackages("/share/build/packages") },
+    },
+  },
+  "docs/upgrade.md": {
+    firstExample: {
+      withoutWeft: true,
+      before: {
+        async "You can upgrade from any release"([a]) {
+          await a.must(`sudo apt install ${a.system.give(earlierPackage(earlierWeft("f6c00dad")))}`);
+          await a.copyPackages("/share");
+        },
+      },
+      after: async ([a]) => expect(await a.must("sudo weft info")).toMatch(new RegExp(`^version +${VERSION}`, "m")),
+    },
+    assumed: { "Several hosts": CLUSTER },
+  },
+};
