@@ -8,7 +8,7 @@ import { eventually } from "../support/daemon.ts";
 import { KubernetesCluster, PODS } from "../support/kubernetes-cluster.ts";
 import { askFrom, deployment, readyPods, service } from "../support/kubernetes-pods.ts";
 
-const IMAGE = "docker.io/library/weft:0.3.0";
+const IMAGE = "docker.io/library/weft:0.4.0";
 let cluster: KubernetesCluster;
 
 beforeAll(async () => {
