@@ -5,8 +5,8 @@ export const CLUSTERS: Omissions = {
   "docs/clusters.md": {
     notRun: [
       {
-        reason: "the hosts have no server for ssh",
-        commands: ["ssh db-1 weft cluster token worker -q | weft cluster join --token-file - db-1"],
+        reason: "Debian 12 has no `docker compose`: test/nightly/first-examples.test.ts runs it on Debian 13",
+        commands: ["docker compose up -d web"],
       },
     ],
   },
@@ -22,8 +22,6 @@ export const CLUSTERS: Omissions = {
         reason: "an etcd of one's own needs certificates: test/nightly/cluster-etcd.test.ts makes some",
         commands: [
           "weft cluster init --store https://192.0.2.1:2379,https://192.0.2.2:2379,https://192.0.2.3:2379 \\\n  --store-ca /etc/weft/etcd-ca.pem --store-cert /etc/weft/etcd.pem --store-key /etc/weft/etcd.key",
-          "weft node promote db-1",
-          "weft cluster store move https://192.0.2.1:2379 --store-ca ... --store-cert ... --store-key ...",
         ],
       },
     ],
@@ -62,8 +60,6 @@ export const CLUSTERS: Omissions = {
         reason: "test/nightly/kubernetes-cluster.test.ts has a real cluster",
         commands: [
           "weft kubernetes manifest --image registry.example.com/weft:0.4.0 | kubectl apply -f -",
-          "weft ps",
-          "weft policy ls",
           "weft policy explain shop/web shop/db:5432",
           "weft drops shop/db",
           "weft trace shop/web shop/db",

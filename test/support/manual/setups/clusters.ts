@@ -1,19 +1,32 @@
 // What tests prepare for the pages on several hosts.
 import { join } from "node:path";
+import { expect } from "vitest";
 import { unpackPartner } from "../../partners.ts";
-import { CLUSTER, cluster, onEach, WORKERS } from "./preparations.ts";
-import type { Setups } from "./setup.ts";
+import { CLUSTER, cluster, onEach, pointed, WAITING, WORKERS } from "./preparations.ts";
+import type { Action, Setups } from "./setup.ts";
 
 const ADDRESSES = `
 a$ echo '{ "underlayAddresses": ["192.0.2.1"] }' > /etc/weft/weft.json; systemctl restart weft
 b$ echo '{ "underlayAddresses": ["192.0.2.2"] }' > /etc/weft/weft.json; systemctl restart weft
 `;
 
-const IPV6 = "$ ip address add 2001:db8::1/64 dev eth0 nodad\n";
-
 const KEYS = "a$ weft cluster keys new > pair.key\n";
 
+const docker: Action = onEach((machine) => machine.installDocker());
+
 export const CLUSTERS: Setups = {
+  "docs/clusters.md": {
+    firstExample: {
+      section: { heading: "A Compose project on two hosts", reason: "its preparation runs the commands of the first section" },
+      before: { "one Compose project": docker, "Run `init` on the first": cluster, "Point the domain to `a`": pointed("shop.example.com") },
+      async after([a, b]) {
+        await expect.poll(() => b!.must("sudo docker exec shop-web-1 wget -qO- http://db:6379/"), WAITING).toBe("hello");
+        // Only the container on b can answer now.
+        await a.must("sudo docker stop shop-web-1 && sudo docker rm shop-web-1");
+        await expect.poll(() => a.lan.visit("https://shop.example.com/"), WAITING).toBe("hello 200");
+      },
+    },
+  },
   "docs/high-availability.md": {
     firstExample: {
       instead: {
@@ -33,17 +46,20 @@ b$ systemctl stop weft.socket weft
 c$ systemctl stop weft.socket weft
 $ until weft cluster store status | grep -q 'served here  no'; do :; done
 `,
-      "Two managers without etcd": WORKERS,
       // The command works on managers, so that b knows of its promotion then.
       "When the leader is lost": `${WORKERS}$ weft node promote b
 b$ until weft cluster store backup b.json; do :; done
 $ systemctl stop weft.socket weft
 `,
-      "Moving the cluster state": WORKERS,
+      Backup: WORKERS,
     },
   },
   "docs/encryption.md": {
-    firstExample: { before: { "On a manager of a [cluster](clusters.md)": cluster } },
+    firstExample: {
+      before: { "a Compose project's network": docker, "In a [cluster](clusters.md)": cluster },
+      after: async ([a]) =>
+        expect(JSON.parse(await a.must("sudo weft network inspect shop_default"))[0].Options).toHaveProperty("encrypted", ""),
+    },
     assumed: { "Encrypted networks": CLUSTER },
   },
   "docs/peers.md": {
@@ -66,7 +82,13 @@ $ systemctl stop weft.socket weft
     assumed: { "Routed networks": CLUSTER },
   },
   "docs/routes.md": {
-    firstExample: { before: { "In a [cluster](clusters.md)": cluster } },
-    assumed: { "Reach sandboxes from outside": CLUSTER + IPV6 },
+    firstExample: {
+      before: { "run `docker compose up -d`": docker },
+      async after([a]) {
+        await a.lan.router.ip(`route add 10.2.0.0/24 via ${a.address}`);
+        await expect.poll(() => a.lan.visit("http://10.2.0.10/"), WAITING).toBe("hello 200");
+      },
+    },
+    assumed: { "Reach containers by address": "$ weft network create --subnet 10.2.0.0/24 shop_default\n" },
   },
 };
