@@ -2,6 +2,7 @@
 services:
   web:
     image: nginx
+    restart: unless-stopped
     labels:
       weft.domain: shop.example.com
 networks:

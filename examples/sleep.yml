@@ -1,4 +1,5 @@
-# A site and its cache, which only run while they are in use. Run `docker compose -f sleep.yml up -d`, and visit port 8080.
+# A site and its cache, which only run while they are in use.
+# Run `docker compose -f sleep.yml up -d`, and visit port 8080.
 services:
   app:
     image: nginx

@@ -1,13 +1,13 @@
 // The Compose file of docs/certificates.md with a real Docker. BusyBox replaces its server, and shows the files that it has.
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { ROOT } from "../../src/base/paths.ts";
 import { composeProgram } from "../support/compose.ts";
 import { type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { exampleOf } from "../support/pages.ts";
 import { unpackPartner } from "../support/partners.ts";
 
-const [, EXAMPLE = ""] = /```yaml\n(.*?)```/s.exec(readFileSync(join(ROOT, "docs/certificates.md"), "utf8"))!;
+const EXAMPLE = exampleOf("certificates.md", "Certificates for containers")[0]!.text;
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SERVER = "/bin/busybox httpd -f -p 8883 -h /certs";
 const SLOW = { timeout: 60_000, interval: 500 };

@@ -2,21 +2,7 @@
 import type { Omissions } from "./omission.ts";
 
 export const SERVING: Omissions = {
-  "docs/domains.md": {
-    notRun: [
-      {
-        reason: "they need servers on the host and the LAN: test/nightly/door-access.test.ts has both",
-        commands: [
-          "weft service create --domain ha.example.com,to=host:8123 ha",
-          "weft service create --domain pve.example.com,to=192.168.1.5:8006,https,from=lan pve",
-        ],
-      },
-      {
-        reason: "the hosts are a cluster: test/nightly/first-examples.test.ts has a single host",
-        commands: ["weft network create shop"],
-      },
-    ],
-  },
+  "docs/sleep.md": { hasNoCommands: true },
   "docs/certificates.md": {
     notRun: [
       {
@@ -29,23 +15,18 @@ export const SERVING: Omissions = {
         ],
       },
     ],
-    cannotRun: "it needs an account with Cloudflare: test/nightly/domains-dns.test.ts has a mock of its API",
   },
-  "docs/traefik.md": { hasNoExample: true, hasNoCommands: true },
   "docs/deploying.md": {
     notRun: [
       {
-        reason: "they need the reader's project: test/nightly/docker-domains-redeploy.test.ts has one, with visitors",
+        reason: "they share a variable, so ../setups/serving.ts runs them in one shell, while the site has a visitor",
         commands: [
-          "docker compose up -d",
           "old=$(docker compose ps -q web)",
           "docker compose up -d --no-recreate --scale web=2 web",
-          "weft service ps shop/web",
+          'until [ "$(weft service ps -q -f state=serving shop/web | wc -l)" = 2 ]; do sleep 1; done',
           "docker stop $old && docker rm $old",
-          "weft service update --affinity client shop/web",
         ],
       },
     ],
-    cannotRun: "it replaces a container of the reader's project: test/nightly/docker-domains-redeploy.test.ts has one",
   },
 };

@@ -1,26 +1,125 @@
 // What tests prepare for the pages on ports, services and domains.
+import { join } from "node:path";
 import { expect } from "vitest";
 import { addCaddy } from "../../installed-caddy.ts";
-import { CLUSTER, pointed, serves, WAITING } from "./preparations.ts";
-import type { Setups } from "./setup.ts";
+import { addDocker } from "../../installed-docker.ts";
+import { exampleOf, isComposeFile } from "../../pages.ts";
+import { unpackPartner } from "../../partners.ts";
+import type { StockMachine } from "../../stock-machine.ts";
+import type { SystemdHost } from "../../systemd-host.ts";
+import { pointed, WAITING } from "./preparations.ts";
+import type { Action, Setups } from "./setup.ts";
+
+const docker: Action = ([a]) => a.installDocker();
+
+const greets =
+  (url: string): Action =>
+  ([a]) =>
+    expect.poll(() => a.lan.visit(url), WAITING).toBe("hello 200");
+
+/** Debian 12 only has the old `docker-compose`. */
+async function addCompose(host: SystemdHost): Promise<void> {
+  const plugin = "libexec/docker/cli-plugins/docker-compose";
+  await host.must("install", "-D", host.give(join(await unpackPartner("docker", "newest"), "usr", plugin)), `/usr/local/${plugin}`);
+}
+
+const WITH_DOMAINS = [addCaddy, addDocker, addCompose];
+
+/** Returns the commands that start the page's first Compose file. */
+function started(page: string): string {
+  const { text } = exampleOf(page).find(isComposeFile)!;
+  return `$ echo ${Buffer.from(text).toString("base64")} | base64 -d > compose.yaml\n$ docker compose up -d\n`;
+}
+
+/** Labels take effect a moment after `up` returns. */
+const SHOP_EXISTS = "$ timeout 60 sh -c 'until weft service ps shop/web; do sleep 0.2; done'\n";
+
+/** Expects that the script replaces the container of shop/web, and that a visitor gets the page all the while. */
+async function replacesUnnoticed(a: StockMachine, script: string): Promise<void> {
+  const before = await a.must("docker compose ps -q web");
+  let isRunning = true;
+  const answers = new Set<string>();
+  const visiting = async (): Promise<void> => {
+    while (isRunning) answers.add(await a.lan.visit("https://shop.example.com/", "--max-time", "40"));
+  };
+  await Promise.all([visiting(), a.must(`set -e\n${script}`).finally(() => (isRunning = false))]);
+  expect([...answers]).toEqual(["hello 200"]);
+  const after = await a.must("docker compose ps -q web");
+  expect(after.trim()).toMatch(/^[0-9a-f]+$/);
+  expect(after).not.toBe(before);
+}
 
 export const SERVING: Setups = {
   "docs/ports.md": {
-    firstExample: { before: { "the package dnsmasq-base": ([a]) => a.install("dnsmasq-base") }, after: serves("http://192.0.2.1:8081/") },
+    firstExample: {
+      asUser: true,
+      before: { "as on Docker's bridge": docker },
+      async after(machines) {
+        const [a] = machines;
+        await greets("http://192.0.2.1:8000/")(machines);
+        await expect.poll(async () => (await a.type("curl -s http://127.0.0.1:8080/")).output.trim(), WAITING).toBe("hello");
+        expect(await a.lan.visit("http://192.0.2.1:8080/")).toMatch(/^curl: \(7\)/);
+      },
+    },
   },
-  "docs/services.md": { firstExample: { after: serves("http://192.0.2.1:8000/") }, assumed: { "On several hosts": CLUSTER } },
+  "docs/services.md": {
+    firstExample: {
+      asUser: true,
+      before: { "After `docker compose up -d`": docker },
+      async after(machines) {
+        await greets("http://192.0.2.1:8000/")(machines);
+        for (const name of ["shop-web", "tasks.shop-web", "web"])
+          expect((await machines[0].must(`docker run --rm --network shop_default busybox wget -qO- ${name}`)).trim()).toBe("hello");
+      },
+    },
+    // The stand-in for nginx has no page there, which would fail the health check.
+    assumed: {
+      Services: `${started("services.md")}$ for n in 1 2; do docker exec shop-web-$n sh -c 'echo hello > index.html'; done\n`,
+      "The network `ingress`": "$ weft cluster init\n",
+    },
+    programs: [addDocker, addCompose],
+  },
+  "docs/sleep.md": {
+    firstExample: {
+      asUser: true,
+      before: { "idle containers": docker, "weft.domain: db.example.com": pointed("db.example.com") },
+      async after(machines) {
+        const [a] = machines;
+        const sleepAfter = (time: string): Promise<string> =>
+          a.must(`sed -i -E 's/(weft.sleep: )\\w+/\\1${time}/' compose.yaml && docker compose up -d`);
+        const running = async (): Promise<string> => (await a.must("docker ps --format '{{.Names}}'")).trim();
+        // The test's LAN has no private addresses, so the visitor is the host.
+        const visit = "curl -sk --resolve db.example.com:443:127.0.0.1 https://db.example.com/";
+        await expect.poll(() => a.lan.visit("https://db.example.com/"), WAITING).toMatch(/ 403$/);
+        await sleepAfter("10s");
+        await expect.poll(running, WAITING).toBe("");
+        expect((await a.must(visit)).trim()).toBe("hello");
+        expect((await a.must("docker exec tools-admin-1 wget -qO- db:5432")).trim()).toBe("hello");
+        await sleepAfter("10m");
+      },
+    },
+  },
   "docs/domains.md": {
     firstExample: {
-      before: { "Point the domain's A or AAAA record to your host": pointed("shop.example.com") },
-      after: serves("https://shop.example.com/"),
+      asUser: true,
+      before: { "serves a container": docker, "Point the domain's A or AAAA record to your host": pointed("shop.example.com") },
+      after: greets("https://shop.example.com/"),
     },
-    assumed: {
-      "Domains and HTTPS": `${CLUSTER}$ weft network create -d overlay shop
-`,
-    },
-    programs: [addCaddy],
+    assumed: { "The host and the LAN": started("domains.md") + SHOP_EXISTS },
+    programs: WITH_DOMAINS,
   },
   "docs/certificates.md": {
+    firstExample: {
+      asUser: true,
+      before: {
+        "image: nginx": docker,
+        "A records for its two names": (machines) => Promise.all(["example.com", "www.example.com"].map((name) => pointed(name)(machines))),
+      },
+      async after(machines) {
+        await greets("https://example.com/")(machines);
+        await expect.poll(() => machines[0].lan.visit("https://www.example.com/"), WAITING).toBe("308");
+      },
+    },
     assumed: {
       "Your own certificates": `$ openssl req -x509 -newkey rsa:2048 -nodes -subj /O=Example -addext 'subjectAltName=DNS:*.example.com' -out fullchain.pem -keyout privkey.pem
 `,
@@ -29,16 +128,39 @@ export const SERVING: Setups = {
   "docs/access.md": {
     firstExample: {
       asUser: true,
-      before: { "# Who may visit a site": ([a]) => a.installDocker(), "weft.domain: shop.example.com": pointed("shop.example.com") },
-      after: ([a]) => expect.poll(() => a.lan.visit("https://shop.example.com/"), WAITING).toBe("hello 200"),
+      before: { "image: nginx": docker, "weft.domain: shop.example.com": pointed("shop.example.com") },
+      async after(machines) {
+        await greets("https://shop.example.com/")(machines);
+        expect(await machines[0].lan.visit("https://shop.example.com/admin")).toMatch(/ 403$/);
+      },
     },
-    assumed: {
-      "With commands": `$ weft network create shop
-$ weft service create --network shop --domain shop.example.com web
-$ weft service create --network shop login
-$ (umask 077; echo sesame > anna.txt)
-`,
+    assumed: { "With commands": `${started("access.md")}${SHOP_EXISTS}$ (umask 077; echo sesame > anna.txt)\n` },
+    programs: WITH_DOMAINS,
+  },
+  "docs/traefik.md": {
+    firstExample: {
+      asUser: true,
+      before: {
+        "Docker socket": docker,
+        "proxy: { external: true }": ([a]) => a.must("docker network create proxy"),
+        "Host(`git.example.com`)": pointed("git.example.com"),
+      },
+      after: greets("https://git.example.com/"),
     },
-    programs: [addCaddy],
+    assumed: { "Coming from Traefik": `$ docker network create proxy\n${started("traefik.md")}` },
+    programs: [addDocker, addCompose],
+  },
+  "docs/deploying.md": {
+    firstExample: {
+      asUser: true,
+      before: { "replace a container": docker, "weft.domain: shop.example.com": pointed("shop.example.com") },
+      async after(machines) {
+        await greets("https://shop.example.com/")(machines);
+        for (const heading of ["Deploying without downtime", "Without a pause"])
+          await replacesUnnoticed(machines[0], exampleOf("deploying.md", heading).find(({ language }) => language === "sh")!.text);
+      },
+    },
+    assumed: { "Deploying without downtime": started("deploying.md") },
+    programs: WITH_DOMAINS,
   },
 };
