@@ -8,7 +8,7 @@ import { render } from "../base/phrase.ts";
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { native } from "../ports/native.ts";
 
-/** Enough for a start after a crash, while the kernel still holds the tables of the daemon before. docs/operations.md names it. */
+/** Enough for a start after a crash, while the kernel still holds the tables of the daemon before. docs/host.md names it. */
 const MINIMUM_MB = 160;
 const TRIM_MS = 30_000;
 

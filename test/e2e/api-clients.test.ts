@@ -1,4 +1,4 @@
-// The programs in examples/api with a real daemon. Node's runs always. The others run on machines where the commands in docs/api.md have
+// The programs in examples/api with a real daemon. Node's runs always. The others run on machines where the commands at their top have
 // prepared them, because a test installs nothing.
 import { existsSync, readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
@@ -31,7 +31,7 @@ const lacks = ({ name, needs }: Client): string[] =>
 const ready = CLIENTS.filter((client) => {
   const missing = lacks(client);
   if (missing.length > 0)
-    console.log(`examples/api/${client.name} is not tested: no ${missing.join(", no ")}; docs/api.md says how to get it`);
+    console.log(`examples/api/${client.name} is not tested: no ${missing.join(", no ")}; the top of the example says how to get it`);
   return missing.length === 0;
 });
 

@@ -6,7 +6,7 @@ import { Daemon } from "../support/daemon.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
 import { Lab } from "../support/hosts.ts";
 
-const MINIMUM_MB = Number(/a limit below (\d+) MB/.exec(readFileSync("docs/operations.md", "utf8").replaceAll("\n", " "))![1]);
+const MINIMUM_MB = Number(/a limit below (\d+) MB/.exec(readFileSync("docs/host.md", "utf8").replaceAll("\n", " "))![1]);
 const WARNING = `the daemon's memory is limited to ${MINIMUM_MB - 1} MB, but it needs ${MINIMUM_MB} MB`;
 
 const lab = new Lab();

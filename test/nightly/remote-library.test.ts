@@ -28,7 +28,7 @@ const programsOf = (page: string): string[] => Array.from(page.matchAll(/```ts\n
 
 test("Python reaches the daemon through a tunnel to an account with sudo, also after a restart", async () => {
   const env = { PYTHONPATH: `${await pythonGrpcFolder()}:${project.folder}` };
-  const [protoc] = /-m grpc_tools\.protoc [^\n]*\\\n[^\n]*/.exec(PAGE)!;
+  const [protoc] = /-m grpc_tools\.protoc .*/.exec(readFileSync(join(ROOT, "examples/api/python/client.py"), "utf8"))!;
   await laptop.host.must(inProject("sh", "-c", `python3 ${protoc.replaceAll("../../..", ROOT)}`), { env });
   await laptop.host.must(["python3", "-c", "from weft.v1 import fault_pb2; fault_pb2.AddFaultRequest(**{'from': []})"], { env });
 

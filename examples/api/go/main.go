@@ -1,4 +1,10 @@
 // Lists networks, connects a new sandbox to a new network, prints its address, and removes both.
+//
+// In this folder, with $(go env GOPATH)/bin in PATH:
+//
+//	apt-get install protobuf-compiler
+//	go install tool
+//	go generate && go build && ./weft-client [SOCKET]
 package main
 
 import (

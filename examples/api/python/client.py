@@ -1,4 +1,13 @@
-"""Lists networks, connects a new sandbox to a new network, prints its address, and removes both."""
+"""Lists networks, connects a new sandbox to a new network, prints its address, and removes both.
+
+In this folder:
+
+    python3 -m venv .venv && .venv/bin/pip install -r requirements.txt
+    .venv/bin/python -m grpc_tools.protoc -I ../../../proto --python_out=. --grpc_python_out=. ../../../proto/weft/v1/*.proto
+    .venv/bin/python client.py [SOCKET]
+
+The field `from` of a fault is a keyword in Python, so write AddFaultRequest(**{"from": [...]}).
+"""
 
 import sys
 

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { BRIDGED_COUNTER, KERNEL_COUNTER } from "../../../src/datapath/stats.ts";
+import { DROP_BAD_CHECKSUM } from "../../../wasm/shared/counters.ts";
 import { COUNTER_ROWS, DROP_ROWS, NODE_NAMES, NODE_ROWS } from "../../../wasm/shared/names.ts";
 import { code, expectSections, table } from "../../support/made-sections.ts";
 
@@ -41,7 +42,8 @@ function picture(): string {
 }
 
 it("lists the drop reasons for users", () => {
-  const rows = DROP_ROWS.map(({ name, text }) => [code(name), text]);
+  // This reason only keeps its number, because the numbering is append-only. Nothing is dropped for it.
+  const rows = DROP_ROWS.toSpliced(DROP_BAD_CHECKSUM, 1).map(({ name, text }) => [code(name), text]);
   return expectSections("docs/datapath.md", SOURCE, TEST, { drops: table(["reason", "dropped packet"], rows) });
 });
 

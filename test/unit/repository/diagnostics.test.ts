@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { CODES } from "../../../src/diagnostics/diagnostic.ts";
+import { code, expectSections, table } from "../../support/made-sections.ts";
 
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 const filesBelow = (folder: string): string[] =>
@@ -14,12 +15,11 @@ const filesBelow = (folder: string): string[] =>
 const SOURCES = filesBelow("src").filter((path) => !path.startsWith("src/diagnostics/codes/"));
 const ALL = Object.keys(CODES).sort() as (keyof typeof CODES)[];
 
-it("docs/diagnostics.md lists all codes; -u writes the table", async () => {
-  const head = "| code | severity | about | meaning |\n|---|---|---|---|\n";
-  const rows = ALL.map((code) => `| \`${code}\` | ${CODES[code].join(" | ")} |\n`);
-  await expect(`${read("docs/diagnostics.md").split(head)[0]}${head}${rows.join("")}`).toMatchFileSnapshot(
-    join(ROOT, "docs/diagnostics.md"),
-  );
+it("docs/diagnostics.md lists all codes; -u writes the table", () => {
+  const rows = ALL.map((name) => [code(name), ...CODES[name]]);
+  return expectSections("docs/diagnostics.md", "src/diagnostics/codes", "test/unit/repository/diagnostics.test.ts", {
+    codes: table(["code", "severity", "about", "meaning"], rows),
+  });
 });
 
 it("each code is raised somewhere", () => {

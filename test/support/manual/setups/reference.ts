@@ -2,11 +2,17 @@
 import { join } from "node:path";
 import { expect } from "vitest";
 import { must } from "../../hosts.ts";
+import { addDocker } from "../../installed-docker.ts";
 import { INTERNET } from "../../stock-lan.ts";
-import { CLUSTER, cluster, remoteHost, serves, settingsOf, showMap, WAITING, WORKERS } from "./preparations.ts";
+import { remoteHost, serves, settingsOf, showMap, WAITING, WORKERS } from "./preparations.ts";
 import type { Action, Setups } from "./setup.ts";
 
 const POLICY = "{ apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: { name: closed }, spec: { podSelector: {} } }";
+
+const SHOP = `
+$ echo '{ services: { web: { image: nginx }, db: { image: "postgres:17" } }, networks: { default: { driver: weft } } }' > shop.yaml
+$ docker-compose -p shop -f shop.yaml up -d
+`;
 
 /** Puts a server for https://example.com on the internet, and has the host trust its certificate. */
 const exampleSite: Action = async ([{ lan, system }]) => {
@@ -21,10 +27,7 @@ const exampleSite: Action = async ([{ lan, system }]) => {
 
 export const REFERENCE: Setups = {
   "docs/operations.md": {
-    firstExample: { showsFault: true },
     assumed: {
-      "Is this host healthy?": `${CLUSTER}$ weft sandbox create web
-$ nft 'table ip filter { chain FORWARD { type filter hook forward priority 0; policy drop; }; }'\n`,
       "Replacing a dead host": `${WORKERS}$ printf '#!/bin/sh\\nexec python3 -m http.server 5000\\n' > server; chmod +x server
 $ weft network create -d overlay shop
 $ weft service create --network shop web
@@ -32,15 +35,12 @@ $ weft run -d --name web-1 --service web -- ./server
 $ weft stop web-1
 b$ systemctl stop weft.socket weft
 `,
+      Backup: "$ weft cluster init\n",
     },
   },
   "docs/metrics.md": {
     firstExample: { before: { "set a listen address in `/etc/weft/weft.json`": settingsOf("metrics.md") } },
     assumed: { Metrics: `$ echo '{ "metrics": "127.0.0.1:9469" }' > /etc/weft/weft.json\n` },
-  },
-  "docs/virtual-machines.md": {
-    firstExample: { before: { "on an overlay of a [cluster](clusters.md)": cluster } },
-    assumed: { "Virtual machines": CLUSTER },
   },
   "docs/rootless.md": {
     firstExample: {
@@ -60,9 +60,10 @@ b$ systemctl stop weft.socket weft
   },
   "docs/cli.md": {
     firstExample: {
+      section: { heading: "Another host", reason: "only stock machines have sshd, and pages.test.ts runs the first section" },
       asUser: true,
       before: {
-        "they manage another host over ssh": remoteHost,
+        "commands manage another host over ssh": remoteHost,
         // The reader's own network and file.
         async "--network shop -f policy.yaml # your file"([a]) {
           await a.must("weft -H db-1 network create shop");
@@ -72,7 +73,8 @@ b$ systemctl stop weft.socket weft
       // Each command has a shell of its own.
       instead: { "export ": ([a], command) => a.must(`echo '${command}' >> ~/.profile`), "weft map": showMap },
     },
-    assumed: { Output: "$ weft run -d --name web -- sleep 1000\n" },
+    assumed: { "Compose's names": SHOP },
+    programs: [addDocker],
   },
   "docs/configuration.md": { firstExample: { before: { "Put settings in `/etc/weft/weft.json`": settingsOf("configuration.md") } } },
 };
