@@ -1,6 +1,11 @@
 // What no test runs of the pages on allowlists, the map and troubleshooting.
 import type { Omissions } from "./omission.ts";
 
+const OBSERVATION = {
+  reason: "observation needs cgroup v2, which these hosts may lack: test/e2e/journey.test.ts has it",
+  commands: ["weft observe on"],
+};
+
 export const WATCHING: Omissions = {
   "docs/policies.md": {
     notRun: [
@@ -11,14 +16,12 @@ export const WATCHING: Omissions = {
           "weft policy check shop -f compose.override.yaml && docker compose down && docker compose up -d",
         ],
       },
-      {
-        reason: "the hosts have no agent and no internet: test/e2e/limits.test.ts has an internet of its own",
-        commands: ["weft run --rm --egress 'github.com,*.example.com:443' --user agent -- ./agent"],
-      },
     ],
   },
+  "docs/history.md": { notRun: [OBSERVATION] },
   "docs/map.md": {
     notRun: [
+      OBSERVATION,
       {
         reason: "the map stays until it is stopped, and needs a browser: test/unit/map and test/nightly/map.test.ts have both",
         commands: ["weft map", "weft map --cluster", "weft map -H db-1"],
@@ -26,28 +29,29 @@ export const WATCHING: Omissions = {
     ],
     hasNoCommands: true,
   },
+  "docs/troubleshooting.md": {
+    notRun: [
+      {
+        reason: "the hosts have no ufw: test/e2e/ufw.test.ts runs this line",
+        commands: ["ufw allow from 172.18.0.0/16 to any port 9900 proto tcp"],
+      },
+    ],
+  },
   "docs/desktops.md": {
     notRun: [
       {
         reason: "test/e2e/forward.test.ts has a laptop, and a host with sshd",
         commands: [
-          "export WEFT_HOST=db-1",
-          "weft forward shop db:5432 15432:reports:5432",
-          "weft forward shop db:5432 --serve api",
-          "weft grant anna --network shop --to db:5432 --key anna.pub | tee -a ~/.ssh/authorized_keys",
+          "weft forward -H db-1 shop db:5432",
+          "weft forward -H db-1 shop db:5432 --serve api",
+          "weft grant anna --network shop --to db:5432 --key anna.pub >> ~/.ssh/authorized_keys",
         ],
       },
       {
-        reason: "they are for macOS and Windows, and their Linux machines",
+        reason: "they are for macOS, and its Linux machine",
         commands: [
           'limactl start --name weft --param packages="$PWD/build/packages" examples/lima/weft.yaml',
           "limactl shell weft sudo weft cluster join --token WEFT-1-... 192.0.2.1:7946",
-          "limactl shell weft sudo weft run -d --name web --network shop -p 8080:80 -- python3 -m http.server 80",
-          "curl http://localhost:8080/",
-          "wsl --install",
-          "wsl --update",
-          "sudo apt install ./weft_*_amd64.deb",
-          "sudo weft cluster join --token WEFT-1-... 192.0.2.1:7946",
           "export DOCKER_HOST=unix://$HOME/.lima/weft/sock/docker.sock",
         ],
       },
