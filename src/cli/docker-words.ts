@@ -106,6 +106,7 @@ const REMEDIES: readonly Remedy[] = [
     word: /^--(jitter|limit|reorder|duplicate|corrupt|distribution|gap|slot)$/,
     remedy: "a fault can only cut traffic, drop a percentage of it, or delay it by a fixed time: --loss 2% --delay 200ms",
   },
+  { at: /^observe$/, word: /^[^-]/, remedy: "choose `weft observe on` or `weft observe off`" },
   { at: /^node$/, word: /^ps$/, remedy: "`weft service ps NAME` lists the members of a service with their hosts" },
   { at: /^cluster$/, word: /^unlock(-key)?$/, remedy: "managers aren't locked, and start without a key" },
   {

@@ -30,6 +30,7 @@ describe("what users know from Docker's swarm", () => {
     ["service create --health-cmd true web", /use --health tcp:PORT/],
     ["service scale web=3", /unknown command 'scale': .*`weft run -d --service NAME -- PROGRAM`.*`weft stop MEMBER`/],
     ["service logs web", /`weft service ps NAME` lists the members, and `weft logs MEMBER`/],
+    ["observe maybe", /unknown command 'maybe': choose `weft observe on` or `weft observe off`/],
     ["node ps self", /unknown command 'ps': `weft service ps NAME`/],
     ["swarm update --autolock", /`weft node update` changes hosts/],
     ["swarm unlock-key", /managers aren't locked/],
