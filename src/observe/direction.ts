@@ -1,5 +1,8 @@
 // Keeps the addresses of public clients out of the history. Without a SYN, the kernel guesses the direction from an edge's first packet.
 // That is the server's if the client's came before the programs, or before a long pause.
+//
+// Some clients can't be told from servers, and docs/history.md lists them. Leaving out every such address would also hide the servers that
+// a hijacked container calls by address.
 import { anyPeer } from "../history/names.ts";
 import type { Peer } from "../history/types.ts";
 import type { ObservedEdge } from "../ports/observed.ts";
@@ -37,10 +40,12 @@ export function mayBeClient(
   { peer, network, container }: { readonly peer: Peer; readonly network: Network; readonly container: Container },
 ): boolean {
   if (peer.kind !== "address" || !peer.isPublic || port === 0 || hasCalled) return false;
+  // The kernel gives a caller a high port. A client's own port says less, because its NAT may choose any.
+  const hasCallersPort = localPort >= EPHEMERAL_FIRST;
   // A server may have closed its listener since, as with FTP.
-  if (protocol === TCP) return port >= EPHEMERAL_FIRST;
+  if (protocol === TCP) return !hasCallersPort || port >= EPHEMERAL_FIRST;
   if (container.udpPorts.has(localPort) || group.served.has(localPort)) return true;
-  if ((port === DNS_PORT || port === NTP_PORT) && localPort >= PRIVILEGED_PORTS) return false;
+  if ((port === DNS_PORT || port === NTP_PORT) && hasCallersPort) return false;
   // Behind Docker's NAT, clients only reach published ports.
   if (network.driver === "bridge" && container.owner === undefined && !isPublic(local)) return false;
   return network === HOST_NETWORK || container.owner !== undefined || !group.fromStart;

@@ -173,6 +173,9 @@ describe("a public peer that may be a client", () => {
     ["a published port and a client with a low port", { ...DATAGRAM, localPort: 51_820, port: 53 }, true, "udp"],
     ["a public address, in a container that is older than the programs", { ...DATAGRAM, local: "2001:db8::2" }, false, "udp"],
     ["a connection without a SYN, between high ports", { port: 50_000, connections: 1, sentBytes: 32 }, true, "tcp"],
+    ["a connection without a SYN, at a server's port", { localPort: 21_000, port: 12_345, connections: 1, sentBytes: 32 }, true, "tcp"],
+    ["a client at port 53 of a server on the host's network", { ...DATAGRAM, local: HOST_ADDRESS, localPort: 3478, port: 53 }, true, "udp"],
+    ["the same at port 123", { ...DATAGRAM, local: HOST_ADDRESS, localPort: 3478, port: 123 }, true, "udp"],
   ])("isn't recorded by address: %s", async (_, seen, fromStart, protocol) => {
     const docker = new ObservedDocker();
     await docker.containers.refresh();
@@ -191,6 +194,14 @@ describe("a public peer that may be a client", () => {
     read(docker, [], 200_000);
     read(docker, [edge(1, "198.51.100.7", DATAGRAM)]);
     expect(docker.rows()).toEqual(["shop/vpn -> internet 0/udp: 1 ok, 32+0 bytes", "shop/vpn <- internet 51821/udp: 1 ok, 32+0 bytes"]);
+  });
+
+  test("isn't the server of an old connection, or one that a resolver behind Docker's NAT asks from a random port", async () => {
+    const docker = new ObservedDocker();
+    await start(docker, 1, "app", "172.18.0.2");
+    const old = edge(1, "198.51.100.7", { port: 5432, connections: 1, sentBytes: 32 });
+    read(docker, [old, edge(1, "198.51.100.8", { ...DATAGRAM, localPort: 3478, port: 53 })]);
+    expect(docker.rows().map((row) => row.split(" ")[2])).toEqual(["198.51.100.7", "198.51.100.8"]);
   });
 
   test("isn't one that got a SYN, a name server, or a peer on the LAN", async () => {
