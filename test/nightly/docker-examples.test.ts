@@ -15,7 +15,7 @@ const ALL = readdirSync(join(ROOT, "examples"));
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 const FILES = [
   ...ALL.filter((name) => name.endsWith(".yml")).map((name) => [name, read(`examples/${name}`)] as const),
-  ...["README.md", "docs/docker.md"].map((page) => [page, /```yaml\n(services:[\s\S]*?)```/.exec(read(page))![1]!] as const),
+  ...["README.md"].map((page) => [page, /```yaml\n(services:[\s\S]*?)```/.exec(read(page))![1]!] as const),
   // An example that starts a cluster comes last, because the readers of the others have none.
 ].sort(([, one], [, other]) => Number(one.includes("cluster init")) - Number(other.includes("cluster init")));
 

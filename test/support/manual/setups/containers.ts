@@ -1,9 +1,11 @@
 // What tests prepare for the pages on containers and their networks.
 import { expect } from "vitest";
-import { addDocker } from "../../installed-docker.ts";
+import { addDocker, composeUp } from "../../installed-docker.ts";
+import { exampleOf } from "../../pages.ts";
 import { importImages } from "../../stock-images.ts";
-import { CLUSTER, cluster, pointed, WAITING } from "./preparations.ts";
-import type { Setups } from "./setup.ts";
+import { INTERNET } from "../../stock-lan.ts";
+import { CLUSTER, pointed, WAITING } from "./preparations.ts";
+import type { Action, Setups } from "./setup.ts";
 
 const SWARM = `
 $ echo '{ "cluster.port": 7956, "vxlanPort": 4790 }' > /etc/weft/weft.json; systemctl restart weft; systemctl restart docker
@@ -12,27 +14,69 @@ $ weft network create -d overlay --opt encrypted shop
 $ docker swarm init --advertise-addr 192.0.2.1
 `;
 
+const withDocker: Action = ([a]) => a.installDocker();
+
 export const CONTAINERS: Setups = {
   "docs/docker.md": {
     firstExample: {
       asUser: true,
-      before: { "# Docker": ([a]) => a.installDocker(), "weft.domain: wiki.example.com": pointed("wiki.example.com") },
+      before: { "# Docker": withDocker, "Point the domain's DNS record to the host": pointed("shop.example.com") },
       async after([a]) {
-        await expect.poll(() => a.lan.visit("https://wiki.example.com/"), WAITING).toBe("hello 200");
-        expect(await a.lan.visit(`http://${a.address}:8080/`)).toBe("hello 200");
+        await expect.poll(() => a.lan.visit("https://shop.example.com/"), WAITING).toBe("hello 200");
+        await a.must("docker exec shop-web-2 sh -c 'echo second > /www/index.html'");
+        for (const page of ["second 200", "hello 200"])
+          await expect.poll(() => a.lan.visit("https://shop.example.com/"), WAITING).toBe(page);
+        expect(await a.must("docker exec shop-db-1 wget -qO- http://shop-web/")).toMatch(/^(hello|second)$/);
       },
     },
-    assumed: { "Several hosts": CLUSTER, "Swarm services": SWARM },
+    assumed: { Docker: composeUp("docker.md"), "Several hosts": CLUSTER, "Swarm services": SWARM },
+    programs: [addDocker],
+  },
+  // test/nightly/docker-converting.test.ts checks what this page promises.
+  "docs/converting.md": {
+    firstExample: { asUser: true, before: { "Docker's bridge": withDocker } },
+    assumed: { "Converting a Compose project": composeUp("converting.md") },
     programs: [addDocker],
   },
   "docs/projects.md": {
     firstExample: {
       asUser: true,
-      before: { "# Compose projects": ([a]) => a.installDocker(), "weft.domain: shop.example.com": pointed("shop.example.com") },
+      before: { "# Compose projects": withDocker, "weft.domain: shop.example.com": pointed("shop.example.com") },
       after: ([a]) => expect.poll(() => a.lan.visit("https://shop.example.com/"), WAITING).toBe("hello 200"),
     },
   },
-  "docs/networks.md": { firstExample: { before: { "your cluster": cluster } }, assumed: { Networks: "$ weft cluster init\n" } },
+  "docs/dns.md": {
+    firstExample: { asUser: true, before: { "docker compose up -d": withDocker } },
+    assumed: { DNS: composeUp("dns.md") },
+    programs: [addDocker],
+  },
+  "docs/networks.md": {
+    firstExample: {
+      asUser: true,
+      before: { "Containers on the same network": withDocker },
+      async after([a]) {
+        await expect.poll(() => a.lan.visit(`http://${a.address}:8080/`), WAITING).toBe("hello 200");
+        expect(await a.must("docker exec shop-web-1 wget -qO- http://db:6379/")).toBe("hello");
+        const ping = (client: string, to: string): Promise<object> => a.type(`docker ${client} ping -c 1 -W 2 ${to}`);
+        const db = await a.must("docker inspect --format '{{.NetworkSettings.Networks.shop_back.IPAddress}}' shop-db-1");
+        expect(await ping("exec shop-web-1", db)).toMatchObject({ code: 0 });
+        expect(await ping("run --rm --network shop_front busybox", db)).toMatchObject({ code: 1 });
+        expect(await ping("exec shop-web-1", INTERNET)).toMatchObject({ code: 0 });
+        expect(await ping("exec shop-db-1", INTERNET)).toMatchObject({ code: 1 });
+      },
+    },
+  },
+  "docs/macvlan.md": {
+    firstExample: {
+      asUser: true,
+      before: { "a container appears as a separate machine": withDocker },
+      async after([a]) {
+        await expect.poll(() => a.lan.visit("http://192.0.2.200/"), WAITING).toBe("hello 200");
+        for (const { command } of exampleOf("macvlan.md", "Reaching containers from the host")[0]!.steps) await a.must(`sudo ${command}`);
+        await expect.poll(() => a.type("curl -sS --max-time 2 http://192.0.2.200/"), WAITING).toEqual({ code: 0, output: "hello" });
+      },
+    },
+  },
   "docs/podman-and-containerd.md": {
     firstExample: {
       before: {
@@ -41,10 +85,8 @@ export const CONTAINERS: Setups = {
           await a.install("podman", "runc");
           await a.system.must("sh", "-c", importImages("podman"));
         },
-        "once for all hosts of a cluster": cluster,
       },
       after: async ([a]) => expect(await a.must("sudo weft run --rm --network shop -- curl -sS http://db:6379/")).toBe("hello"),
     },
-    assumed: { podman: "$ weft cluster init\n" },
   },
 };
