@@ -1,0 +1,96 @@
+// Follows docs/converting.md in both directions on a stock machine, with a project that ran on Docker's bridge before Weft was installed.
+// Each test continues where the last one ended.
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { Lab } from "../support/hosts.ts";
+import { exampleOf, isComposeFile, run } from "../support/pages.ts";
+import { StockLan } from "../support/stock-lan.ts";
+import { StockMachine } from "../support/stock-machine.ts";
+import { compose, DOMAIN, expectSite, protect, WAITING } from "../support/stock-shop.ts";
+
+vi.setConfig({ testTimeout: 200_000, hookTimeout: 300_000 });
+
+const PAGE = "converting.md";
+const WITH_LABELS = `
+services:
+  web: { labels: { weft.domain: ${DOMAIN} } }
+  db: { labels: { weft.egress: none } }
+networks: { default: { driver: weft } }
+`;
+const WITH_PROXY = `
+services:
+  web: { networks: [default, proxy] }
+networks: { default: { driver: weft }, proxy: { external: true } }
+`;
+
+const lab = new Lab();
+let host: StockMachine;
+
+/** Types the commands of a section in the project's folder. */
+async function follow(heading?: string): Promise<void> {
+  const steps = exampleOf(PAGE, heading).flatMap((block) => block.steps);
+  expect(steps).not.toEqual([]);
+  await run(steps, { a: { type: (command) => host.type(`cd shop && ${command}`) } });
+}
+
+const inside = (service: string, command: string): Promise<string> => compose(host, `exec -T ${service} sh -c '${command}'`);
+const interfaces = async (): Promise<string[]> => (await inside("web", "ls /sys/class/net")).split("\n");
+const dbGetsOut = async (): Promise<boolean> => (await host.type("docker exec shop-db-1 ping -c 1 -W 2 192.0.2.254")).code === 0;
+
+async function expectWorking(driver: string): Promise<void> {
+  expect(await host.must("docker network inspect --format '{{.Driver}}' shop_default")).toBe(driver);
+  await expect.poll(() => host.lan.visit(`http://${host.address}:8080/`), WAITING).toBe("hello 200");
+  expect(await inside("web", "wget -qO- http://db:6379/")).toBe("hello");
+  expect(await inside("db", "cat /data/orders")).toBe("first order");
+  expect(await inside("web", "cat /sys/class/net/eth0/mtu")).toBe("1500");
+}
+
+beforeAll(async () => {
+  host = await StockMachine.boot(await StockLan.start(lab), "a");
+  await host.lan.point(DOMAIN, host.address);
+  await host.installDocker();
+  // Older projects have this name, and the override must work beside it.
+  await host.write("shop/docker-compose.yml", exampleOf(PAGE).find(isComposeFile)!.text);
+  await compose(host, "up -d");
+  await inside("db", "echo first order > /data/orders");
+  await expectWorking("bridge");
+  await host.installWeft();
+});
+afterAll(() => lab.dispose());
+
+it("converts the project, which keeps its data, names and ports", async () => {
+  await follow();
+  await expectWorking("weft");
+  expect(await interfaces()).toEqual(["eth0", "eth1", "lo"]);
+  await expect.poll(() => host.must("weft project ls"), WAITING).toMatch(/^shop +running +a +db, web$/m);
+  expect(await host.must("weft status")).not.toMatch(/^warning/m);
+});
+
+it("goes back with its data, but without its domain and allowlist", async () => {
+  await host.write("shop/compose.override.yaml", WITH_LABELS);
+  await compose(host, "up -d");
+  await protect(host);
+  await expectSite(host.lan);
+  expect(await dbGetsOut()).toBe(false);
+
+  await follow("Going back");
+  await expectWorking("bridge");
+  expect(await interfaces()).toEqual(["eth0", "lo"]);
+  expect(await dbGetsOut()).toBe(true);
+  expect(await host.lan.visit(`https://${DOMAIN}/`, "--user", "ann:secret")).not.toMatch(/ 200$/);
+});
+
+it("keeps the password and the policy until `weft project rm`", async () => {
+  await expect.poll(() => host.must("weft project ls"), WAITING).toMatch(/^shop +dormant (?=.*1 password)(?=.*1 policy)/m);
+  await host.must("weft project rm shop");
+  expect(await host.must("weft project ls -q")).toBe("");
+  await expectWorking("bridge");
+});
+
+it.each(["bridge", "weft"])("stays reachable on a shared network with the driver %s", async (driver) => {
+  await compose(host, "down");
+  await host.must(`docker network rm --force proxy && docker network create -d ${driver} proxy`);
+  await host.write("shop/compose.override.yaml", WITH_PROXY);
+  await compose(host, "up -d");
+  await expectWorking("weft");
+  expect(await host.must("docker run --rm --network proxy busybox wget -qO- http://web/")).toBe("hello");
+});
