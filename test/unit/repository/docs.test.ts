@@ -67,6 +67,13 @@ const documents = ["", "docs", "bench"].flatMap((folder) =>
     .map((name) => join(folder, name)),
 );
 
+describe("docs/README.md", () => {
+  it("links to each page of docs/ once", () => {
+    const linked = linksOf("docs/README.md").flatMap(({ path }) => (path.startsWith("docs/") ? [path] : []));
+    expect(linked.sort()).toEqual(documents.filter((path) => path.startsWith("docs/") && path !== "docs/README.md").sort());
+  });
+});
+
 // People read these pages in a terminal and side by side in reviews.
 describe("prose in documents", () => {
   /** Code, tables, headings and HTML stay as they are. */

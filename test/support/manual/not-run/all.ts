@@ -9,4 +9,15 @@ import { SERVING } from "./serving.ts";
 import { START } from "./start.ts";
 import { WATCHING } from "./watching.ts";
 
-export const OMISSIONS: Omissions = { ...START, ...INSTALLING, ...CONTAINERS, ...SERVING, ...WATCHING, ...CLUSTERS, ...REFERENCE };
+const INDEX: Omissions = { "docs/README.md": { hasNoExample: true, hasNoCommands: true } };
+
+export const OMISSIONS: Omissions = {
+  ...INDEX,
+  ...START,
+  ...INSTALLING,
+  ...CONTAINERS,
+  ...SERVING,
+  ...WATCHING,
+  ...CLUSTERS,
+  ...REFERENCE,
+};
