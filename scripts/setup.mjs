@@ -75,6 +75,10 @@ export const TEST_PACKAGES = {
   binutils: "readelf", // shows what the addon needs of the system
   clang: "clang", // compiles the kernel's programs to WebAssembly
   "clang-format": "clang-format", // checks the format of C
+  "apt-utils": "apt-ftparchive", // makes the apt repository
+  gpg: "gpg", // signs it
+  "gpg-agent": "gpg-agent",
+  gpgv: "gpgv",
 };
 
 /**

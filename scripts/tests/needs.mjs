@@ -37,6 +37,7 @@ function mentionsOf(path, source) {
     const text = source.replaceAll(/^import type .*/gm, "");
     const programs = [...text.matchAll(PROGRAM)].map(([, program = ""]) => program);
     if (text.includes("descriptors.py")) programs.push("python3-protobuf");
+    if (text.includes("scripts/publish-files.mjs")) programs.push("apt-ftparchive", "gpg", "gpg-agent", "gpgv");
     mentions = { stages: STAGES.flatMap(([keys, use]) => (use.test(text) ? keys : [])), programs };
     known.set(path, mentions);
   }
