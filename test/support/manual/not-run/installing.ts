@@ -5,21 +5,26 @@ export const INSTALLING: Omissions = {
   "docs/install.md": {
     notRun: [
       {
-        reason: "test/nightly/installed.test.ts installs the packages, and demo.test.ts runs the demo",
+        reason: "test/nightly/installed.test.ts installs the packages",
         commands: [
           "npm run package",
           "apt install ./build/packages/weft*.deb",
-          "npm install --global build/packages/weft-[0-9]*.tgz",
-          "npm install --global build/packages/weft-cli-*.tgz",
+          "npm install --global ./weft-[0-9]*.tgz",
+          "npm install --global ./weft-cli*.tgz",
           "weft daemon",
-          "npm run build",
-          "npm run demo",
+        ],
+      },
+      {
+        reason: "test/nightly/installed-repository.test.ts runs them",
+        commands: [
+          "apt purge weft weft-caddy",
+          "rm -f /etc/apt/sources.list.d/weft.sources /etc/apt/preferences.d/weft.pref /etc/apt/keyrings/weft.asc",
         ],
       },
       {
         reason: "`npm run oracle` starts the image",
         commands: [
-          "docker load -i build/packages/weft-image-*.tar.gz",
+          "docker load -i weft-image-*.tar.gz",
           "mkdir -p /var/lib/weft",
           "mount --bind /var/lib/weft /var/lib/weft && mount --make-shared /var/lib/weft",
           "docker run -d --name weft --network host --pid host --device /dev/net/tun \\\n  --cap-add NET_ADMIN --cap-add SYS_ADMIN --cap-add SYS_PTRACE \\\n  --security-opt systempaths=unconfined --security-opt apparmor=unconfined \\\n  -v /run/weft:/run/weft -v /var/lib/weft:/var/lib/weft:rshared weft:0.4.0",

@@ -8,9 +8,9 @@ import type { Setups } from "./setup.ts";
 export const INSTALLING: Setups = {
   "docs/install.md": {
     firstExample: {
-      section: { heading: "Debian and Ubuntu", reason: "the build needs compilers and registries; debian-package.ts runs its code" },
       withoutWeft: true,
-      before: { "The packages land in `build/packages`": ([a]) => a.copyPackages("/share/build/packages") },
+      // The build needs compilers and registries. debian-package.ts runs its code.
+      instead: { "npm run package": ([a]) => a.copyPackages("/share/build/packages") },
     },
   },
   "docs/upgrade.md": {
