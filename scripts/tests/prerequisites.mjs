@@ -60,6 +60,12 @@ const FIXED = [
     alone: true,
     make: () => support("installed-caddy.ts", "caddyPackage"),
   },
+  {
+    use: /\btutorialImages\(/,
+    name: "the tutorial's images",
+    seconds: 40,
+    make: () => support("tutorial-images.ts", "tutorialImages"),
+  },
   { use: /\bcniTool\(/, name: "cnitool (Go)", seconds: 20, make: cniTool },
   { use: /\bgvproxy\(\)/, name: "gvproxy (Go)", seconds: 90, make: gvproxy },
   { use: /\bacmeProgram\b/, name: "weft-acme (Go)", seconds: 40, make: acmeProgram },

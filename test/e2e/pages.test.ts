@@ -1,5 +1,6 @@
-// README.md and docs/recipes.md show what their commands print. Each page is run here on two hosts of its own (test/support/pages.ts). After a change,
-// `npm test -- test/e2e/pages.test.ts -u` writes new output into the pages. test/nightly/pages.test.ts runs the others.
+// README.md, docs/sandboxes.md and docs/recipes.md show what their commands print. Each page is run here on hosts of its own
+// (test/support/pages.ts). After a change, `npm test -- test/e2e/pages.test.ts -u` writes new output into the pages.
+// test/nightly/pages.test.ts runs the others.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -18,29 +19,24 @@ afterAll(async () => {
 
 const pageHost = (daemon: Daemon): PageHost => ({
   async type(command) {
-    // The package's service would start it again.
-    if (command === "systemctl kill --signal KILL weft") {
-      await daemon.kill9();
-      await daemon.start();
-      return { code: 0, output: "" };
-    }
     const env = { PATH: `${join(ROOT, "bin")}:${process.env.PATH}`, WEFT_SOCKET: daemon.socket };
     const { code, stdout } = await daemon.host.execute(["sh", "-c", `exec 2>&1; cd "$0"; ${command}`, folder], { env });
     return { code, output: stdout.replaceAll(daemon.stateDir, "/var/lib/weft") };
   },
 });
 
-it.each(["README.md", "docs/recipes.md"])(
+it.each(["README.md", "docs/sandboxes.md", "docs/recipes.md"])(
   "%s shows what its commands print",
   async (path) => {
     const hosts = [await lab.host(`a${path.length}`), await lab.host(`b${path.length}`)] as const;
     await lab.wire([hosts[0], "up0", "192.0.2.1/24"], [hosts[1], "up0", "192.0.2.2/24"]);
     // `weft cluster init` takes the address of the default route.
     for (const host of hosts) await host.ip("route add default via 192.0.2.254");
-    const [a, b] = await Promise.all(hosts.map((host, n) => Daemon.start(lab, host, { nodeName: "ab"[n]! })));
     const steps = blocksOf(path).flatMap((block) => block.steps);
-    expect(steps.length).toBeGreaterThan(5);
-    await expectShown(path, await run(steps, { a: pageHost(a!), b: pageHost(b!) }));
+    expect(steps).not.toEqual([]);
+    const names = [...new Set(steps.map(({ host }) => host))];
+    const daemons = await Promise.all(names.map((nodeName, at) => Daemon.start(lab, hosts[at]!, { nodeName })));
+    await expectShown(path, await run(steps, Object.fromEntries(daemons.map((daemon, at) => [names[at], pageHost(daemon)]))));
   },
   120_000,
 );

@@ -1,5 +1,5 @@
-// The release's Debian package for arm64 on a Debian for arm64: apt finds what it depends on, systemd starts the daemon, and the first network of README.md
-// works there.
+// The release's Debian package for arm64 on a Debian for arm64: apt finds what it depends on, systemd starts the daemon, and the first
+// network of docs/sandboxes.md works there.
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
@@ -28,13 +28,13 @@ it("is installed by apt, and has a daemon at once", async () => {
   expect(await guest.run("weft status")).toMatch(/^state +serving/);
 });
 
-it("does what README.md shows for one host", async () => {
-  const steps = blocksOf("README.md")
+it("creates the first network of docs/sandboxes.md", async () => {
+  const steps = blocksOf("docs/sandboxes.md")
     .filter(({ section }) => section === "Your first network")
     .flatMap((block) => block.steps);
   expect(steps.length).toBeGreaterThan(5);
   const host = { type: async (command: string) => ({ code: 0, output: await guest.run(command) }) };
-  await expectShown("README.md", await run(steps, { a: host }));
+  await expectShown("docs/sandboxes.md", await run(steps, { a: host }));
 });
 
 it("has sandboxes that reach each other by name, also after a reboot", async () => {

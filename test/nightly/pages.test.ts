@@ -1,5 +1,5 @@
-// Runs the commands of the guides on hosts with Weft's package (test/support/pages.ts), and expects what the pages show. README.md and docs/recipes.md
-// are run by test/e2e/pages.test.ts, and docs/nat.md by test/e2e/clouds.test.ts.
+// Runs the commands of the guides on hosts with Weft's package (test/support/pages.ts), and expects what the pages show. The gate runs the
+// remaining pages, in pages.test.ts, clouds.test.ts and journey-tutorial.test.ts of test/e2e.
 // `npm test -- test/nightly/pages.test.ts -u` writes new output into the pages, and `-t dns.md` runs one.
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +15,7 @@ import type { SystemdHost } from "../support/systemd-host.ts";
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 100_000 });
 
 const PAGES = readdirSync(join(ROOT, "docs"))
-  .filter((name) => name.endsWith(".md") && !["nat.md", "recipes.md"].includes(name))
+  .filter((name) => name.endsWith(".md") && !["nat.md", "recipes.md", "sandboxes.md", "tutorial.md"].includes(name))
   .map((name) => `docs/${name}`);
 
 const WITHOUT_COMMANDS = PAGES.filter((path) => OMISSIONS[path]?.hasNoCommands);

@@ -121,6 +121,10 @@ const VARYING = [
   /[\d.]+(?:\/[\d.]+){2,3} ms|\b[\d.]+ ?(?:ms|milliseconds)\b/g,
   /\b(?:\d+|a|an|less than a) (?:second|minute)s?\b/gi,
   /(?<=\bkey +udp +)\d+/g,
+  // The history's number of connections, their bytes, and the times of the first and the last.
+  /(?<=(?:\d\/(?:tcp|udp)|lookup) +)\d+ +[\d.]+ \w?B +[\d.]+ \w?B +\w+ +\w+/g,
+  // A certificate's issuer and expiry.
+  /(?<= {2})\S+(?: \S+)*, until \d{4}-\d\d-\d\d/g,
   // The number of open connections, their rates and their age.
   /(?<=\d\/(?:tcp|udp) +)\d+ +[\d.]+ \w*bit +[\d.]+ \w*bit +>?\w+/g,
 ];

@@ -118,13 +118,18 @@ export class StockMachine {
   }
 
   /**
-   * Installs weft and weft-caddy with README.md's command. The settings are the package's, plus the ACME directory. They are written first,
-   * because a restart could hide a fault of the first start.
+   * Copies the packages, and writes their settings plus the ACME directory. That comes before the installation, because a restart could
+   * hide a fault of the first start.
    */
-  async installWeft(): Promise<void> {
-    const [weft] = await this.copyPackages();
+  async prepareWeft(folder?: string): Promise<void> {
+    const [weft] = await this.copyPackages(folder);
     await this.system.must("sh", "-c", `dpkg-deb --fsys-tarfile "$0" | tar -x -C / .${SETTINGS}`, weft);
     await this.addSettings({ acme: { directory: ACME_DIRECTORY, root: ACME_ROOT } });
+  }
+
+  /** Installs weft and weft-caddy with README.md's command. */
+  async installWeft(): Promise<void> {
+    await this.prepareWeft();
     await this.must("sudo apt install --yes -o Dpkg::Options::=--force-confold ./build/packages/weft*.deb");
   }
 

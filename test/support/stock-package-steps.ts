@@ -1,5 +1,5 @@
-// Debian's package on systems as their installers leave them: apt finds all that it needs, systemd starts the daemon, and the first network of README.md
-// works there. With weft-caddy, so does a domain. It upgrades the last release without breaking a connection.
+// Debian's package on systems as their installers leave them: apt finds all that it needs, systemd starts the daemon, and the first
+// network of docs/sandboxes.md works there. With weft-caddy, so does a domain. It upgrades the last release without breaking a connection.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
@@ -60,12 +60,12 @@ export function packageSteps(system: () => Promise<string>): void {
     expect((await host.run(...asUser, "weft", "ps")).output).toMatch(/^weft: no permission .*: run as root$/);
   });
 
-  it("does what README.md shows for one host", async () => {
-    const steps = blocksOf("README.md")
+  it("creates the first network of docs/sandboxes.md", async () => {
+    const steps = blocksOf("docs/sandboxes.md")
       .filter(({ section }) => section === "Your first network")
       .flatMap((block) => block.steps);
     expect(steps.length).toBeGreaterThan(5);
-    await expectShown("README.md", await run(steps, { a: { type: (command) => host.run("bash", "-c", command) } }));
+    await expectShown("docs/sandboxes.md", await run(steps, { a: { type: (command) => host.run("bash", "-c", command) } }));
   });
 
   describe("a domain", () => {

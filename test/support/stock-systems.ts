@@ -19,7 +19,7 @@ interface Recipe {
   readonly cached: readonly (readonly string[])[];
 }
 
-/** What installers add to the smallest system, and the programs of README.md's examples. */
+/** What installers add to the smallest system, and the programs of the examples in docs/sandboxes.md. */
 const BASE = ["systemd-sysv", "dbus", "iproute2", "python3", "curl"];
 const FOR_WEFT = ["libnftables1", "libstdc++6", "libgcc-s1"];
 /** What else a server has, for stock-machine.ts. */

@@ -45,6 +45,7 @@ it("builds the journey's Caddy beside the downloads, and needs no other archive 
     "databases (debian12)": "downloads",
     "nginx (debian12)": "downloads",
   });
+  expect(made("test/e2e/journey-tutorial.test.ts")).toContain("the tutorial's images");
 });
 
 it("finds earlier versions and other programs behind the support files", () => {

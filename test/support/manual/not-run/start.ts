@@ -12,6 +12,14 @@ export const START: Omissions = {
         reason: "test/nightly/demo.test.ts runs the demo, and the tests are what runs here",
         commands: ["npm run demo", "npm test"],
       },
+      {
+        reason: "test/e2e/journey.test.ts runs them beside Docker's containers",
+        commands: ["weft observe on", "weft map", "weft connections --since 7d"],
+      },
     ],
+  },
+  "docs/tutorial.md": {
+    notRun: [{ reason: "stock machines reach no mirror, and have the packages in apt's cache", commands: ["sudo apt update"] }],
+    cannotRun: "test/e2e/journey-tutorial.test.ts runs the whole page, on the machines that it asks for",
   },
 };
