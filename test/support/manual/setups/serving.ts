@@ -1,12 +1,10 @@
 // What tests prepare for the pages on ports, services and domains.
-import { join } from "node:path";
 import { expect } from "vitest";
 import { addCaddy } from "../../installed-caddy.ts";
-import { addDocker } from "../../installed-docker.ts";
-import { exampleOf, isComposeFile } from "../../pages.ts";
-import { unpackPartner } from "../../partners.ts";
+import { addDocker, composeUp } from "../../installed-docker.ts";
+import { exampleOf } from "../../pages.ts";
+import { INTERNET } from "../../stock-lan.ts";
 import type { StockMachine } from "../../stock-machine.ts";
-import type { SystemdHost } from "../../systemd-host.ts";
 import { pointed, WAITING } from "./preparations.ts";
 import type { Action, Setups } from "./setup.ts";
 
@@ -17,19 +15,7 @@ const greets =
   ([a]) =>
     expect.poll(() => a.lan.visit(url), WAITING).toBe("hello 200");
 
-/** Debian 12 only has the old `docker-compose`. */
-async function addCompose(host: SystemdHost): Promise<void> {
-  const plugin = "libexec/docker/cli-plugins/docker-compose";
-  await host.must("install", "-D", host.give(join(await unpackPartner("docker", "newest"), "usr", plugin)), `/usr/local/${plugin}`);
-}
-
-const WITH_DOMAINS = [addCaddy, addDocker, addCompose];
-
-/** Returns the commands that start the page's first Compose file. */
-function started(page: string): string {
-  const { text } = exampleOf(page).find(isComposeFile)!;
-  return `$ echo ${Buffer.from(text).toString("base64")} | base64 -d > compose.yaml\n$ docker compose up -d\n`;
-}
+const WITH_DOMAINS = [addCaddy, addDocker];
 
 /** Labels take effect a moment after `up` returns. */
 const SHOP_EXISTS = "$ timeout 60 sh -c 'until weft service ps shop/web; do sleep 0.2; done'\n";
@@ -74,26 +60,23 @@ export const SERVING: Setups = {
     },
     // The stand-in for nginx has no page there, which would fail the health check.
     assumed: {
-      Services: `${started("services.md")}$ for n in 1 2; do docker exec shop-web-$n sh -c 'echo hello > index.html'; done\n`,
+      Services: `${composeUp("services.md")}$ for n in 1 2; do docker exec shop-web-$n sh -c 'echo hello > index.html'; done\n`,
       "The network `ingress`": "$ weft cluster init\n",
     },
-    programs: [addDocker, addCompose],
+    programs: [addDocker],
   },
   "docs/sleep.md": {
     firstExample: {
       asUser: true,
       before: { "idle containers": docker, "weft.domain: db.example.com": pointed("db.example.com") },
-      async after(machines) {
-        const [a] = machines;
+      async after([a]) {
         const sleepAfter = (time: string): Promise<string> =>
           a.must(`sed -i -E 's/(weft.sleep: )\\w+/\\1${time}/' compose.yaml && docker compose up -d`);
         const running = async (): Promise<string> => (await a.must("docker ps --format '{{.Names}}'")).trim();
-        // The test's LAN has no private addresses, so the visitor is the host.
-        const visit = "curl -sk --resolve db.example.com:443:127.0.0.1 https://db.example.com/";
-        await expect.poll(() => a.lan.visit("https://db.example.com/"), WAITING).toMatch(/ 403$/);
+        await expect.poll(() => a.lan.visit("https://db.example.com/", "--interface", INTERNET), WAITING).toMatch(/ 403$/);
         await sleepAfter("10s");
         await expect.poll(running, WAITING).toBe("");
-        expect((await a.must(visit)).trim()).toBe("hello");
+        expect(await a.lan.visit("https://db.example.com/", "--max-time", "40")).toBe("hello 200");
         expect((await a.must("docker exec tools-admin-1 wget -qO- db:5432")).trim()).toBe("hello");
         await sleepAfter("10m");
       },
@@ -105,7 +88,7 @@ export const SERVING: Setups = {
       before: { "serves a container": docker, "Point the domain's A or AAAA record to your host": pointed("shop.example.com") },
       after: greets("https://shop.example.com/"),
     },
-    assumed: { "The host and the LAN": started("domains.md") + SHOP_EXISTS },
+    assumed: { "The host and the LAN": composeUp("domains.md") + SHOP_EXISTS },
     programs: WITH_DOMAINS,
   },
   "docs/certificates.md": {
@@ -131,10 +114,10 @@ export const SERVING: Setups = {
       before: { "image: nginx": docker, "weft.domain: shop.example.com": pointed("shop.example.com") },
       async after(machines) {
         await greets("https://shop.example.com/")(machines);
-        expect(await machines[0].lan.visit("https://shop.example.com/admin")).toMatch(/ 403$/);
+        expect(await machines[0].lan.visit("https://shop.example.com/admin", "--interface", INTERNET)).toMatch(/ 403$/);
       },
     },
-    assumed: { "With commands": `${started("access.md")}${SHOP_EXISTS}$ (umask 077; echo sesame > anna.txt)\n` },
+    assumed: { "With commands": `${composeUp("access.md")}${SHOP_EXISTS}$ (umask 077; echo sesame > anna.txt)\n` },
     programs: WITH_DOMAINS,
   },
   "docs/traefik.md": {
@@ -147,8 +130,8 @@ export const SERVING: Setups = {
       },
       after: greets("https://git.example.com/"),
     },
-    assumed: { "Coming from Traefik": `$ docker network create proxy\n${started("traefik.md")}` },
-    programs: [addDocker, addCompose],
+    assumed: { "Coming from Traefik": `$ docker network create proxy\n${composeUp("traefik.md")}` },
+    programs: [addDocker],
   },
   "docs/deploying.md": {
     firstExample: {
@@ -160,7 +143,7 @@ export const SERVING: Setups = {
           await replacesUnnoticed(machines[0], exampleOf("deploying.md", heading).find(({ language }) => language === "sh")!.text);
       },
     },
-    assumed: { "Deploying without downtime": started("deploying.md") },
+    assumed: { "Deploying without downtime": composeUp("deploying.md") },
     programs: WITH_DOMAINS,
   },
 };
