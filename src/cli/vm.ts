@@ -6,7 +6,7 @@ import { monitorWords } from "../net/machine-sockets.ts";
 import { bareAddress } from "../net/text.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
 import { withDhcpNotice } from "./dhcp-wait.ts";
-import { sandboxRow } from "./documents.ts";
+import { displayName, sandboxRow } from "./documents.ts";
 import { UsageError } from "./errors.ts";
 import {
   changedLists,
@@ -112,7 +112,9 @@ type Card = ReturnType<typeof document>["Cards"][number];
 
 function words(sandbox: Sandbox__Output): string {
   const { Cards: cards, Monitor } = document(sandbox);
-  const places = cards.map((card) => `${card.Addresses.join(" and ") || "no address"} on ${card.Network}`);
+  const places = cardsOf(sandbox).map(
+    ({ endpoint, network }) => `${addresses(endpoint!).join(" and ") || "no address"} on ${displayName(network!)}`,
+  );
   const usages = sandbox.machine?.taps ? tapUsages(cards) : socketUsages(cards);
   if (sandbox.service && Monitor !== "") usages.push(["QEMU also needs this if the service has --sleep", `  ${monitorWords(Monitor)}`]);
   const lines = usages.map(([program, text]) => `${program}:\n${text}`);

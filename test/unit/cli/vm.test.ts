@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { type ServedApi, serveApi } from "../../support/api.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
+import { projectNetwork } from "../../support/compose-containers.ts";
 
 let api: ServedApi;
 beforeEach(async () => {
@@ -24,6 +25,12 @@ it("passes its options on", async () => {
   });
   await weft(["vm", "create", "--owner", "root", "-q", "other"]);
   expect(api.controller.requests.at(-1)).toMatchObject({ machine: { ownerUid: 0, taps: false } });
+});
+
+it("names a Compose project's network as Docker does, but not in JSON", async () => {
+  const { name } = await projectNetwork(api, "shop");
+  expect((await weft(["vm", "create", "--network", "shop", "db"])).stdout).toMatch(/^db has [\d.]+ on shop_default\. /);
+  expect(JSON.parse((await weft(["vm", "show", "--format", "json", "db"])).stdout)).toMatchObject({ Cards: [{ Network: name }] });
 });
 
 it.each([
