@@ -11,7 +11,7 @@ const POLICY = "{ apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadat
 
 const SHOP = `
 $ echo '{ services: { web: { image: nginx }, db: { image: "postgres:17" } }, networks: { default: { driver: weft } } }' > shop.yaml
-$ docker-compose -p shop -f shop.yaml up -d
+$ docker compose -p shop -f shop.yaml up -d
 `;
 
 /** Puts a server for https://example.com on the internet, and has the host trust its certificate. */
