@@ -83,10 +83,6 @@ test("connections, rates, what a policy or a server refuses, and faults are on t
   await details.getByText("Refused by policy api-to-db-5432").waitFor();
   await details.getByRole("button", { name: /^stranger to db/ }).waitFor();
   await page.getByRole("button", { name: /^port closed : api to cache$/ }).waitFor();
-  if (process.env.WEFT_SCREENSHOT !== undefined) {
-    await page.waitForFunction("document.getAnimations().length === 0");
-    await page.screenshot({ path: process.env.WEFT_SCREENSHOT });
-  }
 
   await daemon.must("fault", "add", "--from", "web", "--to", "api", "--cut", "--for", "1m");
   await page.getByRole("button", { name: /^cut, \d+ s left : web to api$/ }).waitFor();
