@@ -87,6 +87,8 @@ $ systemctl stop weft.socket weft
       async after([a]) {
         await a.lan.router.ip(`route add 10.2.0.0/24 via ${a.address}`);
         await expect.poll(() => a.lan.visit("http://10.2.0.10/"), WAITING).toBe("hello 200");
+        await a.system.must("sh", "-c", "cd /share && docker compose down && docker compose up -d");
+        expect(await a.must("sudo weft route ls")).not.toContain("exposed");
       },
     },
     assumed: { "Reach containers by address": "$ weft network create --subnet 10.2.0.0/24 shop_default\n" },
