@@ -1,7 +1,8 @@
 // Finds members on this host that speak HTTPS although their domain lacks the option `https`, or the reverse. Their port is open, so
 // nothing else explains what visitors get.
 //
-// Each member is asked once, from its own namespace, and first as its domain says. So one that fits gets no bytes that it can't read.
+// Each member is asked once, from its own namespace, and first as its domain says. So one that fits gets no bytes that it can't read. One
+// that doesn't fit is asked again, because a server may listen before it is ready for TLS, as Traefik does.
 import { request } from "node:http";
 import { Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
@@ -15,6 +16,7 @@ import type { Id, ServiceRecord } from "../records/records.ts";
 const ANSWER_MS = 3000;
 /** A new member usually listens within these tries. After them, each call of `follow` makes one. */
 const [FIRST_TRIES, TRY_MS] = [10, 300];
+const AGAIN_MS = 10_000;
 
 export interface Asked {
   readonly id: Id;
@@ -30,6 +32,7 @@ interface Finding {
   isAsking: boolean;
   /** Null: it hasn't answered yet. */
   fits: boolean | null;
+  askedAtMs: number;
 }
 
 type Connect = () => Promise<Socket>;
@@ -61,10 +64,11 @@ function speaksTls(socket: Socket, servername: string): Promise<boolean | null> 
   });
 }
 
-/** A member only doesn't fit if it fails in its domain's way and succeeds in the other. */
-async function fits(connect: Connect, { name, protocol }: Domain): Promise<boolean> {
+/** A member only doesn't fit if it fails in its domain's way and succeeds in the other. After that, only success in its way counts. */
+async function fits(connect: Connect, { name, protocol }: Domain, before: boolean | null): Promise<boolean> {
   const host = name.replace("*", "www");
   const [own, other] = protocol === "https" ? [speaksTls, speaksPlain] : [speaksPlain, speaksTls];
+  if (before === false) return (await own(await connect(), host)) === true;
   return (await own(await connect(), host)) !== false || (await other(await connect(), host)) !== true;
 }
 
@@ -79,13 +83,15 @@ const byPort = (service: ServiceRecord): Map<string, Domain> =>
 
 export class TlsMembers {
   readonly #native: Connector;
+  readonly #nowMs: () => number;
   #findings = new Map<string, Finding>();
 
-  constructor(native: Connector) {
+  constructor(native: Connector, nowMs: () => number = () => performance.now()) {
     this.#native = native;
+    this.#nowMs = nowMs;
   }
 
-  /** Starts to ask those that haven't answered yet, and forgets all that aren't named. `address` is empty while a member doesn't run. */
+  /** Starts to ask those that are due, and forgets all that aren't named. `address` is empty while a member doesn't run. */
   follow(services: readonly (readonly [ServiceRecord, readonly Asked[]])[]): void {
     const findings = new Map<string, Finding>();
     for (const [service, members] of services) {
@@ -95,10 +101,10 @@ export class TlsMembers {
         for (const member of members.filter(({ isServing }) => !(isChecked && isServing))) {
           const key = `${member.id} ${target}`;
           const known = this.#findings.get(key);
-          const finding = known ?? { member: member.name, port, isAsking: false, fits: null };
+          const finding = known ?? { member: member.name, port, isAsking: false, fits: null, askedAtMs: 0 };
           findings.set(key, finding);
-          if (finding.fits === null && !finding.isAsking && member.address !== "")
-            void this.#ask(finding, member, domain, known ? 1 : FIRST_TRIES);
+          const isDue = finding.fits === null || (!finding.fits && this.#nowMs() - finding.askedAtMs >= AGAIN_MS);
+          if (isDue && !finding.isAsking && member.address !== "") void this.#ask(finding, member, domain, known ? 1 : FIRST_TRIES);
         }
       }
     }
@@ -108,9 +114,11 @@ export class TlsMembers {
   async #ask(finding: Finding, { namespacePath, address }: Asked, domain: Domain, tries: number): Promise<void> {
     const connect: Connect = async () => new Socket({ fd: await this.#native.connectTcp(namespacePath, address, finding.port, ANSWER_MS) });
     finding.isAsking = true;
-    for (let left = tries; left > 0 && finding.fits === null; left--) {
+    finding.askedAtMs = this.#nowMs();
+    for (let left = tries; left > 0; left--) {
       if (left < tries) await pause(TRY_MS, undefined, { ref: false });
-      finding.fits = await fits(connect, domain).catch(() => null);
+      finding.fits = await fits(connect, domain, finding.fits).catch(() => finding.fits);
+      if (finding.fits !== null) break;
     }
     finding.isAsking = false;
   }
