@@ -35,7 +35,8 @@ const UBUNTU = { mirror: "http://archive.ubuntu.com/ubuntu", keys: "test/fixture
 const STOCK = {
   bookworm: { ...DEBIAN, installed: BASE, cached: [FOR_WEFT] },
   trixie: { ...DEBIAN, installed: [...BASE, ...SERVER], cached: [FOR_WEFT, ...OPTIONAL] },
-  jammy: { ...UBUNTU, installed: BASE, cached: [FOR_WEFT] },
+  // Ubuntu's smallest system has no apt.
+  jammy: { ...UBUNTU, installed: [...BASE, "apt"], cached: [FOR_WEFT] },
 } as const satisfies Readonly<Record<string, Recipe>>;
 
 export type Suite = keyof typeof STOCK;
