@@ -200,12 +200,13 @@ describe("the Debian package", () => {
 });
 
 describe("the tarball for npm", () => {
-  it("installs without a network, and brings a daemon, networks and programs", async () => {
+  it("installs without a network, and brings a daemon that connects two sandboxes", async () => {
     const tarball = host.give(await npmPackage());
     await host.must("npm", "install", "--global", "--prefix", "/usr/local", tarball);
     await host.must("systemd-run", "--unit=by-hand", "/usr/local/bin/weft", "daemon");
     await host.must("weft", "status", "--wait", "10s");
     await host.must("weft", "network", "create", "--subnet", "10.1.0.0/24", "lab");
-    expect(await host.must("weft", "run", "--rm", "--network", "lab", "--", "ping", "-c", "1", "10.1.0.1")).toContain("1 received");
+    await host.must("weft", "sandbox", "create", "--network", "lab,ip=10.1.0.10", "server");
+    expect(await host.must("weft", "run", "--rm", "--network", "lab", "--", "ping", "-c", "1", "10.1.0.10")).toContain("1 received");
   });
 });
