@@ -23,8 +23,9 @@ let host: StockMachine;
 const output = async (command: string): Promise<string> => (await host.type(command)).output;
 const socketGroup = (): Promise<string> => host.must("stat --format=%G /run/weft/weft.sock");
 const siteOpens = (): Promise<void> => expect.poll(() => lan.visit(`https://${DOMAIN}/`), SOON).toBe("hello 200");
-const warnings = (): Promise<string> =>
-  host.must("sudo journalctl --quiet --boot --priority=warning --output=cat _SYSTEMD_UNIT=weft.service");
+/** All boots of a test machine have one boot id, so `--boot` wouldn't leave out the earlier ones. */
+const warningsSince = (timeMs: number): Promise<string> =>
+  host.must(`sudo journalctl --quiet --since=@${timeMs / 1000} --priority=warning --output=cat _SYSTEMD_UNIT=weft.service`);
 const doors = async (): Promise<string> => await output("cat /proc/[0-9]*/comm 2>/dev/null | grep -cx caddy");
 
 /** Runs the commands that a message has between backquotes. */
@@ -97,16 +98,17 @@ it("tells how to convert a running project", async () => {
 
 describe("the journal", () => {
   it("has no warning after a reboot", async () => {
+    const startedMs = Date.now();
     await host.system.reboot();
     expect(await host.must("weft ps --all")).toContain("job");
     await siteOpens();
-    expect(await warnings()).toBe("");
+    expect(await warningsSince(startedMs)).toBe("");
   });
 
   it("has warnings with their priority", async () => {
     const path = `/var/lib/weft/netns/${(await host.must("weft inspect --format '{{.Id}}' job")).slice(0, 12)}`;
     await host.must(`sudo systemctl stop weft && sudo umount ${path} && sudo systemctl start weft`);
-    await expect.poll(warnings, SOON).toMatch(/^WARN +the namespace of a sandbox was missing.* sandbox=job$/m);
+    await expect.poll(() => warningsSince(0), SOON).toMatch(/^WARN +the namespace of a sandbox was missing.* sandbox=job$/m);
   });
 });
 
