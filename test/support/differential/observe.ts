@@ -5,8 +5,8 @@ import { ComposeProject } from "../compose-project.ts";
 import { eventually } from "../daemon.ts";
 import { succeeded } from "../engine-hosts.ts";
 import { type Case, composeFile, portOf } from "./corpus.ts";
-import { type Container, PROJECT, readScene, type Scene, shortNetwork } from "./scene.ts";
-import { FAR, HOST_PORT, type Site } from "./site.ts";
+import { type Container, readScene, type Scene, shortNetwork } from "./scene.ts";
+import { FAR, HOST_PORT, PROJECT, type Site } from "./site.ts";
 
 export type Observations = ReadonlyMap<string, string>;
 type Observation = readonly [key: string, value: string];

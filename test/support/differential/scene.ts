@@ -4,9 +4,7 @@ import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "
 import { canonicalAddress, formatAddress } from "../../../src/net/address.ts";
 import { parsePrefix } from "../../../src/net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../../src/net/text.ts";
-import { FAR, type Site } from "./site.ts";
-
-export const PROJECT = "case";
+import { FAR, PROJECT, type Site } from "./site.ts";
 
 type Bindings = Readonly<Record<string, readonly { readonly HostIp: string; readonly HostPort: string }[] | null>> | null;
 

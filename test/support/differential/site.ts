@@ -12,6 +12,7 @@ import { type DockerHost, type DockerHosts, dockerHosts } from "../docker-hosts.
 import { succeeded } from "../engine-hosts.ts";
 import { IMAGE } from "./corpus.ts";
 
+export const PROJECT = "case";
 export const ROLES = ["single host", "worker", "manager"] as const;
 export type Role = (typeof ROLES)[number];
 
@@ -67,6 +68,8 @@ export class Site {
     const { host } = this;
     const other = this.#world.hosts[1]!;
     if (this.#role === null) await host.startWeft();
+    // The project's bridges would stay bridges, and a manager's overlays would go untested.
+    else if (role === "manager") await host.weft("project", "rm", PROJECT);
     if (this.#role === "worker") await host.weft("cluster", "leave");
     if (role === "manager") await host.weft("cluster", "init", "--advertise-address", host.address);
     if (role === "worker") {
