@@ -15,7 +15,7 @@ export const AREAS = {
   lan: /^lan-/,
   machines: /^(machine|gvproxy|laptop)/,
   map: /^map|^observe|^grafana$/,
-  packages: /^(arm64|demo|first-examples|installed(-.*)?|laptop|pages|release|stock-systems|stock-ubuntu)$/,
+  packages: /^(arm64|demo|first-examples|installed(-.*)?|laptop|pages|release|site|stock-systems|stock-ubuntu)$/,
   podman: /^podman|^lan-containers$/,
   policies: /polic|^(changed-lists|forbidden)$|egress/,
   relay: /relay/,

@@ -8,6 +8,7 @@ import { gvproxy } from "../gvproxy.mjs";
 import { conformancePrograms, flannel, kubernetesNode, kubernetesPrograms } from "../kubernetes-node.mjs";
 import { buildMoby } from "../oracle/engines.mjs";
 import { composePackages, dockerPackages } from "../oracle/packages.mjs";
+import { siteTools } from "../site/tools.mjs";
 import { ROOT, report, step } from "../steps.mjs";
 import { pythonGrpcFolder, testcontainersFolder } from "./api-clients.mjs";
 import { acmeProgram, cniTool, oldestCaddy, policyOracle } from "./go-programs.mjs";
@@ -41,6 +42,7 @@ const FIXED = [
   { use: /\bsshServer\(/, name: "OpenSSH's server", seconds: 10, make: sshServer },
   { use: /\boauth2Proxy\(/, name: "oauth2-proxy", seconds: 20, make: oauth2Proxy },
   { use: /\bsocketIoFolder\(/, name: "socket.io", seconds: 10, make: socketIoFolder },
+  { use: /\bsiteTools\(/, name: "the site's generator", seconds: 15, make: siteTools },
   { use: /\btestcontainersFolder\(/, name: "Testcontainers", seconds: 20, make: testcontainersFolder },
   { use: /\bpythonGrpcFolder\(/, name: "gRPC for Python", seconds: 20, make: pythonGrpcFolder },
   { use: /\bwindowsPrograms\(/, name: "wine and Windows' Node", seconds: 120, make: windowsPrograms },
