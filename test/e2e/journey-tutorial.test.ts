@@ -4,6 +4,7 @@
 // The option -u writes new output into the page. WEFT_SCREENSHOT=docs/map.png saves the map that the laptop shows.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { parse, stringify } from "yaml";
 import { ROOT } from "../../src/base/paths.ts";
@@ -75,6 +76,24 @@ async function expectRefusal(): Promise<void> {
   expect(scene.feeds.stdout).not.toContain("go.dev");
 }
 
+/** Lines only have a colour and a rate while they carry traffic. */
+async function savePicture(page: Page, path: string): Promise<void> {
+  const done = new AbortController();
+  const visit = async (): Promise<void> => {
+    while (!done.signal.aborted) await expectRefresh();
+  };
+  const save = async (): Promise<void> => {
+    await page
+      .locator(".busiest")
+      .getByRole("button", { name: /^news-app-1 to miniflux/ })
+      .waitFor();
+    for (const button of await page.getByRole("button", { name: "Rearrange" }).all()) await button.click();
+    await page.waitForFunction("document.getAnimations().length === 0");
+    await page.screenshot({ path });
+  };
+  await Promise.all([visit(), save().finally(() => done.abort())]);
+}
+
 beforeAll(async () => {
   scene = await startScene(lab);
 });
@@ -144,15 +163,12 @@ it("shows both hosts on the laptop's map", async () => {
   const browser = await browserOn(scene.laptop);
   const errors: string[] = [];
   try {
-    const page = await openMap(browser, /http:\S+/.exec(running.stdout)![0], { width: 1100, height: 620 }, errors);
+    const page = await openMap(browser, /http:\S+/.exec(running.stdout)![0], { width: 1100, height: 800 }, errors);
     await expectRefresh();
     await expectRefusal();
-    for (const name of ["news-app-1", "news-db-1", "miniflux.app"])
-      await expect.poll(() => page.locator("body").ariaSnapshot(), WAITING).toContain(name);
-    if (process.env.WEFT_SCREENSHOT !== undefined) {
-      await page.waitForFunction("document.getAnimations().length === 0");
-      await page.screenshot({ path: process.env.WEFT_SCREENSHOT });
-    }
+    for (const text of [/news-app-1.*on a/, /news-db-1.*on b/, /miniflux\.app/, /news-app-1 to go\.dev/])
+      await expect.poll(() => page.locator("body").ariaSnapshot(), WAITING).toMatch(text);
+    if (process.env.WEFT_SCREENSHOT !== undefined) await savePicture(page, process.env.WEFT_SCREENSHOT);
     expect(errors).toEqual([]);
   } finally {
     await browser.close();

@@ -107,7 +107,17 @@ export class Ends {
       const name = known === undefined || known.kind === "outside" ? this.#nameOf(address) || (known?.name ?? "") : known.name;
       return { ...(known ?? outside), name, ...home, network, address };
     });
-    if (!views.some(this.#isSelected)) return null;
+    return views.some(this.#isSelected) ? this.#use(views) : null;
+  }
+
+  /** The same for one of a sandbox's ends, and a name that has no address. */
+  useName(views: readonly EndView[], name: string): NumberedEnd[] | null {
+    const own = views.find(this.#isSelected);
+    if (own === undefined) return null;
+    return this.#use([own, { kind: "outside", id: "", name, host: "", services: [], network: own.network, address: "" }]);
+  }
+
+  #use(views: readonly EndView[]): NumberedEnd[] {
     return views.map((view) => {
       const end = this.#end(view);
       end.uses++;
@@ -154,9 +164,9 @@ export class Ends {
 }
 
 const keyOf = (network: Network, address: string): string => `${network.id} ${address}`;
-/** An end without an address is identified by its id. */
-const mapKeyOf = ({ network, address, id, host }: EndView): string =>
-  address === "" ? `${host} ${id} ${network?.id}` : keyOf(network!, address);
+/** An end without an address is identified by its id, or else by its name. */
+const mapKeyOf = ({ network, address, id, name, host }: EndView): string =>
+  address === "" ? `${host} ${id || name} ${network?.id}` : keyOf(network!, address);
 
 export const endMessage = ({
   number,

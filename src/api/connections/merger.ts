@@ -242,7 +242,7 @@ export class Merger {
     const { kind, networkId, address, id } = view;
     const host = view.host || feed.host.name;
     // On some networks, all hosts use the same address.
-    const place = address === "" ? `${host} ${id}` : ["gateway", "host"].includes(kind) ? `${address} ${host}` : address;
+    const place = address === "" ? `${host} ${id || view.name}` : ["gateway", "host"].includes(kind) ? `${address} ${host}` : address;
     // Each host has its own network "host", and on Docker's networks one address may have several names.
     const key = view.observed ? `${host} ${networkId} ${address} ${id || view.name}` : `${networkId} ${place}`;
     // An end that turns out to be another keeps its number.

@@ -17,6 +17,7 @@ import type { HostWatch } from "../hosts/peer.ts";
 import { Ends, type NumberedEnd } from "./ends.ts";
 import { CHUNK, messagesOf } from "./messages.ts";
 import { type Observation, ObservedReporter } from "./observed.ts";
+import { RefusedNames } from "./refused-names.ts";
 import { type Selection, selectionOf } from "./selection.ts";
 import { withSilent } from "./silent.ts";
 
@@ -47,6 +48,7 @@ const callOf = (client: NumberedEnd, server: NumberedEnd, protocol: number, port
 
 /** What one client receives. */
 class Reporter {
+  readonly refusedNames: RefusedNames;
   readonly #controller: Controller;
   readonly #ends: Ends;
   readonly #observation: Observation | null;
@@ -66,6 +68,7 @@ class Reporter {
     this.#observed = observation && new ObservedReporter(observation, isSelected);
     this.#controller = controller;
     this.#ends = new Ends(isSelected, controller.networks.outsideName);
+    this.refusedNames = new RefusedNames(this.#ends, controller.networks.endsOf);
   }
 
   /** Notes new sandboxes. One may be gone before the next reading, such as that of a single command. */
@@ -92,10 +95,11 @@ class Reporter {
       if (from > 0) await turn();
       told.push(connections.slice(from, from + CHUNK).flatMap((one) => this.#connection(one) ?? []));
     }
-    const dropped = drops.flatMap((one) => this.#drop(one) ?? []);
-    const gone = goneDrops.filter((number) => this.#forgetDrop(number));
+    const lookups = this.refusedNames.report(atMs);
+    const dropped = [...drops.flatMap((one) => this.#drop(one) ?? []), ...lookups.drops];
+    const gone = [...goneDrops.filter((number) => this.#forgetDrop(number)), ...lookups.goneDrops];
     const { ends, goneEnds } = this.#ends.news();
-    const missed = { unlistedDrops: String(missedDrops), unlistedConnections: String(missedConnections) };
+    const missed = { unlistedDrops: String(missedDrops + lookups.missed), unlistedConnections: String(missedConnections) };
     const observed = this.#observed?.report(known, atMs) ?? { ends: [], goneEnds: [], connections: [] };
     const news = { ends: [...ends, ...observed.ends], connections: [...told.flat(), ...observed.connections], drops: dropped };
     const unseen = this.#observation?.unseen() ?? [];
@@ -248,9 +252,11 @@ async function* reportsOf(
   const end = linkedController(signal);
   // It ends early if there are too many events at the same time. Then the next reading finds the sandboxes.
   reporter.followSandboxes(end.signal).catch(() => {});
+  const stopListening = controller.allowlists.onRefusedLookup((lookup) => reporter.refusedNames.add(lookup));
   try {
     for await (const changes of readings) yield* reporter.report(changes);
   } finally {
+    stopListening();
     end.abort();
   }
 }

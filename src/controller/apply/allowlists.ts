@@ -15,7 +15,7 @@ import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { refusedBy, stepsAt } from "../views/explain.ts";
 import { openAddresses } from "./open-names.ts";
-import { reportAttempt } from "./refused-attempts.ts";
+import { reportAttempt, reportLookup } from "./refused-attempts.ts";
 
 type RefusedContext = Pick<
   ApplyContext,
@@ -37,9 +37,12 @@ export function lookupLimits(context: ApplyContext, id: Id): LookupLimits | null
         (isForKeys && (mayAskKeys(context, sandbox, name) || ledNames.hasIn(id, name)));
       // A grant's db.shop means the network's db, even while that doesn't run and other servers know the name.
       const isAllowed = isListed && !isGrantSession(sandbox);
-      if (!isAllowed) refusals.add(id, { destination: name, by: hiddenBy(context, sandbox, name) });
-      if (!isAllowed) reportAttempt(context, id, null, { isCaller: false, address: "", name, protocol: "", port: 0 });
-      return isAllowed;
+      if (isAllowed) return true;
+      const by = hiddenBy(context, sandbox, name);
+      refusals.add(id, { destination: name, by });
+      reportAttempt(context, id, null, { isCaller: false, address: "", name, protocol: "", port: 0 });
+      if (!isListed) reportLookup(context, { sandbox: id, name, by });
+      return false;
     },
     open: (asked, addresses, isLocal, targets = []) => {
       const name = isLocal || opensName(context, sandbox, asked, false) ? asked : (ledNames.from(id, asked) ?? asked);

@@ -1,4 +1,5 @@
 // Tells the history what was refused to Docker's containers, and to their clients. It keeps nothing about programs and virtual machines.
+// Clients that watch connections hear of refused lookups, those of all sandboxes.
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import { featureState, type HasFeatures } from "../state/features.ts";
@@ -36,4 +37,26 @@ export function reportAttempt(context: Needs, id: Id, networkId: Id | null, atte
   if (sandbox?.engine !== "docker") return;
   for (const listener of listenersOf(context))
     listener({ ...attempt, sandbox, end: networkId === null ? undefined : endAt(context, networkId, attempt.address) });
+}
+
+export interface RefusedLookup {
+  readonly sandbox: Id;
+  readonly name: string;
+  /** The list or policy that doesn't have the name. */
+  readonly by: string;
+}
+
+type LookupListener = (lookup: RefusedLookup) => void;
+
+const lookupListenersOf = featureState(() => new Set<LookupListener>());
+
+/** Returns the function that removes the listener. */
+export function onRefusedLookup(context: HasFeatures, listener: LookupListener): () => void {
+  lookupListenersOf(context).add(listener);
+  return () => void lookupListenersOf(context).delete(listener);
+}
+
+/** Tells `weft connections` and the map. */
+export function reportLookup(context: HasFeatures, lookup: RefusedLookup): void {
+  for (const listener of lookupListenersOf(context)) listener(lookup);
 }

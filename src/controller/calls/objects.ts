@@ -5,7 +5,7 @@ import type { Id, NetworkRecord, PeerRecord, SandboxRecord, ServiceRecord } from
 import { isSharedWithDocker } from "../../records/roles.ts";
 import { lookupLimits, noteRefused } from "../apply/allowlists.ts";
 import { checkNames, closeNames, nameChecksOf } from "../apply/open-names.ts";
-import { onRefusedAttempt } from "../apply/refused-attempts.ts";
+import { onRefusedAttempt, onRefusedLookup } from "../apply/refused-attempts.ts";
 import { connect, disconnect } from "../changes/endpoints/connections.ts";
 import { exposeNetwork, hideNetwork } from "../changes/endpoints/expose.ts";
 import { withSubnetsLeft } from "../changes/endpoints/left-subnets.ts";
@@ -161,6 +161,7 @@ export const ALLOWLISTS = {
   lookup: lookupLimits,
   noteRefused,
   onRefusedAttempt,
+  onRefusedLookup,
   closeNames,
   checkNames,
   /** The host has moved to another network. */

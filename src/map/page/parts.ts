@@ -67,7 +67,7 @@ export function dropText(shown: Shown, link: Link, drop: Drop): HTMLElement {
       [`${drop.answers ? "replies from " : ""}${portText(drop.protocol, drop.port)}`, plural(drop.count, drop.unit), ago].join(" · "),
     ),
     // With other causes, a trace shows nothing more, or can't be made.
-    ...(drop.diagnosis && !["no answer", "isolated"].includes(drop.reason) ? [] : traceOf(shown, link)),
+    ...(drop.protocol === "lookup" || (drop.diagnosis && !["no answer", "isolated"].includes(drop.reason)) ? [] : traceOf(shown, link)),
   );
 }
 
