@@ -49,6 +49,11 @@ function endpointsOn(view: SandboxView, controller: Controller, network: string)
 function resolveAddress(destination: string, client: SandboxView, from: readonly SandboxEndpoint[], controller: Controller): string {
   const given = tryParseAddress(destination);
   if (given !== null) return formatAddress(given);
+  const [, server] = /^([^:]+|\[.+\]):\d+(?:\/\w+)?$/.exec(destination) ?? [];
+  if (server !== undefined) {
+    const remedy = `trace to ${server.replace(/^\[|\]$/g, "")}, or check the port with \`weft policy explain\``;
+    throw invalidArgument(`destination ${destination} has a port, but a trace sends a ping: ${remedy}`);
+  }
   // Nobody names a sandbox like this, though it is allowed. An id may start with digits only.
   const isMeantAsAddress = /^\d*\.[\d.]*$|:/.test(destination);
   if (isMeantAsAddress && !controller.sandboxes.list().some(({ sandbox }) => sandbox.name === destination)) parseAddress(destination);

@@ -696,6 +696,14 @@ describe("trace", () => {
     expect((await weft(["trace", "a", "987654321098"])).stderr).toMatch(/^weft: sandbox 987654321098 not found/);
   });
 
+  it.each([
+    ["db:5432", "db"],
+    ["10.1.0.3:53/udp", "10.1.0.3"],
+    ["[fd00::3]:80", "fd00::3"],
+  ])("says that a trace to %s can't have a port", async (destination, server) => {
+    expect((await weft(["trace", "a", destination])).stderr).toContain(`has a port, but a trace sends a ping: trace to ${server}, or`);
+  });
+
   it("says that an address is wrong, and not that there is no such sandbox", async () => {
     for (const wrong of ["10.1.0.300", "fd00:::1"]) expect((await weft(["trace", "a", wrong])).stderr).toMatch(/^weft: .*address/);
   });
