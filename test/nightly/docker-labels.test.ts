@@ -198,6 +198,7 @@ it("leads to a container that speaks HTTPS, with the label that `weft status` ad
   await expect.poll(advice, SOON).toBe("wiki.internal,port=8443,https");
   await expect.poll(byDomain, SOON).toContain("isn't available");
   expect(await host.weft("domain", "ls", "--format", "{{.Open}}")).toBe("false");
+  expect(await host.weft("domain", "ls", "--format", "json")).toContain("use `labels: { weft.domain: ");
   await expectRemedy("domain-protocol", diagnostics, async () => labelled((await advice())!));
   await expect.poll(byDomain, SOON).toBe("wiki");
   expect([await host.weft("domain", "ls", "--format", "{{.Open}} {{.Protocol}}"), await advice()]).toEqual(["true https", undefined]);

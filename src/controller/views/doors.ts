@@ -20,6 +20,7 @@ import { addressOn, closedPort } from "./closed-ports.ts";
 import { diagnoseService } from "./diagnosis.ts";
 import { loopbackAtDoor } from "./door-loopback.ts";
 import { refusedBy } from "./explain.ts";
+import { syntaxOf } from "./syntax.ts";
 
 type Records = Pick<ViewContext, "state" | "pending">;
 type WithDoor = ViewContext & Partial<Pick<Context, "door">>;
@@ -140,7 +141,7 @@ function failureAt(context: WithDoor, service: ServiceRecord, member: SandboxRec
       : closedBeforeSleep(member, port);
   if (closed) return closed;
   const fault = closedMember(context, member, port) ?? context.door?.host?.mismatch?.(service, member.id, port);
-  return fault ? render(fault.phrase) : null;
+  return fault ? render(fault.phrase, syntaxOf(context, fault.subject)) : null;
 }
 
 /** The ports of virtual machines aren't known, and a long list is cut off. */
