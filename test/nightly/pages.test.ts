@@ -3,7 +3,7 @@
 // `npm test -- test/nightly/pages.test.ts -u` writes new output into the pages, and `-t dns.md` runs one.
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, it, vi } from "vitest";
+import { afterAll, expect, it, onTestFinished, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Lab } from "../support/hosts.ts";
 import { clear, installedHosts } from "../support/installed-hosts.ts";
@@ -20,16 +20,12 @@ const PAGES = readdirSync(join(ROOT, "docs"))
 
 const WITHOUT_COMMANDS = PAGES.filter((path) => OMISSIONS[path]?.hasNoCommands);
 
-const labs: Lab[] = [];
-afterAll(async () => {
-  for (const lab of labs) await lab.dispose();
-});
-async function newHosts(): Promise<readonly SystemdHost[]> {
-  const lab = new Lab();
-  labs.push(lab);
-  return await installedHosts(lab, ["a", "b", "c"]);
-}
+/** They have 192.0.2.1 to 192.0.2.3. */
+const HOSTS = ["a", "b", "c"];
+
 /** For pages that need Weft alone. */
+const sharedLab = new Lab();
+afterAll(() => sharedLab.dispose());
 let shared: Promise<readonly SystemdHost[]> | undefined;
 
 const pageHost = (host: SystemdHost): PageHost => ({
@@ -37,14 +33,17 @@ const pageHost = (host: SystemdHost): PageHost => ({
 });
 
 /** Returns hosts on which Weft has nothing yet. */
-async function hostsFor(path: string): Promise<readonly SystemdHost[]> {
+async function hostsFor(path: string, steps: readonly Step[]): Promise<readonly SystemdHost[]> {
   const programs = SETUPS[path]?.programs;
   if (programs === undefined) {
-    shared ??= newHosts();
+    shared ??= installedHosts(sharedLab, HOSTS);
     await Promise.all((await shared).map(clear));
     return await shared;
   }
-  const hosts = await newHosts();
+  const lab = new Lab();
+  onTestFinished(() => lab.dispose());
+  const last = HOSTS.findLastIndex((name, at) => steps.some(({ host, command }) => host === name || command.includes(`192.0.2.${at + 1}`)));
+  const hosts = await installedHosts(lab, HOSTS.slice(0, last + 1));
   for (const host of hosts) for (const add of programs) await add(host);
   return hosts;
 }
@@ -69,7 +68,7 @@ it.each(PAGES.filter((path) => !WITHOUT_COMMANDS.includes(path)))("%s shows what
 
   const printed = new Map<Step, string>();
   for (const steps of scenes) {
-    const [a, b, c] = (await hostsFor(path)).map(pageHost);
+    const [a, b, c] = (await hostsFor(path, steps)).map(pageHost);
     for (const [step, output] of await run(steps, { a: a!, b: b!, c: c! })) printed.set(step, output);
   }
   await expectShown(path, printed);
