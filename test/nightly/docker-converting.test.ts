@@ -52,10 +52,11 @@ beforeAll(async () => {
   await host.write("shop/docker-compose.yml", exampleOf(PAGE).find(isComposeFile)!.text);
   await compose(host, "up -d");
   await inside("db", "echo first order > /data/orders");
-  await expectWorking("bridge");
   await host.installWeft();
 });
 afterAll(() => lab.dispose());
+
+it("starts with a project that works on Docker's bridge", () => expectWorking("bridge"));
 
 it("converts the project, which keeps its data, names and ports", async () => {
   await follow();

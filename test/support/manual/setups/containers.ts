@@ -1,5 +1,6 @@
 // What tests prepare for the pages on containers and their networks.
 import { expect } from "vitest";
+import { addCaddy } from "../../installed-caddy.ts";
 import { addDocker, composeUp } from "../../installed-docker.ts";
 import { exampleOf } from "../../pages.ts";
 import { importImages } from "../../stock-images.ts";
@@ -30,7 +31,7 @@ export const CONTAINERS: Setups = {
       },
     },
     assumed: { Docker: composeUp("docker.md"), "Several hosts": CLUSTER, "Swarm services": SWARM },
-    programs: [addDocker],
+    programs: [addCaddy, addDocker],
   },
   // test/nightly/docker-converting.test.ts checks what this page promises.
   "docs/converting.md": {
