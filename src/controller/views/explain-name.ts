@@ -1,7 +1,8 @@
 // Explains a connection to a name outside by the addresses that the client would get for it. The name alone doesn't decide: `internet`
 // doesn't allow a name that leads to the LAN, and no public name opens this host.
 import { unlessAborted } from "../../base/waiting.ts";
-import { tryParseAddress } from "../../net/address.ts";
+import { addressRange, parseAddress, tryParseAddress } from "../../net/address.ts";
+import { bracketed } from "../../net/text.ts";
 import { coversPort } from "../../policy/listed.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import { allowedAs, mayLookUp, namedLists } from "../plan/allowlists.ts";
@@ -10,7 +11,7 @@ import type { ViewContext } from "../state/context.ts";
 import type { ExplainedStep, Explanation } from "../types.ts";
 import { type ExplainRequest, explain, explainedEnds, isStation, namedSandbox } from "./explain.ts";
 import { findNetwork } from "./networks.ts";
-import { pathTo } from "./paths.ts";
+import { isHostAddress, pathTo } from "./paths.ts";
 
 const LOOKUP_MS = 3000;
 
@@ -33,6 +34,12 @@ export async function resolveExplained(context: ViewContext, request: ExplainReq
   return answers.flatMap((addresses) => addresses ?? []);
 }
 
+/** The word that allows this port at the address, in a list or after `weft policy allow --to`. */
+function entryFor(address: string, port: ExplainRequest["port"]): string {
+  if (port === null || port.protocol === "other") return address;
+  return `${bracketed(address)}:${port.number}${port.protocol === "tcp" ? "" : `/${port.protocol}`}`;
+}
+
 /** `addresses`: from `resolveExplained`. */
 export function explainResolved(context: ViewContext, request: ExplainRequest, addresses: readonly string[]): Explanation {
   const [client, name] = [clientOf(context, request), request.to.toLowerCase()];
@@ -53,7 +60,11 @@ export function explainResolved(context: ViewContext, request: ExplainRequest, a
   const withInternet = atPort.flatMap(({ by, allowed }) => (allowed.some(({ kind }) => kind === "internet") ? by : []));
   if (all[0] !== undefined) {
     const seemsOpen = (by: string): boolean => listing.includes(by) || withInternet.includes(by) || by.startsWith("policy ");
-    return noting(all[0], `because the name leads to ${tried[0]}`, ({ by, isAllowed }) => !isAllowed && seemsOpen(by));
+    const address = tried[0]!;
+    // A loopback address leads the client to itself.
+    const isHost = isHostAddress(context, all[0].network, address) && addressRange(parseAddress(address)) !== "loopback";
+    const ofHost = isHost ? `, an address of this host: allow ${entryFor(address, request.port)} too` : "";
+    return noting(all[0], `because the name leads to ${address}${ofHost}`, ({ by, isAllowed }) => !isAllowed && seemsOpen(by));
   }
   const found = explain(context, request);
   if (tryParseAddress(name) !== null || !name.includes(".") || isStation(context, name)) return found;

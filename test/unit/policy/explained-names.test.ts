@@ -30,6 +30,10 @@ it.each([
   ["nas.example:443", "nas.example", false],
   ["192.168.50.1", "nas.example", false],
   ["*.example", "rebound.example", false],
+  ["rebound.example:80", "rebound.example", false],
+  ["rebound.example:80, 10.1.0.1:80", "rebound.example", true],
+  ["internet, 10.1.0.1:80", "rebound.example", true],
+  ["10.1.0.1:80", "rebound.example", false],
   [`${GIVEN.name}:80`, GIVEN.name, true],
   [GIVEN.address, GIVEN.name, true],
 ])("with the list %s, says of %s what the engine does", async (list, name, expected) => {
@@ -43,6 +47,13 @@ it.each([
   const listed = policies.judge({ client, server: { address }, called: address, protocol: 6, port: 80 }).isAllowed;
   const engine = connects(bench, address, 80);
   expect({ engine, explained, listed }).toEqual({ engine: expected, explained: expected, listed: expected });
+});
+
+it.each(["rebound.example:80", "internet"])("with the list %s, names the entry that a domain of this host needs", async (list) => {
+  const { explain } = await boxWith(list);
+  expect((await explain("rebound.example")).steps[0]!.by).toBe(
+    "--egress, because the name leads to 10.1.0.1, an address of this host: allow 10.1.0.1:80 too",
+  );
 });
 
 it("says where a refused name leads, and what it doesn't know", async () => {
