@@ -31,6 +31,7 @@ const rowMessage = (row: Row): HistoryRow => ({
   workedAt: row.workedMs === 0 ? "" : iso(row.workedMs),
   result: row.result,
   sharedAddress: row.sharedAddress ?? "",
+  hostAddress: row.hostAddress ?? "",
   noticedAt: row.noticedMs === 0 ? "" : iso(row.noticedMs),
 });
 

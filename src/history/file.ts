@@ -36,6 +36,7 @@ const row = z.object({
   ...{ firstMs: time, lastMs: time, workedMs: time, refusedMs: time, noticedMs: time },
   result: z.enum(RESULTS),
   sharedAddress: z.string().optional(),
+  hostAddress: z.string().optional(),
 });
 
 export const historyPath = (stateDir: string): string => join(stateDir, "history.gz");

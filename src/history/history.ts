@@ -1,6 +1,6 @@
 // The history in memory: a row for each service, direction, peer and port. It adds up sightings, keeps within its limits, and decides which
 // rows deserve a notice. Each service has its own limits, so one that talks to the whole internet takes nothing from the others.
-import { anyPeer, checkedShared, checkedSubject, isUndirected, type Subject, serviceName } from "./names.ts";
+import { anyPeer, checkedAddress, checkedSubject, isUndirected, type Subject, serviceName } from "./names.ts";
 import type { Contents, Gap, Recorder, Result, Row, Service, Sighting } from "./types.ts";
 
 export const DAY_MS = 86_400_000;
@@ -52,6 +52,7 @@ const newRow = ({ service, direction, peer, protocol, port }: Subject, nowMs: nu
   noticedMs: 0,
   result: "unanswered",
   sharedAddress: undefined,
+  hostAddress: undefined,
 });
 
 const rowKey = ({ peer, protocol, port }: Subject): string => `${peer.kind} ${peer.name} ${protocol} ${port}`;
@@ -99,8 +100,9 @@ export class History implements Recorder {
     for (const row of saved?.rows ?? []) {
       const subject = checkedSubject(row);
       const entry = this.#services.get(subject.service);
+      const [sharedAddress, hostAddress] = [row.sharedAddress, row.hostAddress].map((one) => checkedAddress(subject, one));
       if (entry !== undefined && !entry.rows[subject.direction].has(rowKey(subject)))
-        this.#put(entry, Object.assign(newRow(subject, 0), row, subject, { sharedAddress: checkedShared(subject, row.sharedAddress) }));
+        this.#put(entry, Object.assign(newRow(subject, 0), row, subject, { sharedAddress, hostAddress }));
     }
     this.expire();
   }
@@ -136,8 +138,10 @@ export class History implements Recorder {
     if (result === "ok") row.workedMs = nowMs;
     if (refused > 0) row.refusedMs = nowMs;
     // One attempt that was certainly for this name settles it, but not what a later notice says.
-    const shared = checkedShared(subject, sighting.sharedAddress);
+    const shared = checkedAddress(subject, sighting.sharedAddress);
     if (known === undefined || isFirstRefusal || (shared === undefined && result !== null)) row.sharedAddress = shared;
+    // A name may move to another server. Refusals don't say whose address it has.
+    if (sighting.hostAddress !== undefined || connections > 0) row.hostAddress = checkedAddress(subject, sighting.hostAddress);
 
     if (known !== undefined && !isFirstSuccess && !isFirstRefusal) return;
     this.news++;

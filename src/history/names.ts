@@ -44,8 +44,8 @@ export const checkedSubject = ({ service, direction, peer, protocol, port }: Sub
   port: Number.isInteger(port) && port > 0 && port <= PORT_MAX ? port : 0,
 });
 
-/** Returns the address for which a name is only a guess. */
-export function checkedShared({ peer }: Subject, given: string | undefined): string | undefined {
+/** Returns an address that is kept with a peer's name. Other peers have none. */
+export function checkedAddress({ peer }: Subject, given: string | undefined): string | undefined {
   const address = peer.kind === "name" && given !== undefined ? tryParseAddress(given) : null;
   return address === null ? undefined : formatAddress(address);
 }

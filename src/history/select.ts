@@ -48,6 +48,11 @@ class Selection {
     return words.some((word) => this.#words.has(word)) || ["-", "_"].some((sign) => this.#containers.has(service.replace("/", sign)));
   }
 
+  /** A call to the host is kept by the name that the container looked up. */
+  hasHost({ hostAddress }: Row): boolean {
+    return hostAddress !== undefined && this.#words.has("host");
+  }
+
   hasPeer({ kind, name }: Peer): boolean {
     if (kind === "service") return this.hasService(name);
     if (kind === "address") {
@@ -78,7 +83,7 @@ export function select(history: History, names: readonly string[], sinceMs: numb
     ...all,
     gaps: gaps.map(({ fromMs, untilMs }) => ({ fromMs: Math.max(fromMs, sinceMs), untilMs })),
     services: all.services.filter(({ name }) => hasService(name)).sort((a, b) => compareText(a.name, b.name)),
-    rows: rows.filter(({ service, peer }) => hasService(service) || selection.hasPeer(peer)).sort(compareRows),
+    rows: rows.filter((row) => hasService(row.service) || selection.hasPeer(row.peer) || selection.hasHost(row)).sort(compareRows),
     overflowed: [...new Set(rows.filter(isOverflow).map(({ service }) => service))].sort(compareText),
   };
 }

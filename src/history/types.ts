@@ -5,7 +5,8 @@
 export interface Peer {
   /**
    * service: a container of this host, or of the cluster. name: a server that the container looked up. address: one that it didn't look up,
-   * or a private client. host: this host. internet: a public client, or public servers beyond the limit. others: other peers beyond it.
+   * or a private client. host: this host, unless the container looked it up. internet: a public client, or public servers beyond the
+   * limit. others: other peers beyond it.
    */
   readonly kind: "service" | "name" | "address" | "host" | "internet" | "others";
   /** "shop/db", "api.example" or "192.0.2.7". Empty for host, internet and others. */
@@ -39,6 +40,8 @@ export interface Sighting extends Counts {
   readonly port: number;
   /** The peer's name is a guess, because the service has looked up several names with this address. */
   readonly sharedAddress?: string | undefined;
+  /** The peer's name leads to this address: this host's, or another host's on one of Weft's networks. An allowlist needs both. */
+  readonly hostAddress?: string | undefined;
 }
 
 export const RESULTS = ["ok", "closed", "unanswered", "refused"] as const;

@@ -35,6 +35,8 @@ export interface Line {
   readonly address: string;
   readonly peer: Peer;
   readonly peerContainer: Container | undefined;
+  /** The peer is this host, also if it has a name. */
+  readonly isThisHost: boolean;
   readonly protocol: string;
   readonly port: number;
   readonly firstMs: number;
@@ -317,15 +319,14 @@ export class Edges {
     if (outcome !== undefined) counts[outcome] = Math.max(1, counts[outcome] - others.size);
     const one = { ...NOTHING, [outcome ?? "connections"]: Number(outcome !== undefined || !isNew) };
     const guess = isGuess ? { sharedAddress: line.address } : {};
+    // A container may call a host by one of its domains. An allowlist needs the name for the lookup, and the address for the connection.
+    const isNamedHost = line.peer.kind === "name" && (line.isThisHost || this.#peers.isOfOtherHost(line.address));
+    const host = isNamedHost ? { hostAddress: line.address } : {};
     for (const each of [...others, line]) {
       const own = each === line ? counts : one;
       if (!edge.isOfEngine) this.#show(each, own, nowMs);
-      this.#recorder?.add({ ...subject, ...own, ...(mayBeClient(edge, each) ? UNDIRECTED : { ...guess, peer: each.peer }) });
+      this.#recorder?.add({ ...subject, ...own, ...(mayBeClient(edge, each) ? UNDIRECTED : { ...guess, ...host, peer: each.peer }) });
     }
-    // A container may call this host by one of its domains. An allowlist needs the name for the lookup, and the host for the connection.
-    const isToHost = line.peer.kind === "host" && !seen.isInbound && seen.port !== DNS_PORT && connections > 0;
-    for (const name of isToHost ? untoldNames : [])
-      this.#recorder?.add({ ...subject, ...one, ...guess, peer: { kind: "name", name, isPublic: false } });
   }
 
   /** Returns the edge's line for a name by which the container has looked up the address, and makes it the latest. */
@@ -333,8 +334,9 @@ export class Edges {
     const { isInbound, local, peer: address, isPrivate, protocol, port } = edge.seen;
     const beyond: Peer = { kind: isPrivate ? "others" : "internet", name: "", isPublic: !isPrivate };
     const known = address === "" ? { peer: beyond } : this.#peers.at(address, isInbound);
+    const isThisHost = known.peer.kind === "host";
     // A resolver looks up the names of name servers for its clients, and these tell what people browse.
-    const name = known.peer.kind === "address" && !isInbound && port !== DNS_PORT ? lookedUp : undefined;
+    const name = (known.peer.kind === "address" || isThisHost) && !isInbound && port !== DNS_PORT ? lookedUp : undefined;
     const peer: Peer = name === undefined ? known.peer : { kind: "name", name, isPublic: known.peer.isPublic };
     const peerContainer = "container" in known ? known.container : undefined;
     const before = edge.lines.find(
@@ -347,7 +349,7 @@ export class Edges {
     const network = this.#peers.networkOf(container, local);
     edge.isOfEngine = this.#peers.isOfEngine(network, edge.seen);
     const line: Line = {
-      ...{ container, network, isInbound, local, address, peer, peerContainer, protocol: protocolName(protocol), port },
+      ...{ container, network, isInbound, local, address, peer, peerContainer, isThisHost, protocol: protocolName(protocol), port },
       ...{ firstMs: nowMs, lastMs: nowMs, sentBytes: 0, receivedBytes: 0, connections: 0, failures: 0, cause: null },
     };
     // Earlier lines stay in the views until they expire, unless the container floods them.

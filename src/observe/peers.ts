@@ -90,6 +90,11 @@ export class Peers {
     return { peer: { kind: isNear ? "others" : "internet", name: "", isPublic: !isNear } };
   }
 
+  /** Reports whether the address is another host's on one of Weft's networks. */
+  isOfOtherHost(address: string): boolean {
+    return this.#endAt(address)?.kind === "host";
+  }
+
   #ownAddresses(): ReadonlySet<string> {
     if (this.#own === undefined || Math.abs(this.#nowMs - this.#own.atMs) > OWN_ADDRESSES_MS)
       this.#own = { addresses: new Set(this.#listOwn()), atMs: this.#nowMs };

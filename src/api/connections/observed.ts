@@ -99,14 +99,14 @@ export class ObservedReporter {
   }
 
   #begin(line: Line): ToldLine | null {
-    const { container, network, local, address, peer, peerContainer, isInbound } = line;
+    const { container, network, local, address, peer, peerContainer, isThisHost, isInbound } = line;
     const isShared = container.owner !== undefined || network.driver === "host";
     const own = this.#containerView(container, network, isShared ? "" : local);
     const beyond = isInbound ? "other clients" : "other servers";
-    const name = address === "" ? beyond : peer.kind === "name" || peer.kind === "service" ? peer.name : "";
+    const name = address === "" ? beyond : (peer.kind === "name" && !isThisHost) || peer.kind === "service" ? peer.name : "";
     const other: EndView =
       peerContainer === undefined
-        ? { ...NOBODY, kind: peer.kind === "host" ? "gateway" : "outside", name, network, address }
+        ? { ...NOBODY, kind: isThisHost ? "gateway" : "outside", name, network, address }
         : this.#containerView(peerContainer, this.#observation.containers.networkAt(address) ?? network, address);
     if (!this.#isSelected(own) && !this.#isSelected(other)) return null;
     const [here, there] = [this.#end(own), this.#end(other)];

@@ -4,7 +4,7 @@ import { containsPrefix, parsePrefix } from "../../net/prefix.ts";
 import { withAzure } from "../../policy/clouds.ts";
 import { coversPort, isListed } from "../../policy/listed.ts";
 import { insideRules } from "../../policy/rules.ts";
-import { type Allowed, isComposeName, readEgress } from "../../policy/words.ts";
+import { type Allowed, isComposeName, mayAsk, readEgress } from "../../policy/words.ts";
 import { DOOR } from "../../records/doors.ts";
 import { type End, type Flow, type Network, type Project, type Service, shortName } from "./project.ts";
 
@@ -123,7 +123,8 @@ export class Judge {
     );
   }
 
-  #allows(all: readonly Allowed[], { extraHosts }: Service, peer: End, { row }: Flow): boolean {
+  #allows(all: readonly Allowed[], service: Service, peer: End, flow: Flow): boolean {
+    const [{ extraHosts }, { row }] = [service, flow];
     const { kind, name, isPublic } = peer;
     const port = { protocol: row.protocol, number: row.port };
     // The history knows better than a list of subnets whether the peer is on the internet.
@@ -131,6 +132,9 @@ export class Judge {
     const isAll = (one: Allowed): boolean => one.kind === "prefix" && one.prefix.endsWith("/0");
     if (kind === "internet" || kind === "others")
       return allowed.some((one) => coversPort(one, port) && (one.kind === "internet" || isAll(one)));
+    // The name only allows the lookup of a host's address (plan/dns-rebinding.ts).
+    if (kind === "name" && row.hostAddress !== "")
+      return mayAsk(all, name) && this.#allows(all, service, { kind: "address", name: row.hostAddress, isPublic: false }, flow);
     if (kind === "name") return isListed(allowed, { station: null, addresses: [], name }, port, this.#inside);
     if (kind === "service") {
       const other = this.#project.serviceAt(peer);

@@ -31,7 +31,7 @@ function isEntry(target: string, kind: "name" | "prefix"): boolean {
 }
 
 /** The targets that allow the server, or why there are none. */
-function targetsOf(project: Project, client: Service, { server }: Flow): string[] | string {
+function targetsOf(project: Project, client: Service, { server, row }: Flow): string[] | string {
   const { kind, name, isPublic } = server;
   const usable = (targets: readonly string[], as: "name" | "prefix"): string[] => targets.filter((one) => isEntry(one, as));
   const given = (address: string): string[] =>
@@ -49,7 +49,11 @@ function targetsOf(project: Project, client: Service, { server }: Flow): string[
     return orWhy(given("host-gateway").length > 0 ? given("host-gateway") : addresses, "the host has no fixed address");
   }
   if (kind === "address") return orWhy(given(name).length > 0 || isPublic ? given(name) : usable([name], "prefix"), "no lookup led there");
-  if (kind === "name") return orWhy(usable([name], "name"), "an allowlist can't have this name");
+  if (kind === "name") {
+    // The name allows the lookup, but never opens a host's address.
+    const targets = isEntry(name, "name") ? [name, ...usable([row.hostAddress], "prefix")] : [];
+    return orWhy(targets, "an allowlist can't have this name");
+  }
   if (kind !== "service") return "the history doesn't have their names";
   const full = project.serviceAt(server)?.name ?? name;
   // On a shared network, db would also allow the db of another project. All lists of a project use the same form.
@@ -89,6 +93,7 @@ export function entriesOf(project: Project, service: Service, judge: Judge): Ent
       else if (Date.parse(row.firstAt) > (since.get(client.name) ?? Number.POSITIVE_INFINITY) + DAY_MS)
         notes.add(`new since ${row.firstAt.slice(0, "2000-01-01".length)}, so make sure that you expect it: ${shown}`);
       if (server.kind === "host") notes.add(`this host: ${shown}`);
+      if (row.hostAddress !== "") notes.add(`${server.name} leads to a host's own address, so it needs ${withPort(row.hostAddress)} too`);
       if (suffix === "" && !isOpenEnded)
         notes.add(`all ports, because ${row.protocol || "its protocol"} needs an entry without a port: ${shown}`);
     }

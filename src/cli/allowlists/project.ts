@@ -63,7 +63,7 @@ export class Project {
       const isDoor = row.peerKind === "service" && FRONT_DOOR.test(row.peer) && !this.#byName.has(row.peer);
       const ends = [
         { kind: "service", name: row.service, isPublic: false },
-        { kind: row.peerKind, name: isDoor ? DOOR : row.peer, isPublic: row.public },
+        { kind: row.peerKind, name: isDoor ? DOOR : row.peer, isPublic: row.public && row.hostAddress === "" },
       ];
       const [client, server] = (row.direction === "out" ? ends : ends.reverse()) as [End, End];
       const key = JSON.stringify([client, server, row.protocol, row.port]);

@@ -68,6 +68,19 @@ describe("suggest", () => {
     expect(await lost(stdout)).toEqual([]);
   });
 
+  it("lists one of the host's domains with its address, and `check` wants both", async () => {
+    services[0] = service("shop/app", { extraHosts: { "host.docker.internal": "host-gateway" } });
+    record(call("shop/app", "office.example", 443, { hostAddress: "192.168.1.2" }));
+    expect(await suggested()).toBe("192.168.1.2:443, office.example:443");
+    expect(await lost((await weft("suggest shop")).stdout)).toEqual([]);
+    const lostWith = (list: string): Promise<string[]> => lost(fileWith(`app: { labels: { weft.egress: "${list}" } }`));
+    for (const list of ["office.example:443", "192.168.1.2:443", "internet", "office.example, 192.168.1.2:80"])
+      expect(await lostWith(list), list).toEqual(["office.example 443"]);
+    expect(await lostWith("internet, 192.168.1.2:443")).toEqual([]);
+    record(call("shop/app", "office.example", 443));
+    expect(await suggested()).toBe("office.example:443");
+  });
+
   it("opens the internet only on a port with more than 20 servers, and no public address without a name", async () => {
     for (let at = 0; at < 21; at++) record(call("shop/app", `feed${at}.example`, 443), call("shop/app", `old${at % 20}.example`, 80));
     record(call("shop/app", "9.9.9.9", 853));

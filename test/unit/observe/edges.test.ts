@@ -1,9 +1,14 @@
 // From the kernel's readings to the history and the live views, with made-up readings. test/kernel/observe has real ones.
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import packet from "dns-packet";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { Ends } from "../../../src/api/connections/ends.ts";
 import { ObservedReporter, observedNamed } from "../../../src/api/connections/observed.ts";
 import type { EndView } from "../../../src/controller/views/ends.ts";
+import { historyPath, readHistory, writeHistory } from "../../../src/history/file.ts";
+import { History } from "../../../src/history/history.ts";
 import { worded } from "../../../src/history/names.ts";
 import { select } from "../../../src/history/select.ts";
 import { noticeText } from "../../../src/history/words.ts";
@@ -61,14 +66,54 @@ test("a neighbour whose start Docker reports late is still recorded by its name"
   expect(docker.rows()).toEqual(["shop/app -> shop/db 443/tcp: 1 ok, 10+20 bytes"]);
 });
 
-test("a call to this host by a domain is also recorded by that name, which an allowlist needs", async () => {
-  const docker = new ObservedDocker();
-  await start(docker, 1, "app", "172.18.0.2");
-  const [name, type] = ["login.example", "A"] as const;
-  const message = packet.encode({ type: "response", questions: [{ name, type }], answers: [{ name, type, data: "172.18.0.1" }] });
-  docker.edges.take({ edges: [], answers: [{ cgroup: 1, message, isStream: false }], missedPackets: 0 }, docker.nowMs);
-  read(docker, [edge(1, "172.18.0.1", WORKED)]);
-  expect(docker.rows()).toEqual(["shop/app -> host 443/tcp: 1 ok, 10+20 bytes", "shop/app -> login.example 443/tcp: 1 ok, 0+0 bytes"]);
+describe("a call by a domain has one row, with all connections and bytes", () => {
+  const network = { id: "w", name: "w", ipam: [{ subnet: "10.1.0.0/24" }] };
+  const ends = [
+    { kind: "host", name: "b", network, address: "10.1.0.254" },
+    { kind: "service", name: "api", network, address: "10.1.0.9" },
+  ];
+  async function calling(address: string, ...names: string[]): Promise<ObservedDocker> {
+    const docker = new ObservedDocker({ networks: { list: () => [network], ends: () => ends } } as unknown as Engine);
+    await start(docker, 1, "app", "172.18.0.2");
+    await start(docker, 2, "db", "172.18.0.3");
+    for (const name of names) {
+      const message = packet.encode({ type: "response", questions: [{ name, type: "A" }], answers: [{ name, type: "A", data: address }] });
+      docker.edges.take({ edges: [], answers: [{ cgroup: 1, message, isStream: false }], missedPackets: 0 }, docker.nowMs);
+      read(docker, [edge(1, address, { ...WORKED, attempts: 3, connections: 3 })]);
+      read(docker, [edge(1, address, { receivedBytes: 1000 })]);
+    }
+    return docker;
+  }
+
+  test.each([
+    ["this host, as for a published port", HOST_ADDRESS, "login.example", HOST_ADDRESS],
+    ["a gateway", "172.18.0.1", "login.example", "172.18.0.1"],
+    ["another host", "198.51.100.7", "login.example", undefined],
+    ["another host on an overlay", "10.1.0.254", "login.example", "10.1.0.254"],
+    ["a service's address", "10.1.0.9", "api", undefined],
+    ["a container", "172.18.0.3", "shop/db", undefined],
+  ])("if it leads to %s", async (_, address, server, hostAddress) => {
+    const docker = await calling(address, "login.example");
+    expect(docker.rows()).toEqual([`shop/app -> ${server} 443/tcp: 3 ok, 10+1020 bytes`]);
+    expect(docker.history.contents().rows[0]!.hostAddress).toBe(hostAddress);
+    expect(select(docker.history, ["host"], 0).rows).toHaveLength(Number(hostAddress !== undefined));
+  });
+
+  test("for each of this host's domains, while a view still shows the host", async () => {
+    const docker = await calling(HOST_ADDRESS, "a.example", "b.example");
+    expect(docker.rows()).toEqual(["a", "b"].map((name) => `shop/app -> ${name}.example 443/tcp: 3 ok, 10+1020 bytes`));
+    const { ends } = new ObservedReporter(viewOf(docker), () => true).report([], Date.now());
+    expect(ends.filter(({ address }) => address === HOST_ADDRESS)).toMatchObject([{ kind: "gateway", name: "" }]);
+  });
+
+  test("which still has the host's address after a restart", async () => {
+    const { history } = await calling(HOST_ADDRESS, "login.example");
+    const folder = await mkdtemp(join(tmpdir(), "weft-history-"));
+    onTestFinished(() => rm(folder, { recursive: true }));
+    await writeHistory(historyPath(folder), history.contents());
+    const restored = new History(history.nowMs, await readHistory(historyPath(folder), expect.fail));
+    expect(restored.contents().rows).toMatchObject([{ hostAddress: HOST_ADDRESS }]);
+  });
 });
 
 describe("names that share an address", () => {
