@@ -57,7 +57,7 @@ beforeAll(async () => {
   const { machine } = host;
   await machine.outside(["sh", "-c", "ip route add local 198.51.100.0/24 dev lo; ip route add blackhole 203.0.113.0/24"]);
   machine.serveOutside([...CALLS, "serve", "443"], "servers");
-  const names = [`${API}=198.51.100.7`, "jobs.example=198.51.100.8", "*=nxdomain"];
+  const names = [`${API}=198.51.100.7`, "jobs.example=198.51.100.8", `office.example=${HOST_ADDRESS}`, "*=nxdomain"];
   machine.serveOutside(["python3", join(ROOT, "test/support/dns-double.py"), OUTSIDE_ADDRESS, ...names], "names");
   await machine.do(["mount", "-t", "cgroup2", "none", "/sys/fs/cgroup"]);
   // As on a host that gets Docker later.
@@ -104,6 +104,15 @@ test("docker0, the host's network and a shared namespace each count for the righ
     await expect.poll(() => seen(name), POLL).toEqual([`${name} > ${API} 443 on ${shown}`]);
   }
   await host.docker("remove", ...Object.keys(networks));
+});
+
+test("calls to a published port by one of the host's domains have one row in the history", LONG, async () => {
+  await host.docker("start", "cloud", "--network", "shop_default");
+  for (let run = 0; run < 3; run++) await call("cloud", "office.example", 5432);
+  const rows = async (): Promise<unknown[]> =>
+    (JSON.parse(await host.weft("connections", "--since", "1h", "--format", "json", "cloud")) as Row[]).filter(({ Port }) => Port === 5432);
+  await expect.poll(rows, POLL).toMatchObject([{ Server: "office.example", Connections: 3, SentBytes: 3 * "hello\n".length }]);
+  await host.docker("remove", "cloud");
 });
 
 test("jobs that connect at once and end are all recorded, under their image", LONG, async () => {
