@@ -5,6 +5,10 @@
 //   NAME.NETWORK                                                              the same, but others answer if the project isn't there
 //   the alias of a link, and all other names                                  as for any other sandbox
 //
+// Replicas on this host hide those on others, as any local container does (engine-view.ts). So a client keeps its own host's database or
+// cache when the project also starts elsewhere, and it isn't affected when another host fails. Only a service balances over hosts, because
+// it knows which members are healthy or draining.
+//
 // The project's names are computed like those of a network with no other members, so distances, VIPs and Docker's names apply as usual.
 import { memo } from "../base/memo.ts";
 import type { EngineView } from "../records/engine-names.ts";

@@ -62,6 +62,23 @@ it("answers with the project's container on another host, although another proje
   expect(ask(web, "db", linked)).toBe(other.address);
 });
 
+it("answers with this host's replicas while one runs, and with all hosts' for tasks.SERVICE", async () => {
+  const [near, far] = [await start(a, "shop/api", "shared"), await start(b, "shop/api", "shared")];
+  const neighbours = [{ ...near, hostname: "h", aliases: ["api"], ipv4: `${near.address}/24`, ipv6: null, project: "shop" }];
+  const dns = { servers: [], search: [], options: [] };
+  const engine = { networks: [{ name: "shared", neighbours, links: [] }], dns, hasOtherEgress: false };
+  await cluster.finish(a.controller.services.create({ name: "shop-api", networks: [{ network: "shared" }] }));
+  await cluster.settle();
+  await cluster.finish(a.controller.containers.enlist(near.id, "shop-api"));
+  await cluster.finish(b.controller.containers.enlist(far.id, "shop-api"));
+  await cluster.settle();
+  expect([ask(web, "api", engine), ask(web, "api.shared", engine)]).toEqual([near.address, near.address]);
+  expect(ask(web, "tasks.shop-api", engine)).toBe([near.address, far.address].sort().join());
+  await cluster.finish(a.controller.containers.end(near.id));
+  const stopped = { ...engine, networks: [{ name: "shared", neighbours: [], links: [], stopped: ["api"] }] };
+  expect(ask(web, "api", stopped)).toBe(far.address);
+});
+
 it("denies a name of the project that the client can't reach, unless it names the network", async () => {
   const other = await start(a, "blog/db", "shared");
   const own = await start(b, "shop/db", "back");
