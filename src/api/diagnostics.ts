@@ -116,7 +116,10 @@ async function captureTarget(request: CaptureRequest__Output, controller: Contro
       if (kinds === undefined || kinds.join() === "network") return networkDomains(name, controller, datapath);
       const sandbox = found(() => controller.sandboxes.inspect(name).sandbox);
       const network = found(() => controller.networks.inspect(name).network);
-      if (sandbox === null && network === null) throw notFound(`no sandbox or network is named ${name}`);
+      if (sandbox === null && network === null) {
+        const place = controller.names.onOtherHosts(name);
+        throw notFound(place === null ? `no sandbox or network is named ${name}` : `sandbox ${name} not found: ${place}`);
+      }
       // A complete name takes precedence over the start of another object's id.
       const isNetwork = network?.name === name;
       if (sandbox !== null && network !== null && (sandbox.name === name) === isNetwork) {

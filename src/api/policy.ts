@@ -119,6 +119,7 @@ export const policyHandlers = (controller: Controller, observation: Observation 
       diagnosis: explained.isAllowed || isAboutPath ? diagnosis : null,
       ...place,
       steps,
+      unchecked: allowed ? [...(explained.unchecked ?? [])] : [],
     };
   },
 });

@@ -8,6 +8,7 @@ import { registerAllowlists } from "./allowlists/commands.ts";
 import { addCommand, addGroup, collect, collectList } from "./command.ts";
 import { ReportedError, UsageError } from "./errors.ts";
 import { teammateWarnings } from "./policy-grants.ts";
+import { uncheckedText } from "./policy-unchecked.ts";
 import { allowingPolicy, rulesText, selectorText } from "./policy-words.ts";
 import type { CliRun, CliSession } from "./session.ts";
 
@@ -169,6 +170,7 @@ export function register(program: Command, host: CliRun): void {
         Steps: steps,
         Cause: cause,
         Diagnosis: text,
+        Unchecked: answer.unchecked.map(({ sandbox, direction, host }) => ({ Sandbox: sandbox, Direction: direction, Host: host })),
       };
       session.printObject({ ...fields, ...(answer.bypass !== "" && { Bypass: answer.bypass, Bypassed: bypassed }) }, () => {
         if (answer.bypass !== "") {
@@ -177,6 +179,11 @@ export function register(program: Command, host: CliRun): void {
         }
         const lines = steps.map(line).join("");
         if (cause !== "") return `${answer.allowed ? "fails" : "refused"} on network ${place}: ${cause}\n${lines}  ${text}\n`;
+        if (answer.unchecked.length > 0) {
+          const question = { from: from!, to: to!, port: to!.slice(target.length + (to!.startsWith("[") ? 2 : 0)), network };
+          const verdict = `partly checked on network ${place}: policies and this host's allowlists don't refuse it`;
+          return `${verdict}\n${lines}${uncheckedText(answer.unchecked, question)}`;
+        }
         const why = steps.length === 0 ? ": nothing limits either of them" : "";
         return `${answer.allowed ? "allowed" : "refused"} on network ${place}${why}\n${lines}`;
       });

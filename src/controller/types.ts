@@ -95,6 +95,12 @@ export interface ExplainedStep {
   readonly isAllowed: boolean;
 }
 
+/** A sandbox on another host, which alone knows its allowlists. */
+export interface UncheckedLists extends Pick<ExplainedStep, "sandbox" | "direction"> {
+  /** The name of its host. */
+  readonly host: string;
+}
+
 export interface Explanation {
   readonly network: NetworkRecord;
   /** In the order in which packets reach them. Empty: nothing closes either side. */
@@ -105,6 +111,8 @@ export interface Explanation {
    * there is none.
    */
   readonly bypass?: { readonly network: string; readonly isOnly: boolean };
+  /** What `steps` and `isAllowed` leave out. */
+  readonly unchecked?: readonly UncheckedLists[];
 }
 
 export interface AttachRequest {

@@ -38,6 +38,35 @@ it("limits where a sandbox of the other host may send", async () => {
   expect(await ask(b!, "web", "other:1")).toEqual(["[Errno 111] Connection refused"]);
 });
 
+it("says which allowlists only the other host knows, with a command that finds the refusal there", async () => {
+  await create(a!, "vault", "--ingress", "web:6379");
+  await create(a!, "guest", "--egress", "none");
+  await create(b!, "plain");
+  await eventually("host b knows guest", async () => (await b!.cli(["policy", "explain", "guest", "plain"])).code === 0);
+  for (const [from, to, sandbox, direction] of [
+    ["plain", "vault:6379/udp", "vault", "ingress"],
+    ["guest", "plain", "guest", "egress"],
+  ] as const) {
+    expect((await b!.must("policy", "explain", from, to)).split("\n")).toEqual([
+      "partly checked on network shop: policies and this host's allowlists don't refuse it",
+      `  not checked: only host a knows whether ${sandbox} has an ${direction} allowlist`,
+      `    run there, or with -H: weft policy explain ${from} ${to}`,
+    ]);
+    expect(JSON.parse(await b!.must("policy", "explain", "--format", "json", from, to))).toMatchObject({
+      Allowed: true,
+      Unchecked: [{ Sandbox: sandbox, Direction: direction, Host: "a" }],
+    });
+    expect(await a!.cli(["policy", "explain", from, to])).toMatchObject({ code: 1, stdout: expect.stringMatching(/^refused.*\n.*\n$/) });
+  }
+});
+
+it.each(["drops vault", "trace vault plain", "capture vault", "exec vault -- true", "port vault"])(
+  "names the host that has the sandbox in `weft %s`",
+  async (line) => {
+    expect((await b!.cli(line.split(" "))).stderr).toContain("it is on host a, so run the command there, or use -H");
+  },
+);
+
 it("names the policies that another host changes among the events", async () => {
   const events = async (): Promise<string[]> => {
     const format = "{{.Action}} {{.Actor.Attributes.name}} {{.Actor.Attributes.network}}";

@@ -41,6 +41,7 @@ import { explainFailure } from "../views/explain-failure.ts";
 import { explainResolved, resolveExplained } from "../views/explain-name.ts";
 import { listNames } from "../views/names.ts";
 import { inspectNetwork, listNetworks } from "../views/networks.ts";
+import { onOtherHosts } from "../views/other-hosts-sandboxes.ts";
 import { listPolicies } from "../views/policy-effects.ts";
 import { composeAddress, meaningOf } from "../views/references.ts";
 import { listRanges, listRoutes } from "../views/routes.ts";
@@ -90,7 +91,7 @@ export const NETWORKS = {
   outsideName,
 };
 
-export const NAMES = { meaning: meaningOf, composeAddress, shown: withComposeNames, syntaxOf };
+export const NAMES = { meaning: meaningOf, composeAddress, onOtherHosts, shown: withComposeNames, syntaxOf };
 
 export const SANDBOXES = {
   create: createSandbox,

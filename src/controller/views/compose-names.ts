@@ -12,7 +12,7 @@ type Records = Pick<ViewContext, "state">;
 type Networks = Records & Partial<Pick<ViewContext, "features">>;
 
 /** Reports whether "shop/web" or "web" fits the names. */
-const fits = (names: ComposeNames | null, reference: string): boolean =>
+export const fits = (names: ComposeNames | null, reference: string): boolean =>
   names !== null && (names.composeName === reference || composeReference(names) === reference);
 
 /** The network with this name in Weft, or else in this host's Docker. */

@@ -25,6 +25,7 @@ import { stationNetwork } from "../plan/policies.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName, podReference } from "../state/names.ts";
 import type { ExplainedStep, Explanation } from "../types.ts";
+import { uncheckedLists } from "./explain-unchecked.ts";
 import { throughHostPort, throughRelay } from "./host-ports.ts";
 import { findNetwork } from "./networks.ts";
 import { guardedBy, isHostAddress, pathTo, sharedForeign } from "./paths.ts";
@@ -166,7 +167,8 @@ function explainOn(
     steps.push(...throughHostPort(context, { network, address: to, port }, judge));
   }
   if (isOpen && receiver !== undefined && client.station === null) steps.push(...throughRelay(context, network, receiver, from, port));
-  return { found: { network, steps, isAllowed: steps.every(({ isAllowed }) => isAllowed) }, ends: [client, server] };
+  const unchecked = isItself ? [] : uncheckedLists(context, own, { ...client, text: from }, { ...server, text: to });
+  return { found: { network, steps, isAllowed: steps.every(({ isAllowed }) => isAllowed), unchecked }, ends: [client, server] };
 }
 
 /** Which list or policy refuses a connection of an endpoint's sandbox: "policy web-db". Empty: it is no longer refused. */

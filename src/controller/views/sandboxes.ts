@@ -17,11 +17,13 @@ import { byName, podReference, resolve } from "../state/names.ts";
 import type { SandboxView, Sizes } from "../types.ts";
 import { composeSandboxes, composeServices } from "./compose-names.ts";
 import { unhealthyMember } from "./member-faults.ts";
+import { onOtherHosts } from "./other-hosts-sandboxes.ts";
 
 export const namespaceFolder = ({ stateDir }: Pick<ViewContext, "stateDir">): string => join(stateDir, "netns");
 
 /** `reference`: see state/names.ts. */
-export function findSandbox({ state }: Pick<ViewContext, "state">, reference: string): SandboxRecord {
+export function findSandbox(context: Pick<ViewContext, "state" | "cluster">, reference: string): SandboxRecord {
+  const { state } = context;
   const asService = (name: string): string | null =>
     state.serviceByName(name) === undefined && composeServices({ state }, name).length !== 1
       ? null
@@ -29,14 +31,14 @@ export function findSandbox({ state }: Pick<ViewContext, "state">, reference: st
         `\`weft service rm ${name}\` removes it`;
   return resolve("sandbox", reference, state.sandboxes, (name) => state.sandboxByName(name), {
     matches: (text) => composeSandboxes({ state }, text),
-    elsewhere: asService,
+    elsewhere: (text) => onOtherHosts(context, text) ?? asService(text),
   });
 }
 
 /** Like `findSandbox`, without sandboxes that are being created. */
-export function findShownSandbox({ state, pending }: Pick<ViewContext, "state" | "pending">, reference: string): SandboxRecord {
-  const sandbox = findSandbox({ state }, reference);
-  if (pending.has(sandbox.id)) throw notFound(`sandbox ${reference} not found`);
+export function findShownSandbox(context: Pick<ViewContext, "state" | "cluster" | "pending">, reference: string): SandboxRecord {
+  const sandbox = findSandbox(context, reference);
+  if (context.pending.has(sandbox.id)) throw notFound(`sandbox ${reference} not found`);
   return sandbox;
 }
 
