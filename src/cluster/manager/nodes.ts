@@ -33,7 +33,7 @@ import { turned } from "./ring.ts";
 export const notMember = (): WeftError =>
   new WeftError(
     "PERMISSION_DENIED",
-    "this host was removed from the cluster: run `weft cluster leave --force` on it, and join again with a new token",
+    "this host was removed from the cluster: run `weft cluster leave` on it, and join again with a new token",
   );
 
 /** The error for a host that this store doesn't know. The host keeps its networks, because the store may come from a backup. */

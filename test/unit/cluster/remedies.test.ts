@@ -39,9 +39,9 @@ it("leaves a cluster that has removed it", async () => {
   const { text } = await expectRemedy(
     "membership-invalid",
     () => warningsOf(b),
-    () => settled(b.host.cluster!.leave(true)),
+    () => settled(b.host.cluster!.leave(false)),
   );
-  expect(text).toContain("weft cluster leave --force");
+  expect(text).toContain("`weft cluster leave`");
 });
 
 it("continues with a manager's backup, and removes the network that it lacks", async () => {

@@ -362,7 +362,7 @@ describe("the cluster's port refuses", () => {
     const following = new Following(b.link, b.node);
     await following.next();
     await cluster.manager.removeNode(b.node.id);
-    const removed = { code: "PERMISSION_DENIED", message: expect.stringContaining("weft cluster leave --force") };
+    const removed = { code: "PERMISSION_DENIED", message: expect.stringContaining("weft cluster leave` on it") };
     await expect(following.next().then(() => following.next())).rejects.toMatchObject(removed);
     await expect(b.link.claim(any)).rejects.toMatchObject(removed);
   });

@@ -214,7 +214,7 @@ describe("a host", () => {
     const keys = replica.ring!.keys;
     const claims = Promise.allSettled(Array.from({ length: 20 }, () => link.claim({ networkId: web.id, ipv4: null, ipv6: null })));
     await cluster.manager.removeNode(node.id);
-    const removed = { code: "PERMISSION_DENIED", message: expect.stringContaining("`weft cluster leave --force`") };
+    const removed = { code: "PERMISSION_DENIED", message: expect.stringContaining("`weft cluster leave`") };
     await expect(following.next().then(() => following.next())).rejects.toMatchObject(removed);
     await expect(link.claim({ networkId: web.id, ipv4: null, ipv6: null })).rejects.toMatchObject(removed);
     await expect(link.publish({ endpoints: [], removed: [], complete: true, addresses: [] })).rejects.toMatchObject(removed);
