@@ -83,8 +83,13 @@ export class Addresses {
     const { replica } = this.#ledger;
     const holder = replica.addressesOf(id).get(address);
     if (holder === undefined) return address;
+    const host = replica.nodes.get(holder)?.name;
+    const toMove =
+      host === undefined
+        ? ""
+        : `. To move it, remove its container there, as with \`docker compose down\`, or run \`weft node rm --force ${host}\` if that host is lost`;
     throw addressInUse(
-      `Address already in use: ${holderName(replica, holder)} has ${address} on network ${name}; choose another, or omit it to get a free one`,
+      `Address already in use: ${holderName(replica, holder)} has ${address} on network ${name}; choose another, or omit it to get a free one${toMove}`,
     );
   }
 

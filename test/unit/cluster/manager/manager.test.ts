@@ -46,7 +46,7 @@ describe("addresses", () => {
     await b.claim({ networkId: web.id, ipv4: "10.1.0.9", ipv6: "fd00:1::9" });
     await expect(a.claim({ networkId: web.id, ipv4: "10.1.0.9", ipv6: null })).rejects.toMatchObject({
       code: "ADDRESS_IN_USE",
-      message: expect.stringContaining("host b has 10.1.0.9 on network web"),
+      message: expect.stringMatching(/host b has 10\.1\.0\.9 on network web;.* To move it, .*`weft node rm --force b`/),
     });
     await expect(a.claim({ networkId: web.id, ipv4: null, ipv6: "FD00:1:0::9" })).rejects.toMatchObject({ code: "ADDRESS_IN_USE" });
     await expect(a.claim({ networkId: web.id, ipv4: "10.9.0.1", ipv6: null })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
