@@ -54,7 +54,8 @@ export async function docker({ daemon, settings, host }: Examined): Promise<Find
 function whatItGets({ info }: Answers, version: string, hasNames: boolean): Finding {
   const { state = "alone", role } = info.status?.cluster ?? {};
   const overlay = state === "alone" ? "an overlay on this host" : "an encrypted overlay of the cluster";
-  const network = info.underlay.length === 0 || role === "worker" ? "a bridge on this host" : overlay;
+  const onWorker = `${overlay} if its network also has \`ipam: { driver: weft }\` (otherwise a bridge on this host)`;
+  const network = info.underlay.length === 0 ? "a bridge on this host" : role === "worker" ? onWorker : overlay;
   const names = hasNames ? "Docker's and Weft's names" : "Weft's names only with --dns 127.0.0.12, because Linux is older than 5.12";
   return note(
     `with \`driver: weft\`, a container of Docker ${version} gets ${network}, ${names}, and its ports and outbound traffic through Weft`,

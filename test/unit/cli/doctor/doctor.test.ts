@@ -171,6 +171,14 @@ describe("the check of Docker", () => {
     const [first] = (await check("Docker").run(examined({ askSocket, files: { ...RUNNING, ...files } }, { daemon: served() }))) ?? [];
     expect(`${first?.level} ${first?.text}`).toMatch(expected);
   });
+
+  it("says how a worker's containers get an overlay", async () => {
+    const askSocket: HostAccess["askSocket"] = async (_, __, path) => (ANSWERS as Record<string, unknown>)[path];
+    const daemon = served();
+    Object.assign(daemon.info.status!, { cluster: { state: "connected", role: "worker" } });
+    const [first] = (await check("Docker").run(examined({ askSocket, files: RUNNING }, { daemon }))) ?? [];
+    expect(first?.text).toContain("gets an encrypted overlay of the cluster if its network also has `ipam: { driver: weft }`");
+  });
 });
 
 describe("checks of the host", () => {
