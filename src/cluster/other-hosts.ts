@@ -67,6 +67,11 @@ export class OtherHosts {
     return [...rows].filter(({ node }) => node !== self);
   }
 
+  publishedOn(networkId: Id): readonly EndpointRow[] {
+    const self = this.#agent?.membership.self.id;
+    return [...(this.#agent?.replica.endpointsOf(networkId).values() ?? [])].filter(({ node }) => node === self);
+  }
+
   async withEndpointsOf<T>(networks: readonly Id[], view: (isComplete: boolean) => T): Promise<T> {
     const agent = this.#agent;
     const missing = networks.filter((id) => agent?.replica.networks.has(id) && !agent.replica.hasEndpointsOf(id));

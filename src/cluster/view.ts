@@ -44,6 +44,8 @@ export interface ClusterView {
   askUses(place: string): Promise<UseLink>;
   /** The endpoints that other hosts have on the network. If this host isn't on it, a worker only knows the members of services. */
   endpointsOf(networkId: Id): readonly EndpointRow[];
+  /** This host's endpoints on the network, as the managers have last sent them to all hosts. */
+  publishedOn(networkId: Id): readonly EndpointRow[];
   /**
    * Returns the result of `view`, for which `endpointsOf` knows all endpoints of these networks. `isComplete` is false if a manager had to
    * send some, and none answered.

@@ -5,6 +5,9 @@
 //   Docker's list    shows which names are gone, and names the containers that were renamed or started by an earlier version
 //
 // Neither request depends on Docker's API or its files.
+//
+// Containers that start together get spares, of which other hosts only learn from a manager. Refusing them instead would leave them
+// stopped, because Docker tries only once. So they run, and `weft status` asks for a restart of each, which brings its address back.
 import { pause, systemTimers, type Timers } from "../base/clock.ts";
 import { addressInUse, unavailable, WeftError } from "../base/errors.ts";
 import { type Job, job } from "../base/jobs.ts";
@@ -12,6 +15,7 @@ import type { ContainerAddress } from "../controller/changes/endpoints/kept.ts";
 import { keptForAnother } from "../controller/changes/endpoints/reserved.ts";
 import type { Family } from "../controller/state/leases.ts";
 import { familyOf } from "../controller/state/reservations.ts";
+import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { NO_MANAGER, WRONG_ADDRESS } from "../diagnostics/sentences.ts";
 import { canonicalAddress, isSameAddress, parseAddress } from "../net/address.ts";
 import { containsAddress, parsePrefix } from "../net/prefix.ts";
@@ -192,6 +196,18 @@ export class KeptAddresses {
 
   async #keep(network: string, name: string, addresses: readonly ContainerAddress[]): Promise<void> {
     await this.#options.host.engines.keepAddresses(network, { engine: ENGINE, name }, addresses, this.#needsSpare);
+  }
+
+  /** Names the running containers whose new addresses other hosts don't know. */
+  warnings(): Diagnostic[] {
+    const { networks, engines } = this.#options.host;
+    if (!engines.lacksManager()) return [];
+    const kept = networks.list().flatMap(({ id }) => engines.keptAddresses(id, ENGINE));
+    const moved = new Set(kept.flatMap(({ name, hasMoved, isIdle }) => (hasMoved && !isIdle ? name : [])));
+    return [...moved].sort().map((name) => {
+      const warn = diagnostic("container-address-changed", name);
+      return warn`other hosts can't reach container ${name} until a manager answers, because it has a new address: ${remedy`to give it the old one, run ${command(`docker restart ${name}`)} while no other container is starting`}`;
+    });
   }
 
   /** Call this from time to time, and when a container was removed or renamed. */

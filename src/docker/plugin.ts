@@ -303,6 +303,7 @@ export class DockerPlugin {
       networkWarning: ({ id }) => shared.warnings.get(id),
       hostWarnings: () => [
         ...catchUp.starts.warnings(),
+        ...kept.warnings(),
         ...containers.gatewayBridge.warnings(),
         ...networkWarnings(context),
         ...listed.flatMap((one) => networkLabelWarnings(one, driver)),

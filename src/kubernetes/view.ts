@@ -172,6 +172,11 @@ export class KubernetesView implements ClusterView {
     return networkId === POD_NETWORK_ID ? [...this.#endpoints.values()] : [];
   }
 
+  /** Pods keep no addresses. */
+  publishedOn(): readonly EndpointRow[] {
+    return [];
+  }
+
   async withEndpointsOf<T>(_: readonly Id[], view: (isComplete: boolean) => T): Promise<T> {
     return view(true);
   }

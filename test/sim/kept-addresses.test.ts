@@ -3,6 +3,7 @@
 //   a restart depends neither on a manager nor on Docker's API
 //   no container gets an address that is kept for another name
 import { expect, it } from "vitest";
+import { bareAddress } from "../../src/net/text.ts";
 import { DAY_MS, type EngineHost, KeptCluster } from "../support/kept-hosts.ts";
 import { type Random, random } from "../support/random.ts";
 
@@ -17,6 +18,8 @@ class Story {
   readonly dice: Random;
   /** The last addresses, by "HOST NAME". */
   readonly kept = new Map<string, readonly string[]>();
+  /** Who has last had an address. */
+  readonly lastOwners = new Map<string, string>();
   readonly inactive = new Set<EngineHost>();
   restartsWithoutManager = 0;
 
@@ -43,6 +46,7 @@ class Story {
   async #start(worker: EngineHost, name: string, isNamed: boolean): Promise<void> {
     const key = `${worker.name} ${name}`;
     const before = this.kept.get(key);
+    const remembered = this.#rememberedOf(worker, key);
     const addresses = await worker.start(name).catch(({ message }: Error) => {
       expect(before, `${key} has run before, and is refused: ${message}`).toBeUndefined();
       expect(!this.hasManager || this.inactive.has(worker), message).toBe(true);
@@ -53,9 +57,18 @@ class Story {
     for (const [other, theirs] of this.kept) {
       if (other !== key) for (const address of addresses) expect(theirs, `${key} has an address of ${other}`).not.toContain(address);
     }
-    if (before !== undefined && isNamed) expect(addresses, key).toEqual(before);
+    // It may return to the addresses that other hosts know.
+    if (before !== undefined && isNamed) expect([before, remembered], key).toContainEqual(addresses);
     if (before !== undefined && !this.hasManager) this.restartsWithoutManager++;
     this.kept.set(key, addresses);
+    for (const address of addresses) this.lastOwners.set(address, key);
+  }
+
+  /** The addresses of the container that other hosts know, as long as its host reaches no manager. */
+  #rememberedOf({ controlled: { controller, host } }: EngineHost, key: string): readonly string[] | undefined {
+    const rows = controller.engines.lacksManager() ? host.cluster!.publishedOn(controller.networks.inspect("shop").network.id) : [];
+    const published = rows.map(({ ipv4, ipv6 }) => [ipv4, ipv6].map((one) => bareAddress(one ?? "")));
+    return published.find((addresses) => addresses.every((one) => this.lastOwners.get(one) === key));
   }
 
   async reboot(worker: EngineHost): Promise<void> {

@@ -1,6 +1,7 @@
 // Hosts of a simulated cluster (cluster-controllers.ts) with a container engine. Docker's requests go through the real IPAM driver.
 import pino from "pino";
 import { Containers, NO_LIMIT } from "../../src/cni/containers.ts";
+import type { Diagnostic } from "../../src/diagnostics/diagnostic.ts";
 import { DockerIpam } from "../../src/docker/ipam.ts";
 import { KeptAddresses } from "../../src/docker/kept.ts";
 import { DockerRecords } from "../../src/docker/records.ts";
@@ -173,6 +174,10 @@ export class EngineHost {
   async remove(name: string): Promise<void> {
     await this.stop(name);
     this.containers.delete(name);
+  }
+
+  warnings(): Diagnostic[] {
+    return this.#docker.kept.warnings();
   }
 
   /** What the daemon does from time to time. */

@@ -36,6 +36,8 @@ const reservation = z.object({
   use: z.enum(["spare", "kept", "retired", "host"]),
   /** When it got this use. */
   sinceMs: z.number(),
+  /** The name for which a retired address was kept. */
+  formerOwner: owner.exactOptional(),
   /** The other fields are those of a kept address. */
   owner: owner.exactOptional(),
   /** Set if the user or the engine has chosen it. Then it goes to the next container that asks for it. */
@@ -96,6 +98,23 @@ export function idleOn(context: ReservationContext, id: Id): (one: Pick<Reservat
     !used.has(address) &&
     !state.ipam.has(keptKey({ network: id, address })) &&
     !takenOf(context).has(reservationKey({ network: id, address }));
+}
+
+/** Returns a function that reports whether other hosts go on using an address for one of this host's endpoints, for lack of a manager. */
+export function rememberedOn({ cluster }: Pick<Context, "cluster">, id: Id): (one: Pick<Reservation, "address">) => boolean {
+  const rows = cluster?.isConnected === false ? cluster.publishedOn(id) : [];
+  const addresses = new Set(rows.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]));
+  return ({ address }) => addresses.has(address);
+}
+
+/** Returns a function that finds the retired address at which other hosts still look for the owner of a kept one. */
+export function formerOn(context: Pick<Context, "cluster" | "state">, id: Id): (kept: Reservation) => Reservation | undefined {
+  const isRemembered = rememberedOn(context, id);
+  const formers = reservationsOn(context, id).filter((one) => one.formerOwner !== undefined && isRemembered(one));
+  return (kept) =>
+    kept.isChosen || isRemembered(kept)
+      ? undefined
+      : formers.findLast((one) => isOwnedBy(kept, one.formerOwner!) && familyOf(one) === familyOf(kept));
 }
 
 export const hasAddress = (one: Reservation, address: string | null): boolean => address !== null && isSameAddress(one.address, address);

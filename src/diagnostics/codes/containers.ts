@@ -2,6 +2,7 @@
 export const CONTAINERS = {
   "container-not-started": ["error", "sandbox", "Docker couldn't start a container while Weft or the cluster's managers were down."],
   "container-no-address": ["error", "sandbox", "A container didn't start, because Weft had no address for it."],
+  "container-address-changed": ["error", "sandbox", "A container has a new address, which other hosts only learn from a manager."],
   "container-disconnected": ["error", "network", "Running containers lost a network, and only rejoin it when they restart."],
   "container-hidden": ["error", "sandbox", "Weft can't see a container's network namespace."],
   "container-not-wakeable": ["error", "sandbox", "A sleeping container was removed or replaced, so clients can't wake it."],

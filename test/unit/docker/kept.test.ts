@@ -4,7 +4,7 @@
 import { describe, expect, it } from "vitest";
 import { FEATURES, KEPT_ADDRESSES } from "../../../src/cluster/features.ts";
 import { refusalIn } from "../../../src/diagnostics/sentences.ts";
-import { expectRemedy } from "../../support/diagnostics.ts";
+import { expectRemedy, sentences } from "../../support/diagnostics.ts";
 import { DAY_MS, type EngineHost, type EngineKind, KeptCluster } from "../../support/kept-hosts.ts";
 
 async function begin(kind: EngineKind, subnet?: string): Promise<[KeptCluster, EngineHost]> {
@@ -123,6 +123,65 @@ it("starts more containers together than a tight subnet has spares for", async (
   worker.isApiSilent = true;
   const started = await site.finish(Promise.all(names.map((name) => worker.start(name))));
   expect(new Set(started.flat()).size).toBe(20);
+});
+
+describe("after a reboot without a manager, with docker 28", () => {
+  const NAMES = ["db", "web"];
+
+  async function reboot(site: KeptCluster, worker: EngineHost): Promise<(readonly string[])[]> {
+    await site.reboot(worker);
+    worker.isApiSilent = true;
+    const started = await site.finish(Promise.all(NAMES.map((name) => worker.start(name))));
+    worker.isApiSilent = false;
+    await site.cluster.world.time.pass(6000);
+    return started;
+  }
+
+  /** Also returns the addresses that other hosts know. */
+  async function beginOutage(): Promise<[KeptCluster, EngineHost, (readonly string[])[]]> {
+    const [site, worker] = await begin("docker 28");
+    const known: (readonly string[])[] = [];
+    for (const name of NAMES) known.push(await site.run(worker, name));
+    await site.cluster.settle();
+    site.manager.host.crash();
+    await site.cluster.compare();
+    await reboot(site, worker);
+    return [site, worker, known];
+  }
+
+  it("a restart brings back the addresses that other hosts know, even after the spares have run out", async () => {
+    const [site, worker, known] = await beginOutage();
+    for (let n = 0; n < 7; n++) for (const address of (await reboot(site, worker)).flat()) expect(known.flat()).not.toContain(address);
+    expect(sentences(worker.warnings())).toEqual(NAMES.map((name) => expect.stringContaining(`run \`docker restart ${name}\``)));
+    const restartEach = async (): Promise<void> => {
+      for (const [at, name] of NAMES.entries()) {
+        await site.finish(worker.stop(name));
+        expect(await site.finish(worker.start(name))).toEqual(known[at]);
+      }
+    };
+    await expectRemedy("container-address-changed", () => worker.warnings(), restartEach);
+  });
+
+  it("a container that is mistaken for another doesn't get that one's former address", async () => {
+    const [site, worker, known] = await beginOutage();
+    await site.finish(worker.stop("web"));
+    worker.hidden.add("other");
+    await expect(site.run(worker, "other")).rejects.toThrow(
+      `mistook this container for web, whose address on network shop is ${known[1]![0]},`,
+    );
+  });
+
+  it("the new addresses stay once a manager has published them", async () => {
+    const [site, worker] = await beginOutage();
+    const { addresses } = worker.containers.get("web")!.run!;
+    await site.startManager();
+    expect(worker.warnings()).toEqual([]);
+    site.manager.host.crash();
+    await site.cluster.compare();
+    expect(worker.warnings()).toEqual([]);
+    await site.finish(worker.stop("web"));
+    expect(await site.finish(worker.start("web"))).toEqual(addresses);
+  });
 });
 
 it("refuses the first container of a drained host, and names the containers of podman that it has refused", async () => {

@@ -7,7 +7,7 @@ import { commit } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import { type Family, keptKey } from "../../state/leases.ts";
 import { networkLock, shared } from "../../state/locks.ts";
-import { familyOf, hasAddress, idleOn, isClaimed, type Owner, reservationsOn } from "../../state/reservations.ts";
+import { familyOf, formerOn, hasAddress, idleOn, isClaimed, type Owner, reservationsOn } from "../../state/reservations.ts";
 import { findNetwork, heldNetwork } from "../../views/networks.ts";
 import { requestAddresses, requestFromPools } from "../endpoints/addresses.ts";
 import { ownAmong, type TakenAddress, takeForContainer, takeReserved, usesNetwork } from "../endpoints/kept.ts";
@@ -90,14 +90,23 @@ export interface KeptAddress {
   readonly address: string;
   readonly isChosen: boolean;
   readonly isIdle: boolean;
+  /** Whether other hosts look for the container at its former address, until a manager answers. */
+  readonly hasMoved: boolean;
 }
 
 /** The addresses that are kept for the engine's containers. */
 export function keptAddresses(context: Context, id: Id, engine: string): KeptAddress[] {
   const isIdle = idleOn(context, id);
+  const formerOf = formerOn(context, id);
   return reservationsOn(context, id).flatMap((one) =>
     one.owner?.engine === engine
-      ? { name: one.owner.name, address: one.address, isChosen: one.isChosen === true, isIdle: isIdle(one) }
+      ? {
+          name: one.owner.name,
+          address: one.address,
+          isChosen: one.isChosen === true,
+          isIdle: isIdle(one),
+          hasMoved: formerOf(one) !== undefined,
+        }
       : [],
   );
 }

@@ -2,6 +2,9 @@
 //
 //   its own ─> a spare that nobody has had ─> a new claim ─ no manager answers ─> the address that was retired first
 //
+// Without a manager, other hosts don't learn that a container has got a spare. So it gets its former address back as soon as it is named,
+// and others get that address last of all.
+//
 // A drain doesn't refuse the claims of a host that already keeps addresses on the network, because it can't tell a new container from a
 // recreated one. It only refuses a host's first container there.
 import { isDeepStrictEqual } from "node:util";
@@ -18,6 +21,7 @@ import type { Family } from "../../state/leases.ts";
 import {
   changeReservations,
   familyOf,
+  formerOn,
   hasAddress,
   idleOn,
   isClaimed,
@@ -27,6 +31,7 @@ import {
   type Reservation,
   type ReservationChange,
   type ReservationContext,
+  rememberedOn,
   reservationKey,
   reservationOf,
   reservationsOn,
@@ -82,9 +87,24 @@ export const unowned = (context: Pick<Context, "clock">, network: Id, address: s
   sinceMs: nowMs(context),
 });
 
+const retire = (context: Pick<Context, "clock">, { network, address }: Reservation, formerOwner: Owner): Reservation => ({
+  ...unowned(context, network, address, "retired"),
+  formerOwner,
+});
+
 /** The address that a container gets if it asks for no particular one. */
 export const ownAmong = (all: readonly Reservation[], owner: Owner, family: Family): Reservation | undefined =>
   all.find((one) => isOwnedBy(one, owner) && familyOf(one) === family && !one.isChosen);
+
+/** Keeps the address for a stopped container again at which other hosts still look for it. */
+async function restoreFormer(context: ReservationContext, id: Id, family: Family, owner: Owner): Promise<void> {
+  await changeReservations(context, (): ReservationChange => {
+    const isIdle = idleOn(context, id);
+    const own = ownAmong(reservationsOn(context, id).filter(isIdle), owner, family);
+    const former = own && formerOn(context, id)(own);
+    return own && former && isIdle(former) ? { puts: [{ ...own, address: former.address }, retire(context, own, owner)] } : {};
+  });
+}
 
 /** Takes an address on a cluster's network. `owner` null: the container's name is unknown. */
 export async function takeForContainer(
@@ -94,8 +114,12 @@ export async function takeForContainer(
   owner: Owner | null,
 ): Promise<TakenAddress> {
   const { id } = network;
-  const first = (idle: readonly Reservation[], use: Reservation["use"]): Reservation | undefined =>
-    idle.find((one) => one.use === use && familyOf(one) === family);
+  const first = (idle: readonly Reservation[], use: Reservation["use"]): Reservation | undefined => {
+    const isRemembered = rememberedOn(context, id);
+    const found = idle.filter((one) => one.use === use && familyOf(one) === family);
+    return found.find((one) => !isRemembered(one)) ?? found[0];
+  };
+  if (owner !== null && context.cluster?.isConnected === false) await restoreFormer(context, id, family, owner);
   const ready = await takeReserved(
     context,
     id,
@@ -192,7 +216,7 @@ export async function keepAddresses(
         ...(isChosen ? { isChosen } : needsSpare && { needsSpare }),
       };
       const former = all.filter((one) => one !== before && isOwnedBy(one, owner) && familyOf(one) === familyOf(kept));
-      return [...(isDeepStrictEqual(before, kept) ? [] : [kept]), ...former.map((one) => unowned(context, id, one.address, "retired"))];
+      return [...(isDeepStrictEqual(before, kept) ? [] : [kept]), ...former.map((one) => retire(context, one, owner))];
     });
     return { puts: [...puts, ...hostReservations(context, network)] };
   });
