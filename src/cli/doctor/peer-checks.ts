@@ -65,7 +65,7 @@ interface Door {
 async function ports(answers: Answers, host: HostAccess): Promise<Finding[]> {
   const doors = new Map(doorsOf(answers).map((door) => [`${door.address} ${door.port}`, door]));
   const found = await Promise.all(
-    [...doors.values()].map(async (door) => shut(door, await host.sendProbe(door.address, door.port, door.datagram))),
+    [...doors.values()].map(async (door) => shut(answers, door, await host.sendProbe(door.address, door.port, door.datagram))),
   );
   return found.flat();
 }
@@ -91,7 +91,7 @@ async function ownPort(answers: Answers, host: HostAccess): Promise<Finding[] | 
   const { underlay, vxlanPort: port } = answers.info;
   if (!host.isRoot) return null;
   const datagrams = [...new Set(plainPeers(answers).map(({ address }) => address))].flatMap((from) =>
-    underlay.filter(({ address }) => isIpv6(address) === isIpv6(from)).map(({ address: to }) => ({ from, to, port })),
+    underlay.filter(({ address }) => isIpv6(address) === isIpv6(from)).map(({ address: to }) => ({ from, to, port, only: from })),
   );
   const found = new Map<string, Finding>();
   for (const datagram of datagrams) {
@@ -112,9 +112,12 @@ function doorsOf(answers: Answers): Door[] {
   ];
 }
 
-function shut({ address, port }: Door, reason: string | null): Finding[] {
+function shut({ info }: Answers, { address, port }: Door, reason: string | null): Finding[] {
   const where = `UDP port ${port} of peer ${address}`;
-  const rule = `${isIpv6(address) ? "ip6tables" : "iptables"} -I INPUT -p udp --dport ${port} -j ACCEPT`;
+  // VXLAN has no authentication, so its port must not be open to all.
+  const own = info.underlay.flatMap((one) => (isIpv6(one.address) === isIpv6(address) ? one.address : []));
+  const source = port === ESP_UDP_PORT ? "" : `-s ${own.join(",") || "ADDRESS"} `;
+  const rule = `${isIpv6(address) ? "ip6tables" : "iptables"} -I INPUT ${source}-p udp --dport ${port} -j ACCEPT`;
   if (reason === "ECONNREFUSED") {
     const remedy = `run \`weft doctor\` on that host; if its daemon is serving with this underlay address, a firewall rejects the packets: \`${rule}\``;
     return [problem(`${where} is closed, so overlays don't reach that host`, remedy)];

@@ -390,7 +390,10 @@ describe("checks of peers", () => {
   const on = (changed: HostChange, daemon: Served = {}) => examined(changed, { daemon: served(daemon) });
 
   it.each([
-    ["ECONNREFUSED", /^problem: UDP port 4789 of peer 192.0.2.2 is closed.*`iptables -I INPUT -p udp --dport 4789 -j ACCEPT`$/],
+    [
+      "ECONNREFUSED",
+      /^problem: UDP port 4789 of peer 192.0.2.2 is closed.*`iptables -I INPUT -s 192.0.2.1 -p udp --dport 4789 -j ACCEPT`$/,
+    ],
     ["EHOSTUNREACH", /^problem: a firewall rejects packets to UDP port 4789/],
     ["EPERM", /^problem: this host's own firewall drops/],
   ])("ports: %s is found", async (reason, expected) => {
@@ -423,7 +426,8 @@ describe("checks of peers", () => {
 
   it("port of this host: a firewall is named once, and for the peers of overlays without encryption only", async () => {
     const asked: string[] = [];
-    const shutPort = async ({ from, to, port }: { from: string; to: string; port: number }) => {
+    const shutPort = async ({ from, to, port, only }: { from: string; to: string; port: number; only?: string }) => {
+      expect(only).toBe(from);
       asked.push(`${from} ${to} ${port}`);
       return { by: "chain in of the nftables table inet fw", command: "ufw allow 4789/udp" };
     };
