@@ -352,7 +352,7 @@ export class Reconciler {
     const outward = services.flatMap(({ domains = [] }) => domains.filter(({ to }) => to !== undefined));
     this.targets.follow(
       this.#sides.find(({ isShared }) => !isShared)!.door.sandboxes.at(-1)?.namespacePath,
-      outward.map((domain) => ({ ...domain, address: doors.targetAddress(domain) ?? "" })),
+      outward.map((domain) => ({ ...domain, address: doors.targetAddress(domain) ?? "", gateway: doors.gateways()[0]?.name ?? "" })),
     );
   }
 

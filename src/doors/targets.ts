@@ -10,6 +10,8 @@ const AGAIN_MS = 30_000;
 export interface Target extends Pick<Domain, "to" | "port"> {
   /** What the door connects to. */
   readonly address: string;
+  /** The host's interface to the door. A rule without it would let others past the domain's restrictions. */
+  readonly gateway: string;
 }
 
 interface Finding {
@@ -26,7 +28,7 @@ function explained(target: Target, { code }: NodeJS.ErrnoException): string {
   const listen = `start the server, and let it listen on ${target.to === HOST ? "all addresses, not only on 127.0.0.1" : "that address"}`;
   const open =
     target.to === HOST
-      ? `allow that port in the host's firewall, as with \`ufw allow to ${target.address} port ${target.port}\``
+      ? `open that port to it in the host's firewall, as with \`ufw allow in on ${target.gateway} to any port ${target.port} proto tcp\``
       : "check the address, and the firewall of that machine";
   return `${targetText(target)} ${isRefused ? `refuses the front door's connections: ${listen}` : `doesn't answer the front door: ${open}`}`;
 }

@@ -18,7 +18,7 @@ import { followBandwidths } from "../upkeep/bandwidth.ts";
 import { renewLeases } from "../upkeep/dhcp.ts";
 import { probeWith } from "../upkeep/lan-conflicts.ts";
 import { followSecondaries } from "../upkeep/secondary-addresses.ts";
-import { targetAddress, whyClosed } from "../views/closed-domains.ts";
+import { doorGateways, targetAddress, whyClosed } from "../views/closed-domains.ts";
 import { discoveringNetworks } from "../views/discovery.ts";
 import {
   addressesOfService,
@@ -59,6 +59,7 @@ export const DOORS = {
   whyClosed,
   closedPlaces,
   targetAddress,
+  gateways: doorGateways,
   backendsBehind,
   visitingWakers,
   whileHeld,

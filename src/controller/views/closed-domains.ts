@@ -1,4 +1,5 @@
 // Why the doors turn all visitors of a domain away, although it may have members that serve.
+import type { HostInterface } from "../../drivers/driver.ts";
 import { canonicalAddress } from "../../net/address.ts";
 import { type Domain, domainText, HOST, restrictedBy, targetText } from "../../net/domain.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
@@ -9,11 +10,17 @@ import { projectsOf } from "../state/projects.ts";
 import { loopbackAtDoor } from "./door-loopback.ts";
 import { doorNetwork, doorService, serviceNamed } from "./doors.ts";
 
-/** The host's addresses on the network of its own door, IPv4 first. */
-function hostAtDoor(context: ViewContext): string[] {
+/** The host's interfaces on the network of its own door. */
+export function doorGateways(context: ViewContext): readonly HostInterface[] {
   const network = doorNetwork(context, false);
-  const interfaces = network === null ? [] : context.drivers.get(network.driver).hostInterfaces(network);
-  return interfaces.flatMap(({ addresses = [] }) => addresses.map(bareAddress)).sort((a, b) => Number(isIpv6(a)) - Number(isIpv6(b)));
+  return network === null ? [] : context.drivers.get(network.driver).hostInterfaces(network);
+}
+
+/** The host's addresses there, IPv4 first. */
+function hostAtDoor(context: ViewContext): string[] {
+  return doorGateways(context)
+    .flatMap(({ addresses = [] }) => addresses.map(bareAddress))
+    .sort((a, b) => Number(isIpv6(a)) - Number(isIpv6(b)));
 }
 
 /** The address to which this host's door connects for a domain with `to`. Null: there is no door yet. */
