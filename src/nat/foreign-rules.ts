@@ -5,6 +5,7 @@
 // another host (forwarded-packet.ts). A firewall that opens only some ports to these counts as closed. iptables is also asked about
 // each published port (closed-ports.ts). Nothing is changed here: the warning contains the command that opens the firewall, in the language
 // of the program that configured it.
+import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../base/clock.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
@@ -29,6 +30,12 @@ const FRESH_MS = 1000;
 const DOOR_GATEWAY = "br-weft-doors";
 const RENAMED =
   ". A network that is recreated, as by docker compose down and up, needs new rules, unless it is a bridge with the driver option com.docker.network.bridge.name";
+
+/** The interfaces with a default route for IPv4. */
+async function defaultInterfaces(): Promise<string[]> {
+  const routes = await readFile("/proc/net/route", "utf8").catch(() => "");
+  return Array.from(routes.matchAll(/^(\S+)\t0{8}\t(?:\S+\t){5}0{8}\t/gm), ([, name]) => name!);
+}
 
 /** What blocks networks. The rules are read again only after the kernel's rules or the networks have changed. */
 export class ForeignRules {
@@ -97,7 +104,8 @@ export class ForeignRules {
     };
     const ofNetworks = await foreignBlocks(networks, list, this.#awaited, near, shut, plan.dockerGateways).catch(failed);
     const ofFirewalld = networks.length === 0 ? [] : await strictlyClosed(publications, listed).catch(failed);
-    this.blocked = [...ofNetworks, ...closedPorts(networks, publications, this.#tables), ...ofFirewalld];
+    const uplinks = publications.length === 0 || this.#tables.size === 0 ? [] : await defaultInterfaces();
+    this.blocked = [...ofNetworks, ...closedPorts(networks, publications, this.#tables, uplinks), ...ofFirewalld];
     this.shut = shut;
   }
 

@@ -215,7 +215,7 @@ export class KernelNat implements HostNat {
       // Without rules there are no translated connections to end.
       this.#whyNoRules === null ? this.#flows.warning : null,
       this.#guard.warning,
-      ...this.blocked.map(({ warning }) => warning),
+      ...this.blocked.map(({ warning, isQuiet }) => (isQuiet ? null : warning)),
     ].filter((one) => one !== null);
   }
 
@@ -245,7 +245,11 @@ export class KernelNat implements HostNat {
     this.#foreign.changed();
     const { near = [] } = this.#plan;
     // Doors wait with their certificates until a firewall is open.
-    if (near.length === 0 && this.blocked.length === 0) return;
+    if (near.length === 0 && this.blocked.length === 0) {
+      // Domains must not stay listed as open.
+      if (this.#plan.publications.some(({ isOfDocker }) => !isOfDocker)) this.#checkSoon();
+      return;
+    }
     await this.#foreign.check(this.#plan);
     await this.#queue.run(() => this.#followShut());
   }
@@ -266,6 +270,10 @@ export class KernelNat implements HostNat {
       const { dockerBridges = [], isStrict = false } = this.#table?.plan ?? {};
       if (docker.bridges.join() !== dockerBridges.join() || isStrict !== (this.#zone?.isStrict ?? false)) await this.#followShut();
     });
+  }
+
+  #checkSoon(): void {
+    this.#foreign.checkSoon(this.#plan, () => void this.#queue.run(() => this.#followShut()).catch(() => {}));
   }
 
   #followSoon(): void {
@@ -432,8 +440,7 @@ export class KernelNat implements HostNat {
     const others = [difference(this.#plan.near ?? [], plan.near ?? []), difference(this.#plan.publications, plan.publications)];
     this.#plan = plan;
     await this.#followDocker(false);
-    if (come.length > 0 || others.some((one) => one.come.length > 0))
-      this.#foreign.checkSoon(plan, () => void this.#queue.run(() => this.#followShut()).catch(() => {}));
+    if (come.length > 0 || others.some((one) => one.come.length > 0)) this.#checkSoon();
     const made = come.filter(({ interfaceName }) => this.#early.delete(interfaceName));
     for (const network of isFirst ? plan.networks : made) await this.#openGateway(network, !isFirst);
     await this.#flows.follow(plan);

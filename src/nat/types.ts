@@ -226,6 +226,8 @@ export interface Blocked {
   readonly interfaceNames: readonly string[];
   readonly port?: Pick<Publication, "protocol" | "hostPort">;
   readonly warning: Diagnostic;
+  /** Set if only the domains behind the port show the warning: a rule closes it on purpose, or there are too many warnings. */
+  readonly isQuiet?: true;
 }
 
 /** The host's part in routed networks. */
@@ -236,7 +238,7 @@ export interface HostNat {
   readonly isUnconfined?: boolean;
   /** Updates `warnings` with the rules of other programs, which are otherwise only read at audits. */
   refreshWarnings?(): Promise<void>;
-  /** Their warnings are among `warnings`. */
+  /** Their warnings are among `warnings`, unless they are quiet. */
   readonly blocked?: readonly Blocked[];
   /** Makes the host carry out `plan`. If several calls come at the same time, only the last plan is applied. */
   apply(plan: NatPlan): Promise<void>;

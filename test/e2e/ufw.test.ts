@@ -71,10 +71,10 @@ it("stays closed behind a rule that it can't check, and names a command that wor
   await shell(host, `iptables -I ${rule}`);
   await expect.poll(() => answers(host, PUBLISHED), SOON).toBe(false);
   await shell(host, `ufw route delete allow from ${STRANGER} to any port 80`);
-  await expect.poll(() => adviceFor(host, PUBLISHED), SOON).toBe("ufw route allow to 10.9.0.0/24 port 80 proto tcp");
-  await shell(host, "ufw route allow to 10.9.0.0/24 port 80 proto tcp");
+  await expect.poll(() => adviceFor(host, PUBLISHED), SOON).toBe("ufw route allow to 10.9.0.2 port 80 proto tcp");
+  await shell(host, "ufw route allow to 10.9.0.2 port 80 proto tcp");
   expect(await answers(host, PUBLISHED)).toBe(true);
-  await shell(host, `iptables -D ${rule}; ufw route delete allow to 10.9.0.0/24 port 80 proto tcp`);
+  await shell(host, `iptables -D ${rule}; ufw route delete allow to 10.9.0.2 port 80 proto tcp`);
 });
 
 it("rejects the sixth connection under `ufw limit`", async () => {

@@ -9,7 +9,7 @@ import type { ViewContext } from "../state/context.ts";
 
 /** Returns what the host's other firewalls block on these networks, each with the commands that allow it. */
 export function firewallWarnings({ drivers, nat }: Pick<ViewContext, "drivers" | "nat">, networks: readonly NetworkRecord[]): Diagnostic[] {
-  const blocked = nat?.blocked ?? [];
+  const blocked = (nat?.blocked ?? []).filter(({ isQuiet }) => !isQuiet);
   if (blocked.length === 0) return [];
   const names = networks.flatMap((network) =>
     drivers

@@ -1,0 +1,89 @@
+// Ports whose clients are dropped before the copy of INPUT sees them. nightly/docker-ufw.test.ts runs the commands.
+import { describe, expect, it } from "vitest";
+import { closedPorts } from "../../../src/nat/closed-ports.ts";
+import { parseFilter } from "../../../src/nat/iptables.ts";
+import { layoutOf } from "../../../src/nat/iptables-rules.ts";
+import type { Blocked, Publication } from "../../../src/nat/types.ts";
+import { sentence } from "../../support/diagnostics.ts";
+import { UFW_DOCKER } from "../../support/ufw-docker.ts";
+
+const PORT: Publication = {
+  ...{ protocol: "tcp", family: 4, hostAddress: "0.0.0.0", hostPort: 9000, count: 1 },
+  ...{ interfaceName: "br-0123456789ab", mode: "nat", target: "10.1.0.2", targetPort: 80 },
+};
+const UFW = ["FORWARD -j ufw-before-forward", "ufw-before-forward -j ufw-user-forward"];
+const MATCH = "-p tcp -m conntrack --ctstate DNAT --ctorigdstport 9000";
+const allow = (from = ""): string => `INPUT ${from}-p tcp -m tcp --dport 9000 -j ACCEPT`;
+
+function blocked(rules: readonly string[], publications: readonly Publication[] = [PORT], policy = "DROP"): Blocked[] {
+  const chains = ["DOCKER-USER", "ufw-user-forward", "ufw-docker-logging-deny", "ufw-before-forward", "own"].map((name) => `:${name} -`);
+  const lines = ["FORWARD -j DOCKER-USER", ...rules].map((rule) => `-A ${rule}`);
+  const before = parseFilter([":INPUT DROP", `:FORWARD ${policy}`, ...chains, ...lines].join("\n"));
+  const ipv4 = { subnet: "10.1.0.0/24", mode: "nat", masquerade: true, source: null } as const;
+  const networks = [{ interfaceName: publications[0]!.interfaceName, internal: false, ipv4, ipv6: null }];
+  const layout = layoutOf({ networks, publications, relays: [] }, 4, before);
+  const after = new Map(before).set("FORWARD", { policy, rules: layout.forward });
+  for (const [name, own] of layout.chains) after.set(name, { policy: "-", rules: own });
+  return closedPorts(networks, publications, new Map([[{ family: 4, backend: "nft" }, after]]), ["eth0"]);
+}
+
+const advice = (...given: Parameters<typeof blocked>): (string | undefined)[] =>
+  blocked(...given).map(({ warning, isQuiet }) => (isQuiet ? "quiet" : /`(.*)`/.exec(sentence(warning)!)?.[1]));
+
+describe.each(["flags", "state"] as const)("with ufw-docker's rules by %s", (kind) => {
+  const rules = [...UFW, ...UFW_DOCKER[kind]];
+  const exempts = (match: string): string =>
+    `sed -i '/^-A DOCKER-USER -j ufw-user-forward/a -A DOCKER-USER ${match} -j RETURN' /etc/ufw/after.rules && ufw reload`;
+
+  it("leaves the decision to ufw's rules for the port", () => {
+    expect(advice([...rules, allow()])).toEqual([exempts(MATCH)]);
+    expect(advice([...rules, allow("-s 198.51.100.7/32 ")])).toEqual([exempts(MATCH)]);
+    expect(advice([`DOCKER-USER ${MATCH} -j RETURN`, ...rules, allow()])).toEqual([]);
+  });
+
+  it("names both steps if ufw has no such rule, and an interface that keeps its name", () => {
+    expect(advice(rules, [{ ...PORT, protocol: "udp", interfaceName: "br-weft-doors" }])).toEqual([
+      `${exempts(`-o br-weft-doors ${MATCH.replace("tcp", "udp")}`)} && ufw allow 9000/udp`,
+    ]);
+  });
+
+  it("doesn't warn of a port for the LAN, one with a rule for routed traffic, or Docker's `ports:`", () => {
+    expect(advice([...rules, allow("-s 192.168.1.0/24 ")])).toEqual([]);
+    expect(advice([...rules, "ufw-user-forward -p tcp -m tcp --dport 80 -j ACCEPT"])).toEqual([]);
+    expect(advice(rules, [{ ...PORT, isOfDocker: true }])).toEqual(["quiet"]);
+  });
+});
+
+it.each([
+  ["-i eth0 -j DROP", true],
+  ["! -i tailscale0 -j REJECT", true],
+  ["-p tcp -m tcp -j DROP", true],
+  ["-m iprange --dst-range 10.0.0.0-10.9.0.0 -j DROP", true],
+  ["-m physdev ! --physdev-is-bridged -m conntrack --ctstate NEW -j DROP", true],
+  ["-i wg0 -j DROP", false],
+  ["-i eth0 ! -s 198.51.100.7/32 -j DROP", false],
+  ["-p tcp -m tcp ! --tcp-flags FIN,SYN,RST,ACK SYN -m conntrack --ctstate NEW -j DROP", false],
+  ["-p tcp -m tcp --tcp-flags FIN,SYN,RST,PSH,ACK,URG NONE -j DROP", false],
+])("finds that `%s` in DOCKER-USER drops clients: %s", (rule, drops) => {
+  for (const policy of ["DROP", "ACCEPT"])
+    expect(advice(["DOCKER-USER -s 203.0.113.9/32 -j DROP", `DOCKER-USER ${rule}`], [PORT], policy)).toEqual(
+      drops ? [`iptables -I DOCKER-USER 2 ${MATCH} -j RETURN`] : [],
+    );
+});
+
+it.each(["-s 198.51.100.0/24 -j RETURN", "-m set --match-set cdn src -j ACCEPT", "-s 10.0.0.0/8 -p tcp -m tcp --dport 80 -j RETURN"])(
+  "counts a port as open to the clients of `%s`",
+  (rule) => expect(advice([`DOCKER-USER ${rule}`, "DOCKER-USER -i eth0 -j DROP"])).toEqual([]),
+);
+
+it("advises no rule for INPUT if FORWARD drops first", () => {
+  expect(advice([...UFW, "FORWARD -p tcp -j own", "own -j DROP"])).toEqual([`iptables -I FORWARD ${MATCH} -j ACCEPT`]);
+  expect(advice([...UFW, "ufw-user-forward -j DROP"])).toEqual(["quiet"]);
+});
+
+it("keeps for domains the ports that are denied on purpose, or too many to warn of", () => {
+  expect(advice([...UFW, "INPUT -p tcp -m tcp --dport 9000 -j DROP"])).toEqual(["quiet"]);
+  expect(advice(["DOCKER-USER -p tcp -m tcp --dport 80 -j DROP"])).toEqual(["quiet"]);
+  const many = Array.from({ length: 9 }, (_, at) => ({ ...PORT, hostPort: 9000 + at }));
+  expect(advice(UFW, many).slice(-2)).toEqual(["ufw allow 9007/tcp", "quiet"]);
+});
