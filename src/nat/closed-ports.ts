@@ -25,24 +25,29 @@ export function closedPorts(
 ): Blocked[] {
   const gateways = new Set(networks.map(({ interfaceName }) => interfaceName));
   const ownFirst = publications.toSorted((a, b) => Number(a.isOfDocker ?? false) - Number(b.isOfDocker ?? false));
-  const found = new Map<string, Blocked>();
-  let reported = 0;
-  for (const [variant, table] of tables) {
+  const judged = [...tables].flatMap(([variant, table]) => {
     // Other firewalls get a warning for the whole network.
     const isKnown = hasUfw(table) || table.has(LAST_CHAIN);
-    if (!isKnown && !table.has(USER_CHAIN)) continue;
+    if (!isKnown && !table.has(USER_CHAIN)) return [];
     const isForOthers = (one: Publication): boolean =>
       one.family === variant.family && addressRange(parseAddress(one.hostAddress)) !== "loopback";
-    for (const port of ownFirst.filter(isForOthers).slice(0, CHECKED_MAX)) {
-      const judgement = judge({ table, port, gateways, uplinks });
-      const { verdict, userRule } = judgement;
-      if (userRule === undefined && (verdict === "open" || (!isKnown && verdict !== "denied"))) continue;
-      const warning = warningOf(port, variant, table, judgement);
-      const text = render(warning.phrase);
-      if (found.has(text)) continue;
-      const isQuiet = verdict === "denied" || ++reported > REPORTED_MAX;
-      found.set(text, { interfaceNames: [port.interfaceName], port, warning, ...(isQuiet && { isQuiet }) });
-    }
+    const ports = ownFirst.filter(isForOthers).slice(0, CHECKED_MAX);
+    return ports.map((port) => ({ variant, table, isKnown, port, judgement: judge({ table, port, gateways, uplinks }) }));
+  });
+  // A user who limits a port to IPv4 sources wants no IPv6 clients either, and the reverse.
+  const keyOf = ({ protocol, hostPort }: Publication, isIpv4: boolean): string => `${protocol} ${hostPort} ${isIpv4}`;
+  const limited = new Set(judged.flatMap(({ port, judgement }) => (judgement.isLimited ? keyOf(port, port.family === 4) : [])));
+  const found = new Map<string, Blocked>();
+  let reported = 0;
+  for (const { variant, table, isKnown, port, judgement } of judged) {
+    const { verdict, userRule } = judgement;
+    if (userRule === undefined && (verdict === "open" || (!isKnown && verdict !== "denied"))) continue;
+    if (verdict === "closed" && limited.has(keyOf(port, port.family !== 4))) continue;
+    const warning = warningOf(port, variant, table, judgement);
+    const text = render(warning.phrase);
+    if (found.has(text)) continue;
+    const isQuiet = verdict === "denied" || ++reported > REPORTED_MAX;
+    found.set(text, { interfaceNames: [port.interfaceName], port, warning, ...(isQuiet && { isQuiet }) });
   }
   return [...found.values()];
 }

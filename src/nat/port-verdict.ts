@@ -33,6 +33,8 @@ export interface Judgement {
   readonly verdict: Verdict;
   /** The number of a rule in DOCKER-USER that drops the packet, although it isn't about this port. */
   readonly userRule?: number;
+  /** A rule for this port opens it to certain sources. */
+  readonly isLimited?: true;
 }
 
 interface Walk extends Client {
@@ -53,6 +55,7 @@ export function judge(client: Client): Judgement {
   const path = follow(client, "FORWARD", false);
   const verdict = verdictOf(client, path);
   const step = path?.find(({ chain }) => chain === USER_CHAIN);
+  if (verdict === "open" && path?.some(({ rule }) => namesPort(rule) && sourceOf(rule) !== undefined)) return { verdict, isLimited: true };
   if (verdict === "open" || path === null || step === undefined) return { verdict };
   // That chain is there to close Docker's `ports:`.
   if (client.port.isOfDocker || path.some(({ chain, rule }) => isOfUfwRoute(chain) || isAboutPort(rule))) return { verdict: "denied" };

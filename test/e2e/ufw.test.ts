@@ -51,6 +51,14 @@ it("opens a port with the command that `weft status` shows, and closes it with t
   await expectClients([]);
 });
 
+it("doesn't advise opening a port to all that is limited to an IPv4 source, although no IPv6 client can reach it", async () => {
+  await expect.poll(() => adviceFor(host, PUBLISHED), SOON).toBeDefined();
+  await shell(host, `ufw allow from ${STRANGER} to any ${BOTH}`);
+  await expectClients([STRANGER]);
+  await expect.poll(() => adviceFor(host, PUBLISHED), SOON).toBeUndefined();
+  await shell(host, `ufw delete allow from ${STRANGER} to any ${BOTH}`);
+});
+
 it("obeys limits to sources, interfaces and addresses, and bans", async () => {
   await shell(host, `ufw allow in on other0 to any ${BOTH}; ufw allow to 192.0.2.9 ${BOTH}; ufw allow from ${STRANGER} to any ${BOTH}`);
   await expectClients([STRANGER]);
