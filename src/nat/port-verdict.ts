@@ -94,7 +94,10 @@ function verdictOf({ table }: Client, path: Path | null): Verdict {
   return path[0]!.at < forward!.rules.indexOf(`-j ${LAST_CHAIN}`) ? "early" : "closed";
 }
 
-/** Null: the packet returns from the chain. `isMeant`: a rule on the way here was about this port. `isInUser`: it led through DOCKER-USER. */
+/**
+ * Null: the packet returns from the chain. `isMeant`: a rule on the way here was about this port. `isInUser`: the way led through
+ * DOCKER-USER.
+ */
 function follow(walk: Walk, name: string, isMeant: boolean, isInUser = false): Path | null {
   for (const [at, rule] of rulesIn(walk.table.get(name)).entries()) {
     const { conditions, target, isGoto } = rule;
