@@ -246,7 +246,9 @@ function closedWarning({ name, ports }: SandboxRecord, closed: readonly HostPort
   const why = "because its rules can't tell apart clients that Docker relays";
   if (closed.some(({ hostAddress }) => !isIpv6(hostAddress)))
     return warn`its ports are closed to other machines, ${why}: ${remedy`publish them with ${publishLabel(ports)} instead, or remove iptables=false from Docker's settings`}`;
-  const other = targets.some(({ family }) => family === 6) ? "set ip6tables=true in Docker's settings" : "add IPv6 to its network";
+  // Older versions don't start with ip6tables alone.
+  const inDocker = "set ip6tables=true in Docker's settings, and before Docker 27 also experimental=true";
+  const other = targets.some(({ family }) => family === 6) ? inDocker : "add IPv6 to its network";
   return warn`its ports are closed over IPv6, ${why}: ${remedy`publish them at 0.0.0.0, or ${other}`}`;
 }
 
