@@ -68,14 +68,31 @@ async function named(controller: Controller, reference: string): Promise<IsSelec
   return elsewhere(controller, reference);
 }
 
+/** A Compose project's containers and services, and everything on its networks. Null: there is no such project. */
+function ofProject({ networks }: Controller, name: string): IsSelected | null {
+  const own = new Set(networks.list().flatMap(({ id, project }) => (project === name ? id : [])));
+  const isSelected: IsSelected = ({ compose, network }) => compose?.project === name || own.has(network?.id ?? "");
+  return own.size > 0 || networks.ends().some(isSelected) ? isSelected : null;
+}
+
+/** A project's name is never ambiguous. As in the history, it means the whole project, and whatever else has that name. */
+async function namedOrProject(controller: Controller, reference: string): Promise<IsSelected> {
+  const isOfProject = ofProject(controller, reference);
+  if (isOfProject === null) return await named(controller, reference);
+  const isNamed = await named(controller, reference).catch((error: unknown) => (error instanceof WeftError ? null : Promise.reject(error)));
+  return (end) => isOfProject(end) || end.compose?.composeName === reference || (isNamed?.(end) ?? false);
+}
+
 /** Also finds the containers, projects and networks that only Docker knows. A project may be on networks of both. */
 const namedAnywhere =
   (observation: Observation | null): Find =>
   async (controller, reference) => {
     await observation?.look();
     const isOfDocker = observation && observedNamed(observation, reference);
-    if (isOfDocker === null) return named(controller, reference);
-    const isOfWeft = await named(controller, reference).catch((error: unknown) => (isNotFound(error) ? isOfDocker : Promise.reject(error)));
+    if (isOfDocker === null) return namedOrProject(controller, reference);
+    const isOfWeft = await namedOrProject(controller, reference).catch((error: unknown) =>
+      isNotFound(error) ? isOfDocker : Promise.reject(error),
+    );
     return (end) => isOfWeft(end) || isOfDocker(end);
   };
 
