@@ -395,6 +395,7 @@ export class DockerContainers {
     // A container's event has its labels. Without any, it only matters if it ends what the list shows.
     const isLabelled = Action === "die" && labelsAmong(Attributes).length > 0;
     const mayEnd = ["die", "destroy", ...NAME_EVENTS].includes(Action) && this.listing.isNeeded;
+    if (["start", "die", "destroy"].includes(Action)) this.listing.forget(ID);
     // No event shows a container's driver_opts.
     if (isLabelled || mayEnd || Action === "start") this.#relisting.cause();
     if (Type === "network" && ["create", "destroy"].includes(Action)) this.#options.networksChanged?.();

@@ -1,5 +1,6 @@
 // What Docker's list of running containers shows about those that aren't on Weft's networks.
 
+import { someOf } from "../base/text.ts";
 import { LIMIT_OPTIONS } from "../controller/views/engine-options.ts";
 import { KNOWN_LABELS } from "../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../diagnostics/diagnostic.ts";
@@ -22,6 +23,8 @@ export class DockerListing {
   #listed: readonly Listed[] = [];
   /** The allowlists in the `driver_opts` of containers without a Weft network, by their ids. Docker's own drivers ignore them. */
   #ignored = new Map<string, readonly string[]>();
+  /** The ids of the containers that are still in the namespace that their owner had before it restarted. */
+  readonly #leftBehind = new Set<string>();
   /** Counts the requests, because an earlier one may be answered later. */
   #asked = 0;
   #answered = 0;
@@ -37,7 +40,10 @@ export class DockerListing {
     if (number > this.#answered) [this.#listed, this.#answered] = [listed, number];
   }
 
-  /** Also asks once for the options of each container without a Weft network, which the list leaves out. Calls must not overlap. */
+  /**
+   * Also asks for what the list leaves out: once for the options of each container without a Weft network, and each time for the start
+   * times of those that share a namespace. Calls must not overlap.
+   */
   async readWithOptions(): Promise<void> {
     await this.read();
     const ignored = new Map<string, readonly string[]>();
@@ -46,6 +52,30 @@ export class DockerListing {
       if (keys !== null) ignored.set(Id, keys);
     }
     this.#ignored = ignored;
+    await this.#findLeftBehind();
+  }
+
+  /** Docker gives a container a new namespace at each start, and others can only join that of a running one. */
+  async #findLeftBehind(): Promise<void> {
+    for (const one of this.#listed) {
+      const owner = this.#ownerOf(one);
+      if (one.State !== "running" || owner === undefined || !this.#isOnWeft(owner)) continue;
+      // The owner first, or a restart of both between the answers would count.
+      const ownerMs = await this.#startedMs(owner);
+      if ((await this.#startedMs(one)) < ownerMs) this.#leftBehind.add(one.Id);
+      else this.#leftBehind.delete(one.Id);
+    }
+  }
+
+  /** Call this when a container starts or ends, so that its warning doesn't last until the next list. */
+  forget(container: string): void {
+    this.#leftBehind.delete(container);
+  }
+
+  /** NaN: Docker doesn't tell. */
+  async #startedMs({ Id }: Listed): Promise<number> {
+    const answer = await this.#api.get<{ State?: { StartedAt?: string } }>(`/containers/${Id}/json`).catch(() => null);
+    return Date.parse(answer?.State?.StartedAt ?? "");
   }
 
   #isOnWeft(container: Listed): boolean {
@@ -55,6 +85,7 @@ export class DockerListing {
   /** Call this when Docker has ended. */
   clear(): void {
     this.#listed = [];
+    this.#leftBehind.clear();
   }
 
   #ownerOf(container: Listed): Listed | undefined {
@@ -75,6 +106,21 @@ export class DockerListing {
   }
 
   warnings(): Diagnostic[] {
+    return [...this.#labelWarnings(), ...this.#sidecarWarnings()];
+  }
+
+  #sidecarWarnings(): Diagnostic[] {
+    const sidecars = this.#listed.filter(({ Id }) => this.#leftBehind.has(Id));
+    return this.#listed.flatMap((owner) => {
+      const names = sidecars.flatMap((one) => (this.#ownerOf(one) === owner ? nameOf(one) : [])).sort();
+      if (names.length === 0) return [];
+      const warn = diagnostic("sidecar-disconnected", nameOf(owner));
+      const who = names.length === 1 ? "container" : "containers";
+      return warn`${who} ${someOf(names)} lost the network of container ${nameOf(owner)} when it restarted: ${remedy`run ${command(`docker restart ${names.join(" ")}`)}`}`;
+    });
+  }
+
+  #labelWarnings(): Diagnostic[] {
     return this.#listed.flatMap((one) => {
       const labels = one.Labels?.[ONE_OFF_LABEL] === "True" ? [] : labelsAmong(one.Labels);
       const options = this.#ignored.get(one.Id) ?? [];

@@ -163,6 +163,22 @@ it("says that labels have no effect on other networks, and keeps a container awa
   expect(await status()).not.toContain("no effect");
 }, 120_000);
 
+it("names the sidecars that a restart has left in the old namespace", async () => {
+  const side = `  side: { image: plain, container_name: side, network_mode: "service:app", stop_signal: SIGKILL }`;
+  const keys = 'entrypoint: [/bin/busybox, sleep, "999"], stop_signal: SIGKILL, ports: ["8080:3000"]';
+  project = new ComposeProject(host, "home", file(keys).replace("networks:", `${side}\nnetworks:`));
+  await project.run("up", "-d");
+  await expect.poll(byPort, SOON).toBe("wiki");
+  expect(await status()).not.toContain("sidecar-disconnected");
+  await host.command("restart", "app");
+  await expectRemedy("sidecar-disconnected", diagnostics, async ({ steps }) => {
+    expect(await byPort()).not.toBe("wiki");
+    expect(steps.map(({ text }) => text)).toEqual(["docker restart side"]);
+    await host.command("restart", "side");
+  });
+  await expect.poll(byPort, SOON).toBe("wiki");
+}, 120_000);
+
 it("wakes a paused container by its own port", async () => {
   await up('ports: ["8080:3000"], labels: { weft.sleep: "2s,pause" }');
   await becomes("paused");

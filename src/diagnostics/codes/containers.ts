@@ -4,6 +4,7 @@ export const CONTAINERS = {
   "container-no-address": ["error", "sandbox", "A container didn't start, because Weft had no address for it."],
   "container-address-changed": ["error", "sandbox", "A container has a new address, which other hosts only learn from a manager."],
   "container-disconnected": ["error", "network", "Running containers lost a network, and only rejoin it when they restart."],
+  "sidecar-disconnected": ["error", "sandbox", "Containers share the network of one that has restarted, so they must restart too."],
   "container-hidden": ["error", "sandbox", "Weft can't see a container's network namespace."],
   "container-not-wakeable": ["error", "sandbox", "A sleeping container was removed or replaced, so clients can't wake it."],
   "container-cut-off": ["warning", "sandbox", "Weft couldn't set up a container's routes and ports."],
