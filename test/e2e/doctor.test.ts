@@ -118,8 +118,14 @@ describe("weft doctor", () => {
     await withRules(hostA!, `chain input { ${rules}; }`, async () => {
       const { code, found } = await findings();
       expect(code).toBe(1);
-      expect(found).toMatchObject([{ Check: "port of this host", Level: "problem" }]);
-      await hostA!.must(/`(.*)`/.exec(found[0]!.Remedy)![1]!.split(" "));
+      expect(found).toMatchObject(
+        ["10.9.1.1", "fd09:1::1"].map((peer) => ({
+          Check: "port of this host",
+          Level: "problem",
+          Remedy: expect.stringContaining(`saddr ${peer} `),
+        })),
+      );
+      for (const { Remedy } of found) await hostA!.must(/`(.*)`/.exec(Remedy)![1]!.split(" "));
       expect(await findings()).toEqual({ code: 0, found: [] });
     });
   });

@@ -252,7 +252,7 @@ describe("a cluster", () => {
     await world.finish("connect elsewhere", other.controller!.connect(web.id, "10.1.0.5"));
     await world.finish("the start", gone.start());
     await world.time.pass(5000);
-    expect(statusOf(gone)).toMatchObject({ state: "removed", warnings: [expect.stringContaining("leave --force")] });
+    expect(statusOf(gone)).toMatchObject({ state: "removed", warnings: [expect.stringContaining("`weft cluster leave`")] });
     expect([ipv4, gone.controller!.state.endpoints.size, gone.controller!.state.networks.size]).toEqual(["10.1.0.5/28", 0, 0]);
     await world.finish("leave", gone.cluster!.leave(false));
     const { token } = await world.finish("token", manager.cluster!.createToken({ role: "worker", ttlS: 60, uses: 1 }));
