@@ -46,7 +46,10 @@ describe.each(["newest", "debian12"] as const)("with the %s Docker", { timeout: 
     projects = new ListedProjects(host);
     projects.write("weft/.keep", "");
     await writeHistory(historyPath(join(host.disk, "weft")), history.contents());
+    // A service whose traffic Weft can't see gets no list.
+    await host.machine.do(["mount", "-t", "cgroup2", "none", "/sys/fs/cgroup"]);
     await projects.start();
+    await host.weft("observe", "on");
     projects.write("shop/docker-compose.yml", SHOP);
     await must("docker network create proxy && docker-compose up -d");
   }, 600_000);
