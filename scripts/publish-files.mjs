@@ -131,6 +131,11 @@ async function makeFiles({ url, tag, site, release, out }, signer) {
   console.log(`\n${pages} is for ${url}, and ${assets} for the release.`);
 }
 
+if (process.argv.includes("--help")) {
+  console.log(USAGE);
+  process.exit(0);
+}
+
 try {
   const options = readOptions();
   checkUrl(options.url);
