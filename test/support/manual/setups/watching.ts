@@ -1,28 +1,13 @@
 // What tests prepare for the pages on allowlists, the map and troubleshooting.
 import { expect } from "vitest";
-import { parse } from "yaml";
-import { addDocker } from "../../installed-docker.ts";
-import { exampleOf, isComposeFile } from "../../pages.ts";
+import { addDocker, composeUp } from "../../installed-docker.ts";
 import { CLUSTER, cluster, remoteHost, showMap, WAITING } from "./preparations.ts";
 import type { Setups } from "./setup.ts";
 
-interface ComposeFile {
-  readonly name: string;
-  readonly services: Readonly<Record<string, object>>;
-}
-
-/**
- * Returns the commands that start a page's first Compose file, with `more` for some services. Prepared hosts have Compose 1, which doesn't
- * know `name:`, and would give the containers other names.
- */
-function composeUp(page: string, more: ComposeFile["services"] = {}): string {
-  const { name, services, ...rest } = parse(exampleOf(page).find(isComposeFile)!.text) as ComposeFile;
-  const named = Object.entries(services).map(([key, service]) => [key, { ...service, ...more[key], container_name: `${name}-${key}-1` }]);
-  return `$ echo '${JSON.stringify({ services: Object.fromEntries(named), ...rest })}' > compose.yaml
-$ docker-compose --project-name ${name} up -d
-$ for one in ${Object.keys(services).join(" ")}; do timeout 30 sh -c "until weft inspect ${name}/$one; do :; done" || exit; done
-`;
-}
+/** Starts the page's project, and waits until Weft knows its containers by their names. */
+const shopUp = (page: string): string =>
+  `${composeUp(page)}$ timeout 60 sh -c 'until weft inspect shop/web && weft inspect shop/db; do :; done'\n`;
+const WITH_PORT = `$ echo 'services: { web: { ports: ["8080:8080"] } }' > compose.override.yaml\n`;
 
 const CLOSED_VXLAN = "$ nft 'table ip filter { chain INPUT { type filter hook input priority 0; udp dport 4789 drop; }; }'\n";
 
@@ -43,7 +28,7 @@ export const WATCHING: Setups = {
         await expect.poll(() => a.must("weft drops shop/web"), WAITING).toContain("example.com");
       },
     },
-    assumed: { "Allowlists and policies": composeUp("policies.md") },
+    assumed: { "Allowlists and policies": shopUp("policies.md") },
     programs: [addDocker],
   },
   "docs/map.md": {
@@ -62,14 +47,14 @@ export const WATCHING: Setups = {
   "docs/history.md": { firstExample: { section: { heading: "Was I affected?", reason: OBSERVES } } },
   "docs/faults.md": {
     firstExample: { asUser: true, before: { "After `docker compose up -d`": ([a]) => a.installDocker() } },
-    assumed: { "Fault injection for tests": composeUp("faults.md") },
+    assumed: { "Fault injection for tests": shopUp("faults.md") },
     programs: [addDocker],
   },
   "docs/troubleshooting.md": {
     firstExample: { showsFault: true },
     assumed: {
       Troubleshooting: `${CLUSTER}${CLOSED_VXLAN}`,
-      "A container can't reach another one or the internet": `$ weft cluster init\n${composeUp("faults.md", { web: { ports: ["8080:8080"] } })}`,
+      "A container can't reach another one or the internet": `$ weft cluster init\n${WITH_PORT}${shopUp("faults.md")}`,
     },
     programs: [addDocker],
   },
