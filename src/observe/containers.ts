@@ -2,7 +2,7 @@
 // containers to ask about. A container that has stopped is kept for a while, because its last packets are read later.
 import { type EndpointAnswer, type Listed, type NetworkAnswer, nameOf, ownerOf } from "../docker/answers.ts";
 import type { DockerApi, DockerEvent } from "../docker/api.ts";
-import { tryParseAddress } from "../net/address.ts";
+import { formatAddress, tryParseAddress } from "../net/address.ts";
 import { type Prefix, prefixOf, tryParsePrefix } from "../net/prefix.ts";
 import { PrefixSet } from "../net/prefix-set.ts";
 import type { ComposeNames } from "../records/projects.ts";
@@ -50,6 +50,13 @@ type Described = Listed & {
 type Addressed = EndpointAnswer & { readonly IPAddress?: string; readonly GlobalIPv6Address?: string };
 
 export const HOST_NETWORK: Network = { id: "host", name: "host", driver: "host", isOfWeft: false };
+
+/** Docker 20.10 names no gateway for its default bridge until it restarts. The host has the subnet's first address there. */
+function gatewayOf({ Gateway, Subnet = "", network }: { Gateway?: string; Subnet?: string; network: Network }): string | null {
+  if (Gateway) return Gateway.replace(/\/.*/, "");
+  const prefix = network.name === "bridge" ? tryParsePrefix(Subnet) : null;
+  return prefix?.family === 4 ? formatAddress({ family: 4, value: prefix.value + 1n }) : null;
+}
 
 /** Returns the entry whose subnet contains the address. */
 export function entryAt<T extends { readonly prefix: Prefix }>(subnets: PrefixSet<T>, text: string): T | undefined {
@@ -239,6 +246,6 @@ export class Containers {
     this.#subnets = new PrefixSet(
       pools.flatMap(({ Subnet = "", network }) => [tryParsePrefix(Subnet) ?? []].flat().map((prefix) => ({ prefix, network }))),
     );
-    this.gateways = new Set(pools.flatMap(({ Gateway, network }) => (network.driver === "bridge" && Gateway?.replace(/\/.*/, "")) || []));
+    this.gateways = new Set(pools.flatMap((pool) => (pool.network.driver === "bridge" ? (gatewayOf(pool) ?? []) : [])));
   }
 }
