@@ -345,6 +345,8 @@ export class Cluster implements ClusterView, ClusterAdmin {
     return this.#agent?.liveness?.distances(isEncrypted) ?? new Map();
   }
 
+  pathMtus = (): ReadonlyMap<NodeId, number> => this.#agent?.port.pathMtus?.limits ?? new Map();
+
   whyNoManager(): string | null {
     return this.#agent === null ? null : whyNoManager(this.#agent);
   }
@@ -486,7 +488,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   async testLengths(name: string, isEncrypted: boolean, lengths: readonly number[]): Promise<readonly number[]> {
-    return (await this.#require().port.overlays?.lengths(name, isEncrypted, lengths)) ?? [];
+    return (await this.#require().port.pathMtus?.lengths(name, isEncrypted, lengths)) ?? [];
   }
 
   readFirewall = async (): Promise<void> => await this.#agent?.port.overlays?.readFirewall();

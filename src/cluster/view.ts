@@ -71,6 +71,8 @@ export interface ClusterView {
    * about are missing. `isEncrypted`: for encrypted networks, which reach more hosts than requests and unencrypted packets do.
    */
   distances(isEncrypted?: boolean): ReadonlyMap<NodeId, number>;
+  /** The measured MTUs of paths that are narrower than the links at their ends. */
+  pathMtus?(): ReadonlyMap<NodeId, number>;
   /** Why this host can't change networks of the cluster; null if it can. */
   whyNoManager(): string | null;
   /** Stores the network for all hosts. */
@@ -140,6 +142,8 @@ export interface ClusterHost extends Grantor, HostAnswers {
   changed(changes: ReplicaChanges): void;
   /** Reports a change of another host. */
   nodeEvent(action: NodeAction, node: NodeRow): void;
+  /** Called when `pathMtus` has changed. */
+  pathMtusChanged?(): void;
   /** Makes this host's networks match the cluster's, and applies what other hosts have on them. */
   follow(): Promise<void>;
   /** Stops following. Resolves when no step is in progress. */

@@ -85,6 +85,8 @@ export interface PeerAnswers extends HostAnswers {
   announce(fingerprint: string, places: readonly string[]): void;
   /** The caller, at this address, is a clone of the host that has this certificate. */
   cloned?(fingerprint: string, address: string): void;
+  /** The caller has measured this MTU on its path to this host. */
+  pathMtu?(fingerprint: string, bytes: number): void;
 }
 
 export interface ListenOptions {
@@ -192,6 +194,8 @@ export interface LengthsRequest extends Omit<PortsRequest, "needs"> {
   readonly isEncrypted: boolean;
   /** Of IP packets. */
   readonly lengths: readonly number[];
+  /** What this host has measured so far, for the other one. */
+  readonly pathMtuBytes: number;
 }
 
 /** Reads this host's firewall for one of its addresses. `plain`: the hosts that send VXLAN; by default, those that may join. */

@@ -145,7 +145,7 @@ function wireTo(log: Logger, probing: OverlayProbing, served: Pick<ListenOptions
     askUses: async (place, identity) => (await client()).connectPeer(place, identity),
     async listen(options) {
       const { listenBetween } = await import("../api/hosts/server.ts");
-      return await listenBetween({ ...options, probing, ...served }, log);
+      return await listenBetween({ ...options, probing, ...served, limitSegments: (fd, bytes) => native().limitSegments(fd, bytes) }, log);
     },
     async connect(manager, identity, session) {
       return (await client()).connectManager(manager, identity, session);

@@ -462,6 +462,8 @@ export interface Native extends Observing {
   openHandover(): number[];
   /** Makes the socket send packets as large as its interface allows, unfragmented, whatever path MTU the kernel has stored. */
   ignorePathMtu(fd: number): void;
+  /** Sets the MSS of a listening TCP socket's connections, for both directions. */
+  limitSegments(fd: number, bytes: number): void;
   /**
    * Opens a packet socket on an interface that only receives requests to DHCP servers and router solicitations. `onRequest` is called when
    * one has arrived, once after each time that `takeRequest` has returned null. It doesn't keep the process alive. With `answersOn`, it

@@ -1,8 +1,7 @@
-// Routers that drop large UDP packets and nothing else: `weft doctor` finds them, and with its remedy large transfers work.
+// Routers that drop large packets and send no ICMP error: the hosts measure the path, and large transfers work in both directions.
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { inhabit, init, join, typeOn, whole } from "../support/cloud-steps.ts";
 import { Clouds, type Machine } from "../support/clouds.ts";
-import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 
 vi.setConfig({ testTimeout: 300_000 });
@@ -16,7 +15,7 @@ while True:
     client.sendall(str(len(client.makefile("rb").read())).encode())
     client.close()`;
 const SOURCE = `import socket, sys
-client = socket.create_connection((sys.argv[1], 9000), float(sys.argv[2]))
+client = socket.create_connection((sys.argv[1], 9000), 25)
 client.sendall(bytes(200000))
 client.shutdown(socket.SHUT_WR)
 print(client.recv(9).decode())`;
@@ -36,14 +35,26 @@ async function findings(machine: Machine): Promise<{ Finding: string; Remedy: st
   return rows.filter(({ Check, Level }) => Check === "paths to peers" && Level !== "ok");
 }
 
-async function transfers(from: Machine, to: Machine, timeoutS: number): Promise<boolean> {
+async function transfers(from: Machine, to: Machine): Promise<boolean> {
   const sink = lab.background(await to.daemon.enter(`shop-${to.name}`), ["python3", "-c", SINK]);
   await sink.until(/listening/);
   const [{ NetworkSettings }] = await to.daemon.json("sandbox", "inspect", `shop-${to.name}`);
   const sandbox = await from.daemon.enter(`shop-${from.name}`);
-  const { stdout } = await sandbox.execute(["python3", "-c", SOURCE, NetworkSettings.Networks.shop.IPAddress, String(timeoutS)]);
+  const { stdout } = await sandbox.execute(["python3", "-c", SOURCE, NetworkSettings.Networks.shop.IPAddress]);
   await sink.end();
   return stdout.trim() === "200000";
+}
+
+async function createNetwork(machines: readonly Machine[], flags: readonly string[]): Promise<void> {
+  await machines[0]!.daemon.must("network", "create", "-d", "overlay", ...flags, "shop");
+  await inhabit("shop", ...machines);
+  await whole("shop", machines);
+}
+
+async function narrow(machines: readonly Machine[], rule: string): Promise<void> {
+  // A veth passes on batches of datagrams whole, and a wire doesn't.
+  for (const { host } of machines) await host.ip("link set eth0 gso_max_segs 1");
+  await clouds.internet.must(["nft", `table inet large { chain forward { type filter hook forward priority 0; ${rule}; }; }`]);
 }
 
 const server = (): Promise<Machine> => clouds.server("worker", "203.0.113.72");
@@ -54,29 +65,29 @@ it.each([
   ["ESP alone, and pings too", server, ENCRYPTED, "udp dport 4500 udp length > 1300 drop; ip protocol icmp drop"],
   ["ESP from another cloud", () => clouds.machine("gcp", "worker", 5, { public: "198.51.100.137" }), ENCRYPTED, "udp length > 1300 drop"],
   ["ESP from behind a NAT", () => clouds.machine("home", "worker", 10), ENCRYPTED, "udp length > 1300 drop"],
-])("finds a router that drops large packets of %s", async (_, create, flags, rule) => {
+])("copes with a router that starts to drop large packets of %s", async (_, create, flags, rule) => {
   const machines = await Promise.all([clouds.server("manager", MANAGER), create()]);
   const [manager, worker] = machines;
   await join(worker, await init(manager), MANAGER);
-  const createNetwork = async (...more: readonly string[]): Promise<void> => {
-    await manager.daemon.must("network", "create", "-d", "overlay", ...flags, ...more, "shop");
-    await inhabit("shop", ...machines);
-    await whole("shop", machines);
-  };
-  await createNetwork();
+  await createNetwork(machines, flags);
   expect(await findings(worker)).toEqual([]);
 
-  // A veth passes on batches of datagrams whole, and a wire doesn't.
-  for (const { host } of machines) await host.ip("link set eth0 gso_max_segs 1");
-  await clouds.internet.must(["nft", `table inet large { chain forward { type filter hook forward priority 0; ${rule}; }; }`]);
-  expect(await transfers(worker, manager, 3)).toBe(false);
+  await narrow(machines, rule);
   const found = await findings(worker);
-  expect(found).toMatchObject([{ Level: "problem", Finding: expect.stringMatching(/^UDP packets of \d+ bytes reach peer 203.0.113.71/) }]);
+  expect(found).toMatchObject([{ Level: "note", Finding: expect.stringMatching(/^UDP packets of \d+ bytes reach peer 203.0.113.71/) }]);
+  expect(await transfers(worker, manager)).toBe(true);
+  expect(await transfers(manager, worker)).toBe(true);
+});
 
-  for (const { name, daemon } of machines) await daemon.must("rm", "-f", `shop-${name}`);
-  await eventually("the network is removed", async () => (await manager.daemon.cli(["network", "rm", "shop"])).code === 0);
-  await eventually("the worker knows that", async () => (await worker.daemon.cli(["network", "inspect", "shop"])).code !== 0);
-  await createNetwork(.../recreate network shop with `(.*)`/.exec(found[0]!.Remedy)![1]!.split(" "));
-  expect(await transfers(worker, manager, 25)).toBe(true);
-  expect(await findings(worker)).toEqual([]);
+it.each([
+  ["a server", server],
+  ["a host behind NAT", () => clouds.machine("home", "worker", 10)],
+])("lets %s join over a path that drops all large packets, without any step of the user", async (_, create) => {
+  const machines = await Promise.all([clouds.server("manager", MANAGER), create()]);
+  const [manager, worker] = machines;
+  await narrow(machines, "meta length > 1340 drop");
+  await join(worker, await init(manager), MANAGER);
+  await createNetwork(machines, ENCRYPTED);
+  expect(await transfers(manager, worker)).toBe(true);
+  expect(await transfers(worker, manager)).toBe(true);
 });

@@ -79,6 +79,13 @@ pub fn ignore_path_mtu(env: &Env, fd: i32) -> napi::Result<()> {
     ignore(fd, &format!("descriptor {fd}")).map_err(|error| error.into_js(env))
 }
 
+/// Limits the TCP segments of a listening socket's connections, in both directions, because the kernel also announces this as its MSS.
+#[napi(catch_unwind)]
+pub fn limit_segments(env: &Env, fd: i32, bytes: i32) -> napi::Result<()> {
+    set_option(fd, libc::IPPROTO_TCP, libc::TCP_MAXSEG, &bytes, "TCP_MAXSEG", &format!("descriptor {fd}"))
+        .map_err(|error| error.into_js(env))
+}
+
 pub fn ignore(fd: RawFd, object: &str) -> SystemResult<()> {
     let (level, name, value, call) = if is_ipv6(&fd)? {
         (libc::IPPROTO_IPV6, libc::IPV6_MTU_DISCOVER, libc::IPV6_PMTUDISC_PROBE, "IPV6_MTU_DISCOVER")

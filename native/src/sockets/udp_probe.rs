@@ -15,7 +15,7 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::address::Peer;
-use super::{bind, open_ip, set_option};
+use super::{bind, open_ip, path_mtu, set_option};
 use crate::node::error::{SystemError, SystemResult, check};
 use crate::node::promise::on_thread;
 
@@ -71,6 +71,8 @@ impl UdpProbe {
         if !is_ipv4 {
             set_option(fd, libc::IPPROTO_IPV6, libc::IPV6_CHECKSUM, &CHECKSUM_OFFSET, "IPV6_CHECKSUM", &object)?;
         }
+        // A padded word must be lost where the engine's packets are, and these aren't fragmented.
+        path_mtu::ignore(fd, &object)?;
         bind(fd, SocketAddr::new(from, 0), &object)?;
         let (name, length) = Peer::of(SocketAddr::new(to, 0));
         // SAFETY: the kernel reads `length` bytes from `name`, which has at least as many.

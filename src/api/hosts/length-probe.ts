@@ -19,7 +19,7 @@ const BURST_MS = 200;
 
 /** Returns the lengths that have arrived. Empty: none has, or the other host can't tell. */
 export async function findLengths(request: LengthsRequest, probing: OverlayProbing): Promise<number[]> {
-  const { place, host, addresses, identity, apart, isEncrypted, lengths } = request;
+  const { place, host, addresses, identity, apart, isEncrypted, lengths, pathMtuBytes } = request;
   const to = apart === undefined ? overlayAddress(addresses, host.addresses) : managerAt(place, 0).host;
   const from = addresses.find((one) => to !== null && isIpv6(one) === isIpv6(to));
   if (to === null || from === undefined) return [];
@@ -39,7 +39,7 @@ export async function findLengths(request: LengthsRequest, probing: OverlayProbi
       while (!isAnswered) await probing.probeUdpPorts({ ...burst, sourcePorts: [randomSourcePort(), espPort] });
     };
     const hail = apart === undefined ? { word, vxlanPort } : { word, publicProbe: { ports: [], listens: true } };
-    const answer = caller.call("peer", "Hail", hail).finally(() => {
+    const answer = caller.call("peer", "Hail", { ...hail, pathMtuBytes }).finally(() => {
       isAnswered = true;
     });
     const [{ heard }] = await Promise.all([answer, send()]);

@@ -59,7 +59,8 @@ export function peerHandlers(options: PeerOptions): Handlers<typeof BETWEEN.peer
       });
       return { seen, answered: [...answered] };
     },
-    async Hail({ word, publicProbe }, { connection }) {
+    async Hail({ word, publicProbe, pathMtuBytes }, { connection }) {
+      answers.pathMtu?.(callerOf(connection) ?? "", pathMtuBytes);
       if (publicProbe !== null) return await answerPublicProbe(options, addressOfPeer(connection.getPeer()), word, publicProbe);
       const caller = answers.callerAt(callerOf(connection) ?? "");
       const address = caller === null ? null : overlayAddress(addresses, caller.addresses);

@@ -20,6 +20,8 @@ import { Strangers } from "./strangers.ts";
 export interface ListenOptions extends PeerOptions {
   /** Read for each new connection. */
   readonly identity: () => Identity;
+  /** Sets the MSS of a listening socket. */
+  readonly limitSegments?: (fd: number, bytes: number) => void;
 }
 
 export interface Listening {
@@ -33,6 +35,11 @@ export const REQUEST_MAX_BYTES = 16 * 1024 * 1024;
 /** After these two intervals, a host that is cut off is noticed. A host that is just busy must have time to answer. */
 export const KEEPALIVE = { "grpc.keepalive_time_ms": 10_000, "grpc.keepalive_timeout_ms": 15_000 } as const;
 const CLOSE_GRACE_MS = 1000;
+/** With its headers, such a segment fits IPv6's minimum MTU. So connections also work over paths that silently drop longer packets. */
+const SEGMENT_BYTES = 1220;
+
+/** Node has no public way to a server's descriptor. */
+const descriptorOf = (listener: Listener): number => (listener as unknown as { _handle: { fd: number } })._handle.fd;
 
 /** Throws ADDRESS_IN_USE if another program uses the port, and UNAVAILABLE if the host doesn't have the address. */
 async function listen(host: string, port: number): Promise<Listener> {
@@ -83,6 +90,7 @@ export async function listenBetween(options: ListenOptions, log: Logger): Promis
     for (const address of options.addresses) {
       const listener = await listen(address, port);
       listeners.push(listener);
+      options.limitSegments?.(descriptorOf(listener), SEGMENT_BYTES);
       listener.on("connection", (socket) => {
         if (strangers.accept(socket)) injector.injectConnection(socket);
       });

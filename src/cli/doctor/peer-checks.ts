@@ -12,10 +12,11 @@ import { isRoamingAddress } from "../../net/roaming-address.ts";
 import { secondPortNumber } from "../../net/second-port.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
 import { innerLength, outerLength } from "../../net/tunnel-length.ts";
+import { leastLength, type SendLengths, udpLimit } from "../../net/udp-limit.ts";
 import type { EchoOutcome } from "../../ports/native.ts";
 import { silentPeer } from "../keys.ts";
 import { type Answers, type Check, type Examined, type Finding, type HostAccess, note, type Overlay, problem, problemOf } from "./check.ts";
-import { leastLength, type SendLengths, toClosedPort, udpLimit } from "./large-udp.ts";
+import { toClosedPort } from "./large-udp.ts";
 
 /** A VXLAN header without a VNI and an empty Ethernet header. Receivers drop it (RFC 7348 section 5); Weft as `vxlan-flags`. */
 const EMPTY_VXLAN = new Uint8Array(8 + 14);
@@ -37,6 +38,8 @@ const UDP_PEERS = 32;
 const MTU_MIN_IPV6 = 1280;
 /** An idle peer with the right keys sends something within a minute. */
 const FIRST_HEARD_MS = 60_000;
+
+const WIDEN = "for more throughput, raise the MTU on the path";
 
 export const PEER_CHECKS: readonly Check[] = [
   { name: "port of this host", run: ofPeers(ownPort) },
@@ -220,6 +223,8 @@ async function checkUdp(loads: readonly Load[], { hosts, keyed, sendLengths }: A
     const { inner, remedy } = narrower(load, limit);
     const lost = `UDP packets of ${limit} bytes reach peer ${address}, but those of ${load.bytes}, which network ${load.overlay.name} sends, don't`;
     const isTooSmall = load.overlay.enableIpv6 && inner < MTU_MIN_IPV6;
+    // The daemon measures the paths to the hosts of its cluster.
+    if (load.isMember && !isTooSmall) return note(`${lost}, so Weft sends smaller ones`, WIDEN);
     return problem(
       `${lost}, so large transfers hang`,
       `let them pass the routers on the path, or ${remedy}${isTooSmall ? " and without IPv6" : ""}`,
@@ -313,9 +318,7 @@ function narrow(load: Load, mtuBytes: number, by: string | null, isLearned: bool
         "raise the MTU on the path, or use IPv4",
       ),
     ];
-  // The hosts of a cluster know each other's links.
-  if (by === null && isMember)
-    return [note(`${path}: sandboxes get an ICMP error if the bottleneck is the peer's own link`, `if large transfers hang, ${remedy}`)];
+  if (!isLearned && isMember) return [note(`${path}: Weft sends smaller ones if these are lost`, WIDEN)];
   if (by === null) return [problem(`${path}, and no router reports it, so large transfers hang`, remedy)];
   // The engine only receives reports from routers.
   if (!isLearned) return [problem(`${path}: ${by} refuses larger packets, so large transfers hang`, remedy)];

@@ -466,6 +466,7 @@ export class Agent {
           .catch((error: Error) => this.#options.log.warn({ err: error }, "cannot store this host's start counter"));
       },
       paths: () => this.#host?.paths() ?? new Map(),
+      onPathMtus: () => this.#host?.pathMtusChanged?.(),
       isUntried: (node) => this.#host?.isUntried(node) === true,
       changed: (node, state) => this.#host?.nodeEvent(state, node),
     });

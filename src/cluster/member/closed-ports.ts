@@ -5,25 +5,17 @@
 // cluster. While all ports are open, it tests two hosts a minute: a firewall that closes a port closes it for most of the others too.
 
 import type { Clock, Timers } from "../../base/clock.ts";
-import { invalidArgument, notFound } from "../../base/errors.ts";
 import { ignore, type Job, job } from "../../base/jobs.ts";
 import type { Said } from "../../base/phrase.ts";
 import { type Diagnostic, diagnostic } from "../../diagnostics/diagnostic.ts";
-import type { Identity } from "../../trust/credentials.ts";
-import { nearFamilyFirst, overlayAddress, placesOf } from "../node-places.ts";
-import type { Replica } from "../replica.ts";
-import type { NodeId, NodeRow, PublicAddress } from "../rows.ts";
-import { isAtOwnAddresses, isSameSite, isStationary, knowsSites } from "../sites.ts";
+import { overlayAddress } from "../node-places.ts";
+import type { NodeId, NodeRow } from "../rows.ts";
+import { isSameSite, isStationary } from "../sites.ts";
 import type { ClusterWire, PortsRequest } from "../wire.ts";
+import { endsWith, hostsToTest, needsOf, type OverlayPeers } from "./overlay-peers.ts";
 
-export interface ClosedPortsOptions {
-  readonly wire: Pick<ClusterWire, "findShut" | "findShutHere" | "findLengths">;
-  readonly replica: Replica;
-  readonly self: NodeId;
-  readonly addresses: readonly string[];
-  readonly identity: () => Identity;
-  /** Round trips to other hosts: infinite if they are down, or can't be reached at all. */
-  readonly distances: () => ReadonlyMap<NodeId, number>;
+export interface ClosedPortsOptions extends OverlayPeers {
+  readonly wire: Pick<ClusterWire, "findShut" | "findShutHere">;
   readonly clock: Clock;
   readonly timers: Timers;
 }
@@ -43,7 +35,6 @@ const AGAIN_MS = 60_000;
 const SHUT_AGAIN_MS = 10_000;
 /** How many hosts are tested at the same time when a user waits. */
 const AT_ONCE = 16;
-const LENGTHS = { count: 20, least: 576, most: 65_535 } as const;
 
 export class ClosedPorts {
   readonly #options: ClosedPortsOptions;
@@ -96,20 +87,6 @@ export class ClosedPorts {
     await this.#all;
   }
 
-  /** Returns the lengths of UDP packets that reach the overlay port of the host with this name. */
-  async lengths(name: string, isEncrypted: boolean, lengths: readonly number[]): Promise<readonly number[]> {
-    const { wire, replica, self, distances } = this.#options;
-    const { count, least, most } = LENGTHS;
-    if (lengths.length > count || lengths.some((length) => length < least || length > most))
-      throw invalidArgument(
-        `invalid lengths ${lengths.slice(0, count + 1).join(", ")}: use at most ${count}, of ${least} to ${most} bytes`,
-      );
-    const node = [...replica.nodes.values()].find((one) => one.name === name && one.id !== self);
-    if (node === undefined) throw notFound(`no other host is named ${name}: see \`weft node ls\``);
-    const ends = distances().get(node.id) === Number.POSITIVE_INFINITY ? null : this.#endsWith(node);
-    return (ends && (await wire.findLengths?.({ ...ends, isEncrypted, lengths }))) ?? [];
-  }
-
   /** Reads this host's own firewall, because the probes need another host, and can't name a command. */
   async readFirewall(): Promise<void> {
     const { wire, replica, self, addresses } = this.#options;
@@ -127,42 +104,24 @@ export class ClosedPorts {
     return [...shut.map((one) => diagnostic("cluster-port-closed")`${one}`), ...this.#shutHere];
   }
 
-  /** The hosts whose last test is old enough, the oldest first. Each host starts behind its own number, so not all test the same one. */
+  /** The hosts whose last test is old enough. */
   #due(ageMs: (last: Tested) => number): NodeRow[] {
     const { replica, self, clock } = this.#options;
-    const distances = this.#options.distances();
-    const nowMs = clock.monotonicMs();
-    const sinceMs = ({ id }: NodeRow): number => this.#tested.get(id)?.atMs ?? Number.MIN_SAFE_INTEGER;
-    const own = replica.nodes.get(self)?.number ?? 0;
-    const behind = ({ number }: NodeRow): number => (number - own) >>> 0;
     const here = replica.nodes.get(self);
     if (here !== undefined && !isStationary(here)) return []; // firewalls only let answers in
-    return [...replica.nodes.values()]
-      .filter((node) => {
-        const last = this.#tested.get(node.id);
-        const isOld = last === undefined || nowMs - last.atMs >= ageMs(last);
-        const isNear = node.id !== self && placesOf(node, here).length > 0 && distances.get(node.id) !== Number.POSITIVE_INFINITY;
-        return isNear && isOld && this.#needs(node) !== null;
-      })
-      .sort((one, other) => sinceMs(one) - sinceMs(other) || behind(one) - behind(other));
+    const nowMs = clock.monotonicMs();
+    const isOld = (node: NodeRow): boolean => {
+      const last = this.#tested.get(node.id);
+      return (last === undefined || nowMs - last.atMs >= ageMs(last)) && this.#needs(node) !== null;
+    };
+    return hostsToTest(this.#options, isOld, (node) => this.#tested.get(node)?.atMs);
   }
 
-  /** Which networks the two share. Null: none. */
+  /** Between sites, only public addresses need open ports. */
   #needs(node: NodeRow): PortsRequest["needs"] | null {
-    const { replica, self } = this.#options;
-    const { id } = node;
-    const needs = { encrypted: false, plain: false };
-    for (const { id: network, driver, options } of replica.networks.values()) {
-      const nodes = replica.hostsOn(network);
-      if (driver !== "overlay" || !nodes.has(id) || !nodes.has(self)) continue;
-      const isEncrypted = options.encrypted !== undefined && !/^(0|f|false)$/i.test(options.encrypted);
-      needs[isEncrypted ? "encrypted" : "plain"] = true;
-    }
-    const here = replica.nodes.get(self);
-    if (here === undefined || isSameSite(here, node)) return needs.encrypted || needs.plain ? needs : null;
-    // Between sites, only public addresses need open ports. Those of managers are needed by all hosts, as relays.
-    const isTested = knowsSites(node) && (here.public ?? node.public) !== undefined;
-    return isTested && (needs.encrypted || [here, node].some(({ role }) => role === "manager")) ? { encrypted: true, plain: false } : null;
+    const here = this.#options.replica.nodes.get(this.#options.self);
+    const hasPorts = here === undefined || isSameSite(here, node) || (here.public ?? node.public) !== undefined;
+    return hasPorts ? needsOf(this.#options, node) : null;
   }
 
   #note({ id }: NodeRow, shut: readonly Said[]): void {
@@ -170,20 +129,8 @@ export class ClosedPorts {
   }
 
   async #ask(node: NodeRow): Promise<readonly Said[]> {
-    const [ends, needs] = [this.#endsWith(node), this.#needs(node)];
+    const [ends, needs] = [endsWith(this.#options, node), this.#needs(node)];
     if (ends === null || needs === null) return [];
     return (await this.#options.wire.findShut!({ ...ends, needs }).catch(() => null)) ?? [];
-  }
-
-  /** Null: this host can't connect to the other. */
-  #endsWith(node: NodeRow): Omit<PortsRequest, "needs"> | null {
-    const { addresses, identity, replica, self } = this.#options;
-    const here = replica.nodes.get(self);
-    const [place] = nearFamilyFirst(placesOf(node, here), addresses);
-    if (place === undefined) return null;
-    const at = (host: NodeRow, from: NodeRow): PublicAddress | undefined => (isAtOwnAddresses(host, from) ? undefined : host.public);
-    const isNear = here === undefined || isSameSite(here, node);
-    const apart = isNear ? {} : { apart: { port: here.clusterPort, here: at(here, node), there: at(node, here) } };
-    return { place, host: node, addresses, identity, ...apart };
   }
 }

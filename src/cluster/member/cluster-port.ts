@@ -8,6 +8,7 @@ import { isSameSite } from "../sites.ts";
 import type { ClusterWire, LastRevision, ListenOptions, PeerAnswers } from "../wire.ts";
 import { ClosedPorts } from "./closed-ports.ts";
 import { Liveness, type LivenessOptions } from "./liveness.ts";
+import { PathMtus } from "./path-mtus.ts";
 import type { SeenClones } from "./seen-clones.ts";
 
 export interface ClusterPortOptions extends Omit<LivenessOptions, "wire" | "port">, Pick<ListenOptions, "manager" | "whyIdle"> {
@@ -15,7 +16,8 @@ export interface ClusterPortOptions extends Omit<LivenessOptions, "wire" | "port
   readonly clusterPort: number;
   readonly timers: Timers;
   /** The answers that don't depend on which host asks. */
-  readonly answers: Omit<PeerAnswers, "sync" | "callerAt" | "takeOver" | "announce" | "cloned">;
+  readonly answers: Omit<PeerAnswers, "sync" | "callerAt" | "takeOver" | "announce" | "cloned" | "pathMtu">;
+  readonly onPathMtus: () => void;
   readonly clones: SeenClones;
   /** `from`: the manager that is about to stop serving. */
   readonly takeOver: (from: NodeRow | undefined, last: LastRevision) => Promise<void>;
@@ -34,6 +36,8 @@ export class ClusterPort {
   liveness: Liveness | null = null;
   /** Which overlay ports are closed between this host and others. Null: this host's port isn't open. */
   overlays: ClosedPorts | null = null;
+  /** Null: this host's port isn't open. */
+  pathMtus: PathMtus | null = null;
   /** Why the port can't be opened; null: it can. */
   lastError: Error | null = null;
 
@@ -75,6 +79,10 @@ export class ClusterPort {
         },
         takeOver: (print, last) => takeOver(this.#holderOf(print), last),
         announce: (print, places) => announce(this.#holderOf(print), places),
+        pathMtu: (print, bytes) => {
+          const caller = this.#holderOf(print);
+          if (caller !== undefined) this.pathMtus?.tell(caller.id, bytes);
+        },
         cloned: (print, address) => this.#options.clones.note(this.#holderOf(print)?.id ?? "", address),
       },
     });
@@ -90,15 +98,18 @@ export class ClusterPort {
     }
     this.#listening = listening;
     const distances = (): ReadonlyMap<NodeId, number> => this.liveness?.distances(false) ?? new Map();
-    this.overlays = new ClosedPorts({ ...this.#options, self: self.id, addresses: self.addresses, distances });
+    const peers = { ...this.#options, self: self.id, addresses: self.addresses, distances };
+    this.overlays = new ClosedPorts(peers);
     this.overlays.start();
+    this.pathMtus = new PathMtus(peers);
+    this.pathMtus.start();
     if (this.#isClosed) await this.close();
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancelRetry();
-    await this.overlays?.end();
+    await Promise.all([this.overlays?.end(), this.pathMtus?.end()]);
     await this.liveness?.stop();
     await this.#listening?.close();
   }

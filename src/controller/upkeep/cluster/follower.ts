@@ -71,6 +71,11 @@ export class ClusterFollower {
     this.#soon();
   }
 
+  pathMtusChanged(): void {
+    this.#due.paths = true;
+    this.#soon();
+  }
+
   changed(changes: ReplicaChanges): void {
     const { nodes, networks, policies, services, endpoints } = changes;
     const { cluster, keyPartners, rows } = this.#context;

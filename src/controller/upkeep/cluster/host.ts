@@ -52,6 +52,10 @@ export class ControllerHost implements ClusterHost {
     }
   }
 
+  pathMtusChanged(): void {
+    this.#follower.pathMtusChanged();
+  }
+
   follow(): Promise<void> {
     return this.#follower.follow();
   }

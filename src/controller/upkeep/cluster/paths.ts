@@ -1,12 +1,11 @@
-// Tells the engine which hosts have a link with a smaller MTU than this host's. Overlays have one MTU, so packets for such a host may be
-// too long. Its switch drops them and reports nothing; the engine tells the sandbox that sends them.
+// Tells the engine which hosts have a link or a path with a smaller MTU than this host's link. Overlays have one MTU, so packets for such a
+// host may be too long. A switch or router drops them and reports nothing; the engine tells the sandbox that sends them.
 
+import { linkMtu } from "../../../cluster/link-mtu.ts";
 import type { NodeRow } from "../../../cluster/rows.ts";
-import { scopeOf } from "../../../cluster/sites.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
 import type { PathDeclaration } from "../../../datapath/declarations.ts";
 import { leastMtu } from "../../../datapath/tables/paths.ts";
-import { INTERNET_MTU } from "../../../net/internet-mtu.ts";
 import { vtepAddress } from "../../plan/other-hosts.ts";
 import { attempt } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
@@ -19,9 +18,8 @@ const OWNER = "paths to other hosts";
 function narrowPaths(context: PathContext, cluster: ClusterView): PathDeclaration[] {
   const [nodes, own] = [cluster.otherNodes(), context.underlay.mtuBytes];
   const self = cluster.node(cluster.self?.id ?? "");
-  // Hosts with earlier versions don't report their MTU.
-  const mtuOf = (node: NodeRow): number =>
-    Math.min(node.mtuBytes ?? own, own > INTERNET_MTU && self !== undefined && scopeOf(self, node) === "public" ? INTERNET_MTU : own);
+  const measured = cluster.pathMtus?.();
+  const mtuOf = (node: NodeRow): number => Math.min(linkMtu(own, self, node), measured?.get(node.id) ?? own);
   if (nodes.every((node) => mtuOf(node) >= own)) return [];
   const paths = new Map<string, PathDeclaration>();
   for (const node of nodes) {
