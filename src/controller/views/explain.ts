@@ -156,7 +156,9 @@ function explainOn(
     ? []
     : [
         ...stepsOf(context, { network, own, direction: "egress", subject: client, peer: vipNamed(own, to) ?? server, port }),
-        ...stepsOf(context, { network, own, direction: "ingress", subject: server, peer: client, port }),
+        ...receiversOf(context, own, server).flatMap((subject) =>
+          stepsOf(context, { network, own, direction: "ingress", subject, peer: client, port }),
+        ),
       ];
   const isOpen = steps.every(({ isAllowed }) => isAllowed);
   const [sender, receiver] = [sandboxOf(context, client), sandboxOf(context, server)];
@@ -209,6 +211,19 @@ function peerAt(own: StationNetwork, text: string): Peer | null {
 function vipNamed(own: StationNetwork, name: string): Peer | null {
   const station = own.stations().find(({ isService, names, addresses }) => isService && addresses.length > 0 && hasName(names, name));
   return station === undefined ? null : { station, network: own, addresses: station.addresses };
+}
+
+/** A VIP has no lists. Those of its members on this host decide, and policies also speak for the members elsewhere. */
+function receiversOf(context: Records, own: StationNetwork, server: Peer): Peer[] {
+  if (!server.station?.isService) return [server];
+  const { state } = context;
+  const members = own.stations().flatMap((station) => {
+    const peer = { station, network: own, addresses: station.addresses };
+    const member = sandboxOf(context, peer);
+    const isMember = state.services.get(member?.service?.id ?? "")?.name === server.station!.names[0];
+    return isMember && listsOf(context, state.networks.get(own.id)!, station, "ingress").length > 0 ? peer : [];
+  });
+  return [server, ...members];
 }
 
 interface Side {

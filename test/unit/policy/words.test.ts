@@ -128,7 +128,8 @@ describe("a name in a list", () => {
     expect([refusals("proxy", "web"), refusals("direct", "web-1")]).toEqual([[], []]);
     for (const refused of [refusals("proxy", "web", 81), refusals("proxy", "web-1"), refusals("direct", "web")])
       expect(refused).toEqual(["--egress"]);
-    expect(refusals("stranger", "web")).toEqual(["--ingress"]);
+    expect([refusals("stranger", "web"), refusals("stranger", "10.1.0.100")]).toEqual([["--ingress"], ["--ingress"]]);
+    expect(refusals("proxy", "10.1.0.100")).toEqual([]);
   });
 
   it("that nobody has is told when it is given", async () => {
