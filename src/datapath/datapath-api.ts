@@ -264,6 +264,8 @@ export interface WatchedConnection {
   readonly beganMs: number;
   /** It started before the watching did, according to TCP. */
   readonly isOlder: boolean;
+  /** Set if the client has repeated its SYN before the watching began, and has no answer yet. */
+  readonly isUnanswered?: true;
   readonly hasEnded: boolean;
 }
 

@@ -24,6 +24,8 @@ export interface Counted {
   readonly clientBytes: number;
   readonly serverBytes: number;
   readonly hasEnded: boolean;
+  /** Set if the client has repeated its SYN before the counting began. */
+  readonly isUnanswered?: true;
 }
 
 export const NO_ANSWER: Diagnosis = {
@@ -36,9 +38,10 @@ export const PORT_CLOSED: Diagnosis = {
 };
 
 /** For a TCP connection that was counted from its start. Null: it was accepted, or it is too early to tell. */
-export function diagnosePackets({ clientPackets, serverPackets, clientBytes, serverBytes, hasEnded }: Counted): Diagnosis | null {
+export function diagnosePackets(counted: Counted): Diagnosis | null {
+  const { clientPackets, serverPackets, clientBytes, serverBytes, hasEnded, isUnanswered } = counted;
   // The first packet is repeated after a second.
-  if (serverPackets === 0) return clientPackets > 1 || (hasEnded && clientPackets === 1) ? NO_ANSWER : null;
+  if (serverPackets === 0) return isUnanswered || clientPackets > 1 || (hasEnded && clientPackets === 1) ? NO_ANSWER : null;
   // An accepted connection has at least three packets.
   return hasEnded && clientPackets === 1 && serverPackets === 1 && clientBytes + serverBytes === 0 ? PORT_CLOSED : null;
 }

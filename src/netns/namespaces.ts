@@ -62,7 +62,7 @@ export interface NetworkNamespaces {
   /** Sets kernel settings of the namespace, using their names in sysctl(8). */
   writeSysctls(path: string, values: Readonly<Record<string, string>>): Promise<void>;
   enableIpv6(path: string | null, interfaceName: string, enabled: boolean): Promise<void>;
-  /** The TCP connections of the namespace. `onlyOpen`: without those that one side has ended, or that haven't been answered yet. */
+  /** The TCP connections of the namespace. `onlyOpen`: without those that one side has ended, or whose first SYN is on its way. */
   tcpConnections(path: string, onlyOpen?: boolean): Promise<readonly TcpConnection[]>;
   /** Replaces the limits on what the namespace receives and sends through these interfaces together. "eth*" is a prefix. */
   limitRate(path: string, limit: RateLimit, interfaces: readonly string[]): Promise<void>;

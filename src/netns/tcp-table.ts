@@ -12,25 +12,30 @@ export interface TcpConnection {
   readonly remotePort: number;
   /** Whether the other side opened it, if a socket still listens there. */
   readonly isCallers: boolean;
+  /** Set if this side has repeated its SYN, and still has no answer. */
+  readonly isUnanswered?: true;
 }
 
 const OPEN = "01";
+const SYN_SENT = "02";
 const LISTENS = "0A";
-const LINE = /^\s*\d+: ([0-9A-F]+):([0-9A-F]{4}) ([0-9A-F]+):([0-9A-F]{4}) ([0-9A-F]{2}) /;
+const LINE = /^\s*\d+: ([0-9A-F]+):([0-9A-F]{4}) ([0-9A-F]+):([0-9A-F]{4}) ([0-9A-F]{2}) (?:\S+ \S+ ([0-9A-F]+))?/;
 
-/** `onlyOpen`: leaves out those that one side has ended, or that haven't been answered yet. */
+/** `onlyOpen`: leaves out those that one side has ended, or whose first SYN is on its way. */
 export function readTcpTable(text: string, onlyOpen = false): TcpConnection[] {
   const sockets = text.split("\n").flatMap((line) => {
-    const [, local, localPort, remote, remotePort, state] = LINE.exec(line) ?? [];
+    const [, local, localPort, remote, remotePort, state, retransmits = "0"] = LINE.exec(line) ?? [];
     if (local === undefined || remote === undefined) return [];
-    return [{ local, localPort: Number(`0x${localPort}`), remote, remotePort: Number(`0x${remotePort}`), state }];
+    const isUnanswered = state === SYN_SENT && Number(`0x${retransmits}`) > 0;
+    return [{ local, localPort: Number(`0x${localPort}`), remote, remotePort: Number(`0x${remotePort}`), state, isUnanswered }];
   });
   const listening = new Set(sockets.filter(({ state }) => state === LISTENS).map(({ localPort }) => localPort));
   return sockets
-    .filter(({ state }) => (onlyOpen ? state === OPEN : state !== LISTENS))
-    .map(({ local, localPort, remote, remotePort }) => ({
+    .filter(({ state, isUnanswered }) => (onlyOpen ? state === OPEN || isUnanswered : state !== LISTENS))
+    .map(({ local, localPort, remote, remotePort, isUnanswered }) => ({
       ...{ local: addressText(local), localPort, remote: addressText(remote), remotePort },
       isCallers: listening.has(localPort),
+      ...(isUnanswered && { isUnanswered }),
     }));
 }
 

@@ -33,6 +33,7 @@ const isSame = (a: EndView, b: EndView): boolean =>
 export class Ends {
   readonly #isSelected: (view: EndView) => boolean;
   readonly #nameOf: (address: string) => string;
+  readonly #isOwn: (address: string) => boolean;
   #next = 1;
   #byKey = new Map<string, NumberedEnd>();
   /** What has an address, on any network. */
@@ -48,8 +49,10 @@ export class Ends {
 
   /**
    * `isSelected`: reports whether the client receives the end before it has a connection. `nameOf`: returns the name of an address outside.
+   * `isOwn`: reports whether this host has an address.
    */
-  constructor(isSelected: (view: EndView) => boolean, nameOf: (address: string) => string) {
+  constructor(isSelected: (view: EndView) => boolean, nameOf: (address: string) => string, isOwn = (_: string): boolean => false) {
+    this.#isOwn = isOwn;
     this.#isSelected = isSelected;
     this.#nameOf = nameOf;
   }
@@ -99,13 +102,15 @@ export class Ends {
    * them matches the client's selection.
    */
   use(network: Network, addresses: readonly string[]): NumberedEnd[] | null {
-    const views = addresses.map((address): EndView => {
+    const views = addresses.map((address, at): EndView => {
       const known = this.#byKey.get(keyOf(network, address))?.view ?? this.#byAddress.get(address);
       const outside = { kind: "outside", id: "", name: "", host: "", services: [] } as const;
       const home = known?.network && known.network.id !== network.id && { home: known.network };
       // Further names may have led to the address since its first connection.
       const name = known === undefined || known.kind === "outside" ? this.#nameOf(address) || (known?.name ?? "") : known.name;
-      return { ...(known ?? outside), name, ...home, network, address };
+      // The server of `host.docker.internal`. A domain of this host keeps its name.
+      const isThisHost = known === undefined && at === 1 && name === "" && this.#isOwn(address);
+      return { ...(known ?? outside), ...(isThisHost && { kind: "gateway" }), name, ...home, network, address };
     });
     return views.some(this.#isSelected) ? this.#use(views) : null;
   }

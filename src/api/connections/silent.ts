@@ -1,5 +1,5 @@
 // TCP connections that were opened before the watching started. The data path only sees them with their next packet, which may take hours,
-// for example in a pool of database connections. The sandboxes' kernels know them.
+// for example in a pool of database connections. The sandboxes' kernels know them, and also those whose SYN gets no answer.
 //
 //   data path ─ reading ───────────────────────────> merge ─> reporter
 //   kernels ─── look, a few sandboxes each time ───────┘ with the next reading, which has the active ones
@@ -47,7 +47,8 @@ function woken(known: WatchedConnection, one: WatchedConnection): WatchedConnect
     ...{ client: one.server, clientBytes: one.serverBytes, clientPackets: one.serverPackets },
     ...{ server: one.client, serverBytes: one.clientBytes, serverPackets: one.clientPackets },
   };
-  return { ...one, ...(isTurned ? turned : {}), number: known.number, beganMs: known.beganMs };
+  const isUnanswered = known.isUnanswered === true && one.serverPackets === 0;
+  return { ...one, ...(isTurned ? turned : {}), ...(isUnanswered && { isUnanswered }), number: known.number, beganMs: known.beganMs };
 }
 
 class SilentConnections {
@@ -77,8 +78,9 @@ class SilentConnections {
         if (!isComplete) this.#known.add(key);
         const found = this.#silent.get(key);
         this.#silent.delete(key);
-        if (!found?.isTold) continue;
-        if (one.isOlder && !found.isToService) this.#woken.set(one.number, found.connection);
+        if (found?.connection.isUnanswered) this.#woken.set(one.number, found.isTold ? found.connection : { ...one, isUnanswered: true });
+        else if (!found?.isTold) continue;
+        else if (one.isOlder && !found.isToService) this.#woken.set(one.number, found.connection);
         else over.push(ended(found.connection));
       }
       const known = this.#woken.get(one.number);
@@ -135,10 +137,12 @@ class SilentConnections {
     const own = new Map(ends.flatMap(({ id, network, address }) => (id === sandbox && network !== null ? [[address, network.id]] : [])));
     const services = new Set(ends.flatMap(({ kind, address }) => (kind === "service" ? address : [])));
     const stillOpen = new Set<string>();
-    for (const { local, localPort, remote, remotePort, isCallers } of open) {
+    for (const { local, localPort, remote, remotePort, isCallers, isUnanswered } of open) {
       const domain = own.get(local);
       // Other connections stay inside the sandbox.
       if (domain === undefined || own.has(remote)) continue;
+      // The engine may be holding the SYN for a member that wakes up.
+      if (isUnanswered && services.has(remote)) continue;
       const [here, there] = [
         { address: local, port: localPort },
         { address: remote, port: remotePort },
@@ -150,6 +154,7 @@ class SilentConnections {
         ...{ number: this.#next++, domain, protocol: PROTOCOL_NUMBERS.tcp, vip: null, beganMs: 0, isOlder: true, hasEnded: false },
         ...{ client: isCallers ? there : here, server: isCallers ? here : there },
         ...{ clientBytes: 0, clientPackets: 0, serverBytes: 0, serverPackets: 0 },
+        ...(isUnanswered && { isUnanswered, isOlder: false, clientPackets: 1 }),
       };
       this.#silent.set(key, { connection, sandbox, isToService: services.has(remote), isTold: false });
     }

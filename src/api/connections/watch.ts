@@ -67,7 +67,7 @@ class Reporter {
     this.#observation = observation;
     this.#observed = observation && new ObservedReporter(observation, isSelected);
     this.#controller = controller;
-    this.#ends = new Ends(isSelected, controller.networks.outsideName);
+    this.#ends = new Ends(isSelected, controller.networks.outsideName, controller.networks.isOwnAddress);
     this.refusedNames = new RefusedNames(this.#ends, controller.networks.endsOf);
   }
 

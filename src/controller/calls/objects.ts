@@ -35,7 +35,7 @@ import { withComposeNames } from "../views/compose-names.ts";
 import { type EngineTask, refuseContainer } from "../views/containers.ts";
 import { diagnose, diagnoseCounted } from "../views/diagnosis.ts";
 import { discoveryWarnings } from "../views/discovery.ts";
-import { endsOfSandbox, judge, listEnds, openConnections, outsideName } from "../views/ends.ts";
+import { endsOfSandbox, isOwnAddress, judge, listEnds, openConnections, outsideName } from "../views/ends.ts";
 import { explain } from "../views/explain.ts";
 import { explainFailure } from "../views/explain-failure.ts";
 import { explainResolved, resolveExplained } from "../views/explain-name.ts";
@@ -89,6 +89,7 @@ export const NETWORKS = {
   diagnoseCounted,
   /** The name of an end that has none there. */
   outsideName,
+  isOwnAddress,
 };
 
 export const NAMES = { meaning: meaningOf, composeAddress, onOtherHosts, shown: withComposeNames, syntaxOf };

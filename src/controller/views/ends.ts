@@ -124,6 +124,8 @@ export async function openConnections(
 /** The name that sandboxes looked up to get an external address: "example.org", or "" if none did. */
 export const outsideName = ({ names }: Pick<ViewContext, "names">, address: string): string => names.namesOf?.(address).join(", ") ?? "";
 
+export const isOwnAddress = ({ attached }: Pick<ViewContext, "attached">, address: string): boolean => attached.addresses.includes(address);
+
 const mayBeJudged = ({ egress, ingress }: SandboxRecord, networks: readonly NetworkRecord[]): boolean =>
   egress !== undefined ||
   ingress !== undefined ||

@@ -41,3 +41,9 @@ it("finds this process's own connection at both ends", async () => {
   expect(found).toContainEqual({ ...ends, localPort: port, remotePort: client.localPort, isCallers: true });
   expect(found).toContainEqual({ ...ends, localPort: client.localPort, remotePort: port, isCallers: false });
 });
+
+it("counts a connection as open once its SYN was repeated, and marks it", () => {
+  const table = `   0: 0200000A:9C41 076433C6:01BB 02 00000001:00000000 01:00000064 00000000     0        0 3 2 0 100 0 0 10 -1
+   1: 0200000A:9C42 076433C6:01BB 02 00000001:00000000 01:00000064 0000000A     0        0 4 2 0 100 0 0 1 7`;
+  expect(readTcpTable(table, true)).toMatchObject([{ localPort: 40002, isUnanswered: true }]);
+});

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { withSilent } from "../../../../src/api/connections/silent.ts";
 import type { EndView } from "../../../../src/controller/views/ends.ts";
 import type { WatchedChanges, WatchedConnection } from "../../../../src/datapath/datapath-api.ts";
+import { diagnosePackets } from "../../../../src/net/diagnosis.ts";
 import type { TcpConnection } from "../../../../src/netns/tcp-table.ts";
 
 const [WEB, DB, STORE] = ["10.1.0.2", "10.1.0.9", "10.1.0.100"];
@@ -94,4 +95,17 @@ it("have the service that the client has called, and the member that answers", a
   open(40000, STORE);
   const [, found] = await hear(nothing, nothing);
   expect(found).toMatchObject([{ client: { address: WEB }, server: { address: DB }, vip: STORE }]);
+});
+
+it("include one whose SYN gets no answer, which stays so when the data path sees it again, until the server answers", async () => {
+  kernels.set("web", [{ local: WEB, localPort: 40000, remote: DB, remotePort: 5432, isCallers: false, isUnanswered: true }]);
+  const syn = { isOlder: false, clientBytes: 0, serverBytes: 0, serverPackets: 0 };
+  const heard = await hear(
+    nothing,
+    nothing,
+    () => [used(1, 40000, syn)],
+    () => [used(1, 40000, { ...syn, clientPackets: 3, serverPackets: 1 })],
+  );
+  expect(heard.map((all) => all.map((one) => diagnosePackets(one)?.cause))).toEqual([[], ["no answer"], ["no answer"], [undefined]]);
+  expect(new Set(heard.flat().map(({ number }) => number)).size).toBe(1);
 });
