@@ -178,6 +178,7 @@ export class WeftDatapath implements DatapathService {
       throw error;
     }
     state.settings = settings;
+    if (this.#attachments.areInherited) await this.#deferResets(true);
     await this.#attachments.connectUplinks(settings);
     this.#startAudits(options.auditIntervalS ?? AUDIT_INTERVAL_S_DEFAULT);
     this.#repair.watchParents(true);
@@ -185,7 +186,21 @@ export class WeftDatapath implements DatapathService {
 
   /** Replaces an earlier daemon's BPF programs, once everything is declared. They don't know of any change. */
   async takeOver(): Promise<void> {
-    await this.#state.serially(() => this.#attachments.takeOver(this.#state.requireSettings()));
+    await this.#state.serially(async () => {
+      await this.#attachments.takeOver(this.#state.requireSettings());
+      await this.#deferResets(false);
+    });
+  }
+
+  /**
+   * To reset an idle connection, the engine makes the sandbox send a segment (wasm/firewall/revise.ts). An earlier daemon's programs would
+   * forward that as part of a known flow. Only the first worker has sandboxes with limits.
+   */
+  async #deferResets(isDeferred: boolean): Promise<void> {
+    const { client } = this.#state.firstShard;
+    await client.request({ kind: "deferResets", isDeferred }).catch((error: Error) => {
+      if (!client.dead) throw error; // its successor defers nothing
+    });
   }
 
   /** Whether sandboxes may still have traffic after `stop`. Until `takeOver`, not all of them may be known. */

@@ -145,6 +145,8 @@ export interface Protocol {
   connections: { request: { kind: "connections"; cursor: number }; reply: { records: Uint8Array<ArrayBuffer>; cursor: number } };
   /** Stores connections whose start the engine hasn't seen. */
   adopt: { request: { kind: "adopt"; records: Uint8Array<ArrayBuffer> }; reply: null };
+  /** Whether forbidden connections wait before they are ended. Their packets are refused in either case. */
+  deferResets: { request: { kind: "deferResets"; isDeferred: boolean }; reply: null };
   /** Sets the filter, then injects the probe if there is one. `count`: lines written before that. */
   trace: { request: TraceRequest; reply: { count: number } };
   traceRead: { request: { kind: "traceRead" }; reply: TraceReply };

@@ -105,6 +105,8 @@ export class Shard {
   #forgetting = false;
   /** Sandboxes have connections that a change has forbidden. */
   #ending = false;
+  /** The engine asks a sandbox about each of these only once, so it waits while the answer could bypass it. */
+  #defersResets = false;
   /** The wait of packets for sleeping services may be over. */
   #releasing = false;
   /** Receive descriptors of the current batch. */
@@ -138,6 +140,10 @@ export class Shard {
     return this.#engine.abiVersion();
   }
 
+  get #mayEnd(): boolean {
+    return this.#ending && !this.#defersResets;
+  }
+
   /** Instantiates an engine without tables. */
   #begin(): EngineExports {
     const { module, memory, fdbSlots, wholeFrames, fastPath, relayMbit = 0, workers, instantiate = instantiateEngine } = this.#options;
@@ -155,7 +161,7 @@ export class Shard {
   /** Processes what arrives within `timeoutMs`. Returns how many descriptors arrived. */
   turn(timeoutMs: number): number {
     const sentBefore = this.#counters.sent;
-    const isBusy = this.#forgetting || this.#floodsDue || this.#ending || this.#releasing;
+    const isBusy = this.#forgetting || this.#floodsDue || this.#mayEnd || this.#releasing;
     const waiting = this.#engine.floodsWaiting();
     this.#counters.batchBegins(waiting);
     // Only the necessary work is done between the arrival of a frame and its flush: after a pause, each step there takes microseconds.
@@ -170,7 +176,7 @@ export class Shard {
     this.#flows.compact(this.#engine, this.#views);
     this.#connections.compact(this.#engine, this.#views);
     if (this.#forgetting) this.#guarded(() => (this.#forgetting = this.#engine.forget() !== 0));
-    if (this.#ending) this.#guarded(() => this.#endConnections());
+    if (this.#mayEnd) this.#guarded(() => this.#endConnections());
     this.#esp.drainEvents(this.#engine, now);
     return count;
   }
@@ -362,6 +368,9 @@ export class Shard {
       }
       case "adopt":
         this.#connections.adopt(this.#engine, this.#views, request.records);
+        return null;
+      case "deferResets":
+        this.#defersResets = request.isDeferred;
         return null;
       case "trace": {
         if (request.address !== null) this.#views.argumentBytes.set(request.address);

@@ -276,3 +276,22 @@ describe("what a shard tells", () => {
     expect([...shard.execute({ kind: "stats", ports: [e1] }).ports]).toEqual([0n, 0n, 0n, 0n, 0n]);
   });
 });
+
+it("asks no sandbox about forbidden connections while resets are deferred", () => {
+  let asked = 0;
+  const shard = new TestShard("release", (engine) => ({
+    ...engine,
+    connectionsRevise: () => (asked === 0 ? 1 : 0),
+    connectionsAsk() {
+      asked++;
+      return 0;
+    },
+  }));
+  shard.execute({ kind: "deferResets", isDeferred: true });
+  shard.declare(NETWORK);
+  shard.run();
+  expect(asked).toBe(0);
+  shard.execute({ kind: "deferResets", isDeferred: false });
+  shard.run();
+  expect(asked).toBe(1);
+});
