@@ -32,7 +32,7 @@ export interface Served extends Diagnosed {
   readonly teardown: Teardown;
   historyWarnings(): readonly Diagnostic[];
   readonly inheritedFd: number | null;
-  readonly underlay: Pick<HostUnderlay, "warning">;
+  readonly underlay: Pick<HostUnderlay, "warning" | "warningChanged">;
   /** Undefined: this host isn't a Kubernetes node. */
   readonly kubernetes: Pick<KubernetesNode, "warnings"> | undefined;
   /** Information for clients that isn't available here. */
@@ -75,6 +75,7 @@ export async function serve(served: Served): Promise<{ readonly api: ApiServer; 
   ]);
   const watching = new AbortController();
   jobs.changed = monitor.job.cause;
+  underlay.warningChanged = monitor.job.cause;
   void controller.watchWarnings(monitor.job.cause, watching.signal);
   teardown.push("diagnostics", () => {
     watching.abort();

@@ -50,6 +50,8 @@ const THIS_HOST = { interfaces: KERNEL, clock: systemClock, timers: systemTimers
 export class HostUnderlay extends TrackedUnderlay {
   /** Why other hosts can't reach this one; null: this host has its addresses. */
   warning: Diagnostic | null = null;
+  /** Called when the warning appears or clears. */
+  warningChanged = (): void => {};
   readonly #isSet: boolean;
   readonly #interfaces: Interfaces;
   readonly #place: OwnPlace;
@@ -125,7 +127,9 @@ export class HostUnderlay extends TrackedUnderlay {
         ? "add it to an interface again, or set underlayAddresses to another address and restart the daemon. If other hosts answer at another address, Weft switches to that automatically"
         : "Weft switches to another address as soon as other hosts answer there";
     const lost = `this host no longer has ${missing.join(" and ")}, where other hosts reach it`;
+    const wasLost = this.warning !== null;
     this.warning = missing.length === 0 ? null : diagnostic("host-address-lost")`${lost}: ${remedy`${advice}`}`;
+    if (wasLost !== (this.warning !== null)) this.warningChanged();
   }
 
   async #missing(addresses: readonly string[]): Promise<string[]> {

@@ -13,6 +13,8 @@ it.each(["192.0.2.1", "2001:db8::1"])("warns until %s is on an interface again",
     isAnswered: async () => false,
   };
   const underlay = new HostUnderlay([address], 4789, 1500, { managers: [], interfaces });
+  const changes: boolean[] = [];
+  underlay.warningChanged = () => void changes.push(underlay.warning !== null);
   const read = async () => {
     // A host whose settings name its address never moves, so it has nobody to tell.
     await underlay.adapt(undefined as never);
@@ -22,4 +24,6 @@ it.each(["192.0.2.1", "2001:db8::1"])("warns until %s is on an interface again",
     text: `this host no longer has ${address}, where other hosts reach it`,
     remedy: expect.stringMatching(/^add it to an interface again/),
   });
+  await read();
+  expect(changes).toEqual([true, false]);
 });
