@@ -102,7 +102,7 @@ export function selected(jobs, words) {
 }
 
 /** These start dozens of daemons or many clients, or keep up a rate of packets. Beside other tests, all would miss their deadlines. */
-const ALONE = ["acknowledged", "cluster-fifty", "fast-path", "mesh-faults", "old-kernel", "relay-change", "sleep-protocols"];
+const ALONE = ["acknowledged", "cluster-fifty", "connections", "fast-path", "mesh-faults", "old-kernel", "relay-change", "sleep-protocols"];
 
 /** Reports whether a job needs the machine for itself. @param {Job} job */
 export const runsAlone = ({ file }) => ALONE.includes(shortName(file));
