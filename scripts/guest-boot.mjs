@@ -23,12 +23,15 @@ exec $B chroot /host /bin/sh -c 'ip link set lo up; echo @@ready; exec sh 2>/dev
 `;
 
 /**
- * `folder`: output of guest-kernel.mjs. `tty`: the kernel's name of the serial line.
- * @typedef {{ folder: string, qemu: readonly string[], tty: string }} Platform
+ * `folder`: output of guest-kernel.mjs. `tty`: the kernel's name of the serial line. `kernel`: more kernel arguments.
+ * @typedef {{ folder: string, qemu: readonly string[], tty: string, kernel?: string }} Platform
  */
 
-/** @type {Platform} */
-export const AMD64 = { folder: GUEST_FOLDER, qemu: ["qemu-system-x86_64", "-cpu", "max"], tty: "ttyS0" };
+/**
+ * Linux tests its timer by counting interrupts for some milliseconds. If QEMU gets no CPU time then, Linux gives up a timer that works.
+ * @type {Platform}
+ */
+export const AMD64 = { folder: GUEST_FOLDER, qemu: ["qemu-system-x86_64", "-cpu", "max"], tty: "ttyS0", kernel: "no_timer_check" };
 
 /** With Linux 5.10, and a CPU without AVX, which is slow to emulate. @type {Platform} */
 export const OLDEST = { ...AMD64, folder: OLDEST_FOLDER, qemu: ["qemu-system-x86_64", "-cpu", "Westmere"] };
@@ -53,7 +56,7 @@ export const ARM64 = {
  */
 
 /** @type {Machine} */
-export const BARE = { init: INIT, modules: "modules", memoryMb: 256, bootMs: 60_000 };
+export const BARE = { init: INIT, modules: "modules", memoryMb: 256, bootMs: 100_000 };
 
 /**
  * Returns the initial file system as a cpio archive. It loads modules, and then switches to the other file system.
@@ -83,7 +86,7 @@ export function guestArguments(folder, machine = BARE) {
     ...[...platform.qemu, "-accel", "tcg", "-m", String(machine.memoryMb)],
     ...["-nodefaults", "-no-reboot", "-display", "none"],
     ...["-kernel", join(platform.folder, "vmlinuz"), "-initrd", initramfs(folder, machine)],
-    ...["-append", `console=${platform.tty} quiet panic=-1 mitigations=off ${machine.kernel ?? ""}`],
+    ...["-append", `console=${platform.tty} quiet panic=-1 mitigations=off ${platform.kernel ?? ""} ${machine.kernel ?? ""}`],
     ...["-serial", "stdio", "-monitor", "none"],
     ...(machine.qemu ?? []),
     ...["-object", "rng-random,filename=/dev/urandom,id=r"],

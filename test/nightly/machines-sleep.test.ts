@@ -1,7 +1,7 @@
 // Virtual machines as members of a service that sleeps, with the real QEMU.
 import { existsSync, symlinkSync } from "node:fs";
 import { dirname } from "node:path";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { GUEST_BUSYBOX } from "../../scripts/guest-kernel.mjs";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
@@ -9,6 +9,9 @@ import type { KernelGuest } from "../support/kernel-guest.ts";
 import { askForAddresses, bootMachine, type MachineDocument } from "../support/machines.ts";
 import { PYTHON } from "../support/routed-host.ts";
 import { fallenAsleep, membersOf } from "../support/sleepers.ts";
+
+// Two tests include a boot.
+vi.setConfig({ testTimeout: 240_000 });
 
 const VIP = "10.62.0.100";
 const QMP = `
