@@ -101,8 +101,21 @@ export function selected(jobs, words) {
   return jobs.filter((job) => words.length === 0 || words.some((word) => selects(word, job)));
 }
 
-/** These start dozens of daemons or many clients, or keep up a rate of packets. Beside other tests, all would miss their deadlines. */
-const ALONE = ["acknowledged", "cluster-fifty", "connections", "fast-path", "mesh-faults", "old-kernel", "relay-change", "sleep-protocols"];
+/**
+ * These start dozens of daemons or many clients, keep up a rate of packets, or need Docker to answer a starting daemon within a second.
+ * Beside other tests, all would miss their deadlines.
+ */
+const ALONE = [
+  "acknowledged",
+  "cluster-fifty",
+  "connections",
+  "docker-dns-outage",
+  "fast-path",
+  "mesh-faults",
+  "old-kernel",
+  "relay-change",
+  "sleep-protocols",
+];
 
 /** Reports whether a job needs the machine for itself. @param {Job} job */
 export const runsAlone = ({ file }) => ALONE.includes(shortName(file));
