@@ -24,6 +24,8 @@ const ping = async (sandbox: string, to: string): Promise<boolean> =>
 
 beforeAll(async () => {
   [a, b] = (await installedHosts(lab, ["a", "b"])) as [SystemdHost, SystemdHost];
+  // Like networkd's own, the address needs a broadcast address. Otherwise systemd 252 spins for many seconds, and fails to configure it.
+  await a.network.ip("address del 192.0.2.1/24 dev eth0\naddress add 192.0.2.1/24 brd + dev eth0\nroute add default via 192.0.2.254");
   await a.must("sh", "-c", `printf '${LINK.replaceAll("\n", "\\n")}' > /etc/systemd/network/eth0.network`);
   await a.must("weft", "cluster", "init");
   await b.must("weft", "cluster", "join", "--token", await a.must("weft", "cluster", "token", "worker", "-q"), "192.0.2.1");
