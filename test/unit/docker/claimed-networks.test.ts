@@ -7,6 +7,7 @@ import { ClaimedNetworks } from "../../../src/docker/claimed-networks.ts";
 import { DockerIpam, GATEWAY } from "../../../src/docker/ipam.ts";
 import { DockerNetworks } from "../../../src/docker/networks.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
+import { LAPTOP_LABEL } from "../../../src/records/laptops.ts";
 import { type NetworkClaim, PROJECT_NETWORK_LABEL } from "../../../src/records/network-claims.ts";
 import type { PolicyRecord } from "../../../src/records/policies.ts";
 import type { NetworkRecord } from "../../../src/records/records.ts";
@@ -148,6 +149,17 @@ describe("in a cluster", () => {
     expect([b.network()?.id, claimants()]).toEqual([id, ["host2"]]);
     await b.down();
     expect([a, b, c].map((one) => one.network())).toEqual([undefined, undefined, undefined]);
+  });
+
+  it("ends a laptop's session with the network, so that the laptop connects again, and only disconnects other sandboxes", async () => {
+    await b.up();
+    const { sandboxes } = a.on.controller;
+    const networks = [{ network: "shop_default" }];
+    await cluster.finish(sandboxes.create({ name: "anna-1", networks, labels: { [LAPTOP_LABEL]: "anna" } }));
+    await cluster.finish(sandboxes.create({ name: "debug", networks }));
+    await b.down();
+    await a.review();
+    expect([a.network(), sandboxes.list().map(({ sandbox }) => sandbox.name)]).toEqual([undefined, ["debug"]]);
   });
 
   it("claims a project's other networks at its first start, and no other project's", async () => {

@@ -13,7 +13,7 @@ import { allProjects, projectsOf } from "../../state/projects.ts";
 import { hasMembers } from "../../views/claims.ts";
 import { networksOf } from "../../views/membership.ts";
 import { findNetwork } from "../../views/networks.ts";
-import { disconnect } from "../endpoints/connections.ts";
+import { evict } from "../endpoints/eviction.ts";
 import { changePolicies } from "../networks/policies.ts";
 import { removeUserNetwork } from "../networks/removal.ts";
 import { updateService } from "../services/change.ts";
@@ -79,7 +79,7 @@ export function vacateNetwork(context: Context, network: NetworkRecord, isRetire
     }
     for (const id of guests) {
       context.log("info", "disconnecting a sandbox, because its network's project is down", { sandbox: state.sandboxes.get(id)?.name });
-      await disconnect(context, id, network.id, true);
+      await evict(context, id, network.id);
     }
     for (const service of services) {
       const isOwn = isMadeByLabels(service);

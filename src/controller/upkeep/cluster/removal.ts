@@ -1,7 +1,7 @@
 // Removes from this host what was removed from the cluster.
 
 import type { Id, ServiceRecord } from "../../../records/records.ts";
-import { disconnect } from "../../changes/endpoints/connections.ts";
+import { evict } from "../../changes/endpoints/eviction.ts";
 import { removeNetwork } from "../../changes/networks/removal.ts";
 import { keepService } from "../../changes/projects/kept-services.ts";
 import { removeService, updateService } from "../../changes/services/change.ts";
@@ -17,7 +17,7 @@ export async function dropNetwork(context: Context, id: Id): Promise<void> {
   try {
     if (isLeaving(context) && projectsOf(context).claims.has(network.project ?? "")) await keepPolicies(context, network, true);
     for (const { sandboxId, service } of state.endpointsOfNetwork(id)) {
-      if (sandboxId !== null) await disconnect(context, sandboxId, id, true);
+      if (sandboxId !== null) await evict(context, sandboxId, id);
       else if (service !== null && state.services.has(service.id)) await updateService(context, service.id, { networkRemove: [id] });
     }
     await removeNetwork(context, id, network.name, true);
