@@ -13,7 +13,17 @@ import { grantedRequest, isUserName, type SessionRequest, TRIAL } from "../forwa
 import { answerForwarder } from "../forward/host/answers.ts";
 import { Diversions } from "../forward/host/diversions.ts";
 import { isLoginEnded } from "../forward/host/endings.ts";
-import { allowedOn, isTaken, nameFor, namesOn, openSandbox, removeSession, takenError, usableNetwork } from "../forward/host/sandbox.ts";
+import {
+  isTaken,
+  nameFor,
+  namesOn,
+  openSandbox,
+  otherNetworks,
+  reachable,
+  removeSession,
+  takenError,
+  usableNetwork,
+} from "../forward/host/sandbox.ts";
 import { leftElsewhere, leftUdp, type Served, servedByOther, servedHere, servingFacts, usableService } from "../forward/host/served.ts";
 import { whenPossible } from "../forward/host/waiting.ts";
 import { END_SIGNAL, type Hello, type Name, SESSION_COMMAND, WAIT_OPTION } from "../forward/protocol.ts";
@@ -124,12 +134,14 @@ async function serve(session: CliSession, asked: SessionRequest, { isGrant, orig
   checkLogin();
   const found = await usableNetwork(client, asked.network, isGrant);
   const [network, zone] = [nameFor(found, asked.network), found.name];
+  const others = isGrant ? [] : await otherNetworks(client, found, asked.network);
   const names = await namesOn(client, zone);
+  const allNames = others.length === 0 ? names : await namesOn(client, zone, ...others);
   const served = asked.service === null ? null : await usableService(client, asked.service, names, network, waits);
   const service = served?.isMember ? served.service!.name : null;
   if (isGrant && isTaken(asked.user, names)) throw takenError(asked.user, network);
-  const user = isTaken(asked.user, names) ? `${asked.user}-laptop` : asked.user;
-  const sandbox = await openSandbox(client, { ...asked, user, network: zone, service, serves: served?.key, origin }, isGrant);
+  const user = isTaken(asked.user, allNames) ? `${asked.user}-laptop` : asked.user;
+  const sandbox = await openSandbox(client, { ...asked, user, network: zone, others, service, serves: served?.key, origin }, isGrant);
   let isEnded = false;
   try {
     // `weft grant --end` may have listed the sessions just before this one existed.
@@ -138,9 +150,10 @@ async function serve(session: CliSession, asked: SessionRequest, { isGrant, orig
     const { targets } = asked;
     const hello: Hello = {
       ...{ user, sandbox: sandbox.name, network, zone, service: null, servedByOther: null, takesAddresses: !isGrant },
-      names: visibleNames(names, targets),
+      names: visibleNames(allNames, targets),
+      otherZones: others,
       canWait: true,
-      ...(!isGrant && { reachable: sandbox.endpoints.filter((one) => one.network?.name === zone).flatMap(allowedOn) }),
+      ...(!isGrant && { reachable: reachable(sandbox, [zone, ...others]) }),
       ...(served && diversions && (await aboutServing(client, { served, diversions, sandbox, zone }, names))),
       ...(targets && { targets, subnets: found.ipam.map(({ subnet }) => subnet) }),
     };

@@ -67,6 +67,8 @@ export interface Hello {
   readonly network: string;
   /** Its name for Weft's resolver. */
   readonly zone: string;
+  /** The project's other networks, which the session is on too. */
+  readonly otherZones?: readonly string[];
   readonly names: readonly Name[];
   /** The service that the laptop may serve. Null: none. */
   readonly service: string | null;

@@ -83,3 +83,22 @@ it("keeps a grant to its Compose services after `down` and `up`", async () => {
   await expect.poll(answers, SOON).toEqual(expected);
   expect(await fromDb("admin:3000/hostname")).toBe("admin");
 }, 180_000);
+
+it("reaches all networks of a project, and a single network alone", async () => {
+  const file = `
+services:
+  web: { image: site }
+  store: { image: db, hostname: hidden, networks: [back] }
+networks:
+  default: { driver: weft }
+  back: { driver: weft, internal: true }
+`;
+  await new ComposeProject(host, "wiki", file).run("up", "-d");
+  host.machine.serve([WEFT, "forward", "--port", "9491", "wiki", "15432:store:5432"], "whole");
+  host.machine.serve([WEFT, "forward", "--port", "9492", "wiki_default"], "part");
+  for (const name of ["whole", "part"]) await expect.poll(() => output(name), SOON).toContain("Connected to");
+  const places = ["localhost:15432", "5432.store.wiki.localhost:9491", "5432.store.localhost:9492"];
+  const answers = await Promise.all(places.map((place) => curl(`http://${place}/hostname`)));
+  expect(answers).toEqual(["hidden", "hidden", expect.stringContaining("has no running sandbox or service called store")]);
+  expect(output("whole")).not.toContain("warning");
+}, 180_000);

@@ -33,6 +33,20 @@ export function weftLookup(): Lookup {
   };
 }
 
+/** Returns a lookup that finds a name on the first of these networks that has it. */
+export function lookupIn(zones: readonly string[], lookup: Lookup): Lookup {
+  return async (name) => {
+    for (const zone of zones) {
+      try {
+        return await lookup(`${name}.${zone}`);
+      } catch (error) {
+        if (!(error instanceof DialError) || error.failure !== "no-name") throw error;
+      }
+    }
+    throw new DialError("no-name");
+  };
+}
+
 const familyOf = (address: string): "ipv4" | "ipv6" => (isIPv6(address) ? "ipv6" : "ipv4");
 
 /** Returns a lookup that only knows addresses in these subnets. */

@@ -9,7 +9,7 @@ import { splice } from "../splice.ts";
 import { isGranted } from "../targets.ts";
 import { type Channel, Wire } from "../wire.ts";
 import { Calls, PATIENCE_MS } from "./calls.ts";
-import { DialError, dial, type Lookup, lookupWithin, weftLookup } from "./dial.ts";
+import { DialError, dial, type Lookup, lookupIn, lookupWithin, weftLookup } from "./dial.ts";
 import type { Ask } from "./supervisor.ts";
 
 const TICK_MS = 250;
@@ -78,10 +78,11 @@ class Forwarder {
       if (this.#wire.channelCount > CONNECTIONS_MAX) throw new DialError("too-many");
       if (typeof name !== "string" || !isPort(port)) throw new DialError("no-name");
       if (isIP(name) && !this.#options.hello.takesAddresses) throw new DialError("address");
-      const { network, zone, targets } = this.#options.hello;
+      const { network, zone, otherZones = [], targets } = this.#options.hello;
       const bare = withoutNetwork(name, network);
       if (targets !== undefined && !isGranted(targets, bare, port)) throw new DialError("not-granted");
-      const socket = await dial(this.#lookup, bare === name || targets !== undefined ? bare : `${bare}.${zone}`, port, cancelled.signal);
+      const lookup = bare === name || targets !== undefined ? this.#lookup : lookupIn([zone, ...otherZones], this.#lookup);
+      const socket = await dial(lookup, bare, port, cancelled.signal);
       this.#wire.send({ type: "connected", id, failure: null });
       splice(socket, channel);
     } catch (error) {

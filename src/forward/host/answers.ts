@@ -41,7 +41,7 @@ function handlers({ client, hello, sandboxId, diversions, host }: Session): Hand
     hello: () => Promise.resolve(hello),
     async names() {
       await takeTurn();
-      names = await namesOn(client, hello.zone).then(
+      names = await namesOn(client, hello.zone, ...(hello.otherZones ?? [])).then(
         (all) => visibleNames(all, hello.targets),
         () => names,
       );

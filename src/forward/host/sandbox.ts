@@ -49,8 +49,23 @@ export async function usableNetwork(client: ApiClient, reference: string, isGran
   return network;
 }
 
-export async function namesOn(client: ApiClient, network: string): Promise<Name[]> {
-  return (await client.call("network", "ListNames", { network })).names;
+/** If the user has named a Compose project: the names of its networks other than `main`, such as one that only its database is on. */
+export async function otherNetworks(client: ApiClient, main: Network__Output, reference: string): Promise<string[]> {
+  if (reference !== main.project) return [];
+  const { networks } = await client.call("network", "List", {});
+  return networks
+    .filter(({ id, project, driver }) => id !== main.id && project === main.project && GRANTED_DRIVERS.includes(driver))
+    .map(({ name }) => name);
+}
+
+/** A sandbox or service that is on several of the networks is listed once. */
+export async function namesOn(client: ApiClient, ...networks: readonly string[]): Promise<Name[]> {
+  const [first = [], ...rest] = await Promise.all(
+    networks.map(async (network) => (await client.call("network", "ListNames", { network })).names),
+  );
+  const keyOf = ({ name, isService }: Name): string => `${isService} ${name}`;
+  const known = new Set(first.map(keyOf));
+  return [...first, ...rest.flat().filter((one) => !known.has(keyOf(one)) && known.add(keyOf(one)))];
 }
 
 /** Reports whether something other than the user's sessions has the name. A laptop would get its connections and its rights. */
@@ -103,6 +118,9 @@ export function allowedOn({ network, gatewayIpv4, gatewayIpv6 }: Sandbox__Output
   return ipam.flatMap(({ subnet }) => prefixWithout(parsePrefix(subnet), holes)).map(formatPrefix);
 }
 
+export const reachable = ({ endpoints }: Sandbox__Output, networks: readonly string[]): string[] =>
+  endpoints.filter(({ network }) => networks.includes(network!.name)).flatMap(allowedOn);
+
 /** The allowlist of a grant with targets. Null: it has none. The forwarder hands connections on to the other members of its service. */
 export function grantedEgress({ network, service, targets }: SessionRequest): string[] | null {
   if (targets === undefined) return null;
@@ -114,6 +132,8 @@ export function grantedEgress({ network, service, targets }: SessionRequest): st
 export interface SandboxRequest extends SessionRequest {
   /** The key of what it may serve. */
   readonly serves?: string | undefined;
+  /** See `otherNetworks`. */
+  readonly others?: readonly string[];
   /** See `ORIGIN_LABEL`. */
   readonly origin: string;
 }
@@ -129,10 +149,10 @@ export function replaces({ service, serves, origin }: SandboxRequest, earlier: P
 }
 
 async function create(client: ApiClient, request: SandboxRequest, isGrant: boolean): Promise<Sandbox__Output> {
-  const { user, network, service, serves, origin } = request;
+  const { user, network, others = [], service, serves, origin } = request;
   const { sandbox } = await client.call("sandbox", "Create", {
     name: `${user}-${randomBytes(2).toString("hex")}`,
-    attachments: [{ network, aliases: [user] }],
+    attachments: [network, ...others].map((one) => ({ network: one, aliases: [user] })),
     labels: {
       [LAPTOP_LABEL]: user,
       ...(isGrant && { [GRANT_LABEL]: user }),
@@ -146,7 +166,7 @@ async function create(client: ApiClient, request: SandboxRequest, isGrant: boole
 
 /** Returns the session's sandbox, which is drained if it is a member. It replaces the user's earlier session that serves the same. */
 export async function openSandbox(client: ApiClient, request: SandboxRequest, isGrant: boolean): Promise<Sandbox__Output> {
-  const { user, network, service, serves } = request;
+  const { user, network, others = [], service, serves } = request;
   const replace = async (own?: string): Promise<void> => {
     for (const earlier of serves === undefined ? [] : await sessionsOf(client, user)) {
       if (earlier.id === own) break;
@@ -168,7 +188,7 @@ export async function openSandbox(client: ApiClient, request: SandboxRequest, is
     await replace(created.id);
     await checkCount(created.id);
     const { sandbox } = await client.call("sandbox", "Inspect", { sandbox: created.id });
-    const egress = grantedEgress(request) ?? allowedOn(sandbox!.endpoints.find((one) => one.network!.name === network)!);
+    const egress = grantedEgress(request) ?? reachable(sandbox!, [network, ...others]);
     const changes = { sandbox: created.id, egress, availability: service === null ? "" : "drain" };
     return (await client.call("sandbox", "Update", changes)).sandbox!;
   } catch (error) {
