@@ -76,18 +76,20 @@ async function reportEnd(session: CliSession, { name, drain }: ClusterNode__Outp
       `warning: ${counted(open, "connection")} to members on ${name} ${open === 1 ? "is" : "are"} still open, but the drain has timed out`,
     );
   }
-  for (const service of services) {
-    const members = await servingThere(session, service, name);
-    session.report(
-      `warning: service ${service} has no members on other hosts, so ${members.length === 0 ? "those" : listed(members)} on ${name} ` +
-        `${members.length === 1 ? "keeps" : "keep"} serving until it has some: start them on another host with \`weft run --service ${service}\``,
-    );
-  }
+  for (const service of services) session.report(await aloneWarning(session, service, name));
   if (state === "drained" && !session.quiet) session.report(`${name} has drained`);
 }
 
-/** The names of the members that serve on the host. Empty: only that host has the service. */
-async function servingThere(session: CliSession, service: string, host: string): Promise<string[]> {
+/** For a service whose only members are on the host. It can't be inspected if only that host has it. */
+async function aloneWarning(session: CliSession, service: string, host: string): Promise<string> {
   const { service: found } = await session.client.call("service", "Inspect", { service }).catch(() => ({ service: null }));
-  return (found?.members ?? []).filter((one) => one.host === host && one.state === "serving").map(({ sandboxName }) => sandboxName);
+  const members = (found?.members ?? [])
+    .filter((one) => one.host === host && one.state === "serving")
+    .map(({ sandboxName }) => sandboxName);
+  const shown = found?.displayName || service;
+  const start = found?.project ? `docker compose up -d ${shown.replace(/.*\//, "")}` : `weft run --service ${service}`;
+  return (
+    `warning: service ${shown} has no members on other hosts, so ${members.length === 0 ? "those" : listed(members)} on ${host} ` +
+    `${members.length === 1 ? "keeps" : "keep"} serving until it has some: start them on another host with \`${start}\``
+  );
 }
