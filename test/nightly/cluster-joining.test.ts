@@ -40,16 +40,25 @@ describe.each([
   const at = (address: string): string => (address.includes(":") ? `[${address}]` : address);
   const join = () => joiner!.cli(["cluster", "join", "--token", token, at(first)]);
 
+  it("needs no port for VXLAN until the cluster has an unencrypted network", async () => {
+    await manager!.must("network", "create", "-d", "overlay", "--opt", "encrypted", "secret");
+    expect(await behind(hosts[1]!, ["udp dport 4789 drop"], join)).toMatchObject({ code: 0 });
+    await joiner!.must("cluster", "leave");
+    await manager!.must("network", "rm", "secret");
+  });
+
   it.each([
     [1, `of this host is closed to manager ${first}`, second],
     [0, `of manager ${first} is closed to this host`, first],
   ])("is told what host %i doesn't let in", async (host, whose, address) => {
+    await manager!.must("network", "create", "-d", "overlay", "plain");
     const { code, stderr } = await behind(hosts[host]!, ["udp dport { 4500, 4789 } drop"], join);
+    await manager!.must("network", "rm", "plain");
     expect(code).not.toBe(0);
     const named = [4789, 4500].map(
       (port) => `UDP port ${port} ${whose}, but the cluster's networks need it: allow UDP to ${at(address)}:${port}`,
     );
-    expect(stderr).toContain(`can't join yet: ${named.join("; ")}\n`);
+    expect(stderr).toContain(`can't join yet: ${named.join("; ")}`);
     expect(await joiner!.must("cluster", "status")).toMatch(/alone|no cluster/);
     expect(await manager!.json("node", "ls")).toHaveLength(1);
   });

@@ -6,6 +6,7 @@ import { type DockerHost, dockerHosts } from "../support/docker-hosts.ts";
 import { installUfw, shell } from "../support/firewalls.ts";
 
 const ALL = "closes the cluster's ports (TCP 7946, UDP 7946, UDP 4500, UDP 4789): run `ufw allow 7946/tcp && ";
+const WITHOUT_VXLAN = "closes the cluster's ports (TCP 7946, UDP 7946, UDP 4500): run `ufw allow 7946/tcp && ";
 const attempt = (host: DockerHost, ...argv: string[]) => host.machine.do([resolve("bin/weft"), ...argv]);
 
 it("names all closed ports at once, and accepts rules for single hosts", async () => {
@@ -20,7 +21,9 @@ it("names all closed ports at once, and accepts rules for single hosts", async (
   );
   const status = async () => fromStatus(await a.weft("status", "--format", "json"));
   const init = await attempt(a, "cluster", "init", "--advertise-address", a.address);
-  expect(init.stderr).toContain(ALL);
+  expect(init.stderr).toContain(WITHOUT_VXLAN);
+  await a.weft("network", "create", "-d", "overlay", "plain");
+  expect((await attempt(a, "doctor")).stdout.replaceAll(/\s+/g, " ")).toContain("UDP 4789");
   await expectRemedy("firewall-blocks-cluster", status, ({ steps }) => shell(a, steps[0]!.text.replace("ADDRESS", b.address)));
   expect(await shell(a, "ufw status")).not.toMatch(/^4789.*Anywhere/m);
 

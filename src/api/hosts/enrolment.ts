@@ -2,6 +2,7 @@
 
 import { unavailable } from "../../base/errors.ts";
 import type { Manager } from "../../cluster/manager/manager.ts";
+import { usesPlainVxlan } from "../../cluster/member/overlay-peers.ts";
 import type { Handlers } from "../calls.ts";
 import { joinRequestOf, reachedAtOf } from "./messages.ts";
 import { answerProbe } from "./overlay-probe.ts";
@@ -30,7 +31,13 @@ export function enrolmentHandlers(options: Options): Handlers<typeof BETWEEN.enr
       const address = addressOfPeer(connection.getPeer());
       await sendProbe(address, port, word);
       const host = answers.locating === undefined ? "" : JSON.stringify(answers.locating.self());
-      return { address, host, ...(probing === undefined ? {} : { addresses: [...addresses], vxlanPort: probing.vxlanPort }) };
+      const onlyEncrypted = ![...serving().replica.networks.values()].some(usesPlainVxlan);
+      return {
+        address,
+        host,
+        onlyEncrypted,
+        ...(probing === undefined ? {} : { addresses: [...addresses], vxlanPort: probing.vxlanPort }),
+      };
     },
     async Hail({ secret, word, vxlanPort, publicProbe, reached }, { connection }) {
       serving().checkToken(secret);

@@ -72,7 +72,6 @@ export interface Needs {
   readonly here: readonly Kind[];
   readonly there: readonly Kind[];
 }
-export const ALL_PORTS: Needs = { here: ["plain", "encrypted"], there: ["plain", "encrypted"] };
 
 /** Sentences about ports of this host that are closed to the other one, and vice versa. */
 export interface Shut {

@@ -17,7 +17,7 @@ import { bracketed, isIpv6 } from "../../net/text.ts";
 import { isAnswered } from "../../trust/is-answered.ts";
 import { Caller } from "./caller.ts";
 import { currentHostOf } from "./messages.ts";
-import { ALL_PORTS, type OverlayProbing, shutForOverlays, whyNoCommonFamily } from "./overlay-probe.ts";
+import { type OverlayProbing, shutForOverlays, whyNoCommonFamily } from "./overlay-probe.ts";
 import { type Probed, whatIsShut } from "./port-probe.ts";
 import { shutAtPublic } from "./public-probe.ts";
 
@@ -29,6 +29,7 @@ const OR_ROAM = "or join with --roaming, if you can't change the firewall";
 interface Knocked extends Probed {
   readonly addresses: readonly string[];
   readonly vxlanPort: number;
+  readonly onlyEncrypted: boolean;
   /** Null: its version doesn't know public addresses. */
   readonly host: CurrentHost | null;
   /** The addresses that it connected from. */
@@ -39,7 +40,7 @@ async function knock({ manager, authority, secret, addresses, port, advertised }
   const caller = new Caller(manager, () => ({ authority }), "manager");
   const word = randomBytes(WORD_BYTES);
   const callers = new Set<string>();
-  let other = { addresses: [] as readonly string[], vxlanPort: 0, host: "" };
+  let other = { addresses: [] as readonly string[], vxlanPort: 0, host: "", onlyEncrypted: false };
   try {
     const ask = async (at: number): Promise<string> => {
       const { address, ...rest } = await caller.call("enrolment", "Knock", { secret, port: at, word });
@@ -174,7 +175,8 @@ async function directReach(request: ReachRequest, knocked: Knocked, probing: Ove
   const direct = new Caller(placeOf({ address, clusterPort: port }), () => ({ authority }), "manager");
   const word = randomBytes(WORD_BYTES).toString("hex");
   // Only ESP crosses a NAT, and only as replies.
-  const needs = isRoaming ? { here: [], there: ["encrypted"] as const } : ALL_PORTS;
+  const kinds = knocked.onlyEncrypted || isRoaming ? (["encrypted"] as const) : (["plain", "encrypted"] as const);
+  const needs = { here: isRoaming ? [] : kinds, there: kinds };
   const remedy = knocked.host === null ? UPGRADE : BY_PUBLIC;
   try {
     const ask = async () =>

@@ -12,7 +12,7 @@ import { overlayAddress } from "../node-places.ts";
 import type { NodeId, NodeRow } from "../rows.ts";
 import { isSameSite, isStationary } from "../sites.ts";
 import type { ClusterWire, PortsRequest } from "../wire.ts";
-import { endsWith, hostsToTest, needsOf, type OverlayPeers } from "./overlay-peers.ts";
+import { endsWith, hostsToTest, needsOf, type OverlayPeers, usesPlainVxlan } from "./overlay-peers.ts";
 
 export interface ClosedPortsOptions extends OverlayPeers {
   readonly wire: Pick<ClusterWire, "findShut" | "findShutHere">;
@@ -93,7 +93,8 @@ export class ClosedPorts {
     const [here, others] = [replica.nodes.get(self), [...replica.nodes.values()].filter(({ id }) => id !== self)];
     const own = addresses.find((one) => others.some((node) => overlayAddress([one], node.addresses) !== null)) ?? addresses[0]!;
     const plain = others.flatMap((node) => (this.#needs(node)?.plain ? (overlayAddress([own], node.addresses) ?? []) : []));
-    this.#shutHere = (here && isStationary(here) && (await wire.findShutHere?.(own, others.length === 0 ? undefined : plain))) || [];
+    const mayJoin = others.length === 0 && [...replica.networks.values()].some(usesPlainVxlan);
+    this.#shutHere = (here && isStationary(here) && (await wire.findShutHere?.(own, mayJoin ? undefined : plain))) || [];
   }
 
   /** What is closed between this host and others. */
