@@ -25,8 +25,8 @@ import type { HelpedResolver } from "./resolver.ts";
 /** The least time between two snapshots, and between two rounds of questions to Docker for them. */
 const SNAPSHOT_PAUSE_MS = 20;
 const LEARN_PAUSE_MS = 1000;
-/** How long the previous helper goes on while Docker is asked. */
-const FIRST_LEARN_MS = 1000;
+/** How long the previous helper goes on while Docker is asked. A busy Docker needs over a second, and each question gives up after two. */
+const FIRST_LEARN_MS = 2500;
 /** After this many ends within a minute, no helper is started any more. */
 const ENDS_MAX = 3;
 const ENDS_WINDOW_MS = 60_000;
