@@ -1,6 +1,6 @@
 // What the front door (src/doors) needs to know about services, and what keeps it from reaching their members.
 import { render } from "../../base/phrase.ts";
-import { listWords } from "../../base/text.ts";
+import { listWords, someOf } from "../../base/text.ts";
 import { type Diagnostic, diagnostic, option, remedy } from "../../diagnostics/diagnostic.ts";
 import { type Domain, domainsOver, domainText, isPrivateName, isSamePlace, leadsToMembers } from "../../net/domain.ts";
 import { formatPrefix } from "../../net/prefix.ts";
@@ -208,15 +208,15 @@ const unrestricted = (service: ServiceRecord): Domain[] =>
 
 /** A list with a subnet and `door` reads as if only that subnet could connect. */
 function pastAllowlist(service: ServiceRecord, networks: readonly NetworkRecord[], members: readonly SandboxRecord[]): Diagnostic[] {
-  const domain = unrestricted(service).find(({ name, isPublic }) => !isPrivateName(name) && !isPublic);
+  const domains = unrestricted(service).filter(({ name, isPublic }) => !isPrivateName(name) && !isPublic);
   const lists = [...networks.map(({ options }) => listWords(options["weft.ingress"] ?? "")), ...members.map(({ ingress = [] }) => ingress)];
   const isMixed = (words: readonly string[]): boolean =>
     words.some((word) => word.split(":")[0] === DOOR) && words.some((word) => /^(?:[\d.]+(?:[/:]|$)|\[|[\da-f]*:[\da-f]*:)/i.test(word));
-  if (domain === undefined || !lists.some(isMixed)) return [];
+  if (domains.length === 0 || !lists.some(isMixed)) return [];
   const warn = diagnostic("domain-past-allowlist", service.name);
   const advice = remedy`give the domain the option from=lan or from=SUBNET, or public if you want that`;
   return [
-    warn`everyone can visit ${domainText(domain)}, because the addresses in the allowlist of service ${service.name} don't apply to visitors of ${DOOR}: ${advice}`,
+    warn`everyone can visit ${someOf(domains.map((domain) => domainText(domain)))}, because the addresses in the allowlist of service ${service.name} don't apply to visitors of ${DOOR}: ${advice}`,
   ];
 }
 
