@@ -32,6 +32,7 @@ const rowMessage = (row: Row): HistoryRow => ({
   result: row.result,
   sharedAddress: row.sharedAddress ?? "",
   hostAddress: row.hostAddress ?? "",
+  calledAddresses: [...(row.calledAddresses ?? [])],
   noticedAt: row.noticedMs === 0 ? "" : iso(row.noticedMs),
 });
 

@@ -37,6 +37,7 @@ const row = z.object({
   result: z.enum(RESULTS),
   sharedAddress: z.string().optional(),
   hostAddress: z.string().optional(),
+  calledAddresses: z.array(z.string()).optional(),
 });
 
 export const historyPath = (stateDir: string): string => join(stateDir, "history.gz");

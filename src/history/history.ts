@@ -1,6 +1,6 @@
 // The history in memory: a row for each service, direction, peer and port. It adds up sightings, keeps within its limits, and decides which
 // rows deserve a notice. Each service has its own limits, so one that talks to the whole internet takes nothing from the others.
-import { anyPeer, checkedAddress, checkedSubject, isUndirected, type Subject, serviceName } from "./names.ts";
+import { anyPeer, checkedAddress, checkedCalls, checkedSubject, isUndirected, type Subject, serviceName } from "./names.ts";
 import type { Contents, Gap, Recorder, Result, Row, Service, Sighting } from "./types.ts";
 
 export const DAY_MS = 86_400_000;
@@ -53,6 +53,7 @@ const newRow = ({ service, direction, peer, protocol, port }: Subject, nowMs: nu
   result: "unanswered",
   sharedAddress: undefined,
   hostAddress: undefined,
+  calledAddresses: undefined,
 });
 
 const rowKey = ({ peer, protocol, port }: Subject): string => `${peer.kind} ${peer.name} ${protocol} ${port}`;
@@ -101,8 +102,9 @@ export class History implements Recorder {
       const subject = checkedSubject(row);
       const entry = this.#services.get(subject.service);
       const [sharedAddress, hostAddress] = [row.sharedAddress, row.hostAddress].map((one) => checkedAddress(subject, one));
+      const calledAddresses = checkedCalls(subject, row.calledAddresses);
       if (entry !== undefined && !entry.rows[subject.direction].has(rowKey(subject)))
-        this.#put(entry, Object.assign(newRow(subject, 0), row, subject, { sharedAddress, hostAddress }));
+        this.#put(entry, Object.assign(newRow(subject, 0), row, subject, { sharedAddress, hostAddress, calledAddresses }));
     }
     this.expire();
   }
@@ -142,6 +144,9 @@ export class History implements Recorder {
     if (known === undefined || isFirstRefusal || (shared === undefined && result !== null)) row.sharedAddress = shared;
     // A name may move to another server. Refusals don't say whose address it has.
     if (sighting.hostAddress !== undefined || connections > 0) row.hostAddress = checkedAddress(subject, sighting.hostAddress);
+    // An address whose attempts fail mustn't be allowed because another one works. Datagrams may work without an answer.
+    if (sighting.calledAddresses !== undefined && (result === "ok" || subject.protocol !== "tcp"))
+      row.calledAddresses = checkedCalls(subject, [...(row.calledAddresses ?? []), ...sighting.calledAddresses]);
 
     if (known !== undefined && !isFirstSuccess && !isFirstRefusal) return;
     this.news++;

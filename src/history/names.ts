@@ -50,6 +50,14 @@ export function checkedAddress({ peer }: Subject, given: string | undefined): st
   return address === null ? undefined : formatAddress(address);
 }
 
+const CALLED_MAX = 8;
+
+/** Returns the addresses of this host that are kept with a row, each once. The latest come last. */
+export function checkedCalls({ peer, direction }: Subject, given: readonly string[] = []): string[] | undefined {
+  const addresses = peer.kind === "host" && direction === "out" ? given.flatMap((one) => tryParseAddress(one) ?? []) : [];
+  return addresses.length === 0 ? undefined : [...new Set(addresses.map(formatAddress))].slice(-CALLED_MAX);
+}
+
 /** Servers look up their clients' addresses, in reverse zones and in blocklists: "7.2.0.192.dnsbl.example". */
 const OF_ADDRESS = /\.(in-addr|ip6)\.arpa\.?$|(^|\.)(\d{1,3}\.){4}|(^|\.)([0-9a-f]\.){32}/i;
 

@@ -42,6 +42,8 @@ export interface Sighting extends Counts {
   readonly sharedAddress?: string | undefined;
   /** The peer's name leads to this address: this host's, or another host's on one of Weft's networks. An allowlist needs both. */
   readonly hostAddress?: string | undefined;
+  /** If the server is this host: which of its addresses the service has called. An allowlist needs each. */
+  readonly calledAddresses?: readonly string[] | undefined;
 }
 
 export const RESULTS = ["ok", "closed", "unanswered", "refused"] as const;

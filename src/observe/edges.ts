@@ -321,7 +321,7 @@ export class Edges {
     const guess = isGuess ? { sharedAddress: line.address } : {};
     // A container may call a host by one of its domains. An allowlist needs the name for the lookup, and the address for the connection.
     const isNamedHost = line.peer.kind === "name" && (line.isThisHost || this.#peers.isOfOtherHost(line.address));
-    const host = isNamedHost ? { hostAddress: line.address } : {};
+    const host = isNamedHost ? { hostAddress: line.address } : line.peer.kind === "host" ? { calledAddresses: [line.address] } : {};
     for (const each of [...others, line]) {
       const own = each === line ? counts : one;
       if (!edge.isOfEngine) this.#show(each, own, nowMs);

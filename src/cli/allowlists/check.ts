@@ -144,6 +144,10 @@ export class Judge {
         allowed.some((one) => isAll(one) && coversPort(one, port))
       );
     }
+    if (kind === "host" && row.calledAddresses.length > 0)
+      return row.calledAddresses.every((address) =>
+        isListed(allowed, { station: { names: this.#project.namesOfHost(service, address) }, addresses: [address] }, port, this.#inside),
+      );
     const addresses = kind === "host" ? this.#project.layout.hostAddresses : [name];
     const given = [...addresses, ...(kind === "host" ? ["host-gateway"] : [])];
     const names = Object.keys(extraHosts).filter((one) => given.includes(extraHosts[one]!));

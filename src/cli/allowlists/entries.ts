@@ -40,6 +40,13 @@ function targetsOf(project: Project, client: Service, { server, row }: Flow): st
       "name",
     );
   const orWhy = (targets: string[], why: string): string[] | string => (targets.length > 0 ? targets : why);
+  if (kind === "host" && row.calledAddresses.length > 0) {
+    const targets = row.calledAddresses.flatMap((address) => {
+      const names = usable(project.namesOfHost(client, address), "name");
+      return names.length > 0 ? names : usable([address], "prefix");
+    });
+    return orWhy([...new Set(targets)], "an allowlist can't have this address");
+  }
   if (kind === "host") {
     const hasIpv6 = client.addresses.some((one) => one.includes(":"));
     const addresses = usable(

@@ -92,6 +92,12 @@ export class Project {
     return service?.sharesWith ? this.#byName.get(service.sharesWith) : service;
   }
 
+  /** The names in the service's `extra_hosts` for an address of this host. `host-gateway` is its address on Docker's bridge. */
+  namesOfHost({ extraHosts }: Service, address: string): string[] {
+    const meant = this.layout.hostAddresses.includes(address) ? [address] : [address, "host-gateway"];
+    return Object.keys(extraHosts).filter((name) => meant.includes(extraHosts[name]!));
+  }
+
   /** Reports whether a container in the service's namespace isn't being recorded. */
   isUnseen({ name }: Service): boolean {
     return this.history.unseenServices.some((one) => (this.#byName.get(one)?.sharesWith || one) === name);

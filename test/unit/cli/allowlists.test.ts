@@ -81,6 +81,18 @@ describe("suggest", () => {
     expect(await suggested()).toBe("office.example:443");
   });
 
+  it("lists the addresses of the host that were called, and `check` wants each", async () => {
+    services[0] = service("shop/app", { extraHosts: { "host.docker.internal": "host-gateway" } });
+    const calling = (client: string, address: string, more = {}): Sighting =>
+      call(client, "host", 9900, { calledAddresses: [address], ...more });
+    record(calling("shop/app", "192.168.1.2"), calling("shop/app", "172.17.0.1"), calling("shop/app", "2001:db8::2", failed("closed")));
+    record(calling("shop/db", "172.17.0.1"));
+    expect([await suggested(), await suggested("db")]).toEqual(["192.168.1.2:9900, host.docker.internal:9900", "172.17.0.1:9900"]);
+    expect(await lost((await weft("suggest shop")).stdout)).toEqual([]);
+    for (const list of ["192.168.1.2:9900", "host.docker.internal:9900"])
+      expect(await lost(fileWith(`app: { labels: { weft.egress: "${list}" } }`)), list).toEqual(["host 9900"]);
+  });
+
   it("opens the internet only on a port with more than 20 servers, and no public address without a name", async () => {
     for (let at = 0; at < 21; at++) record(call("shop/app", `feed${at}.example`, 443), call("shop/app", `old${at % 20}.example`, 80));
     record(call("shop/app", "9.9.9.9", 853));

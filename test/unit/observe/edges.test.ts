@@ -99,6 +99,12 @@ describe("a call by a domain has one row, with all connections and bytes", () =>
     expect(select(docker.history, ["host"], 0).rows).toHaveLength(Number(hostAddress !== undefined));
   });
 
+  test("but without a lookup, the host's row has the address that was called", async () => {
+    const docker = await calling("172.18.0.1");
+    read(docker, [edge(1, "172.18.0.1", WORKED)]);
+    expect(docker.history.contents().rows).toMatchObject([{ peer: { kind: "host" }, calledAddresses: ["172.18.0.1"] }]);
+  });
+
   test("for each of this host's domains, while a view still shows the host", async () => {
     const docker = await calling(HOST_ADDRESS, "a.example", "b.example");
     expect(docker.rows()).toEqual(["a", "b"].map((name) => `shop/app -> ${name}.example 443/tcp: 3 ok, 10+1020 bytes`));
