@@ -21,6 +21,8 @@ export class DockerListing {
   readonly #api: DockerApi;
   readonly #records: DockerRecords;
   #listed: readonly Listed[] = [];
+  /** The ids of those that were on Weft's networks when they were listed. `docker compose down` may have removed these since. */
+  #wereOnWeft: ReadonlySet<string> = new Set();
   /** The allowlists in the `driver_opts` of containers without a Weft network, by their ids. Docker's own drivers ignore them. */
   #ignored = new Map<string, readonly string[]>();
   /** The ids of the containers that are still in the namespace that their owner had before it restarted. */
@@ -37,7 +39,9 @@ export class DockerListing {
   async read(): Promise<void> {
     const number = ++this.#asked;
     const listed = await this.#api.get<Listed[]>("/containers/json");
-    if (number > this.#answered) [this.#listed, this.#answered] = [listed, number];
+    if (number <= this.#answered) return;
+    [this.#listed, this.#answered] = [listed, number];
+    this.#wereOnWeft = new Set(listed.filter((one) => this.#isOnWeft(one)).map(({ Id }) => Id));
   }
 
   /**
@@ -124,7 +128,7 @@ export class DockerListing {
     return this.#listed.flatMap((one) => {
       const labels = one.Labels?.[ONE_OFF_LABEL] === "True" ? [] : labelsAmong(one.Labels);
       const options = this.#ignored.get(one.Id) ?? [];
-      if (labels.length + options.length === 0 || this.#isOnWeft(one)) return [];
+      if (labels.length + options.length === 0 || this.#wereOnWeft.has(one.Id) || this.#isOnWeft(one)) return [];
       const warn = diagnostic("labels-without-network", nameOf(one));
       const why = whyElsewhere(one, this.#ownerOf(one));
       const what = [...(labels.length > 0 ? ["labels"] : []), ...(options.length > 0 ? ["driver_opts"] : [])].join(" and ");

@@ -57,3 +57,14 @@ it.each<[string, Container[]]>([
 ])("doesn't warn about a sidecar that %s", async (_, containers) => {
   expect(await warningsOf(containers)).toEqual([]);
 });
+
+it("doesn't warn of labels when `down` has removed a listed container's network", async () => {
+  const networks = new Set(["weft"]);
+  const labelled = (Id: string, network: string): Listed => ({ Id, State: "running", Labels: { "weft.health": "tcp:80" }, ...on(network) });
+  const get = async (): Promise<unknown> => [labelled("web", "weft"), labelled("old", "bridge")];
+  const records = { network: (id: string) => (networks.has(id) ? {} : undefined) };
+  const listing = new DockerListing({ get } as unknown as DockerApi, records as DockerRecords);
+  await listing.read();
+  networks.clear();
+  expect(sentences(listing.warnings())).toEqual([expect.stringContaining("container old ")]);
+});
