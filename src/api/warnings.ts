@@ -85,7 +85,8 @@ export function folded(all: readonly Shown[], names: Names): Shown[] {
 }
 
 async function askHost({ id, place, identity, isAway }: CalledHost): Promise<readonly Message[]> {
-  if (place === null || isAway) throw new WeftError("UNAVAILABLE", "it is down, or this host can't reach it");
+  if (place === null) throw new WeftError("UNAVAILABLE", "it is behind NAT, or accepts no connections");
+  if (isAway) throw new WeftError("UNAVAILABLE", "it is down, or this host can't reach it");
   // Hosts outside a cluster don't have to load it.
   const peer = (await import("./hosts/client.ts")).connectPeer(place, identity, { node: id });
   return await peer.diagnostics().finally(() => peer.close());

@@ -2,7 +2,11 @@
 export const HOST = {
   "job-failing": ["error", "job", "Background work of the daemon has failed three times in a row."],
   "inspect-failed": ["warning", "host", "Weft can't compute the warnings of an object, which is a bug."],
-  "host-unasked": ["warning", "node", "`weft status --cluster` got no answer from a host, which is down or has an earlier version."],
+  "host-unasked": [
+    "warning",
+    "node",
+    "`weft status --cluster` got no answer from a host, which is down, is behind NAT or has an earlier version.",
+  ],
   "setting-repeated": ["error", "host", "The configuration file has a setting twice, and only one takes effect."],
   "memory-limit-low": ["error", "host", "The daemon's memory limit is too low for it to start reliably."],
   "sandboxes-hidden": ["error", "host", "The daemon has its own mount namespace, so other programs can't enter sandboxes."],
