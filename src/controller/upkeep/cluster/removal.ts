@@ -1,9 +1,9 @@
 // Removes from this host what was removed from the cluster.
 
 import type { Id, ServiceRecord } from "../../../records/records.ts";
-import { evict } from "../../changes/endpoints/eviction.ts";
 import { removeNetwork } from "../../changes/networks/removal.ts";
 import { keepService } from "../../changes/projects/kept-services.ts";
+import { evict } from "../../changes/sandboxes/eviction.ts";
 import { removeService, updateService } from "../../changes/services/change.ts";
 import type { Context } from "../../state/context.ts";
 import { isLeaving, keepPolicies } from "../../state/kept-policies.ts";

@@ -3,8 +3,8 @@ import { laptopOf } from "../../../records/laptops.ts";
 import type { Id } from "../../../records/records.ts";
 import { attempt } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
-import { removeSandbox } from "../sandboxes/removal.ts";
-import { disconnect } from "./connections.ts";
+import { disconnect } from "../endpoints/connections.ts";
+import { removeSandbox } from "./removal.ts";
 
 /** A session of `weft forward` is removed, so that its laptop logs in again and waits for the project's next network. */
 export async function evict(context: Context, sandboxId: Id, networkId: Id): Promise<void> {
