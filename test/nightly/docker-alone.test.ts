@@ -48,7 +48,7 @@ it("advises what Docker's command can do", async () => {
   await a!.docker("network", "rm", "app");
   await a!.weft("network", "create", "-d", "overlay", "--subnet", "10.79.0.0/24", "taken");
   for (const [options, refused, advice] of [
-    [["-o", "weft.driver=overlay"], ["--subnet", "10.79.0.0/24"], /as in `(--subnet \S+)`/],
+    [["-o", "weft.driver=overlay"], ["--subnet", "10.79.0.0/24"], /as in (--subnet \S+)/],
     [["--subnet", "10.78.0.0/24"], ["-o", "macvlan_mode=bridge"], /add (-o weft\.driver=macvlan), or leave it out/],
   ] as const) {
     const { stderr } = await create(...options, ...refused);
