@@ -9,6 +9,7 @@ import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { unavailable } from "../base/errors.ts";
 import { makeFolders } from "../base/paths.ts";
+import { remedy, say } from "../base/phrase.ts";
 import type { Json } from "../store/store.ts";
 
 /** Older ones end all websockets at each change of their configuration. */
@@ -96,7 +97,7 @@ export class CaddyAdmin {
   constructor(folder: string) {
     this.#socketPath = join(folder, "admin.sock");
     if (Buffer.byteLength(this.#socketPath) > SOCKET_PATH_MAX)
-      throw unavailable(`${this.#socketPath} is too long for a socket: use a --state-dir with a shorter path`);
+      throw unavailable(say`${this.#socketPath} is too long for a socket: ${remedy`use a --state-dir with a shorter path`}`);
   }
 
   /** The present configuration, as it was loaded. */

@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from "node:util";
 import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
 import { unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
+import { command, remedy, say } from "../base/phrase.ts";
 import { shortId } from "../base/text.ts";
 import { sandboxExitPath, sandboxLogPath } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
@@ -231,7 +232,7 @@ export class Door {
     if (!("pid" in started)) throw this.#starts.failed(whyNotStarted(caddy, started));
     this.#starts.launched();
     const process = processOf(started.pid);
-    const ended = (): Error => unavailable(`Caddy doesn't start: \`weft logs ${name}\` shows why`);
+    const ended = (): Error => unavailable(say`Caddy doesn't start: ${remedy`${command(`weft logs ${name}`)} shows why`}`);
     const isReady = (): Promise<boolean> => {
       if (process === null || processOf(process.pid) === null) throw ended();
       return admin.config().then(Boolean, () => false);

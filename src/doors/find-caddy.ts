@@ -5,6 +5,7 @@ import { realpathSync, statSync } from "node:fs";
 import { promisify } from "node:util";
 import { unavailable } from "../base/errors.ts";
 import { PACKAGED_CADDY_PATH } from "../base/paths.ts";
+import { remedy, say } from "../base/phrase.ts";
 import { findProgram, isProgram } from "../base/programs.ts";
 import { type Caddy, isUsable, NEEDED } from "./caddy.ts";
 
@@ -39,7 +40,9 @@ export class CaddyFinder {
     const caddy = isProgram(place) ? (await this.#examine(place)).caddy : null;
     if (caddy !== null && isUsable(caddy.version)) return caddy;
     const fault = caddy === null ? "is no program" : caddy.version === UNKNOWN ? "tells no version" : `has version ${caddy.version}`;
-    throw unavailable(`door.caddy must name ${NEEDED}, but ${place} ${fault}: correct or remove the setting, and restart the daemon`);
+    throw unavailable(
+      say`door.caddy must name ${NEEDED}, but ${place} ${fault}: ${remedy`correct or remove the setting, and restart the daemon`}`,
+    );
   }
 
   async #examine(place: string): Promise<{ readonly caddy: Caddy; readonly isLate: boolean }> {

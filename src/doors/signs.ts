@@ -3,6 +3,7 @@
 import { closeSync, constants, fchmodSync, fstatSync, mkdirSync, openSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { unavailable } from "../base/errors.ts";
+import { remedy, say } from "../base/phrase.ts";
 import { FOLDER } from "./caddy.ts";
 import type { Route } from "./routes.ts";
 
@@ -25,7 +26,7 @@ export function writeSigns(folder: string, signs: Signs, written: Signs = new Ma
   // The door's user owns the folder above, and could make the path lead elsewhere.
   const descriptor = openSync(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
   try {
-    if (fstatSync(descriptor).uid !== process.geteuid!()) throw unavailable(`${path} belongs to another user: remove it`);
+    if (fstatSync(descriptor).uid !== process.geteuid!()) throw unavailable(say`${path} belongs to another user: ${remedy`remove it`}`);
     fchmodSync(descriptor, 0o755);
     const at = (name: string): string => `/proc/self/fd/${descriptor}/${name}`;
     const present = new Set(readdirSync(at("")));

@@ -1,6 +1,7 @@
 // Spaces out the starts of a Caddy that keeps ending. Only starts in the same sandbox count: a door that went with the last domain hasn't
 // failed, and the next one has no log that could show why.
 import { unavailable } from "../base/errors.ts";
+import { command, remedy, say } from "../base/phrase.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import type { Caddy } from "./caddy.ts";
 
@@ -19,7 +20,7 @@ export class Starts {
     const sinceMs = nowMs - last.atMs;
     const count = last.id !== id || last.stamp !== stamp || sinceMs > 2 * RETRY_LAST_MS ? 0 : last.count;
     if (count > 1 && sinceMs < Math.min(RETRY_FIRST_MS * 2 ** (count - 2), RETRY_LAST_MS))
-      throw unavailable(this.#failure ?? `Caddy keeps ending: \`weft logs ${name}\` shows why`);
+      throw unavailable(this.#failure ?? say`Caddy keeps ending: ${remedy`${command(`weft logs ${name}`)} shows why`}`);
     this.#last = { id, stamp, count: count + 1, atMs: nowMs };
     this.#failure = "the last start of Caddy failed: the daemon's log says why";
   }

@@ -11,7 +11,7 @@ import { documentPath } from "../../base/paths.ts";
 import { findProgram } from "../../base/programs.ts";
 import { readText } from "../../base/read-text.ts";
 import { race } from "../../base/waiting.ts";
-import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
+import { type Diagnostic, diagnostic, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { numbersOf, wrongStep } from "../etcd/version.ts";
 import { isAboutData, lastWords } from "./last-words.ts";
 
@@ -36,7 +36,7 @@ export function findEtcd(): string {
   const path = findProgram(PROGRAM);
   if (path !== null) return path;
   throw unavailable(
-    `this host has no etcd: install it as in ${documentPath("high-availability.md")}. Weft starts its own, and doesn't touch the service that the package installs`,
+    say`this host has no etcd: ${remedy`install it as in ${documentPath("high-availability.md")}. Weft starts its own, and doesn't touch the service that the package installs`}`,
   );
 }
 
@@ -51,7 +51,7 @@ export async function checkProgram(present = ""): Promise<void> {
   const [major = 0, minor = 0] = numbersOf(version);
   if (major < 3 || (major === 3 && minor < 4)) {
     throw unavailable(
-      `${program} has version ${version || "unknown"}, but Weft needs etcd 3.4 or newer: install a newer version in a folder that comes first in PATH`,
+      say`${program} has version ${version || "unknown"}, but Weft needs etcd 3.4 or newer: ${remedy`install a newer version in a folder that comes first in PATH`}`,
     );
   }
   const reason = wrongStep(present, version);

@@ -3,6 +3,8 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import type { WeftError } from "../../../src/base/errors.ts";
+import { parted } from "../../../src/base/phrase.ts";
 import { CaddyFinder } from "../../../src/doors/find-caddy.ts";
 
 let folder: string;
@@ -47,6 +49,8 @@ it("takes the one of the setting and no other, and says why it won't do", async 
   const refusal = (path: string, fault: string): string =>
     `door.caddy must name Caddy 2.8 or newer, but ${path} ${fault}: correct or remove the setting, and restart the daemon`;
   await expect(finder.find()).rejects.toThrow(refusal(chosen, "is no program"));
+  const advice = await finder.find().catch((error: WeftError) => parted(error.phrase)[1]);
+  expect(advice).toBe("correct or remove the setting, and restart the daemon");
   await expect(new CaddyFinder(folder, packaged).find()).rejects.toThrow(refusal(folder, "is no program"));
   install(chosen, "echo hello");
   await expect(finder.find()).rejects.toThrow(refusal(chosen, "tells no version"));
