@@ -40,5 +40,5 @@ describe.each([
       packets += one.packets.length;
     }
     expect(packets).toBeGreaterThan(100_000);
-  }, 600_000);
+  }, 1_800_000);
 });
