@@ -467,6 +467,7 @@ export class Agent {
       },
       paths: () => this.#host?.paths() ?? new Map(),
       onPathMtus: () => this.#host?.pathMtusChanged?.(),
+      mayBeClone: () => !this.cloneCheck.isSure,
       isUntried: (node) => this.#host?.isUntried(node) === true,
       changed: (node, state) => this.#host?.nodeEvent(state, node),
     });

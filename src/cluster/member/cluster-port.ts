@@ -18,6 +18,7 @@ export interface ClusterPortOptions extends Omit<LivenessOptions, "wire" | "port
   /** The answers that don't depend on which host asks. */
   readonly answers: Omit<PeerAnswers, "sync" | "callerAt" | "takeOver" | "announce" | "cloned" | "pathMtu">;
   readonly onPathMtus: () => void;
+  readonly mayBeClone: () => boolean;
   readonly clones: SeenClones;
   /** `from`: the manager that is about to stop serving. */
   readonly takeOver: (from: NodeRow | undefined, last: LastRevision) => Promise<void>;

@@ -20,6 +20,8 @@ export interface PathMtusOptions extends OverlayPeers {
   readonly timers: Timers;
   /** Called when `limits` has changed. */
   readonly onPathMtus: () => void;
+  /** A clone sends no probes, because the other host would take its results for the original's. */
+  readonly mayBeClone: () => boolean;
 }
 
 const LOOK_MS = 5000;
@@ -65,7 +67,7 @@ export class PathMtus {
 
   /** Returns the lengths of UDP packets that reach the overlay port of the host with this name. For `weft doctor`. */
   async lengths(name: string, isEncrypted: boolean, lengths: readonly number[]): Promise<readonly number[]> {
-    const { replica, self, distances } = this.#options;
+    const { replica, self, distances, mayBeClone } = this.#options;
     const { count, least, most } = LENGTHS;
     if (lengths.length > count || lengths.some((length) => length < least || length > most))
       throw invalidArgument(
@@ -73,7 +75,7 @@ export class PathMtus {
       );
     const node = [...replica.nodes.values()].find((one) => one.name === name && one.id !== self);
     if (node === undefined) throw notFound(`no other host is named ${name}: see \`weft node ls\``);
-    if (distances().get(node.id) === Number.POSITIVE_INFINITY) return [];
+    if (mayBeClone() || distances().get(node.id) === Number.POSITIVE_INFINITY) return [];
     const arrived = await this.#send(node, isEncrypted, lengths);
     // The user shouldn't have to wait for this host's turn.
     if (arrived.length < lengths.length) this.#testedAtMs.delete(node.id);
@@ -81,6 +83,7 @@ export class PathMtus {
   }
 
   async #look(): Promise<void> {
+    if (this.#options.mayBeClone()) return;
     const nowMs = this.#options.clock.monotonicMs();
     const isRoutineDue = nowMs >= this.#routineAtMs;
     const isDue = ({ id }: NodeRow): boolean => isRoutineDue || !this.#testedAtMs.has(id);

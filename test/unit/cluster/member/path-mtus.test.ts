@@ -28,7 +28,7 @@ function cluster(hosts: number): Replica {
 }
 
 /** Host 1, whose paths carry `path.bytes`. */
-function measuring(bytes: number, hosts = 2) {
+function measuring(bytes: number, hosts = 2, mayBeClone = () => false) {
   const time = new SimTime();
   const path = { bytes, changes: 0 };
   const sent: LengthsRequest[] = [];
@@ -45,6 +45,7 @@ function measuring(bytes: number, hosts = 2) {
     clock: { nowIso: () => "", monotonicMs: () => time.nowMs },
     timers: time.timersOf({ isAlive: true }),
     onPathMtus: () => path.changes++,
+    mayBeClone,
   });
   mtus.start();
   return { time, path, sent, mtus };
@@ -67,6 +68,17 @@ it("finds a narrow path, tells the other host, and notices when the path is wide
   path.bytes = 1500;
   await time.pass(65_000);
   expect([mtus.limits.size, path.changes, sent.at(-1)!.pathMtuBytes]).toEqual([0, 2, 65_535]);
+});
+
+it("sends nothing while this host may be a clone, and measures as soon as it isn't", async () => {
+  let mayBeClone = true;
+  const { time, sent, mtus } = measuring(1400, 2, () => mayBeClone);
+  const arrived = mtus.lengths("h2", false, [1300]);
+  await time.pass(10_000);
+  expect([await arrived, sent]).toEqual([[], []]);
+  mayBeClone = false;
+  await time.pass(10_000);
+  expect([...mtus.limits]).toEqual([[OTHER, 1400]]);
 });
 
 it("keeps what it has measured while nothing arrives", async () => {
