@@ -130,8 +130,10 @@ it("hands its only member over when that manager leaves", async () => {
   const [holder, other] = (await voters(a!)) === 1 ? [a!, b!] : [b!, a!];
   await move(holder, addressOf([a, b].indexOf(holder)), "10.79.0.24");
   const movedMs = performance.now();
+  // A request that has timed out may still be written, so each has its own name.
+  let requests = 0;
   await eventually("the other manager finds it", async () => {
-    return (await other.cli(["network", "create", "-d", "overlay", "alone"])).code === 0;
+    return (await other.cli(["network", "create", "-d", "overlay", `alone-${++requests}`])).code === 0;
   });
   // The connection to its former address breaks after 15 s.
   expect(performance.now() - movedMs).toBeLessThan(14_000);
