@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { serverImage } from "../support/compose-project.ts";
 import { type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { growth, heapsOf, probeEnvironment } from "../support/heaps.ts";
+import { growth, type Heap, heapsOf, probeEnvironment } from "../support/heaps.ts";
 import { unpackPartner } from "../support/partners.ts";
 import { random } from "../support/random.ts";
 import { CALM, CHURN, type Event, OUTAGES, SoakHost } from "../support/soak-host.ts";
@@ -73,6 +73,19 @@ async function expectNoMoreThan(before: Readonly<Record<string, number>>): Promi
   await expect.poll(grown, CALM).toEqual([]);
 }
 
+/** What has grown beyond its limit in the daemon's heaps. */
+async function grownSince(before: ReadonlyMap<string, Heap>): Promise<string[]> {
+  const after = await heapsOf(host.docker.signalWeft(0), heaps);
+  expect([...after.keys()]).toEqual([...before.keys()]);
+  return [...after].flatMap(([thread, heap]) => {
+    const [more, moreBytes] = [growth(before.get(thread)!, heap), heap.bytes - before.get(thread)!.bytes];
+    console.log(`${thread}: ${heap.bytes} bytes, ${moreBytes} more; more objects: ${more.slice(0, 12).join("; ")}`);
+    const grown = more.filter(([kind, count]) => count > MORE_OBJECTS_MAX && !PLAIN.includes(kind));
+    if (moreBytes >= MORE_BYTES_MAX) grown.push(["bytes", moreBytes]);
+    return grown.map(([kind, count]) => `${thread}: ${count} more ${kind}`);
+  });
+}
+
 it("keeps the heaps, descriptors and kernel objects of a daemon that runs for long", async () => {
   await host.reset();
   // The first use of anything loads code and fills caches.
@@ -80,19 +93,8 @@ it("keeps the heaps, descriptors and kernel objects of a daemon that runs for lo
   const [objects, before] = [await lastingObjects(), await heapsOf(host.docker.signalWeft(0), heaps)];
   await soak(["down and up", "wake"], CHURN, (SOAK_MS * 4) / 6, SEED + 1);
   await expectNoMoreThan(objects);
-  const after = await heapsOf(host.docker.signalWeft(0), heaps);
-  expect([...after.keys()]).toEqual([...before.keys()]);
-  for (const [thread, heap] of after) {
-    const [more, moreBytes] = [growth(before.get(thread)!, heap), heap.bytes - before.get(thread)!.bytes];
-    console.log(`${thread}: ${heap.bytes} bytes, ${moreBytes} more; more objects: ${more.slice(0, 12).join("; ")}`);
-    expect.soft(moreBytes, `bytes in ${thread}`).toBeLessThan(MORE_BYTES_MAX);
-    expect
-      .soft(
-        more.filter(([kind, count]) => count > MORE_OBJECTS_MAX && !PLAIN.includes(kind)),
-        `objects in ${thread}`,
-      )
-      .toEqual([]);
-  }
+  // The daemon forgets what Docker knew about an ended container only at its next look, within a minute.
+  await expect.poll(() => grownSince(before), { timeout: 120_000, interval: 15_000 }).toEqual([]);
   expect(host.docker.log).not.toMatch(/ (ERROR|FATAL) |memory leak|another program/);
 });
 
