@@ -490,7 +490,8 @@ describe("checks of peers", () => {
     ]);
     const hosts = [{ name: "db", address: PEER, clusterPort: 7946 }];
     expect(hole![0]).toMatch(/recreate network lab on all its hosts with `/);
-    expect((await found("paths to peers", on(carrying(1400), { hosts })))![0]).toMatch(/recreate network lab with `/);
+    for (const path of [carrying(1400), carrying(1400, { pathMtuBytes: 1400 })])
+      expect(await found("paths to peers", on(path, { hosts }))).toEqual([expect.stringMatching(/^note: .*Weft sends smaller ones/)]);
     expect(await found("paths to peers", on(carrying(1400, { pathMtuBytes: 1400 })))).toEqual([
       expect.stringMatching(/^problem: .*this host's interface/),
     ]);
