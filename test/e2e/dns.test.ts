@@ -202,16 +202,16 @@ test("running sandboxes follow the host's resolv.conf, unless theirs was edited;
   // The daemon may still have to notice that the test before has changed the file, which ends all kept answers.
   await eventually("the answer is kept", async () => !(await isAskedAgain()));
   writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 192.0.2.53\nsearch vpn.example\n");
-  await eventually(
-    "all have the new one",
-    async () => (await read("one")) === "nameserver 127.0.0.11\nsearch vpn.example\noptions ndots:0",
-  );
-  expect([await read("plain"), await read("edited")]).toEqual(["nameserver 192.0.2.53\nsearch vpn.example", "nameserver 192.0.2.1"]);
+  // The daemon writes one sandbox's file after the other, so each is awaited.
+  await expect.poll(() => read("one")).toBe("nameserver 127.0.0.11\nsearch vpn.example\noptions ndots:0");
+  await expect.poll(() => read("plain")).toBe("nameserver 192.0.2.53\nsearch vpn.example");
   expect(await isAskedAgain()).toBe(true);
   expect(Number(await daemon.must("dns", "flush"))).toBeGreaterThan(0);
   expect(await isAskedAgain()).toBe(true);
   writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 127.0.0.54\nsearch host.example\noptions timeout:1\n");
   await eventually("all have the old one", async () => (await read("plain")).includes("host.example"));
+  // By now, the daemon has been through all sandboxes for the first change.
+  expect(await read("edited")).toBe("nameserver 192.0.2.1");
   await daemon.must("sandbox", "rm", "plain", "edited");
 });
 
