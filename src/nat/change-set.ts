@@ -3,9 +3,10 @@
 //
 // Plans list sandboxes in the order of the store, and an unchanged sandbox is the same object in both. Comparing references skips all but
 // one section of the lists: 5,000 entries take a few microseconds.
-import { type Rules, translates } from "./rules.ts";
+import { keepsCallers } from "./kept-callers.ts";
+import type { Rules } from "./rules.ts";
 import { type Collection, TABLE } from "./table.ts";
-import type { NatPlan, Publication } from "./types.ts";
+import type { NatNetwork, NatPlan } from "./types.ts";
 
 export interface Difference<T> {
   readonly gone: readonly T[];
@@ -48,67 +49,46 @@ function same<T extends object>(a: T, b: T): boolean {
 }
 
 /**
- * Returns two smaller plans whose rules differ in the same elements as those of the given plans. Lists whose prefixes may contain each
- * other stay complete if they differ at all, because each element then depends on the whole list.
+ * Returns two smaller plans whose rules differ in the same elements as those of the given plans. Only the lists that grow with the number
+ * of networks, sandboxes and hosts become shorter. Everything else stays, so a new field of a plan needs no line here.
  */
 export function reduced(before: NatPlan, now: NatPlan): readonly [NatPlan, NatPlan] {
-  const networks = difference(before.networks, now.networks);
-  const changed = difference(before.publications, now.publications);
-  const [goneHere, comeHere] = [withNeighbours(before, changed.gone, changed), withNeighbours(now, changed.come, changed)];
-  // Unchanged networks produce the same rules on both sides, so any one will do. Without a network there would be no rules to compare.
-  const spans = now.networks.filter(({ transitName }) => transitName !== undefined);
+  // Without a network, a shorter plan may have no rules to compare.
+  if (before.networks.length === 0 || now.networks.length === 0) return [before, now];
+  // Networks, sources and ranges have prefixes that may contain each other, so each element depends on the whole list.
   const areSourcesSame = (before.sources ?? []).join() === (now.sources ?? []).join();
-  const same = isNone(networks) && areSourcesSame ? [...spans, ...now.networks].slice(0, 1) : null;
-  const tunnels = difference(before.tunnels ?? [], now.tunnels ?? []);
-  const calls = difference(before.calls ?? [], now.calls ?? []);
-  const seconds = difference(before.secondPorts ?? [], now.secondPorts ?? []);
-  const own = difference(before.own ?? [], now.own ?? []);
-  const near = isNone(difference(before.near ?? [], now.near ?? [])) ? [[], []] : [before.near, now.near];
-  const rest = ({
-    callPort = null,
-    sources = [],
-    judging,
-    hostAddresses = [],
-    stations,
-    departures,
-    secondPort,
-    tunnelEnds,
-    stubs,
-    unproxied,
-    beside,
-    dockerBridges,
-    dockerSources = [],
-    isStrict,
-  }: NatPlan) => ({
-    ...{ ...(isStrict && { isStrict }), ...(beside && { beside }), ...(dockerBridges && { dockerBridges, dockerSources }) },
-    ...{ ...(stubs && { stubs }), ...(unproxied && { unproxied }) },
-    ...{ callPort, sources, relays: [], ...(secondPort && { secondPort }), ...(tunnelEnds && { tunnelEnds }) },
-    ...{ ...(judging && { judging, hostAddresses }), ...(stations && { stations }), ...(departures && { departures }) },
+  const few = areSourcesSame && isNone(difference(before.networks, now.networks)) && { networks: deciding(now.networks) };
+  const noRanges = isNone(difference(before.near ?? [], now.near ?? [])) && { near: [] };
+  // On pod networks, a publication shares an element with its pod's ingress list. Kubernetes nodes have few publications.
+  const publications = [before, now].some(keepsCallers)
+    ? { gone: before.publications, come: now.publications }
+    : changedGroups(before.publications, now.publications, ({ target }) => target);
+  const own = changedGroups(before.own ?? [], now.own ?? [], addressOf);
+  const secondPorts = changedGroups(before.secondPorts ?? [], now.secondPorts ?? [], addressOf);
+  const [tunnels, calls] = [difference(before.tunnels ?? [], now.tunnels ?? []), difference(before.calls ?? [], now.calls ?? [])];
+  const shorter = (plan: NatPlan, side: keyof Difference<never>): NatPlan => ({
+    ...{ ...plan, ...few, ...noRanges },
+    ...{ publications: publications[side], secondPorts: secondPorts[side], tunnels: tunnels[side], calls: calls[side] },
+    ...(plan.own && { own: own[side] }),
   });
-  // If only one plan has any, the chains differ, and the table is replaced. The same holds for `judging`.
-  const only = (plan: NatPlan, changed: NonNullable<NatPlan["own"]>) => (plan.own === undefined ? {} : { own: changed });
-  return [
-    {
-      ...{ networks: same ?? before.networks, publications: goneHere, tunnels: tunnels.gone, calls: calls.gone, secondPorts: seconds.gone },
-      ...{ ...rest(before), ...only(before, own.gone), near: near[0] ?? [] },
-    },
-    {
-      ...{ networks: same ?? now.networks, publications: comeHere, tunnels: tunnels.come, calls: calls.come, secondPorts: seconds.come },
-      ...{ ...rest(now), ...only(now, own.come), near: near[1] ?? [] },
-    },
-  ];
+  return [shorter(before, "gone"), shorter(now, "come")];
 }
 
-/** Publications that clients reach at a sandbox's own address share elements, so all of that sandbox's publications are compared. */
-function withNeighbours(
-  { publications }: NatPlan,
-  own: readonly Publication[],
-  { gone, come }: Difference<Publication>,
-): readonly Publication[] {
-  const targets = new Set([...gone, ...come].filter((one) => !translates(one)).map(({ target }) => target));
-  if (targets.size === 0) return own;
-  const mine = new Set(own);
-  return publications.filter((one) => mine.has(one) || targets.has(one.target));
+const addressOf = ({ address }: { readonly address: string }): string => address;
+
+/** Unchanged networks produce the same rules on both sides. Only those are needed that decide what the rest of a plan becomes. */
+function deciding(networks: readonly NatNetwork[]): NatNetwork[] {
+  const any = networks.find(({ transitName }) => transitName !== undefined) ?? networks[0];
+  return networks.filter((network) => network === any || network.spansHosts || network.keepsCallers);
+}
+
+/** Items with the same key can share an element, which stays until the last of them is gone. So each change brings its whole group. */
+function changedGroups<T extends object>(before: readonly T[], now: readonly T[], groupOf: (item: T) => string): Difference<T> {
+  const changed = difference(before, now);
+  if (isNone(changed)) return changed;
+  const groups = new Set([...changed.gone, ...changed.come].map(groupOf));
+  const isInvolved = (item: T): boolean => groups.has(groupOf(item));
+  return { gone: before.filter(isInvolved), come: now.filter(isInvolved) };
 }
 
 // ── from one table to the next ──

@@ -12,7 +12,8 @@ import type { NatPlan } from "./types.ts";
 const MASQUERADE_MARK = 0x4000;
 const WITHOUT_MARK = `0x${(0xffff_ffff - MASQUERADE_MARK).toString(16)}`;
 
-const keepsCallers = ({ networks }: Pick<NatPlan, "networks">): boolean => networks.some((network) => network.keepsCallers);
+/** Reports whether the plan has a pod network. */
+export const keepsCallers = ({ networks }: Pick<NatPlan, "networks">): boolean => networks.some((network) => network.keepsCallers);
 
 export function callerSets(plan: NatPlan): Collection[] {
   if (!keepsCallers(plan)) return [];
