@@ -165,9 +165,10 @@ async function buildAndLint(files) {
   const linted = lintTypeScriptAside();
   const stages = [...needsOf(files).stages];
   const isTool = (/** @type {string} */ key) => [SENDER_STAGE.key, VECTORS_STAGE.key].includes(key);
-  await buildOnly(new Set(stages.filter((key) => !isTool(key)))).finally(downloaded);
-  await lintNative();
-  await testAddon();
+  await buildOnly(new Set(stages.filter((key) => !isTool(key))))
+    .then(lintNative)
+    .then(testAddon)
+    .finally(downloaded);
   // Earlier versions copy cargo's folder, which must be at rest.
   const built = prepareAside("builds", files);
   await buildOnly(new Set(stages.filter(isTool))).finally(built);
