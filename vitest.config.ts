@@ -1,6 +1,7 @@
 // There are two projects. The tests of "host" create namespaces, TAPs and daemons with real traffic. Each of its files has its own lab
 // (test/support/hosts.ts), which other files don't see. The tests of "unit" run Weft's code in vitest's own process; those in test/kernel
-// need root for that. Three files run at a time, which keeps two cores busy while one of them waits. `--no-file-parallelism` runs one.
+// need root for that. Four files run at a time, because a host test mostly waits and uses under half a CPU.
+// `--no-file-parallelism` runs one.
 //
 // `npm test` without arguments leaves out test/nightly, so that it ends within 30 minutes. `npm run slow` runs those files.
 import { defineConfig } from "vitest/config";
@@ -20,7 +21,7 @@ export default defineConfig({
     pool: "forks",
     // vitest's default of one second is too short on a busy machine.
     expect: { poll: { timeout: 10_000, interval: 20 } },
-    maxWorkers: 3,
+    maxWorkers: 4,
     sequence: { sequencer: LongestFirst },
     projects: [
       {
