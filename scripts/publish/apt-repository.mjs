@@ -36,7 +36,8 @@ const newestFirst = (a, b) => b.localeCompare(a, "en", { numeric: true });
 /** Returns null if there is no such file. @param {string} url */
 async function download(url) {
   try {
-    const response = await fetch(url);
+    // Files are hashed and copied between two requests. The server may close an idle connection meanwhile, and the next request would fail.
+    const response = await fetch(url, { headers: { connection: "close" } });
     const content = Buffer.from(await response.arrayBuffer());
     if (response.status === 404) return null;
     if (!response.ok) throw new Error(`status ${response.status}`);
