@@ -52,6 +52,9 @@ export function composeUp(page: string, heading?: string): string {
   return `$ echo ${file} | base64 -d > compose.yaml\n$ docker compose up -d\n`;
 }
 
+/** Gives both replicas of shop/web a page. The stand-in for nginx has none, which would fail their health check. */
+export const SHOP_PAGES = "$ for n in 1 2; do docker exec shop-web-$n sh -c 'echo hello > index.html'; done\n";
+
 export async function addDocker(host: SystemdHost): Promise<void> {
   const [docker, podman] = [await unpackPartner("docker", "debian12"), await unpackPartner("podman", "debian12")];
   await host.must("sh", "-c", INSTALL, "sh", docker, await composePackage());

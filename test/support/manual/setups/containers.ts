@@ -1,7 +1,7 @@
 // What tests prepare for the pages on containers and their networks.
 import { expect } from "vitest";
 import { addCaddy } from "../../installed-caddy.ts";
-import { addDocker, composeUp } from "../../installed-docker.ts";
+import { addDocker, composeUp, SHOP_PAGES } from "../../installed-docker.ts";
 import { exampleOf } from "../../pages.ts";
 import { importImages } from "../../stock-images.ts";
 import { INTERNET } from "../../stock-lan.ts";
@@ -30,7 +30,7 @@ export const CONTAINERS: Setups = {
         expect(await a.must("docker exec shop-db-1 wget -qO- http://shop-web/")).toMatch(/^(hello|second)$/);
       },
     },
-    assumed: { Docker: composeUp("docker.md"), "Several hosts": CLUSTER, "Swarm services": SWARM },
+    assumed: { Docker: composeUp("docker.md") + SHOP_PAGES, "Several hosts": CLUSTER, "Swarm services": SWARM },
     programs: [addCaddy, addDocker],
   },
   // test/nightly/docker-converting.test.ts checks what this page promises.

@@ -1,7 +1,7 @@
 // What tests prepare for the pages on ports, services and domains.
 import { expect } from "vitest";
 import { addCaddy } from "../../installed-caddy.ts";
-import { addDocker, composeUp } from "../../installed-docker.ts";
+import { addDocker, composeUp, SHOP_PAGES } from "../../installed-docker.ts";
 import { exampleOf } from "../../pages.ts";
 import { INTERNET } from "../../stock-lan.ts";
 import type { StockMachine } from "../../stock-machine.ts";
@@ -58,9 +58,8 @@ export const SERVING: Setups = {
           expect((await machines[0].must(`docker run --rm --network shop_default busybox wget -qO- ${name}`)).trim()).toBe("hello");
       },
     },
-    // The stand-in for nginx has no page there, which would fail the health check.
     assumed: {
-      Services: `${composeUp("services.md")}$ for n in 1 2; do docker exec shop-web-$n sh -c 'echo hello > index.html'; done\n`,
+      Services: composeUp("services.md") + SHOP_PAGES,
       "The network `ingress`": "$ weft cluster init\n",
     },
     programs: [addDocker],
