@@ -6,7 +6,8 @@ import { type Noticed, OutageScene } from "../support/outage-scene.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 600_000 });
 
-const SOON = { timeout: 60_000, interval: 250 };
+/** The old daemon waits for a new one first. */
+const SOON = { timeout: 120_000, interval: 250 };
 const SETTINGS = "/etc/weft/weft.json";
 
 const lab = new Lab();
@@ -23,6 +24,13 @@ const show = (property: string): Promise<string> => sh(`systemctl show --value -
 const daemons = (): Promise<string> => sh("pgrep --exact 'weft|flock' || true");
 const signal = (name: string): Promise<string> => sh(`systemctl kill --kill-whom=main --signal=${name} weft.service`);
 const door = (): Promise<string> => sh("pgrep --full '^/usr/lib/weft/bin/caddy run'");
+
+/** A child of the daemon has the daemon's name until it has executed its program, so children don't count. */
+async function expectOneDaemon(): Promise<void> {
+  const main = await show("MainPID");
+  const processes = (await sh("ps --no-headers --format pid,ppid -C weft,flock")).split("\n").map((line) => line.trim().split(/ +/));
+  expect(processes.flatMap(([pid, parent]) => (parent === main ? [] : [pid]))).toEqual([main]);
+}
 
 /** Returns a function that returns the daemon's log since this call. */
 async function logFromNow(): Promise<() => Promise<string>> {
@@ -48,7 +56,7 @@ it.each([
   expect(await log()).toMatch(
     new RegExp(`forwarding until the next daemon.*daemon starts.*running daemon pid=${old}.*stopped.*ready`, "s"),
   );
-  expect(await daemons()).toBe(await show("MainPID"));
+  await expectOneDaemon();
   expect([await show("Result"), await show("NRestarts"), await door()]).toEqual(["success", "0", caddy]);
   expect(await log()).not.toMatch(/ERROR|unhealthy/);
 });
@@ -80,7 +88,7 @@ it("starts again by itself if a restart is cancelled after the daemon was asked 
   const [old, log] = [await show("MainPID"), await logFromNow()];
   await signal("URG");
   await expect.poll(log, SOON).toMatch(/forwarding until the next daemon.*stopped.*ready/s);
-  expect(await daemons()).toBe(await show("MainPID"));
+  await expectOneDaemon();
   expect(await show("MainPID")).not.toBe(old);
 });
 
@@ -88,7 +96,7 @@ it("restarts a daemon that is hung", async () => {
   const old = await show("MainPID");
   await signal("STOP");
   await sh("systemctl restart weft");
-  expect(await daemons()).toBe(await show("MainPID"));
+  await expectOneDaemon();
   expect(await show("MainPID")).not.toBe(old);
 });
 
