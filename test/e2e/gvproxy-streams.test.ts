@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
-import type { Readable, Writable } from "node:stream";
+import { PassThrough, type Readable, type Writable } from "node:stream";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Framing, Reframe } from "../../src/gvproxy/frames.ts";
 import { eventually } from "../support/daemon.ts";
@@ -106,7 +106,9 @@ test("another machine comes by the command line", async () => {
 test("standard input carries the frames of one machine, and ends the process", async () => {
   const one = user.background("weft/bin/weft", "gvproxy", "-listen-stdio", "accept", "-ssh-port", "-1");
   const { stdin, stdout } = one.child;
-  expect(await gatewayOf(stdout!, stdin!, "hyperkit", "5a:94:ef:e4:0c:ee")).toMatch(/^[0-9a-f]{12}$/);
+  // The lab reads a program's output as UTF-8, which would change the frames and their lengths.
+  const frames = stdout!.setEncoding("latin1").pipe(new PassThrough({ defaultEncoding: "latin1" }));
+  expect(await gatewayOf(frames, stdin!, "hyperkit", "5a:94:ef:e4:0c:ee")).toMatch(/^[0-9a-f]{12}$/);
   const ended = once(one.child, "exit");
   stdin!.end();
   expect((await ended)[0]).toBe(0);
