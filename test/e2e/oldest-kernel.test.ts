@@ -10,11 +10,13 @@ import { servers, TCP_PORT, transfer } from "../support/traffic.ts";
 
 const STREAM = `python3 -I -S ${ROOT}/test/support/stream.py`;
 const BYTES = 3_000_000;
+/** The emulated machine shares the CPUs with other tests. On a slow host, it has taken nine minutes. */
+const TEST_MS = 2 * SLOW_MS;
 
 const lab = new Lab();
 afterAll(() => lab.dispose());
 
-test("sandboxes reach the host, each other and another host, and their interfaces count it", { timeout: SLOW_MS }, async () => {
+test("sandboxes reach the host, each other and another host, and their interfaces count it", { timeout: TEST_MS }, async () => {
   const { host, run, weft, startDaemon, sandbox } = await oldestHost(lab);
   const started = startDaemon();
   const newer = await Daemon.start(lab, host, { nodeName: "new" });
