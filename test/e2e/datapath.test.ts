@@ -1,5 +1,5 @@
 // The data path with real TAPs in real namespaces. Each test creates its hosts and sandboxes, and leaves nothing behind.
-import { fork, spawn } from "node:child_process";
+import { fork, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -321,8 +321,9 @@ describe("failing declarations", () => {
     const datapath = await started({ fdbSlots: 1024 });
     await datapath.declare("net", network());
     await namespaces.create("s0");
-    const looks: Promise<string>[] = [];
-    const opened = (): void => void looks.push(namespaces.ip("s0", "link", "show", "eth0"));
+    const looks: string[] = [];
+    // It blocks, because the interface is removed right after a refusal.
+    const opened = (): void => void looks.push(String(spawnSync("nsenter", [`--net=${namespaces.path("s0")}`, "ip", "link"]).stdout));
     const declare = async (owner: string, declaration: Declaration): Promise<void> => {
       const failures = await datapath.declareAll(new Map([[owner, declaration]]), { opened });
       for (const failure of failures.values()) throw failure;
@@ -331,13 +332,12 @@ describe("failing declarations", () => {
     await expect(declare("e1", endpoint(1))).rejects.toThrow("cannot open interface");
     expect(looks).toEqual([]);
     await expect(declare("e0", { ...endpoint(0), fdb: tooMany })).rejects.toMatchObject({ code: "RESOURCE_EXHAUSTED" });
-    expect(looks).toHaveLength(1);
+    expect(looks).toEqual([expect.stringContaining("eth0")]);
     await expect(namespaces.ip("s0", "link", "show", "eth0")).rejects.toThrow("does not exist");
     await declare("e0", endpoint(0));
-    expect(await looks[1]).toContain("eth0");
+    expect(looks[1]).toContain("eth0");
     await declare("e0", endpoint(0)); // this path exists already
     expect(looks).toHaveLength(3);
-    await Promise.allSettled(looks);
     expect(await datapath.audit()).toMatchObject({ mended: 0 });
   });
 
