@@ -6,7 +6,8 @@
 // out  a shell on its serial line: takes one command at a time, and returns what it printed
 //
 // It boots in three seconds if the processor has nothing else to do.
-import { mkdtempSync, rmSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BARE, guestArguments, type Machine } from "../../scripts/guest-boot.mjs";
@@ -16,6 +17,7 @@ import { withPartner } from "./partners.ts";
 export type { Machine } from "../../scripts/guest-boot.mjs";
 
 const COMMAND_MS = 60_000;
+const DAEMON_NICE = "-15";
 /** Unpacked here, because a test's setup has a time limit. */
 const WITH_QEMU = await withPartner("qemu");
 
@@ -46,6 +48,16 @@ export class KernelGuest {
     const broken = /@@broken .*/.exec(qemu.stdout);
     if (broken !== null) throw new Error(`the guest lacks something: ${qemu.stdout}`);
     return new KernelGuest(qemu);
+  }
+
+  /**
+   * Gives the machine the CPU weight of a daemon (native/src/daemon/priority.rs). Otherwise the daemons of other tests leave it so little
+   * time that a daemon inside it misses its own deadlines.
+   */
+  raisePriority(): void {
+    const { pid } = this.#qemu;
+    execFileSync("renice", ["--priority", DAEMON_NICE, "--pgrp", String(pid)]);
+    if (existsSync(`/proc/${pid}/autogroup`)) writeFileSync(`/proc/${pid}/autogroup`, DAEMON_NICE);
   }
 
   /** Kills the machine, like a power cut. */

@@ -35,6 +35,7 @@ export async function oldestHost(lab: Lab): Promise<OldestHost> {
   const host = await lab.host("v");
   const machine = { ...BARE, platform: OLDEST, modules: "system-modules", memoryMb: 1024, bootMs: BOOT_MS };
   const guest = await KernelGuest.start(lab, host, "up0", machine);
+  guest.raisePriority();
   const run = (command: string): Promise<string> => guest.run(command, SLOW_MS);
   await host.ip("address add 10.97.0.1/24 dev up0");
   expect(await run("ip address add 10.97.0.2/24 dev eth0; ip link set eth0 up; mkdir /run/weft; uname -r")).toContain("5.10.0-32-");
