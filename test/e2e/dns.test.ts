@@ -30,7 +30,8 @@ beforeAll(async () => {
   const folder = mkdtempSync(join(tmpdir(), `${lab.prefix}-dns-`));
   lab.defer(() => rmSync(folder, { recursive: true }));
   resolvConf = join(folder, "resolv.conf");
-  writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 127.0.0.54\nsearch host.example\noptions timeout:1\n");
+  // A server that misses its share of the timeout is asked last for 30 s, and tests count the questions to the first one.
+  writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 127.0.0.54\nsearch host.example\noptions timeout:10\n");
   const table = ["none.example=nxdomain", "big.example=big", "counted.example=counted", "soon.example=soon"];
   first = await double(host, "127.0.0.53", ...table, "refused.example=refused", "servfail.example=servfail", "dead.example=servfail");
   second = await double(host, "127.0.0.54", ...table, "refused.example=192.0.2.54", "servfail.example=192.0.2.54", "dead.example=refused");
@@ -172,7 +173,9 @@ test("a silent server is passed over, then asked last; a closed one is skipped; 
     expect(await short(one, name)).toEqual(["192.0.2.99"]);
     return askedOf(silent).some((line) => line.includes(` ${name} `));
   };
-  expect(await waitsForIt()).toBe(true);
+  await waitsForIt();
+  // It may print the question after the other one has answered.
+  await silent.until(/ silent0\.example /);
   // If the other one takes long on a busy machine, this one is asked as well.
   await eventually("the silent server is asked last", async () => !(await waitsForIt()));
   expect(daemon.log).toMatch(
@@ -182,7 +185,7 @@ test("a silent server is passed over, then asked last; a closed one is skipped; 
   expect(await short(one, "fast.example")).toEqual(["192.0.2.99"]);
   writeFileSync(resolvConf, "# nobody\n");
   expect(await verdict(one, "nobody.example")).toBe("SERVFAIL 0");
-  writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 127.0.0.54\nsearch host.example\noptions timeout:1\n");
+  writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 127.0.0.54\nsearch host.example\noptions timeout:10\n");
   await silent.end();
 });
 
@@ -208,7 +211,7 @@ test("running sandboxes follow the host's resolv.conf, unless theirs was edited;
   expect(await isAskedAgain()).toBe(true);
   expect(Number(await daemon.must("dns", "flush"))).toBeGreaterThan(0);
   expect(await isAskedAgain()).toBe(true);
-  writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 127.0.0.54\nsearch host.example\noptions timeout:1\n");
+  writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 127.0.0.54\nsearch host.example\noptions timeout:10\n");
   await eventually("all have the old one", async () => (await read("plain")).includes("host.example"));
   // By now, the daemon has been through all sandboxes for the first change.
   expect(await read("edited")).toBe("nameserver 192.0.2.1");
@@ -224,7 +227,7 @@ test("a server of a link is found by the zone's number and by its name", async (
     await daemon.must("dns", "flush");
     expect([zone, await short(one, "zone.example")]).toEqual([zone, ["192.0.2.7"]]);
   }
-  writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 127.0.0.54\nsearch host.example\noptions timeout:1\n");
+  writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 127.0.0.54\nsearch host.example\noptions timeout:10\n");
   await server.end();
   await host.ip("link delete card");
 });
@@ -306,7 +309,7 @@ const dns = require("node:dns").promises;
 
 test("the files that programs see", async () => {
   const cat = (sandbox: string, file: string) => daemon.must("sandbox", "exec", sandbox, "--", "cat", file);
-  expect(await cat("one", "/etc/resolv.conf")).toBe("nameserver 127.0.0.11\nsearch host.example\noptions timeout:1 ndots:0");
+  expect(await cat("one", "/etc/resolv.conf")).toBe("nameserver 127.0.0.11\nsearch host.example\noptions timeout:10 ndots:0");
   expect(await cat("two", "/etc/hosts")).toMatch(
     /\n10\.71\.0\.20\tzwei\nfd71::20\tzwei\n10\.72\.0\.20\tzwei$|\n10\.72\.0\.20\tzwei\n10\.71/,
   );
@@ -370,7 +373,7 @@ test("what is cut off gets no answer from outside through the daemon", async () 
   writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 10.73.0.3\n");
   expect(await short(cut, "inner.example")).toEqual(["192.0.2.99"]);
   expect(askedOf(neighbour)).toEqual(["udp inner.example 1 10.73.0.2"]);
-  writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 127.0.0.54\nsearch host.example\noptions timeout:1\n");
+  writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 127.0.0.54\nsearch host.example\noptions timeout:10\n");
   expect(askedOf(first).length + askedOf(second).length).toBe(before);
   await neighbour.end();
   await daemon.must("sandbox", "rm", "cut", "off");
