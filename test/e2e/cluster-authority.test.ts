@@ -48,7 +48,9 @@ it("replaces the authority while sandboxes talk, and then nobody takes a certifi
   for (const daemon of [a!, b!]) await eventually("the authority is replaced", () => isReplaced(daemon), 5000);
   const refused = expect.stringMatching(/^refused: .*no certificate of this cluster/);
   expect(await askedBy(identity)).toEqual([refused, refused]);
-  expect((await pings).stdout).toContain("30 packets transmitted, 30 received");
+  // With -w, ping sends more requests while a reply is late, so only the numbers of the replies show a loss.
+  const answered = Array.from((await pings).stdout.matchAll(/bytes from .* icmp_seq=(\d+)/g), ([, number]) => Number(number));
+  expect(answered).toEqual(expect.arrayContaining(Array.from({ length: 30 }, (_, at) => at + 1)));
 
   // New connections of both hosts go by the new certificates.
   await a!.kill9();
