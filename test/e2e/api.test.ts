@@ -168,7 +168,8 @@ describe("the daemon", () => {
       ...["run", "--rm", "--name", "orphan", "--network", "web", "--", "sh", "-c", "echo up; exec sleep 600"],
     ]);
     await run.until(/up/);
-    const inside = Number(await host.must(["pgrep", "-x", "sleep", "-P", String(run.pid)]));
+    const findSleep = async (): Promise<number> => Number((await host.execute(["pgrep", "-x", "sleep", "-P", String(run.pid)])).stdout);
+    const inside = await eventually("the shell has become sleep", findSleep);
     await daemon.kill9();
     process.kill(inside, "SIGKILL");
     expect(await run.ended).toBe(137);
