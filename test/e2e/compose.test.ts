@@ -60,11 +60,15 @@ const app = (): Promise<string> => host.command("ps", "-aq", "--filter", "ancest
 it("serves by domain and by port, and stays awake while its own port is in use", async () => {
   await expect.poll(() => host.weft("domain", "ls", "--format", "{{.Open}}"), SOON).toBe("true");
   expect(await byDomain()).toBe("wiki");
-  expect(await project.run("port", "app", "3000")).toContain(":8080");
   const started = (): Promise<string> => app().then((id) => host.command("inspect", "-f", "{{.State.StartedAt}}", id));
-  const before = await started();
-  // Twice the idle time.
-  expect(await curl("--rate", "1/s", `${HOST_ADDRESS}:8080/hostname?[1-7]`)).toBe(Array(7).fill("wiki").join("\n"));
+  // The requests last twice the idle time. They begin at once, because the app could fall asleep during the other commands.
+  const [answers, before, port] = await Promise.all([
+    curl("--rate", "1/s", `${HOST_ADDRESS}:8080/hostname?[1-7]`),
+    started(),
+    project.run("port", "app", "3000"),
+  ]);
+  expect(port).toContain(":8080");
+  expect(answers).toBe(Array(7).fill("wiki").join("\n"));
   expect(await started()).toBe(before);
   expect(await host.weft("status")).not.toMatch(/warning/i);
 }, 90_000);
