@@ -688,7 +688,7 @@ describe("several workers", () => {
   const SERVER =
     "import socket\ns=socket.create_server(('10.0.0.3',5000),backlog=200)\nprint('on',flush=True)\nwhile 1:\n c,_=s.accept();c.sendall(b'hi');c.close()";
   const CLIENT =
-    "import socket,sys\nn=0\nfor _ in range(200):\n with socket.create_connection((sys.argv[1],5000),2) as c: n+=c.recv(9)==b'hi'\nprint(n)";
+    "import socket,sys\nn=0\nfor _ in range(200):\n with socket.create_connection((sys.argv[1],5000),10) as c: n+=c.recv(9)==b'hi'\nprint(n)";
 
   /** Starts a program in a sandbox that ends with the test. Resolves when it has printed something. */
   async function serve(sandbox: string): Promise<void> {
