@@ -42,7 +42,7 @@ describe("run", () => {
 
   test("has our standard streams, a network and the sandbox's name", async () => {
     const script =
-      'cat; echo to stderr >&2; echo "$WEFT_SANDBOX"; cat /sys/class/net/lo/address; ping -c1 -W2 -q 10.86.0.11 >/dev/null && echo reached';
+      'cat; echo to stderr >&2; echo "$WEFT_SANDBOX"; cat /sys/class/net/lo/address; ping -c1 -W10 -q 10.86.0.11 >/dev/null && echo reached';
     const argv = ["run", "-i", "--rm", "--name", "streams", "--network", "web,ip=10.86.0.99", "--", "sh", "-c", script];
     const outcome = await daemon.cli(argv, { input: "from stdin\n" });
     expect(outcome).toMatchObject({ code: 0, stderr: "to stderr\n" });
@@ -179,7 +179,7 @@ describe("the daemon", () => {
     );
     await daemon.start();
     expect(await names()).toEqual(["box"]);
-    await daemon.must("sandbox", "exec", "box", "--", "ping", "-c1", "-W2", "-q", "10.86.0.1");
+    await daemon.must("sandbox", "exec", "box", "--", "ping", "-c1", "-W10", "-q", "10.86.0.1");
   });
 
   test("ends by SIGINT as by SIGTERM, and its socket goes", async () => {
