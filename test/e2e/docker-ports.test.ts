@@ -12,7 +12,11 @@ import { unpackPartner } from "../support/partners.ts";
 const NEWEST = await unpackPartner("docker", "newest");
 const SOON = { timeout: 30_000, interval: 200 };
 const SERVE = "exec /bin/busybox httpd -f -v -p $(/bin/busybox hostname -i):80 -h /etc";
-const PING = `/bin/busybox ping -c 1 -W 1 ${OUTSIDE_ADDRESS} >/dev/null 2>&1 && echo open || echo closed`;
+const ping = (seconds: number): string =>
+  `/bin/busybox ping -c 1 -W ${seconds} ${OUTSIDE_ADDRESS} >/dev/null 2>&1 && echo open || echo closed`;
+const PING = ping(1);
+/** For a single attempt that has to succeed, even on a busy machine. */
+const PATIENT_S = 10;
 
 describe.each([
   ["Debian 12's Docker", null],
@@ -72,8 +76,8 @@ describe.each([
     );
   const inside = (name: string, script: string): Promise<string> => host.command("exec", name, "/bin/busybox", "sh", "-c", script);
   const defaults = (name: string): Promise<string> => inside(name, "/bin/busybox ip route | /bin/busybox grep default");
-  const visit = async (from: "do" | "outside", place: string): Promise<string> =>
-    (await host.machine[from](["curl", "-s", "-m", "2", "--noproxy", "*", `${place}/hostname`])).stdout.trim();
+  const visit = async (from: "do" | "outside", place: string, seconds = 2): Promise<string> =>
+    (await host.machine[from](["curl", "-s", "-m", String(seconds), "--noproxy", "*", `${place}/hostname`])).stdout.trim();
   const onBridge = async (): Promise<string> => (await host.machine.do(["ip", "-br", "link", "show", "master", "docker_gwbridge"])).stdout;
 
   it("carries the first packet and the ports, which Docker lists, and leaves nothing on docker_gwbridge", async () => {
@@ -82,7 +86,7 @@ describe.each([
     const log = await host.command("logs", "web");
     expect(log.match(/^open$|inet [\d.]+/gm)).toEqual(["open", "inet 127.0.0.1", "inet 10.86.0.2"]);
     // The last one goes through docker-proxy.
-    expect(await Promise.all(["127.0.0.1:8080", "10.86.0.2", "[::1]:8080"].map((place) => visit("do", place)))).toEqual([
+    expect(await Promise.all(["127.0.0.1:8080", "10.86.0.2", "[::1]:8080"].map((place) => visit("do", place, PATIENT_S)))).toEqual([
       "web",
       "web",
       "web",
@@ -101,7 +105,7 @@ describe.each([
       await expect.poll(() => defaults("web"), SOON).toMatch(/^default via 10\.86\.0\.1 [^\n]*$/);
       await expect.poll(onBridge, SOON).toBe("");
       // The server only listens at its address on Weft's network.
-      expect(await visit("outside", `${HOST_ADDRESS}:8080`)).toBe("web");
+      expect(await visit("outside", `${HOST_ADDRESS}:8080`, PATIENT_S)).toBe("web");
     }
     await host.command("network", "disconnect", "shop", "web");
     expect(await defaults("web")).toMatch(/^default via 10\.87\.0\.1 [^\n]*$/);
@@ -145,7 +149,7 @@ describe.each([
       await host.command("start", "late");
     }
     await expect.poll(() => visit("outside", `${HOST_ADDRESS}:8082`), SOON).toBe("late");
-    expect([await inside("late", PING), await onBridge()]).toEqual(["open", ""]);
+    expect([await inside("late", ping(PATIENT_S)), await onBridge()]).toEqual(["open", ""]);
     // A VPN client has deleted its route on purpose.
     expect(await inside("vpn", PING)).toBe("closed");
     expect((await host.machine.do(["ip", "-br", "link"])).stdout).not.toMatch(/^wf[0-9a-f]{12}/m);
@@ -166,6 +170,6 @@ describe.each([
     await host.startDocker("--live-restore");
     await host.command("network", "connect", "second", "kept");
     await expect.poll(() => defaults("kept"), SOON).toMatch(/^default via [^\n]* dev eth2[^\n]*$/);
-    expect([await inside("kept", PING), await onBridge()]).toEqual(["open", ""]);
+    expect([await inside("kept", ping(PATIENT_S)), await onBridge()]).toEqual(["open", ""]);
   }, 90_000);
 });
