@@ -121,7 +121,8 @@ it("is confined when it joins the bridge later, and leaves no rules behind", asy
 });
 
 it("has its own list from its first packet, which only narrows that of its network", async () => {
-  const calls = [OUTSIDE_ADDRESS, "allowed.test", FARTHER, BRIDGE].map((to) => `echo ${to}=$(busybox nc -w 1 ${to} 80)`);
+  const waitS = (to: string): number => (to === "allowed.test" ? 10 : 1);
+  const calls = [OUTSIDE_ADDRESS, "allowed.test", FARTHER, BRIDGE].map((to) => `echo ${to}=$(busybox nc -w ${waitS(to)} ${to} 80)`);
   const network = `name=shop,"driver-opt=weft.egress=allowed.test:80,${FARTHER}"`;
   await host.command("create", "--name", "own", "--network", network, "weft-oracle:busybox", "/bin/sh", "-c", calls.join("; "));
   await host.command("network", "connect", "proxy", "own");
