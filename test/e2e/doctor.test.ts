@@ -27,7 +27,7 @@ beforeAll(async () => {
   await router.must(["sh", "-c", "echo 1 > /proc/sys/net/ipv4/ip_forward; echo 1 > /proc/sys/net/ipv6/conf/all/forwarding"]);
   await hostA.ip("route add default via 10.9.0.254\nroute add ::/0 via fd09::fe");
   await hostB.ip("route add default via 10.9.1.254\nroute add ::/0 via fd09:1::fe");
-  lab.background(router, ["python3", DNS, "10.9.0.254"]);
+  await lab.background(router, ["python3", DNS, "10.9.0.254"]).until(/^ready$/m);
   const start = (host: Host, [ipv4, ipv6]: readonly [string, string], nodeName: string): Promise<Daemon> =>
     Daemon.start(lab, host, { underlayAddress: ipv4, nodeName, args: ["--underlay-address", ipv6] });
   [a, b] = await Promise.all([start(hostA, A, "a"), start(hostB, B, "b")]);
