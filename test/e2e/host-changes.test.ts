@@ -40,7 +40,7 @@ async function mended(said: RegExp, from: number): Promise<void> {
     expect(await picture(), error.message).toBe(before);
   });
   for (const gateway of ["10.85.0.1", "fd85::1"]) expect(await one.reaches(gateway, [], 1)).toBe(true);
-  expect(daemon.log.slice(from)).toMatch(said);
+  await expect.poll(() => daemon.log.slice(from)).toMatch(said);
   await daemon.law();
 }
 
@@ -48,7 +48,8 @@ test.each([
   ["addresses flushed", () => `ip address flush dev ${name}`, /changed the interface of a network/],
   ["switched off", () => `ip link set ${name} down`, /changed the interface of a network/],
   ["deleted", () => `ip link delete ${name}`, /created a deleted interface again/],
-  ["renamed", () => `ip link set ${name} down; ip link set ${name} name mine0; ip link set mine0 up`, /renamed the interface of a network/],
+  // One request renames it and brings it up, because an audit may delete it as soon as it has the other name.
+  ["renamed", () => `ip link set ${name} down; ip link set ${name} name mine0 up`, /renamed the interface of a network/],
   ["forwarding switched off", () => `sysctl -qw net.ipv4.conf.${name}.forwarding=0`, /switched forwarding off/],
 ])("%s", async (_what, command, said) => {
   const from = daemon.log.length;
