@@ -8,8 +8,8 @@ const world = useRoutedHost("file");
 it("tells how programs ended, as it happens and afterwards", async () => {
   const { daemon, host, lab } = world;
   await daemon.must("network", "create", "lab");
-  const following = lab.background(host, [WEFT, "--socket", daemon.socket, "events", "--filter", "type=container"]);
-  // The first event may come before the program listens.
+  const following = lab.background(host, [WEFT, "--socket", daemon.socket, "events", "--since", "1m", "--filter", "type=container"]);
+  // The first sandbox may be gone before the program listens. It gets the events of the others as they happen.
   await daemon.must("run", "-d", "--name", "first", "--network", "lab", "--", "sleep", "1000");
   await expect.poll(() => daemon.must("events", "--since", "1m", "--until", "0s")).toContain("sandbox start");
   await daemon.must("rm", "-f", "first");
