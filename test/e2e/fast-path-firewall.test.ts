@@ -44,7 +44,8 @@ test.each([
   await pause(100);
   const until = process.hrtime.bigint();
   await daemon.host.must(["nft", "delete table inet mine"]);
-  await pause(100);
+  const resumed = await byKernel(daemon);
+  await eventually("the kernel forwards again", async () => (await byKernel(daemon)) > resumed + 100);
   const arrivals = await flow.end([[since, until]]);
   expect(arrivals).toMatchObject({ late: 0, doubled: 0 });
   expect(arrivals.received).toBeGreaterThan(150);

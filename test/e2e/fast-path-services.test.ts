@@ -4,6 +4,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NumberedFlow } from "../support/arrivals.ts";
 import { type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
+import { kernelForwards } from "../support/forwarded.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { datagramSizes, servers, transfer } from "../support/traffic.ts";
 import { Watcher } from "../support/watched.ts";
@@ -69,6 +70,9 @@ describe.each([
 
   test.each([0, 1])("gets TCP and UDP from the kernel, and its member counts them (%i)", async (family) => {
     const tcp = await forwarded(() => transfer(client, addresses[family]!, 50));
+    // The member closes the connection after the client has ended, and those packets count too.
+    const member = await daemon().enter(`${name}-1`);
+    await expect.poll(() => member.must(["ss", "-Htn"])).toBe("");
     const before = await counts();
     const udp = await forwarded(() => datagramSizes(client, addresses[family]!, 1, 1300));
     const bytes = (1300 * 1301) / 2 + 1300 * (family === 0 ? 42 : 62);
@@ -101,6 +105,7 @@ test("a member gets nothing after the call that removes it from its service", as
   const [address] = await service(a!, "changing");
   const update = (service: string) => a!.api.call("sandbox", "Update", { sandbox: "changing-1", service });
   const flow = await NumberedFlow.start(a!, client, await a!.enter("changing-1"), address, 10_000);
+  await kernelForwards(a!); // the sender has started
   const forbidden: [bigint, bigint][] = [];
   for (let turn = 0; turn < TURNS; turn++) {
     await pause(10);

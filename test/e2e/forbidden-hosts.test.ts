@@ -2,7 +2,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { NumberedFlow } from "../support/arrivals.ts";
-import type { Daemon } from "../support/daemon.ts";
+import { type Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { ADDRESSES, NETWORK, type TwoHosts, twoHosts, UNDERLAY } from "../support/two-hosts.ts";
 import { world } from "../support/worlds/choice.ts";
@@ -66,8 +66,12 @@ test.each(["ip link delete wftrunk", "ip link set wftrunk down"])(
     const { a, hostA, sandboxes } = hosts;
     await hostA.must(["sh", "-c", command]);
     await a.api.call("diagnostics", "Audit", {});
+    // The kernel counts a datagram when the program reads it.
+    const read = async (): Promise<number> =>
+      Number(/InDatagrams +(\d+)/.exec(await sandboxes.b1!.must(["nstat", "-asz", "UdpInDatagrams"]))![1]);
+    const before = await read();
     const flow = await NumberedFlow.start(a, sandboxes.a1!, sandboxes.b1!, ADDRESS, 1000);
-    await pause(1500);
+    await eventually("the receiver has read enough", async () => (await read()) > before + 1500);
     const arrivals = await flow.end();
     expect(arrivals.lost).toBe(0);
     expect(arrivals.received).toBeGreaterThan(1000);
