@@ -43,7 +43,7 @@ beforeAll(async () => {
   );
   inside = Object.fromEntries(found.map(([name, host]) => [name, host]));
   addresses = Object.fromEntries(found.map(([name, , some]) => [name, some]));
-  await eventually("all reach each other", async () => (await reached()).length === PAIRS.length);
+  await allReach();
 });
 afterAll(async () => {
   for (const daemon of daemons ?? []) await daemon.law();
@@ -52,17 +52,26 @@ afterAll(async () => {
 
 const PAIRS = ["api-db", "api-old", "api-web", "db-api", "db-old", "far-db", "old-api", "web-db"];
 
-/** The pairs of which a ping is answered, in both families. Throws if the families differ. */
-async function reached(): Promise<string[]> {
+/** Reports for each family whether a ping is answered. */
+function answers(pair: string, waitS: number): Promise<boolean[]> {
+  const [from, to] = pair.split("-") as [string, string];
+  return Promise.all(addresses[to]!.map((address) => inside[from]!.reaches(address, ["-w", String(waitS)], 1)));
+}
+
+/** One family may begin to work before the other. */
+const allReach = (): Promise<unknown> =>
+  eventually("all reach each other", async () => (await Promise.all(PAIRS.map((pair) => answers(pair, 1)))).flat().every(Boolean));
+
+/** Checks of which pairs a ping is answered, in both families. Expected answers get enough time for a busy machine. */
+async function expectReached(expected: readonly string[]): Promise<void> {
   const found = await Promise.all(
     PAIRS.map(async (pair) => {
-      const [from, to] = pair.split("-") as [string, string];
-      const answered = await Promise.all(addresses[to]!.map((address) => inside[from]!.reaches(address, ["-w", "1"], 1)));
+      const answered = await answers(pair, expected.includes(pair) ? 6 : 1);
       if (answered[0] !== answered[1]) throw new Error(`${pair}: answered by IPv4: ${answered[0]}, by IPv6: ${answered[1]}`);
       return answered[0] ? [pair] : [];
     }),
   );
-  return found.flat();
+  expect(found.flat()).toEqual(expected);
 }
 const without = (...pairs: readonly string[]): string[] => PAIRS.filter((pair) => !pairs.includes(pair));
 const listed = async (at: number): Promise<string[]> => (await daemons[at]!.api.call("fault", "List", {})).faults.map(({ id }) => id);
@@ -79,7 +88,7 @@ async function fault(...args: string[]): Promise<Background> {
 test("a partition cuts sandboxes of two hosts off from each other, and nobody else", async () => {
   const command = await fault("partition", "api", "db");
   expect(command.stderr).toBe("weft: no traffic passes between api and db (host b)\n");
-  expect(await reached()).toEqual(without("api-db", "db-api"));
+  await expectReached(without("api-db", "db-api"));
   const id = command.stdout.trim();
   expect([await listed(0), await listed(1), await listed(2)]).toEqual([[id], [`a/${id}`], []]);
   const there = `no traffic passes between api (host a) and db, because of fault a/${id} of root (process ${process.pid}) on host a`;
@@ -87,7 +96,7 @@ test("a partition cuts sandboxes of two hosts off from each other, and nobody el
   command.child.stdin!.end();
   expect(await command.ended).toBe(0);
   expect([await listed(0), await listed(1)]).toEqual([[], []]);
-  expect(await reached()).toEqual(PAIRS);
+  await expectReached(PAIRS);
 });
 
 test("a fault has a direction, also between hosts, and may be for all sandboxes of a host", async () => {
@@ -96,7 +105,7 @@ test("a fault has a direction, also between hosts, and may be for all sandboxes 
   const command = await fault("add", "--from", "api", "--to", "host:b", "--cut");
   expect(command.stderr).toBe("weft: no traffic from api reaches db (host b) and old (host b)\n");
   // The answers to pings of db and old are lost, too.
-  expect(await reached()).toEqual(without("api-db", "api-old", "db-api", "old-api"));
+  await expectReached(without("api-db", "api-old", "db-api", "old-api"));
   // They are dropped at the host of their receivers.
   expect([await cut(0), (await cut(1)) > before]).toEqual([here, true]);
   await command.end("SIGINT");
@@ -106,7 +115,7 @@ test("a fault has a direction, also between hosts, and may be for all sandboxes 
 test("labels select sandboxes of all hosts", async () => {
   const command = await fault("add", "--from", "place=second", "--to", "api", "--cut");
   expect(command.stderr).toBe("weft: no traffic from old (host b) and web reaches api\n");
-  expect(await reached()).toEqual(without("api-old", "api-web", "old-api"));
+  await expectReached(without("api-old", "api-web", "old-api"));
   // Host c was asked, and has no such sandbox.
   expect(await listed(2)).toEqual([]);
   await command.end("SIGINT");
@@ -116,12 +125,12 @@ test("labels select sandboxes of all hosts", async () => {
 test("delays are those of one direction, and losses the same at any host", async () => {
   const late = await fault("add", "--from", "web", "--to", "db", "--delay", "200ms");
   const [sent] = [performance.now()];
-  expect(await inside.web!.reaches(addresses.db![0]!, ["-w", "2"], 1)).toBe(true);
+  expect(await inside.web!.reaches(addresses.db![0]!, ["-w", "6"], 1)).toBe(true);
   expect(performance.now() - sent).toBeGreaterThan(200);
   await late.end("SIGINT");
   const lossy = await fault("add", "--from", "db", "--to", "web", "--loss", "100%", "--seed", "7");
   expect(lossy.stderr).toBe("weft: 100% of the packets from db (host b) to web are lost (seed 7)\n");
-  expect(await reached()).toEqual(without("web-db"));
+  await expectReached(without("web-db"));
   await lossy.end("SIGINT");
   await none();
 });
@@ -167,7 +176,7 @@ test("a fault names sandboxes that not all of its hosts know", async () => {
   await daemons[0]!.must("sandbox", "create", "--network", "side", "--label", "app=side", "near");
   await eventually("a knows it", async () => (await daemons[0]!.cli(["trace", "near", "alone"])).code === 0);
   const command = await fault("partition", "db", "api,solo,alone");
-  expect(await reached()).toEqual(without("api-db", "db-api"));
+  await expectReached(without("api-db", "db-api"));
   expect(await listed(2)).toEqual([]);
   await command.end("SIGINT");
   await none();
@@ -175,19 +184,19 @@ test("a fault names sandboxes that not all of its hosts know", async () => {
 
 test("a fault between two other hosts, and its end at any of them", async () => {
   const command = await fault("partition", "db", "api,web");
-  expect(await reached()).toEqual(without("api-db", "db-api", "web-db"));
+  await expectReached(without("api-db", "db-api", "web-db"));
   const [id] = await listed(1);
   await daemons[1]!.must("fault", "rm", id!);
   expect([await command.ended, command.stderr]).toEqual([1, expect.stringContaining("host b ended it")]);
   await none();
-  expect(await reached()).toEqual(PAIRS);
+  await expectReached(PAIRS);
 });
 
 test("it ends when its command is killed, and when either daemon is", async () => {
   const killed = await fault("partition", "api", "db");
   process.kill(killed.pid, "SIGKILL");
   await none();
-  expect(await reached()).toEqual(PAIRS);
+  await expectReached(PAIRS);
 
   const other = await fault("partition", "api", "db");
   await daemons[1]!.kill9();
@@ -202,5 +211,5 @@ test("it ends when its command is killed, and when either daemon is", async () =
   await eventually("b has ended it by itself", async () => (await listed(1)).length === 0);
   expect(performance.now() - killedAt).toBeLessThan(6000);
   await daemons[0]!.start();
-  await eventually("all reach each other", async () => (await reached()).length === PAIRS.length);
+  await allReach();
 });

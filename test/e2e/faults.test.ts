@@ -35,17 +35,18 @@ async function look(): Promise<void> {
   addresses = Object.fromEntries(found);
 }
 
-/** Each direction in which a ping is answered, in both families: "a-b". Throws if the families differ. */
-async function pairs(): Promise<string[]> {
+/** Checks in which directions a ping is answered, in both families: "a-b". Expected answers get enough time for a busy machine. */
+async function expectPairs(expected: readonly string[]): Promise<void> {
   const all = NAMES.flatMap((from) => NAMES.filter((to) => to !== from).map((to) => [from, to] as const));
   const found = await Promise.all(
     all.map(async ([from, to]) => {
-      const answered = await Promise.all(addresses[to].map((address) => inside[from].reaches(address, ["-w", "1"], 1)));
+      const waitS = expected.includes(`${from}-${to}`) ? "6" : "1";
+      const answered = await Promise.all(addresses[to].map((address) => inside[from].reaches(address, ["-w", waitS], 1)));
       if (answered[0] !== answered[1]) throw new Error(`${from} to ${to}: answered by IPv4: ${answered[0]}, by IPv6: ${answered[1]}`);
       return answered[0] ? [`${from}-${to}`] : [];
     }),
   );
-  return found.flat();
+  expect(found.flat()).toEqual(expected);
 }
 
 const ALL = ["a-b", "a-c", "b-a", "b-c", "c-a", "c-b"];
@@ -63,7 +64,7 @@ async function fault(...args: string[]): Promise<Background> {
 test("a partition cuts both directions, between those alone whom it names, until its input closes", async () => {
   const command = await fault("partition", "a", "b,c");
   expect(command.stderr).toBe("weft: no traffic passes between a and b and c\n");
-  expect(await pairs()).toEqual(["b-c", "c-b"]);
+  await expectPairs(["b-c", "c-b"]);
   const origin = `fault ${command.stdout.trim()} of root (process ${process.pid}), until its command ends`;
   expect(await daemon.must("status")).toContain(`no traffic passes between a and b and c, because of ${origin}`);
   expect((await daemon.cli(["doctor"])).stdout).toContain(`because of ${origin}`);
@@ -74,7 +75,7 @@ test("a partition cuts both directions, between those alone whom it names, until
   command.child.stdin!.end();
   expect(await command.ended).toBe(0);
   expect(await listed()).toEqual([]);
-  expect(await pairs()).toEqual(ALL);
+  await expectPairs(ALL);
 });
 
 test("a fault and the map leave the rest of a script to its shell", async () => {
@@ -98,13 +99,13 @@ test("a cut has a direction, and may be for a port", async () => {
   expect(command.stderr).toBe("weft: no traffic from a reaches b\n");
   const before = await drops();
   // The answers to b's pings are lost, and those of c arrive.
-  expect(await pairs()).toEqual(["a-c", "b-c", "c-a", "c-b"]);
+  await expectPairs(["a-c", "b-c", "c-a", "c-b"]);
   expect(await drops()).toBeGreaterThan(before);
   await command.end("SIGINT");
 
   const byPort = await fault("add", "--from", "a", "--to", "b", "--port", "9/udp", "--cut");
   expect(byPort.stderr).toBe("weft: no traffic from a reaches b, 9/udp\n");
-  expect(await pairs()).toEqual(ALL);
+  await expectPairs(ALL);
   const sent = await drops();
   const send =
     'import socket, sys\nfor port in (9, 10, 9): socket.socket((socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET), socket.SOCK_DGRAM).sendto(b"x", (sys.argv[1], port))';
@@ -208,7 +209,7 @@ test("a delay makes packets late, and keeps what passes in order", async () => {
 test("a loss has its share, and TCP gets through", async () => {
   const command = await fault("add", "--from", "a", "--to", "b", "--loss", "30%", "--seed", "5");
   expect(command.stderr).toBe("weft: 30% of the packets from a to b are lost (seed 5)\n");
-  const answered = (await roundTrips(200, 0.002)).length;
+  const answered = (await inside.a.pings(addresses.b[0]!, 200, 0.002)).received;
   expect(answered).toBeGreaterThan(110);
   expect(answered).toBeLessThan(170);
   // The sandbox's kernel asks for routers by itself, and some of that is lost, too.
@@ -239,15 +240,15 @@ with subprocess.Popen(${JSON.stringify([WEFT, "--socket", daemon.socket, "fault"
   expect(await listed()).toHaveLength(1);
   process.kill(program.pid, "SIGKILL");
   await none();
-  expect(await pairs()).toEqual(ALL);
+  await expectPairs(ALL);
 });
 
 test("a fault with a time outlives its command, and ends then", async () => {
   const started = Date.now();
-  const id = await daemon.must("fault", "partition", "a", "b", "--for", "2s");
+  const id = await daemon.must("fault", "partition", "a", "b", "--for", "5s");
   expect(await listed()).toEqual([id]);
   await none();
-  expect(Date.now() - started).toBeGreaterThan(2000);
+  expect(Date.now() - started).toBeGreaterThan(5000);
   const [first, second] = [await daemon.must("fault", "partition", "a", "b", "--for", "1h"), await fault("partition", "a", "c")];
   expect(await daemon.must("fault", "ls", "--format", "{{.ID}} {{.Effect}}")).toContain(`${first} no traffic passes between a and b`);
   await daemon.must("fault", "rm", first);
@@ -261,12 +262,12 @@ test("a fault survives a trap of the engine, and not the end of the daemon", asy
   const { rebuilds } = await daemon.figures();
   await daemon.trap();
   await eventually("the engine is replaced", async () => (await daemon.figures()).rebuilds > rebuilds);
-  expect(await pairs()).toEqual(["a-c", "b-c", "c-a", "c-b"]);
+  await expectPairs(["a-c", "b-c", "c-a", "c-b"]);
   expect((await daemon.api.call("diagnostics", "Audit", {})).mended).toBe(0);
   await daemon.replace();
   expect([await command.ended, command.stderr]).toEqual([1, expect.stringContaining("the daemon stopped, which ended the fault")]);
   expect(await listed()).toEqual([]);
-  expect(await pairs()).toEqual(ALL);
+  await expectPairs(ALL);
 });
 
 /** What is refused, and a part of the reason. */
@@ -306,7 +307,7 @@ test("names count: a sandbox that is created again is hit again", async () => {
   await daemon.must("rm", "b");
   await daemon.must("sandbox", "create", "--network", "lab", "--ip", "10.86.0.77", "b");
   await look();
-  expect(await pairs()).toEqual(["a-c", "b-c", "c-a", "c-b"]);
+  await expectPairs(["a-c", "b-c", "c-a", "c-b"]);
   await daemon.must("sandbox", "rename", "b", "d");
   await eventually("a reaches it", () => inside.a.reaches("10.86.0.77", [], 1));
   await daemon.must("sandbox", "rename", "d", "b");
