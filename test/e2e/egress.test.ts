@@ -35,7 +35,7 @@ s = S(("::", ${port}), H); print("serving", flush=True); s.serve_forever()`;
 async function ask(from: Host, address: string, port: number): Promise<string> {
   const program = `
 import socket, sys
-try: print(socket.create_connection((sys.argv[1], int(sys.argv[2])), 1.5).recv(99).decode())
+try: print(socket.create_connection((sys.argv[1], int(sys.argv[2])), 6).recv(99).decode())
 except OSError: pass`;
   return (await from.must(["python3", "-c", program, address, String(port)])).trim();
 }

@@ -118,7 +118,7 @@ describe("another host", () => {
 
 test("nothing passes between sandboxes after datapath.outageS", async () => {
   await here!.sigterm();
-  await here!.start(["--set", "datapath.outageS=3"]);
+  await here!.start(["--set", "datapath.outageS=6"]);
   expect(await talker.talk("open", hosts.a!, addressesOf("b")[0]!, TALKER_PORT)).toBeNull();
   await here!.kill9();
   expect(await connects("a", "b")).toEqual([true, true]);

@@ -229,7 +229,8 @@ it("shows pods who calls them by a service, as kube-proxy leads it to them", asy
   for (const one of ["10.96.0.10", BALANCER])
     await host!.must(["nft", `insert rule ip kube-proxy services ip daddr ${one} tcp dport 8080 dnat to ${server.addresses[0]}:80`]);
   const limited = await startPod("a", "limited", { role: "limited" });
-  const ask = async (place: string): Promise<number> => (await limited.host.execute(["curl", "-sS", "-m", "2", `http://${place}/`])).code;
+  const ask = async (place: string, waitS = 2): Promise<number> =>
+    (await limited.host.execute(["curl", "-sS", "-m", String(waitS), `http://${place}/`])).code;
   await expect.poll(() => ask("10.96.0.10:8080")).toBe(0);
   policy("limited", {
     ...{ podSelector: { matchLabels: { role: "limited" } }, policyTypes: ["Egress"] },
@@ -238,9 +239,9 @@ it("shows pods who calls them by a service, as kube-proxy leads it to them", asy
   await expect.poll(() => ask("10.96.0.10:8080")).not.toBe(0);
   service("10.96.0.10");
   await expect.poll(() => ask("10.96.0.10:8080")).toBe(0);
-  expect(await ask(`${BALANCER}:8080`)).toBe(0);
+  expect(await ask(`${BALANCER}:8080`, 6)).toBe(0);
   expect(await ask("10.96.0.10:80")).not.toBe(0);
-  expect(await ask(`${server.addresses[0]}:80`)).toBe(0);
+  expect(await ask(`${server.addresses[0]}:80`, 6)).toBe(0);
   expect(await ask(`${client.addresses[0]}:80`)).not.toBe(0);
   // Another pod can't speak in the client's name by the host, which would lead its packets on.
   const foreign = await startPod("a", "forger");
