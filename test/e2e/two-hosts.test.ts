@@ -176,7 +176,10 @@ describe("capture", () => {
   });
 
   test("of the underlay: VXLAN as it is on the wire", async () => {
-    const file = await captured("underlay", () => sandboxes.a1!.reaches(ADDRESSES.b1![0], ["-s", "777"], 5));
+    const file = await captured("underlay", async () => {
+      // Exactly five requests, each after the previous reply. `reaches` sends more if a reply is late.
+      for (let sent = 0; sent < 5; sent++) await sandboxes.a1!.must(["ping", "-n", "-c", "1", "-W", "10", "-s", "777", ADDRESSES.b1![0]]);
+    });
     expect(await expertWarnings(file)).toEqual([]);
     const rows = await fieldsOf(file, "vxlan and icmp and ip.len == 855", ["vxlan.vni", "ip.src", "ip.dst"]);
     const there = [String(OVERLAY_VNI), `${UNDERLAY.a},${ADDRESSES.a1![0]}`, `${UNDERLAY.b},${ADDRESSES.b1![0]}`];
