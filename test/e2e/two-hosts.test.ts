@@ -189,11 +189,11 @@ describe("capture", () => {
 
   test("to standard output", async () => {
     const command = `"$0" "$@" | tshark -n -r -`;
-    const weft = ["--socket", a.socket, "capture", "--duration", "2s", "a1"];
-    const decoded = a.host.must(["sh", "-c", command, a.argv()[0]!, ...weft]);
-    const traffic = sandboxes.a1!.execute(["ping", "-n", "-i", "0.05", "-c", "40", ADDRESSES.b1![0]]);
-    expect(await decoded).toMatch(/Echo \(ping\) reply/);
-    await traffic;
+    const weft = ["--socket", a.socket, "capture", "--duration", "5s", "a1"];
+    // The pings go on until the capture has ended, however long the command takes to start.
+    const traffic = lab.background(sandboxes.a1!, ["ping", "-n", "-i", "0.05", ADDRESSES.b1![0]]);
+    const decoded = await a.host.must(["sh", "-c", command, a.argv()[0]!, ...weft]).finally(() => traffic.end());
+    expect(decoded).toMatch(/Echo \(ping\) reply/);
   });
 });
 
