@@ -64,7 +64,7 @@ it("are told which packets fit when the manager's link gets narrower", async () 
     (await one.sandbox.execute(["ping", "-n", "-c", "2", "-i", "0.2", "-W", "1", "-M", "do", "-s", String(bytes - 28), two.address]))
       .stdout;
   const { mtu: most } = await one.sandbox.link("eth0");
-  expect(await ping(most)).toContain("2 received");
+  expect(await one.sandbox.reaches(two.address, ["-M", "do", "-s", String(most - 28)])).toBe(true);
   await host.ip(`link set up0 mtu ${mtu - 100}`);
   const [, fits] = await eventually("the sender is told", async () => /mtu ?= ?(\d+)/.exec(await ping(most)));
   await eventually("what fits passes", async () => (await ping(Number(fits))).includes("2 received"));
