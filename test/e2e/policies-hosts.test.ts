@@ -76,6 +76,8 @@ it("names the policies that another host changes among the events", async () => 
   const created = ["create app-web-to-db-5432 shop", "create other-to-192.0.2.77-80 shop"];
   expect(await events()).toEqual(created);
   await a!.must("policy", "allow", "-y", "--network", "shop", "--from", "web", "--to", "db:5433");
+  // A host that hears of both changes at once has nothing to report.
+  await eventually("host b has created it", async () => (await events()).length === 3);
   await a!.must("policy", "rm", "web-to-db-5433");
   await eventually("host b has removed it", async () => (await events()).length === 4);
   expect(await events()).toEqual([...created, "create web-to-db-5433 shop", "remove web-to-db-5433 shop"]);
