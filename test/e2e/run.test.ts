@@ -189,7 +189,7 @@ describe("in the background", () => {
     await daemon.start();
     await eventually("the one of --rm is gone", async () => (await names()).join() === "ends,holds,stays");
     expect(await show("stays", "{{.State.Status}}")).toBe("running");
-    expect(await show("ends", "{{.State.Status}} {{.State.ExitCode}}")).toBe("exited 143");
+    await expect.poll(() => show("ends", "{{.State.Status}} {{.State.ExitCode}}")).toBe("exited 143");
     await daemon.kill9();
     await daemon.start();
     process.kill(holds, "SIGKILL");
@@ -206,7 +206,7 @@ describe("in the background", () => {
     expect(await show("lone", "{{.State.Status}}")).toBe("running");
     for (const pid of [lone, left]) process.kill(pid, "SIGKILL");
     await eventually("the one of --rm is gone", async () => (await names()).join() === "left");
-    expect(await daemon.must("sandbox", "ls", "--format", "{{.Status}}")).toBe("Exited (unknown)");
+    await expect.poll(() => daemon.must("sandbox", "ls", "--format", "{{.Status}}")).toBe("Exited (unknown)");
     await daemon.must("sandbox", "rm", "left");
   });
 });
