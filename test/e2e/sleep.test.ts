@@ -151,7 +151,7 @@ it("is woken at its published port by the host, and by outside clients only with
   await asleep("pause");
   expect(await daemon.must("service", "ps", "wiki")).not.toContain("refused");
   expect(await call(outside, HOST4, "tcp", 1, 8080)).toEqual([expect.stringMatching(/ 0$/)]);
-  expect(daemon.log).toContain(`"by":"${OUTSIDE4}"`);
+  await expect.poll(() => daemon.log).toContain(`"by":"${OUTSIDE4}"`);
 });
 
 it.each(["macvlan", "ipvlan"])("isn't woken by other machines in the subnet of a %s network", async (driver) => {
