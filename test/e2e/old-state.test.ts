@@ -43,6 +43,6 @@ test.each(["state-a31d310"])("%s", async (name) => {
   expect(daemon.log).not.toMatch(/ERROR|"error"/);
 
   const { namespacePath } = await daemon.sandbox("web");
-  const ping = ["ping", "-c", "1", "-w", "2"];
+  const ping = ["ping", "-c", "1", "-w", "10"];
   await must(["nsenter", "--target", String(daemon.pid), "--mount", "nsenter", `--net=${namespacePath}`, ...ping, "10.90.0.1"]);
 });

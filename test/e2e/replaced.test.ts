@@ -62,7 +62,8 @@ test("clients of its published port", async () => {
     const program = lab.background(await daemon.enter("web"), ["/usr/bin/python3", "-c", server]);
     await program.until(/up/);
     for (const address of ["192.0.2.1", "2001:db8::1"]) {
-      const client = `import socket; print(socket.create_connection(("${address}", 8080), 2).recv(9))`;
+      // The connection must open at once. The answer also needs the server's process, which may have to wait for a CPU.
+      const client = `import socket; s = socket.create_connection(("${address}", 8080), 2); s.settimeout(20); print(s.recv(9))`;
       expect(await outside.must(["/usr/bin/python3", "-c", client])).toContain("hello");
     }
     await program.end();

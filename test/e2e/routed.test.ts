@@ -198,7 +198,7 @@ while 1:
     "/usr/bin/python3",
     "-c",
     // Long enough for segments of full size.
-    `import socket; print(socket.create_connection(("${address}", 9000), 2).makefile().read().strip())`,
+    `import socket; print(socket.create_connection(("${address}", 9000), 10).makefile().read().strip())`,
   ];
 
   it("see the host's address, reach published ports alone, and between ranges nothing is translated", async () => {

@@ -45,7 +45,7 @@ test("lines of /etc/hosts in Docker's order, a domain name, a MAC address, and s
     "fd88::9\tapp.example.org app",
   ]);
   // It is the host, which is reached from another kind of network too.
-  await exec("a", "ping", "-c1", "-W2", hostGateway);
+  await exec("a", "ping", "-c1", "-W10", hostGateway);
   expect(await exec("a", "cat", "/proc/sys/kernel/domainname")).toBe("example.org");
   const eth0 = "/proc/sys/net/ipv4/conf/eth0";
   const read = () => exec("a", "cat", "/proc/sys/net/ipv4/ip_unprivileged_port_start", `${eth0}/log_martians`, `${eth0}/arp_notify`);

@@ -69,7 +69,7 @@ test("commands run in a sandbox", async () => {
   expect(outcome.stdout).toContain(ADDRESSES.a1![0]);
   expect(outcome.stdout).toContain("stdin");
   expect(outcome.code).toBe(7);
-  const run = await a.cli(["run", "--rm", "--network", NETWORK, "--", "ping", "-n", "-c", "1", "-W", "2", ADDRESSES.b1![0]]);
+  const run = await a.cli(["run", "--rm", "--network", NETWORK, "--", "ping", "-n", "-c", "1", "-W", "10", ADDRESSES.b1![0]]);
   expect(run.stdout).toContain("1 received");
   expect(run.code).toBe(0);
   expect((await a.api.call("sandbox", "List", {})).sandboxes.map(({ name }) => name)).toEqual(["a1", "a2"]);
