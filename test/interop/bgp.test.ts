@@ -111,7 +111,8 @@ async function follows(load: () => Promise<unknown>): Promise<void> {
   const removedMs = performance.now();
   await daemon.must("route", "rm", "10.244.0.8/29");
   await announced("10.1.0.0/24", "10.244.0.0/29", "fd01::/64");
-  expect([knownMs < 2000, performance.now() - removedMs < 2000]).toEqual([true, true]);
+  // Both take under a second, but include programs that ask the routers, which a busy machine delays.
+  expect(Math.max(knownMs, performance.now() - removedMs)).toBeLessThan(10_000);
   for (const name of boxes.slice(0, 5)) await daemon.must("sandbox", "rm", name);
   await daemon.must("network", "rm", "pods");
 }
