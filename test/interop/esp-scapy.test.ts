@@ -220,7 +220,7 @@ describe("the end of the numbers", () => {
     const frame = `Ether(src="${OUR_MAC}",dst="${THEIR_MAC}",type=0x88b5)/(b"spent"*12)`;
     const filter = `p.haslayer(UDP) and p[UDP].dport == 4500 and raw[42:46] == (${outbound.spi}).to_bytes(4, "big")`;
     await underlay.ethtool("up0", { "tx-udp-segmentation": "off" });
-    const seen = await peer.during({ interface: "up0", filter, count: left, seconds: 5 }, () =>
+    const seen = await peer.during({ interface: "up0", filter, count: left, seconds: 30 }, () =>
       inSandbox.send("eth0", `[${frame}] * ${left + 100}`),
     );
     const numbers = seen.map((one) => Number.parseInt(one.slice(2 * 46, 2 * 50), 16));
@@ -245,7 +245,7 @@ test("scapy opens what Weft seals, of each length", async () => {
   const sizes = [...Array.from({ length: 70 }, (_, i) => i), 500, 1023, 1397, 1398, 1399, 1400];
   const frames = sizes.map((size) => `Ether(src="${OUR_MAC}",dst="${THEIR_MAC}",type=0x88b5)/Raw(bytes(i % 251 for i in range(${size})))`);
   const filter = `p.haslayer(UDP) and p[UDP].dport == 4500 and raw[42:46] == (${outbound.spi}).to_bytes(4, "big")`;
-  const seen = await peer.during({ interface: "up0", filter, count: sizes.length, seconds: 5 }, () => inSandbox.send("eth0", ...frames));
+  const seen = await peer.during({ interface: "up0", filter, count: sizes.length, seconds: 30 }, () => inSandbox.send("eth0", ...frames));
   expect(seen).toHaveLength(sizes.length);
   for (const [i, frame] of seen.entries()) {
     const call = `opened(${hex(outbound)},${outbound.spi},raw[42:],high=0)`;

@@ -14,6 +14,8 @@ const ETHERNET = 14;
 const VXLAN_ETHERNET = 8 + ETHERNET;
 const OUR_MAC = "02:00:00:00:42:02";
 const PEER_MAC = "02:00:00:00:42:99";
+/** How long a listener waits for frames that have to arrive. It ends with the last one. */
+const seconds = 30;
 
 const ours = "10.81.0.1";
 const theirs = "10.81.0.2";
@@ -54,7 +56,7 @@ async function reachable(): Promise<boolean> {
   const [inner] = await peer.bytes(`VXLAN(vni=${VNI})/${request}`);
   // The sandbox gets a neighbour entry for its reply, because the peer has no kernel that answers ARP.
   await sandbox.ip(`neigh replace 10.42.0.99 lladdr ${PEER_MAC} dev eth0`);
-  const frames = await peer.during({ interface: "up0", filter: `b"alive" in raw and p[UDP].dport == ${PORT}` }, () =>
+  const frames = await peer.during({ interface: "up0", filter: `b"alive" in raw and p[UDP].dport == ${PORT}`, seconds }, () =>
     peer.sendDatagrams({ to: ours, port: PORT, source: theirs, payloads: [inner!] }),
   );
   return frames.length === 1;
@@ -165,7 +167,7 @@ describe("datagrams that are dropped, each under its reason", () => {
 describe("what may look odd but passes", () => {
   /** Returns how many frames with `mark` reach the sandbox while these datagrams are counted. */
   async function delivered(mark: string, payloads: readonly string[]): Promise<number> {
-    const options = { interface: "eth0", filter: `b"${mark}" in raw`, count: payloads.length };
+    const options = { interface: "eth0", filter: `b"${mark}" in raw`, count: payloads.length, seconds };
     return (await inSandbox.during(options, () => counted(payloads))).length;
   }
 
@@ -190,7 +192,8 @@ test("reserved bits beside the I flag are ignored on receipt (RFC 7348 section 5
   const payload = await vxlan(frame);
   const reserved = ["88", "0b"].map((flags) => flags + payload.slice(2));
   const rest = [`08ffffff${payload.slice(8)}`, `${payload.slice(0, 14)}ff${payload.slice(16)}`];
-  const seen = await inSandbox.during({ interface: "eth0", filter: 'b"reserved" in raw', count: 4 }, () => counted([...reserved, ...rest]));
+  const options = { interface: "eth0", filter: 'b"reserved" in raw', count: 4, seconds };
+  const seen = await inSandbox.during(options, () => counted([...reserved, ...rest]));
   expect(seen.length).toBe(4);
 });
 
