@@ -296,11 +296,15 @@ describe("UDP", () => {
 
   it("forgets a client that is silent, and serves it when it speaks again", async () => {
     relay.limitRelays(1, 30);
-    const { port } = await held("udp", await udpSandbox("db"));
-    const client = await bound("udp6");
-    await exchange(client, port, "x");
+    const [server, client] = await Promise.all([bound("udp4"), bound("udp6")]);
+    const { port } = await held("udp", { address: "127.0.0.1", port: server.address().port });
+    // No answer is awaited under the short limit, because the client may be forgotten before it comes.
+    client.send("x", port, "::1");
+    await once(server, "message");
     await eventually(() => relay.relayed() === 0);
-    expect(await exchange(client, port, "y")).toMatch(/^db y /);
+    relay.limitRelays(1, 60_000);
+    server.on("message", (message, from) => server.send(`db ${message}`, from.port, from.address));
+    expect(await exchange(client, port, "y")).toBe("db y");
   });
 
   it("gives up the client that was silent longest where there is no room", async () => {
