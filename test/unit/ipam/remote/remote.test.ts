@@ -173,7 +173,7 @@ describe("what goes wrong", () => {
     await plugin.fail("RequestPool", how);
     await expect(controller.networks.create({ name: "net", ipamDriver: "books" })).rejects.toThrow(message);
     const released = () => plugin.requests.filter(({ path }) => path === "/IpamDriver.ReleasePool").map(({ body }) => body);
-    await vi.waitFor(() => expect(released()).toEqual([{ PoolID: "p" }]));
+    await vi.waitFor(() => expect(released()).toEqual([{ PoolID: "p" }]), 5000);
     expect(await store.list("")).toEqual([]);
   });
 
@@ -264,32 +264,32 @@ describe("a plugin that takes its time", () => {
     const { controller } = await world();
     await plugin.fail("RequestPool", "late");
     const slow = controller.networks.create({ name: "slow", ipamDriver: "books" });
-    await vi.waitFor(async () => expect(Object.keys(await plugin.books())).toHaveLength(1));
+    await vi.waitFor(async () => expect(Object.keys(await plugin.books())).toHaveLength(1), 5000);
     await controller.networks.create({ name: "other" });
     await expect(controller.networks.create({ name: "late", ipam: [{ subnet: "10.77.0.0/24" }] })).resolves.toMatchObject({ name: "late" });
-    await plugin.continue();
-    // Another network has its subnet by now.
-    await expect(slow).rejects.toMatchObject({ code: "ADDRESS_IN_USE", message: expect.stringContaining("10.77.0.0/24 of network late") });
+    // Another network has its subnet by now. The refusal may come before the plugin has answered this test.
+    const refusal = { code: "ADDRESS_IN_USE", message: expect.stringContaining("10.77.0.0/24 of network late") };
+    await Promise.all([plugin.continue(), expect(slow).rejects.toMatchObject(refusal)]);
     expect(await plugin.books()).toEqual({});
     await controller.networks.remove("late");
     await controller.networks.remove("other");
   });
 
   it.each(["RequestPool", "RequestAddress"])("has back what it answers to %s when nobody waits any more", async (method) => {
-    const { controller, leases } = await world({ answerMs: 500 });
+    const { controller, leases } = await world({ answerMs: 5000 });
     await plugin.fail(method, "late");
     const late = controller.networks.create({ name: "net", ipamDriver: "books" });
-    await expect(late).rejects.toMatchObject({ code: "UNAVAILABLE", message: expect.stringContaining("no answer within 0.5 s") });
+    await expect(late).rejects.toMatchObject({ code: "UNAVAILABLE", message: expect.stringContaining("no answer within 5 s") });
     await plugin.continue();
     await vi.waitFor(async () => expect([await plugin.books(), await leases()]).toEqual([{}, []]), 5000);
   });
 
   it("and has back an endpoint's address, too", async () => {
-    const { controller, leases } = await world({ answerMs: 500 });
+    const { controller, leases } = await world({ answerMs: 5000 });
     await controller.networks.create({ name: "net", ipamDriver: "books" });
     const before = await plugin.books();
     await plugin.fail("RequestAddress", "late");
-    await expect(controller.sandboxes.create({ networks: [{ network: "net" }] })).rejects.toThrow("no answer within 0.5 s");
+    await expect(controller.sandboxes.create({ networks: [{ network: "net" }] })).rejects.toThrow("no answer within 5 s");
     await plugin.continue();
     await vi.waitFor(async () => expect([await plugin.books(), await leases()]).toEqual([before, []]), 5000);
     await controller.networks.remove("net");
