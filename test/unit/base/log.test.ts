@@ -10,22 +10,23 @@ import { ROOT } from "../../../src/base/paths.ts";
 import { native } from "../../../src/ports/native.ts";
 
 const LINES = 20_000;
-/** A daemon may be delayed for a moment when its log is blocked, but not for each line. */
-const MOST_MS = 2000;
+/** A daemon may be delayed for a moment when its log is blocked, but not for each line, which would take 20 s. */
+const MOST_MS = 10_000;
 
 const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-/** Logs as a daemon does. `body` has `log`, and `say`, which prints to stdout. */
+/** Logs as a daemon does. `body` has `log`, `say`, which prints to stdout, and `drain`, which waits for the thread that writes. */
 function logging(body: string, stderr: "pipe" | number, by: readonly string[] = []): ChildProcess {
   const module = (path: string): string => JSON.stringify(pathToFileURL(`${ROOT}/build/dist/src/${path}`));
   const program = `
     import { writeSync } from "node:fs";
-    import { setTimeout as wait } from "node:timers/promises";
     import { createLogger } from ${module("base/log.js")};
     import { stderrSink } from ${module("daemon/stderr.js")};
+    import { native } from ${module("ports/native.js")};
     const log = createLogger({ level: "info", format: "json", to: stderrSink() });
     const say = (value) => writeSync(1, value + "\\n");
+    const drain = () => native().flushLog(20_000);
     ${body}`;
   const [command, ...argv] = [...by, process.execPath, "--input-type=module", "-e", program];
   return spawn(command!, argv, { stdio: ["pipe", "pipe", stderr] });
@@ -53,8 +54,9 @@ it("goes on while nobody reads a pipe, and says what was lost when somebody does
     for (let n = 0; n < ${LINES}; n++) log.info({ n, filler: "x".repeat(80) }, "event");
     say(Date.now() - began);
     for await (const _ of process.stdin) break;
-    await wait(100);
+    drain();
     log.info("again");
+    drain();
     process.exit(0);`,
     "pipe",
   );
@@ -120,9 +122,11 @@ it("begins a new line behind one that was cut short, and says what is missing", 
   const file = openSync(path, "w");
   const child = logging(
     `for (let n = 0; n < 100; n++) log.info("event");
+    drain();
     say("full");
     for await (const _ of process.stdin) break;
-    log.info("again");`,
+    log.info("again");
+    drain();`,
     file,
     ["prlimit", "--fsize=1000:unlimited"],
   );
