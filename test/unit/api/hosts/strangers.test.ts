@@ -1,17 +1,19 @@
 // Connections to the cluster's port whose other end hasn't shown a certificate.
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
-import { afterEach, expect, it } from "vitest";
+import { afterEach, expect, it, vi } from "vitest";
 import { Strangers } from "../../../../src/api/hosts/strangers.ts";
 
 const server = createServer();
 const sockets: Socket[] = [];
 afterEach(() => {
+  vi.useRealTimers();
   for (const socket of sockets.splice(0)) socket.destroy();
   server.close();
 });
 
 it("end after a while, unless their host is known, and one address has a part of them", async () => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   const strangers = new Strangers(300);
   const accepted: boolean[] = [];
   server.on("connection", (socket) => {
@@ -27,7 +29,9 @@ it("end after a while, unless their host is known, and one address has a part of
     return socket;
   };
   const [member, stranger] = [await open(), await open()];
+  while (accepted.length < 2) await once(server, "connection");
   strangers.recognise(`127.0.0.1:${member.localPort}`);
+  vi.advanceTimersByTime(300);
   await once(stranger.resume(), "close");
   expect(member.destroyed).toBe(false);
   const many = await Promise.all(Array.from({ length: 130 }, open));
