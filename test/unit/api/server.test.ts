@@ -116,19 +116,21 @@ describe("errors", () => {
       `cannot reach the weft daemon at unix://${file}: this isn't a socket; set the right one with --socket`,
     );
     expect((await asked(join(file, "x"))).message).toMatch(/is it running\?/);
-    const others: [string, (socket: Socket) => void, RegExp][] = [
+    const others: [string, number, (socket: Socket) => void, RegExp][] = [
       [
         "talks",
+        10_000,
         (socket) => socket.end("SSH-2.0-x\r\n"),
         /another program listens there; try again, or set the right socket with --socket$/,
       ],
       [
         "silent",
+        100,
         () => {},
         /hasn't answered for 0\.1 s: it is stopped or stuck, or another program listens there; end that process, or set the right socket with --socket$/,
       ],
     ];
-    for (const [name, serve, says] of others) {
+    for (const [name, greetingMs, serve, says] of others) {
       const path = join(api.folder, name);
       const sockets: Socket[] = [];
       const other = createServer((socket) => {
@@ -137,8 +139,8 @@ describe("errors", () => {
       });
       other.listen(path);
       await once(other, "listening");
-      expect(await asked(path, 100)).toMatchObject({ code: "UNAVAILABLE", message: expect.stringMatching(says) });
-      const client = new ApiClient(path, 100);
+      expect(await asked(path, greetingMs)).toMatchObject({ code: "UNAVAILABLE", message: expect.stringMatching(says) });
+      const client = new ApiClient(path, greetingMs);
       const stream = async (): Promise<void> => {
         for await (const _ of client.stream("diagnostics", "Stats", {})) break;
       };
@@ -163,8 +165,8 @@ describe("errors", () => {
       await expect(client.call("node", "Status", {})).rejects.toMatchObject({ code: "UNAVAILABLE" });
       return tries;
     };
-    // By default, gRPC would try again after 1 s, 1.6 s and so on.
-    await expect.poll(asked, { timeout: 3000, interval: 20 }).toBeGreaterThan(6);
+    // By default, gRPC would try again after 1 s, 1.6 s and so on, and need over 20 s for as many attempts.
+    await expect.poll(asked, { timeout: 10_000, interval: 20 }).toBeGreaterThan(6);
     client.close();
     starting.close();
   });

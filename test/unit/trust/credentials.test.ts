@@ -235,9 +235,9 @@ describe("a client", () => {
   });
 
   it("gives a server up that accepts connections and is silent, or hangs up", async () => {
-    for (const [answer, message] of [
-      [() => {}, "didn't answer within 100 ms"],
-      [(socket: Socket) => socket.destroy(), "before secure TLS connection was established"],
+    for (const [answer, limitMs, message] of [
+      [() => {}, 100, "didn't answer within 100 ms"],
+      [(socket: Socket) => socket.destroy(), 10_000, "before secure TLS connection was established"],
     ] as const) {
       const sockets: Socket[] = [];
       const server = createTcpServer((socket) => answer(socket) ?? sockets.push(socket));
@@ -247,7 +247,7 @@ describe("a client", () => {
       });
       await once(server.listen(0, "127.0.0.1"), "listening");
       const target = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-      await expect(client(target, channelCredentials(worker, "manager", 100))()).rejects.toThrow(message);
+      await expect(client(target, channelCredentials(worker, "manager", limitMs))()).rejects.toThrow(message);
     }
   });
 

@@ -110,8 +110,9 @@ describe("fetchAuthority", () => {
   });
 
   it("names a program that says nothing, when the time is over", async () => {
-    const port = await listen(createServer());
-    await expect(greet(port, "127.0.0.1", AbortSignal.timeout(100))).rejects.toThrow("accepts connections, but doesn't answer");
+    const over = new AbortController();
+    const port = await listen(createServer((socket) => socket.once("data", () => over.abort(new DOMException("", "TimeoutError")))));
+    await expect(greet(port, "127.0.0.1", over.signal)).rejects.toThrow("accepts connections, but doesn't answer");
   });
 
   it("names an address that doesn't answer, when the time is over", async () => {
