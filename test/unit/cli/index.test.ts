@@ -2,7 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { forbidden } from "../../../src/base/errors.ts";
 import { type ServedApi, serveApi } from "../../support/api.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
@@ -603,21 +603,30 @@ describe("other commands", () => {
 
   it("stats --watch goes on until it is interrupted", async () => {
     const interrupt = new AbortController();
-    const running = weft(["stats", "--watch", "--format", "{{.At}}"], { interrupted: interrupt.signal });
-    await new Promise((done) => setTimeout(done, 1200));
-    interrupt.abort();
-    const { code, stdout } = await running;
+    let shown = "";
+    const { code, stdout } = await weft(["stats", "--watch", "--format", "{{.At}}"], {
+      interrupted: interrupt.signal,
+      onOutput: (text) => {
+        shown += text;
+        if (shown.split("\n").length >= 3) interrupt.abort();
+      },
+    });
     expect(code).toBe(0);
     expect(stdout.split("\n").length).toBeGreaterThanOrEqual(3);
   });
 
   it("stats --watch has the rate of a port that has come since the last look", async () => {
+    // The readings are dated a second apart, however late the second one is.
+    const startMs = Date.now();
+    vi.setSystemTime(startMs);
+    onTestFinished(() => void vi.useRealTimers());
     const interrupt = new AbortController();
     let shown = "";
     const running = weft(["stats", "--watch"], {
       interrupted: interrupt.signal,
       onOutput: (text) => {
         shown += text;
+        vi.setSystemTime(startMs + 1000);
         const figures = { rxPackets: 5_000_000n, rxBytes: 0n, txPackets: 0n, txBytes: 0n, drops: 0n };
         const port = { port: "underlay/192.0.2.1", kind: "underlay", domain: "", interfaceName: "", ...figures } as const;
         api.datapath.figures = { ...api.datapath.figures, ports: [port] };
