@@ -31,10 +31,8 @@ const PRINTED = 0;
 const FILE_NAME = 1;
 const PROGRAM_NAME = 2;
 
-/** How long the daemon may take. The user has pressed a key and is waiting. */
-const ANSWER_MS = 500;
-/** The same for another host, including the login. */
-const REMOTE_ANSWER_MS = 2000;
+/** How long the daemon may take, including the login at another host. The user has pressed a key and is waiting. */
+const ANSWER_MS = 2000;
 
 /** Objects that the daemon knows, by the name of the argument or of the option's value. */
 const OBJECTS: Readonly<Record<string, readonly Find[]>> = {
@@ -196,7 +194,7 @@ async function objects(finds: readonly Find[], { host: given, socket }: Cursor, 
       asked.close();
       process.exit(PRINTED);
     };
-    late = setTimeout(giveUp, host === null ? ANSWER_MS : REMOTE_ANSWER_MS).unref();
+    late = setTimeout(giveUp, ANSWER_MS).unref();
     return (await Promise.all(finds.map((find) => find(asked)))).flat();
   } catch {
     return [];

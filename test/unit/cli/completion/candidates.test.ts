@@ -137,14 +137,14 @@ describe("completion", () => {
     expect((await complete(`rm --socket=${api.socketPath} `, "/nowhere")).stdout).toContain("web");
   });
 
-  it("offers no names within a second if the daemon is gone or stuck", async () => {
+  it("soon gives up and offers no names if the daemon is gone or stuck", async () => {
     const stuck = createServer();
     const path = join(api.folder, "stuck.sock");
     await new Promise<void>((done) => stuck.listen(path, done));
     for (const socket of ["/nowhere", path]) {
       const start = performance.now();
       expect(await complete("network rm ", socket)).toMatchObject({ code: 0, stdout: "", stderr: "" });
-      expect(performance.now() - start).toBeLessThan(3000); // a busy machine's second
+      expect(performance.now() - start).toBeLessThan(5000); // two seconds, on a busy machine
     }
     stuck.close();
   });
