@@ -4,7 +4,6 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NumberedFlow } from "../support/arrivals.ts";
 import { type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { kernelForwards } from "../support/forwarded.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { datagramSizes, servers, transfer } from "../support/traffic.ts";
 import { Watcher } from "../support/watched.ts";
@@ -105,7 +104,6 @@ test("a member gets nothing after the call that removes it from its service", as
   const [address] = await service(a!, "changing");
   const update = (service: string) => a!.api.call("sandbox", "Update", { sandbox: "changing-1", service });
   const flow = await NumberedFlow.start(a!, client, await a!.enter("changing-1"), address, 10_000);
-  await kernelForwards(a!); // the sender has started
   const forbidden: [bigint, bigint][] = [];
   for (let turn = 0; turn < TURNS; turn++) {
     await pause(10);

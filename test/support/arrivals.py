@@ -1,6 +1,6 @@
 """Numbered datagrams whose arrival is dated by the kernel, for tests that forbid them.
 
-  arrivals.py send ADDRESS PORT RATE   RATE datagrams a second, until SIGTERM; then `sent N`
+  arrivals.py send ADDRESS PORT RATE   prints `sending`, and sends RATE datagrams a second until SIGTERM; then `sent N`
   arrivals.py receive PORT             until its standard input ends. Each line of that is an interval in which nothing may arrive: two
                                        times of CLOCK_MONOTONIC in ns. Then prints one line:
                                        `received N lost N late N doubled N overtaken N longest-pause N ms`, and the first late ones
@@ -30,12 +30,13 @@ def send(address, port, rate):
     signal.signal(signal.SIGTERM, lambda *_: ended.append(True))
     body = bytes(56)
     began = time.monotonic()
-    number = 0
-    # Pauses make bursts, each shorter than a TAP's queue. Numbers that couldn't be sent are missing, and nothing is sent late.
+    number = slot = 0
+    print("sending", flush=True)
+    # Pauses make bursts, each shorter than a TAP's queue. After a longer pause, time is skipped but no numbers, which would count as lost.
     while not ended:
         due = int((time.monotonic() - began) * int(rate))
-        number = max(number, due - 200)
-        while number < due:
+        burst, slot = min(due - slot, 200), due
+        for _ in range(burst):
             try:
                 sock.send(NUMBER.pack(number) + body)
             except OSError:
@@ -53,16 +54,17 @@ def receive(port):
     sock.setblocking(False)
     times, numbers = array.array("q"), array.array("Q")
     text = b""
+    is_over = False
     print("listening", flush=True)
-    while True:
+    while not is_over:
         ready, _, _ = select.select([sock, sys.stdin], [], [])
         if sys.stdin in ready:
             more = sys.stdin.buffer.read1(1 << 20)
             text += more
-            if not more:
-                break
+            is_over = not more
         realtime = time.time_ns() - time.monotonic_ns()
-        for _ in range(1000):
+        # At the end, everything that the socket can hold.
+        for _ in range(100_000 if is_over else 1000):
             try:
                 data, control, _, _ = sock.recvmsg(100, 64)
             except BlockingIOError:

@@ -40,7 +40,9 @@ export class NumberedFlow {
     const before = await byKernel(daemon);
     const receiver = to.background([...PROGRAM, "receive", port]);
     await receiver.until(/listening/);
-    return new NumberedFlow(daemon, receiver, from.background([...PROGRAM, "send", address, port, String(rate)]), before);
+    const sender = from.background([...PROGRAM, "send", address, port, String(rate)]);
+    await sender.until(/sending/);
+    return new NumberedFlow(daemon, receiver, sender, before);
   }
 
   /** `forbidden`: when nothing could arrive, by process.hrtime. */

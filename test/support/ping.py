@@ -36,8 +36,9 @@ def send(sequence):
 
 
 def receive(wanted, until):
-    while len(answered) < wanted and (left := until - time.monotonic()) > 0:
-        if not select.select([link], [], [], left)[0]:
+    # Replies that are queued count even after the deadline, because this process may have been waiting for a CPU.
+    while len(answered) < wanted:
+        if not select.select([link], [], [], max(0, until - time.monotonic()))[0]:
             return
         try:
             packet = link.recv(65536)[offset:]
