@@ -264,8 +264,10 @@ describe("an encrypted network", () => {
     const datagram = udp({ source: 7101, destination: 7100 }, Buffer.from("forged"));
     const packet = ipv4({ source: client!.addresses[0], destination: far!.addresses[0] }, datagram);
     const forged = Buffer.from(vxlan(SECRET_VNI, ethernet({ source: client!.mac, destination: far!.mac }, packet))).toString("hex");
+    const dropped = async (): Promise<number> => (await b.drops())["esp-plaintext"]!;
+    const before = await dropped();
     await cluster.hosts[0]!.must(["python3", "-c", SEND, "0", addressOf(1), "4789", forged]);
-    await eventually("it is dropped", async () => Object.keys(await b.drops()).some((reason) => reason.includes("plaintext")));
+    await eventually("it is dropped", async () => (await dropped()) > before);
     await send("last");
     await listener.until(/last/);
     expect(listener.stdout).not.toContain("forged");
