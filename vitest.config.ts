@@ -19,7 +19,7 @@ export default defineConfig({
     server: { deps: { external: [COMPILED] } },
     globalSetup: ["test/global-setup.ts"],
     pool: "forks",
-    // vitest's default of one second is too short on a busy machine.
+    // Time limits only end tests that hang. vitest's defaults are too short on a busy machine with old CPUs.
     expect: { poll: { timeout: 10_000, interval: 20 } },
     maxWorkers: 4,
     sequence: { sequencer: LongestFirst },
@@ -35,8 +35,8 @@ export default defineConfig({
           setupFiles: ["test/support/environment.ts", "test/support/equal-bytes.ts", "test/support/setup-unit.ts"],
           include: ["test/**/*.test.ts"],
           exclude: HOST_TESTS,
-          testTimeout: 45_000,
-          hookTimeout: 45_000,
+          testTimeout: 90_000,
+          hookTimeout: 90_000,
         },
       },
       {
@@ -47,9 +47,9 @@ export default defineConfig({
           include: HOST_TESTS,
           exclude: length === "short" ? LONG_TESTS : [],
           // Each look is a command for a daemon, which takes CPU time from it.
-          expect: { poll: { timeout: 10_000, interval: 80 } },
-          testTimeout: 120_000,
-          hookTimeout: 120_000,
+          expect: { poll: { timeout: 20_000, interval: 80 } },
+          testTimeout: 240_000,
+          hookTimeout: 240_000,
         },
       },
     ],

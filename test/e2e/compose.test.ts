@@ -40,7 +40,7 @@ beforeAll(async () => {
   await Promise.all([serverImage(host, "wiki", 3000), serverImage(host, "postgres", 5432, check)]);
   project = new ComposeProject(host, "shop", file("3s"));
   await project.run("up", "-d");
-}, 180_000);
+});
 afterAll(() => world?.end());
 
 const curl = async (...argv: string[]): Promise<string> => {
@@ -71,21 +71,21 @@ it("serves by domain and by port, and stays awake while its own port is in use",
   expect(answers).toBe(Array(7).fill("wiki").join("\n"));
   expect(await started()).toBe(before);
   expect(await host.weft("status")).not.toMatch(/warning/i);
-}, 90_000);
+});
 
 it("wakes by port and by domain", async () => {
   await sleeps();
   expect(await byPort()).toBe("wiki");
   await sleeps();
   expect(await byDomain()).toBe("wiki");
-}, 90_000);
+});
 
 it("isn't woken by a client that weft.wake-by doesn't name", async () => {
   await sleeps();
   await host.machine.outside(["sh", "-c", "ip address add 192.0.2.99/32 dev lo"]);
   expect(await curl("--interface", "192.0.2.99", `${HOST_ADDRESS}:8080/hostname`)).toMatch(/Failed to connect/);
   expect(await running()).not.toContain("wiki");
-}, 60_000);
+});
 
 it("keeps all that after `down` and `up` with other labels, and names a misspelt one", async () => {
   await project.run("down");
@@ -98,9 +98,9 @@ it("keeps all that after `down` and `up` with other labels, and names a misspelt
   await expect.poll(() => curl("-m", "2", `${HOST_ADDRESS}:8081/hostname`), SOON).toBe("wiki");
   expect(await byPort()).toBe("wiki");
   expect(await host.weft("service", "inspect", "-f", "{{.Sleep.AfterMs}}", "shop-app")).toBe("3600000");
-}, 90_000);
+});
 
 it("wakes a neighbour that is called by its name, without waiting for Docker's health check", async () => {
   await expect.poll(running, { ...SOON, timeout: 20_000 }).toBe("wiki");
   expect(await host.command("exec", await app(), "/bin/busybox", "wget", "-qO-", "db:5432/hostname")).toBe("postgres");
-}, 90_000);
+});

@@ -52,7 +52,7 @@ beforeAll(async () => {
     "add table ip nat; add chain ip nat out { type nat hook postrouting priority 100; }; add rule ip nat out masquerade",
   );
   await paths.run("app", "sh", "-c", `ip route add ${FAR} via ${BRIDGE}; ip route add ${FARTHER} via ${PROXY}`);
-}, 120_000);
+});
 afterAll(() => world?.end());
 
 /** Reports for each way out whether it works. */

@@ -58,7 +58,7 @@ describe.each([
     relay = await relayRequests();
     await Promise.all([startWeft(), host.startDocker()]);
     await host.command("network", "create", "-d", "weft", "--subnet", "10.86.0.0/24", "shop");
-  }, 180_000);
+  });
   afterAll(async () => {
     relay?.close();
     await world?.end();
@@ -153,7 +153,7 @@ describe.each([
     // A VPN client has deleted its route on purpose.
     expect(await inside("vpn", PING)).toBe("closed");
     expect((await host.machine.do(["ip", "-br", "link"])).stdout).not.toMatch(/^wf[0-9a-f]{12}/m);
-  }, 90_000);
+  });
 
   it("lets Docker find the stub after a restart with live-restore, and a renamed interface", async () => {
     await host.command("rm", "-f", "web", "vpn", "late");
@@ -171,5 +171,5 @@ describe.each([
     await host.command("network", "connect", "second", "kept");
     await expect.poll(() => defaults("kept"), SOON).toMatch(/^default via [^\n]* dev eth2[^\n]*$/);
     expect([await inside("kept", ping(PATIENT_S)), await onBridge()]).toEqual(["open", ""]);
-  }, 90_000);
+  });
 });

@@ -25,7 +25,7 @@ let spi = 0xd0000000;
 
 beforeAll(async () => {
   path = await narrowPath(lab, { mtuBytes: MTU });
-}, 60_000);
+});
 afterAll(() => lab.dispose());
 
 /** Makes the hosts each other's only peers, with new keys, and returns the association from a to b. */

@@ -24,7 +24,7 @@ let path: NarrowPath;
 
 beforeAll(async () => {
   path = await narrowPath(lab, { mtuBytes: MTU, encrypted: false });
-}, 60_000);
+});
 afterAll(() => lab.dispose());
 
 const fits = (bytes: number): Promise<boolean> => passesWhole(path, bytes);

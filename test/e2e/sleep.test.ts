@@ -135,7 +135,7 @@ s.send(b"film"); s.recv(1); print("again", flush=True); time.sleep(999)`;
   expect(client.stdout).toContain(`got ${16 << 20}`);
   await reader.ip(`route add blackhole ${VIP4}/32`);
   await eventually("it sleeps", async () => (await states())[0] === "asleep", 60_000);
-}, 90_000);
+});
 
 it("is woken at its published port by the host, and by outside clients only with --wake-by", async () => {
   const { daemon, host, outside } = world;

@@ -37,7 +37,7 @@ beforeAll(async () => {
   await Promise.all([host.startWeft(), shell(host, "ufw default reject incoming; ufw default reject routed; ufw --force enable")]);
   await host.weft("network", "create", "--ipv6", "--subnet", "10.9.0.0/24", "--subnet", "fd00:9::/64", "web");
   await host.weft("run", "-d", "--network", "web", "-p", `${PUBLISHED}:80`, "--", ...server(80));
-}, 120_000);
+});
 afterAll(() => world?.end());
 
 it("opens a port with the command that `weft status` shows, and closes it with that rule", async () => {

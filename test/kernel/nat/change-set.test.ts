@@ -109,7 +109,7 @@ describe("a change set", () => {
     // Most pairs have too little in common, and how many is chance.
     expect(changed).toBeGreaterThan(2);
     nft(NO_RULES);
-  }, 60_000);
+  });
 
   it("is four elements for a network, and nothing for none", () => {
     const family = { subnet: "10.1.0.0/24", mode: "nat", masquerade: true, source: null } as const;
