@@ -62,12 +62,7 @@ it("serves by domain and by port, and stays awake while its own port is in use",
   expect(await byDomain()).toBe("wiki");
   const started = (): Promise<string> => app().then((id) => host.command("inspect", "-f", "{{.State.StartedAt}}", id));
   // The requests last twice the idle time. They begin at once, because the app could fall asleep during the other commands.
-  const [answers, before, port] = await Promise.all([
-    curl("--rate", "1/s", `${HOST_ADDRESS}:8080/hostname?[1-7]`),
-    started(),
-    project.run("port", "app", "3000"),
-  ]);
-  expect(port).toContain(":8080");
+  const [answers, before] = await Promise.all([curl("--rate", "1/s", `${HOST_ADDRESS}:8080/hostname?[1-7]`), started()]);
   expect(answers).toBe(Array(7).fill("wiki").join("\n"));
   expect(await started()).toBe(before);
   expect(await host.weft("status")).not.toMatch(/warning/i);
@@ -97,6 +92,7 @@ it("keeps all that after `down` and `up` with other labels, and names a misspelt
     .toMatch(/has the unknown label weft\.slep: remove it, and use `labels: \{ weft\.sleep: /);
   await expect.poll(() => curl("-m", "2", `${HOST_ADDRESS}:8081/hostname`), SOON).toBe("wiki");
   expect(await byPort()).toBe("wiki");
+  expect(await project.run("port", "app", "3000")).toContain(":8080");
   expect(await host.weft("service", "inspect", "-f", "{{.Sleep.AfterMs}}", "shop-app")).toBe("3600000");
 });
 
