@@ -8,7 +8,8 @@ const BY_TURNS = `
 import socket, sys
 first, second, udp, tcp = sys.argv[1:]
 answers = 0
-for port in range(41000, 41025):
+# Below the ephemeral range, where earlier connections wait in TIME_WAIT.
+for port in range(21000, 21025):
   for address in (first, second):
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
       sock.settimeout(5)
