@@ -1,6 +1,6 @@
 // There are two projects. The tests of "host" create namespaces, TAPs and daemons with real traffic. Each of its files has its own lab
 // (test/support/hosts.ts), which other files don't see. The tests of "unit" run Weft's code in vitest's own process; those in test/kernel
-// need root for that. Four files run at a time, because a host test mostly waits and uses under half a CPU.
+// need root for that. Three files run at a time, because a host test mostly waits. More saturate two cores if they are old.
 // `--no-file-parallelism` runs one.
 //
 // `npm test` without arguments leaves out test/nightly, so that it ends within 30 minutes. `npm run slow` runs those files.
@@ -21,7 +21,7 @@ export default defineConfig({
     pool: "forks",
     // Time limits only end tests that hang. vitest's defaults are too short on a busy machine with old CPUs.
     expect: { poll: { timeout: 10_000, interval: 20 } },
-    maxWorkers: 4,
+    maxWorkers: 3,
     sequence: { sequencer: LongestFirst },
     projects: [
       {
