@@ -42,6 +42,8 @@ export class ClusterPools implements NetworkPools {
   /** Claimed addresses that aren't released yet. Their endpoints may not be stored yet. */
   readonly #held = new Map<string, NetworkAddress>();
   readonly #claims = new Set<Promise<unknown>>();
+  /** Releases that no manager has answered yet. They never reject. */
+  readonly #releases = new Set<Promise<unknown>>();
   /** The addresses that the managers know as kept, by network. */
   readonly #announced = new Map<Id, Set<string>>();
   /** A complete publication in progress. */
@@ -104,6 +106,8 @@ export class ClusterPools implements NetworkPools {
 
   async requestAddresses(networkId: Id, request: AddressRequest): Promise<AddressLease> {
     return await this.#options.call(async (link) => {
+      // The manager would refuse an address that this host is still releasing, as when restarted containers swap addresses.
+      if (request.ipv4 !== null || request.ipv6 !== null) await Promise.all(this.#releases);
       // A new session starts with a publication, which releases what the last one couldn't.
       await this.#publication;
       const claim = this.#claim(link, networkId, request);
@@ -163,10 +167,18 @@ export class ClusterPools implements NetworkPools {
     const addresses = addressesOf(networkId, leased).filter((one) => !kept.has(keyOf(one)));
     for (const { address } of addresses) this.#announced.get(networkId)?.delete(address);
     // A removed network has no addresses. Without a manager, the next complete publication releases them.
-    const { replica, isConnected, call, published, failed } = this.#options;
+    const { replica, isConnected, published } = this.#options;
     if (!replica()?.networks.has(networkId) || !isConnected()) return;
     // The user's next command may remove the network on a manager, which refuses while it has the endpoint's row.
-    await Promise.all([published(networkId), addresses.length > 0 && call((link) => link.release(addresses)).catch(failed)]);
+    await Promise.all([published(networkId), addresses.length > 0 && this.#release(addresses)]);
+  }
+
+  async #release(addresses: readonly NetworkAddress[]): Promise<void> {
+    const { call, failed } = this.#options;
+    const release = call((link) => link.release(addresses)).catch(failed);
+    this.#releases.add(release);
+    await release;
+    this.#releases.delete(release);
   }
 
   usage(networkId: Id): Readonly<Record<string, PoolUsage>> {

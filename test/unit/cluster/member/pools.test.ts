@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, it } from "vitest";
 import { addressesOf, ClusterPools } from "../../../../src/cluster/member/pools.ts";
 import type { NetworkAddress } from "../../../../src/cluster/protocol.ts";
 import { Replica } from "../../../../src/cluster/replica.ts";
+import { bareAddress } from "../../../../src/net/text.ts";
 import { endpointRow, overlayRecord, TestCluster } from "../../../support/cluster.ts";
 
 const web = overlayRecord("web", ["10.1.0.0/24", "fd00:1::/64"]);
@@ -69,4 +70,24 @@ it("releases an endpoint's addresses only when the manager also knows that the e
   await pools.releaseAddresses(web.id, claimed);
   expect([...cluster.manager.replica.endpointsOf(web.id).keys()]).toEqual([]);
   expect([...cluster.manager.replica.addressesOf(web.id).keys()]).toEqual([]);
+});
+
+// Docker's own IPAM gives a restarted container the address that another has just left.
+it.each(["ipv4", "ipv6"] as const)("claims an %s address whose release is still on its way to the manager", async (family) => {
+  const { link } = await cluster.join("b", 2);
+  const claimed = await link.claim(any);
+  const claim: typeof link.claim = (request) => link.claim(request);
+  const release: typeof link.release = async (addresses) => {
+    await new Promise(setImmediate);
+    await link.release(addresses);
+  };
+  const pools = new ClusterPools({
+    ...{ replica: () => cluster.manager.replica, endpointsOf: () => [], stored: () => [], isConnected: () => true, failed: () => {} },
+    call: (request) => request({ ...link, claim, release }),
+    published: async () => {},
+  });
+  const wanted = { ipv4: null, ipv6: null, [family]: bareAddress(claimed[family]!) };
+  const [, lease] = await Promise.all([pools.releaseAddresses(web.id, claimed), pools.requestAddresses(web.id, wanted)]);
+  expect(lease[family]).toBe(claimed[family]);
+  expect(cluster.manager.replica.addressesOf(web.id).has(wanted[family]!)).toBe(true);
 });
