@@ -68,9 +68,10 @@ export function earlierWeft(commit: string): string {
 /** Returns the Debian package of a program from `earlierWeft`. */
 export function earlierPackage(weft: string): string {
   const folder = join(weft, "../..");
-  const packages = join(folder, "build/packages");
-  const find = (): string | undefined => (existsSync(packages) ? readdirSync(packages) : []).find((name) => name.endsWith(".deb"));
-  if (find() === undefined)
-    execFileSync(process.execPath, ["scripts/package.mjs", "deb"], { cwd: folder, env: { ...process.env, ...QUICK_BUILD } });
-  return join(packages, find()!);
+  const finished = join(folder, "build/finished-packages");
+  // Another test file may be writing the package, or may have been interrupted. Only a whole package gets into this folder.
+  const make = '[ -d "$1" ] || { "$0" scripts/package.mjs deb && mv build/packages "$1"; }';
+  const env = { ...process.env, ...QUICK_BUILD };
+  execFileSync("flock", ["--close", folder, "sh", "-c", make, process.execPath, finished], { cwd: folder, env });
+  return join(finished, readdirSync(finished).find((name) => name.endsWith(".deb"))!);
 }
