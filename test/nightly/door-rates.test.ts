@@ -4,12 +4,14 @@ import { chmodSync, copyFileSync, mkdtempSync, readFileSync, rmSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
+import { debianPackages } from "../../scripts/setup.mjs";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { pidOf, serving, startMember } from "../support/door-hosts.ts";
 import { earlierWeft } from "../support/earlier.ts";
 import { Lab } from "../support/hosts.ts";
 import { unpackPartner } from "../support/partners.ts";
 
+await debianPackages({ "apache2-utils": "ab" });
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const EARLIER = earlierWeft("16d71a77");
 const SERVICES = { plain: [], sticky: ["--affinity", "client"] };
