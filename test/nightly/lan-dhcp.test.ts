@@ -72,6 +72,8 @@ describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     await expect.poll(() => server.leases(), SOON).toEqual({});
     await daemon.must("network", "connect", "--ip", "dhcp", "lan", "my_web");
     expect(await router.reaches("10.70.0.130")).toBe(true);
+    // It would compete for the few addresses that the server has in later tests.
+    await daemon.must("rm", "my_web");
   });
 
   test.sequential("weft.dhcp needs no subnet, and serves many sandboxes of a VLAN at once", async ({ expect }) => {
