@@ -205,7 +205,7 @@ it("leads to a container with network_mode: host by the command that the warning
   await a.weft("service", "create", "--domain", `${name},to=host:8123`, "ha");
   await expect.poll(() => visit(STRANGER, `${name}/hostname`), RETRIED).toMatch(/^200/);
   await expect.poll(() => a.weft("domain", "ls"), RETRIED).toMatch(/ha\.example\.com +host:8123 .* open\n/);
-  expect(await a.weft("status")).not.toMatch(/\bha\b/);
+  await expect.poll(() => a.weft("status"), RETRIED).not.toMatch(/\bha\b/);
 }, 90_000);
 
 it("gives an image's label no port of the host", async () => {

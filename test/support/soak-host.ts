@@ -3,6 +3,7 @@ import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
+import { WAKE_TIMEOUT_MS } from "../../src/records/service-texts.ts";
 import { ComposeProject } from "./compose-project.ts";
 import { eventually } from "./daemon.ts";
 import type { DockerHost } from "./docker-hosts.ts";
@@ -148,10 +149,11 @@ export class SoakHost {
     await expect.poll(async () => [...(await this.members("wiki", "nap")), ...(await this.members("wiki", "doze"))], CALM).toEqual([]);
   }
 
-  /** The first request has to succeed. */
+  /** The first request has to succeed. Weft holds it until the container has started, which can take long on a busy machine. */
   async wake(): Promise<void> {
     await this.#asleep();
-    for (const port of [8082, 8083]) expect(await this.#fromOutside(`${HOST_ADDRESS}:${port}/hostname`)).toMatch(/^[0-9a-f]{12}$/);
+    const wait = ["-m", String(WAKE_TIMEOUT_MS / 1000)];
+    for (const port of [8082, 8083]) expect(await this.#fromOutside(...wait, `${HOST_ADDRESS}:${port}/hostname`)).toMatch(/^[0-9a-f]{12}$/);
   }
 
   /** The right containers answer by domain, port and name, and the daemon finds nothing wrong. */
