@@ -145,7 +145,14 @@ export class EmbeddedDns implements NameService {
     const sandbox = this.#followed.sandbox(id);
     if (sandbox === undefined || !isServedByEngine(sandbox)) return null;
     const mayHide = [...this.#resolvers.zones(id).values()].some((zone) => namesBeyondDocker(zone).size > 0);
-    return mayHide ? (this.#engine?.learn(sandbox) ?? null) : null;
+    return mayHide ? this.#askEngine(sandbox) : null;
+  }
+
+  /** The helper gets what the engine answers, whoever has asked. Null: there is nothing to wait for. */
+  #askEngine(sandbox: SandboxRecord): Promise<void> | null {
+    const asking = this.#engine?.learn(sandbox) ?? null;
+    void asking?.then(() => this.#helper.learned());
+    return asking;
   }
 
   /** Takes over from the previous daemon's DNS helper. Call this when the cluster's names are known, and Docker can be asked. */
@@ -309,7 +316,7 @@ export class EmbeddedDns implements NameService {
   /** Null: there is nothing to wait for. */
   #learn(id: Id): Promise<void> | null {
     const sandbox = this.#replacing(id);
-    return (sandbox && this.#engine?.learn(sandbox)) ?? null;
+    return sandbox === undefined ? null : this.#askEngine(sandbox);
   }
 
   #engineView(id: Id): EngineView | undefined {
@@ -325,7 +332,7 @@ export class EmbeddedDns implements NameService {
       networks: () => (sandbox() === undefined ? null : this.#resolvers.view(id).networks),
       isContested: (name) => sandbox() !== undefined && this.#resolvers.view(id).project?.isContested(name) === true,
       learn: async () => {
-        await this.#engine?.learn(sandbox()!);
+        await this.#askEngine(sandbox()!);
         return known() !== undefined;
       },
     });
@@ -390,7 +397,7 @@ export class EmbeddedDns implements NameService {
   #onlyAsksWeft(id: Id): boolean {
     const sandbox = this.#followed.sandbox(id);
     const servers = sandbox && this.#engine?.known(sandbox)?.dns.servers;
-    if (sandbox && !servers) void this.#engine?.learn(sandbox);
+    if (sandbox && !servers) void this.#askEngine(sandbox);
     return servers?.length === 1 && servers[0] === CONTAINER_RESOLVER_ADDRESS;
   }
 

@@ -1,7 +1,7 @@
 // Names in containers of a real Docker, on a manager and a worker, while their daemons are hung, killed, restarted and replaced.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
@@ -121,3 +121,20 @@ it.each([
   },
   240_000,
 );
+
+// The daemon asks Docker for the helper once a second at most, so here a query makes it ask first.
+it("tells the helper about a neighbour that a query has found", async () => {
+  const [a, b] = world.hosts as [DockerHost, DockerHost];
+  const app = new Host(`/proc/${a.machine.init}/root${await field(a, "app-a", "{{.NetworkSettings.SandboxKey}}")}`);
+  // The helper repeats the daemon's answers only for UDP.
+  const dig = async (): Promise<string> => (await app.must(["dig", "+short", "+tcp", "@127.0.0.11", "cache-b"])).trim();
+  const [local, remote] = [await addressOf(a, "cache-b"), await addressOf(b, "db-b")];
+  await a.command("network", "disconnect", "own", "app-a");
+  await expect.poll(dig, SOON).toBe(remote);
+  await a.command("network", "connect", "own", "app-a");
+  await expect.poll(dig, { ...SOON, interval: 20 }).toBe(local);
+  await a.weft("status");
+  a.signalWeft("SIGSTOP");
+  onTestFinished(() => void a.signalWeft("SIGCONT"));
+  expect(await dig()).toBe(local);
+}, 120_000);

@@ -204,13 +204,16 @@ export class DnsHelper {
     });
   }
 
+  /** Call this when Docker has told the names in a container. That changes no record. */
+  learned(): void {
+    if (this.#link !== null) this.#snapshots.cause();
+  }
+
   /** One container after the other, to leave Docker time for other work. */
   async #learn(): Promise<void> {
     for (const { resolver } of [...this.#served.values()]) {
       const learning = this.#link === null ? null : resolver.learn();
-      if (learning === null) continue;
-      await learning;
-      this.#snapshots.cause();
+      if (learning !== null) await learning;
     }
   }
 
