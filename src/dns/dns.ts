@@ -148,7 +148,7 @@ export class EmbeddedDns implements NameService {
     return mayHide ? this.#askEngine(sandbox) : null;
   }
 
-  /** The helper gets what the engine answers, whoever has asked. Null: there is nothing to wait for. */
+  /** Asks Docker for the container's neighbours, and then updates the DNS helper. Null: there is nothing to wait for. */
   #askEngine(sandbox: SandboxRecord): Promise<void> | null {
     const asking = this.#engine?.learn(sandbox) ?? null;
     void asking?.then(() => this.#helper.learned());

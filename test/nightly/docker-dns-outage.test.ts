@@ -122,7 +122,7 @@ it.each([
   240_000,
 );
 
-// The daemon asks Docker for the helper once a second at most, so here a query makes it ask first.
+// The daemon refreshes the helper's names from Docker once a second at most. Here, a query asks Docker before that refresh.
 it("tells the helper about a neighbour that a query has found", async () => {
   const [a, b] = world.hosts as [DockerHost, DockerHost];
   const app = new Host(`/proc/${a.machine.init}/root${await field(a, "app-a", "{{.NetworkSettings.SandboxKey}}")}`);
@@ -133,6 +133,7 @@ it("tells the helper about a neighbour that a query has found", async () => {
   await expect.poll(dig, SOON).toBe(remote);
   await a.command("network", "connect", "own", "app-a");
   await expect.poll(dig, { ...SOON, interval: 20 }).toBe(local);
+  // This call gives the daemon time to send its snapshot.
   await a.weft("status");
   a.signalWeft("SIGSTOP");
   onTestFinished(() => void a.signalWeft("SIGCONT"));

@@ -204,7 +204,7 @@ export class DnsHelper {
     });
   }
 
-  /** Call this when Docker has told the names in a container. That changes no record. */
+  /** Call this when Docker has listed a container's neighbours. No record changes then, so nothing else sends a snapshot. */
   learned(): void {
     if (this.#link !== null) this.#snapshots.cause();
   }
