@@ -10,6 +10,7 @@ import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
 
 const lab = new Lab();
+let folder: string;
 let host: Host;
 let daemon: Daemon;
 let upstream: Background;
@@ -25,10 +26,11 @@ async function double(where: Host, address: string, ...table: readonly string[])
 
 beforeAll(async () => {
   host = await lab.host("h");
-  const folder = mkdtempSync(join(tmpdir(), `${lab.prefix}-dns-`));
+  folder = mkdtempSync(join(tmpdir(), `${lab.prefix}-dns-`));
   lab.defer(() => rmSync(folder, { recursive: true }));
   // Nothing listens at the first server.
   writeFileSync(join(folder, "resolv.conf"), "nameserver 127.0.0.54\nnameserver 127.0.0.53\n");
+  writeFileSync(join(folder, "over-tcp.conf"), "nameserver 127.0.0.11\noptions use-vc\n");
   upstream = await double(host, "127.0.0.53", "*.example=192.0.2.99", "*=nxdomain");
   daemon = await Daemon.start(lab, host, { args: ["--set", `resolvConf=${folder}/resolv.conf`] });
   await daemon.must("network", "create", "--subnet", "10.71.0.0/24", "--ipv6", "--subnet", "fd71::/64", "web");
@@ -47,6 +49,12 @@ afterAll(() => lab.dispose());
 const dig = (...args: readonly string[]): string[] => ["dig", "@127.0.0.11", "+tries=1", "+time=10", ...args];
 const short = async (from: Host, ...args: readonly string[]): Promise<string> => (await from.must(dig("+short", ...args))).trim();
 const isSilent = async (from: Host, name: string): Promise<boolean> => (await from.execute(dig("+time=1", name))).code === 9;
+const LOOK_UP = `
+import socket, sys
+try: print(socket.getaddrinfo(sys.argv[1], 0)[0][4][0])
+except OSError: print("no address")`;
+const WITH_RESOLV_CONF = ["unshare", "--mount", "sh", "-ec", 'mount --bind "$0" /etc/resolv.conf; exec "$@"'];
+const lookUpOverTcp = (name: string): string[] => [...WITH_RESOLV_CONF, join(folder, "over-tcp.conf"), "python3", "-c", LOOK_UP, name];
 const helper = (): number | undefined => findHelpers(daemon.stateDir)[0];
 
 const QUESTIONS = [
@@ -92,13 +100,18 @@ test("a hung and a killed daemon's helper gives the daemon's answers, and no nam
   expect([await short(own, "www.example"), await short(own, "+tcp", "www.example")]).toEqual(["192.0.2.77", "192.0.2.77"]);
 });
 
-test("a sandbox with an allowlist only gets Weft's names, and its other queries end when the daemon is back", async () => {
+test("a sandbox with an allowlist only gets Weft's names, and its other queries wait until the daemon is back", async () => {
   expect(await short(limited, "two")).toBe("10.71.0.20");
   const waiting = lab.background(limited, dig("+time=60", "allowed.example"));
+  // glibc sends both of its queries on one connection, and doesn't repeat them after a failure.
+  const [allowed, forbidden] = ["allowed.example", "secret.example"].map((name) => lab.background(limited, lookUpOverTcp(name)));
+  await eventually("both have connected", async () => (await limited.must(["ss", "-Htn", "dport", "= :53"])).match(/ESTAB/g)?.length === 2);
   expect(await isSilent(limited, "secret.example")).toBe(true);
   expect(upstream.stdout).not.toMatch(/allowed|secret/);
   await daemon.start();
   await waiting.until(/status: SERVFAIL/);
+  await Promise.all([allowed!.until(/\n/), forbidden!.until(/\n/)]);
+  expect([allowed!.stdout, forbidden!.stdout]).toEqual(["192.0.2.99\n", "no address\n"]);
   expect(await short(limited, "allowed.example")).toBe("192.0.2.99");
   expect(upstream.stdout).not.toContain("secret");
 });

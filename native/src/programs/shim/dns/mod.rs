@@ -52,8 +52,8 @@ const UPSTREAM_PATIENCE: Duration = Duration::from_secs(8);
 const DOCKER_PATIENCE: Duration = Duration::from_millis(500);
 /// Time between two checks while the daemon is away.
 const TICK: Duration = Duration::from_millis(500);
-/// How long threads may take to answer after SIGTERM.
-const LINGER: Duration = Duration::from_secs(1);
+/// How long threads may take to answer after SIGTERM. The next daemon sends SIGKILL a second later (src/dns/helper/helper.ts).
+const LINGER: Duration = Duration::from_secs(2);
 const LINGER_TICK: Duration = Duration::from_millis(20);
 
 /// For one sandbox. It is above the daemon's own limits (src/dns/resolver.ts).
@@ -441,7 +441,7 @@ impl Helper {
             }
         }
         if let Some(ending) = self.ending_since {
-            self.fail_waiting();
+            self.hand_over_waiting();
             self.check_by(now + LINGER_TICK);
             return has_threads() && now < ending + LINGER;
         }
@@ -474,12 +474,22 @@ impl Helper {
         self.check_by(now);
     }
 
-    /// Libraries ask again at once after SERVFAIL, and then reach the next daemon.
-    fn fail_waiting(&mut self) {
+    /// Over UDP, libraries ask again at once after SERVFAIL, and then reach the next daemon. Over TCP, glibc gives up, so the helper asks.
+    fn hand_over_waiting(&mut self) {
         for asked in std::mem::take(&mut self.relayed).into_values() {
-            if let (Some(sandbox), Ok(query)) = (self.sandboxes.get(&asked.key), Query::parse(&asked.bytes)) {
+            let (Some(sandbox), Ok(query)) = (self.sandboxes.get(&asked.key), Query::parse(&asked.bytes)) else {
+                continue;
+            };
+            if !asked.client.is_stream() {
                 asked.client.reply(&sandbox.sockets, query.failure(SERVFAIL));
+                continue;
             }
+            // Each connection has only one waiting query, which bounds these threads.
+            let keeper = Arc::clone(&self.keeper);
+            sandbox.spawn(move |sockets| {
+                let answer = upstream::ask_next_daemon(&keeper, &sockets.tcp, &query, LINGER);
+                asked.client.reply(sockets, answer.unwrap_or_else(|_| query.failure(SERVFAIL)));
+            });
         }
     }
 }

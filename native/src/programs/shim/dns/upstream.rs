@@ -2,8 +2,8 @@
 // port makes answers hard to forge. Nothing is cached.
 
 use std::io;
-use std::net::{Ipv4Addr, TcpStream, UdpSocket};
-use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
+use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
@@ -50,6 +50,9 @@ impl Servers {
             let index = (first + turn) % count;
             let (address, is_inside) = &self.all[index];
             let socket = keeper.open(is_inside.then_some(sandbox), address, over_tcp).ok()?;
+            if address == DOCKER {
+                bind(&socket, PAST_THE_TABLE).ok()?;
+            }
             let timeout = if turn + 1 < count { TURN } else { patience };
             let mut answer = exchange(socket, address, query, over_tcp, timeout).ok()?;
             if [SERVFAIL, REFUSED].contains(&rcode_of(&answer)) {
@@ -62,11 +65,23 @@ impl Servers {
     }
 }
 
+/// Asks the daemon that now accepts the listener's connections. The query takes the same path as one of the sandbox, never the one past the
+/// table, so that the daemon applies the sandbox's allowlist.
+pub fn ask_next_daemon(
+    keeper: &Keeper,
+    listener: &TcpListener,
+    query: &Query,
+    timeout: Duration,
+) -> io::Result<Vec<u8>> {
+    let address = listener.local_addr()?.ip().to_string();
+    let socket = keeper.open(Some(listener.as_fd()), &address, true)?;
+    let mut answer = exchange(socket, &address, query, true, timeout)?;
+    query.adopt(&mut answer);
+    Ok(answer)
+}
+
 fn exchange(socket: OwnedFd, address: &str, query: &Query, over_tcp: bool, timeout: Duration) -> io::Result<Vec<u8>> {
     let deadline = Instant::now() + timeout;
-    if address == DOCKER {
-        bind(&socket, PAST_THE_TABLE)?;
-    }
     // These calls are the same for TCP, for which the standard library can't connect a given socket.
     let socket = UdpSocket::from(socket);
     socket.set_write_timeout(Some(timeout))?;
