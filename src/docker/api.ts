@@ -1,13 +1,13 @@
 // Docker's own API, which has what Docker doesn't tell its drivers. podman has the same one.
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import { text } from "node:stream/consumers";
-import { dockerdPid, isDockerRunning } from "../netns/dockerd.ts";
+import { dockerdPid, isDockerRunning, isDockerStopping } from "../netns/dockerd.ts";
 
 const ANSWER_MS = 5000;
 /** The time for an answer while Docker may be waiting for one from Weft. */
 export const PROMPT_MS = 2000;
 const ACTION_MS = 20_000;
-/** Docker ends its events first when it stops, and then waits for its containers. */
+/** After the end of its events, a stopping Docker may still wait for its containers. */
 const STOP_MS = 30_000;
 
 export interface DockerEvent {
@@ -50,8 +50,13 @@ export class DockerApi {
   /** Docker is only asked while it is running: if systemd holds its socket, a request would start it. */
   get isDockerRunning(): boolean {
     const { pid = null, untilMs = 0 } = this.#stopping ?? {};
-    const isStopping = (): boolean => pid !== null && performance.now() < untilMs && pid === dockerdPid(this.#socketPath);
-    return isDockerRunning(this.#socketPath) && !isStopping();
+    const hasEndedEvents = (): boolean => pid !== null && performance.now() < untilMs && pid === dockerdPid(this.#socketPath);
+    return isDockerRunning(this.#socketPath) && !hasEndedEvents() && !this.isDockerStopping;
+  }
+
+  /** Docker's events may go on for a while, but it takes no more requests. */
+  get isDockerStopping(): boolean {
+    return isDockerStopping(this.#socketPath);
   }
 
   async get<T>(path: string): Promise<T> {
@@ -120,6 +125,7 @@ export class DockerApi {
 
   #request(method: string, path: string, timeoutMs: number, body?: object): Promise<IncomingMessage> {
     if (this.#isClosed) return Promise.reject(new Error("Weft is stopping"));
+    if (this.isDockerStopping) return Promise.reject(new Error(`${this.name} is stopping`));
     return new Promise((resolve, reject) => {
       const headers = body === undefined ? {} : { "Content-Type": "application/json" };
       const asking = request({ socketPath: this.#socketPath, method, path, headers, timeout: timeoutMs, agent: false }, resolve);

@@ -156,7 +156,7 @@ export class DockerContainers {
   }
 
   get isDockerRunning(): boolean {
-    return this.#isFollowing || this.api.isDockerRunning;
+    return this.#isFollowing ? !this.api.isDockerStopping : this.api.isDockerRunning;
   }
 
   /** Warns about containers whose namespaces are hidden from this daemon. */

@@ -43,18 +43,32 @@ function isDockerd(pid: number, socket: string): boolean {
   return orNull(check) === true;
 }
 
-function findListener(socket: string): number | null {
+/** A dockerd's descriptor of its listening socket, and the text of that link in /proc. */
+interface Listener {
+  readonly pid: number;
+  readonly link: string;
+  fd: string;
+}
+
+const linkOf = (pid: number, fd: string): string => orNull(() => readlinkSync(`/proc/${pid}/fd/${fd}`)) ?? "";
+
+const descriptorOf = (pid: number, link: string): string | undefined =>
+  orNull(() => readdirSync(`/proc/${pid}/fd`))?.find((fd) => linkOf(pid, fd) === link);
+
+function findListener(socket: string): Listener | null {
   const rows = readFileSync("/proc/net/unix", "utf8").matchAll(new RegExp(`^\\S+ \\S+ \\S+ ${LISTENING} \\S+ \\S+ +(\\d+) (/.*)$`, "gm"));
   const links = [...rows]
     .filter(([, , path = ""]) => basename(path) === basename(socket) && withoutLinks(path) === socket)
     .map(([, inode]) => `socket:[${inode}]`);
   if (links.length === 0) return null;
-  const holds = (pid: number): boolean =>
-    (orNull(() => readdirSync(`/proc/${pid}/fd`)) ?? []).some((fd) =>
-      links.includes(orNull(() => readlinkSync(`/proc/${pid}/fd/${fd}`)) ?? ""),
-    );
-  const pids = readdirSync("/proc").map(Number).filter(Number.isInteger);
-  return pids.find((pid) => isDockerd(pid, socket) && holds(pid)) ?? null;
+  for (const pid of readdirSync("/proc").map(Number).filter(Number.isInteger)) {
+    if (!isDockerd(pid, socket)) continue;
+    for (const link of links) {
+      const fd = descriptorOf(pid, link);
+      if (fd !== undefined) return { pid, link, fd };
+    }
+  }
+  return null;
 }
 
 function pidInFile(): number | null {
@@ -63,23 +77,36 @@ function pidInFile(): number | null {
 }
 
 /** The last search for each socket. `file` changes when a new dockerd creates the socket. */
-const searches = new Map<string, { readonly file: string; readonly pid: number | null; readonly atMs: number }>();
+const searches = new Map<string, { readonly file: string; readonly found: Listener | null; readonly atMs: number }>();
 
-function listenerOn(socketPath: string, pauseMs: number): number | null {
+function listenerOn(socketPath: string, pauseMs: number): Listener | null {
   const socket = withoutLinks(socketPath);
   const file = orNull(() => fileId(socket));
   if (file === null) return null;
   const [last, atMs] = [searches.get(socket), systemClock.monotonicMs()];
-  if (last?.file === file && (last.pid === null ? atMs - last.atMs < pauseMs : isDockerd(last.pid, socket))) return last.pid;
-  const pid = orNull(() => findListener(socket));
-  searches.set(socket, { file, pid, atMs });
-  return pid;
+  if (last?.file === file && (last.found === null ? atMs - last.atMs < pauseMs : isDockerd(last.found.pid, socket))) return last.found;
+  const found = orNull(() => findListener(socket));
+  searches.set(socket, { file, found, atMs });
+  return found;
 }
 
 /** Returns the pid of the dockerd with this API socket. If the socket is a proxy's, the usual pid file tells. Null: none was found. */
-export const dockerdPid = (socketPath: string): number | null => listenerOn(socketPath, 0) ?? pidInFile();
+export const dockerdPid = (socketPath: string): number | null => listenerOn(socketPath, 0)?.pid ?? pidInFile();
 
-/** Reports whether Docker can be asked without starting it. Cheap enough to call every few seconds. */
+/**
+ * Reports whether dockerd has closed its socket, but hasn't ended yet. It does that first when it stops. If systemd holds the socket too, a
+ * request waits there, and starts Docker again.
+ */
+export function isDockerStopping(socketPath: string): boolean {
+  const listener = listenerOn(socketPath, SEARCH_PAUSE_MS);
+  if (listener === null || linkOf(listener.pid, listener.fd) === listener.link) return false;
+  // A starting dockerd moves systemd's socket to another descriptor.
+  const fd = descriptorOf(listener.pid, listener.link);
+  if (fd !== undefined) listener.fd = fd;
+  return fd === undefined;
+}
+
+/** Reports whether there is a dockerd. Without one, a request might start it. Cheap enough to call every few seconds. */
 export const isDockerRunning = (socketPath: string): boolean => (pidInFile() ?? listenerOn(socketPath, SEARCH_PAUSE_MS)) !== null;
 
 /** The tags of the mount that contains the path, such as "shared:1" (proc_pid_mountinfo(5)). */

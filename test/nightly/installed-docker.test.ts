@@ -96,6 +96,16 @@ it("tells how to convert a running project", async () => {
   await siteOpens();
 });
 
+it("doesn't start Docker again through systemd's socket while Docker stops", async () => {
+  // Weft asks most after Docker's start. This program ignores SIGTERM, so Docker takes seconds to stop.
+  await host.must("docker run -d --name slow --restart always --stop-timeout 3 --network shop_default busybox sleep 1000");
+  await host.must("sudo systemctl restart docker && sudo systemctl stop docker");
+  const waiting = await host.must("sudo ss -Hxl src /run/docker.sock | awk '{ print $3 }'");
+  expect([waiting, await output("systemctl is-active docker")]).toEqual(["0", "inactive"]);
+  await host.must("docker rm --force slow");
+  await siteOpens();
+});
+
 describe("the journal", () => {
   it("has no warning after a reboot", async () => {
     const startedMs = Date.now();

@@ -5,6 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
+import { DockerApi } from "../../../src/docker/api.ts";
 import { dockerdPid, namespaceOfDocker } from "../../../src/netns/dockerd.ts";
 
 let folder: string;
@@ -41,6 +42,36 @@ it("finds each dockerd by its socket, also through a link", async () => {
 it.each([{ name: "systemd" }, { uid: 65534 }])("doesn't take a listener with %j for dockerd", async (differences) => {
   const pid = await listener("run/a.sock", differences);
   expect(dockerdPid(path("run/a.sock"))).not.toBe(pid);
+});
+
+/** After each line of its input, it takes the next step of dockerd's life. The socket's file stays, as systemd's does. */
+const LIFE = `
+import socket, sys
+with open("/proc/self/comm", "w") as name: name.write("dockerd")
+first = socket.socket(socket.AF_UNIX)
+first.bind(sys.argv[1])
+first.listen()
+input("listening")
+second = first.dup()
+first.close()
+input("moved")
+second.close()
+input("closed")`;
+
+it("doesn't ask a dockerd that has closed its socket, but the next one", async () => {
+  const child = spawn("python3", ["-u", "-c", LIFE, path("run/a.sock")], { stdio: ["pipe", "pipe", "inherit"] });
+  children.push(child);
+  const api = new DockerApi(path("run/a.sock"));
+  const states: [string, boolean][] = [];
+  for (const input of ["", "\n", "\n"]) {
+    child.stdin.write(input);
+    states.push([String(await once(child.stdout, "data")), api.isDockerRunning]);
+  }
+  expect(Object.fromEntries(states)).toEqual({ listening: true, moved: true, closed: false });
+  await expect(api.get("/version")).rejects.toThrow("Docker is stopping");
+  rmSync(path("run/a.sock"));
+  await listener("run/a.sock");
+  expect(api.isDockerRunning).toBe(true);
 });
 
 it("keeps Docker's path if dockerd has the same mounts", async () => {
