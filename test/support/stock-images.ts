@@ -22,8 +22,13 @@ dpkg-deb --fsys-tarfile /var/cache/apt/archives/busybox-static_*.deb | tar -xO .
 chmod +x bin/busybox
 for name in $(bin/busybox --list | grep -vx busybox); do ln -s busybox "bin/$name"; done
 echo hello > www/index.html
-# The first process of a container ignores SIGTERM unless it has a handler.
-printf '#!/bin/sh\\ntrap "exit 0" TERM\\nhttpd -f -h /www -p $1 &\\nwait\\n' > bin/serve
+# After SIGTERM, it stops listening and finishes its open requests, as real servers do. httpd has a process for each.
+cat > bin/serve <<'END'
+#!/bin/sh
+trap 'kill $!; for turn in $(seq 20); do pidof httpd >/dev/null || break; sleep 0.05; done; exit 0' TERM
+httpd -f -h /www -p $1 &
+wait
+END
 chmod +x bin/serve`;
 
 /** Returns a script for root that gives the engine all images. */
