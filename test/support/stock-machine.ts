@@ -45,6 +45,8 @@ function configure(layer: string, lan: StockLan, name: string, address: string):
 }
 
 const FIRST_BOOT = `useradd --create-home --shell /bin/bash --groups sudo ${USER}
+# With this file, each installation has dpkg read all man pages.
+rm -f /var/lib/man-db/auto-update
 systemctl enable --now systemd-networkd-wait-online`;
 
 /** A login reads the user's groups anew, and starts in the home folder. */
