@@ -109,7 +109,8 @@ test("a sandbox with an allowlist only gets Weft's names, and its other queries 
   expect(await isSilent(limited, "secret.example")).toBe(true);
   expect(upstream.stdout).not.toMatch(/allowed|secret/);
   await daemon.start();
-  await waiting.until(/status: SERVFAIL/);
+  await waiting.until(/MSG SIZE/);
+  expect(waiting.stdout).toContain("192.0.2.99");
   await Promise.all([allowed!.until(/\n/), forbidden!.until(/\n/)]);
   expect([allowed!.stdout, forbidden!.stdout]).toEqual(["192.0.2.99\n", "no address\n"]);
   expect(await short(limited, "allowed.example")).toBe("192.0.2.99");

@@ -113,7 +113,8 @@ print("made", made)`;
 /** Runs the visitor in sandbox `box`. */
 export const visit = async (daemon: Daemon, first: number, last: number): Promise<string> => {
   const program = ["python3", "-c", VISITOR, String(first), String(last), String(ALIASES)];
-  return (await daemon.cli(["sandbox", "exec", "box", "--", ...program], { timeoutMs: 600_000 })).stdout.trim();
+  const { stdout, stderr } = await daemon.cli(["sandbox", "exec", "box", "--", ...program], { timeoutMs: 600_000 });
+  return (stderr + stdout).trim();
 };
 
 /**

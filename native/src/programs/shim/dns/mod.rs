@@ -474,20 +474,20 @@ impl Helper {
         self.check_by(now);
     }
 
-    /// Over UDP, libraries ask again at once after SERVFAIL, and then reach the next daemon. Over TCP, glibc gives up, so the helper asks.
+    /// Asks the next daemon for the waiting clients. After SERVFAIL, glibc wouldn't ask again over TCP, nor if it has the answer for the
+    /// other address family.
     fn hand_over_waiting(&mut self) {
         for asked in std::mem::take(&mut self.relayed).into_values() {
             let (Some(sandbox), Ok(query)) = (self.sandboxes.get(&asked.key), Query::parse(&asked.bytes)) else {
                 continue;
             };
-            if !asked.client.is_stream() {
+            if !sandbox.has_room() {
                 asked.client.reply(&sandbox.sockets, query.failure(SERVFAIL));
                 continue;
             }
-            // Each connection has only one waiting query, which bounds these threads.
             let keeper = Arc::clone(&self.keeper);
             sandbox.spawn(move |sockets| {
-                let answer = upstream::ask_next_daemon(&keeper, &sockets.tcp, &query, LINGER);
+                let answer = upstream::ask_next_daemon(&keeper, &sockets.udp, &query, asked.client.is_stream(), LINGER);
                 asked.client.reply(sockets, answer.unwrap_or_else(|_| query.failure(SERVFAIL)));
             });
         }

@@ -2,7 +2,7 @@
 // port makes answers hard to forge. Nothing is cached.
 
 use std::io;
-use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
+use std::net::{Ipv4Addr, TcpStream, UdpSocket};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -65,17 +65,18 @@ impl Servers {
     }
 }
 
-/// Asks the daemon that now accepts the listener's connections. The query takes the same path as one of the sandbox, never the one past the
+/// Asks the daemon that now serves the resolver's socket. The query takes the same path as one of the sandbox, never the one past the
 /// table, so that the daemon applies the sandbox's allowlist.
 pub fn ask_next_daemon(
     keeper: &Keeper,
-    listener: &TcpListener,
+    resolver: &UdpSocket,
     query: &Query,
+    over_tcp: bool,
     timeout: Duration,
 ) -> io::Result<Vec<u8>> {
-    let address = listener.local_addr()?.ip().to_string();
-    let socket = keeper.open(Some(listener.as_fd()), &address, true)?;
-    let mut answer = exchange(socket, &address, query, true, timeout)?;
+    let address = resolver.local_addr()?.ip().to_string();
+    let socket = keeper.open(Some(resolver.as_fd()), &address, over_tcp)?;
+    let mut answer = exchange(socket, &address, query, over_tcp, timeout)?;
     query.adopt(&mut answer);
     Ok(answer)
 }
