@@ -184,6 +184,17 @@ export class PathSearch {
     return true;
   }
 
+  /**
+   * Answers a datagram from a new source that can't be accepted, because it may be a replay. A peer that was cut off, changed its tag and
+   * then moved sends only such datagrams, until it learns our current key. A peer that still answers elsewhere hasn't moved.
+   */
+  challenge(source: SocketAddress): Outgoing[] {
+    const { directory } = this.#host;
+    const isSilent = directory.talkWith(this.peer.address).unheard >= UNHEARD_MAX;
+    if (!isSilent || source.port === 0 || directory.abilityOf(this.peer.address) === undefined) return [];
+    return [{ to: "peer", place: source, note: { kind: "ping", number: 0 } }];
+  }
+
   /** Reports whether a relay sends from this place. If so, the peer uses that relay. */
   #comesFrom(place: SocketAddress): boolean {
     const relay = this.#host.directory.relayAt(place);

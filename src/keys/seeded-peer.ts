@@ -278,9 +278,10 @@ export class SeededPeer implements Peer {
       this.#stuck.reset();
       await this.#enter(verdict.state, remote);
     } else if (verdict.kind === "contend") {
-      if (this.#now() - this.#contendedMs < CONTEND_MS) return true;
-      this.#contendedMs = this.#now();
-      await this.#enter(ring.rotated(state));
+      if (this.#now() - this.#contendedMs >= CONTEND_MS) {
+        this.#contendedMs = this.#now();
+        await this.#enter(ring.rotated(state));
+      } else if (isSameRemote(source, this.#remote)) return true;
     } else {
       const isStuck = !verdict.isLate && (await this.#stuck.isStuck());
       // After our start, the peer still sends with keys of our previous session until we receive something new from it. Its source address
@@ -289,6 +290,7 @@ export class SeededPeer implements Peer {
       if (isStuck || !isSameRemote(place, this.#remote)) await this.#enter(isStuck ? ring.retagged(state, this.#freshTag()) : state, place);
     }
     await this.#sendDummy();
+    if (verdict.kind !== "accept" && !isSameRemote(source, this.#remote)) await this.#go(this.#search?.challenge(source) ?? []);
     return true;
   }
 

@@ -237,6 +237,54 @@ describe("a laptop and a server", () => {
   });
 });
 
+describe("a laptop that was cut off and has another address", () => {
+  // It changes its tag after about 8, 18 and 38 s of silence.
+  it.each([
+    ["a server", 1, 10],
+    ["a server", 2, 45],
+    ["a laptop", 2, 45],
+  ])("reaches %s again, with %i relays after %i s", async (whom, relays, seconds) => {
+    const cluster = new Cluster(6);
+    const { world, members } = cluster;
+    for (let i = 0; i < relays; i++) await cluster.server();
+    const other = whom === "a server" ? members[0]! : await cluster.laptop(KEEPS);
+    const laptop = await cluster.laptop(KEEPS);
+    await cluster.meet();
+    await cluster.pass(10, [other, laptop]);
+    const outside = ({ host }: Member): string => world.routers.get(host.address)?.outside ?? host.address;
+    for (const one of members) world.cut(outside(laptop), outside(one), Number.POSITIVE_INFINITY);
+    await cluster.pass(seconds, [other, laptop]);
+    world.routers.set(laptop.host.address, new SimRouter("203.0.113.9", KEEPS));
+    expect(await cluster.talk(other, laptop, 20)).toBeLessThanOrEqual(8);
+    expect(world.violations).toEqual([]);
+  });
+
+  it.each([
+    ["answers", false],
+    ["is silent", true],
+  ])("can't be imitated with recorded datagrams while the real one %s", async (_, isSilent) => {
+    const cluster = new Cluster(6);
+    const { world } = cluster;
+    const [server, laptop] = [await cluster.server(), await cluster.laptop(KEEPS)];
+    await cluster.meet();
+    await cluster.pass(10, [server, laptop]);
+    const { outside } = world.routers.get(laptop.host.address)!;
+    const recorded = world.recorded.filter(({ from }) => from === outside);
+    world.cut(outside, server.host.address, world.nowMs + 10_000);
+    await cluster.pass(20, [server, laptop]); // its old tag is no longer in use
+    if (isSilent) world.cut(outside, server.host.address, Number.POSITIVE_INFINITY);
+    const STRANGER = "203.0.113.9";
+    for (let second = 0; second < 15; second++) {
+      for (const sent of recorded) world.deliver({ ...sent, from: STRANGER });
+      await cluster.pass(1, [server, laptop]);
+    }
+    const answers = world.recorded.filter(({ to }) => to === STRANGER);
+    expect([answers.length > 0, answers.filter(({ payload }) => payload !== null)]).toEqual([isSilent, []]);
+    expect(server.host.keys!.peers()[0]!.remote?.address).toBe(outside);
+    expect(world.violations).toEqual([]);
+  });
+});
+
 describe("a laptop and a relay without traffic", () => {
   it("soon keep one direct path, though their first datagrams were lost", async () => {
     const cluster = new Cluster(7);
