@@ -14,7 +14,8 @@ const SHARED = "container:";
 const hostConfig = z.object({
   Privileged: z.boolean(),
   CapAdd: z.array(z.string()).nullable(),
-  NetworkMode: z.string(),
+  // While Docker creates a container, it first writes empty settings (registerLinks). The real ones always have a mode.
+  NetworkMode: z.string().min(1),
   PidMode: z.string(),
 });
 

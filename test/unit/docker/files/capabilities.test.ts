@@ -79,6 +79,14 @@ it("isn't disturbed by a container that is being created", () => {
   expect(riskIn("a")).toBeNull();
 });
 
+it("finds a sidecar whose settings were still empty at the last look", () => {
+  create("a");
+  create("b", { NetworkMode: "" });
+  expect(riskIn("a")).toBeNull();
+  create("b", { ...NET_ADMIN, NetworkMode: `container:${idOf("a")}` });
+  expect(riskIn("a")).toBe("it shares a namespace with container name-b, which has NET_ADMIN");
+});
+
 it.each<[string, () => unknown]>([
   [
     "dockerd isn't found",
