@@ -185,8 +185,8 @@ export class PathSearch {
   }
 
   /**
-   * Answers a datagram from a new source that can't be accepted, because it may be a replay. A peer that was cut off, changed its tag and
-   * then moved sends only such datagrams, until it learns our current key. A peer that still answers elsewhere hasn't moved.
+   * Pings the source of a datagram that was rejected as a possible replay. It may be the peer, if that changed its tag and its address
+   * during an outage. The ping makes it use our current key. Nothing is sent while the peer still answers at its old address.
    */
   challenge(source: SocketAddress): Outgoing[] {
     const { directory } = this.#host;
