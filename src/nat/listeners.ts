@@ -106,10 +106,13 @@ export function listeningAt(pid: number, protocol: "tcp" | "udp"): Listening[] |
   );
 }
 
-/** The ports at which programs wait in a process's network namespace: "80/tcp". */
+/** 127.0.0.11 and 127.0.0.12, where the DNS servers of Docker and Weft have sockets with random ports. */
+const RESOLVERS: ReadonlySet<string> = new Set(["7f00000b", "7f00000c"]);
+
+/** The ports at which programs wait in a process's network namespace: "80/tcp". Those of its resolvers are left out. */
 export async function portsAt(pid: number, protocol: "tcp" | "udp"): Promise<string[]> {
   const lists = await Promise.all([protocol, `${protocol}6`].map((file) => readListeners(file, protocol, String(pid))));
-  return [...new Set(lists.flat().map(({ port }) => `${port}/${protocol}`))];
+  return [...new Set(lists.flat().flatMap(({ address, port }) => (RESOLVERS.has(address) ? [] : `${port}/${protocol}`)))];
 }
 
 /** Lists the ports of this host at which programs wait, again and again. */

@@ -204,6 +204,25 @@ it("keeps sleeping while the daemon is killed, and the next one finishes waking 
   expect((await daemon.must("logs", member)).match(/listening/g)).toHaveLength(2);
 });
 
+it("keeps clients waiting for a member that was woken at a port which it doesn't use", async () => {
+  const { daemon, lab } = world;
+  const held = join(daemon.stateDir, "held-unused-port");
+  const reader = await wiki("-e", `HELD=${held}`);
+  await asleep();
+  writeFileSync(held, "");
+  lab.background(reader, [...PYTHON, `import socket; socket.create_connection(("${VIP4}", 9))`]);
+  await eventually("the member's program runs", async () => (await daemon.json("inspect", member))[0].State.Running);
+  const program = `
+import socket, time
+s = socket.socket(); s.setblocking(False); s.connect_ex(("${VIP4}", ${PORT}))
+time.sleep(0.5); print("error", s.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR), flush=True)
+s.settimeout(40); s.send(b"answered"); print(s.recv(999).decode())`;
+  const client = lab.background(reader, [...PYTHON, program]);
+  expect((await client.until(/error (\d+)/))[1]).toBe("0");
+  rmSync(held);
+  await client.until(/answered/);
+});
+
 it("refuses clients at once if the program ends when it wakes, says why, and starts it again for later ones", async () => {
   const { daemon } = world;
   const broken = join(daemon.stateDir, "broken");
