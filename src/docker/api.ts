@@ -59,6 +59,11 @@ export class DockerApi {
     return isDockerStopping(this.#socketPath);
   }
 
+  /** For periodic work, which is repeated anyway: it is no error if it fails because Docker is stopping. */
+  async unlessStopping(work: () => Promise<unknown>): Promise<void> {
+    await work().catch((error: Error) => (this.isDockerStopping ? undefined : Promise.reject(error)));
+  }
+
   async get<T>(path: string): Promise<T> {
     const answer = await this.#open(path);
     return JSON.parse(await text(answer)) as T;

@@ -342,7 +342,7 @@ export class DockerPlugin {
       await containers.forgetRemoved();
       if (containers.isDockerRunning) await containers.sleeper.successors.review();
     };
-    this.#looks = job("docker-containers", look, { everyMs: lookMs });
+    this.#looks = job("docker-containers", () => containers.api.unlessStopping(look), { everyMs: lookMs });
     this.#containers = containers;
     this.#drivers = { networks, networkNames, network, gateways, containers, kept, ipam };
     this.#served(this.#drivers);

@@ -69,9 +69,11 @@ it("doesn't ask a dockerd that has closed its socket, but the next one", async (
   }
   expect(Object.fromEntries(states)).toEqual({ listening: true, moved: true, closed: false });
   await expect(api.get("/version")).rejects.toThrow("Docker is stopping");
+  await expect(api.unlessStopping(() => api.get("/version"))).resolves.toBeUndefined();
   rmSync(path("run/a.sock"));
   await listener("run/a.sock");
   expect(api.isDockerRunning).toBe(true);
+  await expect(api.unlessStopping(() => Promise.reject(new Error("broken")))).rejects.toThrow("broken");
 });
 
 it("keeps Docker's path if dockerd has the same mounts", async () => {
