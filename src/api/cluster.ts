@@ -232,6 +232,7 @@ export function clusterHandlers(cluster: ClusterAdmin, doors: Pick<DoorAdmin, "w
       const request = { token: token.trim(), managers, isRoaming, ...advertising };
       const existed = ifMissing && hasJoined(cluster, request);
       const warnings = existed ? [] : await cluster.join(request);
+      await cluster.readFirewall?.();
       const joined = status();
       return { status: { ...joined, warnings: [...(joined.warnings ?? []), ...warnings] }, existed };
     },

@@ -65,9 +65,8 @@ describe.each([
 
   it("joins although every third datagram is lost, and a firewall lets only answers into the port of ESP", async () => {
     const rules = ["udp dport 4500 ct state established accept", "udp dport 4500 drop", "meta l4proto udp numgen random mod 3 0 drop"];
-    // The daemon reads the firewall from time to time, so the join may already warn of it.
-    const atMostWarning = /^(weft: warning: a firewall on this host closes the cluster's ports \(UDP 4500\): .*\n)?$/;
-    expect(await behind(hosts[1]!, rules, join)).toMatchObject({ code: 0, stderr: expect.stringMatching(atMostWarning) });
+    const warning = /^weft: warning: a firewall on this host closes the cluster's ports \(UDP 4500\): .*\n$/;
+    expect(await behind(hosts[1]!, rules, join)).toMatchObject({ code: 0, stderr: expect.stringMatching(warning) });
     await joiner!.must("cluster", "leave");
   });
 });
