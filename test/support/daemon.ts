@@ -161,6 +161,8 @@ export class Daemon {
 
   /** Starts the daemon, and waits until it is serving. `args`: more arguments for this run. */
   async start(args: readonly string[] = []): Promise<void> {
+    // Cleaning up starts a daemon too, which would hide why the last one has ended.
+    if (this.#process?.over && !this.#process.wasEnded) console.error(`a daemon ended with ${await this.#process.ended}:\n${this.log}`);
     this.#worldly = await furnish(this.#lab, this.host);
     this.#process = this.#spawn(args);
     await this.#serves();

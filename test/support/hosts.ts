@@ -83,6 +83,8 @@ export class Background {
   readonly ended: Promise<number>;
   stdout = "";
   stderr = "";
+  /** Whether `end` was called while the program ran. */
+  wasEnded = false;
   #over = false;
   readonly #waiting = new Set<() => void>();
 
@@ -155,6 +157,7 @@ export class Background {
 
   /** Ends the program, and waits until it has ended. A program that ignores the signal for 20 s is killed. */
   async end(signal: NodeJS.Signals = "SIGTERM"): Promise<number> {
+    this.wasEnded ||= !this.#over;
     if (!this.#over) this.child.kill(signal);
     const timer = setTimeout(() => this.#killGroup(), 20_000);
     const code = await this.ended;
