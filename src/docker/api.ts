@@ -1,7 +1,7 @@
 // Docker's own API, which has what Docker doesn't tell its drivers. podman has the same one.
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import { text } from "node:stream/consumers";
-import { dockerdPid, isDockerRunning, isDockerStopping } from "../netns/dockerd.ts";
+import { dockerdPid, hasDockerEnded, isDockerRunning, isDockerStopping } from "../netns/dockerd.ts";
 
 const ANSWER_MS = 5000;
 /** The time for an answer while Docker may be waiting for one from Weft. */
@@ -59,9 +59,12 @@ export class DockerApi {
     return isDockerStopping(this.#socketPath);
   }
 
-  /** For periodic work, which is repeated anyway: it is no error if it fails because Docker is stopping. */
+  /** For periodic work, which is repeated anyway: it is no error if it fails because Docker is stopping, or just has stopped. */
   async unlessStopping(work: () => Promise<unknown>): Promise<void> {
-    await work().catch((error: Error) => (this.isDockerStopping ? undefined : Promise.reject(error)));
+    const wasRunning = this.isDockerRunning;
+    await work().catch((error: Error) => {
+      if (!this.isDockerStopping && !(wasRunning && hasDockerEnded(this.#socketPath))) throw error;
+    });
   }
 
   async get<T>(path: string): Promise<T> {
@@ -131,6 +134,7 @@ export class DockerApi {
   #request(method: string, path: string, timeoutMs: number, body?: object): Promise<IncomingMessage> {
     if (this.#isClosed) return Promise.reject(new Error("Weft is stopping"));
     if (this.isDockerStopping) return Promise.reject(new Error(`${this.name} is stopping`));
+    if (hasDockerEnded(this.#socketPath)) return Promise.reject(new Error(`${this.name} isn't running`));
     return new Promise((resolve, reject) => {
       const headers = body === undefined ? {} : { "Content-Type": "application/json" };
       const asking = request({ socketPath: this.#socketPath, method, path, headers, timeout: timeoutMs, agent: false }, resolve);

@@ -11,6 +11,7 @@ import { shortId } from "../base/text.ts";
 import { race } from "../base/waiting.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
+import { noteDockerRuns } from "../netns/dockerd.ts";
 import { SERVICE_LABEL, wantsService } from "../projects/labels.ts";
 import { type Connected, endpointsOf, type NetworkAnswer } from "./answers.ts";
 import { DockerApi, type DockerEvent, DockerRefusal } from "./api.ts";
@@ -128,6 +129,7 @@ export class DockerContainers {
 
   /** Call this when Docker has sent a request, which shows that it is running. From then on, changes to its containers are followed. */
   heard(): void {
+    noteDockerRuns(this.#options.socket);
     if (!this.#isFollowing && this.#awaited.size === 0) this.learn(this.#options.records.joined);
   }
 

@@ -76,8 +76,17 @@ function pidInFile(): number | null {
   return pid > 0 && existsSync(`/proc/${pid}`) ? pid : null;
 }
 
-/** The last search for each socket. `file` changes when a new dockerd creates the socket. */
-const searches = new Map<string, { readonly file: string; readonly found: Listener | null; readonly atMs: number }>();
+interface Search {
+  /** Changes when a new dockerd creates the socket. */
+  readonly file: string;
+  readonly found: Listener | null;
+  /** Whether this search or an earlier one has found a dockerd with this file. */
+  readonly hadDockerd: boolean;
+  readonly atMs: number;
+}
+
+/** The last search for each socket. */
+const searches = new Map<string, Search>();
 
 function listenerOn(socketPath: string, pauseMs: number): Listener | null {
   const socket = withoutLinks(socketPath);
@@ -86,7 +95,7 @@ function listenerOn(socketPath: string, pauseMs: number): Listener | null {
   const [last, atMs] = [searches.get(socket), systemClock.monotonicMs()];
   if (last?.file === file && (last.found === null ? atMs - last.atMs < pauseMs : isDockerd(last.found.pid, socket))) return last.found;
   const found = orNull(() => findListener(socket));
-  searches.set(socket, { file, found, atMs });
+  searches.set(socket, { file, found, hadDockerd: found !== null || (last?.file === file && last.hadDockerd), atMs });
   return found;
 }
 
@@ -95,7 +104,7 @@ export const dockerdPid = (socketPath: string): number | null => listenerOn(sock
 
 /**
  * Reports whether dockerd has closed its socket, but hasn't ended yet. It does that first when it stops. If systemd holds the socket too, a
- * request waits there, and starts Docker again.
+ * request waits there, and starts Docker again. No check can prevent that for a request in the last milliseconds before dockerd closes it.
  */
 export function isDockerStopping(socketPath: string): boolean {
   const listener = listenerOn(socketPath, SEARCH_PAUSE_MS);
@@ -104,6 +113,18 @@ export function isDockerStopping(socketPath: string): boolean {
   const fd = descriptorOf(listener.pid, listener.link);
   if (fd !== undefined) listener.fd = fd;
   return fd === undefined;
+}
+
+/** Reports whether the dockerd that had this socket has ended, and no other has it yet. If systemd holds it, a request starts Docker. */
+export function hasDockerEnded(socketPath: string): boolean {
+  const hadDockerd = (): boolean => searches.get(withoutLinks(socketPath))?.hadDockerd === true;
+  // The search may find that another program has replaced the socket.
+  return hadDockerd() && dockerdPid(socketPath) === null && hadDockerd();
+}
+
+/** Call this when Docker has shown that it is running. The new dockerd may be one that can't be found. */
+export function noteDockerRuns(socketPath: string): void {
+  if (hasDockerEnded(socketPath)) searches.delete(withoutLinks(socketPath));
 }
 
 /** Reports whether there is a dockerd. Without one, a request might start it. Cheap enough to call every few seconds. */

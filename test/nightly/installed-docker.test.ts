@@ -96,13 +96,20 @@ it("tells how to convert a running project", async () => {
   await siteOpens();
 });
 
-it("doesn't start Docker again through systemd's socket while Docker stops", async () => {
-  // Weft asks most after Docker's start. This program ignores SIGTERM, so Docker takes seconds to stop.
-  await host.must("docker run -d --name slow --restart always --stop-timeout 3 --network shop_default busybox sleep 1000");
-  await host.must("sudo systemctl restart docker && sudo systemctl stop docker");
-  const waiting = await host.must("sudo ss -Hxl src /run/docker.sock | awk '{ print $3 }'");
-  expect([waiting, await output("systemctl is-active docker")]).toEqual(["0", "inactive"]);
+it("doesn't start Docker again through systemd's socket while Docker stops, or afterwards", async () => {
+  // SIGTERM only makes this program unhealthy. So Docker takes seconds to stop, and Weft keeps wanting to ask for the container's state.
+  const program = `sh -c 'trap "touch /ended" TERM; while :; do sleep 0.2; done'`;
+  const health = "--health-cmd 'test ! -e /ended' --health-interval 200ms --health-retries 1";
+  await host.must(`docker run -d --name slow --stop-timeout 4 ${health} --network shop_default busybox ${program}`);
+  // Any client's connection starts Docker again if dockerd hasn't accepted it yet, so Weft's questions about the start come first.
+  await expect.poll(() => host.must("docker inspect --format '{{.State.Health.Status}}' slow"), SOON).toBe("healthy");
+  await expect.poll(() => host.must("weft ps"), SOON).toContain("slow");
+  await host.must("sudo systemctl stop docker");
+  // Weft repeats a failed question after 0.5 s.
+  const waiting = await host.must("sleep 2; sudo ss -Hxl src /run/docker.sock | awk '{ print $3 }'");
+  const state = await output("systemctl is-active docker");
   await host.must("docker rm --force slow");
+  expect([waiting, state]).toEqual(["0", "inactive"]);
   await siteOpens();
 });
 

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { DockerApi } from "../../../src/docker/api.ts";
-import { dockerdPid, namespaceOfDocker } from "../../../src/netns/dockerd.ts";
+import { dockerdPid, namespaceOfDocker, noteDockerRuns } from "../../../src/netns/dockerd.ts";
 
 let folder: string;
 let children: ChildProcess[];
@@ -74,6 +74,23 @@ it("doesn't ask a dockerd that has closed its socket, but the next one", async (
   await listener("run/a.sock");
   expect(api.isDockerRunning).toBe(true);
   await expect(api.unlessStopping(() => Promise.reject(new Error("broken")))).rejects.toThrow("broken");
+});
+
+it("doesn't ask after dockerd has ended, until Docker shows that it is running", async () => {
+  const api = new DockerApi(path("run/a.sock"));
+  await listener("run/a.sock");
+  expect(api.isDockerRunning).toBe(true);
+  // After SIGKILL, the socket's file stays, as systemd's does.
+  const dockerd = children.pop()!;
+  const ended = api.unlessStopping(async () => {
+    dockerd.kill("SIGKILL");
+    await once(dockerd, "exit");
+    await api.get("/version");
+  });
+  await expect(ended).resolves.toBeUndefined();
+  await expect(api.get("/version")).rejects.toThrow("Docker isn't running");
+  noteDockerRuns(path("run/a.sock"));
+  await expect(api.get("/version")).rejects.toThrow("ECONNREFUSED");
 });
 
 it("keeps Docker's path if dockerd has the same mounts", async () => {
