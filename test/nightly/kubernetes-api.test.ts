@@ -5,7 +5,7 @@ import { systemTimers } from "../../src/base/clock.ts";
 import { readKubeconfig } from "../../src/kubernetes/access.ts";
 import { KubernetesClient, type WatchEvent } from "../../src/kubernetes/client.ts";
 import { KubernetesWatch } from "../../src/kubernetes/watch.ts";
-import { temporaryFolder } from "../support/folders.ts";
+import { removeFolders, temporaryFolder } from "../support/folders.ts";
 import { KubernetesApi, type RawObject } from "../support/kubernetes-api.ts";
 import { KubernetesServer } from "../support/kubernetes-server.ts";
 import { MemoryStore } from "../support/memory-store.ts";
@@ -60,6 +60,8 @@ const POD: RawObject = {
   metadata: { name: "web", namespace: "default", labels: { app: "web" } },
   spec: { containers: [{ name: "web", image: "web", ports: [{ name: "http", containerPort: 8080 }] }] },
 };
+
+afterAll(removeFolders);
 
 describe.each([
   { of: "the double", start: double },
