@@ -59,7 +59,7 @@ export class DockerApi {
     return isDockerStopping(this.#socketPath);
   }
 
-  /** For periodic work, which is repeated anyway: it is no error if it fails because Docker is stopping, or just has stopped. */
+  /** Runs periodic work, and ignores its failure if Docker is stopping or has stopped in the meantime. */
   async unlessStopping(work: () => Promise<unknown>): Promise<void> {
     const wasRunning = this.isDockerRunning;
     await work().catch((error: Error) => {
@@ -85,7 +85,7 @@ export class DockerApi {
   }
 
   /** Has Docker do something, and returns its answer. It is no error if that is done already. A refusal has Docker's own words. */
-  async send(method: "POST" | "DELETE", path: string, body?: object, timeoutMs = ACTION_MS): Promise<string> {
+  async send(method: "GET" | "POST" | "DELETE", path: string, body?: object, timeoutMs = ACTION_MS): Promise<string> {
     const answer = await this.#request(method, path, timeoutMs, body);
     const said = await text(answer);
     const { statusCode = 0 } = answer;

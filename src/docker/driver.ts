@@ -19,6 +19,7 @@ import { sharesDockersRange } from "../records/docker-ranges.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import type { PortBinding } from "./files/container.ts";
+import type { GatewayBridge } from "./gateway/bridge.ts";
 import type { Gateways } from "./gateway/gateways.ts";
 import { planJoin } from "./gateway/join.ts";
 import { containerIn, type DockerContext } from "./host.ts";
@@ -40,7 +41,7 @@ export interface DockerDriverOptions extends Pick<DockerContext, "host" | "recor
   /** See identity.ts. Absent: containers are unnamed until they run. */
   readonly identify?: (namespacePath: string, networkId: string, network: string) => Promise<Identity | null>;
   /** Creates docker_gwbridge. Absent: Docker does. */
-  readonly createGatewayBridge?: () => Promise<void>;
+  readonly gatewayBridge?: Pick<GatewayBridge, "create" | "settled">;
   /** Returns the path under which this daemon finds a namespace that Docker names. Default: the same path. */
   readonly locate?: (sandboxKey: string) => string;
 }

@@ -275,7 +275,7 @@ export class DockerPlugin {
     followNetworks().catch(failed);
     const network: DockerDriver = new DockerDriver({
       ...{ host, records, networks, gateways, log },
-      createGatewayBridge: () => containers.gatewayBridge.create(),
+      gatewayBridge: containers.gatewayBridge,
       identify: (...joining) => identify({ ...context, files }, ...joining),
       joined: (endpoint) => containers.joined(endpoint),
       locate: (key) => namespaceOfDocker(api, key),

@@ -15,8 +15,8 @@ const ICC_OPTION = "com.docker.network.bridge.enable_icc";
 /** Without the option, containers that use the bridge would reach each other there. */
 const CREATE = `docker network create -o ${ICC_OPTION}=false docker_gwbridge`;
 const REMOVE = command("docker network rm docker_gwbridge");
-/** Docker may be waiting for Weft. */
-const CREATE_MS = 3000;
+/** A starting Docker answers nothing until it has started its containers, for which it may be waiting for Weft. */
+const PING_MS = 3000;
 /** Weft 0.3.0 advised to set them on the bridge. */
 const OF_OUTBOUND = ["com.docker.network.host_ipv4", "com.docker.network.bridge.enable_ip_masquerade"];
 
@@ -41,7 +41,7 @@ export class GatewayBridge {
     this.#options = options;
   }
 
-  /** Takes a few seconds at most, and never rejects. If it fails, Docker creates the bridge, or Weft binds the ports itself (path.ts). */
+  /** Never rejects. If it fails, Docker creates the bridge, or Weft binds the ports itself (path.ts). */
   create(): Promise<void> {
     this.#creating ??= this.#create()
       .catch(() => {})
@@ -51,8 +51,18 @@ export class GatewayBridge {
     return this.#creating;
   }
 
+  /**
+   * Waits until Weft's request for the bridge has ended, if there is one. Until then, Docker doesn't see the bridge. It would try to create
+   * it for a container, and fail that container's start because the name is taken.
+   */
+  async settled(): Promise<void> {
+    await this.#creating;
+  }
+
   async #create(): Promise<void> {
     const { api, host, settings } = this.#options;
+    // Docker completes a request even if Weft stops waiting for it, so the request is only sent to a Docker that answers.
+    await api.send("GET", "/_ping", undefined, PING_MS);
     const Config = settings().hasOwnPools ? [] : [{ Subnet: await host.engines.freeSubnet("bridge", 4) }];
     const Options = { "com.docker.network.bridge.name": GATEWAY_BRIDGE, [ICC_OPTION]: "false" };
     const request = {
@@ -63,7 +73,7 @@ export class GatewayBridge {
       IPAM: { Driver: "default", Config },
       Options,
     };
-    await api.send("POST", "/networks/create", request, CREATE_MS);
+    await api.send("POST", "/networks/create", request);
   }
 
   /** Call this when Docker's networks may have changed, and from time to time. */

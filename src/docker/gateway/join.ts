@@ -10,6 +10,7 @@ import { EXPOSED_PORTS, type join, type Message, PORT_MAP } from "../messages.ts
 import type { DockerNetworks } from "../networks.ts";
 import type { DockerEndpoint, DockerNetwork, DockerRecords, Lists } from "../records.ts";
 import { isOfSwarm } from "../swarm.ts";
+import type { GatewayBridge } from "./bridge.ts";
 import type { Gateways } from "./gateways.ts";
 import { hasNumberedName, nameInterface } from "./interface-names.ts";
 import { stubOrGateway } from "./path.ts";
@@ -19,7 +20,7 @@ interface Plugin {
   readonly records: DockerRecords;
   readonly networks: Pick<DockerNetworks, "defaultBinding">;
   readonly gateways: Pick<Gateways, "read" | "hasNetAdmin">;
-  readonly createGatewayBridge?: () => Promise<void>;
+  readonly gatewayBridge?: Pick<GatewayBridge, "create" | "settled">;
 }
 
 interface Request extends Pick<Message<typeof join>, "Options"> {
@@ -55,6 +56,7 @@ export async function planJoin(plugin: Plugin, request: Request): Promise<JoinPl
     isOwn,
   });
   const path = await pathOf(plugin, request, container);
+  if (path.path !== "gateway") await plugin.gatewayBridge?.settled();
   const { isInternal, leavesByLan } = records.network(endpoint.networkId)!;
   const needsNoHost = Boolean(isInternal || leavesByLan) || network.driver === "ipvlan";
   refuseOpenWay(request.lists, { ...path, network, needsNoHost, planned: known?.planned ?? null, isOwn });
@@ -85,7 +87,7 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
   const mayNeedBridge =
     published.length > 0 || exposesPorts || (!(found instanceof Error) && found.planned.some((one) => one.network?.driver === "bridge"));
   const lacksBridge = mayNeedBridge && !(found instanceof Error) && !found.networks.some(({ name }) => name === GATEWAY_BRIDGE);
-  if (lacksBridge) await plugin.createGatewayBridge?.();
+  if (lacksBridge) await plugin.gatewayBridge?.create();
   const container = lacksBridge ? read(plugin, namespacePath) : found;
   try {
     await host.engines.requireGateway(network);

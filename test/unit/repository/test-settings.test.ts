@@ -45,6 +45,7 @@ const WITH_UNDERLAY: Readonly<Record<string, string>> = {
   "nightly/domains-hosts": "a host with overlays starts a cluster",
   "nightly/publish-public": "a host with overlays starts a cluster",
   "nightly/docker-settings": "a single host with overlays, of which it can't be the gateway",
+  "nightly/docker-slow-host": "a single host with overlays, of which it can't be the gateway",
   "nightly/cluster-families": "the setting limits a host to one family",
   "nightly/cluster-managed-etcd-faults": "the setting renumbers a manager",
   "nightly/cluster-moves": "the setting renumbers a host",
