@@ -1,7 +1,7 @@
 // The forms of CNI's protocol: versions, errors and results.
 
 import { type ErrorCode, WeftError } from "../base/errors.ts";
-import { RESOLVER_ADDRESS } from "../dns/upstream.ts";
+import { RESOLVER_ADDRESS } from "../net/resolver-addresses.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import { isEgress, policyOf } from "../records/roles.ts";
 import type { Attached } from "./containers.ts";

@@ -4,6 +4,7 @@ import { WeftError } from "../base/errors.ts";
 import type { Job } from "../base/jobs.ts";
 import { type Diagnostic, diagnostic, option, remedy } from "../diagnostics/diagnostic.ts";
 import type { ChangingHost } from "../host/host-watch.ts";
+import { CONTAINER_RESOLVER_ADDRESS } from "../net/resolver-addresses.ts";
 import { isIpv6 } from "../net/text.ts";
 import type { LoopbackService, Native } from "../ports/native.ts";
 import { isNetfilterError } from "../ports/port.ts";
@@ -27,7 +28,6 @@ import { LOCAL_TTL_S } from "./resolver.ts";
 import { ownAddresses, Resolvers } from "./resolvers.ts";
 import type { Answering, Serving } from "./server.ts";
 import { type Connect, type SocketSource, socketExchange } from "./transport.ts";
-import { CONTAINER_RESOLVER_ADDRESS } from "./upstream.ts";
 import { answerTo, whereTo } from "./where-to.ts";
 import { addressesOf, findHosts, type NetworkNames } from "./zone.ts";
 

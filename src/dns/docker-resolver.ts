@@ -5,11 +5,11 @@
 import { createSocket, type Socket } from "node:dgram";
 import { once } from "node:events";
 import { linkedController } from "../base/waiting.ts";
+import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "../net/resolver-addresses.ts";
 import type { Native } from "../ports/native.ts";
 import { HEADER_BYTES } from "./message.ts";
 import { admitted, QueryLimit } from "./query-limits.ts";
 import { exchangeTcp, openInside, type SocketSource } from "./transport.ts";
-import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "./upstream.ts";
 
 export type DockerResolverNative = SocketSource & Pick<Native, "connectLoopback">;
 

@@ -14,12 +14,13 @@ import { dirname, join } from "node:path";
 import { cannotWrite } from "../base/errors.ts";
 import { makeFolders } from "../base/paths.ts";
 import { sandboxFilesPath } from "../config/defaults.ts";
+import { RESOLVER_ADDRESS } from "../net/resolver-addresses.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import type { Native } from "../ports/native.ts";
 import type { EndpointRecord, ExtraHost, NetworkRecord, SandboxRecord } from "../records/records.ts";
 import { HOST_GATEWAY, type HostsLine } from "./names.ts";
 import { formatResolvConf, type ResolvConf } from "./resolv-conf.ts";
-import { isLoopback, RESOLVER_ADDRESS } from "./upstream.ts";
+import { isLoopback } from "./upstream.ts";
 
 const WRITTEN = ".written";
 const FOLDER_MODE = 0o755;

@@ -9,11 +9,11 @@
 // The table has to be there before the container's program starts. Docker 28 has the namespace when the container joins a network, and
 // waits for the answer. Earlier versions mount it later and tell nobody, so a thread waits for the mount.
 import { close } from "node:fs";
+import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "../net/resolver-addresses.ts";
 import type { LoopbackOptions, LoopbackService, Native } from "../ports/native.ts";
 import type { Id, SandboxRecord } from "../records/records.ts";
 import { DockerResolver, type DockerResolverNative } from "./docker-resolver.ts";
 import type { Serving } from "./server.ts";
-import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "./upstream.ts";
 
 /** The nftables table of an exclusive front. */
 export const FRONT_TABLE = "weft_dns_only";

@@ -1,6 +1,7 @@
 import { WeftError } from "../base/errors.ts";
 import { OWN_NAMESPACE } from "../base/paths.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
+import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "../net/resolver-addresses.ts";
 import { SERVICE_IPV4, SERVICE_RESOLVER_IPV6 } from "../net/service-addresses.ts";
 import { isIpv6 } from "../net/text.ts";
 import type { LoopbackService, Native } from "../ports/native.ts";
@@ -9,7 +10,6 @@ import { type Id, isServedByEngine, type SandboxRecord } from "../records/record
 import type { NameRecords } from "./names.ts";
 import type { Resolver } from "./resolver.ts";
 import { ResolverServer, type Serving } from "./server.ts";
-import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "./upstream.ts";
 
 const DNS_PORT = 53;
 const NO_RULES = "this kernel has no nf_tables";

@@ -11,6 +11,7 @@
 // reach, such an answer would open addresses. So in that case its servers are asked from the host, and if that isn't possible, answers open
 // nothing.
 import { addressRange, formatAddress, isSameAddress, tryParseAddress, unmapped } from "../net/address.ts";
+import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "../net/resolver-addresses.ts";
 import type { SandboxRecord } from "../records/records.ts";
 
 export interface Server {
@@ -35,11 +36,6 @@ export type Exchange = (
   /** Aborted when the answer is no longer needed. */
   over: AbortSignal,
 ) => Promise<Uint8Array>;
-
-/** The resolver's own address in a sandbox. It must not ask itself. */
-export const RESOLVER_ADDRESS = "127.0.0.11";
-/** For Docker's containers, where Docker's own resolver has the other address. `docker run --dns` names this one. */
-export const CONTAINER_RESOLVER_ADDRESS = "127.0.0.12";
 
 export function isLoopback(server: string): boolean {
   const address = tryParseAddress(server);

@@ -2,8 +2,9 @@
 import { closeSync, openSync, readSync } from "node:fs";
 import { open, readFile } from "node:fs/promises";
 import { readText } from "../base/read-text.ts";
-import { formatAddress, unmapped } from "../net/address.ts";
+import { addressBytes, formatAddress, parseAddress, unmapped } from "../net/address.ts";
 import type { Protocol } from "../net/port-spec.ts";
+import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "../net/resolver-addresses.ts";
 import type { ListeningPort } from "./types.ts";
 
 interface Listener {
@@ -106,10 +107,12 @@ export function listeningAt(pid: number, protocol: "tcp" | "udp"): Listening[] |
   );
 }
 
-/** 127.0.0.11 and 127.0.0.12, where the DNS servers of Docker and Weft have sockets with random ports. */
-const RESOLVERS: ReadonlySet<string> = new Set(["7f00000b", "7f00000c"]);
+/** In hexadecimal. The DNS resolvers of Docker and Weft have sockets with random ports at these addresses. */
+const RESOLVERS: ReadonlySet<string> = new Set(
+  [RESOLVER_ADDRESS, CONTAINER_RESOLVER_ADDRESS].map((one) => Buffer.from(addressBytes(parseAddress(one))).toString("hex")),
+);
 
-/** The ports at which programs wait in a process's network namespace: "80/tcp". Those of its resolvers are left out. */
+/** Returns the listening ports in a process's network namespace, such as "80/tcp", except those of DNS resolvers. */
 export async function portsAt(pid: number, protocol: "tcp" | "udp"): Promise<string[]> {
   const lists = await Promise.all([protocol, `${protocol}6`].map((file) => readListeners(file, protocol, String(pid))));
   return [...new Set(lists.flat().flatMap(({ address, port }) => (RESOLVERS.has(address) ? [] : `${port}/${protocol}`)))];
