@@ -102,8 +102,8 @@ export function selected(jobs, words) {
 }
 
 /**
- * These start dozens of daemons or many clients, keep up a rate of packets, or need Docker to answer a starting daemon within a second.
- * Beside other tests, all would miss their deadlines.
+ * These start dozens of daemons or many clients, keep up a rate of packets, run a daemon on an emulated CPU, or need Docker to answer a
+ * starting daemon within a second. Beside other tests, all would miss their deadlines.
  */
 const ALONE = [
   "acknowledged",
@@ -111,6 +111,7 @@ const ALONE = [
   "connections",
   "docker-dns-outage",
   "fast-path",
+  "laptop",
   "mesh-faults",
   "old-kernel",
   "relay-change",

@@ -12,6 +12,8 @@ import { SLOW_MS, SystemGuest } from "../support/system-guest.ts";
 /** Some dozens of the largest packets. */
 const FILE = "/usr/share/common-licenses/GPL-3";
 const PING = ["ping", "-c", "1", "-W", "3"];
+/** What a failure prints about the laptop. */
+const EVIDENCE = "journalctl --boot --unit weft --no-pager --lines 60; weft cluster keys ls";
 
 vi.setConfig({ testTimeout: SLOW_MS, hookTimeout: SLOW_MS });
 
@@ -33,7 +35,8 @@ afterAll(() => lab.dispose());
 
 /** By name: first from the laptop to each server, then from these. */
 async function bothDirections(): Promise<void> {
-  for (const name of ["on-a", "on-b"]) await guest.run(`until weft exec inside ${PING.join(" ")} ${name}; do :; done`);
+  for (const name of ["on-a", "on-b"])
+    await guest.run(`n=0; until weft exec inside ${PING.join(" ")} ${name}; do [ $((n += 1)) -lt 20 ] || { ${EVIDENCE}; exit 1; }; done`);
   for (const [index, name] of ["on-a", "on-b"].entries()) await hears(index, name);
 }
 

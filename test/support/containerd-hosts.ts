@@ -143,7 +143,7 @@ export class ContainerdHost {
   async startWeft(...settings: readonly string[]): Promise<void> {
     const further = settings.flatMap((one) => ["--set", one]);
     this.start("weft", [WEFT, "daemon", "--node-name", this.name, "--log-format", "text", ...further]);
-    await this.weft("status", "--wait", "20s");
+    await this.weft("status", "--wait", "50s");
   }
 
   async startContainerd(): Promise<void> {

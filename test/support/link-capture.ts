@@ -45,7 +45,7 @@ export class LinkCapture {
     captures += 1;
     const file = join(tmpdir(), `${lab.prefix}-${captures}.pcap`);
     lab.defer(() => rmSync(file, { force: true }));
-    const argv = ["tcpdump", "-i", interfaceName, "-n", "-U", "--immediate-mode", "-B", "16384", "-Z", "root", "-w", file];
+    const argv = ["tcpdump", "-i", interfaceName, "-n", "-U", "--immediate-mode", "-B", "65536", "-Z", "root", "-w", file];
     const tcpdump = lab.background(host, filter === "" ? argv : [...argv, filter]);
     await tcpdump.until(/listening on/);
     return new LinkCapture(file, tcpdump);
