@@ -90,6 +90,13 @@ it("runs tasks on both nodes, which reach each other, sandboxes, and both their 
     await a!.weft("exec", "box", "--", "ping", "-c", "1", "-w", "5", name);
 });
 
+// This must run before a node loses its last task. When a node deletes a network made with --config-from, Docker releases a
+// reference to the IPAM plugin that it never took. After two such deletions, it no longer counts the plugin as in use.
+it("can't be disabled without --force while a task uses it", async () => {
+  expect((await containers(b!, "web")).size).toBe(1);
+  await expect(b!.command("plugin", "disable", SWARM_PLUGIN)).rejects.toThrow(/in use/);
+});
+
 it("gives tasks addresses of their own when the service grows, and takes them back", async () => {
   await a!.command("service", "scale", "--detach", "web=8");
   await running("web", 8);
@@ -146,7 +153,6 @@ it("loses no task when Weft is killed while they start", async () => {
 
 it("goes on when the plugin is disabled, and starts tasks again when it is enabled", async () => {
   await running("web", 2);
-  await expect(b!.command("plugin", "disable", SWARM_PLUGIN)).rejects.toThrow(/in use/);
   const startedMs = Date.now();
   await b!.command("plugin", "disable", "--force", SWARM_PLUGIN);
   // Docker kills a plugin that hasn't ended by itself within ten seconds.
