@@ -31,6 +31,8 @@ export interface DockerSettings {
   readonly cgroupDriver: string | null;
   /** The cgroup in which it creates those of containers. Null: the driver's default. */
   readonly cgroupParent: string | null;
+  /** The folder of its files. */
+  readonly dataRoot: string;
 }
 
 export const DEFAULT_SETTINGS: DockerSettings = {
@@ -43,6 +45,7 @@ export const DEFAULT_SETTINGS: DockerSettings = {
   bridgeOptions: {},
   cgroupDriver: null,
   cgroupParent: null,
+  dataRoot: "/var/lib/docker",
 };
 
 /** Reports whether Docker reads the text as false. */
@@ -66,6 +69,7 @@ const configFile = z.object({
   "default-address-pools": optional(z.array(z.unknown())),
   "exec-opts": optional(z.array(z.string())),
   "cgroup-parent": optional(z.string()),
+  "data-root": optional(z.string()),
 });
 
 /** Returns the defaults if dockerd's process is unknown. */
@@ -97,13 +101,14 @@ export function settingsOf(pid: number | null): DockerSettings {
     bridgeOptions,
     cgroupDriver: drivers.at(-1) ?? null,
     cgroupParent: flags("cgroup-parent").at(-1) || file["cgroup-parent"] || null,
+    dataRoot: flags("data-root").at(-1) || file["data-root"] || DEFAULT_SETTINGS.dataRoot,
   };
 }
 
 /** Returns a function that lists the values of a flag. */
 function flagsIn(args: string[]): (name: string) => string[] {
   const withValue = { type: "string" } as const;
-  const names = ["config-file", "default-network-opt", "host-gateway-ip", "exec-opt", "cgroup-parent"];
+  const names = ["config-file", "default-network-opt", "host-gateway-ip", "exec-opt", "cgroup-parent", "data-root"];
   const options = Object.fromEntries(names.map((name) => [name, withValue]));
   const { tokens } = parseArgs({ args, options, strict: false, tokens: true });
   return (name) => tokens.flatMap((token) => (token.kind === "option" && token.name === name ? (token.value ?? "") : []));

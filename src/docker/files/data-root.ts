@@ -1,15 +1,16 @@
 // Finds Docker's files. They have answers that are needed while Docker waits for the plugin. Its API can't be asked then: the container is
 // locked, and after a reboot the API only starts when the containers have. Reading the files needs no lock:
 //
-//   dockerd's open files ─> its data root ─> network/files/local-kv.db: the namespace's container ─> containers/ID/*.json
+//   dockerd's settings and open files ─> its data root ─> network/files/local-kv.db: the namespace's container ─> containers/ID/*.json
 //
 // Docker doesn't promise these files. Each caller has a safe way to go on if they can't be read.
-import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { z } from "zod";
+import { settingsOf } from "../settings.ts";
 import { lastTransaction, readBucket } from "./bolt.ts";
 
-/** dockerd opens it before it starts containers, and keeps it open. That shows its data root, however it was configured. */
+/** dockerd opens it before it starts containers, and keeps it open. That shows which data root it really uses. */
 const ALWAYS_OPEN = "/volumes/metadata.db";
 const NETWORK_STORE = "network/files/local-kv.db";
 const BUCKET = "libnetwork";
@@ -20,10 +21,12 @@ const REVISION_BYTES = 8;
 /** Returns the records whose keys start with `prefix`, such as "network/". With `text`, only those that contain it. */
 export type FindRecords = <T extends z.ZodType>(prefix: string, type: T, text?: string) => z.output<T>[];
 
+export const CONTAINER_ID = /^[0-9a-f]{64}$/;
+
 /** libnetwork's sbState. */
 const sandboxRecord = z.object({
   ID: z.string(),
-  Cid: z.string().regex(/^[0-9a-f]{64}$/),
+  Cid: z.string().regex(CONTAINER_ID),
   Eps: z.array(z.object({ Eid: z.string() })).nullish(),
   EpPriority: z.record(z.string(), z.number()).nullish(),
 });
@@ -45,6 +48,10 @@ export class DataRoot {
   /** Null: Docker's network store hasn't been found. */
   get storePath(): string | null {
     return this.#root && join(this.#root, NETWORK_STORE);
+  }
+
+  get hasDockerd(): boolean {
+    return this.#findDockerd() !== null;
   }
 
   /** Throws if it can't be found. */
@@ -87,11 +94,23 @@ export class DataRoot {
 function rootOf(pid: number | null): string {
   if (pid === null) throw new Error("dockerd's process wasn't found");
   const daemon = `/proc/${pid}`;
-  const files = readdirSync(`${daemon}/fd`).map((fd) => orNull(() => readlinkSync(`${daemon}/fd/${fd}`)) ?? "");
-  // During `docker cp`, it also opens files whose names a container has chosen.
-  const [file, ...others] = new Set(files.filter((path) => path.endsWith(ALWAYS_OPEN)));
-  if (file === undefined || others.length > 0) throw new Error("dockerd's open files don't show its data root");
-  return join(daemon, "root", file.slice(0, -ALWAYS_OPEN.length));
+  const files = readdirSync(`${daemon}/fd`).map((fd) => ({ fd, path: orNull(() => readlinkSync(`${daemon}/fd/${fd}`)) ?? "" }));
+  // Its folder of volumes may be a link to another disk. The open file's path then says nothing about the data root.
+  const configured = join(daemon, "root", settingsOf(pid).dataRoot);
+  const databases = files.filter(({ path }) => basename(path) === basename(ALWAYS_OPEN));
+  if (databases.some(({ fd }) => isSameFile(`${daemon}/fd/${fd}`, configured + ALWAYS_OPEN))) return configured;
+  // With userns-remap, or after an edit of daemon.json, it uses another one. During `docker cp`, it also opens files whose names a
+  // container has chosen.
+  const [file, ...others] = new Set(databases.flatMap(({ path }) => (path.endsWith(ALWAYS_OPEN) ? path : [])));
+  const root = file === undefined ? null : join(daemon, "root", file.slice(0, -ALWAYS_OPEN.length));
+  if (root === null || others.length > 0 || !existsSync(join(root, NETWORK_STORE)))
+    throw new Error("dockerd's open files don't show its data root");
+  return root;
+}
+
+function isSameFile(one: string, other: string): boolean {
+  const [a, b] = [one, other].map((path) => orNull(() => statSync(path, { bigint: true })));
+  return Boolean(a && b && a.dev === b.dev && a.ino === b.ino);
 }
 
 /** Reads a file in a container's folder. */

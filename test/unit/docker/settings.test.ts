@@ -57,6 +57,7 @@ describe("are read", () => {
       { "exec-opts": ["native.cgroupdriver=cgroupfs"], "cgroup-parent": "/jobs" },
       { cgroupDriver: "cgroupfs", cgroupParent: "/jobs" },
     ],
+    [{ "data-root": "/mnt/docker" }, { dataRoot: "/mnt/docker" }],
     [{ "host-gateway-ip": "192.0.2.9" }, { hostGateways: ["192.0.2.9"] }],
     [{ "host-gateway-ips": ["::ffff:192.0.2.9", "2001:DB8:0::9"] }, { hostGateways: ["192.0.2.9", "2001:db8::9"] }],
     [
@@ -81,6 +82,7 @@ describe("are read", () => {
         "--iptables=false",
         "--ip6tables=false",
         "--live-restore",
+        "--data-root=/srv/docker",
         ...["--exec-opt", "native.cgroupdriver=systemd", "--cgroup-parent=jobs.slice"],
         "--default-address-pool=base=10.9.0.0/16,size=24",
       ],
@@ -94,6 +96,7 @@ describe("are read", () => {
       hasOwnPools: true,
       cgroupDriver: "systemd",
       cgroupParent: "jobs.slice",
+      dataRoot: "/srv/docker",
       bridgeOptions: { [BINDING]: "127.0.0.1", [ICC]: "false" },
     });
   });
