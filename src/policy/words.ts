@@ -9,7 +9,8 @@
 //   internet                everything except private addresses and the host's own
 //   none                    nothing; it can't be combined with other words
 //
-// A port may be a range, and may be followed by a protocol. Without a protocol, it means TCP, UDP and SCTP.
+// Commas, spaces or lines separate the words. A port may be a range, and may be followed by a protocol.
+// Without a protocol, it means TCP, UDP and SCTP.
 //
 // For `--ingress`, the words are clients, and the ports are the sandbox's own. A client is recognised by its address, so only names of
 // sandboxes and services can be used.
@@ -51,12 +52,31 @@ const EXAMPLES: Readonly<Record<ListName, string>> = {
   ingress: "a sandbox or service (web, web:5432), an address (10.1.0.0/16), internet or none",
 };
 
+/** People separate entries by spaces too. "53 udp" stays one invalid word, because two would allow TCP. */
+const SEPARATOR = /\s*;\s*|\s+(?!(?:tcp|udp|sctp)(?:\s|$))/i;
+const URL_FORM = /^http(s?):\/\/([^/?#@]+?)(:\d+)?\/?$/i;
+
+/** "https://example.com" is "example.com:443". A URL with a path stays as it is, because no list can restrict paths. */
+const plainWord = (word: string): string =>
+  word
+    .replace(/^(["'])(.*)\1$/, "$2")
+    .replace(URL_FORM, (_, secure: string, host: string, port?: string) => host + (port ?? (secure ? ":443" : ":80")))
+    .replace(/(?<=:[\d-]+\/)(?:tcp|udp|sctp)$/i, (protocol) => protocol.toLowerCase());
+
+/** The entries of a list as people write it, in the spelling that all versions read. A text without any has one empty word. */
+export function allowlistWords(text: string): string[] {
+  // A block of text may look like a list of YAML.
+  const words = listWords(text).flatMap((part) => part.replace(/^-\s+/, "").split(SEPARATOR));
+  const entries = words.filter((word) => word !== "").map(plainWord);
+  return entries.length === 0 ? [""] : entries;
+}
+
 /** Reads stored words, so it accepts whatever an earlier version accepted. */
-export const readEgress = (words: readonly string[]): readonly Allowed[] => readList("egress", words.flatMap(listWords));
+export const readEgress = (words: readonly string[]): readonly Allowed[] => readList("egress", words.flatMap(allowlistWords));
 
 /** The same for clients. */
 export function readIngress(given: readonly string[]): readonly Allowed[] {
-  const words = given.flatMap(listWords);
+  const words = given.flatMap(allowlistWords);
   const callers = readList("ingress", words);
   for (const [index, one] of callers.entries()) {
     if (one.kind !== "name" || !(one.below || one.name.includes(".")) || isComposeName(one.name)) continue;
@@ -69,7 +89,7 @@ export function readIngress(given: readonly string[]): readonly Allowed[] {
 
 /** Returns the words of a request in the form that is stored. Throws INVALID_ARGUMENT even for names that can't exist. */
 export function requestedWords(list: ListName, given: readonly string[]): string[] {
-  const words = given.flatMap(listWords).map((word) => word.replace(RESERVED, (reserved) => reserved.toLowerCase()));
+  const words = given.flatMap(allowlistWords).map((word) => word.replace(RESERVED, (reserved) => reserved.toLowerCase()));
   for (const word of words) refuseMistaken(list, word);
   if (list === "egress") readEgress(words);
   else readIngress(words);
@@ -94,6 +114,7 @@ function refuseMistaken(list: ListName, word: string): void {
   const refuse = (why: string): never => {
     throw invalidArgument(say`${list} "${word}": ${remedy`${why}`}`);
   };
+  if (/^https?:\/\//i.test(word)) refuse("an allowlist can't restrict paths or users: write only the server, as in example.com:443");
   if (target.startsWith("!")) refuse("an allowlist has no deny entries: list only what is allowed");
   if (meansEverything(target))
     refuse("omit the allowlist to allow everything, or use internet, which allows everything except private addresses and this host's own");
