@@ -6,7 +6,15 @@ import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import { forbidden, WeftError } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import { decodeText, textLines } from "../base/text-input.ts";
-import { domainText, FIRST_PRIVATE_ENDINGS, hasEnding, hasLaterOptions, isPrivateName, parseDomains } from "../net/domain.ts";
+import {
+  domainText,
+  FIRST_PRIVATE_ENDINGS,
+  hasEnding,
+  hasLaterOptions,
+  isPrivateName,
+  parseDomains,
+  parseStoredDomains,
+} from "../net/domain.ts";
 import { UsageError } from "./errors.ts";
 import { readSecretFile } from "./secret-file.ts";
 import type { CliSession } from "./session.ts";
@@ -19,17 +27,19 @@ const BCRYPT_COST = 10;
 /** bcrypt ignores the rest. */
 const PASSWORD_BYTES_MAX = 72;
 
-export function domains(texts: readonly string[] = []): Domain[] {
+export const removedDomains = (texts: readonly string[] = []): Domain[] => domains(texts, parseStoredDomains);
+
+function domains(texts: readonly string[], parse: typeof parseDomains): Domain[] {
   try {
-    return texts.flatMap(parseDomains).map(domainRequest);
+    return texts.flatMap(parse).map(domainRequest);
   } catch (error) {
     throw error instanceof WeftError ? new UsageError(error.message) : error;
   }
 }
 
-/** The same for domains that are added. Throws if the daemon would ignore an option. */
+/** Throws if the daemon would ignore an option. */
 export async function addedDomains(session: CliSession, texts: readonly string[] = []): Promise<Domain[]> {
-  const added = domains(texts);
+  const added = domains(texts, parseDomains);
   const later = texts.flatMap(parseDomains).find(hasLaterOptions);
   if (later !== undefined && !(await session.client.call("service", "List", { brief: true })).knowsDomainOptions)
     throw forbidden(`the daemon's version of Weft would ignore the options of ${domainText(later)}: upgrade and restart the daemon`);

@@ -7,7 +7,7 @@ import { shortId } from "../base/text.ts";
 import { parseHealth } from "../records/service-texts.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
 import { composeFields, displayName } from "./documents.ts";
-import { addedDomains, announceDomains, DOMAIN_FORM, domainFields, domains, passwords } from "./domain-flags.ts";
+import { addedDomains, announceDomains, DOMAIN_FORM, domainFields, passwords, removedDomains } from "./domain-flags.ts";
 import { UsageError } from "./errors.ts";
 import { createServiceIfMissing } from "./if-missing.ts";
 import { groupOptions, SERVICE_GROUPS } from "./option-groups.ts";
@@ -439,7 +439,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
         labelAdd: { ...labels(flags.labelAdd), ...Object.fromEntries(settings.filter(([, text]) => text !== "")) },
         labelRemove: [...(flags.labelRm ?? []), ...settings.flatMap(([label, text]) => (text === "" ? [label] : []))],
         domainAdd: added,
-        domainRemove: domains(flags.domainRm),
+        domainRemove: removedDomains(flags.domainRm),
         passwordAdd: await passwords(session, "--password-add", flags.passwordAdd),
         passwordRemove: [...(flags.passwordRm ?? [])],
         ...(flags.auth === undefined ? {} : { auth: flags.auth || "" }),

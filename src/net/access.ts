@@ -5,6 +5,7 @@
 import { addressBits, tryParseAddress } from "./address.ts";
 import { PORT_MAX } from "./port-spec.ts";
 import { formatPrefix, prefixOf, tryParseInterfaceAddress, tryParsePrefix } from "./prefix.ts";
+import { withoutSecrets } from "./secrets.ts";
 
 /** Absent fields restrict nothing. */
 export interface Access {
@@ -76,7 +77,7 @@ function checkClient(text: string, refuse: Refuse): string {
   const prefix = address === null ? tryParsePrefix(text) : prefixOf(address, addressBits(address.family));
   if (prefix !== null) return formatPrefix(prefix);
   const hint = tryParseInterfaceAddress(text) === null ? "" : ", without host bits";
-  return refuse(`from=${text} isn't a client: write from=${LAN}, an address, or a subnet such as 192.168.1.0/24${hint}`);
+  return refuse(`from=${withoutSecrets(text)} isn't a client: write from=${LAN}, an address, or a subnet such as 192.168.1.0/24${hint}`);
 }
 
 /** The message never has the text, which may be a password. */
@@ -93,7 +94,8 @@ function checkHash(user: string, given: string, refuse: Refuse): string {
 /** Returns it as it is stored. */
 export function checkAccess({ from = [], passwords = {}, auth, isPublic }: Access, refuse: Refuse): Access {
   const hashes = Object.entries(passwords).map(([user, hash]) => [user, checkHash(user, hash, refuse)] as const);
-  if (auth !== undefined && tryParseAuth(auth) === null) refuse(`invalid auth=${auth}: ${AUTH_FORM}`);
+  if (auth !== undefined && tryParseAuth(auth) === null)
+    refuse(`invalid auth=${withoutSecrets(auth)}: ${AUTH_FORM}. For a password, write password=USER:HASH`);
   return {
     ...(from.length > 0 && { from: [...new Set(from.map((one) => checkClient(one, refuse)))] }),
     ...(hashes.length > 0 && { passwords: Object.fromEntries(hashes) }),

@@ -16,6 +16,7 @@ import { type Access, accessWords, checkAccess, hasAccess, isRestricted, type Re
 import { addressRange, formatAddress, tryParseAddress, unmapped } from "./address.ts";
 import { isEncodable } from "./dns-name.ts";
 import { PORT_MAX } from "./port-spec.ts";
+import { withoutSecrets } from "./secrets.ts";
 import { bracketed } from "./text.ts";
 
 export const DOMAIN_PROTOCOLS = ["http", "h2c", "https"] as const;
@@ -44,6 +45,9 @@ type NameAndPath = Pick<Domain, "name" | "path">;
 const LABEL = /^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/;
 const PATH = /^(?:\/(?!\.\.?(?:\/|$))[^\p{C}\s/?#%*,\\{}]+)*$/u;
 const PATH_MAX = 1024;
+/** A restriction whose comma is mistyped or missing. */
+const OPTION_IN_PATH = /^(.*?)[^\p{L}\d]?(from|password|auth)=(.*)$/isu;
+const FROM_IN_URL = /from=(?:lan|local|\d+\.|[\da-f]*:)/i;
 const OPTIONS = [
   "port=PORT",
   "h2c",
@@ -144,7 +148,7 @@ export function withOuterRoute<T extends Domain>(domain: T, domains: readonly Do
 /** Returns the name as it is stored. Throws INVALID_ARGUMENT. */
 export function checkDomainName(given: string): string {
   const refuse = (why: string): never => {
-    throw invalidArgument(`invalid domain ${JSON.stringify(given)}: ${why}`);
+    throw invalidArgument(`invalid domain ${JSON.stringify(withoutSecrets(given))}: ${why}`);
   };
   const [, bare, port] = /^([^:]*):(\d+)$/.exec(given) ?? [];
   if (port !== undefined)
@@ -167,7 +171,7 @@ export function checkDomain(domain: Domain): Domain {
   const name = checkDomainName(given);
   const path = givenPath.replace(/\/$/, "");
   const refuse = (why: string): never => {
-    throw invalidArgument(`invalid domain ${JSON.stringify(given + givenPath)}: ${why}`);
+    throw invalidArgument(`invalid domain ${JSON.stringify(withoutSecrets(given + givenPath))}: ${why}`);
   };
   if (!PATH.test(path) || path.length > PATH_MAX)
     refuse("write the path as /api or /api/v1, without *, ?, % and spaces. It includes all paths below it");
@@ -193,7 +197,8 @@ export function checkDomain(domain: Domain): Domain {
 function checkTarget(text: string, refuse: (why: string) => never): string {
   if (text === HOST) return text;
   const address = tryParseAddress(text);
-  if (address === null) return refuse(`to=${text} isn't an address: write to=${HOST}:PORT, to=192.168.1.5:PORT or to=[fd00::5]:PORT`);
+  if (address === null)
+    return refuse(`to=${withoutSecrets(text)} isn't an address: write to=${HOST}:PORT, to=192.168.1.5:PORT or to=[fd00::5]:PORT`);
   const range = addressRange(unmapped(address));
   if (range === "loopback")
     refuse(`the front door can't reach ${text}: write to=${HOST}:PORT, and let the program listen on all addresses`);
@@ -205,13 +210,11 @@ function checkTarget(text: string, refuse: (why: string) => never): string {
 
 const withoutScheme = (text: string): string => text.replace(/^https?:\/\//i, "");
 
-/** Errors end up in logs and on other hosts, and people may write a password instead of its hash. */
-const withoutSecrets = (text: string): string =>
-  text.replace(/(pas+w\w*\W|\S*\$).*/is, (_, start: string) => `${/\$/.test(start) ? "" : start}...`);
-
 /** After `from=` and `password=`, further values needn't repeat the option's name. Returns the word with it. */
 function continued(word: string, lastKey: string | undefined): string {
   if (lastKey === "from" && /^(?:lan|local|[\d.]+(?:\/\d+)?|[\da-f.]*:[\da-f:.]*(?:\/\d+)?)$/i.test(word)) return `from=${word}`;
+  // A mistyped address isn't a name either: the options after it would belong to that.
+  if (lastKey === "from" && /^\d+\.\d+\.\d[^.]*(?:\.[^.]*)?$/.test(word)) return `from=${word}`;
   return lastKey === "password" && /^[^=/]+:(?!\/\/)/.test(word) ? `password=${word}` : word;
 }
 
@@ -219,6 +222,12 @@ function withOption(last: Domain, word: string, wrong: (why: string) => Error): 
   const [, key = "", value] = /^([^=]*)(?:=(.*))?$/s.exec(word)!;
   const refuseSecond = (has: boolean): void => {
     if (has) throw wrong(`${domainText(last)} has ${key === "auth" ? "two auth=" : "two of port= and to="}: use one`);
+  };
+  // A password may have commas and spaces, so its first word must fail before an error repeats the next.
+  const check = (access: Access): void => {
+    checkAccess(access, (why) => {
+      throw wrong(why);
+    });
   };
   if (word === "h2c" || word === "https") {
     if (![word, "http"].includes(last.protocol)) throw wrong("h2c is cleartext and https uses TLS: use one of them");
@@ -228,13 +237,18 @@ function withOption(last: Domain, word: string, wrong: (why: string) => Error): 
   if (word === "public") return { ...last, isPublic: true };
   if (key === "strip") return { ...last, strip: value ?? last.path };
   if (key === "redirect") return { ...last, redirect: withoutScheme(value ?? "").replace(/\/$/, "") };
-  if (key === "from" && value !== undefined) return { ...last, from: [...(last.from ?? []), value] };
+  if (key === "from" && value !== undefined) {
+    check({ from: [value] });
+    return { ...last, from: [...(last.from ?? []), value] };
+  }
   if (key === "port" && /^\d{1,5}$/.test(value ?? "")) {
     refuseSecond(last.to !== undefined);
     return { ...last, port: Number(value) };
   }
   if (key === "auth" && value !== undefined) {
     refuseSecond(last.auth !== undefined);
+    check({ auth: value });
+    if (FROM_IN_URL.test(value)) throw wrong("from= would be a part of the URL in auth=, and restrict nobody: put a comma before it");
     return { ...last, auth: value };
   }
   if (key === "to" && value !== undefined) {
@@ -246,6 +260,7 @@ function withOption(last: Domain, word: string, wrong: (why: string) => Error): 
     const [, user, hash = ""] = /^([^:]+):(.*)$/s.exec(value ?? "") ?? [];
     if (user === undefined) throw wrong("write password=USER:HASH, as `weft domain password USER` prints it");
     if (Object.hasOwn(last.passwords ?? {}, user)) throw wrong(`${domainText(last)} has two passwords for one user: remove one`);
+    check({ passwords: { [user]: hash } });
     return { ...last, passwords: { ...last.passwords, [user]: hash } };
   }
   const meant = nearest(
@@ -257,8 +272,19 @@ function withOption(last: Domain, word: string, wrong: (why: string) => Error): 
   throw wrong(`${withoutSecrets(word)} isn't an option: ${option === undefined ? FORM : `write ${option}`}`);
 }
 
+/** The domain with a comma before the restriction that has become a part of its path. Null: its path has none. */
+export function correctedPath({ name, path }: NameAndPath): string | null {
+  const [, before, key, value] = OPTION_IN_PATH.exec(path) ?? [];
+  return key === undefined ? null : withoutSecrets(`${name}${before},${key.toLowerCase()}=${value}`);
+}
+
 /** Reads one or several domains, separated by commas or white space. Options belong to the name before them. Throws INVALID_ARGUMENT. */
-export function parseDomains(text: string): Domain[] {
+export const parseDomains = (text: string): Domain[] => readDomains(text, false);
+
+/** The same for domains to remove, which an earlier version may have stored with a mistake in their path. */
+export const parseStoredDomains = (text: string): Domain[] => readDomains(text, true);
+
+function readDomains(text: string, isStored: boolean): Domain[] {
   const domains: Domain[] = [];
   const wrong = (why: string): Error => invalidArgument(`invalid domain ${JSON.stringify(withoutSecrets(text))}: ${why}`);
   let lastKey: string | undefined;
@@ -270,7 +296,11 @@ export function parseDomains(text: string): Domain[] {
     lastKey = isName ? undefined : key;
     if (isName) {
       const [, name = "", path = ""] = /^([^/]*)(.*)$/.exec(withoutScheme(word))!;
-      if (withoutSecrets(name) !== name && /[$:]/.test(name)) throw wrong("write password=USER:HASH");
+      if (/\$|pas+w\w*:/i.test(name)) throw wrong("write password=USER:HASH");
+      if (domains.length > 0 && /^from\.(lan|local)$/i.test(word)) throw wrong(`${word} would be another domain: write from=lan`);
+      if (withoutSecrets(name) !== name) checkDomainName(name);
+      const correction = isStored ? null : correctedPath({ name, path });
+      if (correction !== null) throw wrong(`its option would be a part of the path, and restrict nobody: write ${correction}`);
       domains.push({ name, path, port: null, protocol: "http", redirect: null });
       continue;
     }

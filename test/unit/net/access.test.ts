@@ -1,6 +1,6 @@
 // The options of a domain that say who may visit it, `strip` and `to=`.
 import { expect, it } from "vitest";
-import { domainSpec, parseDomains, placesIn, routeSpec, shownSpec } from "../../../src/net/domain.ts";
+import { domainSpec, parseDomains, parseStoredDomains, placesIn, routeSpec, shownSpec } from "../../../src/net/domain.ts";
 
 const HASH = `$2y$05$${"a".repeat(53)}`;
 const read = (text: string): string => parseDomains(text).map(domainSpec).join(" ");
@@ -25,6 +25,14 @@ it.each([
   ["a.test,from", "write from=CLIENTS"],
   ["a.test,from=", "isn't a client"],
   ["a.test,from=192.168.1.5/24", "without host bits"],
+  ["a.test a.test/index.html;from=lan", "write a.test/index.html,from=lan"],
+  ["a.test/admin:from=10.0.0.0/8", "write a.test/admin,from=10.0.0.0/8"],
+  ["a.test/from=lan", "write a.test,from=lan"],
+  ["a.test/adminauth=http://login:4180", "write a.test/admin,auth=http://login:4180"],
+  [`a.test/admin;password=ann:${HASH}`, "write a.test/admin,password=..."],
+  ["a.test,from.lan", "write from=lan"],
+  ["a.test,auth=http://login/?from=lan", "put a comma before it"],
+  ["a.test,auth=ann:sesame", "For a password, write password=USER:HASH"],
   ["a.test,private", "isn't an option"],
   ["a.test,basic-auth=x", "isn't an option"],
   ["a.test,password=", "weft domain password USER"],
@@ -53,8 +61,24 @@ it.each([
   "password:sesame",
   "ann:$2y$05$sesame",
   "users=ann:$2y$05$sesame",
+  "auth=ann:sesame",
+  "auth=http://ann:sesame@login",
+  "basicauth=ann:sesame",
+  "token=sesame",
+  "from=ann:sesame",
+  "to=ann:sesame",
+  "ann:sesame",
+  "ann:sesame@b.test",
+  "b.test/admin;password=ann:sesame",
+  "password=ann:open sesame",
+  "password=ann:open,sesame",
+  "auth=ann:open sesame",
 ])("doesn't repeat the secret in %s", (option) => {
   expect(() => parseDomains(`a.test,${option}`)).toThrow(/^(?!.*sesame)/);
+});
+
+it("reads a path that an earlier version has stored with an option in it, so that it can be removed", () => {
+  expect(parseStoredDomains("a.test/admin;from=lan")).toMatchObject([{ name: "a.test", path: "/admin;from=lan" }]);
 });
 
 it("leaves hashes out of advice", () => {
