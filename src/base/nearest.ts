@@ -1,7 +1,7 @@
 // For error messages: finds the name that a user probably meant by an unknown one.
 
 /** Edit distance: insertions, deletions, substitutions, and swaps of two adjacent characters. */
-function distance(a: string, b: string): number {
+export function distance(a: string, b: string): number {
   let before: number[] = [];
   let row = Array.from({ length: b.length + 1 }, (_, at) => at);
   for (let at = 0; at < a.length; at++) {

@@ -350,7 +350,10 @@ export class EmbeddedDns implements NameService {
       answer: (bytes, overTcp) => {
         // The container may have ended in the meantime.
         const answer = () => (this.#followed.sandbox(id) === undefined ? null : resolver.answer(bytes, overTcp));
-        return this.#learn(id)?.then(answer) ?? answer();
+        const learnt = () => this.#learn(id)?.then(answer) ?? answer();
+        const sandbox = this.#followed.sandbox(id);
+        // Programs give up after "no such name", but repeat a query that has no answer.
+        return (sandbox && this.#engine?.awaitLists(sandbox))?.then((areKnown) => (areKnown ? learnt() : null)) ?? learnt();
       },
     };
   }

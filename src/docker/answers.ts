@@ -31,6 +31,9 @@ export interface EndpointAnswer {
   readonly NetworkID?: string;
   readonly EndpointID?: string;
   readonly IPAddress?: string;
+  /** Empty on internal networks. */
+  readonly Gateway?: string;
+  readonly IPv6Gateway?: string;
   readonly GlobalIPv6Address?: string;
   /** A list of containers leaves them out. */
   readonly Aliases?: readonly string[] | null;

@@ -28,6 +28,11 @@ export class DockerRefusal extends Error {
 
 export const isUnknown = (error: unknown): boolean => error instanceof DockerRefusal && error.status === 404;
 
+export function ifUnknown(error: unknown): null {
+  if (isUnknown(error)) return null;
+  throw error;
+}
+
 export function ifRefused(error: unknown): null {
   if (error instanceof DockerRefusal) return null;
   throw error;
@@ -74,7 +79,7 @@ export class DockerApi {
 
   /** Like `get`. Null: Docker has no such object. */
   find<T>(path: string): Promise<T | null> {
-    return this.get<T>(path).catch((error: Error) => (isUnknown(error) ? null : Promise.reject(error)));
+    return this.get<T>(path).catch(ifUnknown);
   }
 
   /** Which of these actions the container had, the oldest first. Docker remembers the last 256 events since its own start. */

@@ -4,7 +4,7 @@ import { networkInterfaces } from "node:os";
 import { forbidden } from "../base/errors.ts";
 import type { ComposeLayout, LayoutNetwork, LayoutService } from "../controller/state/engines.ts";
 import { LIMIT_OPTIONS } from "../controller/views/engine-options.ts";
-import { ONE_OFF_LABEL } from "../projects/labels.ts";
+import { isOneOff } from "../projects/labels.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../records/projects.ts";
 import { type Connected, endpointsOf, type Listed, type NetworkAnswer, nameOf, ownerOf } from "./answers.ts";
 import { ifRefused } from "./api.ts";
@@ -31,7 +31,7 @@ export async function composeLayout(context: DockerContext, project: string): Pr
   ]).catch(({ message }: Error) => {
     throw forbidden(`cannot ask Docker for the containers of project ${project} (${message}): start Docker`);
   });
-  const all = containers.filter(({ Labels }) => Labels?.[ONE_OFF_LABEL] !== "True");
+  const all = containers.filter(({ Labels }) => !isOneOff({ labels: Labels ?? {} }));
   const own = all.filter((one) => projectOf(one) === project);
   const used = new Set(own.flatMap(networksOf));
   const sharedWith = (one: Listed): Listed | undefined => {

@@ -19,11 +19,14 @@ import type { HealthConfig } from "./early-health.ts";
 import type { StateAnswer } from "./engine-sleeper.ts";
 import { bridgeGateways, extraHosts } from "./extra-hosts.ts";
 import { GatewayBridge } from "./gateway/bridge.ts";
+import type { Gateways } from "./gateway/gateways.ts";
 import { containerIn, type DockerContext } from "./host.ts";
 import { bare, beforeService, descriptionOf } from "./identity.ts";
 import { type LabelledContainer, sortLabels } from "./labels.ts";
 import { LanRanges } from "./lan-ranges.ts";
+import { LateLists } from "./late-lists.ts";
 import { DockerListing, labelsAmong } from "./listing.ts";
+import { listSources } from "./lists.ts";
 import { DockerNames } from "./names.ts";
 import { notReadyIn } from "./readiness.ts";
 import type { DockerNetwork } from "./records.ts";
@@ -52,6 +55,7 @@ interface ContainerAnswer extends LabelledContainer, Connected, Pick<StateAnswer
 export interface DockerContainersOptions extends Pick<DockerContext, "host" | "records" | "log" | "driver" | "settings"> {
   /** The socket of Docker's API. */
   readonly socket: string;
+  readonly gateways: Pick<Gateways, "open">;
   /** Called when Docker's networks may have changed, or a placeholder has left one. */
   readonly networksChanged?: () => void;
   /** Removes the containers that have ended while Docker's events weren't followed. */
@@ -72,6 +76,7 @@ export class DockerContainers {
   readonly names: DockerNames;
   readonly listing: DockerListing;
   readonly lanRanges: LanRanges;
+  readonly lateLists: LateLists;
   readonly gatewayBridge: GatewayBridge;
   readonly #relisting: Job;
   /** The endpoints whose containers are still being looked for. */
@@ -117,6 +122,7 @@ export class DockerContainers {
     this.names = new DockerNames({ ...context, isFollowing: () => this.#isFollowing });
     this.gatewayBridge = new GatewayBridge(context);
     this.lanRanges = new LanRanges(context);
+    this.lateLists = new LateLists({ ...context, gateways: options.gateways });
     // Unknown ones were just started by Docker.
     this.learn(this.api.isDockerRunning ? records.joined : records.joined.filter((id) => records.endpoint(id)?.stopSignal === null));
   }
@@ -172,7 +178,8 @@ export class DockerContainers {
 
   /** Call this from time to time. Retries to give containers their names, and to let them join services that didn't exist before. */
   async describeRefused(): Promise<void> {
-    if (this.#unnamed.size > 0) this.learn(this.#unnamed);
+    const again = [...this.#unnamed, ...this.lateLists.awaited];
+    if (again.length > 0) this.learn(again);
     const running = this.#running();
     for (const [container, id] of this.#sandboxes) if (!running.has(id)) this.#sandboxes.delete(container);
     this.names.forgetOthers(running);
@@ -294,6 +301,9 @@ export class DockerContainers {
     const endpoint = records.endpoint(id);
     const view = containerIn(host, endpoint?.joined);
     const network = records.network(endpoint?.networkId ?? "")?.network;
+    // It may get other networks before it runs.
+    if (endpoint?.awaitsLists && answer.State?.Running === false) throw new Error("Docker hasn't started it yet");
+    if (view !== undefined) await this.lateLists.apply(view.sandbox, listSources(container, answer, sorted), answer);
     if (view?.endpoints.some((one) => one.network.id === network && one.endpoint.guest?.isMoved === false)) {
       if (answer.State?.Running && this.#pauseMs >= UNSEEN_PAUSE_MS) this.#unseen.set(id, bare(Name));
       throw new Error("Docker hasn't started it yet");
@@ -337,6 +347,7 @@ export class DockerContainers {
   #failed(endpoints: readonly string[], { message: reason }: Error): void {
     const isTriedAgain = this.#pauseMs < PAUSE_LAST_MS;
     for (const id of endpoints) {
+      if (this.#pauseMs >= UNSEEN_PAUSE_MS) this.lateLists.unanswered(id, reason);
       if (isTriedAgain) {
         this.#awaited.add(id);
         continue;
@@ -356,6 +367,8 @@ export class DockerContainers {
     this.#isFollowing = true;
     const learnStates = (): void => {
       this.names.changed();
+      // While Docker starts, it may have taken minutes to answer.
+      if (this.lateLists.awaited.length > 0) this.learn(this.lateLists.awaited);
       for (const container of this.#sandboxes.keys()) void this.#followState(container);
       this.#relisting.cause();
       this.#afterRemoval(Promise.all([this.#options.removeEnded?.(), this.sleeper.findRemoved()]));

@@ -24,7 +24,8 @@ import type { Gateways } from "./gateway/gateways.ts";
 import { planJoin } from "./gateway/join.ts";
 import { containerIn, type DockerContext } from "./host.ts";
 import type { Identity } from "./identity.ts";
-import { containerLists, hasLists, listsIn } from "./lists.ts";
+import { UNTIL_KNOWN } from "./late-lists.ts";
+import { containerLists, hasLists, listsIn, listsOfEndpoints, refusedFor } from "./lists.ts";
 import type * as messages from "./messages.ts";
 import { PORT_MAP } from "./messages.ts";
 import type { DockerNetworks } from "./networks.ts";
@@ -92,12 +93,22 @@ export class DockerDriver {
     const identity = (await identify?.(namespacePath, networkId, network.id)) ?? null;
     const name = `docker-${shortId(id)}`;
     await host.projects.admit({ name: identity?.description.name ?? name, labels: identity?.labels ?? {}, network: network.id });
-    const lists = await containerLists(records, namespacePath, endpoint, identity);
-    const { prefix, mustClose, ...planned } = await planJoin(this.#options, { id, endpoint, network, namespacePath, Options, lists });
+    const others = records.endpointsIn(namespacePath).flatMap(([other, one]) => (other === id ? [] : one));
+    const all = [endpoint, ...others];
+    const known =
+      identity === null
+        ? listsOfEndpoints(all)
+        : await containerLists(records, all, identity).catch((error) => refusedFor(identity, error));
+    // If it is on another of Weft's networks, it has its lists already.
+    const awaitsLists = identify !== undefined && identity === null && others.every((one) => one.awaitsLists);
+    const lists = awaitsLists ? { ...UNTIL_KNOWN, ...known } : known;
+    const joining = { id, endpoint, network, namespacePath, Options, lists: known };
+    const { prefix, mustClose, ...planned } = await planJoin(this.#options, joining);
     // Docker never asks an internal network to publish ports.
     const hasIdlePorts = (network.internal || records.network(networkId)?.isInternal) && (Options?.[PORT_MAP] ?? []).length > 0;
     // Stored before the interface exists, so a crash leaves nothing unknown behind.
-    await records.setEndpoint(id, { ...endpoint, ...planned, ...(hasIdlePorts && { hasIdlePorts }), joined: namespacePath });
+    const flags = { ...(hasIdlePorts && { hasIdlePorts }), ...(awaitsLists && { awaitsLists }) };
+    await records.setEndpoint(id, { ...endpoint, ...planned, ...flags, joined: namespacePath });
     const attach = { network: network.id, mac: endpoint.mac, ...addressesOf(endpoint) };
     const leavesByHost = planned.path === "stub" || planned.path === "gateway";
     const leavesByLan = network.driver === "ipvlan" || records.network(networkId)?.leavesByLan === true;
@@ -112,6 +123,7 @@ export class DockerDriver {
       await host.sandboxes.update(containerIn(host, namespacePath)!.sandbox.id, { settings });
     }
     if (mustClose) await gateways.close(id, SrcName);
+    else if (awaitsLists) await gateways.closeIfPossible(id, SrcName);
     joined(id);
     const given = planned.path === "gateway" || leavesByLan ? this.#gatewaysOf(namespacePath, network.id) : {};
     const isCutOff = network.internal || (leavesByLan && network.driver !== "ipvlan" && Object.keys(given).length === 0);

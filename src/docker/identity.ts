@@ -7,7 +7,7 @@
 import { systemTimers, within } from "../base/clock.ts";
 import { shortId } from "../base/text.ts";
 import type { ContainerDescription } from "../controller/changes/containers/description.ts";
-import { DOMAIN_LABEL, type Labels, OPTION_LABELS, SERVICE_LABEL, serviceNameOf, wantsService } from "../projects/labels.ts";
+import { DOMAIN_LABEL, OPTION_LABELS, SERVICE_LABEL, serviceNameOf, wantsService } from "../projects/labels.ts";
 import type { ExtraHost, Id } from "../records/records.ts";
 import { type DockerApi, DockerRefusal, PROMPT_MS } from "./api.ts";
 import { extraHosts } from "./extra-hosts.ts";
@@ -15,6 +15,7 @@ import { type DataRoot, orNull } from "./files/data-root.ts";
 import { readIdentity } from "./files/identity.ts";
 import type { DockerContext } from "./host.ts";
 import { exposedPorts, type LabelledContainer, type SortedLabels, sortLabels } from "./labels.ts";
+import { type ListSources, listSources } from "./lists.ts";
 import { serviceNames } from "./swarm.ts";
 
 /** Docker's API writes "/web" in some places. */
@@ -34,9 +35,16 @@ export function descriptionOf({ id, container, sorted, hosts, network, aliases }
   const { Hostname: hostname } = container.Config;
   // `docker ps` shows it, and Docker's own resolver answers to it. Without `--hostname`, it is the host name.
   const shownId = hostname === shortId(id) ? [] : [shortId(id)];
+  const { labels, doubtful } = sorted;
   return {
-    ...{ name: bare(container.Name), hostname, ...sorted, extraHosts: hosts, exposed: exposedPorts(container) },
-    ...{ network, aliases: [...new Set([...(aliases ?? []), ...shownId, ...serviceNames(sorted.labels)])] },
+    name: bare(container.Name),
+    hostname,
+    labels,
+    ...(doubtful && { doubtful }),
+    extraHosts: hosts,
+    exposed: exposedPorts(container),
+    network,
+    aliases: [...new Set([...(aliases ?? []), ...shownId, ...serviceNames(labels)])],
   };
 }
 
@@ -49,13 +57,7 @@ export function beforeService(description: ContainerDescription): ContainerDescr
   return { ...description, isProvisional: true, doubtful: { ...doubtful, names } };
 }
 
-export interface Identity {
-  /** Docker's id of the container. */
-  readonly id: string;
-  /** The `driver_opts` of its networks, whatever their drivers are. */
-  readonly driverOptions: readonly Labels[];
-  /** All that its user has given it. */
-  readonly labels: Labels;
+export interface Identity extends ListSources {
   readonly description: ContainerDescription;
 }
 
@@ -82,11 +84,18 @@ export async function identify(
     isComplete = false;
     throw new DockerRefusal(`Docker's API has no answer for ${path}`, 0);
   };
-  const sorted = await sortLabels({ get }, records, id, container, async (other) => stored.other(other));
+  let isServiceKnown = true;
+  const other = async (otherId: string): Promise<LabelledContainer | null> => {
+    const found = orNull(() => stored.other(otherId));
+    isServiceKnown &&= found !== null;
+    return found;
+  };
+  const sorted = await sortLabels({ get }, records, id, container, other);
+  if (!isServiceKnown) return null;
   const hosts = await extraHosts(container.HostConfig.ExtraHosts, settings, async () => stored.bridgeGateways);
   const whole = beforeService(descriptionOf({ id, container, sorted, hosts, network, aliases }));
   const later = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS];
   const labels = Object.fromEntries(Object.entries(sorted.labels).filter(([key]) => !later.includes(key)));
-  const driverOptions = Object.values(container.NetworkSettings.Networks ?? {}).map((one): Labels => one?.DriverOpts ?? {});
-  return { id, driverOptions, labels: sorted.labels, description: { ...whole, labels, ...(!isComplete && { isProvisional: true }) } };
+  const description = { ...whole, labels, ...(!isComplete && { isProvisional: true as const }) };
+  return { ...listSources(id, container, sorted), description };
 }

@@ -4,22 +4,30 @@
 //
 // An image may go before its containers, as in `docker compose up --build`. Their labels never change, so the verdict is stored.
 //
-// Compose runs a service's `pre_start` hooks in containers that have the service's aliases, but not its labels. They get those from the
-// service's container, so that policies treat both alike.
+// Compose runs a service's `pre_start` hooks in containers with the service's image, secrets and volumes. Depending on its version, they
+// have none of the service's labels, or all. Either way, a hook gets those that restrict or identify it, and none that bring it clients.
 
 import { type Exposed, PORT_MAX, parseExposed } from "../net/port-spec.ts";
-import { COMPOSE_LABELS, type Labels, ONE_OFF_LABEL, SERVICE_LABEL, serviceNameOf, wantsService } from "../projects/labels.ts";
+import {
+  COMPOSE_LABELS,
+  DOMAIN_LABEL,
+  HOOK_LABEL,
+  type Labels,
+  ONE_OFF_LABEL,
+  OPTION_LABELS,
+  SERVICE_LABEL,
+  serviceNameOf,
+  wantsService,
+} from "../projects/labels.ts";
 import type { Doubtful } from "../records/doubtful.ts";
-import { type DockerApi, ifRefused } from "./api.ts";
+import { ADVERTISE_LABEL } from "../records/settings.ts";
+import { type DockerApi, ifRefused, ifUnknown } from "./api.ts";
 import type { DockerRecords } from "./records.ts";
 import { serviceNames } from "./swarm.ts";
 
 /** Compose sets it for each container, and for no image. */
 const COMPOSE_HASH_LABEL = "com.docker.compose.config-hash";
-/** The container of a hook has this one instead. */
-const COMPOSE_HOOK_LABEL = "com.docker.compose.hook";
-/** A hook doesn't serve clients, and isn't a replica. */
-const NOT_FOR_HOOKS = /^(weft|com\.docker)\./;
+const FOR_CLIENTS = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS, ADVERTISE_LABEL];
 
 interface ImageAnswer {
   readonly Architecture?: string;
@@ -34,6 +42,7 @@ interface Platform {
 
 export interface LabelledContainer {
   readonly Name: string;
+  readonly Created?: string;
   /** The image's id. */
   readonly Image: string;
   /** For an image with several platforms: the one that the container uses. */
@@ -49,10 +58,12 @@ export interface SortedLabels {
   /** Those that the user has given. */
   readonly labels: Labels;
   readonly doubtful?: Doubtful;
+  /** When Docker created the container with these labels: for a hook, that of its service. Undefined: Docker doesn't say. */
+  readonly createdAt: string | undefined;
 }
 
 type Api = Pick<DockerApi, "get">;
-/** Returns another container by Docker's id. Null: there is none. */
+/** Returns another container by Docker's id. Null: there is none. Throws if that isn't known. */
 type FindContainer = (id: string) => Promise<LabelledContainer | null>;
 
 /** `id`: Docker's id of the container. */
@@ -61,22 +72,32 @@ export async function sortLabels(
   records: Pick<DockerRecords, "givenLabels" | "setGivenLabels">,
   id: string,
   container: LabelledContainer,
-  find: FindContainer = (other) => api.get<LabelledContainer>(`/containers/${encodeURIComponent(other)}/json`).catch(ifRefused),
+  find: FindContainer = (other) => api.get<LabelledContainer>(`/containers/${encodeURIComponent(other)}/json`).catch(ifUnknown),
 ): Promise<SortedLabels> {
   const all = container.Config.Labels ?? {};
-  if (Object.keys(all).length === 0) return { labels: {} };
+  if (Object.keys(all).length === 0) return { labels: {}, createdAt: container.Created };
   let given = records.givenLabels(id) ?? null;
   if (given === null) {
     given = await givenKeys(api, container);
     if (given !== null) await records.setGivenLabels(id, given);
   }
-  const own = divide(all, given);
-  const ofService = own.labels[COMPOSE_HOOK_LABEL] ? await labelsForHook(api, records, container, find) : divide({}, null);
+  const isHook = given?.includes(HOOK_LABEL) === true;
+  const own = divide(isHook ? withoutClients(all) : all, given);
+  const service = HOOK_LABEL in all ? await serviceOfHook(container, find) : null;
+  const shared = Object.entries(withoutClients(service?.Config.Labels ?? {})).filter(([key]) => !key.startsWith("com.docker."));
+  // If only the image may call it a hook, the service's labels restrict it, and grant it nothing.
+  const ofService = divide(
+    Object.fromEntries(shared),
+    isHook && service !== null ? (records.givenLabels(service.id) ?? (await givenKeys(api, service))) : null,
+  );
   const labels = { ...ofService.labels, ...own.labels };
-  const others = divide({ ...ofService.others, ...own.others }, Object.keys(labels)).others;
-  if (Object.keys(others).length === 0) return { labels };
+  // A hook's own image can't widen the lists of its service.
+  const others = divide({ ...own.others, ...ofService.others }, Object.keys(labels)).others;
+  const createdAt = (service ?? container).Created;
+  if (Object.keys(others).length === 0) return { labels, createdAt };
   const sure = namesBy(container, labels);
-  return { labels, doubtful: { labels: others, names: namesBy(container, all).filter((name) => !sure.includes(name)) } };
+  const names = namesBy(container, all).filter((name) => !sure.includes(name));
+  return { labels, createdAt, doubtful: { labels: others, names } };
 }
 
 interface Divided {
@@ -90,19 +111,17 @@ function divide(all: Labels, given: readonly string[] | null): Divided {
   return { labels: those(true), others: those(false) };
 }
 
-/** The labels of the service's container, whose volumes Compose gives to the hook. */
-async function labelsForHook(
-  api: Api,
-  records: Pick<DockerRecords, "givenLabels">,
-  hook: HookContainer,
-  find: FindContainer,
-): Promise<Divided> {
-  const [id] = hook.HostConfig?.VolumesFrom ?? [];
-  const service = id === undefined ? null : await find(id);
-  const all = service?.Config.Labels ?? {};
-  if (service === null || COMPOSE_LABELS.some((key) => all[key] !== hook.Config.Labels?.[key])) return divide({}, null);
-  const shared = Object.fromEntries(Object.entries(all).filter(([key]) => !NOT_FOR_HOOKS.test(key)));
-  return divide(shared, records.givenLabels(id!) ?? (await givenKeys(api, service)));
+const withoutClients = (labels: Labels): Labels => divide(labels, FOR_CLIENTS).others;
+
+/** The service's container, whose volumes Compose gives to the hook. */
+async function serviceOfHook(hook: HookContainer, find: FindContainer): Promise<(LabelledContainer & { readonly id: string }) | null> {
+  for (const source of hook.HostConfig?.VolumesFrom ?? []) {
+    const id = source.replace(/:.*/, "");
+    const service = await find(id);
+    if (service !== null && COMPOSE_LABELS.every((key) => service.Config.Labels?.[key] === hook.Config.Labels?.[key]))
+      return { ...service, id };
+  }
+  return null;
 }
 
 /** Docker lists each port of a range, and other hosts get them all. */
@@ -134,7 +153,7 @@ async function givenKeys(api: Api, container: LabelledContainer): Promise<string
   const given = labels.flatMap(([key, value]) => (ofImage.get(key) === value ? [] : key));
   // Compose sets these for each container, and also writes its project and service into the images that it builds.
   if (given.includes(COMPOSE_HASH_LABEL)) return [...new Set([...given, ...COMPOSE_LABELS, ONE_OFF_LABEL])];
-  return given.includes(COMPOSE_HOOK_LABEL) ? [...new Set([...given, ...COMPOSE_LABELS])] : given;
+  return given.includes(HOOK_LABEL) ? [...new Set([...given, ...COMPOSE_LABELS])] : given;
 }
 
 async function imageOf(api: Api, { Image, ImageManifestDescriptor }: LabelledContainer): Promise<ImageAnswer | null> {

@@ -2,9 +2,9 @@
 
 import { someOf } from "../base/text.ts";
 import { LIMIT_OPTIONS } from "../controller/views/engine-options.ts";
-import { KNOWN_LABELS } from "../controller/views/label-warnings.ts";
+import { KNOWN_LABELS } from "../controller/views/label-spelling.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../diagnostics/diagnostic.ts";
-import { COMPOSE_LABELS, DOMAIN_LABEL, ONE_OFF_LABEL } from "../projects/labels.ts";
+import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../projects/labels.ts";
 import { type Connected, endpointsOf, type Listed, nameOf, ownerOf } from "./answers.ts";
 import type { DockerApi } from "./api.ts";
 import type { DockerRecords } from "./records.ts";
@@ -126,7 +126,7 @@ export class DockerListing {
 
   #labelWarnings(): Diagnostic[] {
     return this.#listed.flatMap((one) => {
-      const labels = one.Labels?.[ONE_OFF_LABEL] === "True" ? [] : labelsAmong(one.Labels);
+      const labels = isOneOff({ labels: one.Labels ?? {} }) ? [] : labelsAmong(one.Labels);
       const options = this.#ignored.get(one.Id) ?? [];
       if (labels.length + options.length === 0 || this.#wereOnWeft.has(one.Id) || this.#isOnWeft(one)) return [];
       const warn = diagnostic("labels-without-network", nameOf(one));

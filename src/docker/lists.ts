@@ -5,13 +5,18 @@
 //
 // The user's values have to agree. Without one, a container keeps the list of its last start, because Compose drops the driver_opts when it
 // reconnects containers to a changed network. A label that may come from the image counts last: a list only ever restricts.
+//
+// If Docker's files can't be read, the lists follow from its API, and the container has no traffic until then (late-lists.ts).
 import { invalidArgument, WeftError } from "../base/errors.ts";
-import { option, remedy, say } from "../base/phrase.ts";
-import { listWords } from "../base/text.ts";
-import { requestedWords } from "../policy/words.ts";
+import { label, option, remedy, say } from "../base/phrase.ts";
+import { misspeltLists } from "../controller/views/label-spelling.ts";
+import { allowlistWords, requestedWords } from "../policy/words.ts";
+import type { Labels } from "../projects/labels.ts";
+import { composeReference } from "../records/compose-references.ts";
+import { composeNamesOf } from "../records/projects.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import type { StoredContainer } from "./files/container.ts";
-import type { Identity } from "./identity.ts";
+import type { LabelledContainer, SortedLabels } from "./labels.ts";
 import type { DockerEndpoint, DockerRecords, Lists } from "./records.ts";
 
 const DIRECTIONS = ["egress", "ingress"] as const;
@@ -24,7 +29,8 @@ export function listsIn(given: Readonly<Record<string, unknown>> | null | undefi
     const text = given?.[key];
     if (typeof text !== "string") continue;
     // Often a variable that isn't set.
-    if (listWords(text).join("") === "") throw invalidArgument(say`${key} is empty: ${remedy`write none to allow nothing, or remove it`}`);
+    if (allowlistWords(text).join("") === "")
+      throw invalidArgument(say`${key} is empty: ${remedy`write none to allow nothing, or remove it`}`);
     try {
       lists[direction] = requestedWords(direction, [text]);
     } catch (error) {
@@ -53,21 +59,67 @@ function agreed(all: readonly Lists[]): Lists {
   return lists;
 }
 
-/** The lists of a container that joins with this endpoint. `identity` null: Docker's files can't be read. Throws INVALID_ARGUMENT. */
+/** What Docker knows about a container's lists, from its files or its API. */
+export interface ListSources extends SortedLabels {
+  /** Docker's id of the container. */
+  readonly id: string;
+  /** For messages: "service shop/web" or "container web". */
+  readonly subject: string;
+  /** The `driver_opts` of its networks, whatever their drivers are. */
+  readonly driverOptions: readonly Labels[];
+}
+
+interface WithOptions extends LabelledContainer {
+  readonly NetworkSettings?: {
+    readonly Networks?: Readonly<Record<string, { readonly DriverOpts?: object | null | undefined } | null | undefined>> | null | undefined;
+  } | null;
+}
+
+export function listSources(id: string, { Name, Config, NetworkSettings }: WithOptions, sorted: SortedLabels): ListSources {
+  const names = composeNamesOf({ engine: "docker", labels: Config.Labels ?? {} });
+  const subject = names === null ? `container ${Name.replace(/^\//, "")}` : `service ${composeReference(names)}`;
+  const driverOptions = Object.values(NetworkSettings?.Networks ?? {}).map((one) => (one?.DriverOpts ?? {}) as Labels);
+  return { ...sorted, id, subject, driverOptions };
+}
+
+/** The lists in the options of these endpoints. Throws INVALID_ARGUMENT. */
+export const listsOfEndpoints = (endpoints: readonly DockerEndpoint[]): Lists => agreed(endpoints.flatMap(({ lists }) => lists ?? []));
+
+/** The lists of a container with these endpoints. Throws INVALID_ARGUMENT, also for a misspelt label. */
 export async function containerLists(
-  records: Pick<DockerRecords, "endpointsIn" | "keptLists" | "keepLists">,
-  namespacePath: string,
-  endpoint: DockerEndpoint,
-  identity: Identity | null,
+  records: Pick<DockerRecords, "keptLists" | "keepLists" | "predatesSpellingCheck">,
+  endpoints: readonly DockerEndpoint[],
+  sources: ListSources,
 ): Promise<Lists> {
-  const endpoints = [endpoint, ...records.endpointsIn(namespacePath).map(([, one]) => one)];
-  const stored = identity === null ? [] : [...identity.driverOptions, identity.labels];
-  const given = agreed([...endpoints.flatMap(({ lists }) => lists ?? []), ...stored.map((one) => listsIn(one))]);
-  if (identity === null) return given;
-  const lists = { ...records.keptLists(identity.id), ...given };
-  if (hasLists(given)) await records.keepLists(identity.id, lists);
+  const { id, driverOptions, labels, doubtful, createdAt } = sources;
+  if (!records.predatesSpellingCheck(createdAt)) refuseMisspelt(sources);
+  const given = agreed([listsOfEndpoints(endpoints), ...[...driverOptions, labels].map((one) => listsIn(one))]);
+  const lists = { ...records.keptLists(id), ...given };
+  if (hasLists(given)) await records.keepLists(id, lists);
   const missing = DIRECTIONS.filter((direction) => lists[direction] === undefined);
-  return { ...listsIn(identity.description.doubtful?.labels, missing), ...lists };
+  return { ...listsIn(doubtful?.labels, missing), ...lists };
+}
+
+/** Docker doesn't say whose start a refused Join has failed. */
+export function refusedFor({ subject }: ListSources, error: unknown): never {
+  throw error instanceof WeftError && error.code === "INVALID_ARGUMENT" ? invalidArgument(say`${subject}: ${error}`) : error;
+}
+
+function refuseMisspelt({ driverOptions, labels, doubtful }: ListSources): void {
+  const [ofUser] = misspeltLists(labels);
+  const found = ofUser ?? misspeltLists(doubtful?.labels ?? {})[0];
+  if (found !== undefined) {
+    const ifInherited = ofUser ? "" : `. If it comes from the image, set ${found.shown} to an empty value`;
+    throw invalidArgument(
+      say`the label ${found.shown} looks like ${found.meant}, but would restrict nothing: ${remedy`replace it with ${label(found.meant, found.value)}${ifInherited}`}`,
+    );
+  }
+  // Docker's own drivers ignore options that they don't know.
+  const [misspelt] = driverOptions.flatMap(misspeltLists);
+  if (misspelt !== undefined)
+    throw invalidArgument(
+      say`the option ${misspelt.shown} in its driver_opts would restrict nothing: ${remedy`rename it to ${misspelt.meant}`}`,
+    );
 }
 
 export interface Way extends Pick<DockerEndpoint, "path" | "whyPath"> {

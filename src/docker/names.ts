@@ -45,7 +45,7 @@ export interface DockerNamesOptions extends Pick<DockerContext, "records" | "ask
   isFollowing(): boolean;
 }
 
-export class DockerNames implements EngineNames {
+export class DockerNames implements Omit<EngineNames, "awaitLists"> {
   readonly #options: DockerNamesOptions;
   readonly #known = new Map<Id, Known>();
   /** Containers that have joined a network and aren't described yet, by the endpoint's id. */

@@ -161,6 +161,7 @@ export class DockerPlugin {
   readonly names: EngineNames = {
     known: (sandbox) => this.#containers?.names.known(sandbox),
     awaitNeighbours: (sandbox) => this.#containers?.names.awaitNeighbours(sandbox) ?? null,
+    awaitLists: (sandbox) => this.#containers?.lateLists.wait(sandbox) ?? null,
     learn: (sandbox) => {
       if (this.#containers !== null) return this.#containers.names.learn(sandbox);
       const learnt = this.#serving.then(async () => void (await this.names.learn(sandbox)));
@@ -210,6 +211,8 @@ export class DockerPlugin {
     this.#shown = host.names.shown;
     const records = await DockerRecords.open(store);
     this.#records = records;
+    // On a full disk, the next start stores it.
+    await records.beginSpellingCheck().catch(() => {});
     const kinds = await NetworkKinds.open(store);
     const { kernel = containerKernel } = this.#options;
     const { findDockerd = () => dockerdPid(api) } = this.#options;
@@ -236,6 +239,7 @@ export class DockerPlugin {
     const driver = basename(path, ".sock");
     const containers: DockerContainers = new DockerContainers({
       ...{ socket: api, host, records, log, driver, settings, networksChanged, removeEnded },
+      gateways,
       following: () => {
         catchUp.begin();
         review.cause();
@@ -308,6 +312,7 @@ export class DockerPlugin {
         ...networkWarnings(context),
         ...listed.flatMap((one) => networkLabelWarnings(one, driver)),
         ...containers.lanRanges.warnings(),
+        ...containers.lateLists.warnings(),
         ...containers.listing.warnings(),
         ...containers.unseenWarnings(),
         ...containers.sleeper.warnings(),

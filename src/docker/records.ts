@@ -69,6 +69,8 @@ const endpoint = z.object({
   egressAddress: z.string().exactOptional(),
   /** The options `weft.egress` and `weft.ingress`. */
   lists: lists.exactOptional(),
+  /** Set until Docker's API has told the container's lists, because its files couldn't (late-lists.ts). */
+  awaitsLists: z.literal(true).exactOptional(),
   /** Set if the container publishes ports that this network can't open. */
   hasIdlePorts: z.literal(true).exactOptional(),
   /** See gateway/path.ts. Absent: its network is internal or on a LAN, or an earlier version has connected it. */
@@ -112,6 +114,8 @@ const failedStart = z.object({
 });
 export type FailedStart = Readonly<z.infer<typeof failedStart>>;
 const engine = z.object({ version: z.string() });
+/** When this host began to refuse misspelt allowlists. */
+const spelling = z.object({ sinceMs: z.number() });
 /** If there are more, the oldest are forgotten. */
 const CHOSEN_MAX = 1000;
 
@@ -128,6 +132,7 @@ export class DockerRecords {
   readonly #used = new Set<string>();
 
   #version: string | null = null;
+  #spellingSinceMs: number | null = null;
 
   /** `store` contains nothing else. */
   static async open(store: Store): Promise<DockerRecords> {
@@ -144,6 +149,7 @@ export class DockerRecords {
         else if (key.startsWith("created/")) records.#created.set(id, readBy(created, value).name);
         else if (key.startsWith("failed/")) records.#failedStarts.set(id, readBy(failedStart, value));
         else if (key === "engine/docker") records.#version = readBy(engine, value).version;
+        else if (key === "engine/spelling") records.#spellingSinceMs = readBy(spelling, value).sinceMs;
         else if (key.startsWith("released/")) records.#used.add(id);
       } catch {
         // Docker removes a network that it can't use, and recreates endpoints when the container next starts.
@@ -165,6 +171,18 @@ export class DockerRecords {
     if (version === this.#version) return;
     this.#version = version;
     await this.#write("engine/docker", { version });
+  }
+
+  /** Call this when the plugin starts. Only the first call on a host counts. */
+  async beginSpellingCheck(): Promise<void> {
+    if (this.#spellingSinceMs !== null) return;
+    this.#spellingSinceMs = Date.now();
+    await this.#write("engine/spelling", { sinceMs: this.#spellingSinceMs });
+  }
+
+  /** Reports whether a container that was created then may have run with a misspelt allowlist. It must keep starting after an upgrade. */
+  predatesSpellingCheck(createdAt: string | undefined): boolean {
+    return Date.parse(createdAt ?? "") < (this.#spellingSinceMs ?? 0);
   }
 
   network(id: string): DockerNetwork | undefined {

@@ -1,7 +1,7 @@
 // What doesn't work for Docker's networks and containers, for `weft status` and `inspect`.
 import { subnetForIpv6 } from "../controller/plan/service-ports.ts";
 import { DRIVER_OPTION, LIMIT_OPTIONS } from "../controller/views/engine-options.ts";
-import { KNOWN_LABELS, meantLabel } from "../controller/views/label-warnings.ts";
+import { KNOWN_LABELS, meantLabel } from "../controller/views/label-spelling.ts";
 import { command, type Diagnostic, diagnostic, option, remedy, say } from "../diagnostics/diagnostic.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";

@@ -417,8 +417,8 @@ export interface Native extends Observing {
   leaseFile(fd: number): boolean;
   /** Does as `arrangeContainer` as soon as the namespace exists, and has a default route and interfaces with these MACs that are up. */
   awaitContainer(layout: ContainerLayout, macs: string[], timeoutMs: number): Promise<void>;
-  /** Drops the namespace's IP packets on interfaces that it gets from now on, even after the daemon has ended. */
-  closeNamespace(namespace: string): Promise<void>;
+  /** Drops the namespace's IP packets on interfaces that it gets from now on, even after the daemon has ended. `isWhole`: on all. */
+  closeNamespace(namespace: string, isWhole: boolean): Promise<void>;
   /** Does the same when the namespace is mounted, if the host then still has the interface `held`, and renames that to `name`. */
   closeComingNamespace(namespace: string, held: string, name: string, timeoutMs: number): Promise<void>;
   openNamespace(namespace: string): Promise<void>;

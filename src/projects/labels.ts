@@ -28,6 +28,8 @@ export const MADE_LABEL = "weft.from-labels";
 /** Together, they name the service of a Compose file. */
 export const COMPOSE_LABELS = [PROJECT_LABEL, COMPOSE_SERVICE_LABEL];
 export const ONE_OFF_LABEL = "com.docker.compose.oneoff";
+/** Marks the container of a `pre_start` hook. */
+export const HOOK_LABEL = "com.docker.compose.hook";
 const SWARM_LABEL = "com.docker.swarm.service.name";
 export const SERVICE_NAME_MAX = 63;
 
@@ -69,8 +71,8 @@ export function readOptions(labels: Labels): { readonly texts: OptionTexts; read
   return { texts, mistakes };
 }
 
-/** Containers of `docker compose run` have their service's labels, but run other programs. */
-export const isOneOff = ({ labels }: Pick<SandboxRecord, "labels">): boolean => labels[ONE_OFF_LABEL] === "True";
+/** Containers of `docker compose run` and of hooks have their service's labels, but run other programs. */
+export const isOneOff = ({ labels }: Pick<SandboxRecord, "labels">): boolean => labels[ONE_OFF_LABEL] === "True" || HOOK_LABEL in labels;
 
 /** Reports whether it is a container that wants domains. */
 export const wantsDomains = (sandbox: Labelled): boolean =>

@@ -36,4 +36,6 @@ export interface EngineNames {
   learn(sandbox: SandboxRecord): Promise<void> | null;
   /** The same for neighbours that are starting: it waits until they have their names and services. */
   awaitNeighbours(sandbox: SandboxRecord): Promise<void> | null;
+  /** The same for the container's own allowlists. Resolves to whether they are known by then. */
+  awaitLists(sandbox: SandboxRecord): Promise<boolean> | null;
 }

@@ -103,9 +103,10 @@ describe.each(["compose", "docker"] as const)("with %s", { timeout: 120_000 }, (
 
   it("corrects the misspelt label of an allowlist", async () => {
     const reaches = async (): Promise<boolean> => (await host.try("exec", "app", "ping", "-c", "1", "-W", "1", OUTSIDE_ADDRESS)).code === 0;
-    await start({ container: [label("weft.egres", "none")] });
-    expect(await reaches()).toBe(true);
-    await expectRemedy("label-unknown", status, (found) => start({ container: settings(found) }));
+    const refusal = await up(syntax, { container: [label("weft.egres", "none")] }).then(String, String);
+    const [, flag, yaml] = /replace it with (--label \S+) \(in a Compose file: `(.*)`\)/.exec(refusal) ?? [];
+    expect(refusal).toContain(syntax === "compose" ? "service home/app: " : "container app: ");
+    await start({ container: [syntax === "compose" ? yaml! : flag!] });
     expect(await reaches()).toBe(false);
   });
 

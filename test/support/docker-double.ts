@@ -18,6 +18,8 @@ let docker: Server;
 export let known: Record<string, unknown>;
 /** Paths whose next answer is lost. */
 export const lost = new Set<string>();
+/** Paths that Docker answers with an internal error. */
+export const failing = new Set<string>();
 /** Paths whose next answer waits for this work. */
 export const held = new Map<string, () => Promise<void>>();
 /** The response on which Docker's API sends events. */
@@ -40,7 +42,7 @@ export function useDocker(isDockerd = false): void {
       if (lost.delete(url)) return void response.destroy();
       const work = held.get(url);
       if (held.delete(url)) await work!();
-      response.statusCode = url in known ? 200 : 404;
+      response.statusCode = failing.has(url) ? 500 : url in known ? 200 : 404;
       response.end(JSON.stringify(known[url] ?? { message: "not found" }));
     });
     await new Promise<void>((done) => docker.listen(join(folder, "api.sock"), done));

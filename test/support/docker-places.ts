@@ -10,7 +10,11 @@ import { DEFAULT_SETTINGS } from "../../src/docker/settings.ts";
 import type { ContainerKernel } from "../../src/netns/container-kernel.ts";
 
 /** Has no namespaces. Nothing else is called while Docker's files can't be read. */
-export const NO_KERNEL = { namespaceInode: () => null } as unknown as ContainerKernel;
+export const NO_KERNEL = {
+  namespaceInode: () => null,
+  renameLink: async () => false,
+  openNamespace: async () => {},
+} as unknown as ContainerKernel;
 
 /** For a Docker whose files can't be read, so that its containers get no stubs. */
 export const gatewaysWithoutFiles = (host: DockerHost, records: DockerRecords): Gateways =>

@@ -30,10 +30,13 @@ const LOOPBACK_INDEX: u32 = 1;
 /// RFC 4861
 const NEIGHBOUR_ADVERTISEMENT: u8 = 136;
 
-/// A second call adds its rules, so what the first has closed stays closed.
+/// A second call adds its rules, so what the first has closed stays closed. `is_whole`: only loopback stays open.
 #[napi(catch_unwind)]
-pub fn close_namespace(env: &Env, namespace: String) -> napi::Result<Object<'_>> {
-    in_namespace(env, Some(namespace), |place| {
+pub fn close_namespace(env: &Env, namespace: String, is_whole: bool) -> napi::Result<Object<'_>> {
+    in_namespace(env, Some(namespace), move |place| {
+        if is_whole {
+            return close(&[LOOPBACK_INDEX]);
+        }
         let present = links::list(&mut Netlink::open()?, &place.object("all"))?;
         close(&present.iter().map(|link| link.index).collect::<Vec<_>>())
     })

@@ -20,6 +20,7 @@ import {
   removeContainer,
   unpublishOfContainer,
 } from "../changes/containers/in-place.ts";
+import { changeContainerLists, refreshContainerNames } from "../changes/containers/lists.ts";
 import { drainContainer, enlistContainer, enlistRefused, setContainerNotReady } from "../changes/containers/membership.ts";
 import { attachContainer, detachContainer, endContainer, settleContainers } from "../changes/containers/moved-interfaces.ts";
 import { routeContainer } from "../changes/containers/routes.ts";
@@ -57,6 +58,8 @@ export const CONTAINERS = {
   identify: identifyContainer,
   describe: describeContainer,
   label: labelContainer,
+  changeLists: changeContainerLists,
+  refreshNames: refreshContainerNames,
   drain: drainContainer,
   setNotReady: setContainerNotReady,
   // For engines that create the namespace first.

@@ -1,6 +1,5 @@
 // Tells the user about labels of containers that don't do what they seem to, and passes on the warnings of their engines' plugins.
 
-import { nearest } from "../../base/nearest.ts";
 import type { Said } from "../../base/phrase.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, option, remedy, say } from "../../diagnostics/diagnostic.ts";
@@ -10,7 +9,6 @@ import {
   DOMAIN_LABEL,
   HEALTH,
   isPod,
-  OPTION_LABELS,
   PUBLISH,
   readOptions,
   SERVICE_LABEL,
@@ -21,10 +19,11 @@ import {
 } from "../../projects/labels.ts";
 import { labelKeys } from "../../records/policies.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
-import { BANDWIDTH_LABEL, SETTING_LABELS } from "../../records/settings.ts";
+import { BANDWIDTH_LABEL } from "../../records/settings.ts";
 import { labelWarning, type ViewContext } from "../state/context.ts";
 import { enginesOf } from "../state/engines.ts";
 import { LIMIT_OPTIONS } from "./engine-options.ts";
+import { beforeValue, ifPlain, KNOWN_LABELS, type MeantLabel, type MisspeltList, meantLabel, misspeltLists } from "./label-spelling.ts";
 import { optionFlags, optionsWithoutSleep, unmetOptions } from "./service-labels.ts";
 
 type Records = Pick<ViewContext, "state" | "features" | "warnings" | "cluster">;
@@ -35,6 +34,7 @@ export const labelWarnings = (context: Records, sandbox: SandboxRecord): Diagnos
     : [
         ...ofDoubtful(context, sandbox),
         ...ofLists(sandbox),
+        ...ofMisspelt(sandbox),
         ...ofIngressPorts(sandbox),
         ...ofUnknown(context, sandbox),
         ...ofOtherProxies(sandbox),
@@ -66,36 +66,19 @@ function ofDoubtful({ state }: Records, { id, name, labels, doubtful }: SandboxR
 
 const KEYS_MAX = 10;
 
-/** Advice only repeats a value that a shell and Compose both take literally, and no password. */
-const ifPlain = (value = ""): string | undefined => (/^(?!.*password=)[\w.,:/=@*-]{1,200}$/.test(value) ? value : undefined);
-
 /** The keys of the labels that the policies of the sandbox's networks use. */
 export const usedByPolicies = ({ state }: Pick<Records, "state">, id: Id): string[] =>
   state.endpointsOfSandbox(id).flatMap(({ networkId }) => labelKeys(state.networks.get(networkId)?.policies ?? []));
 
-export const KNOWN_LABELS: readonly string[] = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS, ...SETTING_LABELS];
+const misspeltOf = ({ engine, labels, doubtful }: SandboxRecord): MisspeltList[] =>
+  engine === "docker" ? misspeltLists({ ...doubtful?.labels, ...labels }).slice(0, KEYS_MAX) : [];
 
-/** The value may be a password's hash. */
-const beforeValue = (text: string): string => text.split("=")[0]!;
-
-/** A label that is meant for Weft. `shown` and `value` are safe to print. `meant` null: it resembles none of Weft's. */
-export interface MeantLabel {
-  readonly shown: string;
-  readonly meant: `weft.${string}` | null;
-  readonly value: string | undefined;
-}
-
-/** Also reads "wetf.domain", and "weft.domain:NAME" from a list, which Docker splits at the first "=". Null: it isn't for Weft. */
-export function meantLabel(key: string, value: string, known: readonly string[]): MeantLabel | null {
-  const [, name = key, rest] = /^([^:\s]+)[:\s]+(.*)$/s.exec(key) ?? [];
-  const isOwn = name.startsWith("weft.");
-  const meant = /^\w{3,5}[._-]/.test(name) ? nearest(name, known, isOwn ? Math.min(name.length / 4, 5) : 1) : null;
-  const whole = [rest, value].filter(Boolean).join("=").replace(/,\s+/g, ",");
-  const shown = beforeValue(key)
-    .slice(0, 80)
-    .replace(/[^\w .,:/=@*-]/g, "?");
-  return isOwn || meant !== null ? { shown, meant: meant as MeantLabel["meant"], value: ifPlain(whole) } : null;
-}
+/** Only containers that are older than the check start with such a label (docker/lists.ts). */
+const ofMisspelt = (sandbox: SandboxRecord): Diagnostic[] =>
+  misspeltOf(sandbox).map(({ shown, meant, value }) => {
+    const warn = diagnostic("label-misspelt", sandbox.name);
+    return warn`the label ${shown} of container ${sandbox.name} looks like ${meant}, but restricts nothing, and a new container won't start with it: ${remedy`replace it with ${label(meant, value)}`}`;
+  });
 
 /** In YAML's `{ }`, a comma ends an unquoted value, and the rest becomes a label like these. */
 const CUT_OFF = [
@@ -108,7 +91,8 @@ function ofUnknown(context: Records, sandbox: SandboxRecord): Diagnostic[] {
   if (isPod(sandbox)) return [];
   const { id, name, labels } = sandbox;
   const [known, used, warn] = [[...KNOWN_LABELS, ...LIMIT_OPTIONS], usedByPolicies(context, id), diagnostic("label-unknown", name)];
-  const others = Object.entries(labels).filter(([key]) => !known.includes(key) && !used.includes(key));
+  const misspelt = misspeltOf(sandbox).map(({ key }) => key);
+  const others = Object.entries(labels).filter(([key]) => ![known, used, misspelt].some((keys) => keys.includes(key)));
   const texts = others.map(([key, value]) => (value === "" ? key : `${key}=${value}`));
   const cut = CUT_OFF.flatMap(([key, form]) => {
     const given = words(labels[key] ?? "");
@@ -181,7 +165,7 @@ function ofService(context: Records, sandbox: SandboxRecord): Diagnostic[] {
   ];
 }
 
-/** Only Docker's files show labels before a container starts (docker/lists.ts). */
+/** podman shows no labels before a container starts. A list of Docker's only lacks if it was invalid when Weft first read it. */
 const ofLists = (sandbox: SandboxRecord): Diagnostic[] =>
   (["egress", "ingress"] as const).flatMap((direction) => {
     const [{ name, engine, labels, doubtful }, key] = [sandbox, `weft.${direction}`];

@@ -1,7 +1,7 @@
 // Who a container is, as Docker has stored it (data-root.ts). The files have the fields of `docker inspect`, from Docker 20.10 to 29.
 import { z } from "zod";
 import { bareAddress } from "../../net/text.ts";
-import { containerFile, type DataRoot, orNull } from "./data-root.ts";
+import { CONTAINER_ID, containerFile, type DataRoot, orNull } from "./data-root.ts";
 
 const texts = z.array(z.string()).nullish();
 
@@ -9,6 +9,7 @@ const place = z.object({ Aliases: texts, DriverOpts: z.record(z.string(), z.stri
 
 const configFile = z.object({
   Name: z.string(),
+  Created: z.string().exactOptional(),
   Image: z.string(),
   ImageManifest: z.object({ platform: z.object({ architecture: z.string(), variant: z.string().exactOptional() }).nullish() }).nullish(),
   Config: z.object({
@@ -35,8 +36,8 @@ export interface StoredIdentity {
   readonly aliases: readonly string[] | null;
   /** The host's addresses on Docker's network `bridge`. */
   readonly bridgeGateways: readonly string[];
-  /** Reads another container by its id. Null: there is none. */
-  other(id: string): StoredDescription | null;
+  /** Reads another container by its id. Throws if its files can't be read. */
+  other(id: string): StoredDescription;
 }
 
 function readDescription(root: string, id: string) {
@@ -58,7 +59,7 @@ export const readIdentity = (files: DataRoot, namespacePath: string, networkId: 
     return {
       ...{ id, container, aliases: places.length === 0 ? null : places.flatMap(([, one]) => one?.Aliases ?? []) },
       bridgeGateways: networks.filter(({ name }) => name === "bridge").flatMap(gatewaysOf),
-      other: (other) => (/^[0-9a-f]{64}$/.test(other) ? orNull(() => readDescription(root, other)) : null),
+      other: (other) => readDescription(root, z.string().regex(CONTAINER_ID).parse(other)),
     };
   });
 

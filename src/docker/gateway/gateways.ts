@@ -21,7 +21,7 @@ import type { ContainerKernel, ContainerLayout } from "../../netns/container-ker
 import type { SandboxRecord } from "../../records/records.ts";
 import { DockerCapabilities } from "../files/capabilities.ts";
 import { isConnected, readContainer, type StoredContainer, type StoredEndpoint } from "../files/container.ts";
-import type { DataRoot } from "../files/data-root.ts";
+import { type DataRoot, orNull } from "../files/data-root.ts";
 import type { DockerHost } from "../host.ts";
 import { containerIn, type DockerContext } from "../host.ts";
 import type { DockerEndpoint } from "../records.ts";
@@ -83,13 +83,33 @@ export class Gateways {
     return this.#inTurn(path, async () => {
       const exists = kernel.namespaceInode(path) !== null;
       await this.#update(id, (one) => ({ ...one, ...(exists ? { isClosed: true } : { held: hostName }) }));
-      if (exists) await kernel.closeNamespace(path);
+      if (exists) await kernel.closeNamespace(path, records.endpoint(id)?.awaitsLists === true);
       else if (await kernel.renameLink(hostName, heldName(hostName))) {
         const closing = kernel.closeComingNamespace(path, heldName(hostName), hostName, START_MS);
         this.#closing.set(path, Promise.allSettled([this.#closing.get(path), closing]));
       }
       this.#watch(path);
     });
+  }
+
+  /** Like `close`, for a container whose lists aren't known: other drivers' networks mustn't carry its traffic either. */
+  async closeIfPossible(id: string, hostName: string): Promise<void> {
+    const { records, kernel, files, log } = this.#options;
+    // Without dockerd's process, the namespace may appear where Weft can't see it. A held interface would then fail the start.
+    if (kernel.namespaceInode(records.endpoint(id)!.joined!) === null && !files.hasDockerd) return;
+    await this.close(id, hostName).catch(async ({ message }: Error) => {
+      log.warn({ reason: message }, "cannot close a container's namespace: only Weft's networks wait for its allowlists");
+      await this.#update(id, ({ isClosed: _, ...rest }) => rest);
+    });
+  }
+
+  /** Ends that. Without Docker's files there is nothing to arrange, so the container keeps the routes that Docker has set. */
+  async open(path: string): Promise<void> {
+    const { records } = this.#options;
+    const isReadable = orNull(() => this.read(path)) !== null;
+    if (isReadable || records.endpointsIn(path).some(([, one]) => one.path === "stub")) return await this.arrange(path);
+    const ids = records.endpointsIn(path).map(([id]) => id);
+    await this.#inTurn(path, () => this.#finish(path, ids, { inputs: "", stub: undefined }));
   }
 
   /** Call this when Docker has finished a change. Never rejects: a failure becomes a warning, and the next call tries again. */
@@ -120,6 +140,7 @@ export class Gateways {
       if (endpoint?.held !== undefined) await kernel.renameLink(heldName(endpoint.held), endpoint.held);
       if (endpoint === undefined || records.endpointsIn(path).length > 1 || kernel.namespaceInode(path) === null) return;
       this.#replaceable.forget(path);
+      if (endpoint.awaitsLists && isClosed(endpoint)) await kernel.openNamespace(path);
       const { foreign = [] } = containerIn(this.#options.host, path)?.sandbox ?? {};
       if (!isClosed(endpoint) && (endpoint.path === undefined || foreign.length === 0)) return;
       // Docker believes that its own default routes are still there.
@@ -186,9 +207,9 @@ export class Gateways {
     if (this.#needsArranging(namespacePath)) this.#failures.set(namespacePath, reason);
   }
 
-  /** Containers that Docker routes by itself work anyway. */
+  /** Containers that Docker routes by itself work anyway, once their lists are known. */
   #needsArranging(namespacePath: string): boolean {
-    return this.#options.records.endpointsIn(namespacePath).some(([, one]) => one.path === "stub" || isClosed(one));
+    return this.#options.records.endpointsIn(namespacePath).some(([, one]) => one.path === "stub" || (isClosed(one) && !one.awaitsLists));
   }
 
   async #update(id: string, change: (endpoint: DockerEndpoint) => DockerEndpoint): Promise<void> {
@@ -250,7 +271,7 @@ export class Gateways {
       .finally(() => this.#awaited.delete(path));
   }
 
-  async #finish(path: string, ids: readonly string[], { inputs, stub }: Arrangement): Promise<void> {
+  async #finish(path: string, ids: readonly string[], { inputs, stub }: Pick<Arrangement, "inputs" | "stub">): Promise<void> {
     const { records, kernel } = this.#options;
     const due = ids.filter((id) => {
       const endpoint = records.endpoint(id);

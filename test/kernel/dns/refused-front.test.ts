@@ -36,6 +36,7 @@ it.each([
       view = { networks: [], dns: { ...app.dns, servers }, hasOtherEgress: false };
     },
     awaitNeighbours: () => null,
+    awaitLists: () => null,
   });
   const start = async (given: string[]): Promise<void> => {
     await dns.close(app, false);

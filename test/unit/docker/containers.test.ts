@@ -93,7 +93,6 @@ describe("labels of a container's image", () => {
 
   it.each([
     ["shop-web", { "com.docker.compose.config-hash": "1" }],
-    ["shop-web", { "com.docker.compose.hook": "pre_start" }],
     ["guest", {}],
   ])("name the service of a Compose file only if Compose has started the container: %s", async (service, more) => {
     const built = { "com.docker.compose.project": "shop", "com.docker.compose.service": "web" };
@@ -110,10 +109,32 @@ describe("labels of a container's image", () => {
       await run("guest", { Labels: { ...built, ...hook } }, image, { HostConfig: { VolumesFrom: ["web-1"] } });
     };
 
-    it("count for its pre_start hooks, apart from Weft's own and the image's", async () => {
+    it("count for its pre_start hooks, apart from the image's and those that bring clients", async () => {
       await runHook({});
       const { tier: _, ...ofCompose } = built;
       expect(await described()).toEqual({ labels: { ...ofCompose, ...hook, app: "web" }, aliases: ["www"], service: undefined });
+    });
+
+    it("restrict its hooks as they restrict the service", async () => {
+      const limits = { "weft.egress": "db:5432", "weft.ingress": "none", "weft.bandwidth": "8mbit", "weft.egress-address": "192.0.2.9" };
+      await runHook({ ...limits, "weft.domain": "shop.example.com", "weft.publish": "80:80", "weft.advertise": "true" });
+      const { labels, service } = await described();
+      expect([Object.keys(labels).filter((key) => key.startsWith("weft.")), service]).toEqual([Object.keys(limits), undefined]);
+      expect(sandboxes()[0]!.sandbox).toMatchObject({ egress: ["db:5432"], ingress: ["none"] });
+    });
+
+    it("restrict a container that only its image may call a hook", async () => {
+      await runHook({ "weft.egress": "db:5432" }, { ...built, ...hook });
+      expect([(await described()).labels, sandboxes()[0]!.sandbox.egress]).toEqual([{}, ["db:5432"]]);
+    });
+
+    it("bring no clients to a hook that Compose has given them all", async () => {
+      const own = { "weft.domain": "shop.example.com", "weft.service": "front", "weft.health": "tcp:80", "weft.egress": "none" };
+      await run("guest", { Labels: { ...built, ...hook, ...own } }, built);
+      const { tier: _, ...ofCompose } = built;
+      expect(await described()).toEqual({ labels: { ...ofCompose, ...hook, "weft.egress": "none" }, aliases: ["www"], service: undefined });
+      await bench.controller.containers.followDomainLabels();
+      expect(bench.controller.services.summarize().map(({ service }) => service.name)).toEqual(["front"]);
     });
 
     it("don't count for the hook of another service", async () => {

@@ -1,10 +1,11 @@
 // What a container is known as when Join is answered. This process plays dockerd. test/nightly/docker-identity.test.ts has the real files.
 import { closeSync, mkdirSync, openSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { forbidden } from "../../../src/base/errors.ts";
 import { networkStore } from "../../support/bolt.ts";
-import { ask, bench, ENDPOINT, folder, held, known, POOL, SHOP, sandboxes, useDocker } from "../../support/docker-double.ts";
+import { expectRemedy, pasted, type Shown } from "../../support/diagnostics.ts";
+import { ask, bench, ENDPOINT, folder, held, known, POOL, plugin, SHOP, sandboxes, start, useDocker } from "../../support/docker-double.ts";
 
 useDocker(true);
 
@@ -12,6 +13,7 @@ const [ID, OTHER, SANDBOX] = ["c", "d", "e"].map((digit) => digit.repeat(64)) as
 const KEY = `/run/docker/netns/${SANDBOX.slice(0, 12)}`;
 const IMAGE = "/images/sha256:1/json";
 const COMPOSE = { "com.docker.compose.project": "shop", "com.docker.compose.service": "web" };
+const HOOK = { ...COMPOSE, "com.docker.compose.hook": "pre_start" };
 const HASH = { "com.docker.compose.config-hash": "1" };
 
 function write(path: string, text: string | Buffer): string {
@@ -20,11 +22,11 @@ function write(path: string, text: string | Buffer): string {
   return join(folder, path);
 }
 
-function create(Labels: object, hostConfig: object = {}, id = ID): void {
+function create(Labels: object, hostConfig: object = {}, id = ID, more: object = {}): void {
   const NetworkSettings = { Networks: { other: { Aliases: ["elsewhere"] }, shop: { Aliases: ["web"] } } };
   write(
     `containers/${id}/config.v2.json`,
-    JSON.stringify({ Name: "/job", Image: "sha256:1", Config: { Hostname: id.slice(0, 12), Labels }, NetworkSettings }),
+    JSON.stringify({ Name: "/job", Image: "sha256:1", Config: { Hostname: id.slice(0, 12), Labels }, NetworkSettings, ...more }),
   );
   write(`containers/${id}/hostconfig.json`, JSON.stringify(hostConfig));
 }
@@ -85,7 +87,7 @@ it("has its name, but only doubtful labels, if the API doesn't describe a new co
 
 it("gives a hook the labels of its service", async () => {
   create({ ...COMPOSE, ...HASH, app: "web" }, {}, OTHER);
-  create({ ...COMPOSE, "com.docker.compose.hook": "pre_start" }, { VolumesFrom: [OTHER] });
+  create(HOOK, { VolumesFrom: [OTHER] });
   await joinShop();
   expect(container()!.sandbox.labels).toMatchObject({ ...COMPOSE, app: "web" });
 });
@@ -101,15 +103,92 @@ it.each([{ name: "shop-web" }, { labels: { "weft.service": "shop-web" } }])(
   },
 );
 
-it.each<[string, () => unknown]>([
-  ["Docker's files can't be read", () => write(`containers/${ID}/config.v2.json`, "{")],
-  ["a sandbox has its name", () => bench.controller.sandboxes.create({ name: "job", networks: [{ network: "shop" }] })],
-])("stays unnamed, closed and silent if %s", async (_, prepare) => {
+it.each<[string, () => unknown, string]>([
+  ["Docker's files can't be read", () => write(`containers/${ID}/config.v2.json`, "{"), "0 8 9"],
+  ["it is a hook, and its service's files can't be read", () => create(HOOK, { VolumesFrom: [OTHER] }), "0 8 9"],
+  ["a sandbox has its name", () => bench.controller.sandboxes.create({ name: "job", networks: [{ network: "shop" }] }), "9"],
+])("stays unnamed, closed and silent if %s", async (_, prepare, lists) => {
   create({});
   await prepare();
   await closeFor({ name: "db" });
   await joinShop();
-  expect([container()!.sandbox.isUnnamed, limits()]).toEqual([true, [{ lists: "9", isSilent: true }]]);
+  expect([container()!.sandbox.isUnnamed, limits()]).toEqual([true, [{ lists, isSilent: true }]]);
+});
+
+it("gives a hook the lists of its service", async () => {
+  create({ ...COMPOSE, ...HASH, "weft.egress": "db:5432", "weft.ingress": "none" }, {}, OTHER);
+  create(HOOK, { VolumesFrom: [OTHER] });
+  await joinShop();
+  expect(container()!.sandbox).toMatchObject({ name: "job", egress: ["db:5432"], ingress: ["none"] });
+});
+
+describe("a misspelt allowlist", () => {
+  const [OLD, NEW] = [{ Created: "2026-01-02T03:04:05.123456789Z" }, { Created: "2999-01-02T03:04:05Z" }];
+
+  it.each([
+    [{ "weft.egres": "none" }, "weft.egres", "weft.egress=none"],
+    [{ "Weft.Ingress": "web:80, db" }, "Weft.Ingress", "weft.ingress=web:80,db"],
+    [{ weft_egress: "a.test" }, "weft_egress", "weft.egress=a.test"],
+    [{ "weft.egress:a.test:443": "" }, "weft.egress:a.test:443", "weft.egress=a.test:443"],
+    [{ "weft.egress ": " none" }, "weft.egress ", "weft.egress=none"],
+    [{ "weft.egress.allow": "a.test" }, "weft.egress.allow", "weft.egress=a.test"],
+  ])("is refused with the service and the correction, and attaches nothing: %j", async (labels, key, correction) => {
+    create({ ...COMPOSE, ...HASH, ...labels }, {}, ID, NEW);
+    const { Err } = await joinShop();
+    expect(Err).toContain(`service shop/web: the label ${key} looks like ${correction.split("=")[0]}`);
+    expect(Err).toContain(`replace it with --label ${correction} (in a Compose file:`);
+    expect(container()).toBeUndefined();
+  });
+
+  it("is refused in the options of another driver's network, and in a hook's service", async () => {
+    create({}, {}, ID, { NetworkSettings: { Networks: { shop: {}, proxy: { DriverOpts: { "weft.egres": "none" } } } } });
+    expect((await joinShop()).Err).toMatch(/^container job: the option weft.egres .*rename it to weft.egress$/);
+    create({ ...COMPOSE, ...HASH, "weft.egres": "none" }, {}, OTHER, NEW);
+    create(HOOK, { VolumesFrom: [OTHER] });
+    expect((await joinShop()).Err).toContain("service shop/web: the label weft.egres");
+  });
+
+  it("is refused if it may come from the image, until it is overridden", async () => {
+    known[IMAGE] = { Config: { Labels: { "weft.egres": "none" } } };
+    create({ "weft.egres": "none" });
+    expect((await joinShop()).Err).toContain("If it comes from the image, set weft.egres to an empty value");
+    create({ "weft.egres": "" });
+    expect(await joinShop()).not.toHaveProperty("Err");
+  });
+
+  it("isn't another program's label, or another of Weft's", async () => {
+    create({ "web.ingress": "true", "net.egress": "x", egress: "none", "weft.egress-address": "192.0.2.9", "weft.egress-adress": "x" });
+    expect(await joinShop()).not.toHaveProperty("Err");
+  });
+
+  it("lets a container from before the upgrade start, with an error that its correction ends", async () => {
+    create({ "weft.egres": "none" }, {}, ID, OLD);
+    await joinShop();
+    expect(container()!.sandbox).not.toHaveProperty("egress");
+    const correct = async ({ steps }: Shown): Promise<void> => {
+      await ask("NetworkDriver.Leave", ENDPOINT);
+      create(pasted(steps[0]!.text).labels as object, {}, ID, NEW);
+      await joinShop();
+    };
+    const found = await expectRemedy("label-misspelt", () => bench.controller.warnings(), correct, { syntax: "compose" });
+    expect([found.severity, container()!.sandbox.egress]).toEqual(["error", ["none"]]);
+  });
+
+  it("lets the hook of such a container start, also after a restart of the daemon", async () => {
+    await plugin.close();
+    const between = { Created: new Date().toISOString() };
+    await start();
+    create({ ...COMPOSE, ...HASH, "weft.egres": "none" }, {}, OTHER, between);
+    create(HOOK, { VolumesFrom: [OTHER] }, ID, NEW);
+    expect((await joinShop()).Err).toContain("weft.egres");
+    create({ ...COMPOSE, ...HASH, "weft.egres": "none" }, {}, OTHER, OLD);
+    expect(await joinShop()).not.toHaveProperty("Err");
+  });
+});
+
+it("names the service whose list is invalid", async () => {
+  create({ ...COMPOSE, ...HASH, "weft.egress": "a.test:0" });
+  expect((await joinShop()).Err).toMatch(/^service shop\/web: cannot read weft.egress: .*use a port/);
 });
 
 it("tells Docker why its project refuses it, and attaches nothing", async () => {

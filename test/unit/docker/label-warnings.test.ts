@@ -47,7 +47,7 @@ it.each([
   ],
   [{ "weft.sleep": "5m", pause: "" }, { labels: { "weft.sleep": "5m,pause" } }],
   [{ "weft.publish": "80:80", "443:443": "" }, { labels: { "weft.publish": "80:80,443:443" } }],
-  [{ "weft.egress:none": "" }, { labels: { "weft.egress": "none" } }],
+  [{ weftbandwidth: "8mbit" }, { labels: { "weft.bandwidth": "8mbit" } }],
 ])("corrects the labels %j", async (labels, expected) => {
   await up(labels);
   const paste = (found: Shown): Promise<void> => remove().then(() => up(first(found).labels ?? {}));
@@ -77,10 +77,15 @@ it("leaves the labels of other programs and of images alone", async () => {
 });
 
 it("shows neither control characters nor a value that a shell would expand", async () => {
-  await up({ [`weft.domain:\u001b[2J$(date)\n${"x".repeat(500)}`]: "" });
+  await up({ [`weft.domain:\u001b[2J\`date\`\n${"x".repeat(500)}`]: "" });
   await expect
     .poll(() => having("label-unknown"))
-    .toEqual([expect.stringMatching(/label weft\.domain:\?\?2J\?\?date\?\?x{56}: remove it, and use --domain$/)]);
+    .toEqual([expect.stringMatching(/label weft\.domain:\?\?2J\?date\?\?x{57}: remove it, and use --domain$/)]);
+});
+
+it.each(["weft.domian", "weft.domain:a.test,auth"])("doesn't repeat a password in the value of %s", async (key) => {
+  await up({ [key]: key.endsWith("auth") ? "ann:secret" : "a.test,auth=ann:secret" });
+  await expect.poll(() => having("label-unknown")).toEqual([expect.not.stringContaining("secret")]);
 });
 
 it("names a password that YAML has cut off, without showing it", async () => {

@@ -31,6 +31,9 @@ import {
 
 useDocker();
 
+/** The plugin's records of networks and containers. */
+const stored = async () => (await bench.store.list("docker/")).filter(({ key }) => !key.startsWith("docker/engine/"));
+
 it("says what it is, and what it doesn't have", async () => {
   expect(await twice("Plugin.Activate", {})).toEqual({ Implements: ["NetworkDriver", "IpamDriver"] });
   const skipped = (options: object) => twice("NetworkDriver.GwAllocCheck", { Options: { "com.docker.network.generic": options } });
@@ -96,7 +99,7 @@ it("answers what needs no state before Weft has started, and then the rest", asy
   expect(await ask("Plugin.Activate")).toHaveProperty("Implements");
   for (const kind of ["NetworkDriver", "IpamDriver"]) expect(await ask(`${kind}.GetCapabilities`)).not.toHaveProperty("Err");
   expect(await ask("IpamDriver.GetDefaultAddressSpaces")).toHaveProperty("LocalDefaultAddressSpace");
-  expect(await bench.store.list("docker/")).toEqual([]);
+  expect(await stored()).toEqual([]);
   await plugin.serve(bench.controller, partOf(bench.store, "docker/"));
   expect(await created).toEqual({});
 
@@ -156,7 +159,7 @@ it("gives each recorded request of Docker the same answer again", async () => {
   expect(sandboxes()).toEqual([]);
   expect(bench.controller.networks.list().map(({ name }) => name)).toEqual(["shop"]);
   // Docker was killed once, and never said that its container's endpoint had ended.
-  expect(await bench.store.list("docker/")).toEqual([]);
+  expect(await stored()).toEqual([]);
 });
 
 it("keeps networks that Docker's stopped containers need", async () => {
@@ -371,11 +374,11 @@ it("follows a container from its creation to its end", async () => {
   await twice("IpamDriver.ReleaseAddress", { PoolID, Address });
   await twice("NetworkDriver.DeleteNetwork", { NetworkID: SHOP.NetworkID });
   // Weft remembers that Docker uses the network, in a record that earlier versions can read.
-  expect((await bench.store.list("docker/")).map(({ value }) => value)).toEqual([{ groups: [] }]);
+  expect((await stored()).map(({ value }) => value)).toEqual([{ groups: [] }]);
   await bench.controller.networks.remove("shop");
   await plugin.close();
   await start(20);
-  await expect.poll(() => bench.store.list("docker/")).toEqual([]);
+  await expect.poll(stored).toEqual([]);
   expect((await ask("NetworkDriver.CreateEndpoint", { ...ENDPOINT, Interface: { Address } })).Err).toMatch(/create it again/);
 });
 

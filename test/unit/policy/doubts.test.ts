@@ -148,9 +148,9 @@ describe("with Docker", () => {
     expect(sentences(bench.controller.warnings())).toEqual([expect.stringContaining(": weft.domain, weft.egress-address, weft.service; ")]);
   });
 
-  it("can't replace a network's list, and `weft status` says so", async () => {
-    await runInDoubt({}, { "weft.egress": "none" });
-    expect(sentences(bench.controller.warnings())).toEqual([expect.stringMatching(/^the label weft.egress doesn't limit container box/)]);
+  it("restrict it with their own list", async () => {
+    await runInDoubt({ "weft.egress": "none" });
+    expect([container()!.sandbox.egress, sentences(bench.controller.warnings())]).toEqual([["none"], []]);
   });
 
   it("are all of them if the image was gone before Weft saw it", async () => {

@@ -4,7 +4,6 @@
 //
 //   attachContainer ─> interface on the host ─ the engine moves it ─> settleContainers finds it in the container        detachContainer
 
-import { isDeepStrictEqual } from "node:util";
 import { forbidden } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
 import { isSameAddress } from "../../../net/address.ts";
@@ -24,6 +23,7 @@ import { otherHostsOf } from "../endpoints/meeting.ts";
 import { type ReservedEndpoint, releaseAddresses, reserveEndpoints, storeEndpoints } from "../endpoints/reserve.ts";
 import { withDefaultBridge } from "../networks/idle-bridge.ts";
 import { removeSandbox } from "../sandboxes/removal.ts";
+import { type ContainerLists, changeContainerLists } from "./lists.ts";
 
 export interface ContainerRequest {
   readonly engine: Engine;
@@ -35,7 +35,7 @@ export interface ContainerRequest {
   /** Whether the engine routes the container's outgoing traffic through this host's address on the network. */
   readonly leavesByHost?: boolean;
   /** The container's own allowlists. One that is absent stays as it is. */
-  readonly lists?: Pick<SandboxRecord, "egress" | "ingress">;
+  readonly lists?: ContainerLists;
 }
 
 /** A container's endpoint: its engine may have two networks that lead to the same Weft network, and request an endpoint on each. */
@@ -51,7 +51,9 @@ export async function attachContainer(context: Context, request: ContainerReques
   const byHost = (): Promise<string> => attachHeld(context, { ...request, attach: { ...attach, gwPriority: BY_HOST } });
   const networks = [planEndpoint(context, attach).network];
   const internal = networks.filter((network) => network.internal);
-  await restrict(context, request);
+  // A container may get a list with a later endpoint.
+  const { id } = containerIn(context, request) ?? {};
+  if (id !== undefined) await changeContainerLists(context, id, (present) => ({ ...present, ...request.lists }));
   const name = await withDefaultBridge(context, networks, () =>
     leavesByHost ? withHost(context, networks, byHost, true) : withHost(context, internal, () => attachHeld(context, request)),
   );
@@ -63,18 +65,6 @@ export async function attachContainer(context: Context, request: ContainerReques
 
 const containerIn = ({ state }: Context, { engine, namespacePath }: Pick<ContainerRequest, "engine" | "namespacePath">) =>
   [...state.sandboxes.values()].find((one) => one.engine === engine && one.namespacePath === namespacePath);
-
-/** A container may get a list with a later endpoint. */
-async function restrict(context: Context, request: ContainerRequest): Promise<void> {
-  const { id } = containerIn(context, request) ?? {};
-  if (id === undefined) return;
-  await context.locks.run([exclusive(sandboxLock({ id }))], async () => {
-    const sandbox = context.state.sandboxes.get(id);
-    if (sandbox === undefined || isDeepStrictEqual({ ...sandbox, ...request.lists }, sandbox)) return;
-    await commit(context, [put(sandboxKey(id), { ...sandbox, ...request.lists })]);
-    await settle(context, [id, ...context.state.endpointsOfSandbox(id).map((endpoint) => endpoint.id)]);
-  });
-}
 
 async function attachHeld(context: Context, request: ContainerRequest): Promise<string> {
   const { engine, attach } = request;

@@ -1,0 +1,34 @@
+// Changes the allowlists of a container that has endpoints already. Its engine has checked them.
+import { isDeepStrictEqual } from "node:util";
+import type { Id, SandboxRecord } from "../../../records/records.ts";
+import { sandboxKey } from "../../../store/keys.ts";
+import { settle, settleRest } from "../../apply/settle.ts";
+import { attempt, commit, put } from "../../state/commit.ts";
+import type { Context } from "../../state/context.ts";
+import { exclusive, sandboxLock } from "../../state/locks.ts";
+
+export type ContainerLists = Pick<SandboxRecord, "egress" | "ingress">;
+
+/** `next` gets the present lists, and returns all new ones. Returns whether they differ. */
+export async function changeContainerLists(context: Context, id: Id, next: (present: ContainerLists) => ContainerLists): Promise<boolean> {
+  const isChanged = await context.locks.run([exclusive(sandboxLock({ id }))], async () => {
+    const sandbox = context.state.sandboxes.get(id);
+    if (sandbox === undefined) return false;
+    const { egress, ingress, ...rest } = sandbox;
+    const changed = { ...rest, ...next({ ...(egress && { egress }), ...(ingress && { ingress }) }) };
+    if (isDeepStrictEqual(changed, sandbox)) return false;
+    await commit(context, [put(sandboxKey(id), changed)]);
+    await settle(context, [id, ...context.state.endpointsOfSandbox(id).map((endpoint) => endpoint.id)]);
+    return true;
+  });
+  if (isChanged) await settleRest(context);
+  return isChanged;
+}
+
+/** Blocks or unblocks Docker's resolver in a running container, as its lists require. Queries that are under way get no answer. */
+export async function refreshContainerNames(context: Context, id: Id): Promise<void> {
+  await context.locks.run([exclusive(sandboxLock({ id }))], async () => {
+    const sandbox = context.state.sandboxes.get(id);
+    if (sandbox !== undefined) await attempt(context, `serving names in container ${sandbox.name}`, () => context.names.open(sandbox));
+  });
+}
