@@ -2,7 +2,7 @@
 
 import { someOf } from "../base/text.ts";
 import { LIMIT_OPTIONS } from "../controller/views/engine-options.ts";
-import { KNOWN_LABELS } from "../controller/views/label-spelling.ts";
+import { KNOWN_LABELS } from "../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../diagnostics/diagnostic.ts";
 import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../projects/labels.ts";
 import { type Connected, endpointsOf, type Listed, nameOf, ownerOf } from "./answers.ts";

@@ -9,10 +9,10 @@
 // If Docker's files can't be read, the lists follow from its API, and the container has no traffic until then (late-lists.ts).
 import { invalidArgument, WeftError } from "../base/errors.ts";
 import { label, option, remedy, say } from "../base/phrase.ts";
-import { misspeltLists } from "../controller/views/label-spelling.ts";
 import { allowlistWords, requestedWords } from "../policy/words.ts";
 import type { Labels } from "../projects/labels.ts";
 import { composeReference } from "../records/compose-references.ts";
+import { misspeltLists } from "../records/label-spelling.ts";
 import { composeNamesOf } from "../records/projects.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import type { StoredContainer } from "./files/container.ts";

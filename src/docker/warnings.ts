@@ -1,8 +1,9 @@
 // What doesn't work for Docker's networks and containers, for `weft status` and `inspect`.
 import { subnetForIpv6 } from "../controller/plan/service-ports.ts";
 import { DRIVER_OPTION, LIMIT_OPTIONS } from "../controller/views/engine-options.ts";
-import { KNOWN_LABELS, meantLabel } from "../controller/views/label-spelling.ts";
+import { KNOWN_LABELS } from "../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, option, remedy, say } from "../diagnostics/diagnostic.ts";
+import { meantLabel } from "../records/label-spelling.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import type { NetworkAnswer } from "./answers.ts";

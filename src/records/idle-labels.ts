@@ -1,6 +1,7 @@
 // Labels that start with "weft." but have no effect where a user has put them. For containers, see views/label-warnings.ts.
 import { nearest } from "../base/nearest.ts";
 import { DOOR_LABEL } from "./doors.ts";
+import { LIST_LABELS } from "./label-spelling.ts";
 import { GRANT_LABEL, LAPTOP_LABEL, ORIGIN_LABEL, SERVES_LABEL } from "./laptops.ts";
 import { DOCKER_LABEL } from "./roles.ts";
 import { SETTING_LABELS } from "./settings.ts";
@@ -16,11 +17,10 @@ const EFFECTIVE: Readonly<Record<Labelled, readonly string[]>> = {
 /** Each is named after an option of services. */
 const OF_CONTAINERS = ["weft.affinity", "weft.domain", "weft.health", "weft.publish", "weft.sleep", "weft.wake-by", "weft.wake-timeout"];
 const OF_WEFT = [DOOR_LABEL, GRANT_LABEL, LAPTOP_LABEL, ORIGIN_LABEL, SERVES_LABEL];
-const LISTS = ["weft.egress", "weft.ingress"];
 
 function remedy(kind: Labelled, key: string): string {
   const option = `--${key.slice("weft.".length)}`;
-  if (LISTS.includes(key))
+  if (LIST_LABELS.includes(key))
     return kind === "network" ? `use -o ${key}=LIST` : `use ${option}${kind === "service" ? " for its members" : ""}`;
   if (SETTING_LABELS.some((one) => one === key)) return `use ${option} for a sandbox or a service`;
   if (key === "weft.service") return "use --service for a sandbox";

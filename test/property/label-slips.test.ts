@@ -2,12 +2,13 @@
 // Docker splits at the first "=", so a slip can also move text between the key and the value.
 import { expect, it } from "vitest";
 import { WeftError } from "../../src/base/errors.ts";
-import { KNOWN_LABELS, meantLabel } from "../../src/controller/views/label-spelling.ts";
+import { KNOWN_LABELS } from "../../src/controller/views/label-warnings.ts";
 import { containerLists } from "../../src/docker/lists.ts";
 import type { Lists } from "../../src/docker/records.ts";
 import { RESTRICTIONS } from "../../src/net/access.ts";
 import { type Domain, parseDomains, restrictedBy } from "../../src/net/domain.ts";
 import { readEgress } from "../../src/policy/words.ts";
+import { meantLabel } from "../../src/records/label-spelling.ts";
 import { type Random, random } from "../support/random.ts";
 
 const FIRST_SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);

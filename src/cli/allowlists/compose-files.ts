@@ -3,9 +3,9 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { parseEnv } from "node:util";
-import { listWords } from "../../base/text.ts";
 import { decodeText } from "../../base/text-input.ts";
-import { type Allowed, readEgress, requestedWords } from "../../policy/words.ts";
+import { type Allowed, allowlistWords, readEgress, requestedWords } from "../../policy/words.ts";
+import { misspeltLists } from "../../records/label-spelling.ts";
 import { UsageError } from "../errors.ts";
 import { documentsIn, textOf } from "../policy-files.ts";
 import type { CliHost } from "../session.ts";
@@ -38,12 +38,15 @@ function fieldsOf(value: unknown): Fields {
 
 /** Refuses what the daemon would refuse. `places`: options and labels. */
 function listsAt(places: readonly unknown[], where: string, variables: Variables): Lists {
+  const texts = (place: unknown) => Object.entries(fieldsOf(place)).map(([key, value]) => [key, String(value ?? "")]);
+  const [misspelt] = places.flatMap((place) => misspeltLists(Object.fromEntries(texts(place))));
+  if (misspelt !== undefined) throw new UsageError(`${where}: ${misspelt.shown} would restrict nothing: write ${misspelt.meant}`);
   const lists: Lists = {};
   for (const direction of DIRECTIONS) {
     const key = `weft.${direction}`;
     const read = (text: unknown): readonly Allowed[] => {
       if (typeof text === "object" && text !== null) throw new Error("write its entries in one string, separated by commas");
-      const words = listWords(interpolated(String(text ?? ""), variables));
+      const words = allowlistWords(interpolated(String(text ?? ""), variables));
       if (words.join("") === "") throw new Error("it is empty: write none to allow nothing, or remove it");
       return readEgress(requestedWords(direction, [...new Set(words)].sort()));
     };

@@ -1,10 +1,9 @@
 // Turns a service's outbound connections into the entries of `weft.egress`. Only connections that worked count, by exact name and port.
 //
 // Containers choose the names that they look up. So a name only becomes an entry if the parser of allowlists reads it as that same name.
-import { listWords } from "../../base/text.ts";
 import { isUndirected } from "../../history/names.ts";
 import { bracketed } from "../../net/text.ts";
-import { readEgress, requestedWords } from "../../policy/words.ts";
+import { allowlistWords, readEgress, requestedWords } from "../../policy/words.ts";
 import type { Judge } from "./check.ts";
 import { DAY_MS, endText, type Flow, type Project, type Service, shortName } from "./project.ts";
 
@@ -113,7 +112,7 @@ export function entriesOf(project: Project, service: Service, judge: Judge): Ent
   const reached = [...new Set(visits.map((flow) => portSuffix(flow).slice(1) || flow.row.protocol))].sort();
   if (reached.length > 0 && !service.lists.some(({ key }) => key === "weft.ingress"))
     notes.add(`the internet has reached it on ${reached.join(", ")}: if it shouldn't, add weft.ingress`);
-  const before = listWords(service.lists.find(({ key }) => key === "weft.egress")?.text ?? "none");
+  const before = allowlistWords(service.lists.find(({ key }) => key === "weft.egress")?.text ?? "none");
   const dropped = before.filter((word) => word !== "none" && !entries.has(word));
   if (dropped.length > 0) notes.add(`its current list also has: ${dropped.join(", ")}`);
   return { entries: entries.size === 0 ? ["none"] : [...entries].sort(), notes: [...notes].sort() };

@@ -9,6 +9,7 @@ import {
   DOMAIN_LABEL,
   HEALTH,
   isPod,
+  OPTION_LABELS,
   PUBLISH,
   readOptions,
   SERVICE_LABEL,
@@ -17,13 +18,13 @@ import {
   wantsService,
   words,
 } from "../../projects/labels.ts";
+import { beforeValue, ifPlain, type MeantLabel, type MisspeltList, meantLabel, misspeltLists } from "../../records/label-spelling.ts";
 import { labelKeys } from "../../records/policies.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
-import { BANDWIDTH_LABEL } from "../../records/settings.ts";
+import { BANDWIDTH_LABEL, SETTING_LABELS } from "../../records/settings.ts";
 import { labelWarning, type ViewContext } from "../state/context.ts";
 import { enginesOf } from "../state/engines.ts";
 import { LIMIT_OPTIONS } from "./engine-options.ts";
-import { beforeValue, ifPlain, KNOWN_LABELS, type MeantLabel, type MisspeltList, meantLabel, misspeltLists } from "./label-spelling.ts";
 import { optionFlags, optionsWithoutSleep, unmetOptions } from "./service-labels.ts";
 
 type Records = Pick<ViewContext, "state" | "features" | "warnings" | "cluster">;
@@ -69,6 +70,8 @@ const KEYS_MAX = 10;
 /** The keys of the labels that the policies of the sandbox's networks use. */
 export const usedByPolicies = ({ state }: Pick<Records, "state">, id: Id): string[] =>
   state.endpointsOfSandbox(id).flatMap(({ networkId }) => labelKeys(state.networks.get(networkId)?.policies ?? []));
+
+export const KNOWN_LABELS: readonly string[] = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS, ...SETTING_LABELS];
 
 const misspeltOf = ({ engine, labels, doubtful }: SandboxRecord): MisspeltList[] =>
   engine === "docker" ? misspeltLists({ ...doubtful?.labels, ...labels }).slice(0, KEYS_MAX) : [];

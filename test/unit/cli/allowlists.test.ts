@@ -232,7 +232,7 @@ describe("check", () => {
 
   it("reads anchors, CRLF, .env and several files", async () => {
     const [first, second] = [join(api.folder, "compose.yaml"), join(api.folder, "more.yaml")];
-    writeFileSync(join(api.folder, ".env"), 'HOSTS="pay.example, nas.lan"\r\n');
+    writeFileSync(join(api.folder, ".env"), 'HOSTS="pay.example nas.lan,"\r\n');
     writeFileSync(first, fileWith("app: { labels: { weft.egress: none } }"));
     writeFileSync(second, 'x-list: &list\r\n  weft.egress: "$HOSTS"\r\nservices:\r\n  app:\r\n    labels:\r\n      <<: *list\r\n');
     expect((await weft(`check shop -q -f ${first} -f ${second}`)).stdout).toBe("shop/db\n");
@@ -245,6 +245,7 @@ describe("check", () => {
     ["app: { labels: { weft.ingress: a.example } }", "clients outside can only be identified by address"],
     ["app: { labels: { weft.egress: a }, networks: { default: { driver_opts: { weft.egress: b } } } }", "it has two values"],
     ['app: { labels: { weft.egress: "internet, !9.9.9.9" } }', "has no deny entries"],
+    ["app: { labels: { weft.egres: none, weft.ingress: none } }", "service app: weft.egres would restrict nothing: write weft.egress"],
     ["app: { image: wiki }", "no service or network has weft.egress or weft.ingress"],
     ["ap: { labels: { weft.egress: none } }", "ap isn't checked"],
   ])("refuses %s", async (lists, message) => {

@@ -1,11 +1,9 @@
 // Finds out which of Weft's labels a user has meant by another key.
-import { distance, nearest } from "../../base/nearest.ts";
-import { withoutSecrets } from "../../net/secrets.ts";
-import { DOMAIN_LABEL, type Labels, OPTION_LABELS, SERVICE_LABEL } from "../../projects/labels.ts";
-import { EGRESS_ADDRESS_LABEL, SETTING_LABELS } from "../../records/settings.ts";
-import { LIMIT_OPTIONS } from "./engine-options.ts";
+import { distance, nearest } from "../base/nearest.ts";
+import { withoutSecrets } from "../net/secrets.ts";
+import { EGRESS_ADDRESS_LABEL } from "./settings.ts";
 
-export const KNOWN_LABELS: readonly string[] = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS, ...SETTING_LABELS];
+export const LIST_LABELS = ["weft.egress", "weft.ingress"];
 
 /** Advice only repeats a value that a shell and Compose both take literally, and no password. */
 export const ifPlain = (value = ""): string | undefined =>
@@ -69,9 +67,9 @@ export interface MisspeltList extends MeantLabel {
 }
 
 /** The labels or options that are slips of `weft.egress` and `weft.ingress`. */
-export const misspeltLists = (labels: Labels): MisspeltList[] =>
+export const misspeltLists = (labels: Readonly<Record<string, string>>): MisspeltList[] =>
   Object.entries(labels).flatMap(([key, value]) => {
-    const known = [...LIMIT_OPTIONS, EGRESS_ADDRESS_LABEL];
+    const known = [...LIST_LABELS, EGRESS_ADDRESS_LABEL];
     const found = known.includes(key) ? null : meantLabel(key, value, known);
     if (!found?.isSlip || found.meant === null || found.meant === EGRESS_ADDRESS_LABEL) return [];
     // An empty one has no list, unless that has become a part of its key. It overrides the label of an image.
