@@ -29,7 +29,7 @@ import { makeClientTarball } from "./package-client.mjs";
 import { makeImage } from "./package-image.mjs";
 import { caddyFor } from "./release/caddy.mjs";
 import { nodeFor } from "./release/inputs.mjs";
-import { setup } from "./setup.mjs";
+import { debianPackages, setup } from "./setup.mjs";
 import { bold, elapsed, ROOT, report, run, StepError, step } from "./steps.mjs";
 
 export const OUTPUT = join(ROOT, "build/packages");
@@ -221,7 +221,11 @@ async function main(wanted) {
     const pack = async () => await makeDeb(tarball, debianArchitecture(), await nodeFor(debianArchitecture()));
     await step("Debian package, with Node", () => (existsSync("/usr/bin/dpkg-deb") ? pack() : "needs dpkg-deb"));
   }
-  if (wanted.includes("image")) await step("container image", () => packImage(tarball, debianArchitecture()));
+  if (wanted.includes("image")) {
+    // The image takes the library from this machine.
+    if (existsSync("/usr/bin/apt-get")) await step("libnftables", () => debianPackages({ libnftables1: null }));
+    await step("container image", () => packImage(tarball, debianArchitecture()));
+  }
   if (wanted.includes("caddy")) {
     const pack = async () => await makeCaddyDeb(debianArchitecture(), await caddyFor(debianArchitecture()), OUTPUT);
     await step("Debian package of Caddy (Go)", () => (existsSync("/usr/bin/dpkg-deb") ? pack() : "needs dpkg-deb"));
