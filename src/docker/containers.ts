@@ -417,7 +417,11 @@ export class DockerContainers {
     if (Type === "network") {
       const id = this.#sandboxes.get(Attributes.container ?? "");
       const view = id === undefined ? undefined : this.#options.host.sandboxes.list().find(({ sandbox }) => sandbox.id === id);
-      if (view !== undefined) this.#options.reconnected?.(view.sandbox.namespacePath);
+      if (view === undefined) return;
+      const { namespacePath, egress, ingress } = view.sandbox;
+      this.#options.reconnected?.(namespacePath);
+      // If Docker's files can't be read, only its API shows a network that bypasses the lists.
+      if ((egress ?? ingress) !== undefined) this.learn(this.#options.records.endpointsIn(namespacePath).map(([endpoint]) => endpoint));
       return;
     }
     // The next look tries again.

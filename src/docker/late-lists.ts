@@ -7,14 +7,14 @@
 // dropped silently and its DNS queries wait, so its first connections only take longer. The lists are stored, and outlast the daemon.
 import { setTimeout as wait } from "node:timers/promises";
 import { invalidArgument, WeftError } from "../base/errors.ts";
-import type { Said } from "../base/phrase.ts";
+import type { Phrase, Said } from "../base/phrase.ts";
 import { race } from "../base/waiting.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../diagnostics/diagnostic.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import type { Connected } from "./answers.ts";
 import { GATEWAY_BRIDGE } from "./files/container.ts";
 import type { Gateways } from "./gateway/gateways.ts";
-import { containerIn, type DockerContext } from "./host.ts";
+import type { DockerContext } from "./host.ts";
 import { containerLists, hasLists, type ListSources } from "./lists.ts";
 import { LEARN_MS } from "./names.ts";
 import type { Lists } from "./records.ts";
@@ -30,6 +30,8 @@ export class LateLists {
   readonly #options: LateListsOptions;
   /** Why containers stay closed. */
   readonly #reasons = new Map<string, Said>();
+  /** For open containers with lists: a network of another driver that leads outside. */
+  readonly #otherWays = new Map<string, string>();
   /** DNS queries that wait. */
   readonly #queries = new Map<string, Set<() => void>>();
 
@@ -78,10 +80,13 @@ export class LateLists {
     const { host, records, gateways, log } = this.#options;
     const endpoints = records.endpointsIn(path).map(([, one]) => one);
     const isClosed = this.#isClosed(path);
+    const way = this.#otherWay(path, container);
+    if (way === undefined) this.#otherWays.delete(path);
+    else this.#otherWays.set(path, way);
     let lists: Lists;
     try {
       lists = await containerLists(records, endpoints, sources);
-      if (isClosed && hasLists(lists)) this.#refuseOtherWay(path, container);
+      if (isClosed && hasLists(lists) && way !== undefined) throw invalidArgument(bypass(way));
     } catch (error) {
       if (!(error instanceof WeftError) || error.code !== "INVALID_ARGUMENT") throw error;
       if (isClosed) this.#reasons.set(path, error);
@@ -103,23 +108,28 @@ export class LateLists {
       .catch(({ message }: Error) => log.warn({ reason: message }, "cannot unblock Docker's resolver in a container"));
   }
 
-  /** Only Docker's files let Weft take the default route from other networks, and confine the container there. */
-  #refuseOtherWay(path: string, { NetworkSettings }: Connected): void {
+  /** Only Docker's files let Weft take the default route from such a network, and confine the container there. */
+  #otherWay(path: string, { NetworkSettings }: Connected): string | undefined {
     const { records } = this.#options;
+    if (records.endpointsIn(path).some(([, one]) => one.path === "shared")) return GATEWAY_BRIDGE;
     const others = Object.entries(NetworkSettings?.Networks ?? {}).filter(([, { NetworkID = "" }]) => !records.network(NetworkID));
-    const isShared = records.endpointsIn(path).some(([, one]) => one.path === "shared");
-    const [way] = isShared ? [GATEWAY_BRIDGE] : (others.find(([, { Gateway, IPv6Gateway }]) => Gateway || IPv6Gateway) ?? []);
-    if (way !== undefined)
-      throw invalidArgument(
-        say`Docker's network ${way} would carry its traffic past its allowlist, because Weft can't read Docker's files: ${remedy`connect it only to Weft's networks, and recreate it`}`,
-      );
+    return others.find(([, { Gateway, IPv6Gateway }]) => Gateway || IPv6Gateway)?.[0];
   }
 
   warnings(): Diagnostic[] {
+    const { host, records } = this.#options;
     for (const path of this.#reasons.keys()) if (!this.#isClosed(path)) this.#reasons.delete(path);
-    return [...this.#reasons].flatMap(([path, reason]) => {
-      const { name } = containerIn(this.#options.host, path)?.sandbox ?? {};
-      return name === undefined ? [] : diagnostic("container-closed", name)`container ${name} has no traffic: ${reason}`;
+    for (const path of this.#otherWays.keys()) if (records.endpointsIn(path).length === 0) this.#otherWays.delete(path);
+    if (this.#reasons.size + this.#otherWays.size === 0) return [];
+    return host.sandboxes.list().flatMap(({ sandbox: { name, namespacePath: path, egress, ingress, foreign } }) => {
+      const [reason, way] = [this.#reasons.get(path), this.#otherWays.get(path)];
+      if (reason !== undefined) return diagnostic("container-closed", name)`container ${name} has no traffic: ${reason}`;
+      // It was connected while it ran. Networks that Docker's files show have their own warning.
+      const isBypassed = way !== undefined && foreign === undefined && (egress ?? ingress) !== undefined && !this.#isClosed(path);
+      return isBypassed ? diagnostic("rules-bypassed", name)`container ${name}: ${bypass(way)}` : [];
     });
   }
 }
+
+const bypass = (network: string): Phrase =>
+  say`Docker's network ${network} can carry its traffic past its allowlist, because Weft can't read Docker's files: ${remedy`connect it only to Weft's networks`}`;

@@ -5,6 +5,7 @@ import {
   ask,
   bench,
   ENDPOINT,
+  events,
   failing,
   KEY,
   known,
@@ -100,6 +101,22 @@ it("keeps it closed while another driver's network could carry its traffic past 
     connect({ shop, internal: { NetworkID: "e", Gateway: "" } });
   });
   expect([found.text, lists()]).toEqual([expect.stringContaining("Docker's network proxy"), { egress: ["a.test"] }]);
+});
+
+it("warns if an open container with a list is connected to such a network", async () => {
+  const shop = { NetworkID: SHOP.NetworkID, EndpointID: ENDPOINT.EndpointID };
+  const describe = (Networks: object): void => list("web", { Labels: { "weft.egress": "none" } }, null, { NetworkSettings: { Networks } });
+  const change = (Action: string, Networks: object): void => {
+    describe(Networks);
+    events!.write(`${JSON.stringify({ Type: "network", Action, Actor: { ID: "f", Attributes: { container: "c1" } } })}\n`);
+  };
+  await join();
+  describe({ shop });
+  await named();
+  await expect.poll(() => events).not.toBeNull();
+  change("connect", { shop, proxy: { NetworkID: "f", Gateway: "172.20.0.1" } });
+  const found = await expectRemedy("rules-bypassed", warnings, () => change("disconnect", { shop }));
+  expect(found.text).toContain("Docker's network proxy");
 });
 
 it("keeps a hook closed while Docker fails to describe its service", async () => {
