@@ -87,6 +87,8 @@ export function listsOf(context: Records, sandbox: Limited, { network }: Pick<En
   const ofNetworks = (isExempt(context, sandbox, direction) ? [] : networks)
     .map((one) => ofNetwork(direction, one))
     .filter((allowed) => allowed !== null);
+  // A network whose record is damaged may have had a list, and its traffic can still leave here.
+  if (direction === EGRESS && isEgress(network) && context.state.hasDamagedEndpoint(sandbox.id)) ofNetworks.push([]);
   const own = ofSandbox(direction, sandbox);
   return [
     ...(own === null ? [] : [{ list: direction.first, allowed: own }]),

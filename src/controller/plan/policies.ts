@@ -216,7 +216,7 @@ export interface ClosingPolicies {
 
 /**
  * The policies that close the endpoint's sandbox, by network. An empty list closes it completely: its engine hasn't reported yet what it
- * is.
+ * is, or its service's record is damaged, which has names that policies may select.
  *
  * Egress from overlays has a separate endpoint, where the policies of all the sandbox's networks apply.
  */
@@ -230,9 +230,10 @@ export function closingPolicies(
   if (record === undefined) return [];
   const own = context.state.endpointsOfSandbox(sandbox.id).filter(({ networkId }) => networkId === network.id);
   const views = isEgress(network) ? viewEndpoints(context, sandbox) : own.map((endpoint) => viewEndpoint(context, endpoint));
+  const isUnknown = record.isUnnamed || (record.service !== null && context.state.isServiceDamaged(record.service.id));
   return views.flatMap((view) => {
     const all = view.network.policies ?? [];
-    if (record.isUnnamed) return all.some((policy) => policy[direction] !== undefined) ? { network: view.network, policies: [] } : [];
+    if (isUnknown) return all.some((policy) => policy[direction] !== undefined) ? { network: view.network, policies: [] } : [];
     const policies = policiesOn(all, direction, ownStation(context, record, view.endpoint));
     return policies.length === 0 ? [] : { network: view.network, policies };
   });

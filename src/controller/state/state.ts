@@ -42,6 +42,8 @@ export interface StoredRecords
     | "endpointsOfService"
     | "membersOfService"
     | "isOwnLogin"
+    | "isServiceDamaged"
+    | "hasDamagedEndpoint"
   > {
   readonly networks: ReadonlyMap<Id, NetworkRecord>;
   readonly endpoints: ReadonlyMap<Id, EndpointRecord>;
@@ -166,6 +168,15 @@ export class State {
   isOwnLogin(name: string): boolean {
     for (const one of this.services.values()) if (!one.cluster && loginsOf(one).some(({ service }) => service === name)) return true;
     return false;
+  }
+
+  isServiceDamaged(id: Id): boolean {
+    return this.setAside.of("service").some((one) => one.id === id);
+  }
+
+  /** Reports whether an endpoint of the sandbox is set aside, by itself or with its network. */
+  hasDamagedEndpoint(sandbox: Id): boolean {
+    return this.setAside.endpointsOf(sandbox).length > 0;
   }
 
   #apply(changes: readonly Change[]): void {

@@ -27,6 +27,8 @@ export type PlanRecords = Pick<
   | "endpointsOfService"
   | "membersOfService"
   | "isOwnLogin"
+  | "isServiceDamaged"
+  | "hasDamagedEndpoint"
 > & { readonly peers: Pick<StoredRecords["peers"], "values"> };
 
 /** The records of one kind. */
@@ -136,6 +138,9 @@ export class TrackedRecords {
         this.#ownLogins.read(name);
         return state.isOwnLogin(name);
       },
+      // Reading the missing records makes the reader run again when they are deleted.
+      isServiceDamaged: (id) => !services.has(id) && state.isServiceDamaged(id),
+      hasDamagedEndpoint: (id) => state.setAside.endpointsOf(id).some((one) => !endpoints.has(one.id)),
     };
   }
 

@@ -8,6 +8,7 @@ import { canonicalAddress } from "../../net/address.ts";
 import type { NetworkRecord, PeerRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { POLICIES, roleOf } from "../../records/roles.ts";
 import { endpointKey, peerKey } from "../../store/keys.ts";
+import { settleRest } from "../apply/settle.ts";
 import { releaseAddresses } from "../changes/endpoints/reserve.ts";
 import { ensurePredefined } from "../changes/networks/predefined.ts";
 import { forgetKeys } from "../changes/peers.ts";
@@ -31,6 +32,7 @@ async function deleteNetwork(context: Context, found: SetAsideRecord): Promise<N
     const peers = [...state.peers.keys(), ...state.setAside.of("peer").map((peer) => peer.key)];
     await attempt(context, `deleting the interfaces of network ${name}`, () => deleteInterfaces(context, found));
     await commit(context, [], [key, ...peers.filter((peer) => peer.startsWith(peerKey(id, "")))]);
+    await settleRest(context);
     await attempt(context, "removing secrets of the network's peers", () => forgetKeys(context));
     context.log("info", "network with a damaged record removed", { name, id: shortId(id) });
   });
@@ -101,6 +103,7 @@ async function deleteService(context: Context, { id, key, name }: SetAsideRecord
   await context.locks.run([exclusive(serviceLock({ id }))], async () => {
     const vips = context.state.endpointsOfService(id).map((endpoint) => viewEndpoint(context, endpoint));
     await commit(context, [], [key, ...vips.map(({ endpoint }) => endpointKey(endpoint.id))]);
+    await settleRest(context);
     await releaseAddresses(context, vips);
     context.log("info", "service with a damaged record removed", { name, id: shortId(id) });
   });

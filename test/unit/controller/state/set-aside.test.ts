@@ -1,43 +1,18 @@
 // Damaged records are set aside: the controller serves everything else, warns of the object and how to remove it, keeps its names and
 // addresses reserved, and uses the object again when the record is repaired.
 import { beforeEach, describe, expect, it } from "vitest";
-import type { CommitResult, Json, Survey, Transaction } from "../../../../src/store/store.ts";
+import type { Json } from "../../../../src/store/store.ts";
 import { type Bench, STATE_DIR, startController } from "../../../support/controller.ts";
+import { DamagedStore } from "../../../support/damaged-store.ts";
 import { expectRemedy, sentences } from "../../../support/diagnostics.ts";
 import { MemoryNamespaces } from "../../../support/memory-namespaces.ts";
-import { MemoryStore } from "../../../support/memory-store.ts";
-
-/** A store in which some entries fail their checksum, although most of their text is readable. */
-class DamagedStore extends MemoryStore {
-  readonly broken = new Set<string>();
-
-  /** A copy of the entries that no controller watches. */
-  async copy(): Promise<DamagedStore> {
-    const copy = new DamagedStore();
-    await copy.commit({ puts: (await this.list("")).map(({ key, value }) => ({ key, value })) });
-    return copy;
-  }
-
-  override commit(transaction: Transaction): Promise<CommitResult> {
-    return super.commit({ ...transaction, checks: (transaction.checks ?? []).filter(({ key }) => !this.broken.has(key)) });
-  }
-
-  override async survey(prefix: string): Promise<Survey> {
-    const { entries } = await super.survey(prefix);
-    const damaged = entries.filter(({ key }) => this.broken.has(key));
-    return {
-      entries: entries.filter(({ key }) => !this.broken.has(key)),
-      damaged: damaged.map(({ key, value }) => ({ key, text: `00000000 7 ${JSON.stringify(value).slice(0, -3)}` })),
-    };
-  }
-}
 
 let store: DamagedStore;
 let namespaces: MemoryNamespaces;
 let ids: Readonly<Record<"web" | "far" | "box" | "other", string>>;
 
-const start = async (): Promise<Bench> => {
-  const bench = await startController({ store, namespaces });
+const start = async (options = {}): Promise<Bench> => {
+  const bench = await startController({ store, namespaces, options });
   await bench.controller.restore();
   return bench;
 };
@@ -206,4 +181,47 @@ it("a damaged peer was left out, and keeps its secret until it is removed", asyn
   expect(await controller.peers.remove("192.0.2.2", undefined)).toMatchObject({ address: "192.0.2.2" });
   expect(controller.warnings()).toEqual([]);
   await controller.peers.add("192.0.2.2", undefined, undefined);
+});
+
+describe("restrictions in a damaged record", () => {
+  /** Reports for each endpoint of the sandbox whether the engine limits it. */
+  const limits = ({ controller, datapath }: Bench, sandbox: string): boolean[] =>
+    controller.sandboxes.inspect(sandbox).endpoints.map(({ endpoint }) => datapath.isLimited(endpoint.id));
+
+  it.each([{ name: "db" }, { labels: { "weft.service": "db" } }])("still close the members of a service for %j", async (subject) => {
+    store = await store.copy();
+    const before = await start();
+    const { service } = await before.controller.services.create({ name: "db", networks: [{ network: "web" }] });
+    await before.controller.sandboxes.update("other", { service: "db" });
+    await before.controller.policies.apply("web", [{ name: "closed", subject, ingress: [] }], false);
+    expect(limits(before, "other")).toEqual([true]);
+
+    store = await store.copy();
+    store.broken.add(`service/${service.id}`);
+    const after = await start();
+    expect(limits(after, "other")).toEqual([true]);
+    expect(limits(after, "box")).not.toContain(true);
+    await after.controller.services.remove("db");
+    expect(limits(after, "other")).toEqual([false]);
+  });
+
+  it("still close the egress that a network's allowlist shares with other networks", async () => {
+    store = await store.copy();
+    const before = await start({ egress: true });
+    const options = { "weft.egress": "192.0.2.9" };
+    const limited = await before.controller.networks.create({ name: "limited", driver: "overlay", options });
+    const { sandbox } = await before.controller.sandboxes.create({ name: "app", networks: [{ network: "limited" }, { network: "far" }] });
+    const isEgressLimited = ({ controller, datapath }: Bench): boolean => {
+      const egress = controller.networks.inspect("weft_gwbridge").endpoints.find(({ endpoint }) => endpoint.sandboxId === sandbox.id);
+      return datapath.isLimited(egress!.endpoint.id);
+    };
+    expect(isEgressLimited(before)).toBe(true);
+
+    store = await store.copy();
+    store.broken.add(`network/${limited.id}`);
+    const after = await start({ egress: true });
+    expect(isEgressLimited(after)).toBe(true);
+    await after.controller.networks.remove("limited");
+    expect(isEgressLimited(after)).toBe(false);
+  });
 });
