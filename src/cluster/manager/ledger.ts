@@ -2,7 +2,7 @@
 // rows as they are, and committed if none of those that it read has changed in between. Otherwise it is computed again. So only the store
 // decides, and any number of calls and managers can make plans at the same time.
 import { notFound, unavailable, WeftError } from "../../base/errors.ts";
-import { CLAIM_PREFIX } from "../../projects/records.ts";
+import { CLAIM_PREFIX, PROJECT_PREFIX } from "../../projects/records.ts";
 import type { Change, Check, Json, Store } from "../../store/store.ts";
 import { DEPLOY, FEATURES, type Feature } from "../features.ts";
 import type { FollowRequest, RowChange } from "../protocol.ts";
@@ -257,6 +257,8 @@ export class Ledger {
     const revision = entries.reduce((newest, entry) => Math.max(newest, entry.revision), 0);
     this.#journal = new Journal(revision);
     for (const entry of entries) this.#set(entry.key, entry);
+    // Other hosts would take a missing project for one without passwords and policies. So they get a text, which no reader accepts.
+    for (const { key } of damaged) if (key.startsWith(PROJECT_PREFIX)) this.#set(key, { value: "damaged", revision: 0 });
     const before = readOpenings(entries.find(({ key }) => key === OPENINGS_KEY)?.value ?? null);
     if (opening !== null) this.#openings = opened(before, revision, opening);
     this.replica.apply({

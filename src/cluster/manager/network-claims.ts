@@ -14,7 +14,7 @@ import type { Id, NetworkRecord } from "../../records/records.ts";
 import { mayDeploy } from "../deploy.ts";
 import { PROJECT_NETWORKS } from "../features.ts";
 import type { Replica } from "../replica.ts";
-import { NETWORK_CLAIMS_GUARD, NETWORKS_GUARD, type NodeRow, networkClaimsKey, nodeKey } from "../rows.ts";
+import { NETWORK_CLAIM_PREFIX, NETWORK_CLAIMS_GUARD, NETWORKS_GUARD, type NodeRow, networkClaimsKey, nodeKey } from "../rows.ts";
 import type { Ledger } from "./ledger.ts";
 
 /** Each network takes a subnet from the whole cluster, and every host stores it. */
@@ -97,7 +97,9 @@ export class NetworkClaims {
     return [...this.#ledger.replica.networks.values()].filter(isProjectNetwork);
   }
 
+  /** Claims that can't be read may be on any network. */
   #unclaimed(): NetworkRecord[] {
+    if ([...this.#ledger.replica.unreadable.keys()].some((key) => key.startsWith(NETWORK_CLAIM_PREFIX))) return [];
     const claimed = new Set([...this.#ledger.replica.networkClaims.values()].flat());
     return this.#networks().filter(({ name }) => !claimed.has(name));
   }

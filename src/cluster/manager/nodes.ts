@@ -20,6 +20,7 @@ import {
   REMOVED_PREFIX,
   RING_KEY,
   readRemoved,
+  serviceKey,
 } from "../rows.ts";
 import { canCall, knowsSites, locationOf } from "../sites.ts";
 import { acceptable, acceptableLocation, isWord, namesIn } from "../texts.ts";
@@ -207,8 +208,11 @@ export class Nodes {
   /** Removes rows that were in flight when their host was removed. No more can follow, because each of them checks the host's row. */
   async removeOrphans(): Promise<void> {
     await this.#ledger.change(() => {
-      const { nodes, services } = this.#ledger.replica;
-      const gone = [...this.#ledger.owners()].filter((id) => !nodes.has(id) && !services.has(id));
+      const { nodes, services, unreadable } = this.#ledger.replica;
+      // An owner whose row can't be read still uses its addresses.
+      const exists = (id: string): boolean =>
+        nodes.has(id) || services.has(id) || unreadable.has(nodeKey(id)) || unreadable.has(serviceKey(id));
+      const gone = [...this.#ledger.owners()].filter((id) => !exists(id));
       return { checks: [], puts: [], deletes: gone.flatMap((id) => [...this.#ledger.ownedBy(id)]), result: undefined };
     });
   }
