@@ -51,15 +51,19 @@ export class StoredCopy {
 
   /** Fills the replica with what is stored. `store` contains only the copy. */
   static async open(store: Store, replica: Replica, timers: Timers, failed: (error: Error) => void): Promise<StoredCopy> {
-    const { entries } = await store.survey("");
+    const { entries, damaged } = await store.survey("");
     const place = entries.find(({ key }) => key === PLACE_KEY)?.value as CopyPosition | undefined;
     const rows = entries.filter(({ key }) => key !== PLACE_KEY);
     // The copy may have been written by a version that sent all addresses to workers.
     const isWhole = rows.some(({ key }) => key === STORE_KEY);
     const used = isWhole ? rows : rows.filter(({ key }) => !key.startsWith(ADDRESS_PREFIX));
     const part = place?.part?.networks ?? null;
-    if (place !== undefined)
-      replica.apply({ store: place.store, revision: (place.part ?? place).revision, complete: true, rows: used, ring: null, part });
+    if (place !== undefined) {
+      // With revision 0, the manager sends all rows again.
+      const revision = damaged.length > 0 ? 0 : (place.part ?? place).revision;
+      replica.apply({ store: place.store, revision, complete: true, rows: used, ring: null, part });
+      for (const { key } of damaged) replica.unreadable.set(key, { reason: "its checksum is wrong", name: "", node: "" });
+    }
     return new StoredCopy(store, part, timers, failed);
   }
 

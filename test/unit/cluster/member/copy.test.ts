@@ -2,6 +2,8 @@
 import { expect, it } from "vitest";
 import { StoredCopy } from "../../../../src/cluster/member/copy.ts";
 import { Replica } from "../../../../src/cluster/replica.ts";
+import { Following, TestCluster } from "../../../support/cluster.ts";
+import { DamagedStore } from "../../../support/damaged-store.ts";
 import { MemoryStore } from "../../../support/memory-store.ts";
 
 const batch = (revision: number) => ({
@@ -35,4 +37,28 @@ it("writes a change that can wait together with the next one", async () => {
   expect((await store.survey("")).entries).toEqual([]);
   copy.add(batch(2));
   await expect.poll(async () => (await store.survey("")).entries.map(({ key }) => key)).toEqual(["copy", "network/1", "network/2"]);
+});
+
+it("counts a damaged row as unreadable, and gets it from the manager again", async () => {
+  const key = "project/shop";
+  const cluster = await TestCluster.found([], { isStoreShared: false });
+  const { node, link } = await cluster.join("b", 2);
+  await cluster.options.store.commit({ puts: [{ key, value: { networks: [], services: [] } }] });
+  const firstBatch = async ({ store, revision }: Replica) => {
+    const following = new Following(link, node, { store, revision });
+    return await following.next().finally(() => following.stop());
+  };
+  const store = new DamagedStore();
+  const open = (replica: Replica) => StoredCopy.open(store, replica, { after: () => () => {} }, () => expect.unreachable());
+  const copy = await open(new Replica());
+  copy.add(await firstBatch(new Replica()));
+  await copy.end();
+
+  store.broken.add(key);
+  const replica = new Replica();
+  await open(replica);
+  expect([...replica.unreadable.keys()]).toEqual([key]);
+  replica.apply(await firstBatch(replica));
+  await cluster.manager.close();
+  expect([replica.unreadable.size, replica.projectRows.has(key)]).toEqual([0, true]);
 });
