@@ -298,6 +298,7 @@ export class EtcdReconciler {
     const { store, addresses } = seen;
     if (this.#founding === store.prefix) this.#founding = null;
     if (this.#founding !== null) return;
+    server.requireKnown();
     // The managers have abandoned the store that these data belong to.
     if (server.member !== null && server.member.prefix !== store.prefix) await server.remove();
     const advertised = this.#advertised(seen);

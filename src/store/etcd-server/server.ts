@@ -64,6 +64,8 @@ export class EtcdServer {
   readonly #folder: string;
   readonly #process: EtcdProcess;
   #listening = "";
+  /** Why the file that describes the member couldn't be read, although it may be intact. */
+  #readFailure: Error | null = null;
 
   constructor(options: ServerOptions) {
     this.#options = options;
@@ -100,13 +102,23 @@ export class EtcdServer {
     return join(this.#folder, name);
   }
 
-  /** An unreadable file is left over from a crash, and the data next to it belongs to no member. */
+  /** A missing or malformed file is left over from a crash, and the data next to it belongs to no member. */
   #readMember(): LocalMember | null {
+    this.#readFailure = null;
     try {
       return localMember.parse(JSON.parse(readFileSync(this.#path("member"), "utf8")));
-    } catch {
+    } catch (error) {
+      const { code = "ENOENT" } = error as NodeJS.ErrnoException;
+      if (code !== "ENOENT") this.#readFailure = error as Error;
       return null;
     }
+  }
+
+  /** Throws while it is unknown whether this host has a member. Its data may be the cluster's only copy. */
+  requireKnown(): void {
+    if (this.member === null && this.#readFailure !== null) this.member = this.#readMember();
+    if (this.member !== null || this.#readFailure === null) return;
+    throw unavailable(`cannot read ${this.#path("member")} (${this.#readFailure.message}): check the daemon's state directory`);
   }
 
   #write(name: string, text: string): void {
