@@ -155,7 +155,8 @@ export class KubernetesNode {
     if (networks.size + nodes.size > 0) await host.follow();
     this.#ranges = own?.podCidrs ?? [];
     this.#notReadyReason = unreachable ?? this.#whyNotReady(pods);
-    if (this.#notReadyReason !== null) return;
+    // Kubelet starts pods as soon as the files exist, and a new node has no stored policies for them.
+    if (this.#notReadyReason !== null || !watch.hasListedPolicies) return;
     writeCniFiles(folders, plugin);
     if (own !== undefined && watch.isConnected) await this.#report(own);
   }

@@ -18,12 +18,17 @@ export class StoredObjects {
     this.#writing = job("kubernetes-copy", () => this.#write(), { pauseMs: PAUSE_MS, timers });
   }
 
-  /** Calls `found` for each stored object. Damaged ones are left out, because the API server has them. */
+  /** Calls `found` for each stored object. Damaged ones are left out until the API server answers, except for policies. */
   async read(found: <K extends Kind>(kind: K, key: string, object: Kinds[K]) => void): Promise<void> {
-    const { entries } = await this.#store.survey("");
+    const { entries, damaged } = await this.#store.survey("");
     for (const { key, value } of entries) {
       const kind = KINDS.find((one) => key.startsWith(`${one}/`));
       if (kind !== undefined) found(kind, key.slice(kind.length + 1), { ...ADDED[kind], ...(value as object) } as Kinds[typeof kind]);
+    }
+    for (const { key } of damaged) {
+      const [kind, namespace = "", name = ""] = key.split("/");
+      // A spec that can't be read closes its namespace (policy-spec.ts).
+      if (kind === "policies") found(kind, `${namespace}/${name}`, { name, namespace, createdAt: "", spec: null });
     }
   }
 

@@ -34,7 +34,7 @@ export interface WatchOptions {
   readonly store: Store;
   readonly timers: Timers;
   readonly log: Logger;
-  /** Called after changes of these kinds. Empty: `isConnected` or `failure` has changed. */
+  /** Called after changes of these kinds. Empty: `isConnected`, `failure` or `hasListedPolicies` has changed. */
   readonly changed: (kinds: ReadonlySet<Kind>) => void;
 }
 
@@ -99,6 +99,11 @@ export class KubernetesWatch {
   /** Whether the objects match the API server's. */
   get isConnected(): boolean {
     return [...this.#progress.values()].every(({ isListed, failure }) => isListed && failure === null);
+  }
+
+  /** Whether the API server has listed the policies since this daemon started. */
+  get hasListedPolicies(): boolean {
+    return this.#progress.get("policies")!.isListed;
   }
 
   /** Why it isn't connected, with a remedy. Null as long as nothing has failed. */
@@ -257,9 +262,9 @@ export class KubernetesWatch {
   }
 
   #report(kind: Kind, progress: Progress): void {
-    const { isConnected, failure } = this;
+    const { isConnected, failure, hasListedPolicies } = this;
     this.#progress.set(kind, progress);
-    if (isConnected === this.isConnected && failure === this.failure) return;
+    if (isConnected === this.isConnected && failure === this.failure && hasListedPolicies === this.hasListedPolicies) return;
     this.#options.changed(new Set());
   }
 }

@@ -1,5 +1,5 @@
 // What a node warns of, with the remedies.
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import pino from "pino";
 import { afterEach, beforeEach, expect, it } from "vitest";
@@ -61,6 +61,21 @@ it("follows the API server when its role is bound", async () => {
   await start();
   const { text } = await expectRemedy("kubernetes-unreachable", read, () => api.forbid("networkpolicies", false));
   expect(text).toContain("bind the role");
+});
+
+it("doesn't offer kubelet a network before it has read the policies", async () => {
+  api.forbid("networkpolicies");
+  // So that the list of policies is the only news.
+  api.forbid("services");
+  putNode("a", 1);
+  await start();
+  const isWaitingForRange = (): boolean => node.warnings.some(({ code }) => code === "kubernetes-not-ready");
+  expect(isWaitingForRange()).toBe(true);
+  putNode("a", 1, "10.1.1.0/24");
+  await expect.poll(isWaitingForRange).toBe(false);
+  expect(readdirSync(lists)).toEqual([]);
+  api.forbid("networkpolicies", false);
+  await expect.poll(() => readdirSync(lists), { timeout: 5000 }).toHaveLength(1);
 });
 
 it("is ready when it has a range, and no other list comes first", async () => {

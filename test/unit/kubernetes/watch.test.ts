@@ -4,16 +4,17 @@ import { afterEach, beforeEach, expect, it } from "vitest";
 import { systemTimers, type Timers } from "../../../src/base/clock.ts";
 import { readKubeconfig } from "../../../src/kubernetes/access.ts";
 import { KINDS, type Kind } from "../../../src/kubernetes/objects.ts";
+import { readPolicySpec } from "../../../src/kubernetes/policy-spec.ts";
 import { KubernetesWatch } from "../../../src/kubernetes/watch.ts";
 import { partOf } from "../../../src/store/part.ts";
+import { DamagedStore } from "../../support/damaged-store.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 import { KubernetesApi, type RawObject } from "../../support/kubernetes-api.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
 
 const warnings: string[] = [];
 const log = pino({ level: "warn" }, { write: (line) => void warnings.push((JSON.parse(line) as { msg: string }).msg) });
 let api: KubernetesApi;
-let store: MemoryStore;
+let store: DamagedStore;
 const watches: KubernetesWatch[] = [];
 
 const pod = (name: string, labels: Record<string, string> = {}, status: object = {}): RawObject => ({
@@ -36,7 +37,7 @@ beforeEach(async () => {
   warnings.length = 0;
   api = await KubernetesApi.start(temporaryFolder());
   api.put("namespaces", { metadata: { name: "shop", labels: { team: "one" } } });
-  store = new MemoryStore();
+  store = new DamagedStore();
 });
 
 afterEach(async () => {
@@ -177,6 +178,22 @@ it("has the last objects while no server answers", async () => {
   api.delete("pods", "shop/web");
   await until(() => watch.isConnected);
   expect(watch.objects.pods.size).toBe(0);
+});
+
+it("closes the namespace of a policy whose stored copy is damaged, until a server answers", async () => {
+  api.put("networkpolicies", { metadata: { name: "one", namespace: "shop" }, spec: { podSelector: {} } });
+  const first = await begin();
+  const [port, config] = [api.port, api.kubeconfig()];
+  await first.watch.stop();
+  await api.close();
+  store.broken.add("kubernetes/policies/shop/one");
+  const { watch, until } = await begin({ watches: 0, config });
+  const stored = [...watch.objects.policies.values()];
+  await api.listen(port);
+  expect(stored).toMatchObject([{ name: "one", namespace: "shop" }]);
+  expect(readPolicySpec(stored[0]!)).toMatchObject({ ingress: [], egress: [] });
+  await until(() => watch.isConnected);
+  expect(watch.objects.policies).toEqual(first.watch.objects.policies);
 });
 
 it("completes objects that an earlier version has stored", async () => {
