@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import { shortId } from "../../base/text.ts";
 import { givesNetAdmin } from "../../net/capabilities.ts";
-import { containerFile, type DataRoot, orNull } from "./data-root.ts";
+import { containerFile, type DataRoot } from "./data-root.ts";
 
 const SHARED = "container:";
 
@@ -51,8 +51,7 @@ export class DockerCapabilities {
   #companyOf(root: string, id: string): readonly string[] {
     const rights = new Map([[id, readRights(root, id)]]);
     for (const other of readdirSync(join(root, "containers"))) {
-      // Without readable files, it is being created or removed, and Docker can't start it.
-      const found = rights.get(other) ?? this.#rights.get(other) ?? orNull(() => readRights(root, other));
+      const found = rights.get(other) ?? this.#rights.get(other) ?? ifComplete(() => readRights(root, other));
       if (found !== null) rights.set(other, found);
     }
     this.#rights = rights;
@@ -68,6 +67,17 @@ export class DockerCapabilities {
   }
 }
 
+/** Null: the file is missing or incomplete. Its container is then being created or removed, and Docker can't start it. */
+function ifComplete<T>(read: () => T): T | null {
+  try {
+    return read();
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === undefined || code === "ENOENT" || code === "ENOTDIR") return null;
+    throw error;
+  }
+}
+
 function readRights(root: string, id: string): Rights {
   const data = containerFile(root, id, "hostconfig.json", hostConfig);
   return {
@@ -77,4 +87,4 @@ function readRights(root: string, id: string): Rights {
 }
 
 const nameOf = (root: string, id: string): string | null =>
-  orNull(() => containerFile(root, id, "config.v2.json", z.object({ Name: z.string() })).Name.replace(/^\//, ""));
+  ifComplete(() => containerFile(root, id, "config.v2.json", z.object({ Name: z.string() })).Name.replace(/^\//, ""));

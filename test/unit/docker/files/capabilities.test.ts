@@ -106,3 +106,13 @@ it.each<[string, () => unknown]>([
   damage();
   expect(riskIn("a")).toMatch(UNKNOWN);
 });
+
+it.each(["hostconfig.json", "config.v2.json"])("counts it as a risk if reading a neighbour's %s fails", (file) => {
+  create("a", { NetworkMode: "container:name-b" });
+  create("b", NET_ADMIN);
+  // Unlike missing permissions, this also stops root.
+  const path = join(root, "containers", idOf("b"), file);
+  rmSync(path);
+  mkdirSync(path);
+  expect(riskIn("a")).toMatch(UNKNOWN);
+});
