@@ -7,7 +7,6 @@ import { LIMIT_OPTIONS } from "../controller/views/engine-options.ts";
 import { isOneOff } from "../projects/labels.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../records/projects.ts";
 import { type Connected, endpointsOf, type Listed, type NetworkAnswer, nameOf, ownerOf } from "./answers.ts";
-import { ifRefused } from "./api.ts";
 import { type DockerContext, networkOf } from "./host.ts";
 
 interface Inspected extends Connected {
@@ -25,12 +24,13 @@ const TRANSIENT = /^(br-|veth|wf|weft|docker_gwbridge)/;
 /** Also has the services of other projects that share a network or a namespace with this one. */
 export async function composeLayout(context: DockerContext, project: string): Promise<ComposeLayout> {
   const { api, host, records } = context;
+  const cannotAsk = ({ message }: Error): never => {
+    throw forbidden(`cannot ask Docker for the containers of project ${project} (${message}): start Docker`);
+  };
   const [containers, networks] = await Promise.all([
     api.get<Listed[]>("/containers/json?all=1"),
     api.get<NetworkAnswer[]>("/networks"),
-  ]).catch(({ message }: Error) => {
-    throw forbidden(`cannot ask Docker for the containers of project ${project} (${message}): start Docker`);
-  });
+  ]).catch(cannotAsk);
   const all = containers.filter(({ Labels }) => !isOneOff({ labels: Labels ?? {} }));
   const own = all.filter((one) => projectOf(one) === project);
   const used = new Set(own.flatMap(networksOf));
@@ -47,7 +47,7 @@ export async function composeLayout(context: DockerContext, project: string): Pr
   const services: LayoutService[] = [];
   // Docker lists the newest container first.
   for (const [name, members] of replicas) {
-    const inspected = await api.get<Inspected>(`/containers/${members[0]!.Id}/json`).catch(ifRefused);
+    const inspected = await api.find<Inspected>(`/containers/${members[0]!.Id}/json`).catch(cannotAsk);
     const owner = sharedWith(members[0]!);
     if (inspected !== null) services.push({ name, sharesWith: owner ? serviceOf(owner) : "", ...describe(members, inspected) });
   }
