@@ -29,11 +29,13 @@ export class CopiedPeers {
   /** `peers`: the stored ones that it concerns. Returns what to store. A host with only a new NIC, or only a new address, is the same. */
   async read(store: Store, peers: readonly string[]): Promise<Put[]> {
     if (this.#machine === undefined || peers.length === 0) return [];
-    const entry = await store.get(ESP_MACHINE_KEY).catch(() => null);
+    const entry = await store.get(ESP_MACHINE_KEY).catch(() => undefined);
     const before = stored.safeParse(entry?.value).data;
+    // An entry that can't be read may name another machine. Two hosts with one key would use its sequence numbers twice.
+    const isUnknown = entry !== null && before === undefined;
     const change = changeOf(before?.machine, this.#machine);
     const isOther = change === "ids" || (change === "macs" && !this.#addresses.some((address) => before!.addresses.includes(address)));
-    this.#copied = new Set(peers.filter((peer) => isOther || before?.copied.includes(peer)));
+    this.#copied = new Set(peers.filter((peer) => isUnknown || isOther || before?.copied.includes(peer)));
     this.#machine = updated(before?.machine, this.#machine);
     return this.puts;
   }
@@ -58,7 +60,7 @@ export class CopiedPeers {
       (peer) =>
         diagnostic(
           "machine-changed",
-        )`the keys of peer ${peer} were stored on another machine, so this host may be a clone, and doesn't use them: ${remedy`run ${command(`weft peer rm ${peer}`)}. If the other machine is gone for good, add the peer again`}`,
+        )`the keys of peer ${peer} may have been stored on another machine, so this host may be a clone, and doesn't use them: ${remedy`run ${command(`weft peer rm ${peer}`)}. If no other machine uses them, add the peer again`}`,
     );
   }
 }
