@@ -17,6 +17,7 @@ use napi_derive::napi;
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
+use nix::sys::statfs::{NSFS_MAGIC, statfs};
 
 use super::sysctl;
 use crate::netlink;
@@ -98,11 +99,25 @@ pub fn namespace_inode(path: String) -> Option<f64> {
 
 fn inode(path: &str) -> Option<u64> {
     // The path may name a FIFO, on which a normal open would block.
-    let file = OpenOptions::new().read(true).custom_flags(libc::O_NONBLOCK).open(path).ok()?;
+    let file = match OpenOptions::new().read(true).custom_flags(libc::O_NONBLOCK).open(path) {
+        Ok(file) => file,
+        Err(error) if matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)) => {
+            return inode_without_descriptor(path);
+        }
+        Err(_) => return None,
+    };
     // SAFETY: the ioctl takes no argument and the descriptor is open; other kinds of file answer ENOTTY.
     let kind = unsafe { libc::ioctl(file.as_raw_fd(), NS_GET_NSTYPE) };
     if check(kind, "NS_GET_NSTYPE", path).ok()? != libc::CLONE_NEWNET {
         return None;
     }
     file.metadata().ok().map(|found| found.ino())
+}
+
+/// Can't tell the kinds of namespaces apart. That is the lesser harm, because containers are removed when their namespaces seem gone.
+fn inode_without_descriptor(path: &str) -> Option<u64> {
+    if statfs(path).ok()?.filesystem_type() != NSFS_MAGIC {
+        return None;
+    }
+    fs::metadata(path).ok().map(|found| found.ino())
 }

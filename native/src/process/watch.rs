@@ -54,7 +54,22 @@ pub fn watch_input(env: &Env, fd: i32, on_end: Function<'_, (), ()>) -> napi::Re
 }
 
 pub(super) fn start_of(pid: u32) -> Option<u64> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    start_in(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
+}
+
+/// Reports whether the process still runs. Fails if there is no free descriptor to find that out.
+fn is_running(pid: u32, start: u64) -> SystemResult<bool> {
+    let path = format!("/proc/{pid}/stat");
+    match fs::read_to_string(&path) {
+        Ok(stat) => Ok(start_in(&stat) == Some(start)),
+        Err(error) if matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)) => {
+            Err(SystemError::io("open", &path, &error))
+        }
+        Err(_) => Ok(false),
+    }
+}
+
+fn start_in(stat: &str) -> Option<u64> {
     // The name, in parentheses, may contain spaces and parentheses. The first field after it is number 3, the state.
     let fields: Vec<&str> = stat.get(stat.rfind(')')? + 1..)?.split_ascii_whitespace().collect();
     if matches!(*fields.first()?, "Z" | "X") {
@@ -65,7 +80,7 @@ pub(super) fn start_of(pid: u32) -> Option<u64> {
 
 fn watch(pid: u32, start: u64, ended: Ended) -> SystemResult<bool> {
     // pidfd_open would report an invalid argument for a thread or an impossible pid.
-    if start_of(pid) != Some(start) {
+    if !is_running(pid, start)? {
         return Ok(false);
     }
     // SAFETY: no pointers.
@@ -77,7 +92,7 @@ fn watch(pid: u32, start: u64, ended: Ended) -> SystemResult<bool> {
     // SAFETY: it was opened just now and nothing else has it.
     let fd = unsafe { OwnedFd::from_raw_fd(raw) };
     // The pid may have been reused before pidfd_open.
-    if start_of(pid) != Some(start) {
+    if !is_running(pid, start)? {
         return Ok(false);
     }
     wait_for(fd, EpollFlags::EPOLLIN, ended)?;

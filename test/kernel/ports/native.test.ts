@@ -637,6 +637,27 @@ describe("runNftables", () => {
   });
 });
 
+describe("a process without free descriptors", () => {
+  /** Prints the result of the expression, or the code of its error. */
+  const resultOf = (expression: string): string => {
+    const program = `const native = require(${JSON.stringify(ADDON_PATH)}), fs = require("fs");
+      const start = native.processStart(process.pid);
+      try { for (;;) fs.openSync("/dev/null"); } catch {}
+      try { fs.writeSync(1, String(${expression})); } catch ({ code }) { fs.writeSync(1, code); }`;
+    return spawnSync("prlimit", ["--nofile=64", process.execPath, "-e", program], { encoding: "utf8" }).stdout;
+  };
+
+  it("still tells namespaces from other files", async () => {
+    const path = await namespaces.create("a");
+    expect(resultOf(`native.namespaceInode(${JSON.stringify(path)})`)).toBe(String(native().namespaceInode(path)));
+    expect(resultOf(`native.namespaceInode("/dev/null")`)).toBe("null");
+  });
+
+  it("doesn't report that a process which it can't watch has ended", () => {
+    expect(resultOf("native.watchProcess(process.pid, start, () => {})")).toBe("EMFILE");
+  });
+});
+
 describe("what weft doctor asks", () => {
   /** Prints the results of calls in a namespace. */
   const results = async (...calls: string[]): Promise<unknown[]> => {

@@ -43,9 +43,9 @@ export async function removeWhenEnded(context: Context, sandbox: SandboxRecord):
     try {
       return programs.watch(one, () => void remove());
     } catch (error) {
-      // For example, there are no free file descriptors. The next start watches the process again.
+      // For example, there are no free file descriptors, and then nothing tells whether it runs. The next start watches it again.
       context.log("error", "cannot watch a process", { sandbox: sandbox.name, pid: one.pid, error: (error as Error).message });
-      return programs.alive(one);
+      return true;
     }
   };
   const processes = [sandbox.program.process, sandbox.program.supervisor].filter((one) => one !== null);

@@ -49,7 +49,17 @@ it("stay while their processes live if these can't be watched, which is logged; 
   await next.controller.restore();
   await next.controller.followPrograms();
   expect(next.controller.sandboxes.list()).toHaveLength(1);
+  programs.failure = null;
   for (const pid of [10, 11]) programs.living.delete(pid);
   await next.controller.followPrograms();
   expect(next.controller.sandboxes.list()).toEqual([]);
+});
+
+it("stay if the lack of descriptors also makes their processes look ended", async () => {
+  const { controller, programs, run } = await started();
+  programs.failure = new Error("read /proc/11/stat: EMFILE (Too many open files)");
+  programs.alive = () => false;
+  await run();
+  await turn();
+  expect(controller.sandboxes.list()).toHaveLength(1);
 });
