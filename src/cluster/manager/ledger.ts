@@ -3,7 +3,7 @@
 // decides, and any number of calls and managers can make plans at the same time.
 import { notFound, unavailable, WeftError } from "../../base/errors.ts";
 import { CLAIM_PREFIX, PROJECT_PREFIX } from "../../projects/records.ts";
-import type { Change, Check, Json, Store } from "../../store/store.ts";
+import type { Change, Check, Entry, Json, Store } from "../../store/store.ts";
 import { DEPLOY, FEATURES, type Feature } from "../features.ts";
 import type { FollowRequest, RowChange } from "../protocol.ts";
 import { Replica } from "../replica.ts";
@@ -11,9 +11,11 @@ import {
   ADDRESS_PREFIX,
   CLUSTER_KEY,
   DELETIONS_GUARD,
+  DEPLOY_KEY,
   ENDPOINT_PREFIX,
   GONE_PREFIX,
   IN_USE_PREFIX,
+  NEEDS_KEY,
   NETWORK_CLAIM_PREFIX,
   type NodeId,
   OPENINGS_KEY,
@@ -256,7 +258,8 @@ export class Ledger {
     this.#mark = readStoreMark(store.value);
     const revision = entries.reduce((newest, entry) => Math.max(newest, entry.revision), 0);
     this.#journal = new Journal(revision);
-    for (const entry of entries) this.#set(entry.key, entry);
+    const rows = [...entries, ...damaged.flatMap(({ key }) => this.#rebuilt(key, entries))];
+    for (const row of rows) this.#set(row.key, row);
     // Other hosts would take a missing project for one without passwords and policies. So they get a text, which no reader accepts.
     for (const { key } of damaged) if (key.startsWith(PROJECT_PREFIX)) this.#set(key, { value: "damaged", revision: 0 });
     const before = readOpenings(entries.find(({ key }) => key === OPENINGS_KEY)?.value ?? null);
@@ -265,10 +268,18 @@ export class Ledger {
       store: opening === null ? this.#mark.id : `${this.#mark.id}/${opening}`,
       revision,
       complete: true,
-      rows: entries,
+      rows,
       ring: null,
     });
     for (const { key } of damaged) this.replica.unreadable.set(key, { reason: "it isn't JSON", name: "", node: "" });
+  }
+
+  /** What a damaged row must have been, if its absence would admit hosts: to the cluster, or to sites that they may not deploy. */
+  #rebuilt(key: string, entries: readonly Entry[]): Entry | [] {
+    if (key === DEPLOY_KEY) return { key, value: {}, revision: 0 };
+    if (key !== NEEDS_KEY) return [];
+    const used = this.#features.filter(({ userIn }) => entries.some((one) => userIn(one.key, one.value) !== null));
+    return { key, value: Object.fromEntries(used.map(({ name, what }) => [name, what])), revision: 0 };
   }
 
   #receive(changes: readonly Change[]): void {

@@ -1,9 +1,10 @@
 // A row that a manager can't read isn't a row that was deleted: what depends on it stays, and other hosts learn that it is damaged.
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Replica } from "../../../../src/cluster/replica.ts";
-import { addressKey, networkClaimsKey, nodeKey, serviceKey } from "../../../../src/cluster/rows.ts";
+import { addressKey, DEPLOY_KEY, NEEDS_KEY, networkClaimsKey, networkKey, nodeKey, serviceKey } from "../../../../src/cluster/rows.ts";
 import { PROJECT_NETWORK_LABEL } from "../../../../src/records/network-claims.ts";
-import { Following, idOf, overlayRecord, TestCluster } from "../../../support/cluster.ts";
+import type { Json } from "../../../../src/store/store.ts";
+import { Following, hostRequest, idOf, overlayRecord, TestCluster } from "../../../support/cluster.ts";
 import { DamagedStore } from "../../../support/damaged-store.ts";
 
 const NETWORK = { ...overlayRecord("shop_default"), composeName: "shop_default", labels: { [PROJECT_NETWORK_LABEL]: "true" } };
@@ -49,6 +50,29 @@ it("removes no project's network while a host's claims are damaged", async () =>
   await link.keepNetworks([NETWORK.name]);
   await link.keepNetworks([]);
   expect(retired).toEqual([NETWORK.id]);
+});
+
+it("still refuses a host that would ignore an allowlist while the cluster's needs are damaged", async () => {
+  const listed = { ...overlayRecord("cell", ["10.2.0.0/24"], 4097), options: { "weft.egress": "none" } };
+  await cluster.manager.close();
+  await store.commit({
+    puts: [
+      { key: networkKey(listed.id), value: listed as unknown as Json },
+      { key: NEEDS_KEY, value: { egress: "networks with option weft.egress" } },
+    ],
+  });
+  await damage(NEEDS_KEY);
+  const { secret } = await cluster.manager.createToken({ role: "worker", ttlS: 3600, uses: 1 });
+  await expect(cluster.manager.admit({ ...hostRequest("old", 2, secret), features: [] })).rejects.toThrow("weft.egress");
+});
+
+it("doesn't begin the deploy rule again, which would admit all members, while its row is damaged", async () => {
+  await cluster.manager.close();
+  store = new DamagedStore();
+  cluster = await TestCluster.found([NETWORK], { store, isStoreShared: false });
+  const before = await store.get(DEPLOY_KEY);
+  await damage(DEPLOY_KEY);
+  expect([before?.value, await store.get(DEPLOY_KEY)]).toEqual([{}, before]);
 });
 
 it.each(["worker", "manager"] as const)("tells a %s that a project's row is damaged, until a user deletes it", async (role) => {
