@@ -2,8 +2,10 @@
 // its command line and its daemon.json, which also works while Docker waits for the plugin. A setting can't be in both.
 //
 // dockerd only reads these settings when it starts, so Weft follows an edit of the file before Docker does.
+import { existsSync } from "node:fs";
 import { isAbsolute, join } from "node:path";
 import { parseArgs } from "node:util";
+import { type ParseError, parse } from "jsonc-parser";
 import { z } from "zod";
 import { readText } from "../base/read-text.ts";
 import { formatAddress, tryParseAddress, unmapped } from "../net/address.ts";
@@ -72,15 +74,27 @@ const configFile = z.object({
   "data-root": optional(z.string()),
 });
 
-/** Returns the defaults if dockerd's process is unknown. */
+/** The settings of the dockerd that could last be read. */
+let last: { readonly pid: number; readonly settings: DockerSettings } | null = null;
+
+/**
+ * Returns the defaults if dockerd's process is unknown. While its file can't be read, as in the middle of an edit, its last settings stay:
+ * the defaults would publish ports on all addresses.
+ */
 export function settingsOf(pid: number | null): DockerSettings {
-  const folder = `/proc/${pid}`;
-  const argv = pid === null ? null : readText(`${folder}/cmdline`);
-  if (argv === null) return DEFAULT_SETTINGS;
+  if (pid === null) return DEFAULT_SETTINGS;
+  const { settings, isComplete } = readSettings(`/proc/${pid}`);
+  if (isComplete) last = { pid, settings };
+  return last?.pid === pid ? last.settings : settings;
+}
+
+function readSettings(folder: string): { readonly settings: DockerSettings; readonly isComplete: boolean } {
+  const argv = readText(`${folder}/cmdline`);
+  if (argv === null) return { settings: DEFAULT_SETTINGS, isComplete: false };
   const flags = flagsIn(argv.split("\0").slice(1));
   const path = flags("config-file").at(-1) ?? CONFIG_FILE;
   // dockerd may have a mount namespace of its own.
-  const file = readConfig(join(folder, isAbsolute(path) ? "root" : "cwd", path));
+  const { file, isComplete } = readConfig(join(folder, isAbsolute(path) ? "root" : "cwd", path));
   const given = flags("default-network-opt").map((text) => /^bridge=([^=]+)=(.*)$/.exec(text)?.slice(1) ?? []);
   const bridgeOptions: Record<string, string> = {
     ...file["default-network-opts"]?.bridge,
@@ -91,7 +105,7 @@ export function settingsOf(pid: number | null): DockerSettings {
   const drivers = [...flags("exec-opt"), ...(file["exec-opts"] ?? [])].flatMap(
     (text) => /^\s*native\.cgroupdriver\s*=\s*(\w+)/i.exec(text)?.[1] ?? [],
   );
-  return {
+  const settings = {
     hostGateways: addressesIn([...flags("host-gateway-ip"), ...(file["host-gateway-ips"] ?? []), file["host-gateway-ip"]]),
     binding: binding === "0.0.0.0" ? null : binding,
     hasFirewall: file.iptables !== false && !isFalse(flags("iptables").at(-1)),
@@ -103,6 +117,7 @@ export function settingsOf(pid: number | null): DockerSettings {
     cgroupParent: flags("cgroup-parent").at(-1) || file["cgroup-parent"] || null,
     dataRoot: flags("data-root").at(-1) || file["data-root"] || DEFAULT_SETTINGS.dataRoot,
   };
+  return { settings, isComplete };
 }
 
 /** Returns a function that lists the values of a flag. */
@@ -114,13 +129,14 @@ function flagsIn(args: string[]): (name: string) => string[] {
   return (name) => tokens.flatMap((token) => (token.kind === "option" && token.name === name ? (token.value ?? "") : []));
 }
 
-function readConfig(path: string): z.infer<typeof configFile> {
-  try {
-    // dockerd accepts a byte order mark, which `trim` removes.
-    return configFile.parse(JSON.parse(readText(path)?.trim() ?? ""));
-  } catch {
-    return {};
-  }
+/** Of a file with mistakes, it takes what is still readable. */
+function readConfig(path: string): { readonly file: z.infer<typeof configFile>; readonly isComplete: boolean } {
+  // dockerd accepts an empty file, and a byte order mark, which `trim` removes.
+  const text = readText(path)?.trim();
+  if (text === undefined) return { file: {}, isComplete: !existsSync(path) };
+  const mistakes: ParseError[] = [];
+  const file = configFile.safeParse(parse(text || "{}", mistakes)).data;
+  return { file: file ?? {}, isComplete: file !== undefined && mistakes.length === 0 };
 }
 
 const addressesIn = (texts: readonly (string | undefined)[]): string[] =>

@@ -25,14 +25,17 @@ const ICC = "com.docker.network.bridge.enable_icc";
 const MTU = "com.docker.network.driver.mtu";
 type Options = Record<string, string>;
 
-/** Reads the settings of a process with these flags, and with this text in its daemon.json. */
-async function read(flags: readonly string[], text: string): Promise<DockerSettings> {
+/** Reads the settings of a process with these flags, and with this text in its daemon.json. `edited`: they are read again with that. */
+async function read(flags: readonly string[], text: string, edited?: string): Promise<DockerSettings> {
   const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-dockerd-`));
   writeFileSync(join(folder, "daemon.json"), text);
   const argv = ["-c", "echo; read line", "-H", "fd://", ...flags.map((flag) => flag.replace("FOLDER", folder))];
   const child = spawn("/bin/sh", argv, { cwd: folder });
   try {
     await once(child.stdout, "data");
+    const first = settingsOf(child.pid!);
+    if (edited === undefined) return first;
+    writeFileSync(join(folder, "daemon.json"), edited);
     return settingsOf(child.pid!);
   } finally {
     child.stdin.end();
@@ -70,6 +73,16 @@ describe("are read", () => {
 
   it("from a file with a relative path and a byte order mark", async () => {
     expect(await read(["--config-file", "daemon.json"], '\ufeff{ "iptables": false }')).toHaveProperty("hasFirewall", false);
+  });
+
+  it("as they were while the file has a mistake, so that ports stay on their address", async () => {
+    const [flags, text] = [
+      ["--config-file=daemon.json"],
+      JSON.stringify({ "default-network-opts": { bridge: { [BINDING]: "127.0.0.1" } } }),
+    ];
+    expect(await read(flags, text, '{ "default-net')).toHaveProperty("binding", "127.0.0.1");
+    expect(await read(flags, text.replace(/}$/, ' "debug": true, }'))).toHaveProperty("binding", "127.0.0.1");
+    expect(await read(flags, text, "{}")).toHaveProperty("binding", null);
   });
 
   it("from the command line", async () => {
