@@ -164,6 +164,8 @@ export class ClaimedNetworks {
 
   async #review(): Promise<void> {
     const { host, records, log } = this.#options;
+    // Such a record may lead to any of them.
+    if (records.hasDamaged("network/")) return;
     try {
       await host.projects.keepNetworks(new Set(Array.from(records.networks.values(), ({ network }) => network)));
     } catch (error) {

@@ -87,13 +87,15 @@ export const listsOfEndpoints = (endpoints: readonly DockerEndpoint[]): Lists =>
 
 /** The lists of a container with these endpoints. Throws INVALID_ARGUMENT, also for a misspelt label. */
 export async function containerLists(
-  records: Pick<DockerRecords, "keptLists" | "keepLists" | "predatesSpellingCheck">,
+  records: Pick<DockerRecords, "keptLists" | "keepLists" | "hasDamaged" | "predatesSpellingCheck">,
   endpoints: readonly DockerEndpoint[],
   sources: ListSources,
 ): Promise<Lists> {
   const { id, driverOptions, labels, doubtful, createdAt } = sources;
   if (!records.predatesSpellingCheck(createdAt)) refuseMisspelt(sources);
   const given = agreed([listsOfEndpoints(endpoints), ...[...driverOptions, labels].map((one) => listsIn(one))]);
+  if (!hasLists(given) && records.hasDamaged(`lists/${id}`))
+    throw invalidArgument(say`the allowlists of its last start are damaged in Weft's store: ${remedy`recreate the container`}`);
   const lists = { ...records.keptLists(id), ...given };
   if (hasLists(given)) await records.keepLists(id, lists);
   const missing = DIRECTIONS.filter((direction) => lists[direction] === undefined);

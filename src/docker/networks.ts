@@ -82,7 +82,7 @@ export class DockerNetworks {
         // For Docker, it is removed in any case.
         await records.setNetwork(id, { ...network, isRemoved: true });
         await this.#removeOwn(id);
-      } else if (network !== undefined) await records.setNetwork(id, null);
+      } else if (network !== undefined || records.hasDamaged(`network/${id}`)) await records.setNetwork(id, null);
       return {};
     });
   }

@@ -131,13 +131,17 @@ export class DockerRecords {
   /** The Weft networks of which Docker has released addresses. */
   readonly #used = new Set<string>();
 
+  /** The keys of the records that can't be read. */
+  readonly #damaged = new Set<string>();
+
   #version: string | null = null;
   #spellingSinceMs: number | null = null;
 
   /** `store` contains nothing else. */
   static async open(store: Store): Promise<DockerRecords> {
     const records = new DockerRecords(store);
-    const { entries } = await store.survey("");
+    const { entries, damaged } = await store.survey("");
+    for (const { key } of damaged) records.#damaged.add(key);
     for (const { key, value } of entries) {
       const id = key.slice(key.indexOf("/") + 1);
       try {
@@ -153,6 +157,7 @@ export class DockerRecords {
         else if (key.startsWith("released/")) records.#used.add(id);
       } catch {
         // Docker removes a network that it can't use, and recreates endpoints when the container next starts.
+        records.#damaged.add(key);
       }
     }
     return records;
@@ -183,6 +188,11 @@ export class DockerRecords {
   /** Reports whether a container that was created then may have run with a misspelt allowlist. It must keep starting after an upgrade. */
   predatesSpellingCheck(createdAt: string | undefined): boolean {
     return Date.parse(createdAt ?? "") < (this.#spellingSinceMs ?? 0);
+  }
+
+  /** Reports whether a record whose key starts with this, such as "network/", exists but can't be read. */
+  hasDamaged(prefix: string): boolean {
+    return [...this.#damaged].some((key) => key.startsWith(prefix));
   }
 
   network(id: string): DockerNetwork | undefined {
@@ -325,5 +335,6 @@ export class DockerRecords {
 
   async #write(key: string, record: object | null): Promise<void> {
     await this.#store.commit(record === null ? { deletes: [key] } : { puts: [{ key, value: record as Json }] });
+    this.#damaged.delete(key);
   }
 }

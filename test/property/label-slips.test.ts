@@ -17,7 +17,7 @@ const SLIPS_PER_SEED = 3000;
 /** Punctuation is more likely than a letter or digit, because it changes the meaning. */
 const KEYS = [..."abcdefghijklmnopqrstuvwxyzEW0123456789", ...`,;:./=-_ #?&*'"@[]\\\n\t`.repeat(4)];
 const HASH = `$2y$05$${"a".repeat(53)}`;
-const NO_RECORDS = { keptLists: () => undefined, keepLists: async () => {}, predatesSpellingCheck: () => false };
+const NO_RECORDS = { keptLists: () => undefined, keepLists: async () => {}, hasDamaged: () => false, predatesSpellingCheck: () => false };
 
 /** Deletes, inserts, replaces or swaps a character at an offset from `first` on. */
 function slip(dice: Random, text: string, first = 0, end = text.length): string {

@@ -151,6 +151,17 @@ describe("in a cluster", () => {
     expect([a, b, c].map((one) => one.network())).toEqual([undefined, undefined, undefined]);
   });
 
+  it("keeps its claims while the record of a Docker network is damaged, until Docker removes that", async () => {
+    await b.up();
+    const [record] = await cluster.finish(b.on.store.list("docker/network/"));
+    await cluster.finish(b.on.store.commit({ puts: [{ key: record!.key, value: "damaged" }] }));
+    await b.serve();
+    await b.review();
+    expect(claimants()).toEqual(["host2"]);
+    await b.down();
+    expect(b.network()).toBeUndefined();
+  });
+
   it("ends a laptop's session with the network, so that the laptop connects again, and only disconnects other sandboxes", async () => {
     await b.up();
     const { sandboxes } = a.on.controller;

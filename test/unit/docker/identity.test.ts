@@ -186,6 +186,17 @@ describe("a misspelt allowlist", () => {
   });
 });
 
+it("refuses a container whose only lists are in a damaged record, until Docker names them again", async () => {
+  await plugin.close();
+  await bench.store.commit({ puts: [{ key: `docker/lists/${ID}`, value: { egress: 7 } }] });
+  await start();
+  create({});
+  expect((await joinShop()).Err).toContain("recreate the container");
+  create({}, {}, ID, { NetworkSettings: { Networks: { shop: { DriverOpts: { "weft.egress": "none" } } } } });
+  await joinShop();
+  expect(container()!.sandbox.egress).toEqual(["none"]);
+});
+
 it("names the service whose list is invalid", async () => {
   create({ ...COMPOSE, ...HASH, "weft.egress": "a.test:0" });
   expect((await joinShop()).Err).toMatch(/^service shop\/web: cannot read weft.egress: .*use a port/);
