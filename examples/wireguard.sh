@@ -34,14 +34,14 @@ END
 gateways=$(weft inspect --format '{{range .NetworkSettings.Networks}}{{.Gateway}} {{.IPv6Gateway}} {{end}}' "$name")
 rules() { for one in $2; do echo "$(case $one in *:*) echo ip6 ;; *) echo ip ;; esac) daddr $one $1"; done; }
 inside -i "$name" -- nft -f - <<END
-table inet wireguard {
-  chain forward {
+table inet weft_wireguard {
+  chain weft_forward {
     type filter hook forward priority 0; policy drop
     ct state established,related accept
     $(rules drop "$gateways")
     $(rules accept "$(echo "$subnets" | tr , ' ')")
   }
-  chain postrouting { type nat hook postrouting priority 100; iifname "$interface" masquerade; }
+  chain weft_postrouting { type nat hook postrouting priority 100; iifname "$interface" masquerade; }
 }
 END
 weft exec -d "$name" -- socat -T 5 UDP4-RECVFROM:53,bind=100.127.255.1,fork UDP4:127.0.0.11:53 >/dev/null 2>&1

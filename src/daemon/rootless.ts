@@ -18,6 +18,7 @@ import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import type { Logger } from "../base/log.ts";
 import { readText } from "../base/read-text.ts";
+import { chain } from "../nat/table.ts";
 import { native } from "../ports/native.ts";
 import { Pasta, ROOTLESS } from "./outside.ts";
 
@@ -92,21 +93,26 @@ export function hostAddresses(helper: string): readonly string[] {
   return isLed && hasIpv6() ? [ROOTLESS.host, ROOTLESS.hostIpv6] : [ROOTLESS.host];
 }
 
+/** The commands that replace the table for the host's address. `isLed`: pasta translates that address, so the table is only removed. */
+export function rootlessRules(isLed: boolean): string {
+  const to = `ip daddr ${ROOTLESS.host} ip protocol { tcp, udp } dnat to 127.0.0.1`;
+  const table = [
+    `table ${TABLE} {`,
+    ...chain("sandboxes", [to], "type nat hook prerouting priority -100"),
+    ...chain("own", [to], "type nat hook output priority -100"),
+    ...chain("arrived", [`ct original ip daddr ${ROOTLESS.host} snat to 127.0.0.1`], "type nat hook input priority 100"),
+    "}",
+  ];
+  return [`table ${TABLE}`, `delete table ${TABLE}`, ...(isLed ? [] : table)].join("\n");
+}
+
 /**
  * Makes the host's programs reachable where pasta doesn't. From this namespace's loopback, every version of pasta forwards to the host's,
  * for clients with a loopback address.
  */
 async function leadToHost(folder: string, log: Logger): Promise<void> {
   const isLed = commandLine(folder).includes("--map-guest-addr");
-  const to = `ip daddr ${ROOTLESS.host} ip protocol { tcp, udp } dnat to 127.0.0.1`;
-  const rules = [
-    `table ${TABLE} {`,
-    `chain sandboxes { type nat hook prerouting priority -100; ${to}; }`,
-    `chain own { type nat hook output priority -100; ${to}; }`,
-    `chain arrived { type nat hook input priority 100; ct original ip daddr ${ROOTLESS.host} snat to 127.0.0.1; }`,
-    "}",
-  ];
-  const { code, error } = await native().runNftables([`table ${TABLE}`, `delete table ${TABLE}`, ...(isLed ? [] : rules)].join("\n"));
+  const { code, error } = await native().runNftables(rootlessRules(isLed));
   if (code !== 0) log.warn({ error }, "sandboxes can't reach programs of the host");
   else if (!isLed) await native().writeSysctls(null, { "net.ipv4.conf.all.route_localnet": "1" });
 }

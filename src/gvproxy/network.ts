@@ -10,6 +10,7 @@ import { connect } from "node:net";
 import type { Readable, Writable } from "node:stream";
 import type { GvproxySettings } from "../config/gvproxy.ts";
 import type { SandboxView } from "../controller/types.ts";
+import { chain } from "../nat/table.ts";
 import { machineSockets } from "../net/machine-sockets.ts";
 import { bareAddress } from "../net/text.ts";
 import { type Framing, firstSender, Reframe } from "./frames.ts";
@@ -161,19 +162,20 @@ export class MachineNetwork {
   async #leadToHost(): Promise<void> {
     const { host, linkLocal } = this.#settings;
     await this.#host.native.configureInterface(null, { name: "lo", addresses: [`${host}/32`] });
-    const { code, error } = await this.#host.native.runNftables(
-      [
-        `table ${TABLE} {`,
-        "chain host { type nat hook prerouting priority -100;",
-        `ip daddr ${host} ip protocol { tcp, udp } dnat to ${this.#surroundings.hostLoopback}`,
-        "}",
-        // Some systems ask there for settings when they start, and must not get the settings of the machine that Weft runs on.
-        ...(linkLocal ? [] : ["chain metadata { type filter hook forward priority 0;", "ip daddr 169.254.0.0/16 reject", "}"]),
-        "}",
-      ].join("\n"),
-    );
+    const { code, error } = await this.#host.native.runNftables(gvproxyRules(host, this.#surroundings.hostLoopback, linkLocal));
     if (code !== 0) this.#host.log.warn({ error }, `machines can't reach the host at ${host}`);
   }
+}
+
+/** The table that translates the host's address to `loopback`. `linkLocal`: whether machines may reach link-local addresses. */
+export function gvproxyRules(host: string, loopback: string, linkLocal: boolean): string {
+  return [
+    `table ${TABLE} {`,
+    ...chain("host", [`ip daddr ${host} ip protocol { tcp, udp } dnat to ${loopback}`], "type nat hook prerouting priority -100"),
+    // Some systems ask there for settings when they start, and must not get the settings of the machine that Weft runs on.
+    ...(linkLocal ? [] : chain("metadata", ["ip daddr 169.254.0.0/16 reject"], "type filter hook forward priority 0")),
+    "}",
+  ].join("\n");
 }
 
 /** Returns the first complete frames; null: the stream ended first. */

@@ -10,20 +10,21 @@
 // that was saved with `nft list ruleset` could no longer be loaded.
 import type { Native } from "../ports/native.ts";
 import type { Rules } from "./rules.ts";
+import { prefixed, ruleLine } from "./table.ts";
 
 const LABELS = { guardLabel: 118, forwardLabel: 119 } as const;
 /** What kernels answer that lack owners or labels. Other failures pass: a killed daemon's anchor may end a moment after its lock. */
 const UNSUPPORTED: readonly unknown[] = ["EINVAL", "EOPNOTSUPP", "ENOENT", "EPROTONOSUPPORT"];
 
-const labelling = (side: string, label: number): string => `  ct status & confirmed == 0 ${side} @bridges ct label set ${label}`;
+const labelling = (side: string, label: number): string => ruleLine(`ct status & confirmed == 0 ${side} @bridges ct label set ${label}`);
 
 /**
  * The first rules of the chains that judge connections, by the chain's first line. In chains of their own, they could label a packet that
  * passes the judging chain a microsecond after the flush.
  */
 const LABELLING: ReadonlyMap<string | undefined, readonly string[]> = new Map([
-  ["chain guard {", [labelling("iifname", LABELS.guardLabel)]],
-  ["chain forward {", ["iifname", "oifname"].map((side) => labelling(side, LABELS.forwardLabel))],
+  [`chain ${prefixed("guard")} {`, [labelling("iifname", LABELS.guardLabel)]],
+  [`chain ${prefixed("forward")} {`, ["iifname", "oifname"].map((side) => labelling(side, LABELS.forwardLabel))],
 ]);
 
 /** Adds the rules that tell the anchor that our table has judged a connection. They follow the line with the chain's hook. */

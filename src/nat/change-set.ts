@@ -5,7 +5,7 @@
 // one section of the lists: 5,000 entries take a few microseconds.
 import { keepsCallers } from "./kept-callers.ts";
 import type { Rules } from "./rules.ts";
-import { type Collection, TABLE } from "./table.ts";
+import { type Collection, prefixed, TABLE } from "./table.ts";
 import type { NatNetwork, NatPlan } from "./types.ts";
 
 export interface Difference<T> {
@@ -125,4 +125,4 @@ function without({ elements }: Collection, other: Collection): string[] {
 const keyOf = (element: string): string => element.slice(0, element.lastIndexOf(" : "));
 
 const command = (verb: "add" | "delete", { name }: Collection, elements: readonly string[]): string =>
-  `${verb} element ${TABLE} ${name} { ${elements.join(", ")} }\n`;
+  `${verb} element ${TABLE} ${prefixed(name)} { ${elements.join(", ")} }\n`;

@@ -9,7 +9,7 @@ export type NftablesRunner = Pick<Native, "runNftables">;
 
 /** A small table with everything that rules.ts needs from the kernel, for a dry run. */
 const PROBE = `table ${TABLE}_probe {
-  chain probe {
+  chain weft_probe {
     type nat hook output priority -100
     fib daddr type local dnat ip to 192.0.2.1
   }

@@ -1,9 +1,22 @@
 // The parts of an nftables table, as plain data and as text.
+//
+// nft's language has no quoting for the names of chains, sets and maps, and new versions add keywords: 1.1.7 rejects a chain `tunnel`. No
+// keyword has an underscore, so the text has `weft_` before each name. Callers write names without it, also in rules.
 import { addressBits, parseAddress } from "../net/address.ts";
 import { type Prefix, parsePrefix } from "../net/prefix.ts";
 import { PrefixSet } from "../net/prefix-set.ts";
 
 export const TABLE = "inet weft";
+
+/** The name that nftables knows a chain, set or map by. */
+export const prefixed = (name: string): string => `weft_${name}`;
+
+/** A quoted string, or a name after `@`, `jump` or `goto`. `@th,64,32` is no set, but bits of the transport header. */
+const REFERENCE = /"[^"]*"|(@(?!th,)|\b(?:jump|goto) )(\w+)/g;
+
+/** A rule as a line of its chain. */
+export const ruleLine = (rule: string): string =>
+  `  ${rule.replace(REFERENCE, (whole, before?: string, name = "") => (before === undefined ? whole : before + prefixed(name)))}`;
 
 /** A set or a map. Each element of a map ends with " : " and its value. */
 export interface Collection {
@@ -52,7 +65,7 @@ function prefixOf(text: string): Prefix {
 
 export function collectionLines({ kind, name, type, interval, elements }: Collection): string[] {
   return [
-    `${kind} ${name} {`,
+    `${kind} ${prefixed(name)} {`,
     `  type ${type}`,
     ...(interval ? ["  flags interval"] : []),
     ...(elements.length > 0 ? [`  elements = { ${elements.join(", ")} }`] : []),
@@ -62,7 +75,7 @@ export function collectionLines({ kind, name, type, interval, elements }: Collec
 
 /** `hook`: when the kernel runs the chain; absent: other chains jump to it. */
 export function chain(name: string, rules: readonly string[], hook?: string): string[] {
-  return [`chain ${name} {`, ...(hook === undefined ? [] : [`  ${hook}; policy accept`]), ...rules.map((rule) => `  ${rule}`), "}"];
+  return [`chain ${prefixed(name)} {`, ...(hook === undefined ? [] : [`  ${hook}; policy accept`]), ...rules.map(ruleLine), "}"];
 }
 
 export const quoted = (text: string): string => `"${text}"`;

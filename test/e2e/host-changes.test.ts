@@ -68,7 +68,7 @@ test("blames nobody for a new network without IPv6 beside one with it", async ()
   const from = daemon.log.length;
   await daemon.must("network", "create", "--subnet", "10.86.0.0/24", "four");
   // The audit that restores this rule has also looked at all gateways.
-  await daemon.host.must(["nft", "flush", "chain", "inet", "weft", "forward"]);
+  await daemon.host.must(["nft", "flush", "chain", "inet", "weft", "weft_forward"]);
   await eventually("an audit has run", () => daemon.log.includes(TABLE_RESTORED, from));
   await daemon.must("network", "rm", "four");
   expect(daemon.log.slice(from)).not.toContain("switched forwarding off");

@@ -96,7 +96,7 @@ describe.runIf(BY_KERNEL)("the second port", () => {
   test("lets only datagrams with the cookie in, and no other program send them", async () => {
     const listener = lab.background(server!, ["python3", "-c", LISTEN, "7100"]);
     await listener.until(/listening/);
-    const rules = await cluster.hosts[1]!.must(["nft", "list", "chain", "inet", "weft", "second"]);
+    const rules = await cluster.hosts[1]!.must(["nft", "list", "chain", "inet", "weft", "weft_second"]);
     const cookie = Number(/@th,64,32 (\w+)/.exec(rules)![1]) & 0xffffff;
     const send = (text: string, bits: number, vni = VNI, by: readonly string[] = []) => {
       const packet = ipv4({ source: "10.84.0.99", destination: SERVER }, udp({ source: 7101, destination: 7100 }, Buffer.from(text)));

@@ -195,7 +195,7 @@ describe("ipvlan on a bridge with br_netfilter", () => {
     await one.ip("address add 10.70.0.50/32 dev eth0\naddress add fd70::50/64 dev eth0 nodad");
     const addresses = ["10.70.0.5", "fd70::5", "10.70.0.50", "fd70::50", "10.70.0.9", "fd70::9"];
     for (const address of addresses) await soon(router, address);
-    await expect.poll(() => host.must(["nft", "list", "set", "inet", "weft", "stations6"]), SOON).toContain("fd70::50");
+    await expect.poll(() => host.must(["nft", "list", "set", "inet", "weft", "weft_stations6"]), SOON).toContain("fd70::50");
     await transfer(one, "10.70.0.1", 10);
     const forwarded = async (): Promise<string> =>
       await host.must(["nstat", "-asz", "IpForwDatagrams", "Ip6OutForwDatagrams", "IcmpOutRedirects", "Icmp6OutRedirects"]);
@@ -211,7 +211,7 @@ describe("ipvlan on a bridge with br_netfilter", () => {
   ])("a sandbox doesn't get %s", async (address, reason) => {
     await one.ip(`address add ${address}/32 dev eth0`);
     await status().toContain(`${address} of one on network lan, because ${reason}`);
-    expect(await host.must(["nft", "list", "set", "inet", "weft", "stations4"])).not.toMatch(new RegExp(`${address}\\b`));
+    expect(await host.must(["nft", "list", "set", "inet", "weft", "weft_stations4"])).not.toMatch(new RegExp(`${address}\\b`));
     await one.ip(`address del ${address}/32 dev eth0`);
   });
 
@@ -231,7 +231,7 @@ describe("ipvlan on a bridge with br_netfilter", () => {
   });
 
   test("a policy for a neighbour ends added addresses before its command returns", async () => {
-    const stations = (): Promise<string> => host.must(["nft", "list", "set", "inet", "weft", "stations4"]);
+    const stations = (): Promise<string> => host.must(["nft", "list", "set", "inet", "weft", "weft_stations4"]);
     await one.ip("address flush dev eth0 to 10.70.0.50/32");
     expect(await stations()).toContain("10.70.0.51");
     await daemon.must("policy", "allow", "-y", "--network", "lan", "--to", "two", "--from", "10.70.0.51");

@@ -42,13 +42,14 @@ it("puts back what was flushed, deleted, changed or added, and is itself no caus
   await echo(lab, await daemon.enter("a"), 80);
   const made = await rules();
   const ours = made.slice(made.indexOf("table inet weft {"));
-  const handle = async (): Promise<string> => /iifname @internal drop # handle (\d+)/.exec(await nft("list chain inet weft forward"))![1]!;
+  const handle = async (): Promise<string> =>
+    /iifname @weft_internal drop # handle (\d+)/.exec(await nft("list chain inet weft weft_forward"))![1]!;
   const attacks: (() => Promise<unknown>)[] = [
     () => nft("delete table inet weft"),
-    () => nft("delete element inet weft anywhere4 { tcp . 8080 }"),
-    () => nft("delete element inet weft ranges6 { udp . ::/0 . 9000-9999 }"),
-    async () => nft(`delete rule inet weft forward handle ${await handle()}`),
-    () => nft("insert rule inet weft forward accept"),
+    () => nft("delete element inet weft weft_anywhere4 { tcp . 8080 }"),
+    () => nft("delete element inet weft weft_ranges6 { udp . ::/0 . 9000-9999 }"),
+    async () => nft(`delete rule inet weft weft_forward handle ${await handle()}`),
+    () => nft("insert rule inet weft weft_forward accept"),
     () => nft("table inet weft { flags dormant; }"),
   ];
   for (const [index, attack] of attacks.entries()) {
@@ -66,7 +67,7 @@ it("puts back what was flushed, deleted, changed or added, and is itself no caus
   const own = (await generation(host)) - before;
   await nft("add table inet other; add set inet other s { type ipv4_addr; elements = { 192.0.2.7 } }");
   // The previous notice caused no action.
-  await nft("add element inet weft bridges { weft-t-other }");
+  await nft("add element inet weft weft_bridges { weft-t-other }");
   await eventually("the last change is undone", () => putBack() === attacks.length + 1);
   expect(own).toBe(1);
   expect(await generation(host)).toBeLessThanOrEqual(before + own + 4);
@@ -80,7 +81,7 @@ it("on a busy table, and where notices are lost", async () => {
   const led = () => eventually("ports are led again", async () => (await askBriefly(outside, HOST4, 8080)) === OUTSIDE4);
   const attacker = `
 import subprocess, time
-for what in ("flush set inet weft bridges", "delete table inet weft", "flush ruleset") * 2:
+for what in ("flush set inet weft weft_bridges", "delete table inet weft", "flush ruleset") * 2:
     subprocess.run(["nft", what], stderr=subprocess.DEVNULL); time.sleep(0.2)`;
   const settled = await ours();
   const attack = lab.background(host, [...PYTHON, attacker]);

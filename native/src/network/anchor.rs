@@ -3,14 +3,15 @@
 //
 //   table inet "weft_anchor " {
 //     flags owner
-//     set gateways { type ifname }
-//     chain translation { type nat hook postrouting priority 100 }
-//     chain guard   { type filter hook prerouting priority 1; ct label G accept; ct status ! confirmed iifname @gateways drop }
-//     chain forward { type filter hook forward priority 1; ct label F accept; (the same of iifname and oifname) }
+//     set weft_gateways { type ifname }
+//     chain weft_translation { type nat hook postrouting priority 100 }
+//     chain weft_guard   { type filter hook prerouting priority 1; ct label G accept; ct status ! confirmed iifname @weft_gateways drop }
+//     chain weft_forward { type filter hook forward priority 1; ct label F accept; (the same of iifname and oifname) }
 //   }
 //
 // The name ends with a space, which nft's language can't express. Administrators save their firewall with `nft list ruleset`, and the kernel
 // would refuse to load the whole file if it named a table of another process. This way it names a different table, which ends with nft.
+// The other names have a prefix, because nft has to parse them in such a file (src/nat/table.ts).
 
 use std::sync::Mutex;
 
@@ -29,7 +30,7 @@ use crate::node::error::SystemResult;
 use crate::node::promise::on_thread;
 
 const TABLE: &str = "weft_anchor ";
-const SET: &str = "gateways";
+const SET: &str = "weft_gateways";
 const OBJECT: &str = "table weft_anchor";
 
 // linux/netfilter/nfnetlink.h and nf_tables.h
@@ -121,9 +122,11 @@ fn table(&AnchorRules { guard_label, forward_label, .. }: &AnchorRules) -> Vec<R
     let mut requests = vec![
         about(NEW_TABLE, libc::NLM_F_CREATE | libc::NLM_F_EXCL).attribute(2, &TABLE_OWNER.to_be_bytes()),
         set.attribute(13, &HOST_ORDER),
-        chain("translation", "nat", HOOK_POSTROUTING, 100),
+        chain("weft_translation", "nat", HOOK_POSTROUTING, 100),
     ];
-    for (name, hook, label) in [("guard", HOOK_PREROUTING, guard_label), ("forward", HOOK_FORWARD, forward_label)] {
+    for (name, hook, label) in
+        [("weft_guard", HOOK_PREROUTING, guard_label), ("weft_forward", HOOK_FORWARD, forward_label)]
+    {
         // nft can't list a rule that matches a missing label in a form that it reads again.
         let labelled = [bits(CT_LABELS, &(1u128 << (label % u128::BITS)).to_ne_bytes(), NOT_EQUAL), accept_packet()];
         let [from, to] = [META_INPUT_NAME, META_OUTPUT_NAME].map(|interface| {

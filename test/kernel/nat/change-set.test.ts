@@ -118,8 +118,8 @@ describe("a change set", () => {
     const [a, b] = [[one], [one, two]].map((networks) => rulesOf({ networks, publications: [], relays: [] }, OPENED));
     const subnet = "10.2.0.0/24";
     const elements = ['bridges { "br-b" }', `masquerade4 { ${subnet} }`, `hairpin4 { ${subnet} . "br-b" }`, `sources4 { ${subnet} }`];
-    expect(changeSet(a!, b!)).toBe(elements.map((element) => `add element inet weft ${element}\n`).join(""));
-    expect(changeSet(b!, a!)).toBe(elements.map((element) => `delete element inet weft ${element}\n`).join(""));
+    expect(changeSet(a!, b!)).toBe(elements.map((element) => `add element inet weft weft_${element}\n`).join(""));
+    expect(changeSet(b!, a!)).toBe(elements.map((element) => `delete element inet weft weft_${element}\n`).join(""));
     expect(changeSet(a!, a!)).toBe("");
     expect(changeSet(null, null)).toBe("");
   });

@@ -76,7 +76,7 @@ afterEach(async () => {
 });
 
 const run = (input: string) => spawnSync("nsenter", [`--net=${namespace}`, "nft", "-s", "-f", "-"], { input, encoding: "utf8" });
-const bridges = (): string[] => [...run("list set inet weft bridges").stdout.matchAll(/"(br-.)"/g)].map(([, name]) => name!).sort();
+const bridges = (): string[] => [...run("list set inet weft weft_bridges").stdout.matchAll(/"(br-.)"/g)].map(([, name]) => name!).sort();
 
 const apply = (...names: string[]): Promise<void> => {
   const networks = names.map((interfaceName): NatNetwork => ({ interfaceName, internal: true, ipv4: null, ipv6: null }));
@@ -144,7 +144,7 @@ it("audits: looks at the table only after transactions of others", async () => {
   expect(await nat.audit()).toBe(false);
   expect(runs).toEqual([]);
   generation++;
-  run('delete element inet weft bridges { "br-a" }');
+  run('delete element inet weft weft_bridges { "br-a" }');
   expect(await nat.audit()).toBe(true);
   expect(bridges()).toEqual(["br-a", "br-b"]);
   runs = [];
@@ -153,7 +153,7 @@ it("audits: looks at the table only after transactions of others", async () => {
   await apply("br-a");
   generation++;
   await apply("br-a", "br-b");
-  run('delete element inet weft bridges { "br-a" }');
+  run('delete element inet weft weft_bridges { "br-a" }');
   expect(await nat.audit()).toBe(true);
   expect(bridges()).toEqual(["br-a", "br-b"]);
 });
@@ -161,7 +161,7 @@ it("audits: looks at the table only after transactions of others", async () => {
 it("audits: puts back what somebody changed, before it was looked at and after", async () => {
   await apply("br-a");
   for (const n of [1, 2, 3]) {
-    expect(run('delete element inet weft bridges { "br-a" }').status).toBe(0);
+    expect(run('delete element inet weft weft_bridges { "br-a" }').status).toBe(0);
     expect(await nat.audit()).toBe(true);
     expect(bridges()).toEqual(["br-a"]);
     expect(warnings).toHaveLength(n);

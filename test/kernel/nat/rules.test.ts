@@ -26,7 +26,7 @@ const plan = (networks: NatNetwork[], publications: Publication[] = []): NatPlan
 /** Elements of a set or map. */
 function elements(text: string, name: string): string[] {
   const lines = text.split("\n");
-  const from = lines.findIndex((line) => /^ {2}(set|map) /.test(line) && line.includes(` ${name} {`));
+  const from = lines.findIndex((line) => /^ {2}(set|map) /.test(line) && line.includes(` weft_${name} {`));
   const block = lines.slice(from, lines.indexOf("  }", from)).join("\n");
   return /elements = \{ (.*) \}/.exec(block)?.[1]?.split(", ") ?? [];
 }
@@ -121,13 +121,13 @@ describe("the ruleset", () => {
 
   it("uses what the kernel has: the interface of origin at postrouting, maps as sets", () => {
     const rules = (linux: number): string[] =>
-      [...ruleset(plan([network("br-a")]), NONE, linux).matchAll(/chain late|iifname @bridges goto masked/g)].map(String);
+      [...ruleset(plan([network("br-a")]), NONE, linux).matchAll(/chain weft_late|iifname @weft_bridges goto weft_masked/g)].map(String);
     expect(["4.18", "5.4", "5.5", "6.4", "6.5"].map(kernelVersion).map(rules)).toEqual([
       [],
       [],
-      ["iifname @bridges goto masked"],
-      ["iifname @bridges goto masked"],
-      ["chain late", "iifname @bridges goto masked"],
+      ["iifname @weft_bridges goto weft_masked"],
+      ["iifname @weft_bridges goto weft_masked"],
+      ["chain weft_late", "iifname @weft_bridges goto weft_masked"],
     ]);
     checkedByNft(ruleset(plan([network("br-a")]), NONE, 4018));
   });

@@ -165,5 +165,5 @@ async function expectFile(name: string, plan: NatPlan, opened: Opened): Promise<
   const { stdout, stderr } = spawnSync("unshare", ["--net", "sh", "-c", load], { input, encoding: "utf8" });
   expect(stderr).toBe("");
   expect(sizes(stdout)).toEqual(sizes(input));
-  expect(sizes(stdout)).toMatchObject({ "chain guard": 4, "set sources6": expect.any(Number) });
+  expect(sizes(stdout)).toMatchObject({ "chain weft_guard": 4, "set weft_sources6": expect.any(Number) });
 }

@@ -96,5 +96,5 @@ it("replaces the table when the host's address changes, with which its programs 
 it("keeps answering a host on its second port after another host behind the same NAT has left", () => {
   const plan: NatPlan = { networks: NETWORKS, publications: [], relays: [], secondPort: { port: 4790, first: 4789, cookie: 1 } };
   const [before, now] = reduced({ ...plan, secondPorts: HOSTS }, { ...plan, secondPorts: HOSTS.slice(1) });
-  expect(changeSet(rulesOf(before, OPENED), rulesOf(now, OPENED))).toBe("delete element inet weft second4 { 192.0.2.1 . 4789 }\n");
+  expect(changeSet(rulesOf(before, OPENED), rulesOf(now, OPENED))).toBe("delete element inet weft weft_second4 { 192.0.2.1 . 4789 }\n");
 });

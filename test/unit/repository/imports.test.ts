@@ -132,7 +132,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   // The same for the runtimes of CNI and for podman, which has Docker's API.
   cni: ["controller", "projects", "records", "netns", "docker"],
   // What gvproxy's users and their machines ask, over the same controller.
-  gvproxy: ["controller", "records", "dns"],
+  gvproxy: ["controller", "records", "dns", "nat"],
   controller: [
     "projects",
     "cluster",
