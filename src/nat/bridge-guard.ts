@@ -7,6 +7,7 @@
 //
 // The rules go by the veth's random name, because Docker gives a container's address and MAC to the next one. So rules that outlive their
 // container match nothing. Both tables outlive the daemon.
+import { parted, phraseOf } from "../base/phrase.ts";
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { formatPrefix, parseInterfaceAddress } from "../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
@@ -108,7 +109,8 @@ export class BridgeGuard {
       this.#listing = await listGuard(this.#nft);
       this.warning = null;
     } catch (error) {
-      const reason = /Error: ([^\n]*?)(?:: check `|$)/.exec((error as Error).message)?.[1] ?? (error as Error).message;
+      const [message] = parted(phraseOf(error as Error));
+      const reason = /Error: (.*)/.exec(message)?.[1] ?? message;
       this.warning = diagnostic(
         "egress-unenforced",
       )`containers can bypass their outbound rules through Docker's bridges, because nftables refused the table ${BRIDGE} (${reason}): ${remedy`use a kernel with CONFIG_NF_TABLES_BRIDGE, or only Weft's networks`}`;

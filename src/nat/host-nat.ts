@@ -35,12 +35,14 @@ import type { Iptables } from "./iptables.ts";
 import { Listeners } from "./listeners.ts";
 import { Nft, ordered } from "./nft.ts";
 import { awaitOuterPort, checkOuterPort, type Outside } from "./outer-ports.ts";
-import { isForwarded, needsRules, replacement, rulesOf } from "./rules.ts";
+import { isForwarded, NO_RULES, needsRules, replacement, rulesOf } from "./rules.ts";
+import { sampleRulesets } from "./sample-rules.ts";
 import type { Blocked, Families, HostNat, HostPort, ListeningPort, NatNetwork, NatPlan, NearRange, Opened } from "./types.ts";
 
 type Log = (level: "warn" | "info", message: string, fields?: Readonly<Record<string, unknown>>) => void;
 
 const NO_RULES_ACCEPTED = "cannot set nftables rules: networks can't reach anything outside of this host, and no ports are published";
+const RULES_REJECTED = "cannot set the nftables rules for new networks and ports";
 export const TABLE_RESTORED = "another program changed the nftables table inet weft: restoring it";
 const NO_ANCHOR =
   "`nft flush ruleset` will interrupt connections and leave networks unprotected until the rules are restored, unless Linux is 5.12 or newer";
@@ -135,6 +137,10 @@ export class KernelNat implements HostNat {
   #whyNoRules: Phrase | null = null;
   /** Why there are no rules although the host would accept them; null if there are, or if there is nothing to set. */
   #failure: Error | null = null;
+  /** Why the library rejects some of our rules, whether a network needs them or not. It stays loaded as long as the process lives. */
+  #whyRejected: Phrase | null = null;
+  /** The last table, if it was refused. It outlasts the failed change, after which the host may need no rules. */
+  #refused: { readonly commands: string; readonly error: Error } | null = null;
   #retryTimer: NodeJS.Timeout | null = null;
 
   constructor(options: KernelNatOptions) {
@@ -163,10 +169,11 @@ export class KernelNat implements HostNat {
   }
 
   /** Call this once, before sandboxes use up descriptors. */
-  open(): Promise<void> {
+  async open(): Promise<void> {
     const check = async (): Promise<void> => (this.#docker?.hasLegacy ? await this.othersChanged() : undefined);
     this.#legacyChecks = job("iptables-legacy", check, { everyMs: LEGACY_MS, failed: ignore }); // the next check tries again
-    return this.#nft.open();
+    await this.#nft.open();
+    this.#whyRejected = await this.#nft.whyRejected(sampleRulesets());
   }
 
   apply(plan: NatPlan): Promise<void> {
@@ -210,8 +217,9 @@ export class KernelNat implements HostNat {
 
   get warnings(): readonly Diagnostic[] {
     const reason = this.#whyNoRules ?? this.#failure;
+    const cause = reason ?? this.#whyRejected ?? this.#refused?.error ?? null;
     return [
-      reason && diagnostic("nftables-failed")`${NO_RULES_ACCEPTED}: ${reason}`,
+      cause && diagnostic("nftables-failed")`${reason ? NO_RULES_ACCEPTED : RULES_REJECTED}: ${cause}`,
       // Without rules there are no translated connections to end.
       this.#whyNoRules === null ? this.#flows.warning : null,
       this.#guard.warning,
@@ -229,7 +237,9 @@ export class KernelNat implements HostNat {
 
   /** Updates `warnings` with the rules of other programs, which are otherwise only read at audits. */
   async refreshWarnings(): Promise<void> {
-    // The user may just have run the command of a warning.
+    // The user may just have run the command of a warning. A dry run leaves its table in the library's cache unless it removes it.
+    const refused = this.#refused;
+    if (refused && (await this.#nft.accepts(refused.commands + NO_RULES)) && refused === this.#refused) this.#refused = null;
     if (this.#docker?.hasLegacy || this.blocked.some(({ port }) => port)) await this.#queue.run(() => this.#followDocker(true));
     await this.#foreign.refresh(this.#plan);
     await this.#queue.run(() => this.#followShut()).catch(() => {}); // the next audit tries again
@@ -497,13 +507,18 @@ export class KernelNat implements HostNat {
   async #sendTable(input: AnchoredInput): Promise<boolean> {
     if (this.#table !== null && (await this.#changeTable(this.#table, input))) return true;
     this.#table = null;
+    const commands = replacement(this.#rulesOf(input));
     let generation: number | null;
     try {
-      generation = after(await this.#change(replacement(this.#rulesOf(input))));
+      generation = after(await this.#change(commands));
       this.#whyNoRules = null;
+      if (commands !== NO_RULES) this.#refused = null;
     } catch (error) {
       this.#whyNoRules = await this.#nft.whyUnusable();
-      if (this.#whyNoRules === null) throw error;
+      if (this.#whyNoRules === null) {
+        this.#refused = { commands, error: error as Error };
+        throw error;
+      }
       // If an earlier table exists, it still guards what is open.
       if ((await this.#nft.listTable().catch(() => "")) === "") await this.#closeInterfaces();
       return false;

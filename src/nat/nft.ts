@@ -17,6 +17,13 @@ const PROBE = `table ${TABLE}_probe {
 delete table ${TABLE}_probe
 `;
 
+/** A line that no library parses. After it, the library still checks the other commands, but sends none to the kernel. */
+const STOP = "define stop = $weft_stop";
+/** In errors that the kernel reports. The others come from the library itself. */
+const OF_KERNEL = /Could not process rule|cache initialization failed/;
+const FOR_LIBRARY = remedy`upgrade Weft, or install a version of libnftables from 1.0.2 to 1.1.7, and then restart the daemon`;
+const FOR_KERNEL = remedy`reboot if the kernel was upgraded since the last boot, or else install the kernel's modules for nftables`;
+
 export class Nft {
   readonly #native: NftablesRunner;
 
@@ -47,7 +54,22 @@ export class Nft {
     const { code, error, generation } = await this.#run(text);
     if (code === 0) return generation;
     const reason = error.trim().split("\n")[0] ?? "";
-    throw unavailable(`nftables refused the rules of ${TABLE}: ${reason}: check \`nft list ruleset\``);
+    throw unavailable(say`nftables refused the rules of ${TABLE}: ${reason}: ${OF_KERNEL.test(reason) ? FOR_KERNEL : FOR_LIBRARY}`);
+  }
+
+  /** Reports whether `apply` would succeed. */
+  async accepts(text: string): Promise<boolean> {
+    return (await this.#run(text, true).catch(() => null))?.code === 0;
+  }
+
+  /** Returns why the library rejects one of the rulesets, with a remedy. Null: it doesn't, or it is missing. This loads no kernel module. */
+  async whyRejected(rulesets: readonly string[]): Promise<Phrase | null> {
+    for (const text of rulesets) {
+      const outcome = await this.#run(`${text}${STOP}\n`, true).catch(() => null);
+      const reason = outcome?.error.match(/Error: .*/g)?.find((one) => !one.includes("weft_stop") && !OF_KERNEL.test(one));
+      if (reason !== undefined) return say`libnftables rejects Weft's rules: ${reason}: ${FOR_LIBRARY}`;
+    }
+    return null;
   }
 
   /** Returns why this host accepts no rules at all, with a remedy; null if it accepts some. */

@@ -1,11 +1,15 @@
 // A host that accepts no packet filter rules: sandboxes reach each other, ports are refused with the reason, and everything works when the
 // host is repaired.
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished } from "vitest";
+import { WEFT } from "../support/daemon.ts";
+import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
 import type { Host } from "../support/hosts.ts";
 import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, routedHost } from "../support/routed-host.ts";
+import { REJECTION, rejectingLibrary } from "../support/rulesets.ts";
 
 /** Not a library, but the daemon finds it first under that name. */
 const RUBBISH = "not a library\n";
@@ -62,4 +66,43 @@ it("goes on without rules, says so, and needs no restart when they can be set", 
     await lab.dispose();
     rmSync(folder, { recursive: true });
   }
+});
+
+it("reports a library that rejects its rules before a network needs them", async () => {
+  const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-nft-`));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const [installed] = /\/\S+\/libnftables\.so\.1$/m.exec(execFileSync("ldconfig", ["-p"], { encoding: "utf8" }))!;
+  const library = rejectingLibrary(installed, folder);
+  const { lab, host, daemon, rules } = await routedHost({ env: { LD_LIBRARY_PATH: folder } });
+  onTestFinished(() => lab.dispose());
+  const remedy = "upgrade Weft, or install a version of libnftables";
+  const expectProblem = async (text: string): Promise<void> => {
+    const doctor = [WEFT, "--socket", daemon.socket, "doctor", "--format", "json"];
+    const { code, stdout } = await host.execute(["env", `LD_LIBRARY_PATH=${folder}`, ...doctor]);
+    expect(code).toBe(1);
+    expect(JSON.parse(stdout).filter(({ Finding }: { Finding: string }) => Finding.includes(REJECTION))).toMatchObject([
+      { Level: "problem", Finding: expect.stringContaining(text), Remedy: expect.stringContaining(remedy) },
+    ]);
+  };
+  await expectProblem("cannot set the nftables rules for new networks");
+  expect((await daemon.cli(["network", "create", "web"])).stderr).toContain(`${REJECTION}: ${remedy}`);
+
+  await expectRemedy(
+    "nftables-failed",
+    async () => fromStatus(await daemon.must("status", "--format", "json")),
+    async () => {
+      await daemon.sigterm();
+      rmSync(library);
+      await daemon.start();
+    },
+  );
+  await daemon.must("network", "create", "web");
+  // This includes the anchor, whose names nft has to parse in a saved ruleset.
+  const tables = (await rules()).match(/^table inet weft[\s\S]*?^\}/gm)!.join("\n");
+  expect(tables.match(/^\s*(chain|set|map) (?!weft_)\w+/gm)).toBeNull();
+
+  // As after an upgrade of the package.
+  rejectingLibrary(installed, folder);
+  await expectProblem("after the daemon's next start");
+  rmSync(library);
 });

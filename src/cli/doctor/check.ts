@@ -108,6 +108,8 @@ export interface HostAccess {
   underlayMtu(addresses: readonly string[]): Promise<number>;
   /** Why the host accepts no nftables rules; null: it does. */
   whyNoNftables(): Promise<Said | null>;
+  /** Why the installed libnftables rejects Weft's rules; null: it doesn't, or there is none. */
+  whyRulesRejected(): Promise<Said | null>;
   /** The firewall on this host that drops such datagrams; null: none, as far as is known. */
   shutPort(datagram: Datagram): Promise<ShutPort | null>;
   clockIsSynchronised(): boolean | null;

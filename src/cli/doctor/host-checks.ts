@@ -143,16 +143,21 @@ async function daemonsNetwork(examined: Examined): Promise<Finding[] | null> {
   ];
 }
 
-/** A running daemon shows this warning itself. Without privileges, the kernel refuses all rules. */
+/**
+ * A running daemon reports its own rules, but keeps the library that it started with, even after an upgrade. Without privileges, the kernel
+ * refuses all rules.
+ */
 async function nftables({ daemon: answers, host }: Examined): Promise<Finding[] | null> {
-  if (!(answers instanceof WeftError)) return null;
+  const isRunning = !(answers instanceof WeftError);
+  if (isRunning && answers.info.status!.diagnostics.some(({ code }) => code === "nftables-failed")) return null;
   try {
     host.checkPrivileges();
   } catch {
     return null;
   }
-  const reason = await host.whyNoNftables();
-  return reason === null ? [] : [problemOf(say`sandboxes will have no egress and no published ports: ${reason}`)];
+  const reason = (isRunning ? null : await host.whyNoNftables()) ?? (await host.whyRulesRejected());
+  const when = isRunning ? " after the daemon's next start" : "";
+  return reason === null ? [] : [problemOf(say`sandboxes will have no egress and no published ports${when}: ${reason}`)];
 }
 
 async function openFiles({ daemon: answers, host }: Examined): Promise<Finding[] | null> {

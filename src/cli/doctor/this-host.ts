@@ -13,6 +13,7 @@ import { ROOT } from "../../base/paths.ts";
 import { socketExchange } from "../../dns/transport.ts";
 import { readOnce } from "../../nat/forwarded-packet.ts";
 import { Nft } from "../../nat/nft.ts";
+import { sampleRulesets } from "../../nat/sample-rules.ts";
 import { shutPort } from "../../nat/shut-port.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { isDockerRunning } from "../../netns/dockerd.ts";
@@ -44,6 +45,7 @@ export const thisHost = (): HostAccess => ({
   checkTun,
   underlayMtu,
   whyNoNftables: () => new Nft(probes()).whyUnusable(),
+  whyRulesRejected: () => new Nft(probes()).whyRejected(sampleRulesets()),
   shutPort: portFinder(),
   clockIsSynchronised: () => probes().clockIsSynchronised(),
   askDns,

@@ -106,6 +106,18 @@ it("leaves the rules to another daemon for as long as that one lives", async () 
   expect(first.take()).toContain("the daemon second");
 });
 
+it("reports a table that the kernel has refused, also after the change was undone", async () => {
+  const { runNftables } = native;
+  const error = "Error: Could not process rule: No such file or directory";
+  native.runNftables = async (commands) =>
+    commands.includes("weft_bridges") ? { code: 1, output: "", error, generation } : runNftables(commands);
+  await expect(apply("br-a")).rejects.toThrow(`${error}: reboot if the kernel was upgraded`);
+  await apply();
+  const current = () => nat.refreshWarnings().then(() => nat.warnings);
+  const { text } = await expectRemedy("nftables-failed", current, () => Object.assign(native, { runNftables }));
+  expect(text).toContain(error);
+});
+
 it("tells the kernel what has changed", async () => {
   await apply("br-a");
   await apply("br-a", "br-b");

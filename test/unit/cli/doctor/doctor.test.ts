@@ -44,6 +44,7 @@ function host({ files, folders, ...changed }: HostChange = {}): HostAccess {
     checkTun: () => {},
     underlayMtu: async () => 1500,
     whyNoNftables: async () => null,
+    whyRulesRejected: async () => null,
     shutPort: async () => null,
     clockIsSynchronised: () => true,
     askDns: async () => {},
@@ -78,7 +79,7 @@ const examined = (changed: HostChange = {}, rest: Partial<Examined> = {}): Exami
 
 interface Served {
   readonly networkNamespace?: string;
-  readonly diagnostics?: readonly { severity: string; text: string; remedy: string }[];
+  readonly diagnostics?: readonly { code?: string; severity: string; text: string; remedy: string }[];
   /** Of an earlier version. */
   readonly warnings?: readonly string[];
   readonly startedAt?: string;
@@ -292,7 +293,21 @@ describe("checks of the host", () => {
       on: examined({ whyNoNftables: async () => "libnftables is missing: install nftables (`apt-get install nftables`)" }),
       expected: /^problem: .*no egress.*libnftables is missing: install nftables/,
     },
-    { check: "nftables", what: "nothing that the daemon says itself", on: examined({}, { daemon: served() }), expected: null },
+    {
+      check: "nftables",
+      what: "a library that rejects the rules, and that the daemon hasn't loaded yet",
+      on: examined({ whyRulesRejected: async () => "libnftables rejects Weft's rules" }, { daemon: served() }),
+      expected: /^problem: .*no published ports after the daemon's next start: libnftables rejects/,
+    },
+    {
+      check: "nftables",
+      what: "nothing that the daemon says itself",
+      on: examined(
+        { whyRulesRejected: async () => "libnftables rejects Weft's rules" },
+        { daemon: served({ diagnostics: [{ code: "nftables-failed", severity: "error", text: "", remedy: "" }] }) },
+      ),
+      expected: null,
+    },
     {
       check: "open files",
       what: "a daemon near its limit",
