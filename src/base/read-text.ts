@@ -9,3 +9,13 @@ export function readText(path: string): string | null {
     return null;
   }
 }
+
+/** Returns null only if there is no such file, and throws other errors. For files whose absence would remove a protection. */
+export function readIfPresent(path: string): string | null {
+  try {
+    return readFileSync(path, "utf8");
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
+    throw error;
+  }
+}

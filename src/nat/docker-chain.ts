@@ -3,9 +3,9 @@
 //
 // ufw doesn't wait for the lock of legacy iptables. It would fail in the middle of a reload if Weft reacted to its first steps, so Weft
 // waits until such a table has stopped changing.
-import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../base/clock.ts";
+import { readIfPresent } from "../base/read-text.ts";
 import { INPUT_CHAIN } from "./input-mirror.ts";
 import { type FilterTable, type Iptables, VARIANTS, type Variant } from "./iptables.ts";
 import { CHAINS, DOCKER_CHAIN, isOwnJump, LAST_CHAIN, type Layout, layoutOf } from "./iptables-rules.ts";
@@ -18,7 +18,7 @@ export const SETTLED_MS = 2000;
 const NO_PLAN: NatPlan = { networks: [], publications: [], relays: [] };
 
 /** While ufw starts or reloads, its chains are empty for a moment, as they are after `ufw disable`. Only its settings tell which it is. */
-const isUfwEnabled = async (): Promise<boolean> => /^ENABLED=["']?yes/im.test(await readFile("/etc/ufw/ufw.conf", "utf8").catch(() => ""));
+const isUfwEnabled = (): boolean => /^ENABLED=["']?yes/im.test(readIfPresent("/etc/ufw/ufw.conf") ?? "");
 
 const forwardOf = (table: FilterTable): readonly string[] => table.get("FORWARD")?.rules ?? [];
 /** The bridges of Docker up to version 27. Later versions isolate theirs, except in gateway modes that are meant to be open. */
@@ -115,7 +115,7 @@ export class DockerChain {
     const tables = this.#tables ?? (await this.#read());
     this.#tables = tables;
     if (isFresh) this.#bridges = [...new Set([...tables.values()].flatMap(oldBridgesIn))].sort();
-    const isUfwOn = tables.size > 0 && (await isUfwEnabled());
+    const isUfwOn = tables.size > 0 && isUfwEnabled();
     const isSamePlan = plan === this.#plan;
     [this.#plan, this.#isWaiting] = [plan, false];
     let isChanged = false;
@@ -174,8 +174,7 @@ export class DockerChain {
     const tables = new Map<Variant, FilterTable>();
     for (const variant of VARIANTS) {
       const has = async (): Promise<boolean> => {
-        const listed = (chain: string): Promise<string> =>
-          nft.list(`chain ip${variant.family === 4 ? "" : 6} filter ${chain}`).catch(() => "");
+        const listed = (chain: string): Promise<string> => nft.list(`chain ip${variant.family === 4 ? "" : 6} filter ${chain}`);
         return FILTERS.test(await listed("FORWARD")) || (await listed(LAST_CHAIN)) !== "" || (await listed(DOCKER_CHAIN)) !== "";
       };
       if (variant.backend === "legacy" ? iptables.hasLegacy(variant.family) : await has())
@@ -187,6 +186,7 @@ export class DockerChain {
 
 /** Removes the chains. Returns false if there are none. */
 export async function removeDockerChains(iptables: Iptables, nft: Pick<Nft, "list">): Promise<boolean> {
-  const chain = new DockerChain({ iptables, nft, isWanted: false });
+  // A host without nftables may have the legacy tables.
+  const chain = new DockerChain({ iptables, nft: { list: (what) => nft.list(what).catch(() => "") }, isWanted: false });
   return await chain.follow(NO_PLAN);
 }

@@ -408,7 +408,8 @@ export class KernelNat implements HostNat {
     const { plan, opened, listing } = this.#table;
     const generation = await this.#nft.generation();
     if (generation !== null && generation === this.#table.generation) return false;
-    const found = await this.#nft.listTable();
+    // A table that can't be listed counts as changed.
+    const found = await this.#nft.listTable().catch(() => "");
     if (found === listing) {
       this.#table = { ...this.#table, generation };
       return false;

@@ -2,7 +2,7 @@
 // nftables, where rules that another program has written in nft's language would make it unreadable for iptables, and in the legacy
 // modules, which nft can't see.
 import { execFile } from "node:child_process";
-import { readText } from "../base/read-text.ts";
+import { readIfPresent } from "../base/read-text.ts";
 
 export interface Variant {
   readonly family: 4 | 6;
@@ -72,10 +72,18 @@ async function runOf({ family, backend }: Variant, tool: "save" | "restore", arg
   }
 }
 
+/** By family: the names of the legacy tables, when they could last be read. */
+const legacyNames = { 4: "", 6: "" };
+
 export const hostIptables: Iptables = {
   hasLegacy(family) {
-    // The file is missing if the modules aren't loaded.
-    return /^filter$/m.test(readText(`/proc/net/ip${family === 4 ? "" : 6}_tables_names`) ?? "");
+    try {
+      // The file is missing if the modules aren't loaded.
+      legacyNames[family] = readIfPresent(`/proc/net/ip${family === 4 ? "" : 6}_tables_names`) ?? "";
+    } catch {
+      // The daemon may be out of descriptors. The table is still there, and its bridges still have to be isolated.
+    }
+    return /^filter$/m.test(legacyNames[family]);
   },
   read: (variant) =>
     runOf(variant, "save", ["-t", "filter"]).then(parseFilter, (error) => (isMissing(error) ? new Map() : Promise.reject(error))),

@@ -62,7 +62,7 @@ export class Nft {
     return (await this.#run(text, true).catch(() => null))?.code === 0;
   }
 
-  /** Returns why the library rejects one of the rulesets, with a remedy. Null: it doesn't, or it is missing. This loads no kernel module. */
+  /** Returns why the library rejects one of the rulesets, with a remedy. Null: it doesn't, or it is missing. */
   async whyRejected(rulesets: readonly string[]): Promise<Phrase | null> {
     for (const text of rulesets) {
       const outcome = await this.#run(`${text}${STOP}\n`, true).catch(() => null);
@@ -92,10 +92,12 @@ export class Nft {
     return this.list(`table ${TABLE}`);
   }
 
-  /** Lists any object, including those of other programs; "" if it doesn't exist. */
+  /** Lists any object, including those of other programs; "" if it doesn't exist, or nft can't parse its name. Throws other failures. */
   async list(what: string): Promise<string> {
-    const { code, output } = await this.#run(`list ${what}`);
-    return code === 0 ? output : "";
+    const { code, output, error } = await this.#run(`list ${what}`);
+    if (code === 0) return output;
+    if (/No such file or directory|syntax error/.test(error)) return "";
+    throw unavailable(`nftables can't list ${what}: ${error.trim().split("\n")[0]}`);
   }
 }
 

@@ -1,7 +1,6 @@
 // The kernel's network switches under /proc/sys/net, in the daemon's own namespace, by names such as "ipv4/conf/eth0/forwarding".
-import { constants, openSync, readdirSync, writeFileSync } from "node:fs";
+import { constants, openSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { unavailable } from "../base/errors.ts";
-import { readText } from "../base/read-text.ts";
 
 /**
  * Open descriptors of the families' folders. To resolve such a path, the kernel searches one list with the folders of all network
@@ -17,9 +16,14 @@ function pathOf(name: string): string {
   return `/proc/self/fd/${folder}/${rest.join("/")}`;
 }
 
-/** Returns null if the kernel has no such switch, or if the interface has disappeared. */
+/** Returns null if the kernel has no such switch, or if the interface has disappeared. Other failures throw: it may be on. */
 export function readSwitch(name: string): string | null {
-  return readText(pathOf(name))?.trim() ?? null;
+  try {
+    return readFileSync(pathOf(name), "utf8").trim();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
+    throw error;
+  }
 }
 
 /** Names of the interfaces that the family knows, including "all" and "default". */

@@ -203,6 +203,18 @@ it("audits: puts back what it could not put back at first, and what could not be
   expect([bridges(), await nat.audit()]).toEqual([["br-a", "br-b"], false]);
 });
 
+it("audits: restores a deleted table although listing it has failed before", async () => {
+  await apply("br-a");
+  const { runNftables } = native;
+  const failed = { code: 1, output: "", error: "Error: cache initialization failed: Cannot allocate memory", generation };
+  native.runNftables = async (commands) => (commands.startsWith("list") ? failed : runNftables(commands));
+  await nat.audit().catch(() => {});
+  native.runNftables = runNftables;
+  run("delete table inet weft");
+  expect(await nat.audit()).toBe(true);
+  expect(bridges()).toEqual(["br-a"]);
+});
+
 it("audits nothing before anything was asked for: an earlier daemon's rules are in force until then", async () => {
   await apply("br-a");
   const table = run("list table inet weft").stdout;
