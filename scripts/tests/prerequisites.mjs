@@ -38,6 +38,7 @@ async function support(file, name, ...values) {
 const FIXED = [
   { use: /guest-(boot|kernel)\.mjs"/, name: "Debian's kernel", seconds: 20, make: () => guestKernel() },
   { use: /\boldestKernel\(/, name: "the oldest kernel", seconds: 20, make: oldestKernel },
+  { use: /\boldestNftables\(/, name: "the oldest nftables", seconds: 15, make: () => support("oldest-nftables.ts", "oldestNftables") },
   { use: /\betcdServer\(|build\/etcd\b/, name: "etcd", seconds: 5, make: etcdServer },
   { use: /\bsshServer\(/, name: "OpenSSH's server", seconds: 10, make: sshServer },
   { use: /\boauth2Proxy\(/, name: "oauth2-proxy", seconds: 20, make: oauth2Proxy },

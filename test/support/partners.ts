@@ -4,7 +4,7 @@
 // Tests use the programs that `npm test` provides, which are Debian 12's there. WEFT_PARTNERS=newest has them use those of this table
 // instead, and `npm run nightly` runs the files concerned a second time with it.
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { run } from "../../scripts/steps.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 
@@ -14,6 +14,10 @@ interface Source {
   /** The last suite that has a package wins. */
   readonly suites: readonly string[];
   readonly packages: readonly string[];
+  /** Absent: Debian's. */
+  readonly mirror?: string;
+  /** Absolute, or below ROOT. */
+  readonly keys?: string;
 }
 
 const NEWEST = ["testing", "experimental"];
@@ -42,6 +46,7 @@ export const PARTNERS = {
   routers: both("bird2", "frr", "gobgpd"),
   firewalld: both("firewalld"),
   ufw: both("ufw"),
+  nftables: both("nftables"),
   prometheus: both("prometheus"),
   traversal: both("stun-client", "stun-server", "python3-aioice"),
   avahi: both("avahi-daemon", "avahi-utils", "dbus-daemon", "dbus-system-bus-common"),
@@ -72,14 +77,15 @@ const UNPACK = 'dpkg-deb --fsys-tarfile "$1" | tar -x --keep-directory-symlink -
  * Downloads packages with all dependencies into FOLDER/apt/archives, as for an empty Debian, and unpacks them into FOLDER/root. Returns
  * apt's options for this Debian.
  */
-export async function unpackPackages(folder: string, { suites, packages }: Source, architecture?: string): Promise<readonly string[]> {
+export async function unpackPackages(folder: string, source: Source, architecture?: string): Promise<readonly string[]> {
+  const { suites, packages, mirror = MIRROR, keys = KEYS } = source;
   const [apt, root] = [join(folder, "apt"), join(folder, "root")];
   for (const one of ["lists/partial", "archives/partial"]) mkdirSync(join(apt, one), { recursive: true });
   for (const one of MERGED) {
     mkdirSync(join(root, "usr", one), { recursive: true });
     symlinkSync(`usr/${one}`, join(root, one));
   }
-  writeFileSync(join(apt, "sources"), suites.map((suite) => `deb [signed-by=${KEYS}] ${MIRROR} ${suite} main\n`).join(""));
+  writeFileSync(join(apt, "sources"), suites.map((suite) => `deb [signed-by=${resolve(ROOT, keys)}] ${mirror} ${suite} main\n`).join(""));
   writeFileSync(join(apt, "status"), "");
   const settings = {
     ...(architecture === undefined ? {} : { "APT::Architecture": architecture, "APT::Architectures": architecture }),

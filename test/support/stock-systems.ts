@@ -30,7 +30,7 @@ const OPTIONAL = [DOCKER, ["podman"], ["busybox-static", "dnsmasq-base", "nftabl
 
 const DEBIAN = { mirror: "http://deb.debian.org/debian", keys: "/usr/share/keyrings/debian-archive-keyring.gpg" };
 /** Debian has no package with Ubuntu's keys. This one is F6EC B376 2474 EDA9 D21B 7022 8719 20D1 991B C93C. */
-const UBUNTU = { mirror: "http://archive.ubuntu.com/ubuntu", keys: "test/fixtures/ubuntu-archive-2018.gpg" };
+export const UBUNTU = { mirror: "http://archive.ubuntu.com/ubuntu", keys: "test/fixtures/ubuntu-archive-2018.gpg" };
 
 const STOCK = {
   bookworm: { ...DEBIAN, installed: BASE, cached: [FOR_WEFT] },
