@@ -10,27 +10,27 @@
 package main
 
 import (
+	"context"
 	"crypto"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	stdlog "log"
+	"log/slog"
 	"net/http"
 	"os"
 	"sync"
 	"syscall"
 	"time"
 
-	"github.com/go-acme/lego/v4/acme"
-	"github.com/go-acme/lego/v4/certcrypto"
-	"github.com/go-acme/lego/v4/certificate"
-	"github.com/go-acme/lego/v4/challenge"
-	"github.com/go-acme/lego/v4/challenge/dns01"
-	"github.com/go-acme/lego/v4/lego"
-	"github.com/go-acme/lego/v4/log"
-	"github.com/go-acme/lego/v4/registration"
+	"github.com/go-acme/lego/v5/acme"
+	"github.com/go-acme/lego/v5/certcrypto"
+	"github.com/go-acme/lego/v5/certificate"
+	"github.com/go-acme/lego/v5/challenge"
+	"github.com/go-acme/lego/v5/challenge/dns01"
+	"github.com/go-acme/lego/v5/lego"
+	"github.com/go-acme/lego/v5/log"
+	"github.com/go-acme/lego/v5/registration"
 )
 
 const cleanUpTime = 20 * time.Second
@@ -43,11 +43,11 @@ type order struct {
 	DNS        *dnsAccess // Nil: TLS-ALPN-01.
 }
 
-type account struct{ key crypto.PrivateKey }
+type account struct{ key crypto.Signer }
 
-func (a account) GetEmail() string                        { return "" }
-func (a account) GetRegistration() *registration.Resource { return nil }
-func (a account) GetPrivateKey() crypto.PrivateKey        { return a.key }
+func (a account) GetEmail() string                       { return "" }
+func (a account) GetRegistration() *acme.ExtendedAccount { return nil }
+func (a account) GetPrivateKey() crypto.Signer           { return a.key }
 
 // solver holds lego back until the daemon says that the CA would find the answer.
 type solver struct {
@@ -57,8 +57,8 @@ type solver struct {
 	remove  func() error
 }
 
-func (s *solver) Present(domain, token, keyAuth string) error {
-	if err := s.create(domain, token, keyAuth); err != nil {
+func (s *solver) Present(ctx context.Context, domain, token, keyAuth string) error {
+	if err := s.create(ctx, domain, token, keyAuth); err != nil {
 		return err
 	}
 	say(map[string]string{"keyAuthorization": keyAuth})
@@ -66,20 +66,21 @@ func (s *solver) Present(domain, token, keyAuth string) error {
 	return nil
 }
 
-func (s *solver) create(domain, token, keyAuth string) error {
+func (s *solver) create(ctx context.Context, domain, token, keyAuth string) error {
 	if s.records == nil {
 		return nil
 	}
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	if err := s.records.Present(domain, token, keyAuth); err != nil {
+	hookOutput = ""
+	if err := s.records.Present(ctx, domain, token, keyAuth); err != nil {
 		return providerError{fmt.Errorf("%w%s", err, hookOutput)}
 	}
-	s.remove = func() error { return s.records.CleanUp(domain, token, keyAuth) }
+	s.remove = func() error { return s.records.CleanUp(ctx, domain, token, keyAuth) }
 	return nil
 }
 
-func (s *solver) CleanUp(_, _, _ string) error {
+func (s *solver) CleanUp(_ context.Context, _, _, _ string) error {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	remove := s.remove
@@ -95,14 +96,13 @@ func (s *solver) Timeout() (timeout, interval time.Duration) { return time.Minut
 
 type providerError struct{ error }
 
-func obtain(o order, s *solver) (*certificate.Resource, error) {
+func obtain(ctx context.Context, o order, s *solver) (*certificate.Resource, error) {
 	key, err := certcrypto.ParsePEMPrivateKey([]byte(o.AccountKey))
 	if err != nil {
 		return nil, err
 	}
 	config := lego.NewConfig(account{key})
-	config.CADirURL, config.UserAgent, config.Certificate.KeyType = o.Directory, "weft", certcrypto.EC256
-	config.Certificate.DisableCommonName = true
+	config.CADirURL, config.UserAgent = o.Directory, "weft"
 	if o.Root != "" {
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM([]byte(o.Root))
@@ -121,10 +121,10 @@ func obtain(o order, s *solver) (*certificate.Resource, error) {
 		return nil, err
 	}
 	// The CA answers with the account that has this key, if there is one.
-	if _, err := client.Registration.Register(registration.RegisterOptions{TermsOfServiceAgreed: true}); err != nil {
+	if _, err := client.Registration.Register(ctx, registration.RegisterOptions{TermsOfServiceAgreed: true}); err != nil {
 		return nil, err
 	}
-	return client.Certificate.Obtain(certificate.ObtainRequest{Domains: []string{o.Name}, Bundle: true})
+	return client.Certificate.Obtain(ctx, certificate.ObtainRequest{Domains: []string{o.Name}, KeyType: certcrypto.EC256, Bundle: true})
 }
 
 func useDNS(client *lego.Client, access dnsAccess, s *solver) error {
@@ -135,8 +135,9 @@ func useDNS(client *lego.Client, access dnsAccess, s *solver) error {
 	if s.records, err = access.open(); err != nil {
 		return providerError{err}
 	}
-	checked := func(_, _, _ string, _ dns01.PreCheckFunc) (bool, error) { return true, nil }
-	return client.Challenge.SetDNS01Provider(s, dns01.AddRecursiveNameservers([]string{resolver}), dns01.WrapPreCheck(checked))
+	dns01.SetDefaultClient(dns01.NewClient(&dns01.Options{RecursiveNameservers: []string{resolver}}))
+	checked := func(_ context.Context, _, _, _ string, _ dns01.PreCheckFunc) (bool, error) { return true, nil }
+	return client.Challenge.SetDNS01Provider(s, dns01.WrapPreCheck(checked))
 }
 
 // describe words the CA's problems as Caddy does, so the daemon reads both in one way.
@@ -157,7 +158,8 @@ func say(message map[string]string) { _ = json.NewEncoder(os.Stdout).Encode(mess
 func main() {
 	// A hook runs as the same user, and mustn't read the account's key from this process.
 	_, _, _ = syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_SET_DUMPABLE, 0, 0)
-	log.Logger = hookLogger{stdlog.New(io.Discard, "", 0)}
+	log.SetDefault(slog.New(hookLogger{slog.DiscardHandler}))
+	ctx := context.Background()
 	input := json.NewDecoder(os.Stdin)
 	var o order
 	if len(os.Args) > 1 || input.Decode(&o) != nil {
@@ -171,10 +173,10 @@ func main() {
 		}
 		// The daemon makes this process the leader of a group, which includes a hook that hangs.
 		time.AfterFunc(cleanUpTime, func() { _ = syscall.Kill(-os.Getpid(), syscall.SIGKILL) })
-		_ = s.CleanUp("", "", "")
+		_ = s.CleanUp(ctx, "", "", "")
 		os.Exit(1)
 	}()
-	if got, err := obtain(o, s); err != nil {
+	if got, err := obtain(ctx, o, s); err != nil {
 		say(map[string]string{"error": describe(err)})
 	} else {
 		say(map[string]string{"certificate": string(got.Certificate), "key": string(got.PrivateKey)})

@@ -2,16 +2,17 @@
 package main
 
 import (
+	"context"
 	"fmt"
-	stdlog "log"
+	"log/slog"
 	"net"
 	"os"
 	"strings"
 
-	"github.com/go-acme/lego/v4/challenge"
-	"github.com/go-acme/lego/v4/providers/dns/cloudflare"
-	"github.com/go-acme/lego/v4/providers/dns/exec"
-	"github.com/go-acme/lego/v4/providers/dns/rfc2136"
+	"github.com/go-acme/lego/v5/challenge"
+	"github.com/go-acme/lego/v5/providers/dns/cloudflare"
+	"github.com/go-acme/lego/v5/providers/dns/dnsupdate"
+	"github.com/go-acme/lego/v5/providers/dns/exec"
 	"github.com/miekg/dns"
 )
 
@@ -38,7 +39,8 @@ func (a dnsAccess) open() (challenge.Provider, error) {
 	case "cloudflare":
 		return cloudflare.NewDNSProvider()
 	case "rfc2136":
-		return rfc2136.NewDNSProvider()
+		// It reads RFC2136_NAME where its own DNSUPDATE_NAME isn't set.
+		return dnsupdate.NewDNSProvider()
 	case "hook":
 		return exec.NewDNSProviderConfig(&exec.Config{Program: a.Hook})
 	}
@@ -67,11 +69,14 @@ func serveZone(zone string) (string, error) {
 // hookOutput is empty, or a colon and the last line that a hook has printed.
 var hookOutput string
 
-// hookLogger keeps the last line of a hook's output, which lego passes to Println. It drops lego's own messages.
-type hookLogger struct{ *stdlog.Logger }
+// hookLogger keeps the last line of a hook's output, which lego logs at the level Info, without attributes. It prints nothing.
+type hookLogger struct{ slog.Handler }
 
-func (hookLogger) Println(args ...any) {
-	if line := strings.TrimSpace(fmt.Sprint(args...)); line != "" {
+func (hookLogger) Enabled(_ context.Context, level slog.Level) bool { return level == slog.LevelInfo }
+
+func (hookLogger) Handle(_ context.Context, record slog.Record) error {
+	if line := strings.TrimSpace(record.Message); line != "" && record.NumAttrs() == 0 {
 		hookOutput = ": " + line
 	}
+	return nil
 }

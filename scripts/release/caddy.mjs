@@ -19,15 +19,16 @@ export const CADDY = {
   version: "2.11.9",
   sum: "h1:bhZtcRKQOq0fuLvEgCdPYvUxXyGn9kzjG4lh2332DTE=",
 };
-const GO = {
-  version: "1.26.8",
-  sums: { amd64: "h1:ZOmGe1OnfREDMIdb1Qi4G9JSuDPBLGExZMQ4nis1RXM=", arm64: "h1:sYL/O6MqS68ML0kjsQ36WoYIpJqkw60TxizWUYUKQMc=" },
+export const GO = {
+  version: "1.27.3",
+  sums: { amd64: "h1:r0ub+FnqzZxoWm/dSUOI9DcIqYWn/mNYGFJcv7PyBzs=", arm64: "h1:VY4gDzfxOrsM17J2qtgZgiAIsWhp7XWK1jMfE3kXV0s=" },
 };
+export const BUILD_TAGS = "nobadger,nomysql,nopgx";
 export const ACME_SOURCE = "packaging/acme";
 const OWN_ARCHITECTURE = process.arch === "arm64" ? "arm64" : "amd64";
 
 /** Downloads a module, and returns its folder. @param {string} module with its version @param {string} sum */
-async function download(module, sum) {
+export async function download(module, sum) {
   const output = await run(["go", "mod", "download", "-json", module], { cwd: "/", env: { GOFLAGS: "" } });
   const { Dir, Sum } = JSON.parse(output.slice(output.indexOf("{")));
   if (Sum !== sum) throw new StepError(`${module} has the hash ${Sum}, but scripts/release/caddy.mjs names ${sum}: check GOPROXY`);
@@ -51,7 +52,7 @@ async function build(made, architecture) {
   const source = await download(`${CADDY.module}@v${CADDY.version}`, CADDY.sum);
   // The machine's settings of Go mustn't change the result.
   const env = {
-    ...{ GOROOT: root, GOTOOLCHAIN: "local", GOWORK: "off", GOFLAGS: "-mod=readonly -trimpath -tags=nobadger,nomysql,nopgx" },
+    ...{ GOROOT: root, GOTOOLCHAIN: "local", GOWORK: "off", GOFLAGS: `-mod=readonly -trimpath -tags=${BUILD_TAGS}` },
     ...{ CGO_ENABLED: "0", GOOS: "linux", GOARCH: architecture, GOAMD64: "v1", GOARM64: "v8.0", GOEXPERIMENT: "", GOFIPS140: "off" },
   };
   const go = (/** @type {string} */ cwd, /** @type {string[]} */ ...argv) => run([join(root, "bin/go"), ...argv], { cwd, env });
