@@ -1,5 +1,5 @@
-# A tag publishes everything, once the gate and the slow suite have passed on it. "Publishing" in CONTRIBUTING.md says what a maintainer
-# sets up. Jobs that run other people's code have no key and can't write.
+# A tag publishes everything, once the gate, the slow suite and the scan have passed on it. "Publishing" in CONTRIBUTING.md says what a
+# maintainer sets up. Jobs that run other people's code have no key and can't write.
 name: release
 
 on:
@@ -47,8 +47,14 @@ jobs:
       contents: read
     uses: ./.github/workflows/slow.yml
 
+  scan:
+    needs: check
+    permissions:
+      contents: read
+    uses: ./.github/workflows/scan.yml
+
   packages:
-    needs: [gate, slow]
+    needs: [gate, slow, scan]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     permissions:
