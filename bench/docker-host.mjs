@@ -65,13 +65,13 @@ export class DockerHost {
     this.command = `${INSTALLED}/bin/weft`;
     this.lab = new OracleLab(name);
     this.machine = new Machine(this.lab, "a");
-    this.side = new DockerSide(this.machine, engine("debian"));
     this.daemon = 0;
   }
 
   /** `lab.tearDown` removes the host. */
   async start() {
     await dockerPackages();
+    const side = new DockerSide(this.machine, engine("debian"));
     const [image, node] = [await imageArchive(), await nodeFor(debianArchitecture())];
     await this.lab.claim();
     try {
@@ -82,7 +82,7 @@ export class DockerHost {
         await this.must(["sh", "-ec", `mkdir ${HIDDEN}; mount --rbind ${CGROUPS} ${HIDDEN}; mount -t cgroup2 none ${CGROUPS}`]);
       await this.#install(join(node, "bin/node"));
       await this.startWeft();
-      await this.side.start(["--cgroup-parent", `/${this.lab.name}/docker`]);
+      await side.start(["--cgroup-parent", `/${this.lab.name}/docker`]);
       await this.docker("import", image, IMAGE);
     } catch (error) {
       await this.lab.tearDown();
@@ -156,6 +156,6 @@ export class DockerHost {
 
   /** @param {string[]} argv */
   docker(...argv) {
-    return this.must([this.side.engine.docker, ...argv]);
+    return this.must([engine("debian").docker, ...argv]);
   }
 }

@@ -1,7 +1,9 @@
-// The arithmetic of the benchmarks, because wrong medians and ratios would not be noticed, and the list of them in bench/README.md.
-import { readFileSync } from "node:fs";
+// The arithmetic of the benchmarks, because wrong medians and ratios would not be noticed, their list in bench/README.md, and their start.
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { judge, summary, TARGETS } from "../../../bench/report.mjs";
 import { QUESTIONS } from "../../../bench/run.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
@@ -56,4 +58,15 @@ describe("bench/README.md", () => {
     const listed = [...section.split("\n## ")[0]!.matchAll(/^\| `(\w+)` \|/gm)].map(([, name]) => name);
     expect(listed).toEqual(Object.keys(QUESTIONS));
   });
+});
+
+// Other tests fill this checkout's build/, which hides a benchmark that needs a download before it has started.
+it("loads every benchmark in a checkout without build/", () => {
+  const clone = mkdtempSync(join(tmpdir(), "weft-bench-"));
+  onTestFinished(() => rmSync(clone, { recursive: true }));
+  for (const name of ["bench", "scripts", "package.json"]) cpSync(join(ROOT, name), join(clone, name), { recursive: true });
+  symlinkSync(join(ROOT, "node_modules"), join(clone, "node_modules"));
+  const program = 'const { QUESTIONS } = await import("./bench/run.mjs"); console.log(Object.keys(QUESTIONS).join())';
+  const output = execFileSync(process.execPath, ["--input-type=module", "--eval", program], { cwd: clone, encoding: "utf8" });
+  expect(output.trim()).toBe(Object.keys(QUESTIONS).join());
 });
