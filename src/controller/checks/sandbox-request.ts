@@ -19,7 +19,7 @@ import { findService } from "../views/services.ts";
 import { checkEndpoint } from "./endpoint-request.ts";
 import { machineHostname, requestedMachine } from "./machine-request.ts";
 import { checkNetworks, checkSharedStack, type PlannedEndpoint, planEndpoint, sharedStackReference } from "./modes.ts";
-import { checkEnvironment, dnsSettings, type StackSettings, stackSettings } from "./sandbox-settings.ts";
+import { checkEnvironment, dnsSettings, stackSettings } from "./sandbox-settings.ts";
 
 export interface CheckedSandbox {
   /** The new record, without published ports. */
@@ -67,7 +67,7 @@ export function checkSandbox(context: ViewContext, request: CreateSandboxRequest
     dns: dnsSettings(request),
     ports: [],
     exposed: [...(request.expose ?? [])],
-    ...withoutCapabilities(stackSettings(request, owner !== null ? "another's" : isOnHost ? "host's" : "own"), request),
+    ...stackSettings(request, owner !== null ? "another's" : isOnHost ? "host's" : "own"),
     environment: checkEnvironment(request.environment),
     program: request.program === undefined ? null : { ...request.program, startedAt: context.clock.nowIso(), process: null },
     service: service === null ? null : { id: service.id, weight: checkWeight(request.serviceWeight), draining: false },
@@ -82,17 +82,6 @@ export function checkSandbox(context: ViewContext, request: CreateSandboxRequest
   if (service !== null) refuseDoorService(service, draft);
   for (const one of planned ?? []) checkEndpoint(context, one);
   return { draft, owner, givenInode, planned, publishesPorts: hasPorts };
-}
-
-/**
- * Programs with limits have no capabilities, and otherwise couldn't send pings or serve ports below 1024. Docker's containers can do both
- * too.
- */
-function withoutCapabilities<Settings extends StackSettings>(settings: Settings, { egress, machine }: CreateSandboxRequest): Settings {
-  if (egress === undefined || machine !== undefined) return settings;
-  // Without root, the range of groups can't be set.
-  const pings = process.env.WEFT_ROOTLESS === undefined ? { "net.ipv4.ping_group_range": "0 2147483647" } : {};
-  return { ...settings, sysctls: { "net.ipv4.ip_unprivileged_port_start": "0", ...pings, ...settings.sysctls } };
 }
 
 /** Limits only work on interfaces that Weft creates, so a sandbox with other interfaces can't have any. */

@@ -43,7 +43,7 @@ export function refuseDns({ dns }: Pick<CreateSandboxRequest, "dns">): void {
   }
 }
 
-export interface StackSettings {
+interface StackSettings {
   readonly extraHosts: readonly ExtraHost[];
   readonly sysctls: Readonly<Record<string, string>>;
   readonly domainname: string;
