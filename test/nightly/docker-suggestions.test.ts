@@ -60,7 +60,8 @@ describe.each(["newest", "debian12"] as const)("with the %s Docker", { timeout: 
     expect(override.includes("labels:")).toBe(edition === "debian12");
     const { services, networks } = parse(await must("docker-compose config"));
     expect(networks).toMatchObject({ default: { driver: "weft" }, back: { driver: "weft", internal: true } });
-    expect(networks.back.driver_opts).toEqual({ "com.docker.network.driver.mtu": "1400", "weft.driver": "bridge" });
+    expect(networks.back.driver_opts).toEqual({ "com.docker.network.driver.mtu": "1400" });
+    expect(override.includes("Make later changes here")).toBe(edition === "debian12");
     expect(Object.keys(networks).sort()).toEqual(["back", "default", "front", "spare"]);
     expect(networks.front).toEqual({ external: true, name: "proxy" });
     expect(Object.keys(services.db.networks)).toEqual(["back"]);

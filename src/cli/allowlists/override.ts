@@ -3,6 +3,7 @@
 //   - It only names services that have containers, and networks that they are already on. Compose would add any other.
 //   - It only changes the driver of the project's own bridges that no other project uses, because `down` can't remove the others.
 //   - It repeats `driver: weft`, because it may replace an earlier override that had it.
+//   - It leaves `weft.driver` to the project's own file, where it would otherwise overrule or contradict a later change.
 //   - A list stays where the service has one now, because two differing values would stop the container.
 import { Judge, noChanges } from "./check.ts";
 import { type Entries, entriesOf } from "./entries.ts";
@@ -86,10 +87,9 @@ function serviceLines({ service, entries, notes, places }: Suggested): string[] 
 
 /** `isWhole`: Compose 1 replaces a network's definition instead of merging it, so an internal network would open. */
 function networkLines(network: Network, isWhole: boolean): string[] {
-  const { key, driver, options, internal, ipv6, ipamDriver, pools } = network;
-  // On a cluster's manager, a bridge would otherwise become an overlay.
-  const all = Object.entries({ ...options, ...(driver === "bridge" && { "weft.driver": "bridge" }) });
-  const kept = all.filter(([option]) => (isWhole ? !option.startsWith("com.docker.network.enable_") : option === "weft.driver"));
+  const { key, options, internal, ipv6, ipamDriver, pools } = network;
+  if (!isWhole) return section(key, ["driver: weft"]);
+  const kept = Object.entries(options).filter(([option]) => !option.startsWith("com.docker.network.enable_"));
   const config = pools.map(({ subnet, gateway, ipRange }) => {
     const given = Object.entries({ subnet, gateway: gateway.replace(/\/.*/, ""), ip_range: ipRange }).filter(([, value]) => value !== "");
     return `- { ${given.map(([field, value]) => `${field}: ${quoted(value)}`).join(", ")} }`;
@@ -99,7 +99,8 @@ function networkLines(network: Network, isWhole: boolean): string[] {
     ...section("ipam", ipamDriver === "default" ? section("config", config) : [`driver: ${quoted(ipamDriver)}`]),
   ];
   const driverOptions = kept.map(([option, value]) => `${keyOf(option)}: ${keyOf(value)}`);
-  return section(key, ["driver: weft", ...section("driver_opts", driverOptions), ...(isWhole ? rest : [])]);
+  const note = comment("This replaces the network's definition in your other files. Make later changes here.");
+  return section(key, [note, "driver: weft", ...section("driver_opts", driverOptions), ...rest]);
 }
 
 export function overrideText(project: string, { suggested, networks, skipped, warnings }: Suggestion): string {

@@ -136,9 +136,15 @@ describe("suggest", () => {
         app: { networks: { default: { driver_opts: { "weft.egress": "shop/db:9091" } } } },
         db: { labels: { "weft.egress": "tracker.example:80" } },
       },
-      networks: { default: { driver: "weft", driver_opts: { "weft.driver": "bridge" } } },
+      networks: { default: { driver: "weft" } },
     });
     expect(stderr.match(/\w+(?= gets no list)/g)).toEqual(["edge", "home", "torrent", "gone"]);
+  });
+
+  it.each(["bridge", "overlay"])("doesn't repeat weft.driver=%s, so that the project's file can change it", async (kind) => {
+    networks[0] = network("shop_default", "default", { driver: "weft", options: { "weft.driver": kind } });
+    record(call("shop/app", "api.pay.example", 443));
+    expect(parse((await weft("suggest shop")).stdout).networks).toEqual({ default: { driver: "weft" } });
   });
 
   it("keeps a list where it is, and doesn't bring back what the user has removed", async () => {
