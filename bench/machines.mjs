@@ -9,6 +9,7 @@ import { existsSync, mkdirSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
+import { guestKernel } from "../scripts/guest-kernel.mjs";
 import { GVPROXY as GVPROXY_PATH, gvproxy } from "../scripts/gvproxy.mjs";
 import { inNamespace } from "../scripts/lab.mjs";
 import { ROOT, run, StepError } from "../scripts/steps.mjs";
@@ -213,6 +214,7 @@ async function between(a, address, seconds) {
 
 /** @param {string} subject @param {{ seconds: number }} options @returns {Promise<Record<string, number>>} */
 export async function measure(subject, { seconds }) {
+  await guestKernel();
   if (subject === DIRECT) {
     direct ??= prepareDirect();
     const { a, address } = await direct;

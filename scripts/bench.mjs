@@ -1,10 +1,21 @@
 // `npm run bench`: prepares the machine, builds, and runs bench/run.mjs. Other load on the machine distorts the figures.
 import { build, SENDER_STAGE } from "./build.mjs";
-import { BALANCER_PACKAGES, BENCH_PACKAGES, setup } from "./setup.mjs";
+import { BALANCER_PACKAGES, BENCH_PACKAGES, DEMO_PACKAGES, setup } from "./setup.mjs";
 import { report } from "./steps.mjs";
 
+const PACKAGES = {
+  ...DEMO_PACKAGES,
+  ...BENCH_PACKAGES,
+  ...BALANCER_PACKAGES,
+  "bind9-dnsutils": "dig", // outage
+  openssl: "openssl", // outage, encrypted
+  "openssh-client": "ssh", // forward
+  passt: "pasta", // rootless
+  "qemu-system-x86": "qemu-system-x86_64", // machines
+};
+
 try {
-  await setup({ packages: { ...BENCH_PACKAGES, ...BALANCER_PACKAGES }, privileged: true });
+  await setup({ packages: PACKAGES, privileged: true });
   await build([SENDER_STAGE]);
 } catch (error) {
   report(error);
