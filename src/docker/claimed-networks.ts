@@ -97,7 +97,7 @@ export class ClaimedNetworks {
     const { driver = "overlay", internal, hasGateway, rest } = options;
     if (driver !== "overlay") {
       throw invalidArgument(
-        `a network with \`ipam: { driver: weft }\` is an overlay, not a ${driver} network: remove ${DRIVER_OPTION} from its driver_opts, or the driver from its ipam`,
+        `a network with \`ipam: { driver: weft }\` is an overlay, not a ${driver} network: remove ${DRIVER_OPTION} from its driver_opts, or the driver from its ipam. If your Compose file has no such option, look in compose.override.yaml: \`weft policy suggest\` of version 0.4.0 wrote it there`,
       );
     }
     if (internal && hasGateway)

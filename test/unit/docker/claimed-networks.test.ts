@@ -377,7 +377,7 @@ describe("a manager", () => {
 describe("on a host without a cluster", () => {
   it("is an overlay of that host until `down`", async () => {
     const alone = await hostAlone();
-    await expect(alone.create({ options: { "weft.driver": "bridge" } })).rejects.toThrow(/is an overlay, not a bridge network/);
+    await expect(alone.create({ options: { "weft.driver": "bridge" } })).rejects.toThrow(/not a bridge network.*compose\.override\.yaml/);
     await expect(alone.create({ internal: true, options: { "weft.gateway": "true" } })).rejects.toThrow(/no traffic leaves/);
     await alone.up();
     expect(alone.network()).toMatchObject({ driver: "overlay", cluster: false, labels: { [PROJECT_NETWORK_LABEL]: "true" } });
