@@ -161,7 +161,9 @@ async function limited({ name, run }: Check, examined: Examined, limitMs: number
     const findings = await race([run(examined), late]);
     return findings === null ? null : { name, findings };
   } catch (error) {
-    return { name, findings: [note(`this check failed: ${(error as Error).message}`, "run `weft doctor` as root")] };
+    const text = `this check failed: ${(error as Error).message}`;
+    // What it would have found is unknown, so the verdict mustn't be "no problems".
+    return { name, findings: [examined.host.isRoot ? problem(text, "run `weft doctor` again") : note(text, "run `weft doctor` as root")] };
   } finally {
     clearTimeout(timer);
   }

@@ -558,9 +558,10 @@ describe("carryOut", () => {
     ];
     expect(await carryOut(checks, examined(), 50)).toMatchObject([
       { name: "hangs", findings: [{ level: "problem", text: "this check didn't finish within 0.05 s" }] },
-      { name: "fails", findings: [{ level: "note", text: expect.stringContaining("no such thing") }] },
+      { name: "fails", findings: [{ level: "problem", text: expect.stringContaining("no such thing") }] },
       { name: "good", findings: [] },
     ]);
+    expect(await carryOut([checks[1]!], examined({ isRoot: false }), 50)).toMatchObject([{ findings: [{ level: "note" }] }]);
   });
 });
 
