@@ -48,7 +48,10 @@ export async function moveZones(own: DoorRows, cluster: DoorRows, names: Readonl
   const all = [...zonesIn(cluster), ...ofHost];
   const used = new Set([...names].map((name) => zoneOf(all, name)));
   for (const { zone: name } of ofHost.filter((one) => used.has(one))) {
-    await cluster.change(putZone(cluster, name, accessTo(own, name)));
+    const given = accessTo(own, name);
+    // Moving a zone whose credentials can't be read would delete it on both sides.
+    if (given === null) continue;
+    await cluster.change(putZone(cluster, name, given));
     await own.change(putZone(own, name, null));
   }
 }

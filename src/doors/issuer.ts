@@ -8,6 +8,8 @@
 // authority. Only HTTP-01 is awaited, because a DNS record can take minutes.
 //
 // The note fails if the row has changed, so two hosts that both take themselves for the issuer ask only once.
+import { WeftError } from "../base/errors.ts";
+import { command, remedy, say } from "../base/phrase.ts";
 import { FIRST_PRIVATE_ENDINGS, hasEnding, isPrivateName, isWildcard } from "../net/domain.ts";
 import { createNodeKey } from "../trust/authority.ts";
 import { createSiteAuthority, issueForSite, permits, widened } from "../trust/site-authority.ts";
@@ -70,6 +72,14 @@ export const needsChallenge = (name: string, held: Held | undefined): boolean =>
 /** Returns the authority for private names, and creates it if there is none. A root that isn't valid for `names` is widened. */
 export async function siteAuthority(certificates: Certificates, names: readonly string[], nowMs: number): Promise<Pair> {
   const [certificate, key] = [certificates.publicPart("authority"), certificates.keyOf("authority")];
+  // Browsers trust this root, so only the user decides that it is lost.
+  if ((certificate === null) !== (key === null) && !names.some((name) => certificates.orderOf(name).isWanted)) {
+    const advice = remedy`restore it from a backup, or run ${command("weft domain renew --all")}, and install the new root in your browsers`;
+    throw new WeftError(
+      "DATA_LOSS",
+      say`the ${key === null ? "key" : "certificate"} of the root for private names can't be read: ${advice}`,
+    );
+  }
   const known = certificate === null || key === null ? null : { certificate, key };
   if (known !== null && permits(known.certificate, names)) return known;
   const created = known === null ? createSiteAuthority(nowMs) : widened(known, nowMs);
@@ -105,7 +115,8 @@ export class Issuer {
     await this.#tidy(names);
     const rows = certificates();
     const due = [...names].filter((name) => this.#isDue(rows, name));
-    await this.#sign(due.filter((name) => this.#signs(rows, name)));
+    // A failure with private names mustn't keep the others from being renewed.
+    const [signing] = await Promise.allSettled([this.#sign(due.filter((name) => this.#signs(rows, name)))]);
     const zones = this.#options.zones();
     const wanted = due
       .filter((name) => !this.#signs(rows, name) && !isWaiting(rows.orderOf(name), nowMs()) && !this.#unstored.has(name))
@@ -115,6 +126,7 @@ export class Issuer {
     const nextMs = ({ name }: Wish): number => this.#blocked.get(name)?.atMs ?? 0;
     const now = wanted.filter((wish) => nextMs(wish) <= nowMs()).sort((a, b) => nextMs(a) - nextMs(b));
     if (now.length > 0) await this.#ask(now.slice(0, LOOKS_AT_ONCE));
+    if (signing.status === "rejected") throw signing.reason;
     return Math.max(0, Math.min(...wanted.map(nextMs)) - nowMs());
   }
 

@@ -17,7 +17,7 @@ export async function shareCertificates(own: DoorRows, cluster: DoorRows, kinds:
   const used = new Set([...ofHost].map((name) => local.forName(name)));
   // A copy would come back after the user has removed the cluster's on another host.
   const isInCluster = ({ id, notAfter }: (typeof local.held)[number]): boolean =>
-    shared.held.some((one) => one.id === id && one.notAfter >= notAfter);
+    shared.held.some((one) => one.id === id && one.notAfter >= notAfter && shared.pairOf(one) !== null);
   const moved = local.held.filter((one) => !used.has(one) && isInCluster(one));
   await local.commit(moved.flatMap((one) => local.remove(one)));
   if (!kinds.has(false)) return;

@@ -158,6 +158,18 @@ describe("the issuer", () => {
     expect([permits(certificates().publicPart("authority")!, ["nas.local"]), certificates().keyOf("authority")]).toEqual([true, key]);
   });
 
+  it.each(["secret/authority", "certificate/authority"])("keeps a root whose row %s is unreadable, until a user renews", async (key) => {
+    await newIssuer().work(new Set(["wiki.internal"]));
+    await rows.change([{ key, before: rows.get(key), after: null }]);
+    const root = () => [certificates().publicPart("authority"), certificates().keyOf("authority")];
+    const [before, names] = [root(), new Set(["wiki.internal", "new.internal", NAME])];
+    await expect(newIssuer().work(names)).rejects.toThrow("weft domain renew --all");
+    expect([root(), asked]).toEqual([before, [0]]);
+    await rows.change(renew(certificates(), null, names).changes);
+    await newIssuer().work(names);
+    expect([root().includes(null), certificates().forName("new.internal")?.source]).toEqual([false, "private"]);
+  });
+
   describe("with an authority that says when to renew", () => {
     const HOUR_MS = 60 * MINUTE_MS;
     /** Returns the hours at which the authority was asked for advice. */

@@ -1,6 +1,7 @@
 // Domains of the cluster beside those of a host's own networks: the two doors, their ports, and what each knows.
 import { describe, expect, it } from "vitest";
 import { Certificates, type Held } from "../../../src/doors/certificates.ts";
+import { putZone, zonesIn } from "../../../src/doors/dns-zones.ts";
 import { HostRows } from "../../../src/doors/host-rows.ts";
 import { DomainKinds } from "../../../src/doors/kinds.ts";
 import { shareCertificates } from "../../../src/doors/sharing.ts";
@@ -84,5 +85,18 @@ describe("a manager's certificates", () => {
     const [own, shared] = rows.map((one) => new Certificates(one).held.map(({ id }) => id));
     expect({ own, shared }).toEqual(from === 0 ? { own: names.slice(1), shared: [names[0]] } : { own: [names[1]], shared: names });
     expect(rows.map((one) => new Certificates(one).keyOf("authority"))).toEqual(["key", "key"]);
+  });
+
+  it("stay on the host while a key or credentials can't be read", async () => {
+    const [, , { controller }] = await twoSites();
+    const rows = [await HostRows.open(new MemoryStore()), await HostRows.open(new MemoryStore())] as const;
+    const [own, shared] = rows;
+    const put = (to: HostRows) => new Certificates(to).put(held("shop.example.com"), { certificate: "chain", key: "key" });
+    const zone = putZone(own, "example.com", { zone: "example.com", provider: "cloudflare", hook: "", waitMs: 1, variables: {} });
+    const isPublic = ({ key }: { readonly key: string }): boolean => !key.startsWith("secret/");
+    await own.change([...put(own), ...zone.filter(isPublic)]);
+    await shared.change(put(shared).filter(isPublic));
+    await shareCertificates(...rows, new DomainKinds(controller.doors, true));
+    expect([new Certificates(own).pairOf(held("shop.example.com"))?.key, zonesIn(own).length]).toEqual(["key", 1]);
   });
 });
